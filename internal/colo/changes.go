@@ -348,6 +348,9 @@ func (e *Engine) tells(uuid, what string) {
 // adapt gives a complete copy what has changed in its guest's definition, and makes sure that it listens.
 func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition, g ft.Guest) (ft.COLOPlace, error) {
 	hv, have, want := h.o.Hypervisor, *g.Pair.COLO, b.Mark.COLO
+	if err := h.settle(ctx, g); err != nil {
+		return ft.COLOPlace{}, err
+	}
 	if err := h.trust(ctx, g, clientOf(b)); err != nil {
 		return ft.COLOPlace{}, err
 	}

@@ -243,6 +243,9 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 	hv, began := h.o.Hypervisor, now(ctx)
 	transient, starts := false, g.Pair.COLO.Autostart
 	if g.Pair.Role == ft.RoleSecondary {
+		if err := h.keep(ctx, g); err != nil {
+			return err
+		}
 		doc, err := hv.DomainXML(ctx, g.UUID) // what runs may be the guest itself, which has since moved away
 		if err != nil {
 			return err

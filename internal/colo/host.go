@@ -57,6 +57,8 @@ type Hypervisor interface {
 	Home(ctx context.Context, uuid string) (ft.COLOHome, error)
 	GoHome(ctx context.Context, uuid string, h ft.COLOHome) error
 	Define(ctx context.Context, doc string) error
+	// DefinedAsSecondary reports whether the definition for a guest's next start was made by Definition.Secondary, with a home.
+	DefinedAsSecondary(ctx context.Context, uuid string) (bool, error)
 	// SetAutostart sets whether libvirt starts a guest with its host.
 	SetAutostart(ctx context.Context, uuid string, on bool) error
 	Start(ctx context.Context, uuid string) error

@@ -61,6 +61,9 @@ func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs 
 // await makes the copy's process wait for the guest's memory. If the process has already received some, it is
 // restarted.
 func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
+	if err := h.settle(ctx, g); err != nil {
+		return err
+	}
 	def, err := h.running(ctx, a.UUID)
 	if err != nil {
 		return err
@@ -188,22 +191,4 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.COLODisk, l Link, copie
 		return err
 	}
 	return p.q.may(ctx, "migrate-set-parameters", args{"tls-creds": "", "tls-authz": ""})
-}
-
-// keep redefines a guest that has moved away as a copy. If somebody starts it here, its process only waits.
-func (h *Secondaries) keep(ctx context.Context, uuid string, mark ft.PairMark, home *ft.COLOHome) error {
-	return h.hold(ctx, uuid, func(ctx context.Context) error {
-		doc, err := h.o.Hypervisor.PortableXML(ctx, uuid)
-		if err != nil {
-			return err
-		}
-		def, err := h.o.Hypervisor.ReadCOLO(doc)
-		if err != nil {
-			return err
-		}
-		if doc, err = def.Secondary(mark, home, h.o.Bridge, h.o.Address, mark.COLO.Ports); err != nil {
-			return err
-		}
-		return h.o.Hypervisor.Define(ctx, doc)
-	})
 }

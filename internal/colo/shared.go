@@ -49,32 +49,6 @@ func (p *Primary) hail(ctx context.Context, l Link) error {
 	return p.connect(ctx, l, l.id(hailing), exportOf(0))
 }
 
-// putAway takes the disks on shared storage away from a guest that has gone on elsewhere. If somebody resumed what it has left, a
-// second guest would write to them.
-func (p *Primary) putAway(ctx context.Context, disks []ft.SharedDisk) error {
-	if len(disks) == 0 {
-		return nil
-	}
-	found, err := p.q.devices(ctx)
-	for _, k := range disks {
-		d, ok := found[k.Device]
-		image := imageBehind(d.node)
-		if err != nil || !ok || image != d.node { // done by an agent that was then stopped
-			continue
-		}
-		if err = p.q.sweep(ctx, placeholderOf(image)); err == nil {
-			err = p.q.hold(ctx, image, d.bytes)
-		}
-		if err == nil {
-			err = p.q.put(ctx, d, placeholderOf(image))
-		}
-		if err == nil {
-			err = p.q.sweep(ctx, image)
-		}
-	}
-	return err
-}
-
 // identified returns the disks on shared storage with their identities on this host.
 func identified(ctx context.Context, hv Hypervisor, g ft.COLOGuest) ([]ft.SharedDisk, error) {
 	all := slices.Clone(g.Shared)

@@ -119,6 +119,14 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if t.mark.Mechanism != ft.MechanismMirror || m.State != ft.ProtectionProtected || m.Peer.Host != to {
 		return refuse(ft.RefusedMechanism, "%s has no current copy on %s", t.mark.Name, to)
 	}
+	if t.mark.Role == ft.RoleSecondary {
+		switch moved, err := t.Engine.o.Hypervisor.DefinedAsSecondary(ctx, t.o.GuestUUID()); {
+		case err != nil:
+			return err
+		case moved: // whatever has become of the guest there, it never continues from the memory here
+			return t.Engine.o.Secondaries.Settle(ctx, t.o.GuestUUID())
+		}
+	}
 	if len(t.detached) > 0 && t.mark.Role == ft.RolePrimary {
 		return refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its copy was made: make a new copy first, with ftctl unprotect and ftctl protect", t.mark.Name, strings.Join(t.detached, ", "))
 	}
@@ -323,14 +331,14 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 		}
 	}
 	t.log.Info().Dur("stood_ms", now(ctx).Sub(began)).Msg("the guest has gone on where its copy was; its disks here are the copy")
-	if err := t.p.putAway(ctx, t.def.Guest().Shared); err != nil {
+	if err := t.Engine.o.Secondaries.Settle(ctx, t.o.GuestUUID()); err != nil {
 		return undecided(err)
 	}
 	// Without Cut, QEMU waits for the old copy, which does not listen any more, when it deletes the nodes.
 	if err := errors.Join(t.p.Cut(ctx, l), t.p.q.sweep(ctx, leftBehind(disks, l)...)); err != nil {
 		t.log.Warn().Err(err).Msg("the guest's old connections to its copy are still open")
 	}
-	return t.Engine.o.Secondaries.keep(ctx, t.o.GuestUUID(), t.mark, a.Home)
+	return nil
 }
 
 // retake resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its copy

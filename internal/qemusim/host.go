@@ -362,6 +362,12 @@ func (h *Host) Home(ctx context.Context, uuid string) (home ft.COLOHome, err err
 	return home, err
 }
 
+// DefinedAsSecondary reports whether the definition for a guest's next start has a home.
+func (h *Host) DefinedAsSecondary(ctx context.Context, uuid string) (is bool, err error) {
+	err = h.on(ctx, uuid, func(d *Domain) error { is = d.Config != nil && d.Config.Back != nil; return nil })
+	return is, err
+}
+
 // GoHome gives a guest that definition.
 func (h *Host) GoHome(ctx context.Context, uuid string, home ft.COLOHome) error {
 	if home.Transient {

@@ -1,6 +1,7 @@
 package virt
 
 import (
+	"context"
 	"encoding/xml"
 	"fmt"
 	"regexp"
@@ -52,6 +53,20 @@ func withPasswords(doc, from string) string {
 
 // graphics matches the beginning of a display element, with its attributes.
 var graphics = regexp.MustCompile(`<graphics(?:\s+\w+='[^']*')*`)
+
+// DefinedAsSecondary reports whether the definition for a guest's next start has that of its user in its metadata.
+func (c *Client) DefinedAsSecondary(ctx context.Context, uuid string) (bool, error) {
+	doc, err := c.DomainXML(ctx, uuid)
+	if err != nil {
+		return false, err
+	}
+	m, err := readMetadata(doc)
+	if err != nil {
+		return false, err
+	}
+	home, err := readHome(m)
+	return home != nil, err
+}
 
 // readHome reads the element from a domain's metadata; nil if there is none.
 func readHome(m *libvirtxml.DomainMetadata) (*ft.COLOHome, error) {
