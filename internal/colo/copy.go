@@ -1,6 +1,7 @@
 package colo
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -111,8 +112,9 @@ func (h *Secondaries) offering(uuid string, p ft.COLOPorts, by client, others ..
 	return o
 }
 
-// renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile.
-func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client) (ft.COLOPlace, error) {
+// renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
+// has the given disks on shared storage.
+func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (ft.COLOPlace, error) {
 	if err := h.trust(ctx, g, by); err != nil {
 		return ft.COLOPlace{}, err
 	}
@@ -122,7 +124,14 @@ func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client) (ft.COLO
 			return ft.COLOPlace{}, err
 		}
 	}
-	return h.resume(ctx, g, by)
+	var no error
+	if len(shared) > 0 {
+		if err := h.o.Hypervisor.StartWaiting(ctx, g.UUID, shared...); err != nil { // it is started without them
+			no = refuse(ft.RefusedDisk, "%s cannot open the disks of %s that are on shared storage: %v", h.o.Host, g.Name, err)
+		}
+	}
+	place, err := h.resume(ctx, g, by)
+	return place, cmp.Or(err, no)
 }
 
 // trust refuses a copy whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
@@ -143,7 +152,7 @@ func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
 	return refuse(ft.RefusedFenced, "the copy's QEMU on %s has ended unexpectedly, so the copy may lack the last writes", h.o.Host)
 }
 
-// resume starts the process of a complete copy.
+// resume starts the process of a complete copy, unless it runs, and exports its images.
 func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (ft.COLOPlace, error) {
 	m := g.Pair.COLO
 	place := ft.COLOPlace{Address: h.o.Address, Ports: m.Ports}
@@ -188,6 +197,9 @@ func (h *Secondaries) began(uuid string, generation int) found {
 // date, and otherwise removes them.
 func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition, g ft.Guest) (found, error) {
 	m, hv := g.Pair.COLO, h.o.Hypervisor
+	if err := h.mayEnd(ctx, g); err != nil {
+		return found{}, err
+	}
 	defer h.used.end(m.Ports)
 	kept := g.Pair.Mechanism == ft.MechanismMirror && b.Mark.Mechanism == ft.MechanismMirror && !def.InArguments()
 	for _, d := range def.Guest().Disks {

@@ -24,7 +24,7 @@ type Definition interface {
 	Machine() string
 	// InArguments reports whether the disk is given in QEMU's arguments, as in pairs that the released version made.
 	InArguments() bool
-	// Attachable returns the guest's disks on shared storage for AttachDisks, or why one cannot be attached.
+	// Attachable describes the guest's disks on shared storage for StartWaiting; nil if it has none.
 	Attachable() ([]string, error)
 	Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, address string, ports ft.COLOPorts) (string, error)
 	// Ordinary is the definition of the guest without a pair, if its disk is given in QEMU's arguments.
@@ -62,11 +62,13 @@ type Hypervisor interface {
 	// SetAutostart sets whether libvirt starts a guest with its host.
 	SetAutostart(ctx context.Context, uuid string, on bool) error
 	Start(ctx context.Context, uuid string) error
-	StartWaiting(ctx context.Context, uuid string) error
+	// StartWaiting starts the process of a secondary. It has disks on shared storage only if they are given here.
+	StartWaiting(ctx context.Context, uuid string, disks ...string) error
 	// Quit ends the QEMU of a guest, which first writes everything to its images. It fails if QEMU has ended before.
 	Quit(ctx context.Context, uuid string) error
-	// AttachDisks gives disks on shared storage to a process that waits for their guest.
-	AttachDisks(ctx context.Context, uuid string, disks []string) error
+	// Disown makes sure that a guest which has moved away keeps its files on shared storage when its old process here ends. It fails if
+	// that process has such a file on one of its devices.
+	Disown(ctx context.Context, uuid string) error
 	// Destroy, Undefine and DeleteImage succeed if there is nothing to do.
 	Destroy(ctx context.Context, uuid string) error
 	Undefine(ctx context.Context, uuid string) error

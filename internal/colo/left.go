@@ -2,6 +2,7 @@ package colo
 
 import (
 	"context"
+	"fmt"
 
 	"ftagent/internal/ft"
 )
@@ -67,15 +68,28 @@ func (h *Secondaries) release(ctx context.Context, g ft.Guest) error {
 		if err != nil {
 			return err
 		}
-		return NewPrimary(m).putAway(ctx, def.Guest().Shared)
+		if err := NewPrimary(m).putAway(ctx, def.Guest().Shared); err != nil {
+			return err
+		}
+		return h.o.Hypervisor.Disown(ctx, g.UUID)
 	})
+}
+
+// mayEnd prepares the end of a secondary's process. It fails if that would take files away from a guest that has left this process.
+func (h *Secondaries) mayEnd(ctx context.Context, g ft.Guest) error {
+	err := h.release(ctx, g)
+	if err == nil || h.o.Hypervisor.Disown(ctx, g.UUID) == nil { // its QEMU may hang, and have none
+		return nil
+	}
+	return fmt.Errorf("the old process of %s on %s is not ended, because libvirt would take its files on shared storage away from the guest: %w", g.Name, h.o.Host, err)
 }
 
 // putAway takes the disks on shared storage away from a guest that has gone on elsewhere. If somebody resumed what it has left, a
 // second guest would write to them.
 func (p *Primary) putAway(ctx context.Context, disks []ft.SharedDisk) error {
-	if len(disks) == 0 {
-		return nil
+	g, err := p.q.graph(ctx)
+	if err != nil {
+		return err
 	}
 	found, err := p.q.devices(ctx)
 	for _, k := range disks {
@@ -91,8 +105,17 @@ func (p *Primary) putAway(ctx context.Context, disks []ft.SharedDisk) error {
 			err = p.q.put(ctx, d, placeholderOf(image))
 		}
 		if err == nil {
-			err = p.q.sweep(ctx, image)
+			err = p.q.sweep(ctx, g.tree(image)...)
 		}
 	}
 	return err
+}
+
+// tree returns a node and all that are below it, parents first.
+func (g graph) tree(node string) []string {
+	all := []string{node}
+	for _, e := range g.below(node) {
+		all = append(all, g.tree(g.name(e.Child))...)
+	}
+	return all
 }

@@ -2,8 +2,11 @@ package colo
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/qemusim"
@@ -71,4 +74,62 @@ func TestWhatAGuestHasLeftIsACopy(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The process that a guest has left is ended only when the guest keeps its files on shared storage. The world checks that.
+func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
+	order := func(from, to ft.HostID) func(*testing.T, *world) error {
+		return func(t *testing.T, w *world) error {
+			o := mirrorOrder(from, to)
+			o.Pair.Primary = &ft.Half{Domain: "web", Host: "x", UUID: guestUUID}
+			_, err := w.carry(t.Context(), t, o, false)
+			return err
+		}
+	}
+	for name, ends := range map[string]func(*testing.T, *world) error{
+		"the guest comes back": func(t *testing.T, w *world) error { return w.swap(t.Context(), t, "x", "p") },
+		"the copy moves":       order("p", "y"),
+		"the pair ends":        order("p", ""),
+		"the copy is made again": func(t *testing.T, w *world) error {
+			r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
+			for _, s := range []ft.Suspension{{By: "ann@x", Until: time.Now().Add(time.Hour)}, {By: "ann@x"}} {
+				if err := w.engine(t, "x").Suspend(t.Context(), r, s); err != nil {
+					return err
+				}
+			}
+			return order("", "p")(t, w)
+		},
+	} {
+		for _, refused := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, libvirt refuses: %v", name, refused), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := leaves(t, onShared(1))
+					p, left := w.hosts["p"], w.primary()
+					if refused {
+						p.Fail["disown"] = errors.New("no space left on device")
+					}
+					err := ends(t, w)
+					if stays := p.dom() != nil && p.qemu() == left; stays != refused || err != nil && !refused {
+						t.Errorf("%v, the process stays: %v", err, stays)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A process that hangs is ended all the same if it has no such files.
+func TestWhatAGuestHasLeftHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := leaves(t, onShared(1))
+		p := w.hosts["p"]
+		if err := p.halves.Settle(t.Context(), guestUUID); err != nil {
+			t.Fatal(err)
+		}
+		w.primary().Fail["query-status"] = "no answer"
+		err := p.halves.Drop(t.Context(), ft.COLORequest{Term: 3, By: "x", Pair: "web", UUID: guestUUID, Generation: p.mark().COLO.Generation})
+		if err != nil || p.dom() != nil {
+			t.Errorf("%v, %+v: want it ended", err, p.dom())
+		}
+	})
 }

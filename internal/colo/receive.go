@@ -58,8 +58,8 @@ func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs 
 	return false, nil
 }
 
-// await makes the copy's process wait for the guest's memory. If the process has already received some, it is
-// restarted.
+// await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
+// shared storage, it is restarted.
 func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
@@ -69,13 +69,13 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 		return err
 	}
 	by := client{a.Peer, a.Named}
-	if st.Run != "inmigrate" || st.Migrate != "" && st.Migrate != "none" || len(def.Guest().Shared) > 0 {
-		if _, err := h.renew(ctx, g, by); err != nil {
+	if st.Run != "inmigrate" || st.Migrate != "" && st.Migrate != "none" || len(def.Guest().Shared)+len(a.Attach) > 0 {
+		if _, err := h.renew(ctx, g, by, a.Attach...); err != nil {
 			return err
 		}
 	}
 	if err = h.invite(ctx, a, g, def); err != nil && len(a.Attach) > 0 {
-		_, err2 := h.renew(ctx, g, by) // it may have some of the disks
+		_, err2 := h.renew(ctx, g, by) // without the disks on shared storage
 		err = errors.Join(err, err2)
 	}
 	return err
@@ -83,11 +83,6 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 
 // invite gives the copy's process what it needs for the guest's memory, and makes it listen.
 func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, def Definition) error {
-	if len(a.Attach) > 0 {
-		if err := h.o.Hypervisor.AttachDisks(ctx, a.UUID, a.Attach); err != nil {
-			return refuse(ft.RefusedDisk, "%s cannot attach the disks of %s that are on shared storage: %v", h.o.Host, g.Name, err)
-		}
-	}
 	creds, authz := "", ""
 	if a.Peer != "" {
 		creds, authz = serverCredentials, serverPeer

@@ -415,6 +415,9 @@ func (h *Secondaries) over(ctx context.Context, r ft.COLORequest, work func(cont
 // not an error.
 func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
+		if err := h.mayEnd(ctx, g); err != nil {
+			return err
+		}
 		h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Msg("secondary is ended")
 		defer h.used.end(g.Pair.COLO.Ports)
 		return h.remove(ctx, r.UUID)

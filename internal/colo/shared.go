@@ -10,8 +10,8 @@ import (
 )
 
 // Disks on storage that both hosts use are not copied. The process that waits on the other host does not have them:
-// libvirt would take away the guest's access to their files when that process ends. It gets them only when the guest moves there, if they
-// are no such files. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
+// libvirt would take away the guest's access to their files when that process ends. It gets them only when the guest moves there: see
+// receive.go and left.go. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
 // notice when the other half is lost.
 
 // lobby names the node behind that export.

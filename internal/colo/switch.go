@@ -87,30 +87,15 @@ func (e *Engine) of(ctx context.Context, r ft.COLORequest) (*orderRun, error) {
 	return t, nil
 }
 
-// byHand returns the commands that live-migrate a guest with disks on shared storage.
-func (t *orderRun) byHand(to ft.HostID) string {
-	guest, copied := t.def.Guest().Name, ""
-	if m := t.mark.COLO; m.Copied() > 0 {
-		copied = " --copy-storage-all --migrate-disks " + strings.Join(m.Order[:min(m.Copied(), len(m.Order))], ",")
-	}
-	return fmt.Sprintf("type ftctl unprotect %s, then on %s virsh migrate --live --p2p --persistent --undefinesource%s %s qemu+tls://%s/system, then ftctl protect %s",
-		t.mark.Name, t.Engine.o.Host, copied, guest, to, guest)
-}
-
-// attachable returns the guest's disks on shared storage, which the process of its copy needs for its memory.
+// attachable returns the guest's disks on shared storage, which the process of its copy needs for its memory. A guest without any
+// other is live-migrated by ftctl instead.
 func (t *orderRun) attachable(to ft.HostID) ([]string, error) {
-	m := t.mark.COLO
-	if len(m.Shared) == 0 {
-		return nil, nil
+	if m := t.mark.COLO; len(m.Shared) > 0 && m.Copied() == 0 {
+		guest := t.def.Guest().Name
+		return nil, refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
+			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.mark.Name, t.Engine.o.Host, guest, to)
 	}
-	disks, err := t.def.Attachable()
-	if err == nil && m.Copied() == 0 {
-		err = errors.New("all its disks are on shared storage")
-	}
-	if err != nil {
-		return nil, refuse(ft.RefusedMechanism, "%s cannot be switched: %v: %s", t.mark.Name, err, t.byHand(to))
-	}
-	return disks, nil
+	return t.def.Attachable()
 }
 
 // trade swaps the guest and its copy, from whatever state they are in.

@@ -300,7 +300,7 @@ type COLOArrival struct {
 	Unlike bool      `json:"unlike,omitempty"`
 	Home   *COLOHome `json:"home,omitempty"` // the guest as its user defined it
 	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the copy does not have them, and
-	// needs them for the memory.
+	// needs them for the memory. The names of its other disks are among them, for the order.
 	Attach []string `json:"attach,omitempty"`
 }
 

@@ -133,8 +133,8 @@ func (l libvirt) OpenSession(ctx context.Context, uuid string) (colo.Session, er
 func (libvirt) ReadCOLO(doc string) (colo.Definition, error) { return qemusim.Read(doc) }
 
 // StartWaiting starts a secondary, which then begins to use resources.
-func (l libvirt) StartWaiting(ctx context.Context, uuid string) error {
-	err := l.Host.StartWaiting(ctx, uuid)
+func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
+	err := l.Host.StartWaiting(ctx, uuid, disks...)
 	if c := l.a.building[uuid]; err == nil && c != nil {
 		l.a.s.checkArrival(l.a.host, l.a.s.guest(uuid), c)
 	}

@@ -33,7 +33,7 @@ func TestMutants(t *testing.T) {
 		{name: "an agent that crashes again and again counts anew", broken: Mutants{Crashes: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
 		{name: "writes do not wait for the watchdog", broken: Mutants{Brief: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
 		{name: "writes do not wait for a silent copy", broken: Mutants{Unheld: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
-		{name: "an agent that starts trusts every copy", broken: Mutants{Links: true, Mirrored: true}, want: []Check{checkLacks, checkLeft, checkPromised}, from: 300},
+		{name: "an agent that starts trusts every copy", broken: Mutants{Links: true, Mirrored: true}, want: []Check{checkLacks, checkLeft, checkPromised}, from: 90},
 		{name: "a fence that has failed counts", broken: Mutants{Fenced: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft, checkData}},
 		{name: "disks on shared storage are used while their host may be on", broken: Mutants{Shared: true, Mirrored: true}, want: []Check{checkData}},
 		{name: "a permission to promote never ends", broken: Mutants{Permission: true}, want: []Check{checkStale}},

@@ -9,11 +9,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Attachable returns the disks on shared storage for AttachDisks.
+// Attachable returns the disks on shared storage for StartWaiting.
 func (d Definition) Attachable() (all []string, err error) {
-	if d.Files {
-		return nil, errors.New("its disk is a file")
-	}
 	for _, k := range d.Shared {
 		b, err := json.Marshal(k)
 		if err != nil {
@@ -24,16 +21,20 @@ func (d Definition) Attachable() (all []string, err error) {
 	return all, nil
 }
 
-// AttachDisks attaches disks on shared storage to a process that waits.
-func (h *Host) AttachDisks(ctx context.Context, uuid string, disks []string) error {
+// StartWaiting starts a guest that waits for a migration, with these disks on shared storage.
+func (h *Host) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
+	if len(disks) == 0 {
+		return h.Start(ctx, uuid)
+	}
 	return h.on(ctx, uuid, func(d *Domain) error {
-		if d.QEMU == nil || d.QEMU.Run != "inmigrate" {
-			return errors.New("the process does not wait for a guest")
+		if err := h.call("attach"); err != nil {
+			return err
 		}
+		if d.QEMU != nil || !d.Config.Waits {
+			return errors.New("the guest runs, or would not wait")
+		}
+		h.start(d)
 		for _, doc := range disks {
-			if err := h.call("attach"); err != nil {
-				return err
-			}
 			var k ft.SharedDisk
 			if err := json.Unmarshal([]byte(doc), &k); err != nil {
 				return err
@@ -43,6 +44,35 @@ func (h *Host) AttachDisks(ctx context.Context, uuid string, disks []string) err
 		}
 		return nil
 	})
+}
+
+// Disown makes libvirt leave the files on shared storage alone when a process ends.
+func (h *Host) Disown(ctx context.Context, uuid string) error {
+	return h.on(ctx, uuid, func(d *Domain) error {
+		for _, k := range d.owns {
+			if d.QEMU.Writes(k.Device) {
+				return errors.New("the image is in use")
+			}
+		}
+		if len(d.owns) == 0 {
+			return nil
+		}
+		err := h.call("disown")
+		if err == nil {
+			d.owns = nil
+		}
+		return err
+	})
+}
+
+// restore does what libvirt does with the files of a process that ends. On a host that has lost power it does nothing.
+func (d *Domain) restore() {
+	for _, k := range d.owns {
+		if d.QEMU.crashed == "" && d.QEMU.elsewhere(k.Path) {
+			d.QEMU.wrong("libvirt takes " + k.Path + " away from the guest")
+		}
+	}
+	d.owns = nil
 }
 
 // plugShared attaches a disk on shared storage, if its device is known.

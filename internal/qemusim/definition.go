@@ -16,7 +16,7 @@ type Definition struct {
 	// Arguments means that the disk is given in QEMU's arguments, as the first version did.
 	Arguments bool            `json:",omitempty"`
 	Shared    []ft.SharedDisk `json:",omitempty"`
-	Files     bool            `json:",omitempty"` // these are files, which cannot be attached
+	Files     bool            `json:",omitempty"` // these are files, which libvirt labels
 	Threads   bool            `json:",omitempty"` // its disks use an I/O thread
 	Pinned    bool            `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
 	UEFI      bool            `json:",omitempty"` // its firmware stores variables

@@ -41,6 +41,8 @@ type Domain struct {
 	Live      *Definition // definition that it runs with; nil: it does not run
 	QEMU      *QEMU       // nil: it is shut off
 	Autostart bool
+
+	owns []ft.SharedDisk // libvirt gives these files to root when QEMU ends
 }
 
 // Host adds a host to the world.
@@ -100,6 +102,9 @@ func (h *Host) start(dom *Domain) {
 		h.TPMs[uuid] = "new on " + string(h.Name)
 	}
 	dom.Live, dom.QEMU = &live, begin(h.w, h, live)
+	if live.Files {
+		dom.owns = live.Shared
+	}
 	if h.w.Started != nil {
 		h.w.Started(dom.QEMU)
 	}
@@ -112,6 +117,7 @@ func (h *Host) ends(dom *Domain) {
 		return
 	}
 	if dom.QEMU != nil {
+		dom.restore()
 		for len(dom.QEMU.sessions) > 0 {
 			dom.QEMU.sessions[0].close()
 		}
@@ -443,9 +449,6 @@ func (h *Host) Start(ctx context.Context, uuid string) error {
 		return nil
 	})
 }
-
-// StartWaiting starts a guest that waits for a migration.
-func (h *Host) StartWaiting(ctx context.Context, uuid string) error { return h.Start(ctx, uuid) }
 
 // Destroy ends a guest.
 func (h *Host) Destroy(ctx context.Context, uuid string) error {

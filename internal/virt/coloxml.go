@@ -32,9 +32,8 @@ type COLODefinition struct {
 	storage     sharing
 	sources     string
 	machine     string
-	attach      []string // its disks on shared storage, for another process
-	fixed       []error  // why libvirt cannot attach some of them
-	inArguments bool     // its disk is defined in QEMU's arguments: see coloargs.go
+	all         []libvirtxml.DomainDisk // its disks and drives, with those on shared storage, which d lacks
+	inArguments bool                    // its disk is defined in QEMU's arguments: see coloargs.go
 }
 
 // Guest returns what COLO needs to know about the guest.
@@ -97,7 +96,7 @@ func (g *COLODefinition) readDisks() (errs []error) {
 			errs = append(errs, fmt.Errorf("its disk %s %s", all[i].Target.Dev, why))
 		}
 	}
-	g.d.Devices.Disks, g.sources = disks, sourcesOf(all, g.shared())
+	g.all, g.d.Devices.Disks, g.sources = all, disks, sourcesOf(all, g.shared())
 	for i := range disks {
 		x := &disks[i]
 		if x.Device == "cdrom" || x.Device == "floppy" {

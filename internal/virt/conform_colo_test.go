@@ -82,6 +82,7 @@ func conformCOLO(t *testing.T, p place) {
 	}
 	must("start once more", c.Start(ctx, uuid))
 	twice("destroy", func() error { return c.Destroy(ctx, uuid) })
+	conformSharedDisk(t, c, uuid, image)
 	conformTPM(t, c, uuid)
 	twice("undefine", func() error { return c.Undefine(ctx, uuid) })
 	if _, _, err := c.ReadTPM(ctx, uuid, "2.0", ""); err == nil {
@@ -91,6 +92,39 @@ func conformCOLO(t *testing.T, p place) {
 	if _, err := c.OpenMonitor(ctx, uuid); !errors.Is(err, ErrNoGuest) {
 		t.Errorf("monitor of a guest that is gone: %v, want %v", err, ErrNoGuest)
 	}
+}
+
+// conformSharedDisk starts a guest with a disk that its definition does not have, and takes that away from libvirt.
+func conformSharedDisk(t *testing.T, c *Client, uuid, image string) {
+	ctx := t.Context()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(c.CreateImage(ctx, image, "qcow2", 5<<20))
+	mark := ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vda"}, Disk: coloQuorum, Local: coloImage}
+	must(c.SetPair(ctx, uuid, &ft.PairMark{Name: "virt-test-colo", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &mark}))
+	must(c.StartWaiting(ctx, uuid, `<disk type='file'><driver type='qcow2'/><source file='`+image+`'/><target dev='vda' bus='virtio'/></disk>`))
+	if c.Disown(ctx, uuid) == nil {
+		t.Error("a disk that the guest uses is disowned")
+	}
+	m, err := c.OpenMonitor(ctx, uuid)
+	must(err)
+	defer m.Close()
+	must(m.QMP(ctx, "blockdev-add", map[string]any{"driver": "null-co", "node-name": "nothing"}, nil))
+	must(m.QMP(ctx, "qom-set", map[string]any{"path": "/machine/peripheral/virtio-disk0/virtio-backend", "property": "drive", "value": "nothing"}, nil))
+	must(c.Disown(ctx, uuid))
+	must(c.Disown(ctx, uuid))
+	if doc, err := c.RunningXML(ctx, uuid); err != nil || strings.Count(doc, "ftagent-left-vda") != 1 || !strings.Contains(doc, image) {
+		t.Errorf("%v: want one overlay on the image:\n%s", err, doc)
+	}
+	if doc, err := c.DomainXML(ctx, uuid); err != nil || strings.Contains(doc, "<disk ") {
+		t.Errorf("%v: want no disk at the next start:\n%s", err, doc)
+	}
+	must(c.Destroy(ctx, uuid))
+	must(c.DeleteImage(ctx, image))
 }
 
 // conformTPM replaces the state of a guest's TPM. The guest does not run.

@@ -136,8 +136,11 @@ func (c *Client) Start(ctx context.Context, uuid string) error { return c.start(
 
 // StartWaiting starts a guest whose QEMU waits for a migration (VIR_DOMAIN_START_PAUSED). libvirt sees it as paused by
 // a user. Without the flag it would be "starting up", and a restart of libvirtd would end it. A saved state of an earlier
-// guest is not used (VIR_DOMAIN_START_FORCE_BOOT).
-func (c *Client) StartWaiting(ctx context.Context, uuid string) error {
+// guest is not used (VIR_DOMAIN_START_FORCE_BOOT). The process also gets the disks of COLODefinition.Attachable that are given.
+func (c *Client) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
+	if len(disks) > 0 {
+		return c.startWith(ctx, uuid, disks)
+	}
 	return c.start(ctx, uuid, libvirt.DomainStartPaused|libvirt.DomainStartForceBoot)
 }
 

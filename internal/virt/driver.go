@@ -88,9 +88,10 @@ type calls interface {
 	QEMUDomainAgentCommand(dom libvirt.Domain, command string, timeout int32, flags uint32) (libvirt.OptString, error)
 	DomainDefineXMLFlags(doc string, flags libvirt.DomainDefineFlags) (libvirt.Domain, error)
 	DomainCreateWithFlags(dom libvirt.Domain, flags uint32) (libvirt.Domain, error)
+	DomainCreateXML(doc string, flags libvirt.DomainCreateFlags) (libvirt.Domain, error)
 	DomainDestroyFlags(libvirt.Domain, libvirt.DomainDestroyFlagsValues) error
 	DomainUndefineFlags(libvirt.Domain, libvirt.DomainUndefineFlagsValues) error
-	DomainAttachDeviceFlags(dom libvirt.Domain, device string, flags uint32) error
+	DomainSnapshotCreateXML(dom libvirt.Domain, doc string, flags uint32) (libvirt.DomainSnapshot, error)
 	DomainUpdateDeviceFlags(dom libvirt.Domain, device string, flags libvirt.DomainDeviceModifyFlags) error
 
 	StoragePoolLookupByTargetPath(string) (libvirt.StoragePool, error)

@@ -65,9 +65,22 @@ func (l *nativeLink) over() <-chan struct{} {
 	return l.ended
 }
 
-func (l *nativeLink) DomainDefineXMLFlags(doc string, flags libvirt.DomainDefineFlags) (dom libvirt.Domain, err error) {
+func (l *nativeLink) DomainDefineXMLFlags(doc string, flags libvirt.DomainDefineFlags) (libvirt.Domain, error) {
+	return l.newDomain(func(lv *lib.Connect) (*lib.Domain, error) {
+		return lv.DomainDefineXMLFlags(doc, lib.DomainDefineFlags(flags))
+	})
+}
+
+func (l *nativeLink) DomainCreateXML(doc string, flags libvirt.DomainCreateFlags) (libvirt.Domain, error) {
+	return l.newDomain(func(lv *lib.Connect) (*lib.Domain, error) {
+		return lv.DomainCreateXML(doc, lib.DomainCreateFlags(flags))
+	})
+}
+
+// newDomain makes a call that returns a domain.
+func (l *nativeLink) newDomain(call func(*lib.Connect) (*lib.Domain, error)) (dom libvirt.Domain, err error) {
 	err = l.do(func(lv *lib.Connect) error {
-		d, err := lv.DomainDefineXMLFlags(doc, lib.DomainDefineFlags(flags))
+		d, err := call(lv)
 		if err != nil {
 			return err
 		}
@@ -90,8 +103,14 @@ func (l *nativeLink) DomainUndefineFlags(dom libvirt.Domain, flags libvirt.Domai
 	return l.domain(dom, func(d *lib.Domain) error { return d.UndefineFlags(lib.DomainUndefineFlagsValues(flags)) })
 }
 
-func (l *nativeLink) DomainAttachDeviceFlags(dom libvirt.Domain, device string, flags uint32) error {
-	return l.domain(dom, func(d *lib.Domain) error { return d.AttachDeviceFlags(device, lib.DomainDeviceModifyFlags(flags)) })
+func (l *nativeLink) DomainSnapshotCreateXML(dom libvirt.Domain, doc string, flags uint32) (libvirt.DomainSnapshot, error) {
+	return libvirt.DomainSnapshot{Dom: dom}, l.domain(dom, func(d *lib.Domain) error {
+		s, err := d.CreateSnapshotXML(doc, lib.DomainSnapshotCreateFlags(flags))
+		if err == nil {
+			_ = s.Free() // only frees memory
+		}
+		return err
+	})
 }
 
 func (l *nativeLink) DomainUpdateDeviceFlags(dom libvirt.Domain, device string, flags libvirt.DomainDeviceModifyFlags) error {

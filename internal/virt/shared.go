@@ -135,7 +135,6 @@ func decided(uuid string, m *libvirtxml.DomainMetadata) *ft.COLOMark {
 func (g *COLODefinition) readShared(x *libvirtxml.DomainDisk) (why []string) {
 	d, _ := readDisk(x)
 	g.guest.Shared = append(g.guest.Shared, ft.SharedDisk{Target: d.target, Path: g.storage.file(x), Device: aliasOf(x.Alias)})
-	g.readAttached(x)
 	if x.Device == "lun" {
 		why = append(why, "is passed through (device='lun')")
 	}

@@ -82,36 +82,6 @@ func TestDisksOnSharedStorage(t *testing.T) {
 	}
 }
 
-// The process of a copy gets the shared disks for the moment in which the guest moves there. But libvirt would take files away from the
-// guest when such a process ends.
-func TestAttachableDisks(t *testing.T) {
-	lun := `<disk type='block' device='disk'><source dev='/dev/mapper/lun' index='3'/><backingStore/><target dev='sda' bus='scsi'/><alias name='scsi0'/><address type='drive' unit='4'/></disk>`
-	storage := sharing{paths: []string{"/srv/nfs", "/dev/mapper"}}
-	for name, tt := range map[string]struct{ disk, no string }{
-		"on the network":     {disk: cephDisk},
-		"a block device":     {disk: lun},
-		"a file":             {disk: nfsDisk, no: "its disk vdc is a file on shared storage"},
-		"a shareable file":   {disk: strings.Replace(nfsDisk, "<source", "<shareable/><source", 1)},
-		"on another bus":     {disk: strings.Replace(lun, "'scsi'", "'sata'", 1), no: "its disk sda on shared storage is on the bus sata"},
-		"one of them a file": {disk: lun + nfsDisk, no: "its disk vdc is"},
-	} {
-		g, err := readDefinition(guestWith(t, nil, localDisk+tt.disk), storage)
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		all, err := g.Attachable()
-		if tt.no != "" {
-			if err == nil || !strings.HasPrefix(err.Error(), tt.no) {
-				t.Errorf("%s: %v, want %q", name, err, tt.no)
-			}
-			continue
-		}
-		if err != nil || len(all) != 1 || strings.Contains(all[0], "alias") || strings.Contains(all[0], "index") || strings.Contains(tt.disk, "<address") != strings.Contains(all[0], `unit="4"`) {
-			t.Errorf("%s: %v, %v: want the disk with its address, without what belongs to a process", name, all, err)
-		}
-	}
-}
-
 // The digest of the sources on shared storage changes when libvirt puts a disk elsewhere, and with nothing else. It is the
 // same for a guest that runs and for the definition from which its secondary is made, and is kept in the mark.
 func TestSourcesOnSharedStorage(t *testing.T) {

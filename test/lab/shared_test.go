@@ -41,9 +41,6 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 	if waits := lab(t, "virsh", "host-c", "domblklist", "web"); strings.Contains(waits, sharedImage) || !strings.Contains(waits, coloData) || strings.Contains(images, "qcow2") {
 		t.Errorf("the secondary has open:\n%s\nand its host has %s", waits, images)
 	}
-	if _, errs, code := ftctl(t, p.at, "switch", "web", "--yes"); code == 0 || !strings.Contains(errs, "its disk vda is a file on shared storage") {
-		t.Errorf("switch: exit %d, %s: want it refused with the disk's name", code, errs)
-	}
 	w.goesOn(t)
 
 	last := lastState(w)
@@ -81,40 +78,70 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 	lab(t, "exec", "host-a", "test", "-s", sharedImage)
 }
 
-// A guest has its first disk on shared storage, and another one on its host. It moves to the copy of the second, and back. The process
-// that it has left cannot write to the first any more.
+// A guest has its first disk and one on SATA on shared storage, and another one on its host. It moves to the copy of that, and back. The
+// process that it has left cannot write to the shared disks any more, and libvirt leaves their files alone when that ends, in whatever way.
 func TestSwitchWithASharedDisk(t *testing.T) {
-	const disk = "/run/lab/shared/web.img"
+	const raw = "/run/lab/shared/web.img"
 	p := newCOLOPair(t, "host-b", false)
-	lab(t, "virsh", "host-b", "destroy", "web")
-	t.Cleanup(func() { _ = labErr("exec", "host-a", "rm", "-f", disk) })
-	lab(t, "exec", "host-b", "qemu-img", "convert", "-O", "raw", "/var/lib/libvirt/images/web.qcow2", disk)
-	lab(t, "exec", "host-b", "rm", "/var/lib/libvirt/images/web.qcow2")
-	define(t, "host-b", "web", "--memory", "128", "--serve", coloAddress+"/24", "--machine", "q35", "--shareable", "--disk", disk, "--disk", coloData)
-	serves(t)
+	t.Cleanup(func() { _ = labErr("exec", "host-a", "rm", "-f", raw, sharedImage+".night") })
+	lab(t, "exec", "host-b", "truncate", "-s", "8M", raw)
+	share(t, "--disk", coloData, "--disk", raw)
 	p.own = ownXML(t, "host-b")
 	w := probe(t)
-	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
-	p.mirrored(t, "host-c")
-	for _, way := range [][2]ft.HostID{{"host-b", "host-c"}, {"host-c", "host-b"}, {"host-b", "host-c"}} {
-		from, to := way[0], way[1]
+	owners := func() string { return lab(t, "exec", "host-a", "stat", "-c", "%U", sharedImage, raw) }
+	qemu := owners()
+	if strings.Contains(qemu, "root") {
+		t.Fatalf("libvirt has not given the images to the user of QEMU: %s", qemu)
+	}
+	goesOn := func(after string) {
+		t.Helper()
+		w.goesOn(t)
+		steady(t, w.seen())
+		if now := owners(); now != qemu {
+			t.Fatalf("after %s the images belong to %q, want %q", after, now, qemu)
+		}
+	}
+	switches := func(from, to ft.HostID) {
+		t.Helper()
 		began := time.Now()
 		p.ftctl(t, "switch", "web", "--yes")
 		took := time.Since(began)
 		p.mirrored(t, from)
 		t.Logf("%s to %s: %v, longest silence %d ms", from, to, took.Round(100*time.Millisecond), silence(w, began))
-		w.goesOn(t)
-		steady(t, w.seen())
-		if has := lab(t, "virsh", string(to), "domblklist", "web"); !strings.Contains(has, disk) {
+		goesOn("the switch to " + string(to))
+		if has := lab(t, "virsh", string(to), "domblklist", "web"); !strings.Contains(has, sharedImage) || !strings.Contains(has, raw) {
 			t.Errorf("on %s it has\n%s", to, has)
 		}
-		if left := lab(t, "virsh", string(from), "qemu-monitor-command", "web", `{"execute":"query-block"}`); strings.Contains(left, disk) {
-			t.Errorf("on %s it has left\n%s", from, left)
+		if left := lab(t, "exec", string(from), "sh", "-c", "ls -l /proc/$(cat /run/libvirt/qemu/web.pid)/fd"); strings.Contains(left, "/run/lab/shared") {
+			t.Errorf("on %s it has left open\n%s", from, left)
 		}
 		if now := ownXML(t, to); now != p.own {
 			t.Errorf("on %s its definition has changed:\n%s", to, now)
 		}
 	}
+
+	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
+	p.mirrored(t, "host-c")
+	switches("host-b", "host-c")
+	lab(t, "daemon", "host-b", "restart")
+	lab(t, "exec", "host-b", "sh", "-c", "kill -9 $(cat /run/libvirt/qemu/web.pid)")
+	eventually(t, time.Minute, "another process of the copy", func() error {
+		if has := lab(t, "virsh", "host-b", "domblklist", "web"); strings.Contains(has, "vda") {
+			return errors.New(has)
+		}
+		return labErr("exec", "host-b", "test", "-s", "/run/libvirt/qemu/web.pid")
+	})
+	goesOn("the end of the process that it has left")
+	p.mirrored(t, "host-b")
+	switches("host-c", "host-b")
+	switches("host-b", "host-c")
+
+	p.ftctl(t, "unprotect", "web", "--yes")
+	wantAt(t, homes{"web": "host-c"})
+	lab(t, "virsh", "host-c", "snapshot-create-as", "web", "--disk-only", "--no-metadata", "--diskspec", "vda,file="+sharedImage+".night",
+		"--diskspec", "sdb,snapshot=no", "--diskspec", "sdc,snapshot=no")
+	lab(t, "virsh", "host-c", "blockcommit", "web", "vda", "--active", "--pivot")
+	goesOn("the end of the pair, and a backup")
 }
 
 // A guest whose disks are all on shared storage has no copy. It goes to its second host by a live migration, and back.
