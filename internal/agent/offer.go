@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
@@ -61,7 +62,7 @@ func (h *host) Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
 		has.Port = portOf(h.uri)
 		has.Listens = ports[has.Port]
 	}
-	has.Paths, err = h.paths(ctx, slices.Concat(n.Disks, n.Reads))
+	has.Paths, has.Inodes, err = h.paths(ctx, slices.Concat(n.Disks, n.Reads))
 	note("disks", err)
 	return has, nil
 }
@@ -102,35 +103,40 @@ func portOf(uri string) int {
 // hidden are directories that the packaged service cannot see (ProtectHome in systemd.exec).
 var hidden = []string{"home/", "root/", "run/user/"}
 
-// paths reports for each disk whether its file exists. It leaves out those that this process may not see: libvirt and QEMU
-// may. If a mount hangs, one goroutine stays blocked, and the wait lasts until ctx ends.
-func (h *host) paths(ctx context.Context, disks []ft.DiskNeed) (map[string]bool, error) {
+// paths reports for each disk whether its file exists, and the inodes that are asked for. It leaves out those that this process may not
+// see: libvirt and QEMU may. If a mount hangs, one goroutine stays blocked, and the wait lasts until ctx ends.
+func (h *host) paths(ctx context.Context, disks []ft.DiskNeed) (map[string]bool, map[string]uint64, error) {
 	select {
 	case h.stat <- struct{}{}:
 	case <-ctx.Done():
-		return nil, errors.New("an earlier access to a file has not returned: does a mount hang?")
+		return nil, nil, errors.New("an earlier access to a file has not returned: does a mount hang?")
 	}
-	done := make(chan map[string]bool, 1)
+	there, inodes, done := map[string]bool{}, map[string]uint64{}, make(chan struct{})
 	go func() {
-		there := map[string]bool{}
+		defer close(done)
 		for _, d := range disks {
 			if d.Path == "" {
 				continue
 			}
 			name := strings.TrimPrefix(path.Clean(d.Path), "/")
-			_, err := fs.Stat(h.root, name)
+			info, err := fs.Stat(h.root, name)
 			isHidden := slices.ContainsFunc(hidden, func(dir string) bool { return strings.HasPrefix(name, dir) })
 			if err == nil || errors.Is(err, fs.ErrNotExist) && !isHidden {
 				there[d.Path] = err == nil
 			}
+			if err != nil || d.Inode == 0 {
+				continue
+			}
+			if s, ok := info.Sys().(*syscall.Stat_t); ok {
+				inodes[d.Path] = s.Ino
+			}
 		}
 		<-h.stat
-		done <- there
 	}()
 	select {
-	case there := <-done:
-		return there, nil
+	case <-done:
+		return there, inodes, nil
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		return nil, nil, ctx.Err()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
@@ -42,7 +43,7 @@ func TestOfferOfTheMachine(t *testing.T) {
 	}
 	want := ft.HostOffer{
 		Interfaces: []string{"br0"}, Port: 16514, Listens: true, PortsFree: 62, PortsAll: 64,
-		Paths: map[string]bool{"/srv/a.qcow2": true, "/srv/b.qcow2": false},
+		Paths: map[string]bool{"/srv/a.qcow2": true, "/srv/b.qcow2": false}, Inodes: map[string]uint64{},
 	}
 	if diff := cmp.Diff(got, want); diff != "" {
 		t.Errorf("-got +want:\n%s", diff)
@@ -82,9 +83,18 @@ func TestFilesThatTheAgentMayNotSee(t *testing.T) {
 	for _, p := range []string{"/srv/private/a.iso", "/home/ann/a.iso", "/home/ann/there.iso", "/run/user/1/a.iso", "/root/a.iso", "/srv/a.iso", "/homes/a.iso"} {
 		disks = append(disks, ft.DiskNeed{Path: p})
 	}
-	got, err := h.paths(t.Context(), disks)
+	got, _, err := h.paths(t.Context(), disks)
 	want := map[string]bool{"/home/ann/there.iso": true, "/srv/a.iso": false, "/homes/a.iso": false}
 	if diff := cmp.Diff(got, want); err != nil || diff != "" {
+		t.Errorf("%v (-got +want):\n%s", err, diff)
+	}
+}
+
+// A file on NFS is known by its inode.
+func TestInodesOfDisks(t *testing.T) {
+	h := &host{root: fstest.MapFS{"srv/a": {Sys: &syscall.Stat_t{Ino: 12}}}, stat: make(chan struct{}, 1)}
+	_, got, err := h.paths(t.Context(), []ft.DiskNeed{{Path: "/srv/a", Inode: 7}, {Path: "/srv/b", Inode: 8}})
+	if diff := cmp.Diff(got, map[string]uint64{"/srv/a": 12}); err != nil || diff != "" {
 		t.Errorf("%v (-got +want):\n%s", err, diff)
 	}
 }
@@ -126,14 +136,14 @@ func TestMountThatHangs(t *testing.T) {
 		h := &host{root: stuck{fstest.MapFS{}, hang}, stat: make(chan struct{}, 1)}
 		for _, want := range []string{"deadline", "does a mount hang"} {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			_, err := h.paths(ctx, []ft.DiskNeed{{Path: "/srv/a"}})
+			_, _, err := h.paths(ctx, []ft.DiskNeed{{Path: "/srv/a"}})
 			cancel()
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("error %v, want %q", err, want)
 			}
 		}
 		close(hang)
-		if there, err := h.paths(t.Context(), []ft.DiskNeed{{Path: "/srv/a"}}); err != nil || there["/srv/a"] {
+		if there, _, err := h.paths(t.Context(), []ft.DiskNeed{{Path: "/srv/a"}}); err != nil || there["/srv/a"] {
 			t.Errorf("afterwards: %v, %v", there, err)
 		}
 	})

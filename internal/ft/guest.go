@@ -167,11 +167,12 @@ type Migration struct {
 	ConvergeInitial   int `json:"converge_initial,omitempty"`
 	ConvergeIncrement int `json:"converge_increment,omitempty"`
 
-	Connections int  `json:"connections,omitempty"`  // parallel connections for memory; below 2: one
-	PostCopy    bool `json:"post_copy,omitempty"`    // the migration may be switched to post-copy while it runs
-	TLS         bool `json:"tls,omitempty"`          // encrypts the memory stream
-	CopyStorage bool `json:"copy_storage,omitempty"` // copies disks that are not shared
-	Unsafe      bool `json:"unsafe,omitempty"`       // VIR_MIGRATE_UNSAFE: the operator guarantees that the disks are shared
+	Connections int      `json:"connections,omitempty"`  // parallel connections for memory; below 2: one
+	PostCopy    bool     `json:"post_copy,omitempty"`    // the migration may be switched to post-copy while it runs
+	TLS         bool     `json:"tls,omitempty"`          // encrypts the memory stream
+	CopyStorage bool     `json:"copy_storage,omitempty"` // copies disks that are not shared
+	Shared      []string `json:"shared,omitempty"`       // more disks that are shared: see Reservation
+	Unsafe      bool     `json:"unsafe,omitempty"`       // VIR_MIGRATE_UNSAFE: the operator guarantees that the disks are shared
 	// InQEMU makes QEMU itself handle the guest's packets at the destination, instead of vhost.
 	InQEMU bool `json:"in_qemu,omitempty"`
 	// Resume continues an interrupted post-copy. The other fields are as in the first attempt.

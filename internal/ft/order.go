@@ -184,4 +184,6 @@ type ReservationRequest struct {
 type Reservation struct {
 	DestURI    string `json:"dest_uri"` // URI of its libvirt
 	MigrateURI string `json:"migrate_uri,omitempty"`
+	// Shared names the disks with a DiskNeed.Inode that are the same files on this host.
+	Shared []string `json:"shared,omitempty"`
 }

@@ -74,6 +74,8 @@ type DiskNeed struct {
 	Pool   string `json:"pool,omitempty"` // pool of its volume
 	Copy   bool   `json:"copy,omitempty"` // it is not shared, so a move copies it
 	GiB    int64  `json:"gib,omitempty"`
+	// Inode is set for a file on NFS or the like that nobody has declared shared. It is not copied to a host that has the same one.
+	Inode uint64 `json:"inode,omitempty"`
 	// Optional says that the guest can move without this medium if the destination lacks it.
 	Optional bool `json:"optional,omitempty"`
 }
@@ -108,9 +110,10 @@ type HostOffer struct {
 	HugePages    []HugePages
 	Cells        []int // NUMA cells; nil: not known
 	Pools        []Pool
-	Networks     []string        // active libvirt networks
-	Interfaces   []string        // the host's interfaces, including bridges
-	Paths        map[string]bool // disk paths: true if the file exists
+	Networks     []string          // active libvirt networks
+	Interfaces   []string          // the host's interfaces, including bridges
+	Paths        map[string]bool   // disk paths: true if the file exists
+	Inodes       map[string]uint64 // of those that exist, if DiskNeed.Inode is set
 	// KeepsImages says that existing images are not overwritten: the guest gets a copy here, and has none from before.
 	KeepsImages bool
 	// Listens says whether something listens on Port, to which other hosts' libvirt connects; 0: not

@@ -79,7 +79,7 @@ func (d *Destination) Reserve(ctx context.Context, r ft.ReservationRequest) (ft.
 	if err := Clash(r, guests); err != nil { // the most helpful refusal comes first
 		return ft.Reservation{}, err
 	}
-	list, err := d.judge(ask, r, guests)
+	list, shared, err := d.judge(ask, r, guests)
 	if err != nil {
 		return ft.Reservation{}, refuse(ft.RefusedHypervisor, "%s: %s", d.o.Host, answer(err, answerWithin))
 	}
@@ -91,7 +91,9 @@ func (d *Destination) Reserve(ctx context.Context, r ft.ReservationRequest) (ft.
 	if err := d.reservations.Grant(time.Now(), r, free, guests); err != nil {
 		return ft.Reservation{}, err
 	}
-	return d.o.Reservation, d.reservations.store(d.o.Dir)
+	granted := d.o.Reservation
+	granted.Shared = shared
+	return granted, d.reservations.store(d.o.Dir)
 }
 
 // Keep makes sure that an order has room for the secondary that is about to be made here. Its reservation may have ended,

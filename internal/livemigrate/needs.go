@@ -228,12 +228,16 @@ func (c *checks) disk(d ft.DiskNeed, has ft.HostOffer) {
 			return
 		}
 		c.ok(ft.RefusedDisk, "%s: storage pool %s is active", d.Target, d.Pool)
+	case !looked && d.Inode != 0 && d.Copy:
+		c.fails(ft.RefusedDisk, "%s: it is not known whether %s is the same file here: if all hosts share it, add its directory to libvirt.shared_paths; otherwise let ftagent list that directory", d.Target, d.Path)
 	case !looked:
 		c.warn(ft.RefusedDisk, "%s: it is not known whether %s exists", d.Target, d.Path)
+	case !d.Copy && there && d.Inode != 0 && has.Inodes[d.Path] != d.Inode:
+		c.fails(ft.RefusedDisk, "%s: %s is on shared storage at the source, but another file here: is the same export mounted?", d.Target, d.Path)
 	case !d.Copy && there:
 		c.ok(ft.RefusedDisk, "%s: %s exists", d.Target, d.Path)
 	case !d.Copy:
-		c.fails(ft.RefusedDisk, "%s: %s does not exist here, although the source's libvirt.shared_paths says that it is shared: is it mounted?", d.Target, d.Path)
+		c.fails(ft.RefusedDisk, "%s: %s does not exist here, although it is on shared storage at the source: is it mounted?", d.Target, d.Path)
 	case there && has.KeepsImages:
 		c.fails(ft.RefusedDisk, existing, d.Target, d.Path)
 	case there:

@@ -218,7 +218,7 @@ func TestImagesOfOthersRefuseACopy(t *testing.T) {
 				guests = append(guests, earlier)
 			}
 			n := ft.GuestNeeds{Disks: []ft.DiskNeed{{Target: "vda", Path: image, Copy: true, GiB: 1}}}
-			list, err := r.destinations["dst"].judge(t.Context(), ft.ReservationRequest{Order: o, Needs: &n}, guests)
+			list, _, err := r.destinations["dst"].judge(t.Context(), ft.ReservationRequest{Order: o, Needs: &n}, guests)
 			worst := ft.CheckOK
 			for _, c := range list {
 				if c.Code == ft.RefusedDisk {

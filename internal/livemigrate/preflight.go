@@ -90,6 +90,9 @@ func (e *Executor) needs(ctx context.Context, o ft.Order, g ft.Guest) (*ft.Guest
 	}
 	if o.Pair.Mechanism == ft.MechanismMirror {
 		n.Disks = slices.DeleteFunc(n.Disks, copiedElsewhere)
+		for i, d := range n.Disks { // no copy is made on NFS or the like
+			n.Disks[i].Copy = d.Copy && d.Inode == 0
+		}
 		for i, d := range n.Reads { // a takeover starts the guest with an empty drive
 			n.Reads[i].Optional = d.Optional || d.Medium()
 		}
@@ -120,7 +123,7 @@ func (d *Destination) Checks(ctx context.Context, r ft.ReservationRequest) []ft.
 	short := d.reservations.Short(time.Now(), r, free, guests)
 	d.mu.Unlock()
 	c.verdict(short, "room", "there is room for %s", ft.MiB(Takes(r).MemoryMiB))
-	list, err := d.judge(ctx, r, guests)
+	list, _, err := d.judge(ctx, r, guests)
 	if err != nil {
 		c.fails(ft.RefusedHypervisor, "%s", answer(err, answerWithin))
 	}
@@ -138,10 +141,10 @@ func overlaysOf(disks []ft.DiskNeed) (all []ft.DiskNeed) {
 	return all
 }
 
-// judge compares what the guest needs with what this host has. guests are those of this host.
-func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests []ft.Guest) ([]ft.Check, error) {
+// judge compares what the guest needs with what this host has. guests are those of this host. shared is for ft.Reservation.
+func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests []ft.Guest) (list []ft.Check, shared []string, err error) {
 	if r.Needs == nil {
-		return nil, nil
+		return nil, nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
@@ -153,10 +156,12 @@ func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests
 	}
 	has, err := d.o.Observer.Offer(ctx, asked)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	has.KeepsImages = r.Order.Pair.Mechanism.OneGuest() && !slices.ContainsFunc(guests, func(g ft.Guest) bool { return leftBehind(r.Order, g) })
-	list := JudgeNeeds(d.o.Host, *r.Needs, has)
+	needs := *r.Needs
+	needs.Disks, shared = sharedWith(needs.Disks, has)
+	list = JudgeNeeds(d.o.Host, needs, has)
 	if colo {
 		c := &checks{host: d.o.Host}
 		c.overlays(overlays, has)
@@ -172,5 +177,5 @@ func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests
 			})
 		}
 	}
-	return list, nil
+	return list, shared, nil
 }

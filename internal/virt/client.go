@@ -19,6 +19,7 @@ import (
 	"net"
 	"path"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
@@ -70,6 +71,8 @@ type Client struct {
 
 	fileSystems           map[string]string // by the directory of a pool, as last seen; see room.go
 	statLocal, statShared chan struct{}     // see statFS
+	statfs                func(string, *syscall.Statfs_t) error
+	clusterDirs           sync.Map // by directory: whether it was last seen on a file system of several hosts
 
 	tpm chan struct{} // its one place is taken while a storage pool of a TPM exists: see tpm.go
 }
@@ -109,6 +112,7 @@ func New(o Options) (*Client, error) {
 		pools:    sharing{paths: o.SharedPaths},
 
 		fileSystems: map[string]string{},
+		statfs:      syscall.Statfs,
 		statLocal:   make(chan struct{}, 1),
 		tpm:         make(chan struct{}, 1),
 		statShared:  make(chan struct{}, 1),

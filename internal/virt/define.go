@@ -228,7 +228,7 @@ func (c *Client) inPool(ctx context.Context, image, what string, do func(link, l
 // CreateImage creates an empty image of this size in the storage pool for its directory (virStorageVolCreateXML). It is
 // an error if the image exists.
 func (c *Client) CreateImage(ctx context.Context, image, format string, bytes uint64) error {
-	if c.isForeign(image) {
+	if c.isForeign(ctx, image) {
 		return fmt.Errorf("%s is on storage that other hosts use, too: nothing is created there", image)
 	}
 	allocated := uint64(0)
@@ -280,7 +280,7 @@ func qemuUser(capabilities string) (*libvirtxml.StorageVolumeTargetPermissions, 
 
 // DeleteImage deletes an image (virStorageVolDelete). It is not an error if there is none.
 func (c *Client) DeleteImage(ctx context.Context, image string) error {
-	if c.isForeign(image) {
+	if c.isForeign(ctx, image) {
 		c.o.Log.Warn().Str("image", image).Msg("an image on storage that other hosts use, too, is kept")
 		return nil
 	}

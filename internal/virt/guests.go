@@ -216,7 +216,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		if p := d.mark.pair; p != nil && p.Mechanism == ft.MechanismMirror {
 			g.Disks = append(g.Disks, k.target)
 		}
-		if !pools.disk(k) {
+		if !pools.disk(k) && !c.wasOnClusterFS(pools.fileOf(k)) {
 			local = addSat(local, sizes[k.target])
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -44,6 +45,7 @@ func (c *Client) Migrate(ctx context.Context, m ft.Migration) error {
 		if disks, err = c.disksToCopy(ctx, m.UUID); err != nil {
 			return fmt.Errorf("migrate guest %s: disks: %w", m.UUID, err)
 		}
+		disks = slices.DeleteFunc(disks, func(target string) bool { return slices.Contains(m.Shared, target) })
 	}
 	flags, params := migrateArgs(m, disks)
 	transient, err := isTransient(ctx, k, dom)

@@ -196,9 +196,10 @@ func TestMigrateCopiesLocalDisksOnly(t *testing.T) {
 	for _, code := range []uint32{3, 38} {
 		t.Run(fmt.Sprint("pools: libvirt error ", code), func(t *testing.T) { migrateCopies(t, code) })
 	}
+	t.Run("the destination has the same file", func(t *testing.T) { migrateCopies(t, 3, "vdd") })
 }
 
-func migrateCopies(t *testing.T, noPools uint32) {
+func migrateCopies(t *testing.T, noPools uint32, shared ...string) {
 	doc := readTestdata(t, "web.xml")
 	synctest.Test(t, func(t *testing.T) {
 		var args []byte
@@ -208,11 +209,11 @@ func migrateCopies(t *testing.T, noPools uint32) {
 		c := start(t, d)
 		c.o.SharedPaths = []string{"/srv/shared"}
 		c.pools.paths = c.o.SharedPaths
-		if err := c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x", CopyStorage: true}); err != nil {
+		if err := c.Migrate(t.Context(), ft.Migration{UUID: uuidN(1), DestURI: "x", CopyStorage: true, Shared: shared}); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		for target, want := range map[string]bool{"vda": true, "vdb": false, "vdc": false, "vdd": true, "sda": true, "sdb": false, "sdc": false} {
+		for target, want := range map[string]bool{"vda": true, "vdb": false, "vdc": false, "vdd": len(shared) == 0, "sda": true, "sdb": false, "sdc": false} {
 			if got := bytes.Contains(args, stringParam(nil, "migrate_disks", target)); got != want {
 				t.Errorf("disk %s: copied %v, want %v", target, got, want)
 			}

@@ -31,13 +31,15 @@ func (c *Client) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) 
 		return ft.GuestNeeds{}, fmt.Errorf("guest %s: %w", g.Name, err)
 	}
 	for _, d := range known.dom.disks {
-		need := ft.DiskNeed{Target: d.target, Path: d.path, Pool: d.pool}
-		if d.pool != "" {
-			need.Path = pools.volume(d.pool, d.volume)
-		}
+		need := ft.DiskNeed{Target: d.target, Path: pools.fileOf(d), Pool: d.pool}
 		if !d.network {
 			need.GiB = clamp(ceilDiv(known.sizes[d.target], 1<<30))
 			need.Copy = !pools.disk(d)
+		}
+		if need.Copy && c.onClusterFS(ctx, need.Path) {
+			if need.Inode, err = c.inode(ctx, need.Path); err != nil {
+				return ft.GuestNeeds{}, fmt.Errorf("other hosts cannot check whether they see the same disk %s; if they do, add its directory to libvirt.shared_paths: %w", d.target, err)
+			}
 		}
 		if !need.Copy && c.onLocalFS(ctx, d) {
 			n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerLocalDisk, Name: d.target})

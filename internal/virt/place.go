@@ -151,7 +151,7 @@ func isMissing(file string) bool {
 	select {
 	case is := <-missing:
 		return is
-	case <-time.After(clusterWithin):
+	case <-time.After(statWithin):
 		return false
 	}
 }

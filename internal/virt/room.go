@@ -2,6 +2,7 @@ package virt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"strings"
@@ -32,37 +33,43 @@ func (c *Client) freshen(ctx context.Context, pool *ft.Pool, dir string) {
 // statWithin is long for a file system that works at all, and short compared with the time between two reports.
 const statWithin = time.Second
 
-// statFS asks one directory at a time, so that a mount that hangs blocks one thread, not one per poll. Shared
-// directories, which hang with their server, do not delay the others.
+// statFS asks a directory for its file system, unless another one is being asked. Shared directories, which hang with their server, do
+// not delay the others.
 func (c *Client) statFS(ctx context.Context, dir string, shared bool) (s syscall.Statfs_t, ok bool) {
 	turn := c.statLocal
 	if shared {
 		turn = c.statShared
 	}
-	select {
-	case turn <- struct{}{}:
-	default:
+	if len(turn) > 0 {
 		return s, false
 	}
-	ctx, cancel := context.WithTimeout(ctx, statWithin)
+	s, err := inTurn(ctx, turn, statWithin, dir, c.statfs)
+	return s, err == nil
+}
+
+var errMountHangs = errors.New("no answer: does a mount hang?")
+
+// inTurn asks the kernel about one path at a time, so that a mount that hangs blocks one thread, not one per poll.
+func inTurn[T any](ctx context.Context, turn chan struct{}, limit time.Duration, name string, ask func(string, *T) error) (none T, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	done := make(chan *syscall.Statfs_t, 1)
+	select {
+	case turn <- struct{}{}:
+	case <-ctx.Done():
+		return none, errMountHangs
+	}
+	var answer T
+	done := make(chan error, 1)
 	go func() {
-		s := new(syscall.Statfs_t)
-		if syscall.Statfs(dir, s) != nil {
-			s = nil
-		}
+		err := ask(name, &answer)
 		<-turn
-		done <- s
+		done <- err
 	}()
 	select {
-	case got := <-done:
-		if got == nil {
-			return s, false
-		}
-		return *got, true
+	case err := <-done:
+		return answer, err
 	case <-ctx.Done():
-		return s, false
+		return none, errMountHangs
 	}
 }
 

@@ -9,8 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"syscall"
-	"time"
 
 	"ftagent/internal/ft"
 
@@ -21,62 +19,29 @@ import (
 // A mirrored guest may have disks on storage that other hosts use, too. They are not copied. Which ones these are is
 // decided when the pair is made, and recorded in its mark.
 
-// clusterFS are the file systems that several hosts mount at the same time, by the magic numbers in the kernel's
-// linux/magic.h: NFS, CephFS, GFS2, OCFS2, GPFS, CIFS, SMB2.
-var clusterFS = map[uint32]bool{
-	0x6969: true, 0x00C36400: true, 0x01161970: true, 0x7461636F: true, 0x47504653: true, 0xFF534D42: true, 0xFE534D42: true,
-}
-
-const (
-	// clusterWithin limits the question which file system a disk is on.
-	clusterWithin = time.Second
-	// clusterAgain is the time until it is asked again, if somebody else is asking.
-	clusterAgain = 50 * time.Millisecond
-)
-
 // ReadCOLO is the function of that name, with what is known about this host's storage.
 func (c *Client) ReadCOLO(doc string) (*COLODefinition, error) {
 	c.mu.Lock()
 	s := c.pools
 	c.mu.Unlock()
-	s.onCluster = c.onClusterFS
+	s.onCluster = func(file string) bool { return c.onClusterFS(context.Background(), file) }
 	return readDefinition(doc, s)
 }
 
-// onClusterFS reports whether a file is on a file system that several hosts mount.
-func (c *Client) onClusterFS(file string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), clusterWithin)
-	defer cancel()
-	for file != "" && !strings.HasPrefix(file, "/dev/") {
-		if s, ok := c.statFS(ctx, path.Dir(file), true); ok {
-			return clusterFS[uint32(s.Type)]
-		}
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(clusterAgain):
-		}
-	}
-	return false
-}
-
 // isForeign reports whether an image is on storage that other hosts use, too. ftagent creates and deletes nothing there.
-func (c *Client) isForeign(image string) bool {
+func (c *Client) isForeign(ctx context.Context, image string) bool {
 	c.mu.Lock()
 	s := c.pools
 	c.mu.Unlock()
-	return s.path(image) || c.onClusterFS(image)
+	return s.path(image) || c.onClusterFS(ctx, image)
 }
 
 // Identity returns what tells a file or block device from others with the same path on other hosts: the number of its
 // inode, or the key that libvirt's storage pool has for a volume.
 func (c *Client) Identity(ctx context.Context, file string) (string, error) {
 	if !strings.HasPrefix(file, "/dev/") {
-		var s syscall.Stat_t
-		if err := syscall.Stat(file, &s); err != nil {
-			return "", fmt.Errorf("%s: %w", file, err)
-		}
-		return fmt.Sprintf("inode %d", s.Ino), nil
+		n, err := c.inode(ctx, file)
+		return fmt.Sprintf("inode %d", n), err
 	}
 	key := ""
 	err := c.inPool(ctx, file, "look for volume", func(lv link, p libvirt.StoragePool) error {
@@ -99,7 +64,7 @@ func (g *COLODefinition) isShared(x *libvirtxml.DomainDisk) bool {
 	if d.network {
 		return ok && isRemote(x.Source.Network)
 	}
-	return ok && (g.storage.disk(d) || g.storage.onCluster != nil && g.storage.onCluster(d.path))
+	return ok && (g.storage.disk(d) || g.storage.onCluster != nil && g.storage.onCluster(g.storage.file(x)))
 }
 
 // isRemote reports whether a server on the network serves a disk, not a process of this host.

@@ -14,7 +14,8 @@ import (
 //   - its path is below one of Options.SharedPaths, or below the target of
 //     such a pool.
 //
-// Every other disk counts as local: a mount that we were not told about is copied or refused, never skipped.
+// A file on NFS or the like counts as shared, too, but only if the other host has the same one: see clusterfs.go. Every other disk is
+// local.
 type sharing struct {
 	paths []string
 	pools map[string]bool // by name; true: shared
@@ -41,6 +42,14 @@ func (s sharing) volume(pool, name string) string {
 		return ""
 	}
 	return path.Join(s.targets[pool], name)
+}
+
+// fileOf returns the path of a disk on this host, as far as volume does.
+func (s sharing) fileOf(d disk) string {
+	if d.pool != "" {
+		return s.volume(d.pool, d.volume)
+	}
+	return d.path
 }
 
 func (s sharing) disk(d disk) bool {

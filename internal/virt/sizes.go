@@ -16,7 +16,7 @@ const sizesTimeout = 2 * time.Second
 // an incoming copy.
 const sizesAgain = 5 * time.Second
 
-// measure queries outdated disk sizes and pools (virConnectGetAllDomainStats with VIR_DOMAIN_STATS_BLOCK and NOWAIT, on
+// measure queries outdated disk sizes, pools and file systems (virConnectGetAllDomainStats with VIR_DOMAIN_STATS_BLOCK and NOWAIT, on
 // a visit, because this asks each QEMU). Values that cannot be queried now stay as they were.
 func (c *Client) measure(ctx context.Context, all []seen, found []*cached) {
 	type job struct {
@@ -54,6 +54,16 @@ func (c *Client) measure(ctx context.Context, all []seen, found []*cached) {
 	if pools {
 		if _, err := c.readPools(ctx); err != nil {
 			c.o.Log.Warn().Err(err).Msg("storage pools are not known")
+		}
+	}
+	c.mu.Lock()
+	storage := c.pools
+	c.mu.Unlock()
+	for _, j := range due {
+		for _, d := range j.f.dom.disks {
+			if !storage.disk(d) {
+				c.onClusterFS(ctx, storage.fileOf(d)) // for wasOnClusterFS
+			}
 		}
 	}
 }
