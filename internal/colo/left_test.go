@@ -9,17 +9,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
 )
 
 // leaves returns a world in which the guest has moved from p to x. The agent of p was stopped at that moment.
-func leaves(t *testing.T, d qemusim.Definition) *world {
+func leaves(t *testing.T) *world {
 	t.Helper()
-	w := newWorld(t, d)
-	w.Shared = map[string]bool{lunImage: true}
-	if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
-		t.Fatal(err)
-	}
+	w := mirroredOnShared(t)
 	p := w.hosts["p"]
 	p.Answers = func(context.Context) error {
 		if w.hosts["x"].mark().Role == ft.RolePrimary {
@@ -58,8 +53,7 @@ func TestWhatAGuestHasLeftIsACopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := onShared(1)
-				w := leaves(t, d)
+				d, w := onShared(1), leaves(t)
 				if err := before(t, w); err != nil {
 					t.Fatal(err)
 				}
@@ -103,7 +97,7 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 		for _, refused := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, libvirt refuses: %v", name, refused), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					w := leaves(t, onShared(1))
+					w := leaves(t)
 					p, left := w.hosts["p"], w.primary()
 					if refused {
 						p.Fail["disown"] = errors.New("no space left on device")
@@ -121,7 +115,7 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 // A process that hangs is ended all the same if it has no such files.
 func TestWhatAGuestHasLeftHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := leaves(t, onShared(1))
+		w := leaves(t)
 		p := w.hosts["p"]
 		if err := p.halves.Settle(t.Context(), guestUUID); err != nil {
 			t.Fatal(err)

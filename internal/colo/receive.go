@@ -3,6 +3,7 @@ package colo
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"ftagent/internal/ft"
 )
@@ -59,7 +60,7 @@ func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs 
 }
 
 // await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
-// shared storage, it is restarted.
+// shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
 func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
@@ -69,7 +70,8 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 		return err
 	}
 	by := client{a.Peer, a.Named}
-	if st.Run != "inmigrate" || st.Migrate != "" && st.Migrate != "none" || len(def.Guest().Shared)+len(a.Attach) > 0 {
+	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
+	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
 		if _, err := h.renew(ctx, g, by, a.Attach...); err != nil {
 			return err
 		}

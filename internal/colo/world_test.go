@@ -50,6 +50,8 @@ type world struct {
 	told func() error
 	// late is how many answers about secondaries that were made come too late.
 	late int
+	// slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
+	slow func(ft.COLOArrival) bool
 	over int    // the leader said that no copy up to this generation may be started
 	lost string // what the watch reports about the primary's secondary
 	// silent hosts answer nobody; severed lists hosts whose connections were severed.
@@ -219,6 +221,10 @@ func (w *world) engine(t *testing.T, at ft.HostID) *Engine {
 			}
 			a.Named = a.Named && !w.hosts[at].older && !w.hosts[a.By].older
 			there, err := h.Receive(ctx, a)
+			if w.slow != nil && w.slow(a) {
+				time.Sleep(10 * time.Second)
+				return ft.COLOLanding{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+			}
 			there.Named = there.Named && !w.hosts[at].older
 			return there, err
 		},
