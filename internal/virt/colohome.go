@@ -3,6 +3,7 @@ package virt
 import (
 	"context"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -56,16 +57,38 @@ var graphics = regexp.MustCompile(`<graphics(?:\s+\w+='[^']*')*`)
 
 // DefinedAsSecondary reports whether the definition for a guest's next start has that of its user in its metadata.
 func (c *Client) DefinedAsSecondary(ctx context.Context, uuid string) (bool, error) {
-	doc, err := c.DomainXML(ctx, uuid)
+	h, err := c.Home(ctx, uuid)
 	if err != nil {
 		return false, err
 	}
-	m, err := readMetadata(doc)
+	m, err := readMetadata(h.Definition)
 	if err != nil {
 		return false, err
 	}
 	home, err := readHome(m)
 	return home != nil, err
+}
+
+// withoutWaiting returns the definition of a running guest without what its process has because it was started as a secondary. A transient
+// guest has no other definition, and with that it would only wait at its next start.
+func withoutWaiting(doc string) (string, error) {
+	if !strings.Contains(doc, homeSpace) {
+		return doc, nil
+	}
+	var g COLODefinition
+	if err := g.d.Unmarshal(doc); err != nil {
+		return "", fmt.Errorf("domain xml: %w", err)
+	}
+	m, err := readMetadata(doc)
+	if err != nil {
+		return "", err
+	}
+	kept, err := without(m, homeSpace)
+	if err = errors.Join(err, g.takeArguments()); err != nil {
+		return "", err
+	}
+	g.d.Metadata = &libvirtxml.DomainMetadata{XML: kept}
+	return g.d.Marshal()
 }
 
 // readHome reads the element from a domain's metadata; nil if there is none.

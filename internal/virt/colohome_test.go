@@ -72,3 +72,34 @@ func TestGoHomeWritesOnlyAGroupThatIsThere(t *testing.T) {
 		})
 	}
 }
+
+// A transient guest that has come to a secondary's process is not that secondary, although libvirt has no other definition of it.
+func TestATransientGuestThatHasMoved(t *testing.T) {
+	own := guestWith(t, nil, localDisk)
+	g, err := ReadCOLO(own)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := g.Mark()
+	m.Generation = 1
+	doc, err := g.Secondary(ft.PairMark{Name: "web", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, COLO: &m}, &ft.COLOHome{Definition: own}, "br-colo", "10.0.0.2", testPorts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for persistent, secondary := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			const procGetAutostart = 15
+			d := migrating(nil)
+			d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, uint32(persistent))} })
+			d.set(procGetAutostart, func([]byte) reply { return reply{payload: u32(nil, 0)} })
+			d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, doc)} })
+			c := start(t, d)
+			if is, err := c.DefinedAsSecondary(t.Context(), uuidN(1)); err != nil || is != secondary {
+				t.Errorf("persistent %d: a secondary: %v, %v", persistent, is, err)
+			}
+			if h, err := c.Home(t.Context(), uuidN(1)); err != nil || strings.Contains(h.Definition, "-incoming") != secondary || !strings.Contains(h.Definition, markSpace) {
+				t.Errorf("persistent %d: %v, its definition is %s", persistent, err, h.Definition)
+			}
+		})
+	}
+}

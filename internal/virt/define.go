@@ -81,6 +81,9 @@ func (c *Client) Home(ctx context.Context, uuid string) (h ft.COLOHome, err erro
 		h.Definition, err = lv.DomainGetXMLDesc(dom, flags)
 		return err
 	})
+	if err == nil && h.Transient {
+		h.Definition, err = withoutWaiting(h.Definition)
+	}
 	return h, err
 }
 
