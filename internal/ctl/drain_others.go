@@ -12,20 +12,14 @@ import (
 // leaving returns the plan for the guests on hosts that neither a drain nor a switch moves: those in no pair, and the
 // primaries of replicated pairs. With check it is not kept. An older leader does not know such plans, so the plan is nil.
 func (a *app) leaving(ctx context.Context, c Cluster, hosts []ft.HostID, check bool) (*ft.Plan, error) {
-	for began := time.Now(); ; {
-		plan, err := c.Propose(ctx, ft.PlanRequest{Leave: &ft.LeaveWish{Hosts: hosts, Check: check}, By: a.o.By})
-		switch {
-		case err == nil:
-			return &plan, nil
-		case ft.UnknownField(err) == "leave":
-			return nil, nil
-		case !strings.Contains(err.Error(), "not settled") || time.Since(began) > settlesWithin:
-			return nil, err
-		}
-		if err := sleep(ctx, lookEvery); err != nil {
-			return nil, err
-		}
+	plan, err := proposeSettled(ctx, c, ft.PlanRequest{Leave: &ft.LeaveWish{Hosts: hosts, Check: check}, By: a.o.By})
+	switch {
+	case err == nil:
+		return &plan, nil
+	case ft.UnknownField(err) == "leave":
+		return nil, nil
 	}
+	return nil, err
 }
 
 // emigrate migrates those guests away, and returns the ones that stay.

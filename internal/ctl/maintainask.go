@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -130,7 +129,7 @@ func (m *maintain) insist(ctx context.Context, step func() error) error {
 	told := ""
 	for began := time.Now(); ; {
 		err := step()
-		waits := err != nil && strings.Contains(err.Error(), "not settled") && time.Since(began) < m.waitMax()
+		waits := unsettled(err) && time.Since(began) < m.waitMax()
 		if err == nil || ctx.Err() != nil || !waits && !leaderAway(err) {
 			return err
 		}

@@ -29,7 +29,7 @@ func anotherProcess(is ft.Protecting) error {
 
 // pass migrates a guest, so that it can then be protected while it runs.
 func (p *protecting) pass(ctx context.Context, cl Cluster, is ft.Protecting) error {
-	plan, err := cl.Propose(ctx, ft.PlanRequest{Migrate: p.migrate, By: p.o.By})
+	plan, err := proposeSettled(ctx, cl, ft.PlanRequest{Migrate: p.migrate, By: p.o.By})
 	if ft.UnknownField(err) != "" {
 		return &failure{exitRefused, "the leader's ftagent is too old to migrate a guest first; nothing was changed", "upgrade it, or use --restart"}
 	}

@@ -312,7 +312,7 @@ func (a *app) unprotect(ctx context.Context, pair string, how carry, dry bool) e
 		}
 		return done(" (already)")
 	}
-	plan, err := cl.Propose(ctx, ft.PlanRequest{Unprotect: pair, By: a.o.By})
+	plan, err := proposeSettled(ctx, cl, ft.PlanRequest{Unprotect: pair, By: a.o.By})
 	if err != nil {
 		return err
 	}

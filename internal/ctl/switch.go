@@ -172,9 +172,6 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 	return stay, nil
 }
 
-// settlesWithin is how long a switch waits for hosts that have just come or gone.
-const settlesWithin = 30 * time.Second
-
 func (a *app) tradeOne(ctx context.Context, cl Cluster, p ft.PairLine) (v ft.FailoverView, err error) {
 	err = a.pastPlan(ctx, cl, func() error {
 		v, err = cl.StartFailover(ctx, ft.FailoverRequest{Pair: p.Name, Switch: true, By: a.o.By, Reason: "switch"})
@@ -228,7 +225,7 @@ func says(err error, parts ...string) bool {
 // moment that it may serve.
 func settles(err error, since time.Duration) bool {
 	soon := inPlan(err) || says(err, "its secondary is missing", "it is unknown, not protected", ft.ErrSuperseded.Error())
-	return says(err, "not settled") && since <= settlesWithin || soon && since <= pairWithin
+	return unsettled(err) && since <= settlesWithin || soon && since <= pairWithin
 }
 
 func (p *page) traded(v ft.FailoverView) {

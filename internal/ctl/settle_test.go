@@ -1,0 +1,50 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// settling is a cluster whose leader makes no plan before a certain time.
+type settling struct {
+	*fake
+	at time.Time
+}
+
+func (s settling) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+	if time.Now().Before(s.at) {
+		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Text: "no plan is made from a view that is not settled: hosts came or went less than 2s ago"}
+	}
+	return s.fake.Propose(ctx, r)
+}
+
+// A command for one guest waits for a host that has just come back, but not for ever.
+func TestCommandsWaitForASettledView(t *testing.T) {
+	tests := []struct {
+		args  string
+		after time.Duration
+		code  int
+	}{
+		{"unprotect web --yes", 5 * time.Second, 0},
+		{"unprotect web --yes", time.Hour, exitRefused},
+		{"protect web --migrate host-b --dry-run", 5 * time.Second, 0},
+		{"protect web --migrate host-b --dry-run", time.Hour, exitRefused},
+	}
+	for _, tt := range tests {
+		t.Run(tt.args+" after "+tt.after.String(), func(t *testing.T) {
+			inTime(t, func(t *testing.T) {
+				c := settling{protects(), time.Now().Add(tt.after)}
+				c.protecting.Restart, c.protecting.Migrate = true, "host-b"
+				c.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismCOLO}}
+				got := ftctl(t.Context(), c, strings.Fields(tt.args)...)
+				if got.code != tt.code || strings.Contains(got.stderr, "not settled") != (tt.code != 0) {
+					t.Errorf("%+v, want exit code %d", got, tt.code)
+				}
+			})
+		})
+	}
+}
