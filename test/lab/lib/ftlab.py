@@ -49,6 +49,15 @@ def console(host, guest):
     return f"{DIR}/host/{host}/log/libvirt/qemu/{guest}.console"
 
 
+# An emulated CPU is slow. The first line keeps the kernel from taking that for a fault. The others leave out self-tests,
+# calibration and parts that no lab guest uses, which take almost half of a boot.
+CMDLINE = (
+    "console=ttyS0 quiet nowatchdog rcupdate.rcu_cpu_stall_suppress=1 no_timer_check "
+    "mitigations=off nokaslr cryptomgr.notests noreplace-smp lpj=4000000 init_on_alloc=0 lsm=capability audit=0 "
+    "initcall_blacklist=slab_sysfs_init,crypto_kdf108_init,tracer_init_tracefs,trace_eval_init,init_kprobe_trace"
+)
+
+
 def domain_xml(name, memory_mib=96, vcpus=1, pair=None, role=None, mechanism="replicated", nic_mbps=0, images=(), append="", bridge=False, machine="pc", uefi=False, threads=0, initrd="initrd", second_nic=None, tpm=False):
     """Returns the XML of a guest. Its UUID and MAC address are derived from its name.
 
@@ -105,9 +114,9 @@ def domain_xml(name, memory_mib=96, vcpus=1, pair=None, role=None, mechanism="re
     <type arch='x86_64' machine={quoteattr(machine)}>hvm</type>
     <kernel>/run/lab/guest/vmlinuz</kernel>
     <initrd>/run/lab/guest/{escape(initrd)}</initrd>
-    <cmdline>console=ttyS0 quiet mitigations=off nokaslr nowatchdog rcupdate.rcu_cpu_stall_suppress=1 {escape(append)}</cmdline>
+    <cmdline>{CMDLINE} {escape(append)}</cmdline>
   </os>
-  <features><acpi/><tcg><tb-cache unit='MiB'>16</tb-cache></tcg></features>
+  <features><acpi/><tcg><tb-cache unit='MiB'>128</tb-cache></tcg></features>
   <cpu mode='custom' match='exact' check='none'><model fallback='forbid'>qemu64</model></cpu>
   <on_poweroff>destroy</on_poweroff>
   <on_reboot>restart</on_reboot>
