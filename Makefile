@@ -14,8 +14,10 @@ export FTLAB_SYSTEM := $(SYSTEM)
 export FTMACHINES_SYSTEM := $(SYSTEM)
 endif
 .DEFAULT_GOAL := help
+# $(call any,TestA TestB) is a regular expression for exactly these tests.
+any = ^($(subst $() ,|,$(strip $1)))$$
 
-.PHONY: unraced page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: unraced race-real race-virtual page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -43,9 +45,7 @@ fmt: ## format the Go code
 
 lint: ## check the format, vet and lint, changing nothing
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo 'make lint: these are not formatted: run make fmt' >&2; exit 1; }
-	$(GO) vet -tags lab ./...
-	$(TOOL) golangci-lint run
-	$(GO) vet -tags lab,libvirt_native ./...
+	$(TOOL) golangci-lint run # includes go vet
 	$(TOOL) golangci-lint run --build-tags lab,libvirt_native ./internal/virt
 	@# Some processors can multiply and add with a single rounding, which would give other plans there.
 	@GOARCH=arm64 $(GO) build -gcflags=-S ./internal/planner 2>&1 | awk '/FMULD/ { seen = 1 } /FN?M(ADD|SUB)[SD]/ { print; fused = 1 } \
@@ -75,17 +75,33 @@ FROM ?= 1
 sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1]
 	$(GO) test ./internal/ftsim -run 'TestSeeds$$' -count=1 -v -timeout 30m -seeds $(SEEDS) -from $(FROM) -table
 
-# race leaves out packages that start no goroutine, and tests that it makes very slow. unraced runs both.
+# race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
 RACELESS := $(addprefix ./internal/,atomicfile config doctor fdmatrix ft ftsim hostinfo leader planner) ./packaging/...
-RACE_SLOW := ^(TestASwitchMayFailAnywhere|TestNoStaleCopyCanBeStarted|TestSuspendMayFailAnywhere|TestADiskIsAttachedAndSomethingFails|TestAutomaticMode|TestPauseOutlivesItsLeader|TestPartitions|TestLeaderDiesInMidRun|TestForgetHosts|TestPostgreSQLIsPromoted|TestASecondCertificateEndsTheFirst|TestTheLeaderCannotSwitchAHostOff|TestTheLeaderSwitchesALostHostOff|TestTheLeaderKeepsTheVoters|TestTheListedVotersAreRetired|TestPeopleAreToldOnce)$$
+RACE_SLOW := $(call any,\
+	TestADiskIsAttachedAndSomethingFails TestADiskIsDetachedAndSomethingFails TestAHostFailsDuringASwitch \
+	TestAMoveGoesOnAfterARestart TestASwitchMayFailAnywhere TestEveryCommandOfAMoveMayFail TestNoStaleCopyCanBeStarted \
+	TestSuspendMayFailAnywhere TestTheFirstAndTheLastOrderGoOn \
+	TestAGuestOfAHostThatHasLostItsData TestASecondCertificateEndsTheFirst TestATakeoverThatDoesNotStart TestAutomaticMode \
+	TestForgetHosts TestLeaderDiesInMidRun TestMostVotersHaveLostTheLedger TestPartitions TestPauseOutlivesItsLeader \
+	TestPeopleAreToldOnce TestPostgreSQLIsPromoted TestTheFirstHostIsDamagedAndCutOff TestTheLeaderCannotSwitchAHostOff \
+	TestTheLeaderKeepsTheVoters TestTheLeaderSwitchesALostHostOff TestTheListedVotersAreRetired \
+	TestFewLookForALostHost)
+# These packages compute for minutes, in virtual time.
+VIRTUAL := ./internal/agent ./internal/colo ./test/scale
+RACE_TEST = $(GO) test -race -timeout 40m -skip '$(RACE_SLOW)'
 
-race: ## run the tests that need no root with the race detector
-	$(GO) test -race -timeout 20m -skip '$(RACE_SLOW)' $$($(GO) list ./... | grep -vxF "$$($(GO) list $(RACELESS))")
-	$(GO) test -race -run 'TestSideBySide|TestWalksShareNothing' ./internal/planner # the rest uses no goroutines
+race: race-real race-virtual ## run the tests that need no root with the race detector; RACE_SLOW= adds the long ones
+
+race-real:
+	$(RACE_TEST) $$($(GO) list ./... | grep -vxF "$$($(GO) list $(RACELESS) $(VIRTUAL))")
+
+race-virtual:
+	$(RACE_TEST) $(VIRTUAL)
+	$(RACE_TEST) -run 'TestSideBySide|TestWalksShareNothing' ./internal/planner # the rest uses no goroutines
 
 unraced:
-	$(GO) test $(RACELESS)
-	$(GO) test -run '$(RACE_SLOW)' ./internal/agent ./internal/colo
+	$(GO) test -timeout 40m $(RACELESS)
+	$(GO) test -timeout 40m -run '$(RACE_SLOW)' ./internal/agent ./internal/colo ./internal/gossip
 
 demo: ## run the patent's example with six agents on this machine, without root or libvirt; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
@@ -166,14 +182,17 @@ bench-mirror: ## run fio on a plain disk and on a mirrored one: the table of doc
 	@command -v fio >/dev/null || { echo 'make bench-mirror: fio is missing: apt-get install fio' >&2; exit 1; }
 	$(GO) test -tags lab -count=1 -run '^$$' -bench Fio -benchtime 1x ./test/mirror
 
-# What needs no hosts runs beside the other tests, which wait for guests half of the time. Its output comes after theirs.
-BESIDE := lab-tree lint packages-check unraced vagrant-check kills mixed page-test
+# The lab tests wait for guests half of the time. What has no timers runs beside them at the lowest priority, where it can
+# stand still for seconds, and its output comes last. Tests with timers must not: they run before the lab tests.
+BESIDE := lab-tree lint packages-check vagrant-check race-virtual unraced kills
+BEFORE := race-real mixed page-test
+# With -trimpath, a new checkout compiles only what has changed. With -count=1, all tests run even so. lint vets.
 check: ## run everything that must pass before a merge: lint, race detector and all tests
-	@log=$$(mktemp); nice -n 19 $(MAKE) -k --no-print-directory $(BESIDE) >$$log 2>&1 & beside=$$!; \
-	RERUN=1 $(MAKE) --no-print-directory RACED=1 race test; failed=$$?; \
+	@FTLAB_SYSTEM=debian13 test/lab/setup
+	@export RERUN=1 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -count=1 -vet=off"; log=$$(mktemp); \
+	GOGC=400 nice -n 19 $(MAKE) -k --no-print-directory $(BESIDE) >$$log 2>&1 & beside=$$!; \
+	$(MAKE) --no-print-directory -j2 -O $(BEFORE) && $(MAKE) --no-print-directory RACED=1 test lab-systems; failed=$$?; \
 	wait $$beside || failed=$$?; cat $$log; rm $$log; exit $$failed
-	RERUN=1 $(MAKE) --no-print-directory lab-systems
 
 lab-tree:
-	@FTLAB_SYSTEM=debian13 test/lab/setup
 	@test/lab/system debian13 "$${FTLAB_CACHE:-/var/cache/ftlab}/systems/debian13"

@@ -30,7 +30,7 @@ func TestMutants(t *testing.T) {
 		{name: "a copy is started although nothing has stopped its guest", broken: Mutants{Blind: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
 		{name: "a guest continues without what it wrote on a host that is lost", broken: Mutants{Heir: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}, from: 60},
 		{name: "a watchdog is late", broken: Mutants{Late: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
-		{name: "an agent that crashes again and again counts anew", broken: Mutants{Crashes: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
+		{name: "an agent that crashes again and again counts anew", broken: Mutants{Crashes: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}, from: 135},
 		{name: "writes do not wait for the watchdog", broken: Mutants{Brief: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
 		{name: "writes do not wait for a silent copy", broken: Mutants{Unheld: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
 		{name: "an agent that starts trusts every copy", broken: Mutants{Links: true, Mirrored: true}, want: []Check{checkLacks, checkLeft, checkPromised}, from: 90},

@@ -131,7 +131,7 @@ func eventually(t testing.TB, within time.Duration, what string, try func() erro
 		select {
 		case <-ctx.Done():
 			fatalf(t, "%s: not within %v: %v", what, within, err)
-		case <-time.After(100 * time.Millisecond):
+		case <-time.After(max(100*time.Millisecond, time.Since(began)/30)): // a try starts programs, which slows the guests
 		}
 	}
 }

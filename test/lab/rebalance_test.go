@@ -61,8 +61,8 @@ func TestDrainRack(t *testing.T) {
 	after(t, before, homes{"vm-2s": "host-d", "vm-4s": "host-a"})
 }
 
-// The patent's second example (Fig. 5, 8 and 9), with real live migrations. It runs last: its guests have other sizes,
-// so all of them are started anew.
+// The patent's second example (Fig. 5, 8 and 9), with real live migrations. Its guests have other sizes, so all of them
+// are started anew.
 func TestMoveExample(t *testing.T) {
 	before := placed(t, "move")
 	if before.Summary.Compliant != 4 || before.Summary.NonCompliant != 2 {
