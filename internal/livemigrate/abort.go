@@ -2,6 +2,7 @@ package livemigrate
 
 import (
 	"context"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -46,4 +47,19 @@ func (e *Executor) abort(ctx context.Context, uuid string) bool {
 		e.o.Log.Warn().Err(err).Str("uuid", uuid).Msg("libvirt refused to abort the migration: trying again")
 	}
 	return err == nil
+}
+
+// abortWithin is how long libvirt may take to end a migration. It gives a silent destination up after 30 s.
+const abortWithin = time.Minute
+
+// beingAborted describes a migration that is being aborted. accepted is when libvirt accepted that, if it has.
+//
+// libvirt waits for ever for a guest to pause if the abort comes just as QEMU pauses it for the switch-over. Another pause
+// ends that wait. But libvirt also waits for a frozen destination, and then the guest would stay paused: an operator decides.
+func beingAborted(why *ft.Refusal, accepted time.Time) string {
+	text := "being aborted: " + why.Detail
+	if !accepted.IsZero() && time.Since(accepted) > abortWithin {
+		text += `; libvirt has accepted the abort but does not end the migration: see "An abort does not end" in troubleshooting.md`
+	}
+	return text
 }

@@ -1,6 +1,7 @@
 package livemigrate
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -117,5 +118,39 @@ func TestAbort(t *testing.T) {
 				t.Errorf("status %+v, want aborted", s)
 			}
 		})
+	})
+}
+
+// deaf is a hypervisor that accepts an abort, and goes on.
+type deaf struct{ Hypervisor }
+
+func (deaf) AbortJob(context.Context, string) error { return nil }
+
+func TestAnAbortThatDoesNotEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.executor.o.Hypervisor = deaf{r.hosts["src"]}
+		defer r.run()()
+		r.hosts["dst"].Next(virtsim.Script{Stall: true})
+		if _, err := r.executor.Take(t.Context(), order()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		if _, err := r.executor.Abort(t.Context(), abortOf("p-1/1.1", 3)); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []bool{false, true} {
+			time.Sleep(40 * time.Second)
+			synctest.Wait()
+			if s := r.status("p-1/1.1"); s.Phase != ft.OrderMigrating || strings.Contains(s.Detail, "does not end the migration") != want {
+				t.Errorf("status %+v, want it said that libvirt does not end it: %v", s, want)
+			}
+		}
+		if err := r.hosts["src"].AbortJob(t.Context(), "uuid-vm-1s"); err != nil {
+			t.Fatal(err)
+		}
+		if s := r.ended("p-1/1.1"); s.Code != ft.RefusedAborted || s.Detail != "aborted: the leader (lead) asked for it" {
+			t.Errorf("status %+v, want aborted", s)
+		}
 	})
 }

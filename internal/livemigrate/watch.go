@@ -21,7 +21,7 @@ func (e *Executor) watch(ctx context.Context, o ft.Order, ended <-chan error) er
 	uuid := o.Pair.Secondary.UUID
 	tick := time.NewTicker(progressEvery)
 	defer tick.Stop()
-	aborted := false
+	var aborted time.Time // when libvirt accepted the abort
 	for {
 		select {
 		case <-ctx.Done():
@@ -50,8 +50,10 @@ func (e *Executor) watch(ctx context.Context, o ft.Order, ended <-chan error) er
 			e.halt(o, why)
 		}
 		if r, _ := e.get(o.ID); r.Stop != nil {
-			e.note(o.ID, func(r *Record) { r.Status.Detail = "being aborted: " + r.Stop.Detail })
-			aborted = aborted || e.abort(ctx, uuid)
+			e.note(o.ID, func(r *Record) { r.Status.Detail = beingAborted(r.Stop, aborted) })
+			if aborted.IsZero() && e.abort(ctx, uuid) {
+				aborted = time.Now()
+			}
 		}
 	}
 }

@@ -121,6 +121,13 @@ func TestMigrationFoundAgainFromDisk(t *testing.T) {
 func TestAbortInMidMigration(t *testing.T) {
 	slowly(t, "--bandwidth", "1MiB/s")
 	underWay(t)
+	// An abort that meets the end of another migration can hang in libvirt: see docs/troubleshooting.md.
+	eventually(t, time.Minute, "the other moves done", func() error {
+		if s := planRun(t).Run.Summary(); s.Done != 3 {
+			return fmt.Errorf("%+v", s)
+		}
+		return nil
+	})
 	began := time.Now()
 	cancelAll(t)
 	m := ended(t, time.Minute)
