@@ -24,7 +24,7 @@ func TestOldAndNewHosts(t *testing.T) {
 	lab(t, "guests", "clear")
 	t.Cleanup(func() { lab(t, "guests", "clear") })
 	define(t, "host-a", "old-p", "--memory", "96", "--nic-mbps", "100", "--pair", "old", "--role", "primary")
-	define(t, "host-c", "old-s", "--memory", "96", "--nic-mbps", "100", "--pair", "old", "--role", "secondary", "--append", "lab.check=8,50")
+	define(t, "host-c", "old-s", "--memory", "96", "--nic-mbps", "100", "--pair", "old", "--role", "secondary", "--append", "lab.check=8,200")
 	p := &coloPair{at: "host-a"}
 	p.settled(t)
 

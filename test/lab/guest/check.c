@@ -1,7 +1,7 @@
 /* check MIB PAUSE_MS: finds memory that a migration lost.
  *
  * Eight words of every page of MIB MiB are rewritten in every pass with a value that depends on the pass and
- * the place, after the value of the pass before has been verified. PAUSE_MS is slept after each 256 KiB, which
+ * the place, after the value of the pass before has been verified. PAUSE_MS is slept after each MiB, which
  * keeps the processor idle while writes go on all the time, during a migration too. After each pass
  * "PASSES LOST_WORDS" is put into the file /status, where init finds it. */
 #include <stdint.h>
@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { STRIDE = 64, CHUNK = 32768 }; /* words */
+enum { STRIDE = 64, CHUNK = 131072 }; /* words */
 
 static uint64_t value(uint64_t pass, uint64_t i) { return pass * 1000003 + i; }
 
