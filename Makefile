@@ -88,7 +88,9 @@ RACE_SLOW := $(call any,\
 	TestFewLookForALostHost)
 # These packages compute for minutes, in virtual time.
 VIRTUAL := ./internal/agent ./internal/colo ./test/scale
-RACE_TEST = $(GO) test -race -timeout 40m -skip '$(RACE_SLOW)'
+# The arithmetic of TLS handshakes shares no memory, and takes a third of the time if the race detector watches it.
+RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
+RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 40m -skip '$(RACE_SLOW)'
 
 race: race-real race-virtual ## run the tests that need no root with the race detector; RACE_SLOW= adds the long ones
 
@@ -184,13 +186,13 @@ bench-mirror: ## run fio on a plain disk and on a mirrored one: the table of doc
 
 # The lab tests wait for guests half of the time. What has no timers runs beside them at the lowest priority, where it can
 # stand still for seconds, and its output comes last. Tests with timers must not: they run before the lab tests.
-BESIDE := lab-tree lint packages-check vagrant-check race-virtual unraced kills
-BEFORE := race-real mixed page-test
+BESIDE := lab-tree lint packages-check vagrant-check race-virtual page-test unraced kills
+BEFORE := race-real mixed
 # With -trimpath, a new checkout compiles only what has changed. With -count=1, all tests run even so. lint vets.
 check: ## run everything that must pass before a merge: lint, race detector and all tests
 	@FTLAB_SYSTEM=debian13 test/lab/setup
 	@export RERUN=1 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath -count=1 -vet=off"; log=$$(mktemp); \
-	GOGC=400 nice -n 19 $(MAKE) -k --no-print-directory $(BESIDE) >$$log 2>&1 & beside=$$!; \
+	GOGC=400 .ci/idle $(MAKE) -k --no-print-directory $(BESIDE) >$$log 2>&1 & beside=$$!; trap 'kill -- -$$beside' INT TERM; \
 	$(MAKE) --no-print-directory -j2 -O $(BEFORE) && $(MAKE) --no-print-directory RACED=1 test lab-systems; failed=$$?; \
 	wait $$beside || failed=$$?; cat $$log; rm $$log; exit $$failed
 

@@ -152,6 +152,9 @@ func TestBrowser(t *testing.T) {
 					if title := eval[string](ctx, t, "document.title"); title == "taken" {
 						t.Error("a name has run as a script")
 					}
+					if test.name == "thousand" && (width != 360 || light != "dark") {
+						return // axe-core needs half a minute for this page, which has the style of the others
+					}
 					for _, finding := range axe(ctx, t) {
 						t.Error(finding)
 					}
