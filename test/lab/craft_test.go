@@ -123,8 +123,8 @@ func TestAbortInMidMigration(t *testing.T) {
 	underWay(t)
 	// An abort that meets the end of another migration can hang in libvirt: see docs/troubleshooting.md.
 	eventually(t, time.Minute, "the other moves done", func() error {
-		if s := planRun(t).Run.Summary(); s.Done != 3 {
-			return fmt.Errorf("%+v", s)
+		if rv := planRun(t); rv.Run.Summary().Done != 3 {
+			return fmt.Errorf("%+v", rv.Run.Moves)
 		}
 		return nil
 	})
