@@ -16,6 +16,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/virtsim"
 )
 
 // A cluster of the released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
@@ -180,6 +181,14 @@ func (c *cluster) lose(leader string) {
 	n, h := c.migrations(), c.busiest()
 	c.must(older, "drain", h, "--yes", "--wait=false")
 	c.until("a migration begins", func() bool { return c.migrations() > n })
+	for _, p := range c.status().Pairs { // a move does not begin without an answer from its primary's host
+		if p.Primary.Host == ft.HostID("host-"+leader) && p.Secondary != nil && p.Secondary.Host == ft.HostID(h) {
+			c.until(p.Name+" migrates", func() bool {
+				_, running, err := c.machines[strings.TrimPrefix(h, "host-")].Job(c.t.Context(), guest(p.Name+"s", nil, ft.Resources{}).UUID)
+				return running || errors.Is(err, virtsim.ErrNoGuest)
+			})
+		}
+	}
 	c.stop(leader, syscall.SIGKILL)
 	c.until("the plan ends under another leader", func() bool {
 		s := c.status()
