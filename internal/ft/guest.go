@@ -106,6 +106,11 @@ type Guest struct {
 	// COLO is the health of a half of a COLO pair or a mirrored guest; nil for other guests, and until its
 	// QEMU was queried.
 	COLO *COLOHealth `json:"colo,omitempty"`
+	// Unready is why the host of a mirrored guest's replica could not start the guest now; empty: it could.
+	Unready string `json:"unready,omitempty"`
+	// NoLink names the bridges and interfaces of the host that a half of a mirrored or COLO pair needs, and that have no
+	// link.
+	NoLink []string `json:"no_link,omitempty"`
 	// Promotion is, for the secondary of a replicated pair, the program with which its host would promote
 	// it. Empty: there is none.
 	Promotion string `json:"promotion,omitempty"`

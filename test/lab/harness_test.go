@@ -4,6 +4,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,8 +20,9 @@ import (
 	"ftagent/internal/ft"
 )
 
-// dir is the state directory of the tests' own lab. A lab that a user has running is left alone.
-const dir = "/run/ftlab-test"
+// dir is the state directory of the tests' own lab. A lab that a user has running is left alone. Runs with different
+// FTLAB_TEST_DIR can go side by side.
+var dir = cmp.Or(os.Getenv("FTLAB_TEST_DIR"), "/run/ftlab-test")
 
 var hosts = []ft.HostID{"host-a", "host-b", "host-c", "host-d", "host-e", "host-f"}
 
