@@ -171,6 +171,12 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 		return err // the leader allowed it to continue there, and also ends this half
 	}
 	l, by := t.copyLink(m.Generation, there.COLOPlace), client{there.Peer, there.Named}
+	if t.mark.Role == ft.RoleSecondary { // handed over: the guest may run there, and only retake brings it back
+		if !a.Sent {
+			return t.retake(ctx, a, refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.mark.Name, t.Engine.o.Host))
+		}
+		return t.follow(ctx, a, l, back, by)
+	}
 	if !a.Sent {
 		if err = t.rejoin(ctx, l); err == nil {
 			err = t.sendMemory(ctx, l, back, by)
@@ -274,7 +280,7 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by
 }
 
 // stay keeps the guest and its copy here after its memory could not be sent. The QEMU at the other end has exited
-// because of that; if it has the memory nevertheless, it is restarted.
+// because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
 func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
