@@ -92,8 +92,10 @@ type State struct {
 }
 
 // Undone returns the state after a batch of actions was interrupted. next is the state that the batch
-// belonged to. What may have been sent stays recorded; everything else is decided again.
+// belonged to. What may have been sent stays recorded, in the term of that batch: the next Step would otherwise take it for
+// the memory of an earlier term, and drop it. Everything else is decided again.
 func (s State) Undone(next State) State {
+	s = s.in(next.Term)
 	s.Of, s.Sent, s.Aborted = next.Of, next.Sent, next.Aborted
 	s.Promoted, s.Halts = next.Promoted, next.Halts
 	return s
