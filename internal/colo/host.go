@@ -13,6 +13,11 @@ type Session interface {
 	Monitor
 	// Events returns the events from now on. The channel is closed when the session ends.
 	Events(ctx context.Context) (<-chan ft.QMPEvent, error)
+	// Suspended reports whether the guest's owner has paused it, and Suspend pauses it in that way.
+	Suspended(ctx context.Context) (bool, error)
+	Suspend(ctx context.Context) error
+	// Unplug takes a process that its guest has left off the network, for good.
+	Unplug(ctx context.Context) error
 	Close()
 }
 

@@ -27,7 +27,26 @@ func (h *Secondaries) settle(ctx context.Context, g ft.Guest) error {
 	if err := h.keep(ctx, g); err != nil {
 		return err
 	}
+	if err := h.unplug(ctx, g); err != nil {
+		h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still has its network interfaces")
+	}
 	return h.release(ctx, g)
+}
+
+// unplug takes a process that its guest has left off the network: its interfaces have the guest's addresses.
+func (h *Secondaries) unplug(ctx context.Context, g ft.Guest) error {
+	if !g.State.Active() {
+		return nil
+	}
+	s, err := h.o.Hypervisor.OpenSession(ctx, g.UUID)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if st, err := Ask(ctx, s); err != nil || st.Run != "postmigrate" {
+		return err
+	}
+	return s.Unplug(ctx)
 }
 
 // keep redefines a guest that has moved away as a copy. If somebody starts it here, its process only waits.

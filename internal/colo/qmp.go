@@ -12,7 +12,7 @@ import (
 
 // Monitor is the QMP monitor of one QEMU, through libvirt (virDomainQemuMonitorCommand). args and reply may be nil. A
 // *ft.QMPError means that QEMU refused the command. After any other error it is unknown whether the command was carried
-// out.
+// out. libvirt carries out `cont` itself (virDomainResume), so the guest also gets its interfaces and its leases.
 type Monitor interface {
 	QMP(ctx context.Context, command string, args, reply any) error
 }

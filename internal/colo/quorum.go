@@ -220,8 +220,23 @@ func (q qemu) fillAs(ctx context.Context, g graph, disk int) error {
 	return q.do(ctx, "blockdev-del", args{"node-name": holder})
 }
 
-// goOn resumes a guest, but never on a placeholder.
+// goOn resumes a guest, but never on a placeholder. One that its owner has paused only gets its disks back.
 func (q qemu) goOn(ctx context.Context) error {
+	if err := q.refill(ctx); err != nil {
+		return err
+	}
+	suspended, err := q.suspended(ctx)
+	switch {
+	case err != nil:
+		return err
+	case suspended:
+		return q.back(ctx)
+	}
+	return q.resume(ctx)
+}
+
+// refill replaces the placeholders in all quorums of a paused guest.
+func (q qemu) refill(ctx context.Context) error {
 	g, err := q.graph(ctx)
 	if err != nil {
 		return err
@@ -232,13 +247,10 @@ func (q qemu) goOn(ctx context.Context) error {
 			held = append(held, disk)
 		}
 	}
-	if len(held) > 0 {
-		err = q.inMain(ctx, func() error { return q.fills(ctx, held) })
+	if len(held) == 0 {
+		return nil
 	}
-	if err != nil {
-		return err
-	}
-	return q.resume(ctx)
+	return q.inMain(ctx, func() error { return q.fills(ctx, held) })
 }
 
 func (q qemu) fills(ctx context.Context, disks []int) error {

@@ -133,6 +133,9 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 		}
 	}
 	if !a.Sent && t.mark.Role == ft.RolePrimary {
+		if err := t.unlessSuspended(ctx); err != nil && !sending(st.Migrate) { // else there is something to roll back
+			return err
+		}
 		if a.Attach, err = t.attachable(to); err != nil {
 			return err
 		}
@@ -184,6 +187,9 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	}
 	if err == nil {
 		err = t.whole() // the guest is paused, so no more writes can fail
+	}
+	if err == nil && t.mark.Role == ft.RolePrimary {
+		err = t.unlessSuspended(ctx) // while its memory was sent
 	}
 	if err = errors.Join(err, t.p.q.sweep(ctx, l.id(hailing))); err != nil {
 		return t.stay(ctx, a, err)
@@ -301,7 +307,7 @@ func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error 
 		if err != nil {
 			return undecided(why, err) // it might continue there, too
 		}
-		err2 = t.p.q.goOn(ctx)
+		err2 = t.takeBack(ctx)
 	}
 	if err2 != nil {
 		return undecided(why, err2)
@@ -395,7 +401,7 @@ func (t *orderRun) retake(ctx context.Context, a ft.COLOArrival, why error) erro
 		t.log.Error().Err(err).Msg("the guest comes back without its copy")
 		return asRefusal(why)
 	}
-	if err := t.p.q.goOn(ctx); err != nil {
+	if err := t.takeBack(ctx); err != nil {
 		return undecided(why, err)
 	}
 	t.keepVariables(ctx, l)

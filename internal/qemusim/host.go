@@ -215,7 +215,7 @@ func (d *Domain) guest() ft.Guest {
 		g.State = ft.GuestPaused
 	case d.QEMU.Run == "inmigrate":
 		g.State = ft.GuestIncoming
-	case d.QEMU.Run == "paused" && !half:
+	case d.QEMU.Run == "paused" && !half, d.QEMU.ByOwner:
 		g.State = ft.GuestPaused
 	default: // libvirt shows a paused half as one at a checkpoint
 		g.State = ft.GuestRunning

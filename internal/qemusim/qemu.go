@@ -50,6 +50,7 @@ type QEMU struct {
 	crashed string
 	serial  uint64 // no two processes have the same
 
+	cpus
 	blocks
 	packets
 	migration
@@ -264,7 +265,7 @@ func (q *QEMU) become(run string) {
 			q.wrong("a second guest writes to " + k.Path)
 		}
 	}
-	q.Run = run
+	q.Run, q.ByOwner = run, q.ByOwner && run != "running"
 	q.host.changed()
 }
 

@@ -190,11 +190,34 @@ func conformMonitor(t *testing.T, c *Client, uuid string) {
 			t.Fatalf("no event %s", want)
 		}
 	}
+	conformPauses(t, m)
 	m.Close()
 	for range events { // closed with the monitor
 	}
 	if err := m.QMP(t.Context(), "query-status", nil, nil); err == nil {
 		t.Error("a closed monitor answers")
+	}
+}
+
+// conformPauses tells a pause by the guest's owner from one through the monitor. The guest runs.
+func conformPauses(t *testing.T, m *Monitor) {
+	ctx := t.Context()
+	qmp := func(command string) func() error { return func() error { return m.QMP(ctx, command, nil, nil) } }
+	for i, step := range []struct {
+		do                 func() error
+		running, suspended bool
+	}{
+		{qmp("cont"), true, false}, {qmp("stop"), false, false}, {qmp("cont"), true, false},
+		{func() error { return m.Suspend(ctx) }, false, true}, {qmp("stop"), false, true}, {qmp("cont"), true, false},
+	} {
+		var is struct {
+			Running bool `json:"running"`
+		}
+		err := errors.Join(step.do(), m.QMP(ctx, "query-status", nil, &is))
+		suspended, err2 := m.Suspended(ctx)
+		if err = errors.Join(err, err2); err != nil || is.Running != step.running || suspended != step.suspended {
+			t.Errorf("step %d: running %v, suspended %v, %v: want %v, %v", i, is.Running, suspended, err, step.running, step.suspended)
+		}
 	}
 }
 

@@ -89,6 +89,8 @@ type calls interface {
 	DomainDefineXMLFlags(doc string, flags libvirt.DomainDefineFlags) (libvirt.Domain, error)
 	DomainCreateWithFlags(dom libvirt.Domain, flags uint32) (libvirt.Domain, error)
 	DomainCreateXML(doc string, flags libvirt.DomainCreateFlags) (libvirt.Domain, error)
+	DomainSuspend(libvirt.Domain) error
+	DomainResume(libvirt.Domain) error
 	DomainDestroyFlags(libvirt.Domain, libvirt.DomainDestroyFlagsValues) error
 	DomainUndefineFlags(libvirt.Domain, libvirt.DomainUndefineFlagsValues) error
 	DomainSnapshotCreateXML(dom libvirt.Domain, doc string, flags uint32) (libvirt.DomainSnapshot, error)

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 
 	"github.com/digitalocean/go-libvirt"
+	"github.com/rs/zerolog"
 )
 
 // Monitor sends QMP commands to one guest's QEMU through libvirt, on its own connection, so that a QEMU that hangs
@@ -20,6 +21,7 @@ type Monitor struct {
 	k    *conn
 	dom  libvirt.Domain
 	uuid string
+	log  zerolog.Logger
 	wg   sync.WaitGroup
 }
 
@@ -37,7 +39,7 @@ func (c *Client) OpenMonitor(ctx context.Context, uuid string) (*Monitor, error)
 		k.fail(errEnded)
 		return nil, err
 	}
-	return &Monitor{k: k, dom: dom, uuid: uuid}, nil
+	return &Monitor{k: k, dom: dom, uuid: uuid, log: c.o.Log}, nil
 }
 
 // Close ends the connection and its events.
@@ -48,8 +50,15 @@ func (m *Monitor) Close() {
 
 // QMP sends a command (virDomainQemuMonitorCommand). args and reply may be nil. A *ft.QMPError means that QEMU has
 // refused it. After any other error it is not known whether the command was carried out: libvirt or QEMU has not
-// answered in time.
+// answered in time. `cont` is carried out by libvirt: see cpus.go.
 func (m *Monitor) QMP(ctx context.Context, command string, args, reply any) error {
+	if command == contCommand {
+		return m.resume(ctx)
+	}
+	return m.send(ctx, command, args, reply)
+}
+
+func (m *Monitor) send(ctx context.Context, command string, args, reply any) error {
 	text, err := writeQMP(command, args)
 	if err != nil {
 		return err

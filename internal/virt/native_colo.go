@@ -95,6 +95,14 @@ func (l *nativeLink) DomainCreateWithFlags(dom libvirt.Domain, flags uint32) (li
 	return dom, l.domain(dom, func(d *lib.Domain) error { return d.CreateWithFlags(lib.DomainCreateFlags(flags)) })
 }
 
+func (l *nativeLink) DomainSuspend(dom libvirt.Domain) error {
+	return l.domain(dom, (*lib.Domain).Suspend)
+}
+
+func (l *nativeLink) DomainResume(dom libvirt.Domain) error {
+	return l.domain(dom, (*lib.Domain).Resume)
+}
+
 func (l *nativeLink) DomainDestroyFlags(dom libvirt.Domain, flags libvirt.DomainDestroyFlagsValues) error {
 	return l.domain(dom, func(d *lib.Domain) error { return d.DestroyFlags(lib.DomainDestroyFlags(flags)) })
 }

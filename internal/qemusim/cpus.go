@@ -1,0 +1,45 @@
+package qemusim
+
+import "context"
+
+// cpus is what libvirt and QEMU know about who has paused a guest.
+type cpus struct {
+	// ByOwner means that libvirt has paused the guest, as for virsh suspend.
+	ByOwner bool
+	// Unplugged means that nothing that the process sends reaches the network.
+	Unplugged bool
+	autostart bool // it runs as soon as the guest's memory has arrived
+}
+
+// Pause does what virsh suspend does, which is nothing unless the guest runs. The world must be locked.
+func (q *QEMU) Pause() {
+	if q.Run == "running" {
+		q.ByOwner = true
+		q.become("paused")
+	}
+}
+
+// Suspend is Pause for an agent (colo.Session).
+func (q *QEMU) Suspend(ctx context.Context) error { return q.through(ctx, q.Pause) }
+
+// Suspended reports whether libvirt has paused the guest (colo.Session).
+func (q *QEMU) Suspended(ctx context.Context) (is bool, err error) {
+	err = q.through(ctx, func() { is = q.ByOwner })
+	return is, err
+}
+
+// Unplug takes the process off the network for good (colo.Session).
+func (q *QEMU) Unplug(ctx context.Context) error {
+	return q.through(ctx, func() { q.Unplugged = true })
+}
+
+// through makes a call to libvirt.
+func (q *QEMU) through(ctx context.Context, do func()) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	q.w.mu.Lock()
+	defer q.w.mu.Unlock()
+	do()
+	return nil
+}
