@@ -63,11 +63,10 @@ func (g *guard) start(ctx context.Context, guest ft.Guest) {
 		log.Warn().Str("secondary", string(m.Peer.Host)).Msg("this host has booted, but the guest is not started, because its secondary can take over: see ftctl failover")
 		return
 	}
-	if m.Generation > 0 { // it has had a secondary
-		if err := g.mayStart(ctx, guest.UUID, mark); err != nil {
-			log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
-			return
-		}
+	// A guest that has never had a secondary does not wait for a leader, but obeys one.
+	if err := g.mayStart(ctx, guest.UUID, mark); err != nil && m.Generation > 0 || errors.Is(err, errServesElsewhere) {
+		log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
+		return
 	}
 	m.State, mark.COLO = ft.ProtectionUnprotected, &m
 	err := g.hv.SetPair(ctx, guest.UUID, &mark)
@@ -82,6 +81,9 @@ func (g *guard) start(ctx context.Context, guest ft.Guest) {
 	g.report()
 }
 
+// errServesElsewhere is the leader's refusal to start a guest with its host. Ask again.
+var errServesElsewhere = errors.New("it serves on another host, or will soon")
+
 // mayStart asks the leader to confirm that a stopped primary does not run elsewhere and that no secondary of it will
 // take over.
 func (g *guard) mayStart(ctx context.Context, uuid string, mark ft.PairMark) error {
@@ -93,7 +95,7 @@ func (g *guard) mayStart(ctx context.Context, uuid string, mark ft.PairMark) err
 	q.Down = true
 	a, err := g.ask(ctx, q)
 	if err == nil && a.May != ft.COLOServe {
-		err = errors.New("it serves on another host, or will soon")
+		err = errServesElsewhere
 	}
 	return err
 }

@@ -60,7 +60,9 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 		role       ft.Role
 		kind       ft.Mechanism
 	}{
-		{name: "it never had a secondary", starts: 1, role: ft.RolePrimary},
+		{name: "it never had a secondary", may: ft.COLOServe, starts: 1, role: ft.RolePrimary},
+		{name: "it never had a secondary, and there is no leader", silent: true, starts: 1, role: ft.RolePrimary},
+		{name: "it never had a secondary, and runs on another host", may: ft.COLOWait, role: ft.RolePrimary},
 		{name: "its secondary is lost as well", generation: 2, may: ft.COLOServe, starts: 1, role: ft.RolePrimary},
 		{name: "its user starts it", generation: 2, off: true, may: ft.COLOServe, role: ft.RolePrimary},
 		{name: "its secondary waits", generation: 2, may: ft.COLOServe, waits: true, role: ft.RolePrimary},

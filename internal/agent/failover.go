@@ -108,7 +108,7 @@ func (l *lead) unaccepted(what string, h leader.HalfRequest, err error) {
 	}
 }
 
-// failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed.
+// failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for guests that run twice.
 func (l *lead) failoverAlarms() []ft.Alarm {
 	var out []ft.Alarm
 	for _, w := range l.voter.Ledger().COLO {
@@ -123,7 +123,11 @@ func (l *lead) failoverAlarms() []ft.Alarm {
 	defer l.mu.Unlock()
 	for _, p := range l.newest.Offers {
 		f := p.Failover
-		text := fmt.Sprintf("%s is lost with the primary of %s: it can be failed over to %s: ftctl failover %s", f.From, f.Pair, f.To, f.Pair)
+		text := fmt.Sprintf("%s is lost with the primary of %s", f.From, f.Pair)
+		if p.Ended {
+			text = fmt.Sprintf("the primary of %s has ended on %s", f.Pair, f.From)
+		}
+		text += fmt.Sprintf(": it can be failed over to %s: ftctl failover %s", f.To, f.Pair)
 		if p.Insist != "" {
 			text += " --force (" + p.Insist + ")"
 		}
@@ -132,6 +136,7 @@ func (l *lead) failoverAlarms() []ft.Alarm {
 		}
 		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: text})
 	}
+	out = append(out, l.newest.Alarms...)
 	for _, w := range l.newest.Waiting {
 		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: w.Host, Text: w.Text})
 	}

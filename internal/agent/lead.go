@@ -41,6 +41,7 @@ type lead struct {
 	auto         ft.AutoStatus
 	brake        string                 // the lost hosts that make the leader stop, while it is stopped
 	confirmed    bool                   // an operator has confirmed that the hosts are lost
+	urgent       bool                   // a report has news that cannot wait for the next look
 	watchers     map[chan struct{}]bool // each has room for one element
 	newest       leader.State           // of the newest Step
 	refused      map[string]leader.PromotionRefused
@@ -93,7 +94,7 @@ func (l *lead) Run(ctx context.Context) error {
 			ledger := l.voter.Ledger()
 			// Building a view costs O(hosts and pairs), and reports arrive all the time.
 			confirmed := l.takeConfirmation()
-			if look || confirmed || running(ledger) || time.Since(looked) >= leader.LookEvery {
+			if l.takeUrgent() || look || confirmed || running(ledger) || time.Since(looked) >= leader.LookEvery {
 				looked = time.Now()
 				if confirmed {
 					state = state.Confirmed()
@@ -142,6 +143,14 @@ func (l *lead) takeConfirmation() bool {
 	defer l.mu.Unlock()
 	was := l.confirmed
 	l.confirmed = false
+	return was
+}
+
+func (l *lead) takeUrgent() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	was := l.urgent
+	l.urgent = false
 	return was
 }
 
@@ -210,6 +219,7 @@ func (l *lead) take(r ft.Report) error {
 	taken := l.term != 0 && l.reports != nil && (!ok || again || r.Availability.Stamp.Newer(old.Report.Availability.Stamp))
 	if taken && !again {
 		l.reports[r.Availability.Host] = leader.Received{Report: r, At: time.Now()}
+		l.urgent = l.urgent || leader.Urgent(old.Report, r)
 	}
 	l.mu.Unlock()
 	l.kick()
@@ -301,6 +311,8 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 			orders.Go(func() { l.promote(ctx, *act.Promote) })
 		case act.Halt != nil:
 			orders.Go(func() { l.halt(ctx, *act.Halt) })
+		case act.Mark != nil:
+			orders.Go(func() { l.restore(ctx, *act.Mark) })
 		case act.Abort != nil:
 			orders.Go(func() { l.abort(ctx, *act.Abort) })
 		case act.Propose != nil:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 )
 
 // markTimeout limits writing one guest's metadata.
@@ -170,6 +171,9 @@ func (b leaderAPI) UnsetPair(ctx context.Context, name string) error {
 	if len(halves) == 0 && !over && !recorded {
 		return noPair(&v, name)
 	}
+	if err := l.endProtection(ctx, &v, name); err != nil {
+		return err
+	}
 	var errs []error
 	for i, half := range halves {
 		err := l.mark(ctx, half, nil)
@@ -270,6 +274,9 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, mark *ft.Pai
 			defer b.reportSoon.kick()
 			if mark == nil && g.Pair != nil && g.Pair.COLO != nil && g.Pair.Role == ft.RolePrimary && b.colo != nil && b.colo.unset != nil {
 				return b.colo.unset(ctx, g)
+			}
+			if leader.Overtaken(mark, g.Pair) {
+				return nil
 			}
 			if g.Pair == nil && b.colo != nil {
 				b.colo.watch.Anew(g.UUID)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 )
 
 // Protect makes a running guest the primary of a pair without a secondary; a plan then makes the secondary. If the
@@ -88,13 +89,9 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 	ledger, pair := l.voter.Ledger(), ft.PairName(g.Name)
 	w := ledger.ServeRecord(pair)
 	if w.UUID == g.UUID && !w.Replicated {
-		before = max(w.Generation, w.Served)
+		before = max(w.Generation, w.Served, w.Guest.Generation)
 	}
-	for _, hv := range v.Hosts {
-		if old := hv.Guest(g.UUID); old != nil && old.Pair != nil && old.Pair.COLO != nil {
-			before = max(before, old.Pair.COLO.Generation)
-		}
-	}
+	before = max(before, newestGeneration(v, g.UUID))
 	if w.Count > 0 {
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryForget, Target: pair})
 	}
@@ -102,6 +99,37 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	return before, err
+}
+
+// restore writes the metadata of a guest that has lost them. Its host's report shows whether that has worked.
+func (l *lead) restore(ctx context.Context, m leader.Mark) {
+	err := l.mark(ctx, m.Guest, &m.Mark)
+	l.log.Warn().Err(err).Str("pair", m.Mark.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
+}
+
+// endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
+func (l *lead) endProtection(ctx context.Context, v *ft.View, pair string) error {
+	ledger := l.voter.Ledger()
+	w := ledger.ServeRecord(pair)
+	if w.Count == 0 || w.Replicated {
+		return nil
+	}
+	note := w.Guest
+	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
+	if err := l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
+		return unwritten(err, pair+" is no longer to be protected")
+	}
+	return nil
+}
+
+// newestGeneration returns the highest generation in the metadata of a guest on any host.
+func newestGeneration(v *ft.View, uuid string) (newest int) {
+	for _, hv := range v.Hosts {
+		if g := hv.Guest(uuid); g != nil && g.Pair != nil && g.Pair.COLO != nil {
+			newest = max(newest, g.Pair.COLO.Generation)
+		}
+	}
+	return newest
 }
 
 // again answers for a guest that is already the primary of a COLO pair.
@@ -137,14 +165,15 @@ func (l *lead) again(ctx context.Context, v *ft.View, r ft.ProtectRequest) (ft.P
 // tenths of a second, and a report may be made just then.
 const shortPause = 3 * time.Second
 
-// viewOfRunning returns the view. If the guest is paused there, it first waits for one in which it is not.
+// viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back, it first waits for that to pass.
 func (l *lead) viewOfRunning(ctx context.Context, r ft.ProtectRequest) ft.View {
 	changed, done := l.watch()
 	defer done()
 	late := time.After(shortPause)
 	for {
 		v := l.view()
-		if !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+		c := v.COLOOf(r.Guest)
+		if (c == nil || !c.Unmarked) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
 				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
 			})

@@ -8,30 +8,49 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Whoever defines a guest from a file of his own removes its pair's metadata from the next start on. protect brings the
-// pair back.
+// revert starts web again on host-f without its pair's metadata, as virsh snapshot-revert does.
+func revert(t *testing.T, c *cluster) {
+	t.Helper()
+	web, err := c.nodes["f"].Guest(t.Context(), uuidOf("web"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.nodes["f"].Remove(web.UUID)
+	web.Pair, web.COLO = nil, nil
+	c.nodes["f"].Start(web)
+}
+
+// A guest that has lost its metadata gets them back, and a new replica, in any mode. It is never started a second time.
 func TestAGuestThatHasLostItsMetadataIsProtectedAgain(t *testing.T) {
+	for _, mode := range []string{"auto", "confirm", "off"} {
+		t.Run(mode, func(t *testing.T) {
+			withWebAs(t, ft.MechanismMirror, fmt.Sprintf("[failover]\nmode = %q\n", mode), func(t *testing.T, c *cluster) {
+				time.Sleep(10 * time.Second)
+				revert(t, c)
+				c.within(3*time.Minute, "web has a new replica", func() error {
+					p, err := c.pairLine("a")
+					if err == nil && (p.Protection.State != ft.ProtectionProtected || p.Protection.Generation < 2 || p.Primary.Host != "host-f") {
+						err = fmt.Errorf("%+v, %+v", p, p.Protection)
+					}
+					return err
+				})
+				if v, err := c.nodes["a"].client.FailoverStatus(t.Context(), "web"); err != nil || v.Record.Failover != nil {
+					t.Errorf("%+v, %v: want no failover", v, err)
+				}
+			})
+		})
+	}
+}
+
+func TestAPairThatWasUnsetIsNotRestored(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
-		web, err := c.nodes["f"].Guest(t.Context(), uuidOf("web"))
-		if err != nil {
+		time.Sleep(10 * time.Second)
+		if err := c.nodes["a"].client.UnsetPair(t.Context(), "web"); err != nil {
 			t.Fatal(err)
 		}
-		c.nodes["f"].Remove(web.UUID)
-		web.Pair, web.COLO = nil, nil
-		c.nodes["f"].Start(web)
-		const reason = "its guest has lost ftagent's metadata: ftctl protect web writes them again"
-		c.within(20*time.Second, "the pair's reason", func() error {
-			if p, err := c.pairLine("a"); err != nil || p.Protection.Reason != reason {
-				return fmt.Errorf("%+v, %w", p.Protection, err)
-			}
-			return nil
-		})
-		at := c.nodes["a"].client
-		_, err = at.Propose(t.Context(), ft.PlanRequest{Unprotect: "web"})
-		wantFault(t, "unprotect", err, ft.FaultInput, reason)
-		if is, err := at.Protect(t.Context(), ft.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror}); err != nil || is.Host != "host-f" {
-			t.Fatalf("protect: %+v, %v", is, err)
+		time.Sleep(2 * time.Minute)
+		if g, err := c.nodes["f"].Guest(t.Context(), uuidOf("web")); err != nil || g.Pair != nil {
+			t.Errorf("%+v, %v: want an ordinary guest", g.Pair, err)
 		}
-		c.within(3*time.Minute, "web has a new copy", func() error { return c.protection("a", ft.ProtectionProtected) })
 	})
 }

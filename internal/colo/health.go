@@ -254,6 +254,7 @@ func (v *Health) Judge(now time.Time, late time.Duration) ft.COLOHealth {
 	if v.Role == ft.RolePrimary && (v.qemu.Run == "io-error" || now.Sub(v.ownAt) < ownFor) {
 		h.OwnDisk = v.own
 	}
+	h.Runs = v.Mirror && v.Role == ft.RoleSecondary && v.qemu.Running
 	if v.seen {
 		h.Checkpoint = max(now.Sub(v.checkpoint), time.Millisecond)
 	}

@@ -331,6 +331,8 @@ type COLOHealth struct {
 	// Stands says that the guest is paused outside of COLO. libvirt cannot tell: it takes a guest that was
 	// halted through QEMU's monitor for one at a checkpoint.
 	Stands bool `json:"stands,omitempty"`
+	// Runs says that the guest's processors run in what should be a mirrored guest's replica: somebody has started old disks.
+	Runs bool `json:"runs,omitempty"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
 	// Generation is that of the mirrored guest's copy described here; 0: not known, -1: there is no copy.

@@ -84,6 +84,7 @@ type Entry struct {
 	Target  string       `json:"target,omitempty"`
 	Pairs   []PairChange `json:"pairs,omitempty"`
 	Groups  []PairChange `json:"groups,omitempty"` // the same for groups, by name
+	Notes   []NoteChange `json:"notes,omitempty"`  // belongs to EntryObserved
 	Summary *Compliance  `json:"summary,omitempty"`
 	// UnprotectedMS is how long a COLO move left its pair unprotected, as measured by its host, in
 	// milliseconds; only for results.

@@ -37,6 +37,8 @@ type ServeRecord struct {
 	// True for a replicated pair: UUID is then the half that is the primary now, and any other half that
 	// claims to be the primary is out of date.
 	Replicated bool `json:"replicated,omitempty"`
+	// What leaders have last heard of a mirrored or COLO guest from its own host.
+	Guest GuestNote `json:"guest,omitzero"`
 }
 
 // FailoverPhase is the progress of a failover, as recorded in the ledger.
@@ -207,6 +209,9 @@ func (l *Ledger) serve(e Entry) error {
 	}
 	if w.Offered && e.Kind == EntryServe {
 		l.event(e, Event{Kind: EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s: a failover is no longer needed", h.Pair, h.Host)})
+	}
+	if w.UUID != h.UUID { // another guest has the name now
+		w.Guest = GuestNote{}
 	}
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
 	w.Count++

@@ -106,6 +106,9 @@ type Guest struct {
 	// COLO is the health of a half of a COLO pair or a mirrored guest; nil for other guests, and until its
 	// QEMU was queried.
 	COLO *COLOHealth `json:"colo,omitempty"`
+	// Stopped is why the primary of a mirrored or COLO pair does not run: `shut off`, `destroyed`, `saved`, `paused`, `suspended`
+	// or `crashed`. Left out: it runs, or an agent or a disk error has paused it.
+	Stopped Stop `json:"stopped,omitempty"`
 	// Unready is why the host of a mirrored guest's replica could not start the guest now; empty: it could.
 	Unready string `json:"unready,omitempty"`
 	// NoLink names the bridges and interfaces of the host that a half of a mirrored or COLO pair needs, and that have no

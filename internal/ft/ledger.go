@@ -100,6 +100,7 @@ func (l *Ledger) apply(e Entry) error {
 		return l.fence(e)
 	case EntryObserved:
 		l.observe(e)
+		l.noteGuests(e)
 		return nil
 	case EntryServe, EntryAlone, EntryOffer, EntryFailover, EntryFailoverResult, EntryForget:
 		return l.serving(e)
@@ -195,6 +196,9 @@ func (l *Ledger) advance(e Entry) error {
 		}
 		m := r.Plan.Moves[i]
 		l.Record.unprotected(m.Pair, e.UnprotectedMS)
+		if m.Kind == KindUnprotect && e.Kind == EntryIntent { // the metadata may be gone although the move fails
+			l.endProtection(m.Pair)
+		}
 		if m.Kind == KindUnprotect && r.Moves[i].Phase == MoveDone {
 			l.forget(m.Pair)
 		}

@@ -23,11 +23,11 @@ type COLOPair struct {
 	Pair       string
 	UUID       string
 	Protection PairProtection
-	// Resume says that the mirroring was suspended, and that the guest may have a copy again.
+	// Resume says that the guest gets a secondary in any mode: its mirroring was suspended, or its metadata were restored.
 	Resume bool
 	// DeletedOn is the host where the guest was deleted, although it has a secondary elsewhere; empty: it was not.
 	DeletedOn HostID
-	// Unmarked says that the guest has lost the pair's metadata, and only its secondary has them.
+	// Unmarked says that the guest has lost the pair's metadata.
 	Unmarked bool
 }
 

@@ -191,6 +191,9 @@ func (l *lead) do(next leader.State, actions []leader.Action) {
 		case act.Halt != nil:
 			l.halt(*act.Halt)
 			continue
+		case act.Mark != nil:
+			l.restore(*act.Mark)
+			continue
 		}
 		if l.mayWrite(*act.Propose) != nil {
 			continue

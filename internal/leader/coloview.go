@@ -25,6 +25,12 @@ func (s reportedHalf) generation() int {
 
 func (s reportedHalf) fenced() bool { c := s.guest.Pair.COLO; return c != nil && c.Fenced }
 
+// complete reports whether a half is a mirrored guest's replica that was declared complete, and is not fenced.
+func (s reportedHalf) complete() bool {
+	m := s.guest.Pair
+	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && !m.COLO.Fenced
+}
+
 // coloMaker builds a COLO pair from its halves.
 type coloMaker struct {
 	in     Inputs
@@ -38,8 +44,11 @@ type coloMaker struct {
 // secondary that is fenced, still waits for its primary, or belongs to an earlier generation. It
 // returns alarms for halves that were left behind.
 func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
-	p := ft.Pair{Name: c.name, Mechanism: all[0].guest.Pair.Mechanism}
-	colo := ft.COLOPair{Pair: c.name}
+	p := ft.Pair{Name: c.name, Mechanism: c.record.Guest.Settings.Mechanism}
+	if len(all) > 0 {
+		p.Mechanism = all[0].guest.Pair.Mechanism
+	}
+	colo := ft.COLOPair{Pair: c.name, UUID: c.record.UUID}
 	primaries, stale := c.primaries(all)
 	p.Conflict = conflict(primaries, nil)
 	for _, s := range all {
@@ -85,22 +94,34 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 		m := primary.guest.Pair.COLO
 		colo.Protection.RestartAfter, colo.Protection.Shared = m.DiskGiB > 0, len(m.Shared) > 0 && m.Copied() == 0
 	}
+	note := c.record.Guest
+	colo.Resume = note.Restored && note.Protected() && primary != nil && p.Secondary == nil
 	if s := suspension(primary); s != nil && p.Secondary == nil {
 		if colo.Resume = s.Over(c.in.Now); !colo.Resume {
 			p.Suspended, colo.Protection.Suspended = s.String(), s
 		}
 	}
-	if at := c.shutOff(all); primary == nil && at != "" {
+	if s := c.unmarked(all); s != nil {
+		colo.Protection.Reason, colo.Unmarked = unmarkedReason(s), true
+	} else if at := c.shutOff(all); primary == nil && at != "" {
 		colo.Protection.Reason = fmt.Sprintf("its guest is shut off on %s", at)
 	} else if at := c.deletedOn(secondary); primary == nil && at != "" {
 		colo.Protection.Reason, colo.DeletedOn = fmt.Sprintf("its guest was deleted on %s", at), at
 		if h := secondary.guest.COLO; h != nil && h.Mode == "secondary" { // it is complete
 			colo.Protection.Reason += fmt.Sprintf(": ftctl failover %s --force starts it from its copy on %s", c.name, secondary.host.Host)
 		}
-	} else if primary == nil && secondary != nil && c.ordinary(secondary.guest.UUID) {
+	} else if primary == nil && secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMark) != "" {
 		colo.Protection.Reason, colo.Unmarked = "its guest has lost ftagent's metadata: ftctl protect "+c.name+" writes them again", true
 	}
-	return p, colo, c.leftOver(stale, all, secondary, suspension(primary) != nil)
+	return p, colo, c.leftOver(stale, all, secondary, suspension(primary) != nil || colo.Resume || colo.Unmarked)
+}
+
+// unmarked returns the pair's guest if it is to be protected and has lost its metadata, or nil.
+func (c coloMaker) unmarked(all []reportedHalf) *reportedHalf {
+	if !c.record.Guest.Protected() {
+		return nil
+	}
+	return unmarked(c.hosts, c.record, all)
 }
 
 // suspension returns that of a guest's mirroring, or nil.
@@ -138,6 +159,9 @@ func (c coloMaker) deletedOn(secondary *reportedHalf) ft.HostID {
 // record of the pair and none of them runs, or their guest is an ordinary one. A host that was lost when the pair ended
 // keeps such a secondary until it is back.
 func (c coloMaker) ended(all []reportedHalf) bool {
+	if c.unmarked(all) != nil {
+		return false
+	}
 	over, runs := true, false
 	for _, s := range all {
 		active := s.guest.State.Active()
@@ -145,8 +169,10 @@ func (c coloMaker) ended(all []reportedHalf) bool {
 		over = over && s.guest.Pair.Role == ft.RoleSecondary && obsolete
 		runs = runs || active
 	}
-	return over && (c.record.Count == 0 && !runs || c.ordinary(all[0].guest.UUID))
+	return over && (c.record.Count == 0 && !runs || !c.record.Guest.Protected() && c.ordinary(all[0].guest.UUID))
 }
+
+func hasMark(s reportedHalf) bool { return s.guest.Pair != nil }
 
 // ordinary reports whether a host that is alive has the guest itself, in no pair.
 func (c coloMaker) ordinary(uuid string) bool {
@@ -265,9 +291,9 @@ func (c coloMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	return out
 }
 
-// leftOver returns alarms for halves that are out of date. During a move, and while the mirroring is suspended, some are
-// normal.
-func (c coloMaker) leftOver(stale, all []reportedHalf, secondary *reportedHalf, suspended bool) []ft.Alarm {
+// leftOver returns alarms for halves that are out of date. During a move, and while the pair waits for its next
+// secondary, some are normal.
+func (c coloMaker) leftOver(stale, all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedHalf, why string) {
 		out = append(out, ft.Alarm{
@@ -278,7 +304,7 @@ func (c coloMaker) leftOver(stale, all []reportedHalf, secondary *reportedHalf, 
 	for _, s := range stale {
 		add(s, fmt.Sprintf("%s serves it since; its agent stops it", c.record.Host))
 	}
-	if c.move != nil || c.record.Failing() || suspended {
+	if c.move != nil || c.record.Failing() || waits {
 		return out
 	}
 	for _, s := range all {

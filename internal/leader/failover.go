@@ -114,11 +114,15 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 		return
 	}
 	p.Failover.Detail = p.Insist
+	cause := fmt.Sprintf("%s is lost", p.Failover.From)
+	if hv := d.view.Host(p.Failover.From); hv != nil && hv.State != ft.StateDead {
+		p.Ended, cause = true, fmt.Sprintf("its primary has ended on %s", p.Failover.From)
+	}
 	d.state.Offers = append(d.state.Offers, p)
 	mode := d.state.Settings.Failover.Mode
 	switch {
 	case mode == FailoverAuto && p.Insist == "" && !p.Confirm && d.paused() == "":
-		d.propose(ft.Entry{Kind: ft.EntryFailover, Failover: &p.Failover, Stamped: ft.Stamped{Reason: fmt.Sprintf("%s is lost", p.Failover.From)}})
+		d.propose(ft.Entry{Kind: ft.EntryFailover, Failover: &p.Failover, Stamped: ft.Stamped{Reason: cause}})
 	case mode != FailoverOff && !record.Offered:
 		d.propose(ft.Entry{Kind: ft.EntryOffer, Failover: &p.Failover})
 	}

@@ -436,6 +436,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.after(time.Hour)
 		w.want("promote web at host-b") // nothing else could serve
 		w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
+		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
 		w.want()
 		half := ft.COLOHalf{Pair: "web", Host: "host-b"}
 		if !w.state.Abandons(w.ledger.ServeRecord("web"), half) {

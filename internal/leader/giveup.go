@@ -23,11 +23,16 @@ type PromotionFailed struct {
 // goes on trying, because nothing else could serve. It does not if the new host was lost, and is back with a copy that it has not
 // started: the copy's process has ended, so its images may lack the last writes.
 //
+// No promotion is requested either while another host reports the guest as active.
+//
 // The new host may still have a permission to start the guest, which ends after fence_after. So it gets no other one
 // (Abandons), and the failover ends with the first report from after that time, if the guest does not run there.
 func (d *decision) givesUp(to, from *ft.HostView, f ft.Failover) bool {
 	failed, why := d.state.Failures[f.Pair], ""
+	at := rival(d.view, d.state.Ledger.ServeRecord(f.Pair), f)
 	switch {
+	case at != "" && hasNotStarted(to, f.UUID):
+		why = fmt.Sprintf("the guest runs on %s", at)
 	case f.Planned || f.Switch:
 	case d.state.Promoted[f.Pair].Lost && isUnused(to, f.UUID):
 		why = fmt.Sprintf("%s was lost before it had started the guest", f.To)
@@ -40,7 +45,7 @@ func (d *decision) givesUp(to, from *ft.HostView, f ft.Failover) bool {
 			d.state.Abandoned = maps.Clone(d.state.Abandoned)
 			delete(d.state.Abandoned, f.Pair)
 		}
-		return false
+		return at != ""
 	}
 	if !began {
 		all := maps.Clone(d.state.Abandoned)
@@ -64,6 +69,11 @@ func isDown(hv *ft.HostView, uuid string) bool {
 	}
 	g := hv.Guest(uuid)
 	return g == nil || !g.State.Active()
+}
+
+// hasNotStarted reports whether a host says that it has at most a replica of a guest running.
+func hasNotStarted(hv *ft.HostView, uuid string) bool {
+	return isDown(hv, uuid) || hasTold(hv) && isReplica(hv.Guest(uuid))
 }
 
 // isBack reports whether a host says that it has the guest of a primary.

@@ -47,6 +47,7 @@ func TestAnHeirThatIsLostMayHaveWritten(t *testing.T) {
 			w.after(time.Hour)
 			w.want()
 			w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
+			w.primary(func(g *ft.Guest) { g.State = ft.GuestPaused })
 			w.after(time.Hour)
 			w.want()
 			if why := w.state.Unresolved["web"]; !strings.Contains(why, "host-b was lost when it was about to start web") || !strings.Contains(why, "type ftctl forget host-b") {

@@ -14,7 +14,7 @@ const reprotectEvery = time.Minute
 
 // reprotect starts a plan for the COLO and mirrored pairs that have lost their secondary or were
 // failed over, if the automatic mode or automatic failover is on, and in any mode for those whose
-// mirroring was suspended. It ignores maintenance windows and the limit on moves per hour, because
+// mirroring was suspended or whose metadata were restored. It ignores maintenance windows and the limit on moves per hour, because
 // until then the next failure would take the guest. A pair that has never had a secondary is left to its
 // operator.
 func (d *decision) reprotect() {
@@ -44,7 +44,7 @@ func (d *decision) reprotect() {
 	d.begin(plan, names, ft.Run{By: AutoBy})
 }
 
-// resumed returns the pairs whose mirroring was suspended and may resume. One more of them needs not wait for the next
+// resumed returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
 // plan.
 func (d *decision) resumed() map[string]bool {
 	all, before := map[string]bool{}, d.state.Resumed
@@ -71,7 +71,8 @@ func (d *decision) unprotected(of map[string]bool) []string {
 			continue
 		}
 		c := d.view.COLOOf(pair.Name)
-		if c != nil && c.Protection.Generation > 0 && !d.state.Ledger.ServeRecord(pair.Name).Failing() {
+		_, restoring := d.state.Marked[pair.Name]
+		if c != nil && c.Protection.Generation > 0 && !restoring && !d.state.Ledger.ServeRecord(pair.Name).Failing() {
 			out = append(out, pair.Name)
 		}
 	}

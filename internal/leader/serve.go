@@ -22,13 +22,13 @@ func Asked(w ft.ServeRecord, a ft.COLOAsk) *ft.Entry {
 //
 // A secondary that was asked to promote itself asks whether that still applies, because the request
 // may be old. While its host counts as lost, there is no answer, since the failover may be given up
-// for that reason at this very moment.
+// for that reason at this very moment. Nor is there one while another host reports the guest as active.
 //
 // A primary that asked to be bound and was rejected may serve as before.
 func Superseded(w ft.ServeRecord, a ft.COLOAsk, v *ft.View) (ft.COLOMay, bool) {
 	if a.Down && w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation {
 		at := v.Host(a.Half.Host)
-		return ft.COLOServe, at != nil && at.State != ft.StateDead
+		return ft.COLOServe, at != nil && at.State != ft.StateDead && (w.Failover.Switch || rival(v, w, *w.Failover) == "")
 	}
 	if a.Half.Bound && !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return ft.COLOServe, true
@@ -48,7 +48,7 @@ func ServedElsewhere(v *ft.View, h ft.COLOHalf) ft.HostID {
 		if hv.Host == h.Host {
 			continue
 		}
-		if g := hv.Guest(h.UUID); g != nil && g.State.Active() && (g.Pair == nil || g.Pair.Role != ft.RoleSecondary) {
+		if g := hv.Guest(h.UUID); g != nil && g.State.Active() && !isReplica(g) {
 			return hv.Host
 		}
 	}

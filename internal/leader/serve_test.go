@@ -54,7 +54,7 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 // ledger does not know about it.
 func TestServedElsewhere(t *testing.T) {
 	half := ft.COLOHalf{Pair: "web", UUID: "u-1", Host: "host-a", Generation: 1}
-	role := func(r ft.Role) *ft.PairMark { return &ft.PairMark{Name: "web", Role: r} }
+	role := func(r ft.Role) *ft.PairMark { return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismCOLO} }
 	for _, tt := range []struct {
 		name  string
 		guest ft.Guest

@@ -82,8 +82,13 @@ type State struct {
 	Waiting []Waiting
 	// ReprotectNext is when another plan may be made for pairs without a secondary.
 	ReprotectNext time.Time
-	// Resumed are the pairs whose mirroring was suspended and may resume.
+	// Resumed are the pairs that get a secondary in any mode.
 	Resumed map[string]bool
+	// Marked is when this leader last asked for a guest's metadata to be written again, by pair.
+	Marked map[string]time.Time
+	// Twice is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
+	Twice  map[string]time.Time
+	Alarms []ft.Alarm
 
 	// Auto is the status of the automatic mode.
 	Auto ft.AutoStatus
@@ -119,6 +124,7 @@ type Action struct {
 	Abort   *Abort       // send to Abort.Source
 	Promote *HalfRequest // ask a host to promote its secondary; the failover is committed
 	Halt    *HalfRequest // ask a host to halt its primary, for a drill
+	Mark    *Mark        // ask a host to write a guest's metadata again; its replicas are outdated
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
 }
@@ -154,6 +160,8 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.watch()
 	d.resume()
 	d.welcome()
+	d.findTwice()
+	d.noteGuests()
 	d.failovers()
 	d.promotions()
 	d.waits()

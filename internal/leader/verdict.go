@@ -27,6 +27,8 @@ type Verdict struct {
 	Confirm bool
 	// Alive says that the primary is serving, as far as is known, so nobody needs to be told.
 	Alive bool
+	// Ended says that the primary has ended on a host that is alive. It is set in State.Offers.
+	Ended bool
 	// Deleted says that the guest was deleted on its host, perhaps on purpose. So nobody is told, either.
 	Deleted bool
 }
@@ -211,6 +213,9 @@ func (j *evidence) notNow() string {
 	case sec.host.State != ft.StateAlive || !sec.host.Fresh:
 		return fmt.Sprintf("%s, where its secondary is, is not heard", sec.host.Host)
 	}
+	if at := j.elsewhere(); at != "" {
+		return fmt.Sprintf("it runs on %s", at)
+	}
 	switch h := sec.guest.COLO; h.Protection {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
 		if j.mirror() { // if its host was reset, the connection may look alive for hours
@@ -222,6 +227,17 @@ func (j *evidence) notNow() string {
 	case ft.ProtectionDegraded, ft.ProtectionUnprotected:
 	}
 	return ""
+}
+
+// elsewhere returns a host that is not dead and reports the guest as active, although not as the pair's primary, or "". A
+// primary that is halted and was replaced by a failover never continues.
+func (j *evidence) elsewhere() ft.HostID {
+	if j.primary != nil && j.primary.host.State == ft.StateAlive && j.primary.guest.State.Active() {
+		return "" // no need to search the cluster: see serving
+	}
+	return activeOn(j.v, j.secondary.guest.UUID, func(s reportedHalf) bool {
+		return j.primary != nil && s.host == j.primary.host || isHalted(&s.guest) && j.record.Stale(s.host.Host, s.generation())
+	})
 }
 
 // serving returns why the primary may still be serving.

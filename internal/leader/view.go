@@ -319,6 +319,11 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.COLOPair, []ft.Ala
 			seats[n] = append(seats[n], reportedHalf{&hosts[i], g})
 		}
 	}
+	for _, w := range in.COLO {
+		if seats[w.Pair] == nil && w.Guest.Protected() && unmarked(hosts, w, nil) != nil {
+			names = append(names, w.Pair)
+		}
+	}
 	slices.Sort(names)
 	var pairs []ft.Pair
 	var colo []ft.COLOPair

@@ -24,6 +24,7 @@ type world struct {
 	orders []ft.Order // as they were sent
 	detail string     // of the last failed failover
 	policy ft.Policy
+	marks  []ft.PairMark // as they were sent
 }
 
 type worldHost struct {
@@ -176,6 +177,11 @@ func (w *world) step() []string {
 		}
 		if a.SwitchOff != nil {
 			said = append(said, fmt.Sprintf("switch %s off %d", a.SwitchOff.Host, a.SwitchOff.Attempt))
+			continue
+		}
+		if a.Mark != nil {
+			said = append(said, fmt.Sprintf("mark %s at %s", a.Mark.Mark.Name, a.Mark.Guest.Host))
+			w.marks = append(w.marks, a.Mark.Mark)
 			continue
 		}
 		if a.Halt != nil {

@@ -202,6 +202,9 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	case g.State == ft.GuestPaused:
 		g.State = c.stateIfMoving(ctx, s)
 	}
+	if half && d.mark.pair.Role == ft.RolePrimary {
+		g.Stopped = s.stopped()
+	}
 	if d.markErr != nil {
 		g.PairError = d.markErr.Error()
 	}

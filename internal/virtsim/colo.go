@@ -130,7 +130,7 @@ func (c COLO) lost() map[string]ft.PairMark {
 	defer c.h.c.mu.Unlock()
 	out := map[string]ft.PairMark{}
 	for uuid, g := range c.h.guests {
-		if g.colo.mode == "primary" && g.State == ft.GuestRunning && c.h.partner(g) == nil && !c.h.unlinked {
+		if g.Pair != nil && g.colo.mode == "primary" && g.State == ft.GuestRunning && c.h.partner(g) == nil && !c.h.unlinked {
 			mark, m := *g.Pair, *g.Pair.COLO
 			mark.COLO = &m
 			out[uuid] = mark

@@ -1,0 +1,111 @@
+package ft
+
+import (
+	"slices"
+	"time"
+)
+
+// Stop is why a guest does not run, if neither an agent nor a disk error has paused it. Newer agents may report other values.
+type Stop string
+
+// The reasons.
+const (
+	StopNone      Stop = ""
+	StopShutOff   Stop = "shut off"
+	StopDestroyed Stop = "destroyed"
+	StopSaved     Stop = "saved"
+	StopPaused    Stop = "paused"
+	StopSuspended Stop = "suspended" // by its own power management
+	StopCrashed   Stop = "crashed"
+)
+
+// Wanted reports whether the guest was stopped on purpose, so that only a person may start it.
+func (s Stop) Wanted() bool { return s != StopNone && s != StopCrashed }
+
+// Stop returns why the guest does not run. Older agents do not say.
+func (g Guest) Stop() Stop {
+	if g.Stopped == StopNone && g.State == GuestShutOff {
+		return StopShutOff
+	}
+	return g.Stopped
+}
+
+// GuestNote is what leaders have last heard of a mirrored or COLO guest from its own host. It outlasts that host, the leader,
+// and the guest's metadata. Voters with older agents do not keep it, so it may be missing.
+type GuestNote struct {
+	Host       HostID    `json:"host,omitempty"`       // the guest's host
+	Generation int       `json:"generation,omitempty"` // number of its newest secondary
+	Stopped    Stop      `json:"stopped,omitempty"`    // why it does not run there, such as `shut off`; left out: it runs
+	Since      time.Time `json:"since,omitzero"`       // when a leader first heard that, by its clock
+	// The settings of the pair, from which lost metadata are written again.
+	Settings PairSettings `json:"settings,omitzero"`
+	// The generation at which the pair was ended. The guest is to be protected only if `generation` is higher.
+	Ended int `json:"ended,omitempty"`
+	// Its metadata were written again, and it has had no secondary since. The leader makes one in any mode.
+	Restored bool `json:"restored,omitempty"`
+}
+
+// Protected reports whether the guest is to be protected.
+func (n GuestNote) Protected() bool { return n.Generation > n.Ended }
+
+// PairSettings is the part of a guest's metadata that its owner has chosen.
+type PairSettings struct {
+	Mechanism  Mechanism         `json:"mechanism"`             // how its halves are kept in sync
+	Separation Level             `json:"separation,omitzero"`   // the level at which its halves must differ
+	SeparateBy SeparateBy        `json:"separate_by,omitempty"` // what they must differ in, in place of that
+	Pinned     bool              `json:"pinned,omitempty"`      // its secondary must not be moved
+	Migration  *MigrationOptions `json:"migration,omitempty"`   // the pair's own migration options
+	Strict     bool              `json:"strict,omitempty"`      // it is paused while memory is copied to a new secondary
+	Autostart  bool              `json:"autostart,omitempty"`   // it starts with its host
+}
+
+// Settings returns the settings in the metadata of a half.
+func (m PairMark) Settings() PairSettings {
+	s := PairSettings{Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy, Pinned: m.Pinned, Migration: m.Migration}
+	if m.COLO != nil {
+		s.Strict, s.Autostart = m.COLO.Strict, m.COLO.Autostart
+	}
+	return s
+}
+
+// Primary returns the metadata of a primary with these settings that has no secondary.
+func (s PairSettings) Primary(pair string, generation int) PairMark {
+	return PairMark{
+		Name: pair, Role: RolePrimary, Mechanism: s.Mechanism, Separation: s.Separation, SeparateBy: s.SeparateBy, Pinned: s.Pinned, Migration: s.Migration,
+		COLO: &COLOMark{Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart},
+	}
+}
+
+// NoteChange replaces the note in a pair's record.
+type NoteChange struct {
+	Pair string    `json:"pair"`
+	UUID string    `json:"uuid"`
+	Note GuestNote `json:"note"`
+}
+
+// noteGuests applies the notes of an entry. It makes no record and changes no count, because voters that do not know notes
+// must decide alike. A note that was made before the pair ended does not undo that.
+func (l *Ledger) noteGuests(e Entry) {
+	if len(e.Notes) > 0 {
+		l.COLO = slices.Clone(l.COLO)
+	}
+	for _, c := range e.Notes {
+		if i, ok := serveRecordIndex(l.COLO, c.Pair); ok && l.COLO[i].UUID == c.UUID {
+			c.Note.Ended = max(c.Note.Ended, l.COLO[i].Guest.Ended)
+			l.COLO[i].Guest = c.Note
+		}
+	}
+	for _, c := range e.Pairs {
+		if c.Gone {
+			l.endProtection(c.Pair)
+		}
+	}
+}
+
+// endProtection records that a guest whose metadata are missing from now on must not get them back.
+func (l *Ledger) endProtection(pair string) {
+	if w := l.ServeRecord(pair); w.Guest.Protected() {
+		w.Guest.Ended = w.Guest.Generation
+		l.setWord(w)
+	}
+}

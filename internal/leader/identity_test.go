@@ -1,0 +1,220 @@
+package leader
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+func mirrored(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
+func noMark(g *ft.Guest)   { g.Pair, g.COLO = nil, nil }
+func stopped(g *ft.Guest)  { g.State, g.COLO = ft.GuestShutOff, nil }
+
+// mirrorWorld returns a world in which the mirrored guest web serves on host-e, which has a watchdog, and has its replica on
+// host-b.
+func mirrorWorld(t *testing.T, mode FailoverMode, set ...func(*ft.Guest)) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.with.Failover.Mode = mode
+	w.commit(ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	watched(w)
+	w.primary(set...)
+	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored)
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.want()
+	return w
+}
+
+// primary sets what host-e reports of web.
+func (w *world) primary(set ...func(*ft.Guest)) {
+	w.coloHalf("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), mirrored}, set...)...)
+}
+
+// replica makes host-b report that its replica of web has lost the guest.
+func (w *world) replica(set ...func(*ft.Guest)) {
+	w.coloHalf("host-b", ft.RoleSecondary, 3, append([]func(*ft.Guest){withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary")}, set...)...)
+}
+
+// loses makes host-e die, and the leader wait long enough.
+func (w *world) loses() {
+	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateDead, true
+	w.step()
+	w.after(40 * time.Second)
+}
+
+// newLeader begins a term whose leader has never heard host-e.
+func (w *world) newLeader() { w.term, w.state, w.hosts["host-e"].mute = w.term+1, State{}, true }
+
+func (w *world) verdict() Verdict {
+	v := w.view()
+	w.state.Ledger = w.ledger.Clone()
+	return Judge(w.now, w.state, &v, "web")
+}
+
+func wantText(t *testing.T, what, got, want string) {
+	t.Helper()
+	if !strings.Contains(got, want) || want == "" && got != "" {
+		t.Errorf("%s is %q, want %q", what, got, want)
+	}
+}
+
+func TestNothingStartsAGuestThatALivingHostRuns(t *testing.T) {
+	for name, set := range map[string][]func(*ft.Guest){
+		"without metadata":            {noMark},
+		"paused, without metadata":    {noMark, pausedGuest},
+		"in another pair":             {func(g *ft.Guest) { g.Pair = &ft.PairMark{Name: "other", Role: ft.RolePrimary} }},
+		"from an old primary's disks": {mirrored, fencedHalf, func(g *ft.Guest) { g.COLO.Runs = true }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverAuto)
+			w.with.Failover.HasFence = func(ft.HostID) bool { return true }
+			w.coloHalf("host-c", ft.RoleSecondary, 1, set...)
+			w.replica()
+			w.loses()
+			w.want()
+			wantText(t, "Unsafe", w.verdict().Unsafe, "it runs on host-c")
+			if v := w.view(); ServedElsewhere(&v, ft.COLOHalf{Host: "host-e", UUID: uuidOf("web")}) != "host-c" {
+				t.Error("it may start with its host")
+			}
+		})
+	}
+}
+
+// The guest appears on a host when the failover is in the ledger already.
+func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.replica()
+	w.loses()
+	w.want(begins)
+	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
+	w.primary(noMark)
+	w.want()
+	v, ask := w.view(), ft.COLOAsk{Down: true, Half: ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
+	if may, ok := Superseded(w.ledger.ServeRecord("web"), ask, &v); ok {
+		t.Errorf("the replica's host is told: %v", may)
+	}
+	w.after(20 * time.Second)
+	w.want("failover-result web host-e -> host-b failed")
+	wantText(t, "the reason", w.detail, "the guest runs on host-e")
+}
+
+func TestAGuestThatRunsTwiceIsAnAlarm(t *testing.T) {
+	plain := func(w *world, at ft.HostID, set ...func(*ft.Guest)) {
+		w.namedHalf("solo", at, ft.RolePrimary, 0, append(set, noMark)...)
+	}
+	for _, tt := range []struct {
+		name   string
+		become func(*world)
+		want   string
+	}{
+		{"a guest and its replica", func(*world) {}, ""},
+		{"in no pair", func(w *world) { plain(w, "host-a"); plain(w, "host-c") }, "solo (uuid-solo) runs on host-a and host-c at once"},
+		{"one of them in a pair", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 0, noMark) }, "runs on host-c and host-e"},
+		{"a replica that runs", func(w *world) { w.replica(func(g *ft.Guest) { g.COLO.Runs = true }) }, "runs on host-b and host-e"},
+		{"two primaries, for which the view has an alarm", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 3, mirrored) }, ""},
+		{"a live migration", func(w *world) { plain(w, "host-a"); plain(w, "host-c", incoming) }, ""},
+		{"its source has not reported the end", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-a"].silent = true }, ""},
+		{"one host is dead", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-c"].state = ft.StateDead }, ""},
+	} {
+		w := mirrorWorld(t, FailoverConfirm)
+		tt.become(w)
+		w.step()
+		w.after(5 * time.Second)
+		w.step()
+		var got []string
+		for _, a := range w.state.Alarms {
+			got = append(got, a.Text)
+		}
+		wantText(t, tt.name, strings.Join(got, "\n"), tt.want)
+	}
+}
+
+func TestLostMetadataAreRestored(t *testing.T) {
+	alone := is(ft.ProtectionUnprotected, "none")
+	settings := func(g *ft.Guest) { g.Pair.Separation, g.Pair.COLO.Autostart = ft.LevelRack, true }
+	for name, become := range map[string]func(*world){
+		"none":                             func(w *world) { w.primary(noMark) },
+		"none, under a new leader":         func(w *world) { w.primary(noMark); w.term, w.state = 4, State{} },
+		"none, and the ledger has no note": func(w *world) { w.primary(noMark); w.ledger.COLO[0].Guest = ft.GuestNote{} },
+		"those of an older snapshot":       func(w *world) { w.primary(alone, func(g *ft.Guest) { g.Pair.COLO.Generation = 1 }) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverConfirm, settings)
+			w.replica(settings)
+			become(w)
+			w.want("alone")
+			w.want("mark web at host-e")
+			w.after(resendAfter)
+			w.want("mark web at host-e")
+			want := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Separation: ft.LevelRack, COLO: &ft.COLOMark{
+				Generation: 3, State: ft.ProtectionUnprotected, Autostart: true, Peer: ft.COLOPeer{Host: "host-b"},
+			}}
+			if diff := cmp.Diff(want, w.marks[0]); diff != "" || len(w.state.Offers) > 0 {
+				t.Errorf("offers %+v, mark (-want +got):\n%s", w.state.Offers, diff)
+			}
+			w.primary(alone, func(g *ft.Guest) { g.Pair = &want })
+			if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-b") {
+				t.Errorf("%q: want a new replica where the old one was", said)
+			}
+		})
+	}
+	t.Run("the replica is gone, too", func(t *testing.T) {
+		w := mirrorWorld(t, FailoverConfirm)
+		w.hosts["host-b"].drop(uuidOf("web"))
+		w.primary(noMark, stopped)
+		w.want("alone")
+		w.want("mark web at host-e")
+	})
+	t.Run("its host dies at once", func(t *testing.T) {
+		w := mirrorWorld(t, FailoverAuto)
+		w.replica()
+		w.primary(noMark)
+		w.loses()
+		w.want()
+		wantText(t, "Unsafe", w.verdict().Unsafe, "host-b")
+	})
+}
+
+func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
+	for name, end := range map[string]func(*world){
+		"an unprotect that fails at its very end": func(w *world) {
+			w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", From: "host-b", Kind: ft.KindUnprotect})
+			w.want("intent 1")
+			w.commit(ft.Entry{Kind: ft.EntryResult, Of: w.ledger.Run.Name(), Move: 1, Phase: ft.MoveFailed})
+		},
+		"an older leader has seen it end": func(w *world) {
+			w.commit(ft.Entry{Kind: ft.EntryObserved, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
+		},
+		"the ledger has forgotten it, and the replica's host was away": func(w *world) { w.commit(ft.Entry{Kind: ft.EntryForget, Target: "web"}) },
+	} {
+		w := mirrorWorld(t, FailoverAuto)
+		end(w)
+		w.step() // the report still has the metadata
+		w.replica()
+		w.primary(noMark)
+		for range 4 {
+			w.after(time.Minute)
+			w.step()
+		}
+		if len(w.marks) > 0 || slices.ContainsFunc(w.pairs(), func(p ft.Pair) bool { return p.Name == "web" }) {
+			t.Errorf("%s: marks %+v, pairs %+v", name, w.marks, w.pairs())
+		}
+	}
+}
+
+// A COLO primary has ended on a host that is alive.
+func TestALivingHostIsNotCalledLost(t *testing.T) {
+	w := webWorld(t, FailoverConfirm)
+	w.hosts["host-e"].drop(uuidOf("web"))
+	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+	w.step()
+	w.after(goneFor)
+	if w.step(); len(w.state.Offers) != 1 || !w.state.Offers[0].Ended {
+		t.Errorf("offers %+v", w.state.Offers)
+	}
+}

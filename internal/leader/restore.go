@@ -1,0 +1,181 @@
+package leader
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// virsh snapshot-revert and virsh define replace a guest's metadata with older ones, or with none. The guest then runs without
+// its replica, and its agent does not know that it should tell the leader. So the ledger keeps a note of each protected guest.
+// From it the leader outdates the replica, writes the metadata again, and makes a new replica, in this order.
+
+// Mark asks a host to write the metadata of a guest.
+type Mark struct {
+	Guest ft.Half
+	Mark  ft.PairMark
+}
+
+// Overtaken reports whether a request to restore a guest's metadata comes too late: it has them, and an order may be using them.
+func Overtaken(mark, have *ft.PairMark) bool {
+	return mark != nil && mark.COLO != nil && have != nil && have.Role == mark.Role && have.COLO != nil && have.COLO.Generation >= mark.COLO.Generation
+}
+
+// unmarked returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
+// not the guest.
+func unmarked(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *reportedHalf {
+	home, uuid := w.Host, w.UUID
+	for _, s := range halves {
+		if s.guest.Pair.Role == ft.RolePrimary && !w.Stale(s.host.Host, s.generation()) {
+			return nil
+		}
+		if w.Host == "" && s.guest.Pair.COLO != nil && !s.fenced() {
+			home, uuid = s.guest.Pair.COLO.Peer.Host, s.guest.UUID
+		}
+	}
+	i := slices.IndexFunc(hosts, func(h ft.HostView) bool { return h.Host == home })
+	if i < 0 || w.Replicated {
+		return nil
+	}
+	if g := hosts[i].Guest(uuid); g != nil && g.Pair == nil && g.State != ft.GuestIncoming {
+		return &reportedHalf{&hosts[i], *g}
+	}
+	return nil
+}
+
+// unmarkedReason says what happens to a guest that is to be protected, and has no metadata.
+func unmarkedReason(s *reportedHalf) string {
+	if s.guest.PairError != "" {
+		return fmt.Sprintf("ftagent's metadata of its guest on %s are malformed", s.host.Host)
+	}
+	return fmt.Sprintf("its guest on %s has lost ftagent's metadata: the leader writes them again", s.host.Host)
+}
+
+// noteGuests keeps the ledger's notes up to date, and restores the metadata that they describe.
+func (d *decision) noteGuests() {
+	if !d.view.Quorum {
+		return
+	}
+	marked := map[string]time.Time{}
+	for pair, at := range d.state.Marked {
+		if d.now.Sub(at) < resendAfter {
+			marked[pair] = at
+		}
+	}
+	d.state.Marked = marked
+	var changes []ft.NoteChange
+	first := len(d.actions)
+	for _, c := range d.view.COLO {
+		w := d.state.Ledger.ServeRecord(c.Pair)
+		guest := d.guestOf(w)
+		if guest == nil || w.Failing() {
+			continue
+		}
+		newest, lost := d.lostMetadata(w, guest)
+		note := d.noteOf(w, guest, lost)
+		if w.UUID == guest.guest.UUID && !reflect.DeepEqual(note, w.Guest) && len(changes) < observeMax {
+			changes = append(changes, ft.NoteChange{Pair: w.Pair, UUID: w.UUID, Note: note})
+		}
+		if lost {
+			d.restore(w, guest, newest)
+		} else {
+			delete(marked, w.Pair)
+		}
+	}
+	if len(changes) > 0 { // first, because a note may come from a replica that is outdated next
+		later := slices.Clone(d.actions[first:])
+		d.actions = d.actions[:first]
+		d.propose(ft.Entry{Kind: ft.EntryObserved, Notes: changes})
+		d.actions = append(d.actions, later...)
+	}
+}
+
+// guestOf returns the guest of a pair on the host where the ledger lets it serve, with or without metadata, or nil.
+func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
+	halves := d.halves(w.Pair)
+	for i, s := range halves {
+		if s.guest.Pair.Role == ft.RolePrimary && s.host.Host == w.Host && s.guest.Pair.COLO != nil {
+			return &halves[i]
+		}
+	}
+	return unmarked(d.view.Hosts, w, halves)
+}
+
+// lostMetadata reports whether a guest's metadata are missing, or older than its newest replica, whose generation it returns.
+func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest int, lost bool) {
+	newest = max(w.Generation, w.Guest.Generation)
+	for _, s := range d.halves(w.Pair) {
+		if guest.guest.Pair == nil || s.complete() {
+			newest = max(newest, s.generation())
+		}
+	}
+	m, h := guest.guest.Pair, guest.guest.COLO
+	if m == nil {
+		return newest, true
+	}
+	alone := m.Mechanism == ft.MechanismMirror && h != nil && h.Mode == "none"
+	moving := m.COLO.Next != "" || openMove(d.run, w.Pair) != nil
+	return newest, alone && !moving && tells(guest.host) && guest.generation() < newest
+}
+
+// noteOf returns what the ledger should say about a guest.
+func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.GuestNote {
+	n := w.Guest
+	if stop := guest.guest.Stop(); stop != n.Stopped || n.Host != guest.host.Host {
+		n.Host, n.Stopped, n.Since = guest.host.Host, stop, d.now.Truncate(time.Second)
+	}
+	if m := guest.guest.Pair; m != nil && !lost {
+		n.Generation, n.Settings = max(n.Generation, m.COLO.Generation), m.Settings()
+		n.Restored = n.Restored && m.COLO.State != ft.ProtectionProtected
+		return n
+	}
+	for _, s := range d.halves(w.Pair) {
+		if n.Generation == 0 && !s.fenced() && s.generation() > w.Generation { // no leader has made a note yet
+			n.Generation, n.Settings = s.generation(), s.guest.Pair.Settings()
+		}
+	}
+	n.Restored = n.Protected()
+	return n
+}
+
+// restore takes the next step for a guest that has lost its metadata.
+func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
+	at := guest.host.Host
+	if newest > w.Generation {
+		d.propose(ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
+		return
+	}
+	if !w.Guest.Protected() || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {
+		return
+	}
+	if _, sent := d.state.Marked[w.Pair]; sent {
+		return
+	}
+	mark := w.Guest.Settings.Primary(w.Pair, newest)
+	for _, s := range d.halves(w.Pair) {
+		if s.complete() && s.generation() == newest {
+			mark.COLO.Peer.Host = s.host.Host // so that its images are used again, or removed
+		}
+	}
+	d.state.Marked[w.Pair] = d.now
+	d.actions = append(d.actions, Action{Mark: &Mark{Guest: *halfOf(*guest), Mark: mark}})
+}
+
+// Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
+// protected guest has stopped, runs again, or has lost its metadata.
+func Urgent(before, now ft.Report) bool {
+	primaries := func(r ft.Report) map[string]ft.Stop {
+		all := map[string]ft.Stop{}
+		for _, g := range r.Guests {
+			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
+				all[g.UUID] = g.Stop()
+			}
+		}
+		return all
+	}
+	return !maps.Equal(primaries(before), primaries(now))
+}
