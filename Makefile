@@ -17,7 +17,7 @@ endif
 # $(call any,TestA TestB) is a regular expression for exactly these tests.
 any = ^($(subst $() ,|,$(strip $1)))$$
 
-.PHONY: unraced race-real race-virtual page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -146,8 +146,13 @@ kills: ## kill the QEMU that serves a mirrored disk 200 times under load, and ch
 	@test/lab/setup
 	$(GO) test -tags lab -v -count=1 ./test/mirror
 
-lab-systems: build ## run two lab tests on hosts with Debian 13, and one on a cluster in the middle of its upgrade (root)
-	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='^(TestSwapExample|TestCOLOMovesAndFailsOver)$$'
+ROWS ?= .
+takeover: build ## compare the disks after a takeover, for every shape of guest, event and way: make takeover [SYSTEM=debian13] [ROWS=regexp] (root)
+	@test/lab/setup
+	FTLAB_TAKEOVER='$(ROWS)' $(GO) test -tags lab -v -count=1 -timeout 90m -run '^TestTakeover$$' ./test/lab
+
+lab-systems: build ## run three lab tests on hosts with Debian 13, and one on a cluster in the middle of its upgrade (root)
+	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='^(TestSwapExample|TestCOLOMovesAndFailsOver|TestTakeover)$$'
 	$(MAKE) --no-print-directory lab-test SYSTEM=own,own,own,debian13 RUN='^TestOldAndNewHosts$$'
 
 lab-test-long: build ## run the lab tests that take minutes: the table of failures, COLO faults, a minute of chaos, newer hosts (root, 45 minutes)

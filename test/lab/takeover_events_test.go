@@ -1,0 +1,151 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// An event is what happens to a guest while it is protected.
+type event struct {
+	name    string
+	replica ft.HostID        // where the replica must be; empty: replicaHost
+	before  func(*row) error // before the guest is protected
+	// One of these lets it happen, and does what docs/guests.md then asks of the owner. toAll is for what happens to a host.
+	do    func(*row) error
+	toAll func(*testing.T, batch)
+}
+
+var events = []event{
+	{name: "revert", before: (*row).snapshot, do: (*row).revertUnprotected},
+	{name: "none"},
+	{name: "restart", do: (*row).restartUnprotected},
+	{name: "snapshot", do: func(r *row) error { return r.overlay() }},
+	{name: "resize", do: (*row).resize},
+	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
+	{name: "commit", do: (*row).commit},
+}
+
+func (r *row) writable() []*model {
+	return slices.DeleteFunc(slices.Clone(r.disks), func(m *model) bool { return m.readOnly })
+}
+
+// overlay takes an external snapshot of all disks.
+func (r *row) overlay(options ...string) error {
+	args := append([]string{"snapshot-create-as", r.name, "night", "--disk-only", "--atomic"}, options...)
+	for _, m := range r.writable() {
+		args = append(args, "--diskspec", m.target+",file="+r.image(m.drive, "night"))
+	}
+	return r.do(args)
+}
+
+// suspended runs virsh for each disk, by ftctl backup.
+func (r *row) suspended(command string, options ...string) error {
+	for _, m := range r.writable() {
+		virsh := append([]string{"virsh", "-c", libvirtOf(r.host), command, r.name, m.target}, options...)
+		if err := typed(append([]string{"backup", r.name, "--"}, virsh...)...); err != nil {
+			return err
+		}
+		if err := r.inSync(r.generation); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commit does what a backup tool does, while the guest writes.
+func (r *row) commit() error {
+	if err := r.overlay("--no-metadata"); err != nil {
+		return err
+	}
+	if err := r.write(); err != nil {
+		return err
+	}
+	return r.suspended("blockcommit", "--active", "--shallow", "--pivot")
+}
+
+func (r *row) resize() error {
+	const size = 12 * mib
+	for _, m := range r.writable() {
+		m.sectors = append(m.sectors, make([]byte, (size-m.size())/sector)...)
+	}
+	return r.suspended("blockresize", fmt.Sprintf("%dB", size))
+}
+
+// restartUnprotected gives the guest a new QEMU, which writes without the replica at first.
+func (r *row) restartUnprotected() error {
+	for _, step := range []func() error{r.restart, r.write, r.unprotected, r.protectAgain} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rebootReplicas cuts the power of the replicas' host, and restores it. The guests write meanwhile.
+func rebootReplicas(t *testing.T, b batch) {
+	lab(t, "crash", string(rebootedHost))
+	b.each(t, "write to a dead replica", (*row).beginWrite)
+	b.each(t, "write without the replica", func(r *row) error {
+		if err := errors.Join(r.endWrite(), r.unprotected()); err != nil {
+			return err
+		}
+		return r.write()
+	})
+	lab(t, "hostup", string(rebootedHost))
+	lab(t, "agent", string(rebootedHost), "start")
+	settled(t, "host-a")
+	b.each(t, "protect after the reboot", (*row).protectAgain)
+}
+
+// snapshot saves the guest as it is before it is protected, so the definition in it has none of ftagent's metadata.
+func (r *row) snapshot() (err error) {
+	var saved [][]byte
+	for _, m := range r.disks {
+		saved = append(saved, slices.Clone(m.sectors))
+	}
+	restore := func() error { return r.do([]string{"snapshot-revert", r.name, "before"}) }
+	if r.shape.uefi || slices.ContainsFunc(r.writable(), func(m *model) bool { return m.format == "raw" }) {
+		restore, err = r.saveFiles()
+	} else {
+		err = r.do([]string{"snapshot-create-as", r.name, "before"})
+	}
+	r.revert = func() error {
+		for i, m := range r.disks {
+			m.sectors = saved[i]
+		}
+		return restore()
+	}
+	return err
+}
+
+// saveFiles stands in for a snapshot where libvirt 9.0 has none that it can revert to: of raw images, and with UEFI. It
+// keeps the definition and the images, as their owner would.
+func (r *row) saveFiles() (restore func() error, err error) {
+	doc, err := r.virsh("dumpxml", "--inactive", r.name)
+	if err != nil {
+		return nil, err
+	}
+	whileOff := func(do func(image string) error) error {
+		err := r.do([]string{"destroy", r.name})
+		for _, m := range r.writable() {
+			err = errors.Join(err, do(outside(r.host, r.image(m.drive, m.format))))
+		}
+		return errors.Join(err, r.define(doc), r.start())
+	}
+	restore = func() error { return whileOff(func(image string) error { return copyImage(image+".saved", image) }) }
+	return restore, whileOff(func(image string) error { return copyImage(image, image+".saved") })
+}
+
+// revertUnprotected returns the guest to its snapshot. Nothing is typed: it gets its metadata and a replica again by itself.
+func (r *row) revertUnprotected() error {
+	if err := r.revert(); err != nil {
+		return err
+	}
+	return errors.Join(r.compare(), r.inSync(r.generation))
+}

@@ -1,0 +1,289 @@
+//go:build lab
+
+package lab
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+// A row is a guest of the takeover test, with what must be true of it. Its methods return errors and do not end the test,
+// so that one row fails alone.
+type row struct {
+	shape *shape
+	event *event
+	way   *way
+
+	number     int // in its batch
+	name       string
+	host       ft.HostID // where it runs
+	replica    ft.HostID
+	generation int // of its replica, when that was last seen in sync
+	disks      []*model
+	rounds     int // of writes
+	boots      int
+	definition string       // when it left its first host
+	revert     func() error // returns it to its snapshot
+	err        error        // the first
+}
+
+func (r *row) String() string { return r.shape.name + "," + r.event.name + "," + r.way.name }
+
+// outputOf runs a program and returns what it has printed.
+func outputOf(program string, args ...string) (string, error) {
+	out, err := exec.Command("timeout", append([]string{"180", program}, args...)...).CombinedOutput()
+	if err != nil {
+		err = fmt.Errorf("%s %.200s: %w: %s", filepath.Base(program), strings.Join(args, " "), err, out)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+func libvirtOf(h ft.HostID) string {
+	return "qemu:///system?socket=" + filepath.Join(dir, "run", string(h), "libvirt/libvirt-sock")
+}
+
+func virshOn(h ft.HostID, args ...string) (string, error) {
+	return outputOf("virsh", append([]string{"-q", "-k0", "-c", libvirtOf(h)}, args...)...)
+}
+
+func (r *row) virsh(args ...string) (string, error) { return virshOn(r.host, args...) }
+
+// do runs virsh commands on the guest's host, until one fails.
+func (r *row) do(commands ...[]string) error {
+	for _, c := range commands {
+		if _, err := r.virsh(c...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// outside returns where a host's file below /var is on this machine.
+func outside(h ft.HostID, path string) string {
+	return filepath.Join(dir, "host", string(h), strings.TrimPrefix(path, "/var"))
+}
+
+// soon is eventually for a row: it returns the last error.
+func soon(try func() error) error {
+	for began := time.Now(); ; {
+		err := try()
+		if err == nil || time.Since(began) > 90*time.Second {
+			return err
+		}
+		<-time.After(max(200*time.Millisecond, time.Since(began)/15))
+	}
+}
+
+// operator types one command at a time, because the leader runs one plan at a time.
+var operator sync.Mutex
+
+// typed runs ftctl. It asks again while the leader refuses (exit code 5), which changes nothing: the leader may not have
+// heard yet what the test has just done. A command that fails is not repeated.
+func typed(args ...string) (err error) {
+	_ = soon(func() error { // its result is err
+		operator.Lock()
+		defer operator.Unlock()
+		_, err = outputOf(bin("ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 5 {
+			return err
+		}
+		return nil
+	})
+	return err
+}
+
+// pair returns the guest's line in ftctl status.
+func (r *row) pair() (ft.PairLine, error) {
+	var s ft.Status
+	out, err := exec.Command(bin("ftctl"), "--socket", socket("host-a"), "status", "-o", "json").Output()
+	if err == nil {
+		err = json.Unmarshal(out, &s)
+	}
+	if err != nil {
+		return ft.PairLine{}, fmt.Errorf("ftctl status: %w", err)
+	}
+	for _, l := range s.Pairs {
+		if l.Name == r.name && l.Primary != nil && l.Protection != nil {
+			return l, nil
+		}
+	}
+	return ft.PairLine{}, errors.New("ftctl status does not show it as protected")
+}
+
+// inSync waits until ftctl calls the guest protected, by a replica of a generation above the given one.
+func (r *row) inSync(above int) error {
+	return soon(func() error {
+		l, err := r.pair()
+		if err != nil {
+			return err
+		}
+		if l.Status != ft.PairCompliant || l.Primary.Host != r.host || l.Secondary == nil ||
+			l.Protection.State != ft.ProtectionProtected || l.Protection.Generation <= above {
+			return fmt.Errorf("want it protected on %s, above generation %d: on %s it is %s %s %+v", r.host, above, l.Primary.Host, l.Status, l.Reason, *l.Protection)
+		}
+		r.replica, r.generation = l.Secondary.Host, l.Protection.Generation
+		return nil
+	})
+}
+
+// unprotected waits until ftctl says that the guest runs without its replica.
+func (r *row) unprotected() error {
+	return soon(func() error {
+		l, err := r.pair()
+		if err == nil && (l.Status != ft.PairUnprotected || l.Protection.State != ft.ProtectionUnprotected) {
+			err = fmt.Errorf("want it unprotected: it is %s %s %+v", l.Status, l.Reason, *l.Protection)
+		}
+		return err
+	})
+}
+
+// protectAgain does what docs/guests.md tells the owner of a guest that has lost its replica.
+func (r *row) protectAgain() error {
+	if err := typed("protect", r.name, "--yes"); err != nil {
+		return err
+	}
+	return r.inSync(r.generation)
+}
+
+// start starts the guest. Its firmware has run when it returns.
+func (r *row) start() error {
+	r.boots++
+	if _, err := r.virsh("start", r.name); err != nil {
+		return err
+	}
+	return r.hasVariables()
+}
+
+// restart gives the guest a new QEMU.
+func (r *row) restart() error {
+	if _, err := r.virsh("destroy", r.name); err != nil {
+		return err
+	}
+	return r.start()
+}
+
+// define defines the guest on its host.
+func (r *row) define(doc string) error {
+	file := filepath.Join(dir, r.name+".xml")
+	if err := os.WriteFile(file, []byte(doc), 0o600); err != nil {
+		return err
+	}
+	return r.do([]string{"define", file})
+}
+
+const lastChange = "changed after the event"
+
+// describe changes the guest's definition. When the replica has this change, it has those of the event, too.
+func (r *row) describe() error { return r.do([]string{"desc", r.name, "--config", lastChange}) }
+
+func (r *row) described() error {
+	return soon(func() error {
+		if err := r.inSync(0); err != nil {
+			return err
+		}
+		doc, err := virshOn(r.replica, "dumpxml", "--inactive", r.name)
+		if err == nil && !strings.Contains(doc, lastChange) {
+			err = fmt.Errorf("%s has an older one", r.replica)
+		}
+		return err
+	})
+}
+
+// leaves notes the definition of the guest, which must be protected.
+func (r *row) leaves() (err error) {
+	if r.definition, err = r.virsh("dumpxml", "--inactive", r.name); err != nil {
+		return err
+	}
+	return r.inSync(0)
+}
+
+// arrived checks everything about the guest on its new host.
+func (r *row) arrived() error {
+	doc, err := r.virsh("dumpxml", "--inactive", r.name)
+	if err != nil {
+		return err
+	}
+	if diff := cmp.Diff(ownersPart(doc), ownersPart(r.definition)); diff != "" {
+		err = fmt.Errorf("its definition has changed (-got +want):\n%s", diff)
+	}
+	return errors.Join(err, r.compare(), r.hasVariables(), r.hasVersion3(doc), r.hasLinks(doc))
+}
+
+var (
+	ourMetadata  = regexp.MustCompile(`(?s)<(\w+:)?pair [^>]*ftagent[^>]*?(/>|>.*</(\w+:)?pair>)|</?metadata/?>`)
+	writableDisk = regexp.MustCompile(`(?s)<disk type='\w+' device='disk'.*?</disk>`)
+	imageOfDisk  = regexp.MustCompile(`(?s)<backingStore .*</backingStore>|<backingStore/>|<source [^>]*>| type='(qcow2|raw)'`)
+	qcow2Image   = regexp.MustCompile(`<driver name='qemu' type='qcow2'[^>]*>\s*<source file='([^']+)'`)
+	macvtapMAC   = regexp.MustCompile(`<interface type='direct'[^>]*>\s*<mac address='([^']+)'`)
+)
+
+// ownersPart returns the lines of a definition that must be the same on all hosts. A replica is one image for each disk,
+// whatever chain the guest had, so the images of disks are left out: they are judged by their bytes.
+func ownersPart(doc string) (lines []string) {
+	doc = ourMetadata.ReplaceAllString(doc, "")
+	doc = writableDisk.ReplaceAllStringFunc(doc, func(disk string) string { return imageOfDisk.ReplaceAllString(disk, "") })
+	for line := range strings.Lines(doc) {
+		if line = strings.TrimSpace(line); line != "" {
+			lines = append(lines, line)
+		}
+	}
+	return lines
+}
+
+// hasVersion3 checks the guest's qcow2 images. Version 2 has no zero clusters, and no bitmaps for incremental backups.
+func (r *row) hasVersion3(doc string) error {
+	for _, m := range qcow2Image.FindAllStringSubmatch(doc, -1) {
+		image, err := os.ReadFile(outside(r.host, m[1]))
+		if err != nil {
+			return err
+		}
+		if header := image[:min(8, len(image))]; string(header) != "QFI\xfb\x00\x00\x00\x03" {
+			return fmt.Errorf("%s on %s is not qcow2 version 3: it begins with %q", m[1], r.host, header)
+		}
+	}
+	return nil
+}
+
+// hasLinks checks that each macvtap interface of the guest is up on its host, and not on that of its replica.
+func (r *row) hasLinks(doc string) error {
+	for _, m := range macvtapMAC.FindAllStringSubmatch(doc, -1) {
+		for _, h := range slices.DeleteFunc([]ft.HostID{r.host, r.replica}, func(h ft.HostID) bool { return h == "" }) {
+			links, err := outputOf("./lab", "exec", string(h), "ip", "-oneline", "link", "show", "up", "type", "macvtap")
+			if err != nil {
+				return err
+			}
+			if up := strings.Contains(links, m[1]); up != (h == r.host) {
+				return fmt.Errorf("the guest runs on %s; its macvtap interface on %s is up: %v", r.host, h, up)
+			}
+		}
+	}
+	return nil
+}
+
+var colour = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+
+// logs returns the last lines about the guest from the agents' logs.
+func (r *row) logs() string {
+	var all strings.Builder
+	for _, h := range hosts {
+		log, _ := os.ReadFile(outside(h, "/var/log/ftagent.log")) // an agent without a log has nothing to say
+		lines := slices.DeleteFunc(strings.Split(colour.ReplaceAllString(string(log), ""), "\n"), func(l string) bool { return !strings.Contains(l, r.name) })
+		for _, line := range lines[max(0, len(lines)-12):] {
+			fmt.Fprintf(&all, "%s: %s\n", h, line)
+		}
+	}
+	return all.String()
+}
