@@ -45,18 +45,22 @@ func (d *decision) reprotect() {
 }
 
 // resumed returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
-// plan.
+// plan. While a move is open, the view shows its pair with a secondary. If the move fails, the pair must not count
+// as one more, or it would be tried again without a pause: so it is remembered until it is protected, or suspended again.
 func (d *decision) resumed() map[string]bool {
-	all, before := map[string]bool{}, d.state.Resumed
+	all, known, before := map[string]bool{}, map[string]bool{}, d.state.Resumed
 	for _, c := range d.view.COLO {
-		if c.Resume {
-			all[c.Pair] = true
+		switch p := c.Protection; {
+		case c.Resume:
+			all[c.Pair], known[c.Pair] = true, true
 			if !before[c.Pair] {
 				d.state.ReprotectNext = time.Time{}
 			}
+		case before[c.Pair] && p.State != ft.ProtectionProtected && p.Suspended == nil:
+			known[c.Pair] = true
 		}
 	}
-	d.state.Resumed = all
+	d.state.Resumed = known
 	return all
 }
 

@@ -82,7 +82,7 @@ type State struct {
 	Waiting []Waiting
 	// ReprotectNext is when another plan may be made for pairs without a secondary.
 	ReprotectNext time.Time
-	// Resumed are the pairs that get a secondary in any mode.
+	// Resumed are the pairs that get a secondary in any mode, until they have it.
 	Resumed map[string]bool
 	// Marked is when this leader last asked for a guest's metadata to be written again, by pair.
 	Marked map[string]time.Time
