@@ -301,6 +301,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.colo != nil && a.colo.keepTPMs != nil {
 		parts = append(parts, part{"TPMs", a.colo.keepTPMs})
 	}
+	if a.colo != nil && a.colo.check != nil {
+		parts = append(parts, part{"replicas", a.colo.check})
+	}
 	if a.keys.store != nil {
 		parts = append(parts, part{"keys", a.keys.share})
 	}

@@ -34,6 +34,11 @@ type coloParts struct {
 	// until ctx ends; nil: not supported.
 	storeTPM func(ctx context.Context, s ft.TPMState) error
 	keepTPMs func(ctx context.Context) error
+	// medium answers about a read-only image of a guest of this host; nil: not supported.
+	medium func(ctx context.Context, r ft.MediumRequest) (ft.MediumPart, error)
+	// check checks the replicas of this host until ctx ends, and ready adds what it has found to a guest; nil: nothing does.
+	check func(ctx context.Context) error
+	ready func(g *ft.Guest)
 	// sums returns digests of an old image of this host; nil: not supported.
 	sums func(ctx context.Context, r ft.COLOSums) ([]byte, error)
 	// suspend suspends the mirroring of a guest; nil: not supported.
@@ -200,13 +205,19 @@ func (a *Agent) buildCOLO() (err error) {
 		}
 		halves, err = colo.NewSecondaries(colo.SecondariesOptions{
 			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: isolate, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
-			HoldWrites: settings.HoldWrites, Identity: identity, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
+			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
 			Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),
 		})
 		if err != nil {
 			return err
 		}
 		parts.halves, parts.receive, parts.storeTPM, parts.sums = halves, halves.Receive, halves.StoreTPM, halves.Sums
+		parts.check = func(ctx context.Context) error { return halves.Run(ctx, a.reportSoon.kick) }
+	}
+	parts.ready = func(g *ft.Guest) {
+		if g.NoLink = a.info.noLink(*g); halves != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
+			g.Unready = halves.Unready(g.UUID)
+		}
 	}
 	var engine *colo.Engine
 	watch, err := colo.NewWatch(colo.WatchOptions{
@@ -226,7 +237,7 @@ func (a *Agent) buildCOLO() (err error) {
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
 		Silent: a.silent, Sever: colo.Sever,
 		Free: a.guard.freeForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.handovers.mayLeave,
-		StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
+		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
 	})
 	if err != nil {
 		return err
@@ -235,7 +246,7 @@ func (a *Agent) buildCOLO() (err error) {
 		a.handovers.toCopy = engine.Switch
 	}
 	parts.engine, parts.unset, parts.halt, parts.goOn, parts.suspend = engine, engine.End, engine.Halt, engine.GoOn, engine.Suspend
-	parts.keepTPMs = engine.KeepTPMs
+	parts.keepTPMs, parts.medium = engine.KeepTPMs, engine.Medium
 	a.colo = parts
 	return nil
 }
@@ -308,6 +319,9 @@ func (b *guestAPI) withCOLO(guests []ft.Guest) []ft.Guest {
 	for i := range guests {
 		if h, ok := b.colo.watch.Health(guests[i].UUID); ok {
 			guests[i] = h.Shown(guests[i])
+		}
+		if b.colo.ready != nil {
+			b.colo.ready(&guests[i])
 		}
 	}
 	return guests

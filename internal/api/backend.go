@@ -90,6 +90,7 @@ type Backend interface {
 	PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) error
+	Medium(ctx context.Context, peer ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
 	ImageSums(ctx context.Context, peer ft.HostID, r ft.COLOSums) ([]byte, error)
 	// TakeProbe opens a port for a moment. It receives only requests that name peer as the sender.
 	TakeProbe(ctx context.Context, peer ft.HostID, r ft.ProbeRequest) (ft.ProbeAnswer, error)

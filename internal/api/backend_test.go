@@ -371,6 +371,10 @@ func (b *backend) StoreTPM(_ context.Context, peer ft.HostID, s ft.TPMState) err
 	return b.got("tpm", peer, s)
 }
 
+func (b *backend) Medium(_ context.Context, peer ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
+	return ft.MediumPart{Data: []byte("seed")}, b.got("medium", peer, r)
+}
+
 func (b *backend) ImageSums(_ context.Context, peer ft.HostID, r ft.COLOSums) ([]byte, error) {
 	return []byte("sums"), b.got("sums", peer, r)
 }

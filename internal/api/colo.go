@@ -50,6 +50,16 @@ func (s *Server) coloRoutes() {
 		}
 		return nil, b.StoreTPM(r.Context(), req.By, req)
 	})
+	s.handle("POST /v1/colo/medium", func(w http.ResponseWriter, r *http.Request) (any, error) {
+		req, err := decodeKnown[ft.MediumRequest](w, r, bodyMax)
+		if err != nil {
+			return nil, err
+		}
+		if err := callerFrom(r.Context()).prove(req.By); err != nil {
+			return nil, err
+		}
+		return b.Medium(r.Context(), req.By, req)
+	})
 	s.handle("POST /v1/colo/sums", func(w http.ResponseWriter, r *http.Request) (any, error) {
 		req, err := decodeKnown[ft.COLOSums](w, r, bodyMax)
 		if err != nil {
@@ -97,6 +107,14 @@ func (c *Client) ReceiveGuest(ctx context.Context, a ft.COLOArrival) (l ft.COLOL
 // StoreTPM gives the host of a mirrored guest's copy the state of the guest's TPM.
 func (c *Client) StoreTPM(ctx context.Context, s ft.TPMState) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/tpm", s, nil)
+}
+
+// Medium asks the host of a mirrored guest about one of its read-only images. An older agent copies none.
+func (c *Client) Medium(ctx context.Context, r ft.MediumRequest) (part ft.MediumPart, err error) {
+	if err = c.call(ctx, http.MethodPost, "/v1/colo/medium", r, &part); IsTooOld(err) {
+		err = nil
+	}
+	return part, err
 }
 
 // ImageSums returns a digest of each block in a part of an old image.

@@ -215,6 +215,10 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.ImageSums(ctx, ft.COLOSums{COLORequest: coloRequest, Length: 1})
 			}},
+		{name: "medium", hosts: true, want: call{"medium", "host-b", ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4}}, gives: ft.MediumPart{Data: []byte("seed")},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.Medium(ctx, ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4})
+			}},
 		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: ft.COLOAnswer{May: ft.COLOServe},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, coloAsk) }},
 		{name: "halt", hosts: true, want: call{"halt", "host-b", coloRequest},

@@ -73,6 +73,7 @@ var routes = map[string]route{
 	"POST /v1/colo/fence":             {},
 	"POST /v1/colo/halt":              {},
 	"POST /v1/colo/may":               {},
+	"POST /v1/colo/medium":            {},
 	"POST /v1/colo/promote":           {},
 	"POST /v1/colo/read":              {},
 	"POST /v1/colo/receive":           {},

@@ -99,6 +99,14 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 		return err
 	}
 	defer func() { t.s.Close() }()
+	if err := t.allMirrored(ctx); err != nil {
+		return err
+	}
+	if e.o.Replica != nil {
+		if r, err := e.o.Replica(ctx, g.Pair.COLO.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
+			e.tells(uuid, "") // its host mends it with the guest's definition, or refuses that
+		}
+	}
 	if len(t.detached) > 0 {
 		if err := t.closeDetached(ctx); err != nil {
 			return err
@@ -122,6 +130,22 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 		return nil
 	}
 	return t.joinNew(ctx, l)
+}
+
+// allMirrored refuses the replica if a disk that it counts was detached, and another one attached under the same name.
+func (t *orderRun) allMirrored(ctx context.Context) error {
+	m := t.mark.COLO
+	devices, err := t.p.q.devices(ctx)
+	if err != nil {
+		return err
+	}
+	for _, k := range t.def.Guest().Disks {
+		n := slices.Index(m.Order, k.Target)
+		if d, there := devices[k.Device]; there && n >= 0 && n < m.Copied() && isLibvirts(d.node) {
+			return refuse(ft.RefusedFenced, "its disk %s was detached and attached again, and its replica has the old one", k.Target)
+		}
+	}
+	return nil
 }
 
 // newDisks describes the copies of the disks that were attached after the guest's copy was made.
@@ -205,7 +229,11 @@ func (t *orderRun) tellCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.COLO.Machine, *b.Home)
+	media, err := t.Engine.o.Hypervisor.Media(b.Definition)
+	if err != nil {
+		return err
+	}
+	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.COLO.Machine, *b.Home, media)
 	if t.toldOf(t.o.GuestUUID()) == told {
 		return nil
 	}
@@ -373,7 +401,12 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition,
 		home = stored
 	}
 	another := want.Machine != "" && have.Machine != want.Machine
-	if another || stored != *b.Home || have.Copied() != want.Copied() {
+	was, err := hv.Media(doc)
+	media, err2 := hv.Media(b.Definition)
+	if err = errors.Join(err, err2); err != nil {
+		return ft.COLOPlace{}, err
+	}
+	if another || stored != *b.Home || have.Copied() != want.Copied() || !sameImages(old, def) || !slices.Equal(was, media) {
 		mark := *g.Pair
 		mark.COLO = &have
 		have.Machine, have.Order, have.Disks, have.NICs, have.NetDev, have.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
@@ -390,6 +423,7 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition,
 		if err := hv.SetPair(ctx, g.UUID, &mark); err != nil {
 			return ft.COLOPlace{}, err
 		}
+		h.dropMedia(ctx, g.UUID, doc, next)
 	}
 	if g.State.Active() {
 		place, err := h.open(ctx, g.UUID, b, have, State{}, found{})

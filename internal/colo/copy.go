@@ -3,6 +3,7 @@ package colo
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -124,6 +125,9 @@ func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared .
 			return ft.COLOPlace{}, err
 		}
 	}
+	if def, err := h.running(ctx, g.UUID); err == nil {
+		h.upgrade(ctx, def)
+	}
 	var no error
 	if len(shared) > 0 {
 		if err := h.o.Hypervisor.StartWaiting(ctx, g.UUID, shared...); err != nil { // it is started without them
@@ -232,7 +236,7 @@ func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition
 		}
 		return found{since: b.Since}, err
 	}
-	if !slices.EqualFunc(old, disks, func(a, b ft.COLODisk) bool { return a.Image == b.Image && a.Format == b.Format }) {
+	if !sameImages(was, def) {
 		return found{}, h.remove(ctx, g.UUID)
 	}
 	h.o.Log.Info().Str("guest", g.Name).Msg("the images from before are compared with the guest's disks")
@@ -266,24 +270,23 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 		if err != nil {
 			return err
 		}
-		home, err := def.Home(*promoted(g))
+		home, err := h.storedHome(ctx, g, def)
 		if err != nil {
 			return err
 		}
-		if err := hv.Destroy(ctx, g.UUID); err != nil {
+		if err := h.audit(ctx, g); err != nil {
 			return err
 		}
+		if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
+			if err := hv.Quit(ctx, g.UUID); err != nil {
+				return fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
+			}
+		}
+		h.upgrade(ctx, def)
 		if version := g.Pair.COLO.TPM; version != "" {
 			if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
 				return err
 			}
-		}
-		var empty []string
-		if home.Definition, empty, err = hv.WithoutMedia(home.Definition); err != nil {
-			return err
-		}
-		if len(empty) > 0 {
-			h.o.Log.Warn().Str("guest", g.Name).Strs("drives", empty).Msg("this host lacks the media in the guest's drives: it starts with empty ones")
 		}
 		transient, home.Transient = home.Transient, false
 		starts, home.Autostart = home.Autostart, false

@@ -84,6 +84,8 @@ type EngineOptions struct {
 	// they are nil, no guest can switch to its copy.
 	Secondaries *Secondaries
 	Receive     func(ctx context.Context, at ft.HostID, a ft.COLOArrival) (ft.COLOLanding, error)
+	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
+	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// MayLeave asks, right before a guest switches to its copy, whether its application allows that. Nil: nobody is asked.
 	MayLeave func(ctx context.Context, uuid string, to ft.HostID) error
 	// StoreTPM gives the host of a guest's copy the state of the guest's TPM. If it is nil, a guest with a TPM gets no

@@ -62,6 +62,8 @@ type Hypervisor interface {
 	Home(ctx context.Context, uuid string) (ft.COLOHome, error)
 	GoHome(ctx context.Context, uuid string, h ft.COLOHome) error
 	Define(ctx context.Context, doc string) error
+	// Retitle gives a running guest the title of a definition.
+	Retitle(ctx context.Context, uuid, doc string) error
 	// DefinedAsSecondary reports whether the definition for a guest's next start was made by Definition.Secondary, with a home.
 	DefinedAsSecondary(ctx context.Context, uuid string) (bool, error)
 	// SetAutostart sets whether libvirt starts a guest with its host.
@@ -82,15 +84,31 @@ type Hypervisor interface {
 	HasImage(ctx context.Context, image string) (bool, error)
 	CreateImage(ctx context.Context, image, format string, bytes uint64) error
 	DeleteImage(ctx context.Context, image string) error
-	// PlaceDisks returns the definition of a copy with its disks where this host can have them. DisksAsIn returns a
-	// definition with its disks where another definition of the same guest has them.
+	// UpgradeImage brings a qcow2 image that no process has open to the newest version. CanUpgrade reports whether it would.
+	UpgradeImage(ctx context.Context, image string) error
+	CanUpgrade(ctx context.Context, image string) (bool, error)
+	// PlaceDisks returns the definition of a copy with its disks where this host can have them, and PlaceNVRAM that of a new
+	// one with UEFI variables that are not the guest's own file. DisksAsIn returns a definition that boots from the images and
+	// variables of another definition of the same guest.
 	PlaceDisks(ctx context.Context, doc string) (string, error)
+	PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error)
 	DisksAsIn(doc, here string) (string, error)
 	// ReadTPM returns the state of a running guest's TPM, and a stamp. If the state still has the stamp seen, it returns
 	// nil. KeepTPM stores such a state for a takeover, and UseTPM makes the guest start with it.
 	ReadTPM(ctx context.Context, uuid, version, seen string) (state []byte, stamp string, err error)
 	KeepTPM(ctx context.Context, uuid, version string, state []byte) error
 	UseTPM(ctx context.Context, uuid, version string) error
+	// FileState says whether a file exists, and whether a QEMU has it open.
+	FileState(ctx context.Context, file string) (ft.FileState, error)
+	// Media returns the drives and read-only disks of a definition, and WithMedia a definition with other paths for them.
+	Media(doc string) ([]ft.Medium, error)
+	WithMedia(doc string, media []ft.Medium) (string, error)
+	// MediumSum and ReadMedium answer a ft.MediumRequest. KeepMedium returns the path of a file with that digest on this host,
+	// and stores the content if there is none. DeleteMedium deletes what it has stored, unless another guest has it, too.
+	MediumSum(ctx context.Context, file string) (string, error)
+	ReadMedium(ctx context.Context, file string, offset, length uint64) ([]byte, error)
+	KeepMedium(ctx context.Context, uuid, file, sum string, content func() ([]byte, error)) (string, error)
+	DeleteMedium(ctx context.Context, uuid, file string) error
 	// WithoutMedia returns a definition that starts even if this host lacks the media in the guest's drives, and the
 	// drives that would be empty.
 	WithoutMedia(doc string) (without string, empty []string, err error)

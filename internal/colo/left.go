@@ -13,6 +13,7 @@ import (
 
 // Settle finishes a switch on the host that the guest has left. The guest must have continued on the other one.
 func (h *Secondaries) Settle(ctx context.Context, uuid string) error {
+	defer h.ready.again(uuid)
 	return h.hold(ctx, uuid, func(ctx context.Context) error {
 		g, err := h.o.Hypervisor.Guest(ctx, uuid)
 		if err != nil {
@@ -55,11 +56,6 @@ func (h *Secondaries) keep(ctx context.Context, g ft.Guest) error {
 	if done, err := hv.DefinedAsSecondary(ctx, g.UUID); done || err != nil {
 		return err
 	}
-	home, err := hv.Home(ctx, g.UUID)
-	if err != nil {
-		return err
-	}
-	home.Autostart = home.Autostart || m.Autostart
 	doc, err := hv.PortableXML(ctx, g.UUID)
 	if err != nil {
 		return err
@@ -68,7 +64,17 @@ func (h *Secondaries) keep(ctx context.Context, g ft.Guest) error {
 	if err != nil {
 		return err
 	}
+	home, err := def.Home(*g.Pair) // if it has one, it was started as a replica, and somebody has undefined or replaced it
+	if err != nil || home.Transient {
+		if home, err = hv.Home(ctx, g.UUID); err != nil {
+			return err
+		}
+	}
+	home.Autostart = home.Autostart || m.Autostart
 	if doc, err = def.Secondary(*g.Pair, &home, h.o.Bridge, h.o.Address, m.Ports); err != nil {
+		return err
+	}
+	if err := hv.Retitle(ctx, g.UUID, doc); err != nil {
 		return err
 	}
 	return hv.Define(ctx, doc)

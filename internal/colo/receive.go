@@ -71,6 +71,12 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 	}
 	by := client{a.Peer, a.Named}
 	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
+	if fresh {
+		restart, err := h.needsRestart(ctx, def)
+		if fresh = !restart; err != nil {
+			return err
+		}
+	}
 	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
 		if _, err := h.renew(ctx, g, by, a.Attach...); err != nil {
 			return err
@@ -145,11 +151,7 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 	if m.Autostart = home.Autostart; !a.Unlike {
 		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.COLOPeer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
 	}
-	doc, err := h.o.Hypervisor.DomainXML(ctx, a.UUID)
-	if err == nil {
-		home.Definition, err = h.o.Hypervisor.DisksAsIn(home.Definition, doc)
-	}
-	if err != nil {
+	if home, err = h.bootable(ctx, a.UUID, home); err != nil {
 		return err
 	}
 	home.Autostart = false // the agent starts it with its host: see autostart.go

@@ -34,6 +34,11 @@ type SecondariesOptions struct {
 	Wanted func(ctx context.Context, r ft.COLORequest) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
 	Record func(ctx context.Context, s ft.COLOHalf) (ft.ServeRecord, error)
+	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
+	Medium func(ctx context.Context, at ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
+	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
+	// nothing.
+	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
 	// HoldWrites and Identity are the same as for the Engine.
 	HoldWrites time.Duration
 	Identity   func() (string, error)
@@ -47,7 +52,8 @@ type SecondariesOptions struct {
 type Secondaries struct {
 	o SecondariesOptions
 	turns
-	used usedPorts
+	used  usedPorts
+	ready readiness
 	// begun has, for each guest, what its newest secondary began with: a primary that missed the answer asks again.
 	begun sync.Map
 }
@@ -120,35 +126,33 @@ func (h *Secondaries) Build(ctx context.Context, b ft.COLOBuild) (place ft.COLOP
 	if b.Mark.COLO == nil || b.Mark.COLO.Generation < 1 || b.Mark.Role != ft.RoleSecondary || b.ImageBytes == 0 && len(b.Sizes)+len(b.Shared) == 0 {
 		return place, refuse(ft.RefusedNotSecondary, "the request describes no secondary of %s", b.Mark.Name)
 	}
-	if err := h.place(ctx, &b); err != nil {
-		return place, err
-	}
 	def, err := h.o.Hypervisor.ReadCOLO(b.Definition)
 	if err != nil {
 		return place, refuse(ft.RefusedMechanism, "%v", err)
 	}
 	uuid := def.Guest().UUID
+	defer h.ready.again(uuid)
 	err = h.hold(ctx, uuid, func(ctx context.Context) (err error) {
-		g, st, exists, err := h.ask(ctx, uuid)
+		g, st, what, err := h.find(ctx, b.Mark, uuid)
 		if err != nil {
 			return err
 		}
-		if exists {
-			what, err := JudgeBuild(h.o.Host, b.Mark, g, st)
-			if err != nil && (what != FindWhole || !h.ruledOut(ctx, g)) {
+		exists := what != FindNothing
+		if b.Mark.Mechanism == ft.MechanismMirror {
+			if def, err = h.place(ctx, &b, uuid, g); err != nil {
 				return err
 			}
-			if what == FindSame && isWhole(g) && b.Home != nil {
-				place, err = h.adapt(ctx, b, def, g)
-				return err
+		}
+		if what == FindSame && isWhole(g) && b.Home != nil {
+			place, err = h.adapt(ctx, b, def, g)
+			return err
+		}
+		if what == FindSame && g.State.Active() {
+			if place, err = h.open(ctx, uuid, b, *g.Pair.COLO, st, found{}); err == nil {
+				place = h.began(uuid, g.Pair.COLO.Generation).in(place)
+				return h.whole(ctx, b.Mark, g)
 			}
-			if what == FindSame && g.State.Active() {
-				if place, err = h.open(ctx, uuid, b, *g.Pair.COLO, st, found{}); err == nil {
-					place = h.began(uuid, g.Pair.COLO.Generation).in(place)
-					return h.whole(ctx, b.Mark, g)
-				}
-				h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("secondary does not listen: it is made again")
-			}
+			h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("secondary does not listen: it is made again")
 		}
 		if b.Mark.Mechanism == ft.MechanismMirror && b.Mark.COLO.State == ft.ProtectionProtected { // it would be empty
 			return refuse(ft.RefusedNotHere, "%s has no copy of %s of generation %d that could be whole", h.o.Host, b.Mark.Name, b.Mark.COLO.Generation)
@@ -173,6 +177,23 @@ func (h *Secondaries) Build(ctx context.Context, b ft.COLOBuild) (place ft.COLOP
 		return err
 	})
 	return place, err
+}
+
+// find returns what this host has where a secondary is to be built, or why that must stay.
+func (h *Secondaries) find(ctx context.Context, want ft.PairMark, uuid string) (ft.Guest, State, Finding, error) {
+	g, st, exists, err := h.ask(ctx, uuid)
+	if err != nil || !exists {
+		return ft.Guest{}, st, FindNothing, err
+	}
+	what, err := JudgeBuild(h.o.Host, want, g, st)
+	if err != nil && (what != FindWhole || !h.ruledOut(ctx, g)) {
+		return g, st, what, err
+	}
+	err = h.audit(ctx, g)
+	if errors.As(err, new(*ft.Refusal)) && what != FindSame { // a new generation replaces it anyway
+		g, err = h.o.Hypervisor.Guest(ctx, uuid)
+	}
+	return g, st, what, err
 }
 
 // ruledOut reports whether the ledger says that a secondary can never be promoted. If this host was away while the guest
@@ -268,6 +289,9 @@ func (h *Secondaries) make(ctx context.Context, b ft.COLOBuild, def Definition, 
 	}
 	m := *b.Mark.COLO
 	made, defined, err := h.claim(ctx, images, func(ctx context.Context) error { return h.define(ctx, b, def, &m) })
+	if err == nil && len(ours) > 0 {
+		h.upgrade(ctx, def)
+	}
 	ours = append(ours, made...)
 	if err == nil {
 		err = hv.StartWaiting(ctx, g.UUID)
@@ -334,9 +358,18 @@ func (h *Secondaries) define(ctx context.Context, b ft.COLOBuild, def Definition
 	if err != nil {
 		return err
 	}
-	if err := h.o.Hypervisor.Define(ctx, doc); err != nil {
+	hv, uuid := h.o.Hypervisor, def.Guest().UUID
+	was, err := hv.DomainXML(ctx, uuid)
+	if err != nil && hv.IsNoGuest(err) {
+		doc, err = hv.PlaceNVRAM(ctx, doc, h.o.Host)
+	}
+	if err == nil {
+		err = hv.Define(ctx, doc)
+	}
+	if err != nil {
 		return fmt.Errorf("define secondary of %s: %w", mark.Name, err)
 	}
+	h.dropMedia(ctx, uuid, was, doc)
 	return nil
 }
 
@@ -420,7 +453,14 @@ func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 		}
 		h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Msg("secondary is ended")
 		defer h.used.end(g.Pair.COLO.Ports)
-		return h.remove(ctx, r.UUID)
+		was, err := h.o.Hypervisor.DomainXML(ctx, r.UUID)
+		if err == nil {
+			err = h.remove(ctx, r.UUID)
+		}
+		if err == nil {
+			h.dropMedia(ctx, r.UUID, was, "")
+		}
+		return err
 	})
 }
 
@@ -516,7 +556,16 @@ func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.COLOHome, error)
 	if err != nil {
 		return ft.COLOHome{}, err
 	}
-	return def.Home(*promoted(g))
+	return h.storedHome(ctx, g, def)
+}
+
+// storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
+func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (ft.COLOHome, error) {
+	home, err := def.Home(*promoted(g))
+	if err != nil {
+		return home, err
+	}
+	return h.bootable(ctx, g.UUID, home)
 }
 
 // promoted returns the metadata of a secondary that has become the primary.

@@ -139,6 +139,9 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 		if a.Attach, err = t.attachable(to); err != nil {
 			return err
 		}
+		if err := t.tellCopy(ctx); err != nil { // a medium or a device may have changed a moment ago
+			return err
+		}
 	}
 	if t.Engine.o.Identity != nil {
 		if a.Peer, err = t.Engine.o.Identity(); err != nil {

@@ -99,6 +99,9 @@ type Guest struct {
 	// Disks names the disks of a mirrored guest, such as vda. Only its own host uses them, to see whether
 	// one is not copied.
 	Disks []string `json:"-"`
+	// Uplinks are the bridges and devices of its host that a half of a mirrored or COLO pair is connected to. Only its own
+	// host uses them, for NoLink.
+	Uplinks []string `json:"-"`
 	// Group is the mark of the guest's group; nil: it is in none.
 	Group *GroupMark `json:"group,omitempty"`
 	// GroupError says what is wrong with a malformed group mark.

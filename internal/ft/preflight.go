@@ -78,6 +78,8 @@ type DiskNeed struct {
 	Inode uint64 `json:"inode,omitempty"`
 	// Optional says that the guest can move without this medium if the destination lacks it.
 	Optional bool `json:"optional,omitempty"`
+	// Drive says that it is the medium of a CD or floppy drive. Only the guest's own host uses it.
+	Drive bool `json:"-"`
 }
 
 // Medium reports whether this is the medium of a drive, or a read-only disk, and not a file that the guest boots from.

@@ -61,6 +61,13 @@ func hugePages(sizes []ft.HugePages) (total, free int64) {
 	return total / 1024, free / 1024
 }
 
+// Spare returns how much memory outside of huge pages a guest could get now, in MiB: MemAvailable less the reserve, multiplied by
+// the overcommit. known is false if the operator has set the capacity instead, or if the kernel does not tell.
+func (h *Observer) Spare() (mib int64, known bool) {
+	available, err := h.available()
+	return h.ordinary(available), err == nil && h.o.Override.MemoryMiB == nil
+}
+
 func (h *Observer) available() (mib int64, err error) {
 	b, err := fs.ReadFile(h.o.FS, meminfoPath)
 	if err != nil {

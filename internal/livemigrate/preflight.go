@@ -93,14 +93,27 @@ func (e *Executor) needs(ctx context.Context, o ft.Order, g ft.Guest) (*ft.Guest
 		for i, d := range n.Disks { // no copy is made on NFS or the like
 			n.Disks[i].Copy = d.Copy && d.Inode == 0
 		}
+		n.Reads = slices.DeleteFunc(n.Reads, func(d ft.DiskNeed) bool { return d.Medium() && e.comesAlong(ctx, d.Path) })
 		for i, d := range n.Reads { // a takeover starts the guest with an empty drive
-			n.Reads[i].Optional = d.Optional || d.Medium()
+			n.Reads[i].Optional = d.Drive
 		}
 	}
 	if e.o.Migration.Unsafe {
 		n.Blockers = slices.DeleteFunc(n.Blockers, func(b ft.Blocker) bool { return b.Kind == ft.BlockerLocalDisk })
 	}
 	return &n, nil
+}
+
+// comesAlong reports whether the host of a replica fetches a read-only image.
+func (e *Executor) comesAlong(ctx context.Context, file string) bool {
+	hv, ok := e.o.Hypervisor.(interface {
+		MediumSum(ctx context.Context, file string) (string, error)
+	})
+	if !ok || file == "" {
+		return false
+	}
+	sum, _ := hv.MediumSum(ctx, file) // without an answer, the other host must have it
+	return sum != ""
 }
 
 // copiedElsewhere reports whether a disk is a block device that is copied. The host of a mirrored guest's copy chooses

@@ -34,13 +34,13 @@ func TestBlockDevicesOfAMirroredGuest(t *testing.T) {
 }
 
 // A CD image that the other host lacks does not prevent a copy there: a takeover starts the guest with an empty drive. A
-// kernel must be there, and libvirt's own migrations need the image.
+// read-only disk and a kernel must be there, and libvirt's own migrations need the image.
 func TestMediaOfAMirroredGuest(t *testing.T) {
 	for kind, want := range map[ft.Mechanism][]ft.CheckResult{
-		ft.MechanismMirror: {ft.CheckWarning, ft.CheckFails}, ft.MechanismReplicated: {ft.CheckFails, ft.CheckFails},
+		ft.MechanismMirror: {ft.CheckWarning, ft.CheckFails, ft.CheckFails}, ft.MechanismReplicated: {ft.CheckFails, ft.CheckFails, ft.CheckFails},
 	} {
 		e := &Executor{}
-		e.o.Hypervisor = needy{reads: []ft.DiskNeed{{Target: "sda", Path: "/images/install.iso"}, {Target: "kernel", Path: "/boot/vmlinuz"}}}
+		e.o.Hypervisor = needy{reads: []ft.DiskNeed{{Target: "sda", Path: "/images/install.iso", Drive: true}, {Target: "vdb", Path: "/images/data.img"}, {Target: "kernel", Path: "/boot/vmlinuz"}}}
 		n, err := e.needs(t.Context(), ft.Order{Pair: ft.Pair{Mechanism: kind}}, ft.Guest{})
 		if err != nil {
 			t.Fatal(err)

@@ -25,6 +25,8 @@ type Definition struct {
 	Ports     ft.COLOPorts    // on which QEMU listens because of its arguments
 	Pair      *ft.PairMark    `json:",omitempty"` // its metadata
 	Back      *ft.COLOHome    `json:",omitempty"` // of a secondary: what it becomes when promoted
+	Media     []ft.Medium     `json:",omitempty"`
+	Chain     bool            `json:",omitempty"` // it names a backing chain for its disks
 	Other     string          `json:",omitempty"` // anything else that a user has defined
 }
 
@@ -148,7 +150,7 @@ func (d Definition) Ordinary() (string, error) {
 // Secondary returns the definition of the half that waits.
 func (d Definition) Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, _ string, ports ft.COLOPorts) (string, error) {
 	if mark.Mechanism == ft.MechanismMirror {
-		d.Waits, d.Pair, d.Back, d.Shared, d.Pinned = true, &mark, home, nil, false
+		d.Waits, d.Pair, d.Back, d.Shared, d.Pinned, d.Chain = true, &mark, home, nil, false, false
 		return d.Doc(), nil
 	}
 	d = d.onBridge(isolated)

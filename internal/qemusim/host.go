@@ -19,6 +19,11 @@ type Host struct {
 	Name    ft.HostID
 	Address string
 	Images  map[string]bool
+	// Version2 are the images in version 2 of qcow2. Replaced are those that are not the files that QEMU has open.
+	Version2, Replaced map[string]bool
+	// Files has the content of read-only images. Those in Fetched were copied here.
+	Files   map[string]string
+	Fetched map[string]bool
 	LVM     bool // it has block devices below /dev
 	// TPMs has the state of the TPM of each guest, by its UUID, and KeptTPMs those for a takeover.
 	TPMs, KeptTPMs map[string]string
@@ -48,6 +53,7 @@ type Domain struct {
 // Host adds a host to the world.
 func (w *World) Host(name ft.HostID, address string) *Host {
 	h := &Host{Name: name, Address: address, Images: map[string]bool{}, TPMs: map[string]string{}, KeptTPMs: map[string]string{}, Fail: map[string]error{}, w: w, domains: map[string]*Domain{}}
+	h.Version2, h.Replaced, h.Files, h.Fetched = map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]bool{}
 	w.hosts = append(w.hosts, h)
 	return h
 }
@@ -93,6 +99,9 @@ func (h *Host) Detach(uuid, target string) {
 
 func (h *Host) start(dom *Domain) {
 	live := *dom.Config
+	for _, k := range live.Disks {
+		delete(h.Replaced, k.Image)
+	}
 	for _, k := range live.Shared {
 		if q := h.w.writes(k.Path); q != nil {
 			q.wrong("a second guest writes to " + k.Path)

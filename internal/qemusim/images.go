@@ -34,6 +34,7 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 		return err
 	}
 	h.Images[image] = true
+	delete(h.Version2, image)
 	return nil
 }
 
@@ -55,17 +56,17 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 	for i := range d.Disks {
 		for _, k := range there.Disks {
 			if k.Target == d.Disks[i].Target {
-				d.Disks[i].Image = k.Image
+				d.Disks[i].Image, d.Disks[i].Format, d.Chain = k.Image, k.Format, false
 			}
 		}
 	}
-	if there.Shared != nil {
+	if there.Shared != nil && (there.Pair == nil || there.Pair.Role != ft.RoleSecondary) {
 		d.Shared = there.Shared
 	}
 	return d.Doc(), errors.Join(err, err2)
 }
 
-// WithoutMedia returns the definition as it is: guests have no drives here.
+// WithoutMedia returns the definition as it is: a drive is empty here if its medium is missing.
 func (*Host) WithoutMedia(doc string) (string, []string, error) { return doc, nil, nil }
 
 // writes returns the QEMU that has an image on shared storage open, or nil.

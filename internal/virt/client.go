@@ -74,7 +74,7 @@ type Client struct {
 	statfs                func(string, *syscall.Statfs_t) error
 	clusterDirs           sync.Map // by directory: whether it was last seen on a file system of several hosts
 
-	tpm chan struct{} // its one place is taken while a storage pool of a TPM exists: see tpm.go
+	visiting chan struct{} // its one place is taken while inDir works
 }
 
 // New checks the options. It does not connect.
@@ -114,7 +114,7 @@ func New(o Options) (*Client, error) {
 		fileSystems: map[string]string{},
 		statfs:      syscall.Statfs,
 		statLocal:   make(chan struct{}, 1),
-		tpm:         make(chan struct{}, 1),
+		visiting:    make(chan struct{}, 1),
 		statShared:  make(chan struct{}, 1),
 	}
 	var err error

@@ -2,7 +2,9 @@ package virt
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"strings"
 	"syscall"
@@ -16,15 +18,19 @@ var clusterFS = map[uint32]bool{
 
 // onClusterFS reports whether a file is on a file system that several hosts mount. If that does not answer, the last answer counts.
 func (c *Client) onClusterFS(ctx context.Context, file string) bool {
-	if file == "" || strings.HasPrefix(file, "/dev/") {
+	if file == "" || file == "/" || strings.HasPrefix(file, "/dev/") {
 		return false
 	}
 	dir, turn := path.Dir(file), c.statShared
 	if was, known := c.clusterDirs.Load(dir); known && was == false {
 		turn = c.statLocal // it does not wait for a server that hangs
 	}
-	if s, err := inTurn(ctx, turn, statWithin, dir, c.statfs); err == nil {
+	s, err := inTurn(ctx, turn, statWithin, dir, c.statfs)
+	switch {
+	case err == nil:
 		c.clusterDirs.Store(dir, clusterFS[uint32(s.Type)])
+	case errors.Is(err, fs.ErrPermission): // such as below /var/lib/libvirt/qemu: the directory above says more than nothing
+		return c.onClusterFS(ctx, dir)
 	}
 	return c.wasOnClusterFS(file)
 }

@@ -87,7 +87,7 @@ func withoutWaiting(doc string) (string, error) {
 	if err = errors.Join(err, g.takeArguments()); err != nil {
 		return "", err
 	}
-	g.d.Metadata = &libvirtxml.DomainMetadata{XML: kept}
+	g.d.Metadata, g.d.Title = &libvirtxml.DomainMetadata{XML: kept}, ownersTitle(g.d.Title)
 	return g.d.Marshal()
 }
 

@@ -83,7 +83,7 @@ func readDefinition(doc string, s sharing) (*COLODefinition, error) {
 	return g, nil
 }
 
-// readDisks reads the guest's disks. CD-ROM and floppy drives stay in the definition, without a medium.
+// readDisks reads the guest's disks. Drives and read-only disks stay in the definition, but are not mirrored: see media.go.
 func (g *COLODefinition) readDisks() (errs []error) {
 	all := g.d.Devices.Disks
 	disks := make([]libvirtxml.DomainDisk, 0, len(all))
@@ -99,27 +99,24 @@ func (g *COLODefinition) readDisks() (errs []error) {
 	g.all, g.d.Devices.Disks, g.sources = all, disks, sourcesOf(all, g.shared())
 	for i := range disks {
 		x := &disks[i]
-		if x.Device == "cdrom" || x.Device == "floppy" {
-			if x.Source != nil { // the other host may not have the medium; the guest sees it ejected
-				x.Source, x.BackingStore = nil, nil
+		if isMedium(x) {
+			if x.BackingStore = nil; x.Source != nil {
+				x.Source.Index = 0
 			}
 			continue
 		}
-		k := ft.COLODisk{Format: "raw"}
+		k := ft.COLODisk{Format: formatOf(x)}
 		if x.Target != nil {
 			k.Target = x.Target.Dev
 		}
 		if x.Alias != nil {
 			k.Device = x.Alias.Name
 		}
-		if x.Driver != nil && x.Driver.Type != "" {
-			k.Format = x.Driver.Type
-		}
 		k.Image = g.storage.file(x)
 		for _, why := range g.refusedDisk(x, k) {
 			errs = append(errs, fmt.Errorf("its disk %s %s", k.Target, why))
 		}
-		x.BackingStore = nil // a secondary's image holds the whole disk
+		x.BackingStore, x.Mirror = nil, nil // a secondary's image holds the whole disk
 		if x.Source != nil {
 			x.Source.Index = 0
 		}
@@ -142,7 +139,6 @@ func (g *COLODefinition) refusedDisk(x *libvirtxml.DomainDisk, k ft.COLODisk) (w
 		{k.Format != "qcow2" && k.Format != "raw", "is " + k.Format + ": want qcow2 or raw"},
 		{x.Device != "" && x.Device != "disk", "is passed through (device='" + x.Device + "')"},
 		{x.Target != nil && !slices.Contains([]string{"virtio", "scsi", "sata", "ide"}, x.Target.Bus), "is on the bus " + busOf(x) + ": want virtio, scsi or sata"},
-		{x.ReadOnly != nil, "is read-only"},
 		{x.Shareable != nil, "is shared with other guests"},
 		{k.Format == "qcow2" && strings.HasPrefix(k.Image, "/dev/"), "is qcow2 on a block device: want raw there"},
 		{x.Encryption != nil || x.Source != nil && x.Source.Encryption != nil, "is encrypted"},
@@ -249,7 +245,10 @@ func (g *COLODefinition) Secondary(mark ft.PairMark, home *ft.COLOHome, isolated
 	if g.inArguments {
 		arguments = g.secondaryArgs(address, ports)
 	}
-	return g.define(mark, home, isolated, append(arguments, "-incoming", "defer"))
+	bare, devices := *g, *g.d.Devices
+	devices.Disks = ejected(devices.Disks)
+	bare.d.Devices = &devices
+	return bare.define(mark, home, isolated, append(arguments, "-incoming", "defer"))
 }
 
 // withoutThreads returns SCSI controllers without their I/O threads. QEMU 7.2 cannot end an export in such a thread.
@@ -273,7 +272,7 @@ func withDiscard(disks []libvirtxml.DomainDisk) []libvirtxml.DomainDisk {
 		if d := disks[i].Driver; d != nil {
 			driver = *d
 		}
-		if x := &disks[i]; x.Device != "cdrom" && x.Device != "floppy" && driver.Discard == "" {
+		if x := &disks[i]; !isMedium(x) && driver.Discard == "" {
 			driver.Discard = "unmap"
 			x.Driver = &driver
 		}
@@ -323,6 +322,7 @@ func (g *COLODefinition) define(mark ft.PairMark, home *ft.COLOHome, bridge stri
 			return "", err
 		}
 		metadata += text
+		d.Title = titleOf(d.Name, mark)
 	}
 	d.Metadata = &libvirtxml.DomainMetadata{XML: metadata}
 	withArguments(&d, arguments)

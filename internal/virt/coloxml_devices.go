@@ -18,8 +18,10 @@ func (g *COLODefinition) refused() []error {
 		}
 		return x.Target.Dir
 	})...)
-	if _, err := tpmOf(dev.TPMs); err != nil {
+	if version, err := tpmOf(dev.TPMs); err != nil {
 		errs = append(errs, err)
+	} else if version != "" && g.mark == nil && g.storage.foreign(tpmFile(g.d.UUID, version)) {
+		errs = append(errs, fmt.Errorf("the state of its TPM is on shared storage (%s), where its replica cannot have its own", tpmHome))
 	}
 	return append(errs, has("shared memory", dev.Shmems, func(x *libvirtxml.DomainShmem) string { return x.Name })...)
 }
@@ -32,6 +34,11 @@ func (g *COLODefinition) refusedInLockStep() (errs []error) {
 	for _, k := range g.guest.Disks {
 		if strings.HasPrefix(k.Image, "/dev/") {
 			errs = append(errs, fmt.Errorf("its disk %s is a block device, and the secondary needs files next to its image", k.Target))
+		}
+	}
+	for i := range g.d.Devices.Disks {
+		if x := &g.d.Devices.Disks[i]; isMedium(x) && !isDrive(x) {
+			errs = append(errs, fmt.Errorf("its disk %s is read-only", x.Target.Dev))
 		}
 	}
 	if len(g.d.Devices.TPMs) > 0 {

@@ -90,6 +90,9 @@ func (c *Client) Home(ctx context.Context, uuid string) (h ft.COLOHome, err erro
 // GoHome restores what the user defined: the guest's definition, whether it keeps one when it is shut off, and whether
 // libvirt starts it.
 func (c *Client) GoHome(ctx context.Context, uuid string, h ft.COLOHome) error {
+	if err := c.Retitle(ctx, uuid, h.Definition); err != nil {
+		return err
+	}
 	if h.Transient {
 		return c.Undefine(ctx, uuid)
 	}
@@ -180,9 +183,21 @@ func (c *Client) Quit(ctx context.Context, uuid string) error {
 }
 
 // Undefine deletes the definition of a guest (virDomainUndefineFlags). It is not an error if there is none. The images
-// stay; the variables of the firmware and the state of the TPM are deleted, unless the guest runs: it goes on with them.
+// stay; the variables of the firmware and the state of the TPM are deleted, unless the guest runs, or they are on shared
+// storage, where it may run with them on another host.
 func (c *Client) Undefine(ctx context.Context, uuid string) error {
-	err := c.on(ctx, uuid, "undefine", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+	doc, err := c.DomainXML(ctx, uuid)
+	if errors.Is(err, ErrNoGuest) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	keepNVRAM, err := c.othersUseNVRAM(ctx, doc)
+	if err != nil {
+		return err
+	}
+	keepTPM := c.isForeign(ctx, path.Join(tpmHome, uuid))
+	err = c.on(ctx, uuid, "undefine", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
 		if persistent, err := lv.DomainIsPersistent(dom); err != nil || persistent == 0 {
 			return err
 		}
@@ -190,10 +205,14 @@ func (c *Client) Undefine(ctx context.Context, uuid string) error {
 		if err != nil {
 			return err
 		}
-		state := libvirt.DomainUndefineNvram | libvirt.DomainUndefineTpm
-		if active != 0 {
-			state = libvirt.DomainUndefineKeepNvram | libvirt.DomainUndefineKeepTpm
+		nvram, tpm := libvirt.DomainUndefineNvram, libvirt.DomainUndefineTpm
+		if active != 0 || keepNVRAM {
+			nvram = libvirt.DomainUndefineKeepNvram
 		}
+		if active != 0 || keepTPM {
+			tpm = libvirt.DomainUndefineKeepTpm
+		}
+		state := nvram | tpm
 		return lv.DomainUndefineFlags(dom, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|state)
 	})
 	if errors.Is(err, ErrNoGuest) {
@@ -243,6 +262,9 @@ func (c *Client) CreateImage(ctx context.Context, image, format string, bytes ui
 		Capacity:   &libvirtxml.StorageVolumeSize{Unit: "bytes", Value: bytes},
 		Allocation: &libvirtxml.StorageVolumeSize{Unit: "bytes", Value: allocated},
 		Target:     &libvirtxml.StorageVolumeTarget{Format: &libvirtxml.StorageVolumeTargetFormat{Type: format}},
+	}
+	if format == "qcow2" { // libvirt before 10.2 would make version 2, which can hold no backup checkpoints
+		v.Target.Compat = "1.1"
 	}
 	return c.inPool(ctx, image, "create image", func(lv link, p libvirt.StoragePool) error {
 		caps, err := lv.ConnectGetCapabilities()

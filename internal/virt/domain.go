@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -42,6 +43,7 @@ type domain struct {
 	group      *ft.GroupMark
 	groupErr   error
 	sources    string // see sourcesOf
+	uplinks    []string
 }
 
 // disk is a writable disk, but not a cdrom or floppy.
@@ -94,6 +96,9 @@ func parseDomain(doc string) (domain, error) {
 	var rate uint64 // kB/s
 	for i := range x.Devices.Interfaces {
 		rate = addSat(rate, ifaceRate(x.Devices.Interfaces[i].Bandwidth))
+		if name := uplinkOf(&x.Devices.Interfaces[i]); name != "" && !slices.Contains(d.uplinks, name) {
+			d.uplinks = append(d.uplinks, name)
+		}
 	}
 	// libvirt passes the average to tc as "kbps", which means 1000 bytes per second.
 	d.nicMbps = clamp(ceilDiv(mulSat(rate, 8), 1000))
@@ -135,6 +140,22 @@ func readDisk(x *libvirtxml.DomainDisk) (disk, bool) {
 		return disk{}, false
 	}
 	return d, true
+}
+
+// uplinkOf returns the Linux bridge or the device of the host that an interface is connected to; empty if there is none, or if its
+// owner has unplugged it.
+func uplinkOf(x *libvirtxml.DomainInterface) string {
+	openVSwitch := x.VirtualPort != nil && x.VirtualPort.Params != nil && x.VirtualPort.Params.OpenVSwitch != nil
+	switch s := x.Source; {
+	case s == nil, openVSwitch, x.Link != nil && x.Link.State == "down":
+	case s.Bridge != nil:
+		return s.Bridge.Bridge
+	case s.Network != nil:
+		return s.Network.Bridge
+	case s.Direct != nil:
+		return s.Direct.Dev
+	}
+	return ""
 }
 
 // ifaceRate returns the greater of the two averages, in kB/s; 0 if none is set.

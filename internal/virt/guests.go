@@ -196,6 +196,9 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		Pair:   d.mark.pair, Group: d.group, Sources: d.sources,
 	}
 	half := d.mark.pair != nil && d.mark.pair.COLO != nil
+	if half {
+		g.Uplinks = d.uplinks
+	}
 	switch {
 	case g.State == ft.GuestPaused && half:
 		g.State = coloState(s.reason, d.mark.pair)

@@ -59,6 +59,22 @@ func (c *Client) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) 
 	return n, c.running(ctx, g, known.xml, &n)
 }
 
+// NeedsToStart returns what a definition needs to start on this host.
+func (c *Client) NeedsToStart(doc string) (ft.GuestNeeds, error) {
+	c.mu.Lock()
+	pools := c.pools
+	c.mu.Unlock()
+	d, err := parseDomain(doc)
+	if err != nil {
+		return ft.GuestNeeds{}, err
+	}
+	n, err := parseNeeds(doc, pools)
+	for _, k := range d.disks {
+		n.Disks = append(n.Disks, ft.DiskNeed{Target: k.target, Path: pools.fileOf(k), Pool: k.pool})
+	}
+	return n, err
+}
+
 // Offer returns what libvirt on this host has of the things that a guest needs. It uses a visit, because the first
 // question about a QEMU after libvirt's start makes libvirt probe it. Parts that libvirt cannot answer are listed in
 // Errors. It returns an error only if libvirt does not answer at all.

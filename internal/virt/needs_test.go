@@ -78,8 +78,8 @@ func TestParseReads(t *testing.T) {
 		</devices></domain>`
 	n, err := parseNeeds(disks, sharing{targets: map[string]string{"iso": "/srv/iso", "lun": "/dev/disk/by-path"}, pools: map[string]bool{"lun": true}})
 	want := []ft.DiskNeed{
-		{Target: "sda", Path: "/images/seed.iso"}, {Target: "sdc", Path: "/images/o.iso", Optional: true}, {Target: "sdd", Path: "/dev/sr0", Optional: true},
-		{Target: "sde", Pool: "iso", Path: "/srv/iso/x.iso"}, {Target: "sdg", Pool: "lun"}, {Target: "vdb", Path: "/images/r.img"}, {Target: "vdc", Path: "/images/s.img"}, {Target: "kernel", Path: "/boot/vmlinuz"},
+		{Target: "sda", Drive: true, Path: "/images/seed.iso"}, {Target: "sdc", Drive: true, Path: "/images/o.iso", Optional: true}, {Target: "sdd", Drive: true, Path: "/dev/sr0", Optional: true},
+		{Target: "sde", Drive: true, Pool: "iso", Path: "/srv/iso/x.iso"}, {Target: "sdg", Drive: true, Pool: "lun"}, {Target: "vdb", Path: "/images/r.img"}, {Target: "vdc", Path: "/images/s.img"}, {Target: "kernel", Path: "/boot/vmlinuz"},
 	}
 	if diff := cmp.Diff(want, n.Reads); diff != "" || err != nil {
 		t.Errorf("-want +got, %v:\n%s", err, diff)

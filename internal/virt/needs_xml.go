@@ -162,7 +162,7 @@ func (x *needsXML) reads(storage sharing) (reads []ft.DiskNeed) {
 			continue
 		}
 		policy := d.Source.StartupPolicy
-		r := ft.DiskNeed{Optional: policy == "requisite" || medium && policy == "optional"}
+		r := ft.DiskNeed{Drive: medium, Optional: policy == "requisite" || medium && policy == "optional"}
 		if d.Target != nil {
 			r.Target = d.Target.Dev
 		}

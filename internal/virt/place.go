@@ -35,7 +35,7 @@ func (c *Client) PlaceDisks(ctx context.Context, doc string) (string, error) {
 		}
 		files := s.targets[filesPool]
 		if files == "" {
-			return false, &ft.Refusal{Code: ft.RefusedDisk, Detail: fmt.Sprintf("no storage pool of this host has the directory %s, and none is named %s: define one of them", path.Dir(device), filesPool)}
+			return false, noPool(path.Dir(device))
 		}
 		name := strings.ReplaceAll(strings.TrimPrefix(device, "/dev/"), "/", "-") + ".img"
 		x.Source = &libvirtxml.DomainDiskSource{File: &libvirtxml.DomainDiskSourceFile{File: path.Join(files, name)}}
@@ -43,45 +43,92 @@ func (c *Client) PlaceDisks(ctx context.Context, doc string) (string, error) {
 	})
 }
 
+func noPool(dir string) error {
+	return &ft.Refusal{Code: ft.RefusedDisk, Detail: fmt.Sprintf("no storage pool of this host has the directory %s, and none is named %s: define one of them", dir, filesPool)}
+}
+
 // hasPool reports whether a storage pool has this directory.
 func (c *Client) hasPool(ctx context.Context, dir string) (has bool, err error) {
 	err = c.visit(ctx, func(k *conn) error {
-		_, err := call(ctx, k, "storage pool of "+dir, func(lv link) (libvirt.StoragePool, error) { return lv.StoragePoolLookupByTargetPath(dir) })
+		p, err := call(ctx, k, "storage pool of "+dir, func(lv link) (libvirt.StoragePool, error) { return lv.StoragePoolLookupByTargetPath(dir) })
 		if isCode(err, libvirt.ErrNoStoragePool) {
 			return nil
 		}
-		has = err == nil
+		has = err == nil && !isVisit(p.Name)
 		return err
 	})
 	return has, err
 }
 
-// DisksAsIn returns a definition with each disk where another definition of the same guest has it: the halves of a pair
-// may have them in different places.
+// DisksAsIn returns a definition that boots from the images of another definition of the same guest, that of its replica:
+// with their paths and formats, and with the replica's UEFI variables. It names no backing chain for them. libvirt would
+// impose one on the image, whatever its header says, and a flat image would show the base's data where it has zeros.
 func (c *Client) DisksAsIn(doc, here string) (string, error) {
-	var there libvirtxml.Domain
-	if err := there.Unmarshal(here); err != nil {
-		return "", fmt.Errorf("domain xml: %w", err)
+	there, err := readDomain(here)
+	if err != nil {
+		return "", err
 	}
+	shared, replica := sharedIn(there)
 	at := map[string]*libvirtxml.DomainDisk{}
 	for i := range there.Devices.Disks {
-		if x := &there.Devices.Disks[i]; x.Target != nil && (x.Device == "" || x.Device == "disk") {
+		if x := &there.Devices.Disks[i]; x.Target != nil && x.Source != nil {
 			at[x.Target.Dev] = x
 		}
 	}
-	return c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
-		if x.Target == nil || at[x.Target.Dev] == nil || s.same(at[x.Target.Dev], x) {
+	doc, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
+		if x.Target == nil || x.Source == nil || at[x.Target.Dev] == nil {
 			return false, nil
 		}
-		x.Source, x.BackingStore = at[x.Target.Dev].Source, nil
-		if d := at[x.Target.Dev].Driver; d != nil { // a snapshot's overlay has another format than the image below
-			if x.Driver == nil {
-				x.Driver = &libvirtxml.DomainDiskDriver{Name: d.Name}
-			}
-			x.Driver.Type = d.Type
+		of := at[x.Target.Dev]
+		switch {
+		case isMedium(x):
+			return isCopyOf(s.file(of), s.file(x)) && s.useImage(x, of), nil
+		case slices.Contains(shared, x.Target.Dev): // it has a chain, and only the running guest knows where it is
+			return !replica && !s.same(x, of) && s.useImage(x, of), nil
 		}
-		return true, nil
+		return s.useImage(x, of), nil
 	})
+	if err != nil {
+		return "", err
+	}
+	return withNVRAM(doc, nvramOf(there))
+}
+
+// sharedIn returns the disks that a definition's mark says are on shared storage, and whether it is a secondary's.
+func sharedIn(d *libvirtxml.Domain) (shared []string, secondary bool) {
+	if d.Metadata == nil {
+		return nil, false
+	}
+	m, err := parseMark(d.Metadata.XML)
+	if err != nil || m.pair == nil || m.pair.COLO == nil {
+		return nil, false
+	}
+	return m.pair.COLO.Shared, m.pair.Role == ft.RoleSecondary
+}
+
+// useImage gives a disk the image of another one, without a backing chain. It reports whether that has changed anything.
+func (s sharing) useImage(x, of *libvirtxml.DomainDisk) (changed bool) {
+	changed = x.BackingStore != nil || x.Mirror != nil
+	x.BackingStore, x.Mirror = nil, nil
+	if !s.same(x, of) {
+		source := *of.Source
+		source.Index, x.Source, changed = 0, &source, true
+	}
+	if formatOf(x) != formatOf(of) { // a snapshot's overlay has another format than the image below
+		if x.Driver == nil {
+			x.Driver = &libvirtxml.DomainDiskDriver{Name: "qemu"}
+		}
+		x.Driver.Type, changed = formatOf(of), true
+	}
+	return changed
+}
+
+// formatOf returns the format of a disk's image.
+func formatOf(x *libvirtxml.DomainDisk) string {
+	if x.Driver == nil || x.Driver.Type == "" {
+		return "raw"
+	}
+	return x.Driver.Type
 }
 
 // same reports whether two disks have the same file, block device or volume.
@@ -92,14 +139,24 @@ func (s sharing) same(a, b *libvirtxml.DomainDisk) bool {
 	return s.file(a) == s.file(b)
 }
 
-// eachDisk returns a definition after calling change for each disk. If nothing has changed, it is the same text.
-func (c *Client) eachDisk(doc string, change func(sharing, *libvirtxml.DomainDisk) (bool, error)) (string, error) {
-	var d libvirtxml.Domain
+// readDomain parses a definition so that it can be written again. Its Devices are never nil.
+func readDomain(doc string) (d *libvirtxml.Domain, err error) {
+	d = new(libvirtxml.Domain)
 	if err := d.Unmarshal(doc); err != nil {
-		return "", fmt.Errorf("domain xml: %w", err)
+		return nil, fmt.Errorf("domain xml: %w", err)
 	}
 	if d.Devices == nil {
-		return doc, nil
+		d.Devices = &libvirtxml.DomainDeviceList{}
+	}
+	d.Metadata, err = readMetadata(doc)
+	return d, err
+}
+
+// eachDisk returns a definition after calling change for each disk. If nothing has changed, it is the same text.
+func (c *Client) eachDisk(doc string, change func(sharing, *libvirtxml.DomainDisk) (bool, error)) (string, error) {
+	d, err := readDomain(doc)
+	if err != nil {
+		return "", err
 	}
 	c.mu.Lock()
 	s := c.pools
@@ -115,10 +172,6 @@ func (c *Client) eachDisk(doc string, change func(sharing, *libvirtxml.DomainDis
 	if !changed {
 		return doc, nil
 	}
-	var err error
-	if d.Metadata, err = readMetadata(doc); err != nil {
-		return "", err
-	}
 	return d.Marshal()
 }
 
@@ -127,7 +180,7 @@ func (c *Client) eachDisk(doc string, change func(sharing, *libvirtxml.DomainDis
 func (c *Client) WithoutMedia(doc string) (without string, empty []string, err error) {
 	without, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
 		file := s.file(x)
-		if x.Device != "cdrom" && x.Device != "floppy" || file == "" || x.Target == nil {
+		if !isDrive(x) || file == "" || x.Target == nil {
 			return false, nil
 		}
 		if !isMissing(file) {

@@ -42,7 +42,7 @@ func (c *Client) readPools(ctx context.Context) ([]ft.Pool, error) {
 		}
 		pools = make([]ft.Pool, 0, len(list))
 		for _, p := range list {
-			if strings.HasPrefix(p.Name, tpmPool) {
+			if isVisit(p.Name) {
 				continue
 			}
 			x, pool, err := readPool(ctx, k, p)

@@ -56,6 +56,11 @@ func (s sharing) disk(d disk) bool {
 	return d.network || d.shareable || s.pools[d.pool] || s.path(d.path)
 }
 
+// foreign reports whether other hosts may use a file, too.
+func (s sharing) foreign(file string) bool {
+	return s.path(file) || s.onCluster != nil && s.onCluster(file)
+}
+
 func (s sharing) path(p string) bool {
 	if p == "" {
 		return false

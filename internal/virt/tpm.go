@@ -17,7 +17,7 @@ import (
 )
 
 // The keys of an emulated TPM are in a small file that only swtpm and libvirt may read. swtpm replaces the file at each
-// change. libvirt gives access to the files of storage pools, so its directory is one while we work there.
+// change.
 //
 // A TPM whose QEMU waits for a migration does not touch the file.
 
@@ -25,8 +25,6 @@ const (
 	// tpmHome has a directory for each guest. libvirt sets up a new TPM only if that directory is empty, and gives the
 	// files to swtpm's user when it starts the guest.
 	tpmHome = "/var/lib/libvirt/swtpm"
-	// tpmPool begins the names of the storage pools.
-	tpmPool = "ftagent-tpm-"
 	// tpmKept is the file with the state for a takeover, after its SHA-256. Such a file that is not complete is ignored.
 	tpmKept = "ftagent.state"
 	// tpmMax limits a state. swtpm's are smaller than 200 KiB.
@@ -89,13 +87,16 @@ func (c *Client) ReadTPM(ctx context.Context, uuid, version, seen string) (state
 
 // KeepTPM stores the state of a guest's TPM for a takeover.
 func (c *Client) KeepTPM(ctx context.Context, uuid, version string, state []byte) error {
+	if c.isForeign(ctx, tpmFile(uuid, version)) {
+		return nil // the file is the running guest's own
+	}
 	sum := sha256.Sum256(state)
 	return c.inTPM(ctx, uuid, version, func(lv link, p libvirt.StoragePool) error {
-		if err := writeVolume(lv, p, uuid, version, tpmKept, append(sum[:], state...)); err != nil {
+		if err := writeVolume(lv, p, tpmKept, tpmOwner(uuid, version), append(sum[:], state...)); err != nil {
 			return err
 		}
 		// So that there is one even if the next KeepTPM is interrupted.
-		return writeVolume(lv, p, uuid, version, path.Base(tpmFile(uuid, version)), state)
+		return writeVolume(lv, p, path.Base(tpmFile(uuid, version)), tpmOwner(uuid, version), state)
 	})
 }
 
@@ -109,7 +110,7 @@ func (c *Client) UseTPM(ctx context.Context, uuid, version string) error {
 		if len(kept) > sha256.Size {
 			sum, state := kept[:sha256.Size], kept[sha256.Size:]
 			if is := sha256.Sum256(state); bytes.Equal(is[:], sum) {
-				if err := writeVolume(lv, p, uuid, version, path.Base(tpmFile(uuid, version)), state); err != nil {
+				if err := writeVolume(lv, p, path.Base(tpmFile(uuid, version)), tpmOwner(uuid, version), state); err != nil {
 					return err
 				}
 			}
@@ -118,36 +119,9 @@ func (c *Client) UseTPM(ctx context.Context, uuid, version string) error {
 	})
 }
 
-// inTPM does work in the storage pool of a guest's TPM, which it creates and ends.
+// inTPM does work in the directory of a guest's TPM.
 func (c *Client) inTPM(ctx context.Context, uuid, version string, do func(link, libvirt.StoragePool) error) error {
-	select {
-	case c.tpm <- struct{}{}:
-		defer func() { <-c.tpm }()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-	dir := path.Dir(tpmFile(uuid, version))
-	x := libvirtxml.StoragePool{Type: "dir", Name: tpmPool + uuid, Target: &libvirtxml.StoragePoolTarget{Path: dir}}
-	doc, err := x.Marshal()
-	if err != nil {
-		return err
-	}
-	return c.visit(ctx, func(k *conn) error {
-		_, err := callWithin(ctx, k, imageTimeout, "state of the TPM of "+uuid, func(lv link) (struct{}, error) {
-			p, err := lv.StoragePoolCreateXML(doc, 0)
-			if e := (libvirt.Error{}); errors.As(err, &e) { // an agent was stopped before it had ended it
-				if left, no := imagePool(lv, path.Join(dir, tpmKept)); no == nil {
-					p, err = left, nil
-				}
-			}
-			if err != nil {
-				return struct{}{}, err
-			}
-			err = do(lv, p)
-			return struct{}{}, errors.Join(err, lv.StoragePoolDestroy(p))
-		})
-		return err
-	})
+	return c.inDir(ctx, path.Dir(tpmFile(uuid, version)), do)
 }
 
 // readVolume returns the content of a small file; nil if there is none.
@@ -161,49 +135,15 @@ func readVolume(lv link, p libvirt.StoragePool, name string) ([]byte, error) {
 	return content.Bytes(), err
 }
 
-// writeVolume replaces a small file, which gets the owner of its directory.
-func writeVolume(lv link, p libvirt.StoragePool, uuid, version, name string, content []byte) error {
-	if err := deleteVolume(lv, p, name); err != nil {
-		return err
-	}
-	x := libvirtxml.StorageVolume{
-		Name:     name,
-		Capacity: &libvirtxml.StorageVolumeSize{Unit: "bytes", Value: uint64(len(content))},
-		Target: &libvirtxml.StorageVolumeTarget{
-			Format:      &libvirtxml.StorageVolumeTargetFormat{Type: "raw"},
-			Permissions: &libvirtxml.StorageVolumeTargetPermissions{Mode: "0600"},
-		},
-	}
+// tpmOwner returns the permissions for a file of a guest's TPM, which has the owner of its directory.
+func tpmOwner(uuid, version string) *libvirtxml.StorageVolumeTargetPermissions {
+	p := &libvirtxml.StorageVolumeTargetPermissions{Mode: "0600"}
 	if dir, err := os.Stat(path.Dir(tpmFile(uuid, version))); err == nil {
 		if s, ok := dir.Sys().(*syscall.Stat_t); ok {
-			x.Target.Permissions.Owner, x.Target.Permissions.Group = strconv.Itoa(int(s.Uid)), strconv.Itoa(int(s.Gid))
+			p.Owner, p.Group = strconv.Itoa(int(s.Uid)), strconv.Itoa(int(s.Gid))
 		}
 	}
-	doc, err := x.Marshal()
-	if err != nil {
-		return err
-	}
-	v, err := lv.StorageVolCreateXML(p, doc, 0)
-	if err != nil {
-		return err
-	}
-	return lv.StorageVolUpload(v, bytes.NewReader(content), 0, uint64(len(content)), 0)
-}
-
-// deleteVolume deletes a file, if there is one.
-func deleteVolume(lv link, p libvirt.StoragePool, name string) error {
-	v, err := lv.StorageVolLookupByName(p, name)
-	if err == nil {
-		err = lv.StorageVolDelete(v, 0)
-	}
-	return unlessNoVolume(err)
-}
-
-func unlessNoVolume(err error) error {
-	if e := (libvirt.Error{}); errors.As(err, &e) && e.Code == uint32(libvirt.ErrNoStorageVol) {
-		return nil
-	}
-	return err
+	return p
 }
 
 // limited is a buffer for at most tpmMax bytes.

@@ -6,26 +6,42 @@ import (
 )
 
 // A guest that runs on without a definition keeps the variables of its firmware and the state of its TPM. Nothing is left of
-// one that has ended.
+// one that has ended, unless they are on shared storage: the guest of a replica runs with them on another host.
 func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 	const (
 		procIsActive, procUndefine     = 150, 231
 		nvram, keepNVRAM, tpm, keepTPM = 4, 8, 32, 64
 	)
-	for active, want := range []byte{nvram | tpm, keepNVRAM | keepTPM} {
+	for _, test := range []struct {
+		active       uint32
+		shared, vars string
+		want         byte
+	}{
+		{0, "/srv", "/nvram/web.fd", nvram | tpm},
+		{1, "/srv", "/nvram/web.fd", keepNVRAM | keepTPM},
+		{0, "/nvram", "/nvram/web.fd", keepNVRAM | tpm},
+		{0, "/nvram", "/nvram/web.fd.ftagent-h2", nvram | tpm},
+		{0, tpmHome, "/nvram/web.fd", nvram | keepTPM},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := migrating(nil)
 			var flags byte
 			d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, 1)} })
-			d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, uint32(active))} })
+			d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, test.active)} })
+			d.set(procGetXML, func([]byte) reply {
+				return reply{payload: str(nil, "<domain><os><nvram>"+test.vars+"</nvram></os></domain>")}
+			})
 			d.set(procUndefine, func(args []byte) reply { flags = args[len(args)-1]; return reply{} })
 			c := start(t, d)
+			c.mu.Lock()
+			c.pools.paths = []string{test.shared}
+			c.mu.Unlock()
 			if err := c.Undefine(t.Context(), uuidN(1)); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			if got := flags & (nvram | keepNVRAM | tpm | keepTPM); got != want {
-				t.Errorf("active %d: flags %d, want %d", active, got, want)
+			if got := flags & (nvram | keepNVRAM | tpm | keepTPM); got != test.want {
+				t.Errorf("%+v: flags %d", test, got)
 			}
 		})
 	}

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/hostinfo"
+	"ftagent/internal/livemigrate"
+)
+
+// startNeeds is a hypervisor that knows what a definition needs to start.
+type startNeeds interface {
+	NeedsToStart(doc string) (ft.GuestNeeds, error)
+}
+
+// lacks returns what this host lacks to start the guest of a replica with a definition (colo.SecondariesOptions.Lacks).
+func (h *host) lacks(ctx context.Context, replica ft.Guest, doc string) (string, error) {
+	hv, ok := h.hypervisor.(startNeeds)
+	if !ok {
+		return "", nil
+	}
+	n, err := hv.NeedsToStart(doc)
+	if err != nil {
+		return "", err
+	}
+	ordinary := n.MemoryMiB
+	for _, p := range n.Pages {
+		ordinary -= p.MemoryMiB
+	}
+	if spare, known := h.observer.Spare(); known && spare < ordinary {
+		return fmt.Sprintf("less memory is free than the %s that the guest needs", ft.MiB(ordinary)), nil
+	}
+	if replica.State.Active() { // its process has the huge pages
+		n.HugePages, n.Pages = false, nil
+	}
+	n.CPU = "" // compared when the replica was made
+	has, err := h.Offer(ctx, n)
+	if err != nil {
+		return "", err
+	}
+	return livemigrate.CannotStart(n, has), nil
+}
+
+// noLink returns the bridges and devices of this host that a half of a pair needs, and that have no link.
+func (h *host) noLink(g ft.Guest) []string {
+	uplinks := slices.Clone(g.Uplinks)
+	if m := g.Pair; len(uplinks) > 0 && m.Mechanism == ft.MechanismCOLO && m.Role == ft.RoleSecondary {
+		uplinks = strings.Fields(m.COLO.Bridge) // it waits on the isolated bridge
+	}
+	if uplinks = slices.DeleteFunc(uplinks, func(name string) bool { return hostinfo.HasLink(h.root, name) }); len(uplinks) == 0 {
+		return nil
+	}
+	return uplinks
+}
+
+// Medium answers the host of a guest's replica about one of the guest's read-only images.
+func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
+	if b.colo == nil || b.colo.medium == nil {
+		return ft.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
+	}
+	return b.colo.medium(ctx, r)
+}
+
+// medium asks the host of a mirrored guest about one of its read-only images.
+func (p *peers) medium(ctx context.Context, at ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
+	return p.To(at).Medium(ctx, r)
+}

@@ -1,0 +1,40 @@
+package ft
+
+// MediumMax is the size in bytes up to which a read-only image, such as a cloud image's seed, is copied to the host of a
+// guest's replica.
+const MediumMax = 64 << 20
+
+// Medium is a CD or floppy drive of a guest, or a read-only disk. It is not mirrored.
+type Medium struct {
+	Target string // hdc
+	Path   string // of its file or block device; empty: it has none
+	Drive  bool   // the guest can run without the medium
+}
+
+// MediumRequest asks the host of a mirrored guest about one of the guest's read-only images.
+type MediumRequest struct {
+	By   HostID `json:"by"` // the host of its replica
+	UUID string `json:"uuid"`
+	Path string `json:"path"`
+	// Offset and Length select a part of its content, in bytes. Without a length, the answer has its digest instead.
+	Offset uint64 `json:"offset,omitempty"`
+	Length uint64 `json:"length,omitempty"`
+}
+
+// MediumPart is the answer to a MediumRequest.
+type MediumPart struct {
+	// Sum is the image's SHA-256 in hex. Empty: it is not copied, because it is larger than MediumMax, has a backing file,
+	// or is not a file.
+	Sum  string `json:"sum,omitempty"`
+	Data []byte `json:"data,omitempty"`
+}
+
+// FileState is what is known about a file without opening it.
+type FileState uint8
+
+// The states of a file.
+const (
+	FileExists  FileState = iota // and may be in use
+	FileMissing                  // no file has this name
+	FileUnused                   // it exists, and no QEMU has it open
+)

@@ -1,0 +1,146 @@
+package virt
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+	"syscall"
+
+	libvirt "github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
+)
+
+// The agent may not open the files of guests. libvirt gives access to the files of storage pools, so a directory that is in none
+// becomes one for a moment.
+
+// visitPool is the name of such a pool.
+const visitPool = "ftagent-visit"
+
+// errNoFile reports that a file does not exist.
+var errNoFile = errors.New("no such file")
+
+// inDir does work in the storage pool of a directory, which libvirt has just listed.
+func (c *Client) inDir(ctx context.Context, dir string, do func(link, libvirt.StoragePool) error) error {
+	select {
+	case c.visiting <- struct{}{}:
+		defer func() { <-c.visiting }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	return c.visit(ctx, func(k *conn) error {
+		_, err := callWithin(ctx, k, imageTimeout, "files in "+dir, func(lv link) (none struct{}, _ error) {
+			p, err := poolOf(lv, dir)
+			if err != nil {
+				return none, err
+			}
+			if err = do(lv, p); isVisit(p.Name) {
+				err = errors.Join(err, lv.StoragePoolDestroy(p))
+			}
+			return none, err
+		})
+		return err
+	})
+}
+
+// isVisit reports whether a pool is one of inDir's. Older agents made one for each TPM.
+func isVisit(pool string) bool {
+	return strings.HasPrefix(pool, visitPool) || strings.HasPrefix(pool, "ftagent-tpm-")
+}
+
+// poolOf returns the pool of a directory, and makes a transient one if there is none. Its name depends on the directory, because
+// an agent may have been stopped before it had ended another one.
+func poolOf(lv link, dir string) (libvirt.StoragePool, error) {
+	p, err := lv.StoragePoolLookupByTargetPath(dir)
+	if err == nil {
+		return p, lv.StoragePoolRefresh(p, 0)
+	}
+	if e := (libvirt.Error{}); !errors.As(err, &e) || e.Code != uint32(libvirt.ErrNoStoragePool) {
+		return p, err
+	}
+	x := libvirtxml.StoragePool{Type: "dir", Name: fmt.Sprintf("%s-%.8x", visitPool, sha256.Sum256([]byte(dir))), Target: &libvirtxml.StoragePoolTarget{Path: dir}}
+	doc, err := x.Marshal()
+	if err != nil {
+		return p, err
+	}
+	return lv.StoragePoolCreateXML(doc, 0)
+}
+
+// onFile does work on a file. It returns errNoFile if there is none.
+func (c *Client) onFile(ctx context.Context, file string, do func(link, libvirt.StorageVol) error) error {
+	found := false
+	err := c.inDir(ctx, path.Dir(file), func(lv link, p libvirt.StoragePool) error {
+		v, err := lv.StorageVolLookupByName(p, path.Base(file))
+		if found = err == nil; !found {
+			return unlessNoVolume(err)
+		}
+		return do(lv, v)
+	})
+	if found {
+		return err
+	}
+	if errors.As(err, new(*Error)) { // libvirt makes no pool of a directory that does not exist
+		if _, no := inTurn(ctx, c.statLocal, statWithin, path.Dir(file), syscall.Stat); errors.Is(no, fs.ErrNotExist) {
+			err = nil
+		}
+	}
+	return cmp.Or(err, errNoFile)
+}
+
+// hasFile reports whether a file exists.
+func (c *Client) hasFile(ctx context.Context, file string) (bool, error) {
+	err := c.onFile(ctx, file, func(link, libvirt.StorageVol) error { return nil })
+	if errors.Is(err, errNoFile) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// download returns a part of a file, which is shorter at the file's end.
+func download(lv link, v libvirt.StorageVol, offset, length uint64) ([]byte, error) {
+	var part bytes.Buffer
+	err := lv.StorageVolDownload(v, &part, offset, length, 0)
+	return part.Bytes(), err
+}
+
+// writeVolume replaces a small file.
+func writeVolume(lv link, p libvirt.StoragePool, name string, owner *libvirtxml.StorageVolumeTargetPermissions, content []byte) error {
+	if err := deleteVolume(lv, p, name); err != nil {
+		return err
+	}
+	x := libvirtxml.StorageVolume{
+		Name:     name,
+		Capacity: &libvirtxml.StorageVolumeSize{Unit: "bytes", Value: uint64(len(content))},
+		Target:   &libvirtxml.StorageVolumeTarget{Format: &libvirtxml.StorageVolumeTargetFormat{Type: "raw"}, Permissions: owner},
+	}
+	doc, err := x.Marshal()
+	if err != nil {
+		return err
+	}
+	v, err := lv.StorageVolCreateXML(p, doc, 0)
+	if err != nil || len(content) == 0 {
+		return err
+	}
+	return lv.StorageVolUpload(v, bytes.NewReader(content), 0, uint64(len(content)), 0)
+}
+
+// deleteVolume deletes a file, if there is one.
+func deleteVolume(lv link, p libvirt.StoragePool, name string) error {
+	v, err := lv.StorageVolLookupByName(p, name)
+	if err == nil {
+		err = lv.StorageVolDelete(v, 0)
+	}
+	return unlessNoVolume(err)
+}
+
+func unlessNoVolume(err error) error {
+	if e := (libvirt.Error{}); errors.As(err, &e) && e.Code == uint32(libvirt.ErrNoStorageVol) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,45 @@
+package virt
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	libvirt "github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+)
+
+// titlePrefix begins the title of a secondary, which virt-manager, Cockpit and virsh list --title show.
+const titlePrefix = "ftagent: "
+
+// titleOf tells people that a paused domain is not their guest.
+func titleOf(guest string, mark ft.PairMark) string {
+	what := "COLO secondary"
+	if mark.Mechanism == ft.MechanismMirror {
+		what = "replica"
+	}
+	return fmt.Sprintf("%s%s of %s, which runs on %s; do not resume, start or edit it", titlePrefix, what, guest, mark.COLO.Peer.Host)
+}
+
+// ownersTitle returns a title unless it is that of a secondary.
+func ownersTitle(title string) string {
+	if strings.HasPrefix(title, titlePrefix) {
+		return ""
+	}
+	return title
+}
+
+// Retitle gives a guest the title of a definition for as long as it runs.
+func (c *Client) Retitle(ctx context.Context, uuid, doc string) error {
+	d, err := readDomain(doc)
+	if err != nil {
+		return err
+	}
+	return c.on(ctx, uuid, "title of", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
+		if active, err := lv.DomainIsActive(dom); err != nil || active == 0 {
+			return err
+		}
+		return lv.DomainSetMetadata(dom, int32(libvirt.DomainMetadataTitle), optional(d.Title), nil, nil, libvirt.DomainAffectLive)
+	})
+}
