@@ -16,7 +16,7 @@ import (
 // start on. That version ran QEMU as root, knew guests with one disk, and left
 // it to the user to make the bridge for secondaries.
 func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
-	programs := build(t)
+	programs := build(t, firstRelease)
 	clearCOLO()
 	lab(t, "mend")
 	lab(t, "guests", "clear")

@@ -15,13 +15,16 @@ import (
 	"ftagent/internal/ft"
 )
 
-// released is the version with which every later one must work.
-const released = "1b37d48"
+// The released commits, with which every later version must work.
+const (
+	firstRelease  = "1b37d48"
+	secondRelease = "99d470b" // has mirrored guests
+)
 
 // A cluster of the released version is upgraded host by host, and rolled back. In between it loses a new leader to an old one
 // and an old leader to a new one, each in the middle of a plan. No guest notices, and the ledger continues.
 func TestUpgradeAndRollback(t *testing.T) {
-	u := &upgrade{t: t, released: build(t), began: time.Now()}
+	u := &upgrade{t: t, released: build(t, firstRelease), began: time.Now()}
 	lab(t, "mend")
 	stand(t)
 	lab(t, "agent", "all", "stop")
@@ -191,12 +194,12 @@ func (u *upgrade) whole() {
 	}
 }
 
-// build builds the released version from the repository's history, and returns the directory of its programs.
-func build(t *testing.T) string {
+// build builds a released commit from the repository's history, and returns the directory of its programs.
+func build(t *testing.T, commit string) string {
 	t.Helper()
 	source, out := t.TempDir(), t.TempDir()
 	for _, c := range []string{
-		"git -C ../.. archive " + released + " | tar -x -C " + source,
+		"git -C ../.. archive " + commit + " | tar -x -C " + source,
 		"cd " + source + " && CGO_ENABLED=0 go build -trimpath -buildvcs=false -o " + out + "/ ./cmd/ftagent ./cmd/ftctl",
 	} {
 		if log, err := exec.CommandContext(t.Context(), "bash", "-o", "pipefail", "-c", c).CombinedOutput(); err != nil {

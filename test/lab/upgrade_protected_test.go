@@ -1,0 +1,143 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A cluster of the second release, with a COLO pair and a mirrored guest, is upgraded host by host. Both are protected
+// after each host, whichever half has the newer agent. Then their hosts crash: the COLO guest keeps its connections, and
+// the mirrored one has every write from before, during and after the upgrade.
+func TestUpgradeOfProtectedGuests(t *testing.T) {
+	u := &upgrade{t: t, released: build(t, secondRelease), began: time.Now()}
+	releasedCtl := func(args ...string) {
+		t.Helper()
+		if out, errs, code := command(t, exec.Command(filepath.Join(u.released, "ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)); code != 0 {
+			fatalf(t, "released ftctl %s: exit %d\n%s%s", strings.Join(args, " "), code, out, errs)
+		}
+	}
+	clearCOLO()
+	lab(t, "mend")
+	lab(t, "guests", "clear")
+	t.Cleanup(func() { lab(t, "agent", "all", "restart") }) // in today's version
+	t.Cleanup(clearCOLO)
+	t.Cleanup(func() { tell(t) })
+	lab(t, "agent", "all", "stop")
+	for _, h := range hosts {
+		lab(t, "exec", string(h), "sh", "-c", "rm -rf /var/lib/ftagent/*")
+	}
+	u.start(u.released, hosts...)
+	p := &coloPair{at: "host-a"}
+	settled(t, p.at)
+
+	// The hosts are upgraded in the order of their names: the COLO pair's primary before its secondary, and the mirrored
+	// guest's replica before the guest.
+	const from, replica = ft.HostID("host-f"), ft.HostID("host-d")
+	db := startUpgradedGuest(t, from)
+	db.write(t, from)
+	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "qcow2", "/var/lib/libvirt/images/web.qcow2", "64M")
+	lab(t, "exec", "host-b", "virsh", "-q", "pool-refresh", "default")
+	define(t, "host-b", "web", "--memory", "128", "--serve", coloAddress+"/24", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2")
+	releasedCtl("protect", upgradedName, "--kind", "mirror", "--to", string(replica), "--yes")
+	serves(t)
+	releasedCtl("protect", "web", "--kind", "colo", "--to", "host-c", "--yes")
+	p.protected(t)
+	p.copied(t, upgradedName, replica)
+	if got := db.compat(t, replica); got != "0.10" {
+		t.Fatalf("the replica that %s made has qcow2 compat %s, want 0.10", secondRelease, got)
+	}
+
+	w := probe(t)
+	secondary := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid")
+	for _, h := range hosts {
+		u.log(string(h) + " is upgraded")
+		u.replace("", h)
+		db.write(t, from)
+		p.copied(t, upgradedName, replica)
+		p.protected(t)
+		w.goesOn(t)
+	}
+	if now := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid"); now != secondary {
+		t.Errorf("the process of the COLO secondary changed from %s to %s", secondary, now)
+	}
+	releasedCtl("status")
+
+	u.log("the mirrored guest's host crashes; its replica has qcow2 compat " + db.compat(t, replica))
+	db.write(t, from)
+	lab(t, "crash", string(from))
+	eventually(t, 2*time.Minute, "the failover of "+upgradedName, func() error {
+		if _, errs, code := ftctl(t, p.at, "failover", upgradedName); code != 0 {
+			return errors.New(errs)
+		}
+		return nil
+	})
+	db.check(t, replica)
+	p.ftctl(t, "protect", upgradedName, "--to", "host-e", "--yes")
+	p.copied(t, upgradedName, "host-e")
+
+	u.log("the COLO primary's host crashes")
+	p.failover(t, w)
+	steady(t, w.stop())
+}
+
+const (
+	upgradedName  = "web-db" // clearCOLO removes it
+	upgradedImage = "/var/lib/libvirt/images/web-db.qcow2"
+)
+
+// upgradedGuest has no system. The test writes to its disk through QEMU, as the guest would.
+type upgradedGuest struct{ writes int }
+
+func startUpgradedGuest(t *testing.T, at ft.HostID) *upgradedGuest {
+	t.Helper()
+	const definition = `<domain type="qemu"><name>` + upgradedName + `</name><memory unit="MiB">32</memory><os><type machine="pc">hvm</type></os>
+		<devices><disk type="file"><driver type="qcow2"/><source file="` + upgradedImage + `"/><target dev="vda"/></disk></devices></domain>`
+	lab(t, "exec", string(at), "sh", "-ec", `qemu-img create -q -f qcow2 "$1" 64M; virsh -q pool-refresh default
+		echo "$2" >/run/$0.xml; virsh -q define /run/$0.xml; virsh -q start $0`, upgradedName, upgradedImage, definition)
+	return &upgradedGuest{}
+}
+
+// write fills the next MiB with its number, and zeroes the second half of it.
+func (g *upgradedGuest) write(t *testing.T, at ft.HostID) {
+	t.Helper()
+	g.writes++
+	g.io(t, at, fmt.Sprintf("write -P %d %dM 1M", g.writes, g.writes), fmt.Sprintf("write -z -u %dk 512k", g.writes*1024+512), "flush")
+}
+
+// check compares the disk, as the guest's QEMU reads it, with all that was written.
+func (g *upgradedGuest) check(t *testing.T, at ft.HostID) {
+	t.Helper()
+	var reads []string
+	for n := 1; n <= g.writes; n++ {
+		reads = append(reads, fmt.Sprintf("read -P %d %dM 512k", n, n), fmt.Sprintf("read -P 0 %dk 512k", n*1024+512))
+	}
+	g.io(t, at, reads...)
+}
+
+// io runs commands of qemu-io on the guest's disk. QEMU prints their results to its log, not to the monitor.
+func (g *upgradedGuest) io(t *testing.T, at ft.HostID, commands ...string) {
+	t.Helper()
+	const script = `log=/var/log/libvirt/qemu/$0.log; size=$(stat -c %s $log)
+		for c; do virsh -q qemu-monitor-command $0 --hmp "qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend \"$c\""; done
+		tail -c +$((size + 1)) $log`
+	out := lab(t, append([]string{"exec", string(at), "sh", "-ec", script, upgradedName}, commands...)...)
+	want := len(commands) - strings.Count(strings.Join(commands, " "), "flush") // it prints nothing
+	if strings.Count(out, " bytes at offset ") != want || strings.Contains(out, "failed") {
+		fatalf(t, "%s on %s: %q:\n%s", upgradedName, at, commands, out)
+	}
+}
+
+// compat returns the qcow2 version of the guest's image on a host: 0.10 is version 2, 1.1 is version 3.
+func (g *upgradedGuest) compat(t *testing.T, at ft.HostID) string {
+	t.Helper()
+	return strings.TrimSpace(lab(t, "exec", string(at), "sh", "-c", "qemu-img info -U "+upgradedImage+" | sed -n 's/^ *compat: //p'"))
+}
