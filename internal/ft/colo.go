@@ -161,29 +161,31 @@ func (p COLOPorts) Valid() bool {
 	return true
 }
 
-// COLOGuest is the part of a guest's definition that matters for COLO.
+// COLOGuest is the part of a guest's definition that matters for COLO. Its keys, and those of its disks and
+// interfaces, were released with capitals.
 type COLOGuest struct {
-	UUID, Name string
-	Disks      []COLODisk // those that are copied
-	NICs       []COLONIC
+	UUID  string     `json:"UUID"`
+	Name  string     `json:"Name"`
+	Disks []COLODisk `json:"Disks"` // those that are copied
+	NICs  []COLONIC  `json:"NICs"`
 	// Shared are the disks that are on shared storage. They are not copied.
-	Shared []SharedDisk `json:",omitempty"`
+	Shared []SharedDisk `json:"Shared,omitempty"`
 	// UEFI says that the guest's firmware stores variables in a file.
-	UEFI bool `json:",omitempty"`
+	UEFI bool `json:"UEFI,omitempty"`
 	// NoLockStep is why the guest cannot run on two hosts at once. This does not matter for a mirrored
 	// guest.
-	NoLockStep string `json:",omitempty"`
+	NoLockStep string `json:"NoLockStep,omitempty"`
 	// Restart says that the guest needs a new QEMU process before it can be a primary. Why is the reason.
-	Restart bool
-	Why     string `json:",omitempty"`
+	Restart bool   `json:"Restart"`
+	Why     string `json:"Why,omitempty"`
 }
 
 // COLODisk is a disk of a COLO guest.
 type COLODisk struct {
-	Target string // vda
-	Device string // QEMU's ID of the device: virtio-disk0
-	Image  string // its path, the same on all hosts
-	Format string // qcow2 or raw
+	Target string `json:"Target"` // vda
+	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
+	Image  string `json:"Image"`  // its path, the same on all hosts
+	Format string `json:"Format"` // qcow2 or raw
 }
 
 // Overlays returns the paths of a secondary's two extra images: one for what its guest has written
@@ -201,9 +203,9 @@ type SharedDisk struct {
 
 // COLONIC is a network interface of a COLO guest.
 type COLONIC struct {
-	NetDev string // QEMU's ID of its backend: hostnet0
-	Virtio bool   // its packets have a virtio header
-	InQEMU bool   `json:",omitempty"` // by its definition, QEMU handles the packets, not vhost
+	NetDev string `json:"NetDev"`           // QEMU's ID of its backend: hostnet0
+	Virtio bool   `json:"Virtio"`           // its packets have a virtio header
+	InQEMU bool   `json:"InQEMU,omitempty"` // by its definition, QEMU handles the packets, not vhost
 }
 
 // COLOBuild asks a host to create and start a secondary that waits for its primary. Repeating the

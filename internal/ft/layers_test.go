@@ -41,6 +41,7 @@ var layers = map[string][]string{
 	"internal/virtsim":     {"internal/ft"},
 	"internal/qemusim":     {"internal/ft"},
 	"internal/memnet":      {},
+	"internal/golden":      {"internal/ft"},
 	"internal/agent": {
 		"internal/ft", "internal/atomicfile", "internal/fdmatrix", "internal/planner", "internal/config", "internal/leader", "internal/virt",
 		"internal/hostinfo", "internal/gossip", "internal/consensus", "internal/livemigrate", "internal/colo", "internal/api", "internal/pki", "internal/fence", "internal/promote", "internal/notify", "internal/watchdog", "internal/audit",

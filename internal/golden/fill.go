@@ -1,0 +1,124 @@
+package golden
+
+import (
+	"cmp"
+	"encoding"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Fill sets every field of the value that v points to. A list or a map gets one element, and a string is its key.
+func Fill(v any) { new(filler).fill(reflect.ValueOf(v).Elem(), "text") }
+
+type filler struct {
+	n     int64          // the last number, so that all differ
+	above []reflect.Type // the structs around the value: a type may contain itself
+}
+
+func (f *filler) fill(v reflect.Value, key string) {
+	f.n++
+	t := v.Type()
+	switch k := t.Kind(); {
+	case t == reflect.TypeFor[time.Time]():
+		v.Set(reflect.ValueOf(time.Date(2026, 1, 2, 3, 4, int(f.n), 6, time.UTC)))
+	case k == reflect.Uint8 && t.Implements(reflect.TypeFor[encoding.TextMarshaler]()):
+		v.SetUint(1) // 0 is left out, or is no word
+	case k == reflect.Bool:
+		v.SetBool(true)
+	case k == reflect.String:
+		v.SetString(key)
+	case v.CanInt():
+		v.SetInt(f.n)
+	case v.CanUint():
+		v.SetUint(uint64(f.n))
+	case v.CanFloat():
+		v.SetFloat(float64(f.n) + 0.5)
+	case k == reflect.Struct:
+		f.fields(v)
+	case k == reflect.Array:
+		for i := range v.Len() {
+			f.fill(v.Index(i), key)
+		}
+	case k == reflect.Interface || slices.Contains(f.above, t.Elem()):
+	case k == reflect.Pointer:
+		v.Set(reflect.New(t.Elem()))
+		f.fill(v.Elem(), key)
+	case k == reflect.Slice:
+		v.Set(reflect.MakeSlice(t, 1, 1))
+		f.fill(v.Index(0), key)
+	case k == reflect.Map:
+		index, element := reflect.New(t.Key()).Elem(), reflect.New(t.Elem()).Elem()
+		f.fill(index, "key")
+		f.fill(element, key)
+		v.Set(reflect.MakeMap(t))
+		v.SetMapIndex(index, element)
+	}
+}
+
+func (f *filler) fields(v reflect.Value) {
+	f.above = append(f.above, v.Type())
+	for field, value := range v.Fields() {
+		if written(field) {
+			f.fill(value, cmp.Or(jsonName(field), field.Name))
+		}
+	}
+	f.above = f.above[:len(f.above)-1]
+	if l, ok := v.Addr().Interface().(*ft.Labels); ok { // it writes its other labels itself
+		l.More, _ = l.More.With("power", "a", "b") // a valid label
+	}
+}
+
+// empty clears all values, but keeps the objects that hold them.
+func empty(v reflect.Value) {
+	t := v.Type()
+	switch k := t.Kind(); {
+	case k == reflect.Struct && t != reflect.TypeFor[time.Time]():
+		for field, value := range v.Fields() {
+			if field.IsExported() || field.Anonymous {
+				empty(value)
+			}
+		}
+	case k == reflect.Pointer && t.Elem().Kind() == reflect.Struct && !v.IsNil():
+		empty(v.Elem())
+	case k == reflect.Slice && t.Elem().Kind() == reflect.Struct:
+		for i := range v.Len() {
+			empty(v.Index(i))
+		}
+	default:
+		v.SetZero()
+	}
+}
+
+// unnamed lists the fields in a type whose Go name is their JSON name.
+func unnamed(t reflect.Type, seen map[reflect.Type]bool) (all []string) {
+	if slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map}, t.Kind()) {
+		return unnamed(t.Elem(), seen)
+	}
+	if t.Kind() != reflect.Struct || seen[t] {
+		return nil
+	}
+	seen[t] = true
+	for field := range t.Fields() {
+		if !written(field) {
+			continue
+		}
+		if jsonName(field) == "" && !field.Anonymous {
+			all = append(all, t.String()+"."+field.Name)
+		}
+		all = append(all, unnamed(field.Type, seen)...)
+	}
+	return all
+}
+
+func written(f reflect.StructField) bool {
+	return (f.IsExported() || f.Anonymous) && jsonName(f) != "-"
+}
+
+func jsonName(f reflect.StructField) string {
+	name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+	return name
+}
