@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -27,8 +28,8 @@ import (
 	"ftagent/test/mixed/remote"
 )
 
-// released is the commit with which every later version must work.
-const released = "1b37d48"
+// releases are the commits with which every later version must work, oldest first.
+var releases = []string{"1b37d48", "99d470b"}
 
 // The versions that a host may run.
 const (
@@ -49,8 +50,8 @@ var voters = []string{"a", "c", "e"}
 // placement is the patent's Fig. 1: primary and secondary hosts of vm-1 to vm-6.
 var placement = [][2]string{{"a", "b"}, {"b", "d"}, {"c", "e"}, {"f", "a"}, {"d", "c"}, {"f", "e"}}
 
-// archive returns a directory with the source tree of the released commit.
-func archive(t *testing.T) string {
+// archive returns a directory with the source tree of a released commit, and today's test/mixed in it.
+func archive(t *testing.T, released string) string {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	if err != nil {
@@ -66,21 +67,19 @@ func archive(t *testing.T) string {
 	if out, err := tar.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	if err := os.CopyFS(filepath.Join(then, "test/mixed"), os.DirFS(".")); err != nil {
+	here := filepath.Join(then, "test/mixed")
+	if err := errors.Join(os.RemoveAll(here), os.CopyFS(here, os.DirFS("."))); err != nil {
 		t.Fatal(err)
 	}
 	return then
 }
 
-// programs builds host and ftctl of both versions, and returns the directory of each version.
-func programs(t *testing.T, then string) map[string]string {
+// programs builds host and ftctl of a source tree, and returns their directory.
+func programs(t *testing.T, tree string) string {
 	t.Helper()
-	out := map[string]string{}
-	for version, tree := range map[string]string{older: then, today: "../.."} {
-		out[version] = t.TempDir()
-		if _, err := command(t, tree, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out[version]+"/", "./test/mixed/host", "./cmd/ftctl"); err != nil {
-			t.Fatal(err)
-		}
+	out := t.TempDir()
+	if _, err := command(t, tree, "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", out+"/", "./test/mixed/host", "./cmd/ftctl"); err != nil {
+		t.Fatal(err)
 	}
 	return out
 }
@@ -195,11 +194,18 @@ func guest(name string, mark *ft.PairMark, demand ft.Resources) ft.Guest {
 	return ft.Guest{UUID: "uuid-" + name, Name: name, Demand: demand, Pair: mark}
 }
 
+// Clusters that run side by side take their ports from one sequence.
+var (
+	firstPort  = 16384 + mathrand.IntN(8192)
+	portsTried atomic.Int32
+)
+
 // freePorts returns ports that nobody uses. Outgoing connections get theirs above 32768 and could take those of an
 // agent while it restarts.
 func freePorts(t *testing.T, n int) (ports []int) {
 	t.Helper()
-	for port := 16384 + mathrand.IntN(8192); len(ports) < n; port++ {
+	for len(ports) < n {
+		port := firstPort + int(portsTried.Add(1))
 		if port >= 32768 {
 			t.Fatal("no ports are free")
 		}

@@ -19,11 +19,21 @@ import (
 	"ftagent/internal/virtsim"
 )
 
-// A cluster of the released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
+// A cluster of each released version plans and migrates, and is upgraded host by host. It loses a new leader to an old
 // one and an old leader to a new one, and is rolled back. Throughout, each guest runs exactly once, and the ledger
 // continues.
 func TestMixedVersions(t *testing.T) {
-	c := newCluster(t, programs(t, archive(t)), copySpeed)
+	now := programs(t, "../..")
+	for _, release := range releases {
+		then := programs(t, archive(t, release)) // before any cluster runs: the compiler would starve its timers
+		t.Run(release, func(t *testing.T) {
+			t.Parallel() // they mostly wait
+			newCluster(t, map[string]string{older: then, today: now}, copySpeed).upgradeAndRollBack()
+		})
+	}
+}
+
+func (c *cluster) upgradeAndRollBack() {
 	c.start(older, "a", "b", "c", "d", "e", "f")
 	c.must(older, "rebalance", "--yes")
 	c.whole()
@@ -62,7 +72,7 @@ func TestMixedVersions(t *testing.T) {
 
 	s := c.status()
 	if s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "from the first day" {
-		t.Errorf("the cordon of the first day is now %+v", s.Controls)
+		c.t.Errorf("the cordon of the first day is now %+v", s.Controls)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// rewrite has the programs of the released commit write testdata/released again: what they keep on disk in the middle
+// rewrite has the programs of the first released commit write testdata/released again: what they keep on disk in the middle
 // of a plan, and what they print.
 var rewrite = flag.Bool("rewrite", false, "have the released commit write testdata/released anew")
 
@@ -37,8 +37,8 @@ func TestWriteReleased(t *testing.T) {
 	if err := os.RemoveAll(to); err != nil {
 		t.Fatal(err)
 	}
-	then := archive(t)
-	c := newCluster(t, programs(t, then), 600) // so that a guest migrates for ten seconds
+	then := archive(t, releases[0])
+	c := newCluster(t, map[string]string{older: programs(t, then), today: programs(t, "../..")}, 600) // so that a guest migrates for ten seconds
 	c.start(older, strings.Split(hosts, "")...)
 	keep := func(name, text string) {
 		t.Helper()
