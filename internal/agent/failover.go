@@ -87,7 +87,7 @@ func (l *lead) refuses(h leader.HalfRequest, no *ft.Refusal) {
 	if l.refused == nil {
 		l.refused = map[string]leader.PromotionRefused{}
 	}
-	l.refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Detail: no.Detail}
+	l.refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Code: no.Code, Detail: no.Detail}
 }
 
 // halt tells the host of a primary to halt it, or to hand it to its copy. Reports show when it is paused or gone.
@@ -208,7 +208,7 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 	e := ft.Entry{Kind: ft.EntryFailover, Stamped: ft.Stamped{By: r.By, Reason: r.Reason}, Failover: &f}
 	if err := l.write(ctx, e); err != nil {
 		if errors.Is(err, ft.ErrSuperseded) {
-			return is, &ft.Fault{Code: ft.FaultRefused, Text: err.Error(), Hint: "see ftctl status"}
+			return is, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: err.Error(), Hint: "see ftctl status"}
 		}
 		return is, unwritten(err, "the failover has begun")
 	}
@@ -246,25 +246,37 @@ func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is ft.FailoverView) (f
 	if f.Switch {
 		what = "switch"
 	}
-	pair, why := ft.PairByName(v.Snapshot.Pairs, is.Pair), ""
+	pair, why, cause := ft.PairByName(v.Snapshot.Pairs, is.Pair), "", ft.Cause("")
 	switch {
 	case v.Unsettled != "":
-		why = "the view is not settled: " + v.Unsettled
+		why, cause = "the view is not settled: "+v.Unsettled, ft.CauseUnsettled
 	case is.Protection == nil:
 		why = "it is a replicated pair: to test its promotion, shut down its primary, then use ftctl failover " + is.Pair
 	case pair != nil && pair.Mechanism == ft.MechanismMirror && !f.Switch:
 		why = "a mirrored guest boots on its other host: to try that, cut the power of its own"
 	case !p.Alive || f.To == "":
-		why = "its primary or its secondary is missing: " + p.Unsafe
+		why, cause = "its primary or its secondary is missing: "+p.Unsafe, ft.CauseCatchingUp
 	case is.Protection.State != ft.ProtectionProtected:
-		why = fmt.Sprintf("it is %v, not protected", is.Protection.State)
+		why, cause = fmt.Sprintf("it is %v, not protected", is.Protection.State), unprotectedCause(is.Protection.State)
 	case f.Generation != is.Protection.Generation:
-		why = "its secondary is being moved"
+		why, cause = "its secondary is being moved", ft.CauseInPlan
 	}
 	if why != "" {
-		return f, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no %s of %s: %s", what, is.Pair, why), Hint: "a " + what + " needs a protected pair: see ftctl status"}
+		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("no %s of %s: %s", what, is.Pair, why), Hint: "a " + what + " needs a protected pair: see ftctl status"}
 	}
 	return f, nil
+}
+
+// unprotectedCause says whether waiting helps a pair that is not protected.
+func unprotectedCause(p ft.Protection) ft.Cause {
+	switch p {
+	case ft.ProtectionSeeding, ft.ProtectionMoving:
+		return ft.CauseInPlan
+	case ft.ProtectionUnknown:
+		return ft.CauseCatchingUp
+	case ft.ProtectionProtected, ft.ProtectionUnprotected, ft.ProtectionDegraded:
+	}
+	return ""
 }
 
 // groupQuiet returns an error while another member of the pair's group may pause for a moment.
@@ -274,7 +286,7 @@ func (b leaderAPI) groupQuiet(s *ft.Snapshot, pair string) error {
 		return nil
 	}
 	if other := leader.MemberOnTheWay(s, ledger.Run, ledger.COLO, p.Primary.UUID); other != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s of the same group is being moved", other), Hint: "try again when it has arrived"}
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: fmt.Sprintf("%s of the same group is being moved", other), Hint: "try again when it has arrived"}
 	}
 	return nil
 }

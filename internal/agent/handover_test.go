@@ -39,7 +39,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 			})
 			return f
 		}
-		if f := change(ft.FailoverFailed); !strings.Contains(f.Detail, "web of group db stays on host-f for now: web leads, not moved to host-b") {
+		if f := change(ft.FailoverFailed); f.Refused != ft.RefusedMember || !strings.Contains(f.Detail, "web of group db stays on host-f for now: web leads, not moved to host-b") {
 			t.Errorf("%+v", f)
 		}
 		if err := errors.Join(c.serves("f"), c.protection("a", ft.ProtectionProtected)); err != nil {

@@ -55,7 +55,7 @@ func (b leaderAPI) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, erro
 		plan, err = planner.Plan(v.Snapshot, o)
 	}
 	if err != nil {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: err.Error()}
+		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseOf(err), Text: err.Error()}
 	}
 	return plan, l.keep(ctx, plan, v.Snapshot.Movable(), r)
 }
@@ -80,7 +80,7 @@ func settled(v *ft.View) error {
 		return nil
 	}
 	return &ft.Fault{
-		Code: ft.FaultRefused, Text: "no plan is made from a view that is not settled: " + v.Unsettled,
+		Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "no plan is made from a view that is not settled: " + v.Unsettled,
 		Hint: "try again in a moment; ftctl status shows what is missing",
 	}
 }
@@ -175,11 +175,11 @@ func (l *lead) mayStart(ledger ft.Ledger, p ft.StoredPlan) error {
 
 func busy(run *ft.Run) error {
 	if run == nil {
-		return &ft.Fault{Code: ft.FaultRefused, Text: ft.ErrBusy.Error(), Hint: "ftctl plan show"}
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ft.ErrBusy.Error(), Hint: "ftctl plan show"}
 	}
 	s := run.Summary()
 	text := fmt.Sprintf("plan %s%s is being carried out already: %d of %d moves done", s.Plan, byWhom(s.By), s.Done, s.Moves)
-	return &ft.Fault{Code: ft.FaultRefused, Text: text, Hint: "to watch it: ftctl plan show --follow; to end it: ftctl cancel"}
+	return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: text, Hint: "to watch it: ftctl plan show --follow; to end it: ftctl cancel"}
 }
 
 func byWhom(by string) string {

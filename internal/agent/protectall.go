@@ -139,7 +139,7 @@ func (x *unpaired) seated() (ft.ProtectAll, error) {
 			continue
 		}
 		s := seats[ft.PairName(g.Guest)]
-		g.To, g.ToDomain, g.Why = s.Host, domains[s.Host], s.Why
+		g.To, g.ToDomain, g.Why, g.Common = s.Host, domains[s.Host], s.Why, s.Common
 		if s.Host == "" {
 			g.State = ft.ProspectCannot
 		}

@@ -36,7 +36,7 @@ func TestFaultsComeBackAsTheyWere(t *testing.T) {
 		{name: "refusal", err: no, refusal: no, want: ft.Fault{Code: ft.FaultRefused, Text: no.Detail, Refusal: no}},
 		{name: "stale term", err: fmt.Errorf("term 3: %w", ft.ErrStaleTerm), refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"},
 			want: ft.Fault{Code: ft.FaultRefused, Text: "term 3: stale term", Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"}}},
-		{name: "busy", err: ft.ErrBusy, want: ft.Fault{Code: ft.FaultRefused, Text: ft.ErrBusy.Error()}},
+		{name: "busy", err: ft.ErrBusy, want: ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ft.ErrBusy.Error()}},
 		{name: "forbidden", err: &ft.Fault{Code: ft.FaultForbidden, Text: "no"}, want: ft.Fault{Code: ft.FaultForbidden, Text: "no"}},
 		{name: "any other", err: errors.New("disk full"), want: ft.Fault{Code: ft.FaultFailed, Text: "disk full"}},
 	}
@@ -114,7 +114,7 @@ func TestWhatCurlSees(t *testing.T) {
 		{name: "other name", method: "PUT", path: "/v1/pairs/vm-2", body: `{"name":"vm-1"}`, code: 400,
 			want: `{"code":"input","error":"pair \"vm-1\" is sent to the address of \"vm-2\""}`},
 		{name: "no endpoint", method: "PATCH", path: "/v1/status", code: 400,
-			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"is this agent older than what asks it? compare ftctl version"}`},
+			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"is this agent older than what asks it? compare ftctl version","cause":"no-endpoint"}`},
 		{name: "a panic", method: "GET", path: "/v1/plans/panic", code: 500, want: `{"code":"failed","error":"internal error in the agent: see its log"}`},
 		{name: "a browser", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, header: []string{"Origin", "http://evil.example"}, code: 403,
 			want: `{"code":"forbidden","error":"the API is not for browsers"}`},

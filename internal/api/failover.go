@@ -77,12 +77,16 @@ func (s *Server) failoverRoutes() {
 
 // StartFailover begins a failover. FailoverStatus returns its progress.
 func (c *Client) StartFailover(ctx context.Context, r ft.FailoverRequest) (v ft.FailoverView, err error) {
-	return v, c.call(ctx, http.MethodPost, "/v1/failovers", r, &v)
+	err = c.call(ctx, http.MethodPost, "/v1/failovers", r, &v)
+	addReleasedRefusal(v.Record.Failover)
+	return v, err
 }
 
 // FailoverStatus returns whether a COLO pair can be failed over, and the progress of a failover.
 func (c *Client) FailoverStatus(ctx context.Context, pair string) (v ft.FailoverView, err error) {
-	return v, c.call(ctx, http.MethodGet, "/v1/failovers/"+segment(pair), nil, &v)
+	err = c.call(ctx, http.MethodGet, "/v1/failovers/"+segment(pair), nil, &v)
+	addReleasedRefusal(v.Record.Failover)
+	return v, err
 }
 
 // Protect makes a guest the primary of a pair; a plan then makes the secondary. A leader of the released version knows

@@ -24,7 +24,7 @@ func fault(err error) *ft.Fault {
 	case errors.Is(err, ft.ErrStaleTerm):
 		return &ft.Fault{Code: ft.FaultRefused, Text: err.Error(), Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: err.Error()}}
 	case errors.Is(err, ft.ErrBusy):
-		return &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the agent took too long: " + err.Error()}
 	case errors.Is(err, context.Canceled):
@@ -54,6 +54,9 @@ func ofAnswer(name string, code int, body []byte) error {
 	var f ft.Fault
 	if err := json.Unmarshal(body, &f); err != nil || f.Text == "" {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("%s answered %d %s without a reason", name, code, http.StatusText(code))}
+	}
+	if f.Cause == "" {
+		f.Cause = releasedCause(&f)
 	}
 	if f.Refusal != nil {
 		return &refused{fault: &f}

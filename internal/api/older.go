@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"regexp"
 	"slices"
@@ -46,7 +45,7 @@ func (c *Client) askRoom(ctx context.Context, path string, r ft.ReservationReque
 // these guests are in no pair, and it leaves them alone.
 func (c *Client) Report(ctx context.Context, r ft.Report) error {
 	err := c.call(ctx, http.MethodPost, "/v1/reports", r, nil)
-	if f, ok := errors.AsType[*ft.Fault](err); !ok || f.Code != ft.FaultInput || !strings.Contains(f.Text, `"mirror" is no mechanism`) {
+	if !knowsNoMirrors(err) {
 		return err
 	}
 	r.Guests = slices.Clone(r.Guests)
@@ -74,13 +73,8 @@ func releasedKinds(answer []byte) []byte {
 // A text of an operator cannot look like this: its quotes have a backslash.
 var mirrored, unknownKind = regexp.MustCompile(`"mechanism": ?"mirror"`), regexp.MustCompile(`"mechanism": ?"unknown"`)
 
-const noEndpoint = "no such endpoint"
-
 // IsTooOld reports whether a request failed because the agent is older and does not know it.
-func IsTooOld(err error) bool {
-	f, ok := errors.AsType[*ft.Fault](err)
-	return ok && f.Code == ft.FaultInput && strings.HasPrefix(f.Text, noEndpoint)
-}
+func IsTooOld(err error) bool { return ft.CauseOf(err) == ft.CauseNoEndpoint }
 
 // drop removes a key from all objects in a JSON value, and reports whether it was there.
 func drop(v any, key string) (dropped bool) {

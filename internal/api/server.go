@@ -78,7 +78,7 @@ func NewServer(o ServerOptions) (*Server, error) {
 	}
 	s.handle("/", func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		return nil, &ft.Fault{
-			Code: ft.FaultInput, Text: fmt.Sprintf(noEndpoint+": %s %s", r.Method, r.URL.Path),
+			Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: fmt.Sprintf("no such endpoint: %s %s", r.Method, r.URL.Path),
 			Hint: "is this agent older than what asks it? compare ftctl version",
 		}
 	})

@@ -269,7 +269,8 @@ func (v *Health) Judge(now time.Time, late time.Duration) ft.COLOHealth {
 	case v.asked.IsZero() && (v.begun.IsZero() || now.Sub(v.begun) <= silentAfter):
 		h.Protection, h.Reason = ft.ProtectionUnknown, "QEMU has not answered yet"
 	case v.silence(now) > silentAfter:
-		h.Protection, h.Reason = ft.ProtectionDegraded, fmt.Sprintf(monitorSilent+", for %v", v.silence(now).Round(time.Second))
+		h.Protection, h.Reason = ft.ProtectionDegraded, fmt.Sprintf("QEMU's monitor does not answer, for %v", v.silence(now).Round(time.Second))
+		h.Hangs = true
 	case v.qemu.Mode == "":
 		h.Protection, h.Reason = ft.ProtectionUnknown, "QEMU has not answered since the halves changed places"
 	case in && v.Mirror:
@@ -346,9 +347,6 @@ func (v *Health) Lost(now time.Time, late time.Duration) string {
 	}
 	return ""
 }
-
-// monitorSilent begins the reason for a half whose QEMU hangs.
-const monitorSilent = "QEMU's monitor does not answer"
 
 // apartFor is how long a mirrored guest and its copy may be disconnected before we report it. The guest's writes wait
 // meanwhile, and continue by themselves.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -135,7 +134,7 @@ func (w *Watch) Hung() ([]string, error) {
 	hung, known := []string{}, w.looked
 	for uuid, h := range w.halves {
 		known = known && h.health.Protection != ft.ProtectionUnknown
-		if strings.HasPrefix(h.health.Reason, monitorSilent) {
+		if h.health.Hangs {
 			hung = append(hung, uuid)
 		}
 	}

@@ -187,8 +187,16 @@ func (d *drain) later(ctx context.Context, c Cluster, why error) error {
 // open returns the error for a drain that is recorded while the secondaries have not left yet.
 func (d *drain) open(why error) error {
 	hint := fmt.Sprintf("they move as soon as possible, and ftctl status shows when; to undo this, use ftctl drain --abort %s", d.target)
-	return &failure{exitRefused, fmt.Sprintf("%s takes no more secondaries, but those there have not left: %v", d.target, why), hint}
+	return &postponed{failure{exitRefused, fmt.Sprintf("%s takes no more secondaries, but those there have not left: %v", d.target, why), hint}, why}
 }
+
+// postponed is the failure of a drain whose plan the leader has refused for now. It keeps the leader's fault.
+type postponed struct {
+	failure
+	why error
+}
+
+func (p *postponed) Unwrap() []error { return []error{&p.failure, p.why} }
 
 // stayed is the failure of a drain for which no plan has a place for all that should leave.
 type stayed struct{ failure }

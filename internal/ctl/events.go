@@ -127,7 +127,7 @@ func (p *page) event(e ft.Event) {
 
 func whoAndWhy(e ft.Event) string {
 	switch {
-	case e.By == "", strings.Contains(e.Text, "by "+e.By): // the text of a pause has it already
+	case e.By == "", strings.Contains(e.Text, e.By): // the text of a pause has it already
 		return ""
 	case e.Reason == "":
 		return " (" + e.By + ")"

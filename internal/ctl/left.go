@@ -50,11 +50,7 @@ func (a *app) drainedOf(ctx context.Context, s *ft.Status) drained {
 	}
 	why := map[string]string{}
 	for _, u := range plan.Unresolved {
-		_, reason, found := strings.Cut(u.Reason, "which is draining, and ")
-		if !found {
-			reason = u.Reason
-		}
-		why[u.Pair] = reason
+		why[u.Pair] = cmp.Or(u.Obstacle, u.Reason)
 	}
 	for _, m := range d.members {
 		if !slices.ContainsFunc(plan.Moves, func(o ft.Move) bool { return o.Pair == m.Name }) {

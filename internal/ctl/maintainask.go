@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"time"
@@ -171,7 +170,7 @@ func (m *maintain) against(ctx context.Context, hosts []ft.HostID) (why []string
 			return err
 		}
 		if !s.Settled {
-			return fmt.Errorf("the view is not settled: %s", s.Unsettled)
+			return &ft.Fault{Cause: ft.CauseUnsettled, Text: "the view is not settled: " + s.Unsettled}
 		}
 		run, err := m.underWay(ctx, *s)
 		why = judgeStop(s, hosts, run, m.is.Restart).Why

@@ -61,7 +61,7 @@ func (f *fleet) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) 
 	f.lock.Lock()
 	defer f.lock.Unlock()
 	if time.Now().Before(f.deaf) {
-		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Text: "no plan is made from a view that is not settled: no fresh report from host-1"}
+		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "no plan is made from a view that is not settled: no fresh report from host-1"}
 	}
 	return f.fake.Propose(ctx, r)
 }

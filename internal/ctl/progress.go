@@ -14,6 +14,7 @@ type step struct {
 	text    string // empty: nothing has happened yet
 	percent int
 	live    ft.Progress // of the running migration
+	copying string      // replaces text if the move makes a replica; empty: text fits
 }
 
 // steps combines the phases in the ledger with what the source hosts report.
@@ -60,8 +61,9 @@ func (s *step) order(o ft.OrderStatus) {
 	case ft.OrderMigrating:
 		s.percent, s.live = int(100*o.Progress.Fraction()), o.Progress
 		s.text = because(fmt.Sprintf("migrating %d %%", s.percent), "", o.Detail)
+		s.copying = because(fmt.Sprintf("copying %d %%", s.percent), "", o.Detail)
 	case ft.OrderDone:
-		s.text = "migrated, waiting until both hosts confirm it"
+		s.text, s.copying = "migrated, waiting until both hosts confirm it", "copied, waiting until both hosts confirm it"
 	case ft.OrderFailed:
 		s.text = because("broke off, looking where the guest runs", o.Code, o.Detail)
 	}

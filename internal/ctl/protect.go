@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -232,8 +231,7 @@ func (a *app) giveSecondary(ctx context.Context, cl Cluster, wish ft.ProtectWish
 
 // soon reports whether planning may work in a moment: the view is not settled, or the leader has not seen the pair yet.
 func soon(err error) bool {
-	var f *ft.Fault
-	return passing(err) || errors.As(err, &f) && (f.Code == ft.FaultRefused || strings.Contains(f.Text, "there is no pair"))
+	return passing(err) || refused(err) || ft.CauseOf(err) == ft.CauseNoPair
 }
 
 func (a *app) hasSecondary(ctx context.Context, cl Cluster, pair string) bool {

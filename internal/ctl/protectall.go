@@ -137,7 +137,7 @@ func (p *protectAll) look(ctx context.Context, r ft.ProtectAllRequest) error {
 		for i := range p.all.Guests {
 			g := &p.all.Guests[i]
 			if no, known := refused[g.Guest]; known && g.State == ft.ProspectCannot {
-				g.Why, g.Remedy = no.Why, no.Remedy
+				g.Why, g.Common, g.Remedy = no.Why, no.Common, no.Remedy
 			}
 			if g.State == ft.ProspectCan && !asked[g.Guest] {
 				asked[g.Guest] = true

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -187,9 +186,6 @@ func (p *protectAll) takeBack(ctx context.Context, g *ft.Protectable) {
 	}
 }
 
-// copyWords replaces the words for a migration by those for making a copy.
-var copyWords = strings.NewReplacer("migrating", "copying", "migrated", "copied")
-
 // progress shows the running copies by the names of their guests.
 func (p *protectAll) progress(ctx context.Context) display {
 	say := func(s step) string {
@@ -197,7 +193,7 @@ func (p *protectAll) progress(ctx context.Context) display {
 			p.told++
 			return fmt.Sprintf("%s is protected on %s (%d of %d)", s.move.Domain, s.move.To, p.told, p.toldOf)
 		}
-		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, copyWords.Replace(s.text))
+		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, cmp.Or(s.copying, s.text))
 	}
 	d := p.display(p.people())
 	switch d := d.(type) {

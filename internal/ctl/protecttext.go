@@ -1,10 +1,10 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -74,8 +74,7 @@ func (p *page) cannot(all []ft.Protectable) {
 		if p.wide {
 			return name(g)
 		}
-		cause, _, _ := strings.Cut(g.Why, ": nearest is ") // the nearest host differs for each guest
-		return cause
+		return cmp.Or(g.Common, g.Why)
 	})
 	more := 0
 	if !p.wide {

@@ -11,7 +11,7 @@ import (
 const settlesWithin = 30 * time.Second
 
 // unsettled reports whether the leader refused a request because it has not heard every host yet.
-func unsettled(err error) bool { return err != nil && says(err, "not settled") }
+func unsettled(err error) bool { return ft.CauseOf(err) == ft.CauseUnsettled }
 
 // proposeSettled asks the leader for a plan. If hosts have just come or gone, it waits until the leader has heard them.
 func proposeSettled(ctx context.Context, c Cluster, r ft.PlanRequest) (ft.Plan, error) {

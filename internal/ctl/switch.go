@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -150,7 +149,7 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 		if ctx.Err() != nil {
 			return nil, &failure{exitInterrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", p.Name, len(pairs)-i-1), "ftctl status"}
 		}
-		if f := v.Record.Failover; err != nil && f != nil && f.Phase == ft.FailoverFailed && strings.Contains(f.Detail, ft.ForNow) {
+		if f := v.Record.Failover; err != nil && f != nil && f.Phase == ft.FailoverFailed && f.Refused == ft.RefusedMember {
 			stay = append(stay, stayer{p, f.Detail})
 			continue
 		}
@@ -211,20 +210,13 @@ func (a *app) pastPlan(ctx context.Context, cl Cluster, step func() error) error
 }
 
 // inPlan reports whether a step was refused because a plan moves the pair, or makes its secondary.
-func inPlan(err error) bool {
-	return says(err, "is being carried out already", "it is seeding", "it is moving", "is being moved")
-}
-
-// says reports whether the text of an error has one of these parts.
-func says(err error, parts ...string) bool {
-	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(err.Error(), part) })
-}
+func inPlan(err error) bool { return ft.CauseOf(err) == ft.CauseInPlan }
 
 // settles reports whether a step that was refused this long may be allowed soon. The leader needs a report or two from the
 // host of a secondary that has just become complete, or of a guest that has just come there, and the primary may have been told at this
 // moment that it may serve.
 func settles(err error, since time.Duration) bool {
-	soon := inPlan(err) || says(err, "its secondary is missing", "it is unknown, not protected", ft.ErrSuperseded.Error())
+	soon := inPlan(err) || ft.CauseOf(err) == ft.CauseCatchingUp
 	return unsettled(err) && since <= settlesWithin || soon && since <= pairWithin
 }
 

@@ -13,31 +13,23 @@ import (
 type hasty struct {
 	*fake
 	refusals int
-	text     string
 }
 
 func (h *hasty) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
 	if h.refusals--; h.refusals >= 0 {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Text: h.text}
+		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
 	}
 	return h.fake.StartFailover(ctx, r)
 }
 
 // A switch directly after ftctl protect waits for the leader. If the secondary is really missing, it gives up.
 func TestSwitchWaitsForTheLeader(t *testing.T) {
-	for refusals, code := range map[int]int{0: 0, 5: 0, 6: 0, 1 << 20: exitRefused} {
-		text := "no switch of web: its primary or its secondary is missing: none is seen"
-		if refusals == 5 { // it has just been switched
-			text = "no switch of web: it is unknown, not protected"
-		}
-		if refusals == 6 {
-			text = "propose failover: ledger failover of web to host-b, generation 1: " + ft.ErrSuperseded.Error()
-		}
+	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exitRefused} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h}} }
 			f := &fake{standing: []ft.FailoverView{standing(ft.FailoverDone, "")}}
 			f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}}
-			got := ftctl(t.Context(), &hasty{f, refusals, text}, "switch", "web", "--yes")
+			got := ftctl(t.Context(), &hasty{f, refusals}, "switch", "web", "--yes")
 			if got.code != code || code == 0 && !strings.Contains(got.stdout, "web serves on host-b") {
 				t.Errorf("%d refusals: %+v, want exit %d", refusals, got, code)
 			}
@@ -105,7 +97,8 @@ func (l *led) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.Failove
 	v := standing(ft.FailoverDone, "")
 	if v.Pair = r.Pair; l.leads[r.Pair] > 0 {
 		l.leads[r.Pair]--
-		v = standing(ft.FailoverFailed, r.Pair+" of group db stays on host-a"+ft.ForNow+"it leads")
+		v = standing(ft.FailoverFailed, r.Pair+" of group db stays on host-a for now: it leads")
+		v.Record.Failover.Refused = ft.RefusedMember
 	} else {
 		l.switched = append(l.switched, r.Pair)
 	}
@@ -170,7 +163,7 @@ func (c *copying) Status(context.Context) (ft.Status, error) {
 
 func (c *copying) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
 	if c.running() {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Text: c.refusal}
+		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: c.refusal}
 	}
 	return c.fake.StartFailover(ctx, r)
 }

@@ -335,6 +335,8 @@ type COLOHealth struct {
 	Stands bool `json:"stands,omitempty"`
 	// Runs says that the guest's processors run in what should be a mirrored guest's replica: somebody has started old disks.
 	Runs bool `json:"runs,omitempty"`
+	// Hangs says that the half's QEMU does not answer its monitor. Only the host itself uses it.
+	Hangs bool `json:"-"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
 	// Generation is that of the mirrored guest's copy described here; 0: not known, -1: there is no copy.

@@ -80,6 +80,8 @@ type Failover struct {
 	Phase  FailoverPhase `json:"phase"`
 	Term   Term          `json:"term"`             // term of the newest leader that worked on it
 	Detail string        `json:"detail,omitempty"` // why it failed, in a sentence
+	// Refused is the code with which a host refused it, such as `member`: the group's application wants the guest to stay.
+	Refused string `json:"refused,omitempty"`
 	// Planned is a drill: the primary's host is alive, and halts its guest first.
 	Planned bool `json:"planned,omitempty"`
 	// Void is a drill that failed before the promotion was requested, so its secondary still protects.
@@ -270,6 +272,7 @@ func (l *Ledger) failOver(e Entry) error {
 		}
 		ended := *now
 		ended.Phase, ended.Detail, ended.Void, ended.Swapped, ended.Ended = f.Phase, f.Detail, f.Void, f.Swapped, e.At
+		ended.Refused = f.Refused
 		w.Failover = &ended
 		w.Count++
 		ev.Outcome, ev.Text = AuditFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Pair, f.To, f.Detail)

@@ -31,6 +31,26 @@ func (c *FaultCode) UnmarshalText(b []byte) error {
 	return err
 }
 
+// Cause names what is wrong, for the faults that a caller treats in a way of their own. Others have none.
+type Cause string
+
+// The causes of faults.
+const (
+	CauseUnsettled  Cause = "unsettled"   // the leader has not heard every host yet: ask again
+	CauseInPlan     Cause = "in-plan"     // the running plan is in the way: ask again when it has ended
+	CauseCatchingUp Cause = "catching-up" // what the leader knows of the pair may be about to change: ask again
+	CauseNoPair     Cause = "no-pair"     // the leader knows no such pair; that of a new guest takes a report
+	CauseNoEndpoint Cause = "no-endpoint" // the agent is older than the request
+)
+
+// CauseOf returns the cause of the fault in err; empty if there is none.
+func CauseOf(err error) Cause {
+	if f, ok := errors.AsType[*Fault](err); ok {
+		return f.Cause
+	}
+	return ""
+}
+
 // Fault is the error returned for a request: one line for what is wrong, and one for what to do about
 // it.
 type Fault struct {
@@ -41,6 +61,9 @@ type Fault struct {
 	Hint    string    `json:"hint,omitempty"`    // what to do about it
 	Undone  bool      `json:"undone,omitempty"`  // the request certainly changed nothing
 	Refusal *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
+	// What is wrong, for programs: `unsettled`, `in-plan` or `catching-up`: the same request may be granted later;
+	// `no-pair`; `no-endpoint`: the agent is older than the request.
+	Cause Cause `json:"cause,omitempty"`
 }
 
 func (f *Fault) Error() string { return f.Text }

@@ -167,10 +167,6 @@ const (
 	RefusedUnauthorized = "unauthorized"  // the caller is not the one that the order names
 )
 
-// ForNow is in the text of every refusal with RefusedMember, for callers that get only the text: the same request may be
-// granted later.
-const ForNow = " for now: "
-
 // ReservationRequest asks a destination to reserve resources for a guest that an order moves.
 type ReservationRequest struct {
 	Order  Order  `json:"order"`

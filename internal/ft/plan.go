@@ -182,6 +182,9 @@ type Problem struct {
 	Reason string      `json:"reason"`         // the cause in a sentence, with hosts and amounts
 	Remedy string      `json:"remedy"`         // what a person can do about it
 	Rule   string      `json:"rule,omitempty"` // the placement rule that is the cause, if one is
+	// Obstacle is the end of Reason: why the secondary cannot leave a host that is draining. Only the planner's caller
+	// has it.
+	Obstacle string `json:"-"`
 }
 
 // Staying is a primary on a host that is being drained. Plans never move primaries, so an operator

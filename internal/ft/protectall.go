@@ -40,8 +40,10 @@ type Protectable struct {
 	MemoryMiB int64  `json:"memory_mib"`                // the guest's memory in MiB
 	// Size of its disks that must be copied, in GiB: those that are not shared.
 	DiskGiB int64  `json:"disk_gib"`
-	Why     string `json:"why,omitempty"`    // why it cannot be protected, or why the attempt failed
-	Remedy  string `json:"remedy,omitempty"` // what would help
+	Why     string `json:"why,omitempty"` // why it cannot be protected, or why the attempt failed
+	// The part of `why` that other guests may share, if the rest is about this guest alone.
+	Common string `json:"why_common,omitempty"`
+	Remedy string `json:"remedy,omitempty"` // what would help
 	// Paired says that it already belongs to a pair, which has no secondary.
 	Paired bool `json:"paired,omitempty"`
 }

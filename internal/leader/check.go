@@ -11,7 +11,7 @@ import (
 // has changed and prevents it.
 func CheckPlan(v *ft.View, plan ft.Plan, pairs []ft.Pair) error {
 	if v.Unsettled != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment; ftctl status shows what is missing"}
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment; ftctl status shows what is missing"}
 	}
 	changes := Changes(v, plan, pairs)
 	if len(changes) == 0 {

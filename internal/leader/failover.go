@@ -144,6 +144,7 @@ func (d *decision) carryFailover(f ft.Failover) {
 	case to != nil && d.promoted(to, f):
 		d.endFailover(f, ft.FailoverDone, "")
 	case no.refuses(f):
+		f.Refused = no.Code
 		d.endFailover(f, ft.FailoverFailed, no.Detail)
 	case d.lostFor(f.To) && d.mayHaveWritten(f), asked.Lost && !hasTold(to) && !d.forgot(f.To):
 		d.awaitHeir(f)

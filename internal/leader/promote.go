@@ -218,6 +218,7 @@ func (d *decision) carryPromotion(f ft.Failover) {
 	case d.leadsNow(f):
 		d.endFailover(f, ft.FailoverDone, "")
 	case no.refuses(f):
+		f.Refused = no.Code
 		d.endFailover(f, ft.FailoverFailed, no.Detail)
 	case d.lostFor(f.To):
 		d.endFailover(f, ft.FailoverFailed, fmt.Sprintf("%s is lost, too", f.To))

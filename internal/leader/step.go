@@ -198,6 +198,7 @@ type PromotionRefused struct {
 	Generation int
 	Term       ft.Term
 	Count      uint64 // of the failover: it says nothing about later ones
+	Code       string // one of ft.Refused…
 	Detail     string
 }
 

@@ -270,7 +270,7 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 			continue
 		}
 		out.Summary.NotProtected++
-		line.Why = d.whyNot(p)
+		line.Why, _ = d.whyNot(p)
 		alone = append(alone, p)
 	}
 	out.MissingOn = d.missing(alone)
@@ -342,8 +342,9 @@ func (s *DrillSummary) count(l Loss) {
 	}
 }
 
-// whyNot says why a pair that keeps running got no new secondary.
-func (d *drill) whyNot(p int) string {
+// whyNot says why a pair that keeps running got no new secondary. common is why without what differs from pair to pair;
+// empty: all of it may be the same.
+func (d *drill) whyNot(p int) (why, common string) {
 	c := d.c
 	ties := c.ties(p)
 	left := func(h int) ft.Resources { return c.left[h].resources() }
@@ -352,13 +353,14 @@ func (d *drill) whyNot(p int) string {
 	at := c.t.Layer(level).Name(c.prim[p])
 	switch lacks := d.lacks(c.prim[p], level.String()); {
 	case lacks != "":
-		return fmt.Sprintf("the host that it runs on has no %s label", lacks)
+		return fmt.Sprintf("the host that it runs on has no %s label", lacks), ""
 	case nearest >= 0 && c.w.need[p].Fits(left(nearest)):
 		_, why := c.obstacle(p, nearest, ties)
-		return fmt.Sprintf("%s has room, but it %s", c.t.Snapshot.Hosts[nearest].Name, why)
+		return fmt.Sprintf("%s has room, but it %s", c.t.Snapshot.Hosts[nearest].Name, why), ""
 	case nearest >= 0:
 		_, why := c.obstacle(p, nearest, ties)
-		return fmt.Sprintf("no host outside %v %s has room left: nearest is %s (%s)", level, at, c.t.Snapshot.Hosts[nearest].Name, why)
+		common = fmt.Sprintf("no host outside %v %s has room left", level, at)
+		return fmt.Sprintf("%s: nearest is %s (%s)", common, c.t.Snapshot.Hosts[nearest].Name, why), common
 	}
-	return fmt.Sprintf("no open host is left outside %v %s", level, at)
+	return fmt.Sprintf("no open host is left outside %v %s", level, at), ""
 }

@@ -191,12 +191,16 @@ func one(b bool) int {
 	return 0
 }
 
+func noPair(name string) error {
+	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoPair, Text: fmt.Sprintf("there is no pair %q", name)}
+}
+
 // check returns an error if an option makes no sense.
 func (o ProtectOptions) check(s ft.Snapshot) error {
 	for _, name := range o.Pairs {
 		p := slices.IndexFunc(s.Pairs, func(p ft.Pair) bool { return p.Name == name })
 		if p < 0 {
-			return fmt.Errorf("there is no pair %q", name)
+			return noPair(name)
 		}
 		if m := s.Pairs[p].Mechanism; !m.OneGuest() {
 			return fmt.Errorf("pair %s is %v: only a COLO pair gets its secondary from a plan", name, m)

@@ -330,7 +330,7 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 func (w *world) unprotect(name string) ([]ft.Move, error) {
 	p := slices.IndexFunc(w.s.Pairs, func(p ft.Pair) bool { return p.Name == name })
 	if p < 0 {
-		return nil, fmt.Errorf("there is no pair %q", name)
+		return nil, noPair(name)
 	}
 	pair := &w.s.Pairs[p]
 	switch {

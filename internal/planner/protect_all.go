@@ -9,8 +9,9 @@ import (
 
 // SecondaryHost is the host for a guest's secondary. If Host is empty there is none, and Why says why.
 type SecondaryHost struct {
-	Host ft.HostID
-	Why  string
+	Host   ft.HostID
+	Why    string
+	Common string // Why without the host that comes nearest, if it names one
 }
 
 // SecondaryHosts chooses hosts for the secondaries of many guests at once, so that as many get one as in a drill.
@@ -45,7 +46,8 @@ func SecondaryHosts(s ft.Snapshot, pairs []string, guests []ft.Pair) (map[string
 		if h := d.c.sec[p]; h >= 0 {
 			out[s.Pairs[p].Name] = SecondaryHost{Host: s.Hosts[h].Name}
 		} else {
-			out[s.Pairs[p].Name] = SecondaryHost{Why: d.whyNot(p)}
+			why, common := d.whyNot(p)
+			out[s.Pairs[p].Name] = SecondaryHost{Why: why, Common: common}
 		}
 	}
 	return out, nil

@@ -2,6 +2,7 @@ package planner
 
 import (
 	"fmt"
+	"strings"
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
@@ -105,6 +106,15 @@ func (w *world) explain(p int, code ft.ProblemCode, a ft.Approach) ft.Problem {
 		}
 		reason += fmt.Sprintf("its secondary is on %s, which is draining", w.s.Hosts[w.sec[p]].Name)
 	}
+	problem := w.explainFixed(p, code, reason, a)
+	if obstacle, ok := strings.CutPrefix(problem.Reason, reason+", and "); ok && w.remains(p) {
+		problem.Obstacle = obstacle
+	}
+	return problem
+}
+
+// explainFixed adds to what is wrong with a pair why no move mends it.
+func (w *world) explainFixed(p int, code ft.ProblemCode, reason string, a ft.Approach) ft.Problem {
 	switch code {
 	case ft.ProblemConflict:
 		return ft.Problem{Code: code, Reason: reason, Remedy: "find out which guest is right, then remove or unset the other"}

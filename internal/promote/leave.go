@@ -50,7 +50,7 @@ func (l *Leave) Check(ctx context.Context, g ft.Guest, to ft.HostID) error {
 	if last := lastLine(said); last != "" {
 		why = last
 	}
-	text := fmt.Sprintf("%s of group %s stays on %s"+ft.ForNow+"%s", g.Name, g.Group.Name, l.Host, why)
+	text := fmt.Sprintf("%s of group %s stays on %s for now: %s", g.Name, g.Group.Name, l.Host, why)
 	if way != (Way{}) {
 		text += fmt.Sprintf(" (%v)", way)
 	}

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"errors"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// Agents up to 99d470b say some things only in the text of an answer. This file turns that text into the codes that later
+// agents send, and nothing else may look at it. The released programs look for the same phrases in our answers: without
+// one, their ftctl fails where it would have waited.
+
+// releasedPhrases are tried in order.
+var releasedPhrases = []struct {
+	code   ft.FaultCode
+	phrase string
+	cause  ft.Cause
+}{
+	{ft.FaultInput, "no such endpoint: ", ft.CauseNoEndpoint},
+	{ft.FaultInput, "there is no pair ", ft.CauseNoPair},
+	{ft.FaultRefused, "not settled", ft.CauseUnsettled},
+	{ft.FaultRefused, "is being carried out already", ft.CauseInPlan},
+	{ft.FaultRefused, "it is seeding", ft.CauseInPlan},
+	{ft.FaultRefused, "it is moving", ft.CauseInPlan},
+	{ft.FaultRefused, "is being moved", ft.CauseInPlan},
+	{ft.FaultRefused, "its secondary is missing", ft.CauseCatchingUp},
+	{ft.FaultRefused, "it is unknown, not protected", ft.CauseCatchingUp},
+	{ft.FaultRefused, "the ledger has a newer decision about the pair", ft.CauseCatchingUp},
+}
+
+// releasedCause returns the cause of a fault that names none; empty if its text has none either.
+func releasedCause(f *ft.Fault) ft.Cause {
+	for _, r := range releasedPhrases {
+		if f.Code == r.code && strings.Contains(f.Text, r.phrase) {
+			return r.cause
+		}
+	}
+	return ""
+}
+
+// addReleasedRefusal notes that a group's application refused a failover, if only the detail says so. f may be nil.
+func addReleasedRefusal(f *ft.Failover) {
+	if f != nil && f.Phase == ft.FailoverFailed && f.Refused == "" && strings.Contains(f.Detail, " for now: ") {
+		f.Refused = ft.RefusedMember
+	}
+}
+
+// knowsNoMirrors reports whether a leader of 1b37d48 refused a report because it has a mirrored guest.
+func knowsNoMirrors(err error) bool {
+	f, ok := errors.AsType[*ft.Fault](err)
+	return ok && f.Code == ft.FaultInput && strings.Contains(f.Text, `"mirror" is no mechanism`)
+}
