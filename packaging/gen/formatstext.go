@@ -19,7 +19,9 @@ description.
 
 ## Versions
 
-Agents of different versions work together, and each can read what the other has stored. New keys can appear in any form without a
+The released versions are commits 1b37d48 and 99d470b. Their agents and later ones work together in one cluster, so you can upgrade it
+host by host, and each can read what the other has stored. Keys, words and routes keep their names and meanings. The text of a message
+may change: programs should look at codes, such as ` + "`code` and `cause`" + ` of an error. New keys can appear in any form without a
 new ` + "`" + `version` + "`" + `.
 
 - **Output, reports and stored files:** unknown keys are ignored, and an unknown word in place of a known one means *unknown*. For
