@@ -181,6 +181,8 @@ type Pair struct {
 	Strict bool `json:"strict,omitempty"`
 	// Conflict is why the pair is frozen, such as two running primaries. Empty: it is not frozen.
 	Conflict string `json:"conflict,omitempty"`
+	// SplitBrain says that the conflict is one guest that runs on two hosts. Only the leader has it.
+	SplitBrain bool `json:"-"`
 	// Unseen is why a pair without a visible secondary may still have one, such as a host that has not
 	// reported its guests. The pair's status is then unknown. Empty: it has none.
 	Unseen string `json:"unseen,omitempty"`

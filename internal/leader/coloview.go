@@ -50,7 +50,7 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 	}
 	colo := ft.COLOPair{Pair: c.name, UUID: c.record.UUID}
 	primaries, stale := c.primaries(all)
-	p.Conflict = conflict(primaries, nil)
+	p.Conflict, p.SplitBrain = conflict(primaries, nil)
 	for _, s := range all {
 		p.Separation = max(p.Separation, s.guest.Pair.Separation)
 		if len(p.SeparateBy) == 0 {

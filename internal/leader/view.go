@@ -349,7 +349,7 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.COLOPair, []ft.Ala
 		}
 		if p.Conflict != "" {
 			code := ft.AlarmRoles
-			if strings.Contains(p.Conflict, seenTwice) {
+			if p.SplitBrain {
 				code = ft.AlarmTwice
 			}
 			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("pair %s is frozen: %s", n, p.Conflict)})
@@ -363,7 +363,7 @@ func pairOf(name string, all []reportedHalf, run *ft.Run) ft.Pair {
 	p := ft.Pair{Name: name}
 	primaries := choose(all, ft.RolePrimary, openLeave(run, name))
 	secondaries := choose(all, ft.RoleSecondary, openMove(run, name))
-	p.Conflict = conflict(primaries, secondaries)
+	p.Conflict, p.SplitBrain = conflict(primaries, secondaries)
 	for _, s := range slices.Concat(primaries, secondaries) {
 		p.Mechanism = s.guest.Pair.Mechanism
 		p.Separation = max(p.Separation, s.guest.Pair.Separation)
@@ -451,9 +451,8 @@ func (t transit) lasts(source, dest *ft.HostView) bool {
 	return source.Age > dest.Age
 }
 
-const seenTwice = "runs on both"
-
-func conflict(primaries, secondaries []reportedHalf) string {
+// conflict says why the halves do not make one pair, or "", and whether that is because one guest runs on two hosts.
+func conflict(primaries, secondaries []reportedHalf) (why string, splitBrain bool) {
 	for _, role := range []struct {
 		name  string
 		seats []reportedHalf
@@ -463,18 +462,18 @@ func conflict(primaries, secondaries []reportedHalf) string {
 		}
 		a, b := role.seats[0], role.seats[1]
 		if a.guest.UUID == b.guest.UUID {
-			return fmt.Sprintf("%s %s %s and %s; nothing is done to it until a person has looked", a.guest.Name, seenTwice, a.host.Host, b.host.Host)
+			return fmt.Sprintf("%s runs on both %s and %s; nothing is done to it until a person has looked", a.guest.Name, a.host.Host, b.host.Host), true
 		}
-		return fmt.Sprintf("two guests say they are its %s: %s on %s and %s on %s; correct one with ftctl pair set", role.name, a.guest.Name, a.host.Host, b.guest.Name, b.host.Host)
+		return fmt.Sprintf("two guests say they are its %s: %s on %s and %s on %s; correct one with ftctl pair set", role.name, a.guest.Name, a.host.Host, b.guest.Name, b.host.Host), false
 	}
 	if len(primaries) > 0 && len(secondaries) > 0 {
 		a, b := primaries[0].guest, secondaries[0].guest
 		if a.Pair.Mechanism != b.Pair.Mechanism {
-			return fmt.Sprintf("its halves name two mechanisms: %v on %s, %v on %s", a.Pair.Mechanism, primaries[0].host.Host, b.Pair.Mechanism, secondaries[0].host.Host)
+			return fmt.Sprintf("its halves name two mechanisms: %v on %s, %v on %s", a.Pair.Mechanism, primaries[0].host.Host, b.Pair.Mechanism, secondaries[0].host.Host), false
 		}
 		if a.UUID == b.UUID && !a.Pair.Mechanism.OneGuest() {
-			return fmt.Sprintf("%s %s %s and %s, as primary and as secondary", a.Name, seenTwice, primaries[0].host.Host, secondaries[0].host.Host)
+			return fmt.Sprintf("%s runs on both %s and %s, as primary and as secondary", a.Name, primaries[0].host.Host, secondaries[0].host.Host), true
 		}
 	}
-	return ""
+	return "", false
 }
