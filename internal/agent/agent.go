@@ -304,6 +304,9 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.colo != nil && a.colo.check != nil {
 		parts = append(parts, part{"replicas", a.colo.check})
 	}
+	if a.colo != nil && a.colo.kept != nil {
+		parts = append(parts, part{"kept images", a.colo.kept.Run})
+	}
 	if a.keys.store != nil {
 		parts = append(parts, part{"keys", a.keys.share})
 	}

@@ -45,6 +45,8 @@ type coloParts struct {
 	suspend func(ctx context.Context, r ft.COLORequest, s ft.Suspension) error
 	// unblock frees a secondary that waits for its lost primary; nil: none ever does.
 	unblock func(r ft.COLORequest)
+	// kept are the images that were not deleted with their replicas; nil: none ever are.
+	kept *keptImages
 	// unset ends the pair when its primary's mark is removed; nil: nothing else has to be done.
 	unset func(ctx context.Context, g ft.Guest) error
 }
@@ -189,7 +191,11 @@ func (a *Agent) buildCOLO() (err error) {
 					return ft.COLOGuest{}, err
 				}
 			}
-			return colo.Read(ctx, hv, uuid, kind)
+			g, err := colo.Read(ctx, hv, uuid, kind)
+			if err != nil {
+				return g, err
+			}
+			return colo.ReadOwned(ctx, hv, g, kind)
 		},
 	}
 	var identity func() (string, error)
@@ -203,7 +209,10 @@ func (a *Agent) buildCOLO() (err error) {
 		if c.Bridge == ft.COLOBridge {
 			isolate = colo.Isolate
 		}
+		parts.kept = &keptImages{file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), exists: hv.HasImage, changed: a.reportSoon.kick, log: a.component("colo")}
+		parts.kept.load()
 		halves, err = colo.NewSecondaries(colo.SecondariesOptions{
+			Kept: func(image string) { parts.kept.set(image, true) },
 			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: isolate, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
 			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
 			Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),

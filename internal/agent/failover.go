@@ -154,7 +154,7 @@ func (l *lead) judge(pair string) (leader.Verdict, ft.View, ft.ServeRecord) {
 }
 
 // FailoverStatus reports whether a COLO pair can be failed over, and how far a failover is.
-func (b leaderAPI) FailoverStatus(_ context.Context, pair string) (ft.FailoverView, error) {
+func (b leaderAPI) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
 	l, err := b.leading()
 	if err != nil {
 		return ft.FailoverView{}, err
@@ -170,7 +170,7 @@ func (b leaderAPI) FailoverStatus(_ context.Context, pair string) (ft.FailoverVi
 	if c := v.COLOOf(pair); c != nil {
 		is.Protection = &c.Protection
 	}
-	return is, nil
+	return l.withOwned(ctx, &v, is), nil
 }
 
 // StartFailover begins a failover at an operator's request. Unsafe ones are refused, even if the operator insists.
@@ -188,6 +188,9 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 	if r.Switch {
 		if pair := ft.PairByName(v.Snapshot.Pairs, r.Pair); pair != nil && pair.Mechanism == ft.MechanismMirror {
 			f.Switch = true
+		}
+		if is.Job != "" {
+			return is, ft.BusyWith(r.Pair, is.Job)
 		}
 		r.Drill = true
 	}

@@ -60,7 +60,7 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 	if err != nil {
 		return ft.Protecting{}, err
 	}
-	is := ft.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why}
+	is := ft.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
 	if r.Check {
 		if is.Restart {
 			is.Migrate, is.Stays = l.offer(ctx, &v, pair)
@@ -153,6 +153,7 @@ func (l *lead) again(ctx context.Context, v *ft.View, r ft.ProtectRequest) (ft.P
 		}
 		g := ft.Guest{Name: p.Primary.Domain, UUID: p.Primary.UUID}
 		read, err := l.readGuest(ctx, v, p.Primary.Host, g, p.Mechanism)
+		is.Notes = protectNotes(read, p.Primary.Host)
 		if is.Restart, is.Why = read.Restart, read.Why; is.Restart {
 			is.Stays = fmt.Sprintf("it is the primary of a pair, and these are not migrated; ftctl unprotect %s makes it an ordinary guest", p.Name)
 		}

@@ -165,5 +165,6 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		HighestTerm: fence, Cordoned: at.cordoned, Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.ledgerOf(),
+		KeptImages: r.guests.keptImages(),
 	}, nil
 }

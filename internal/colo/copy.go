@@ -231,7 +231,7 @@ func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition
 		err = hv.Destroy(ctx, g.UUID)
 		for _, d := range old {
 			if err == nil && !slices.ContainsFunc(disks, func(k ft.COLODisk) bool { return k.Image == d.Image }) {
-				err = hv.DeleteImage(ctx, d.Image) // it was detached since
+				err = h.deleteImage(ctx, g.UUID, image{path: d.Image, format: d.Format}) // it was detached since
 			}
 		}
 		return found{since: b.Since}, err

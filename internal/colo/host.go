@@ -40,6 +40,7 @@ type Definition interface {
 
 // Hypervisor is the part of this host's libvirt that COLO needs.
 type Hypervisor interface {
+	Snapshotter
 	// Guest fails with an error that IsNoGuest recognises if there is no such guest.
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	Guests(ctx context.Context) ([]ft.Guest, error)

@@ -39,6 +39,8 @@ type SecondariesOptions struct {
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
 	// nothing.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
+	// Kept is told of each image that is not deleted with its secondary, because it has snapshots. It may be nil.
+	Kept func(image string)
 	// HoldWrites and Identity are the same as for the Engine.
 	HoldWrites time.Duration
 	Identity   func() (string, error)
@@ -397,7 +399,7 @@ func (h *Secondaries) discard(ctx context.Context, uuid string, images []image) 
 		return err
 	}
 	for _, i := range images {
-		if err := hv.DeleteImage(ctx, i.path); err != nil {
+		if err := h.deleteImage(ctx, uuid, i); err != nil {
 			return err
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -213,15 +212,9 @@ func (g graph) chain(node string) (all []string) {
 
 // undisturbed refuses if libvirt works on the guest's disks, such as for a backup: their nodes must not be moved then.
 func (p *Primary) undisturbed(ctx context.Context) error {
-	all, err := p.jobs(ctx)
-	if err != nil {
+	id, err := p.blockJob(ctx)
+	if id == "" {
 		return err
 	}
-	for id, j := range all {
-		ours := generationOf(id, "resync") > 0 || strings.HasPrefix(id, variablesExport)
-		if !ours && slices.Contains([]string{"backup", "commit", "mirror", "stream"}, j.Type) && j.Status != "concluded" && j.Status != "null" {
-			return refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
-		}
-	}
-	return nil
+	return refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
 }

@@ -136,6 +136,9 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 		if err := t.unlessSuspended(ctx); err != nil && !sending(st.Migrate) { // else there is something to roll back
 			return err
 		}
+		if err := t.idle(ctx); err != nil && !sending(st.Migrate) { // the same
+			return err
+		}
 		if a.Attach, err = t.attachable(to); err != nil {
 			return err
 		}
@@ -261,6 +264,9 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by
 	if !slices.Equal(current, []int{l.Generation}) || len(others) > 0 {
 		return refuse(ft.RefusedMechanism, "the copy of %s is being moved", t.mark.Name)
 	}
+	if err := t.idle(ctx); err != nil { // the other host may have taken seconds, and serve would end a pull backup
+		return err
+	}
 	if err := NewSecondary(t.s).serve(ctx, t.Engine.o.Secondaries.offering(l.UUID, back.Ports, by)); err != nil {
 		return err
 	}
@@ -278,9 +284,15 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by
 		case m.Status == "completed":
 			return nil
 		case !sending(m.Status):
+			if err := t.p.undisturbed(ctx); err != nil { // QEMU gives no reason then
+				return err
+			}
 			return refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
 		case s.still(now(ctx), float64(m.RAM.Transferred)):
 			return refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", stallAfter)
+		}
+		if err := t.p.undisturbed(ctx); err != nil { // QEMU cannot let go of a disk that a job works on
+			return err
 		}
 		if err := t.eventOr(ctx, sentLook, "MIGRATION"); err != nil {
 			return err
@@ -298,7 +310,7 @@ func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error 
 	defer cancel()
 	a.Sent, a.Attach = false, nil
 	err := t.p.StopSending(ctx)
-	err = errors.Join(err, t.p.q.may(ctx, "nbd-server-stop", nil))
+	err = errors.Join(err, t.p.stopOurServer(ctx))
 	if err == nil {
 		_, err = t.Engine.o.Receive(ctx, t.o.Move.To, a)
 	}

@@ -32,6 +32,7 @@ if COMMAND fails or is interrupted, or this machine is lost.
 
 Backup tools that run a script before and after their work can use --begin and --end.
 
+libvirt before 10.9 also needs this command to take or delete an internal snapshot.
 virsh backup-begin and snapshots with --disk-only need none of this. Neither does a guest
 that is not mirrored: its COMMAND just runs.`
 

@@ -93,8 +93,11 @@ func measuredSpeed(r ft.Run) int64 {
 	return all[len(all)/2]
 }
 
-// tellCopying prints it before the question.
+// tellCopying prints it before the question, and what becomes of snapshots.
 func (a *app) tellCopying(ctx context.Context, c Cluster, plan ft.Plan) error {
+	if err := a.noteRemovals(ctx, c, plan); err != nil {
+		return err
+	}
 	text := a.copying(ctx, c, plan)
 	if text == "" {
 		return nil

@@ -76,6 +76,8 @@ type app struct {
 	noColor  bool
 	exitCode bool
 
+	noted func(format string, args ...any) // tells people what a quiet command must not keep to itself; nil: it is not quiet
+
 	command *cobra.Command // the running command; nil until the command line is parsed
 }
 

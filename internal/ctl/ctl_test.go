@@ -164,6 +164,9 @@ func (f *fake) Suspend(_ context.Context, r ft.SuspendRequest) (ft.Suspension, e
 }
 
 func (f *fake) FailoverStatus(context.Context, string) (ft.FailoverView, error) {
+	if len(f.standing) == 0 {
+		return ft.FailoverView{}, f.err
+	}
 	v := f.standing[0]
 	if len(f.standing) > 1 {
 		f.standing = f.standing[1:]

@@ -39,6 +39,12 @@ func (d *drain) everything(ctx context.Context) error {
 		if err := tellf(d.people(), "%s moves from %s %s without stopping\n", p.Name, p.Primary.Host, to); err != nil {
 			return err
 		}
+		if v := ownedNow(ctx, c, p); v.Protection != nil {
+			p.Protection = v.Protection
+		}
+		if err := d.noteEmptying(p, hosts); err != nil {
+			return err
+		}
 	}
 	if err := d.tellLeaving(others); err != nil {
 		return err
@@ -64,7 +70,7 @@ func (d *drain) everything(ctx context.Context) error {
 			return err
 		}
 	}
-	kept := d.trade(ctx, c, first, d.carry)
+	kept := d.trade(ctx, c, first)
 	if k := (*keeps)(nil); kept != nil && !errors.As(kept, &k) {
 		return kept // otherwise the others leave all the same
 	}

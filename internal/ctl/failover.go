@@ -54,7 +54,7 @@ primary a standby and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
 	var request ft.FailoverRequest
-	var all, yes bool
+	var all, yes, dry bool
 	c := &cobra.Command{
 		Use:     "failover PAIR | --all [HOST|LEVEL=NAME]",
 		Short:   "Start a pair's secondary in place of its lost primary",
@@ -68,6 +68,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	f.SortFlags = false
 	f.BoolVar(&all, "all", false, "fail over all lost primaries, or those of one host or fault domain")
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask")
+	f.BoolVar(&dry, "dry-run", false, "show what would be done, and change nothing")
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
 	f.StringVar(&request.Reason, "reason", "", "`WHY`, shown in the events")
 	return a.runs(c, func(ctx context.Context, args []string) error {
@@ -77,10 +78,14 @@ func (a *app) failoverCommand() *cobra.Command {
 		}
 		request.By = a.o.By
 		if all {
-			p := failoverAll{app: a, how: request, yes: yes}
+			p := failoverAll{app: a, how: request, yes: yes, dry: dry}
 			return p.run(ctx, strings.Join(args, ""))
 		}
 		request.Pair = args[0]
+		a.noteFailover(ctx, cl, request.Pair)
+		if dry {
+			return a.dryFailover(ctx, cl, request)
+		}
 		if !yes {
 			if err := a.lookFirst(ctx, cl, request); err != nil {
 				return err

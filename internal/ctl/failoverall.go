@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ type failoverAll struct {
 	*app
 	how ft.FailoverRequest // for each pair, without its name
 	yes bool
+	dry bool
 }
 
 // takeover is a pair whose primary is lost, and whether it is failed over.
@@ -27,6 +27,8 @@ type takeover struct {
 	Why string `json:"why,omitempty"`
 	// Look says what to check first, because the guest may still run on the lost host.
 	Look string `json:"look,omitempty"`
+	// Notes say what the guest leaves on the lost host, such as its snapshots.
+	Notes []string `json:"notes,omitempty"`
 }
 
 type takeoversAnswer struct {
@@ -54,6 +56,9 @@ func (p *failoverAll) run(ctx context.Context, target string) error {
 	g.takeovers(all)
 	if _, err := p.people().Write(g.Bytes()); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
+	}
+	if p.dry {
+		return p.print(takeoversAnswer{1, all}, func(g *page) { g.linef("dry run: nothing was changed") })
 	}
 	if todo > 0 && !p.yes {
 		if err := p.confirm(ctx, fmt.Sprintf("Fail %s over?", count(todo, "pair")), "nothing was done", "--yes does it without asking"); err != nil {
@@ -149,14 +154,9 @@ func (p *failoverAll) lost(ctx context.Context, cl Cluster, target string) ([]ta
 			t.Why = err.Error()
 			return
 		}
-		t.To, t.Why, t.Look = v.To, v.Unsafe, v.Look
-		switch {
-		case t.Why != "":
-		case t.To == "":
-			t.Why = "there is no secondary to take over"
-		case p.how.Force:
-		case v.Insist != "" || v.Mode == "off":
-			t.Why = cmp.Or(v.Insist, "failover.mode is off") + " (use --force to do it anyway)"
+		t.To, t.Why, t.Look = v.To, whyNotOver(v, p.how), v.Look
+		if v.Protection != nil && t.Why == "" {
+			t.Notes = v.Protection.RestorePoints.LeftOn(t.From)
 		}
 	})
 	return all, ctx.Err()
@@ -190,6 +190,9 @@ func (p *page) takeovers(all []takeover) {
 	g.end()
 	var unsure []ft.HostID
 	for _, t := range all {
+		for _, note := range t.Notes {
+			p.linef("%s: %s", t.Pair, note)
+		}
 		if t.Why == "" && t.Look != "" && !slices.Contains(unsure, t.From) {
 			unsure = append(unsure, t.From)
 		}

@@ -214,6 +214,11 @@ func (m *maintain) show(ctx context.Context, s *ft.Status, next *ft.Maintenance,
 	if _, err := io.WriteString(m.people(), p.String()); err != nil {
 		return err
 	}
+	for _, pair := range s.Pairs {
+		if err := m.noteEmptying(pair, slices.Concat(next.Batches...)); err != nil {
+			return err
+		}
+	}
 	if len(never) > 0 {
 		return &failure{exitRefused, "nothing was done: " + strings.Join(never, "\n"), "solve this first, or leave these hosts out; --restart-guests does not help"}
 	}

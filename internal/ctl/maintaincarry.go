@@ -251,6 +251,7 @@ func (m *maintain) evacuate(ctx context.Context, batch []ft.HostID) (why []strin
 func (m *maintain) quiet() *app {
 	quiet := *m.app
 	quiet.o.Stdout, quiet.o.Stderr = io.Discard, io.Discard
+	quiet.noted = m.tell
 	return &quiet
 }
 

@@ -128,6 +128,9 @@ func (p *protecting) run(ctx context.Context) error {
 	check := p.request
 	check.Check = true
 	is, err := cl.Protect(ctx, check)
+	if err == nil {
+		err = p.note(is.Pair, is.Notes...)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -249,7 +252,8 @@ func (a *app) hasSecondary(ctx context.Context, cl Cluster, pair string) bool {
 
 const unprotectLong = `Deletes the secondary and its disks. The guest keeps running as an ordinary guest, and
 libvirt starts it with its host again if it did before. If it is not protected, nothing
-happens.
+happens. It waits for a backup that runs. Images that have snapshots, because the guest
+ran there before, are kept.
 
 --all does this for every mirrored guest and COLO pair: in the cluster, or of the guests
 that run on a host or in a fault domain such as rack=fd2. It lists them and asks first.
@@ -318,12 +322,21 @@ func (a *app) unprotect(ctx context.Context, pair string, how carry, dry bool) e
 		return err
 	}
 	if dry {
+		if err := a.noteRemoval(*line, ft.Move{}); err != nil {
+			return err
+		}
 		return a.print(plan, func(p *page) {
 			p.planText(plan, s.Hosts)
 			p.linef("\ndry run: nothing was changed")
 		})
 	}
+	if _, err := a.pastJob(ctx, cl, *line); err != nil { // its disks cannot leave the quorums under a job
+		return err
+	}
 	if len(plan.Moves) == 0 { // there is no secondary: only the mark must be removed
+		if err := a.noteRemoval(*line, ft.Move{}); err != nil {
+			return err
+		}
 		if err := cl.UnsetPair(ctx, pair); err != nil {
 			return err
 		}

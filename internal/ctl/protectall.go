@@ -23,7 +23,8 @@ type protectAll struct {
 	all     ft.ProtectAll
 	told    int // guests that were already reported as protected
 	toldOf  int
-	waiting string // the last printed reason why the next copies do not begin
+	waiting string   // the last printed reason why the next copies do not begin
+	notes   sync.Map // what the protection changes for the owner of each guest, by its name
 }
 
 func (p *protectAll) run(ctx context.Context, target string) error {
@@ -35,6 +36,13 @@ func (p *protectAll) run(ctx context.Context, target string) error {
 		return err
 	}
 	todo := p.those(ft.ProspectCan)
+	for _, g := range todo {
+		if notes, ok := p.notes.Load(g.Guest); ok {
+			if err := p.note(g.Guest, notes.([]string)...); err != nil {
+				return err
+			}
+		}
+	}
 	takes := p.takes(ctx, todo)
 	if p.dry {
 		return p.print(p.all, func(g *page) {
@@ -175,6 +183,7 @@ func (p *protectAll) ask(ctx context.Context, all []*ft.Protectable) {
 			r := p.of(g)
 			r.Check = true
 			is, err := p.cl.Protect(ctx, r)
+			p.notes.Store(g.Guest, is.Notes)
 			switch {
 			case err != nil:
 				g.State, g.To, g.ToDomain = ft.ProspectCannot, "", ""

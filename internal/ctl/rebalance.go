@@ -124,6 +124,9 @@ func (r *rebalance) dryRun(ctx context.Context, request ft.PlanRequest) error {
 			return err
 		}
 	}
+	if err := r.noteRemovals(ctx, r.online(), plan); err != nil {
+		return err
+	}
 	err = r.print(plan, func(p *page) {
 		p.controls(held, nil)
 		p.planText(plan, hosts)

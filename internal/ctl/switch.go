@@ -16,7 +16,9 @@ const switchLong = `The halves of the pair swap places while the guest serves.
 A mirrored guest moves to the host of its copy. As in a live migration, it pauses for
 some tenths of a second and keeps its connections. Only memory is sent. Its old disks
 become the new copy, so it is protected all the time. If the move fails, the guest stays
-where it was. If a plan is still copying its disks, the switch waits until that is done.
+where it was. If a plan is still copying its disks, or a backup or another job of libvirt
+runs, the switch waits until that is done. Snapshots and backup checkpoints stay on the old
+host, and the command names them. The guest has them again when it is switched back.
 
 A guest whose disks are all on storage that both hosts see has no copy. It is unprotected
 while it is live-migrated, and gets a second host again afterwards.
@@ -31,7 +33,7 @@ Plans never move primaries. To move all of a host's guests away, use "ftctl drai
 --primaries".`
 
 func (a *app) switchCommand() *cobra.Command {
-	var how carry
+	var yes, dry bool
 	c := &cobra.Command{
 		Use:     "switch PAIR...",
 		Short:   "Move a protected guest to its other host without stopping it",
@@ -41,7 +43,8 @@ func (a *app) switchCommand() *cobra.Command {
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
-	c.Flags().BoolVarP(&how.yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVar(&dry, "dry-run", false, "show what would be done, and change nothing")
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		cl, err := a.cluster()
 		if err != nil {
@@ -59,8 +62,38 @@ func (a *app) switchCommand() *cobra.Command {
 			}
 			pairs = append(pairs, line)
 		}
-		return a.trade(ctx, cl, pairs, how)
+		if err := a.tellTrade(ctx, cl, pairs, yes, dry); err != nil {
+			return err
+		}
+		if dry {
+			return a.print(pairsAnswer{s.Version, s.Level, pairs}, func(p *page) { p.linef("dry run: nothing was moved") })
+		}
+		if !yes {
+			if err := a.confirm(ctx, "Go on?", "nothing was done", "--yes does it without asking"); err != nil {
+				return err
+			}
+		}
+		return a.trade(ctx, cl, pairs)
 	})
+}
+
+// tellTrade says where guests move, unless that was confirmed in advance, and what they leave behind.
+func (a *app) tellTrade(ctx context.Context, cl Cluster, pairs []ft.PairLine, yes, dry bool) error {
+	for _, p := range pairs {
+		until := ""
+		if shares(p) {
+			until = "; meanwhile it is unprotected"
+		}
+		if dry || !yes {
+			if err := tellf(a.people(), "%s moves from %s to %s without stopping%s\n", p.Name, p.Primary.Host, p.Secondary.Host, until); err != nil {
+				return err
+			}
+		}
+		if err := a.noteSwitch(ctx, cl, p, dry); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mayTrade returns a pair whose two halves can change places.
@@ -71,6 +104,9 @@ func mayTrade(s ft.Status, name string) (ft.PairLine, error) {
 		}
 		if !p.Mechanism.OneGuest() {
 			return p, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%s is a replicated pair: switch it with its application's tools", name)}
+		}
+		if p.Suspended() {
+			return p, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", name, p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
 		}
 		if p.Primary == nil || p.Secondary == nil {
 			return p, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no secondary", name), Hint: "ftctl protect " + name}
@@ -91,21 +127,7 @@ var tradeAgain = []time.Duration{10 * time.Second, 30 * time.Second}
 
 // trade makes the halves of pairs change places, one pair after the other. Those whose applications want them to stay are
 // tried again after the others. If they still stay then, the error is a *keeps.
-func (a *app) trade(ctx context.Context, cl Cluster, pairs []ft.PairLine, how carry) error {
-	if !how.yes {
-		for _, p := range pairs {
-			until := ""
-			if shares(p) {
-				until = "; meanwhile it is unprotected"
-			}
-			if err := tellf(a.people(), "%s moves from %s to %s without stopping%s\n", p.Name, p.Primary.Host, p.Secondary.Host, until); err != nil {
-				return err
-			}
-		}
-		if err := a.confirm(ctx, "Go on?", "nothing was done", "--yes does it without asking"); err != nil {
-			return err
-		}
-	}
+func (a *app) trade(ctx context.Context, cl Cluster, pairs []ft.PairLine) error {
 	for attempt := 0; ; attempt++ {
 		stay, err := a.tradeEach(ctx, cl, pairs)
 		if err != nil || len(stay) == 0 {
@@ -145,7 +167,7 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 			}
 			continue
 		}
-		v, err := a.tradeOne(ctx, cl, p)
+		v, err := a.tradeWhenIdle(ctx, cl, p)
 		if ctx.Err() != nil {
 			return nil, &failure{exitInterrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", p.Name, len(pairs)-i-1), "ftctl status"}
 		}

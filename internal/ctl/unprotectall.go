@@ -42,6 +42,11 @@ func (u *unprotectAll) run(ctx context.Context, target string) error {
 	if err := u.restartAfter(todo...); err != nil {
 		return err
 	}
+	for _, l := range todo {
+		if err := u.noteRemoval(l, ft.Move{}); err != nil {
+			return err
+		}
+	}
 	if u.dry {
 		return u.end(s, todo, "dry run: nothing was changed")
 	}
@@ -55,7 +60,7 @@ func (u *unprotectAll) run(ctx context.Context, target string) error {
 	}
 	left := []ft.PairLine{}
 	for i, l := range todo {
-		if err = u.one(ctx, l.Name); ctx.Err() != nil {
+		if err = u.one(ctx, l); ctx.Err() != nil {
 			left = append(left, todo[i:]...)
 			break
 		}
@@ -106,8 +111,12 @@ func protectedOn(s ft.Status, target string) ([]ft.PairLine, error) {
 	return out, nil
 }
 
-// one ends a pair. It waits for hosts that have just come or gone, and for a plan that is about to end.
-func (u *unprotectAll) one(ctx context.Context, pair string) error {
+// one ends a pair. It waits for a backup, for hosts that have just come or gone, and for a plan that is about to end.
+func (u *unprotectAll) one(ctx context.Context, l ft.PairLine) error {
+	if _, err := u.pastJob(ctx, u.cl, l); err != nil {
+		return err
+	}
+	pair := l.Name
 	for began := time.Now(); ; {
 		plan, err := u.cl.Propose(ctx, ft.PlanRequest{Unprotect: pair, By: u.o.By})
 		if err == nil && len(plan.Moves) == 0 { // there is no secondary: only the mark must be removed

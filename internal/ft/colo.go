@@ -178,6 +178,11 @@ type COLOGuest struct {
 	// Restart says that the guest needs a new QEMU process before it can be a primary. Why is the reason.
 	Restart bool   `json:"Restart"`
 	Why     string `json:"Why,omitempty"`
+	// RestorePoints are its snapshots and backup checkpoints, and Job is what libvirt does with it now, such as "a backup".
+	RestorePoints *RestorePoints `json:"restore_points,omitempty"`
+	Job           string         `json:"job,omitempty"`
+	// Notes say what else its protection changes for its owner, each in a sentence.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // COLODisk is a disk of a COLO guest.

@@ -377,6 +377,8 @@ type FailoverView struct {
 	Alive bool `json:"alive,omitempty"`
 	// Trouble is why the guest of a failover that is under way does not start. The leader goes on trying.
 	Trouble string `json:"trouble,omitempty"`
+	// Job is what libvirt does with a mirrored guest now, such as `a backup`. A switch has to wait for its end.
+	Job string `json:"job,omitempty"`
 }
 
 // ProtectRequest asks the leader to make a running guest the primary of a new COLO pair without a
@@ -409,4 +411,6 @@ type Protecting struct {
 	Stays   string    `json:"stays,omitempty"`   // why it cannot be migrated
 	// Secondary is the pair's secondary, if it already has one.
 	Secondary *Half `json:"secondary,omitempty"`
+	// Notes say what the protection changes for the guest's owner, each in a sentence.
+	Notes []string `json:"notes,omitempty"`
 }

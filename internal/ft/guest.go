@@ -117,6 +117,8 @@ type Guest struct {
 	// NoLink names the bridges and interfaces of the host that a half of a mirrored or COLO pair needs, and that have no
 	// link.
 	NoLink []string `json:"no_link,omitempty"`
+	// RestorePoints are the snapshots and backup checkpoints of a mirrored guest or its replica on this host; nil: there are none.
+	RestorePoints *RestorePoints `json:"restore_points,omitempty"`
 	// Promotion is, for the secondary of a replicated pair, the program with which its host would promote
 	// it. Empty: there is none.
 	Promotion string `json:"promotion,omitempty"`

@@ -263,6 +263,10 @@ type PairProtection struct {
 	RestartAfter bool `json:"restart_after,omitempty"`
 	// All disks of the guest are on storage that both hosts see, so there is no copy of them.
 	Shared bool `json:"shared,omitempty"`
+	// The snapshots and backup checkpoints on the guest's host, as last reported; left out: none.
+	RestorePoints *RestorePoints `json:"restore_points,omitempty"`
+	// Those that the guest has left on the hosts of its replicas, also of outdated ones, by host; left out: none.
+	Left map[HostID]*RestorePoints `json:"left_restore_points,omitempty"`
 }
 
 // Alarm is a problem that needs a person's attention.
@@ -290,6 +294,7 @@ const (
 	AlarmVoters     = "voters"     // a voter cannot use its copy of the ledger
 	AlarmLeftover   = "left-over"  // a half of a former COLO pair was left behind
 	AlarmDisk       = "disk"       // the disk of an agent's data directory is full
+	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries

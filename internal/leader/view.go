@@ -70,6 +70,7 @@ func BuildView(in Inputs) ft.View {
 		}
 		h.Cordoned = h.Cordoned || in.Controls.Cordoned(h.Name)
 		h.Draining = in.Controls.Draining(h.Name, h.Labels)
+		v.Alarms = append(v.Alarms, keptImages(h.Name, reports[m.Host].Report.KeptImages)...)
 		if full := reports[m.Host].Report.Full; full != "" && hv.State == ft.StateAlive {
 			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmDisk, Host: h.Name, Text: full})
 		}

@@ -25,6 +25,8 @@ type Host struct {
 	Files   map[string]string
 	Fetched map[string]bool
 	LVM     bool // it has block devices below /dev
+	// Internal has the names of the internal snapshots in each image.
+	Internal map[string][]string
 	// TPMs has the state of the TPM of each guest, by its UUID, and KeptTPMs those for a takeover.
 	TPMs, KeptTPMs map[string]string
 	// Stubborn means that guests ignore requests to shut down.
@@ -46,6 +48,9 @@ type Domain struct {
 	Live      *Definition // definition that it runs with; nil: it does not run
 	QEMU      *QEMU       // nil: it is shut off
 	Autostart bool
+	// Snapshots and Checkpoints are those that libvirt knows, and Job is what it does for the guest's owner, such as "a backup".
+	Snapshots, Checkpoints []string
+	Job                    string
 
 	owns []ft.SharedDisk // libvirt gives these files to root when QEMU ends
 }

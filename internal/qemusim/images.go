@@ -107,6 +107,7 @@ func (h *Host) DeleteImage(ctx context.Context, image string) error {
 	err := h.call("delete %s", image)
 	if err == nil {
 		delete(h.Images, image)
+		delete(h.Internal, image)
 	}
 	return err
 }

@@ -177,6 +177,9 @@ func (q *QEMU) fails(how string) {
 func (q *QEMU) arrive() {
 	o := q.to
 	switch {
+	case q.Jobs[backupJob] != nil: // "bdrv_inactivate_all() failed"
+		q.fails("failed")
+		return
 	case !q.COLO() && o != nil && !slices.Equal(q.shared(), o.shared()): // "Unknown savevm section or instance"
 		q.fails("failed")
 		return

@@ -213,7 +213,7 @@ func (c *Client) Undefine(ctx context.Context, uuid string) error {
 			tpm = libvirt.DomainUndefineKeepTpm
 		}
 		state := nvram | tpm
-		return lv.DomainUndefineFlags(dom, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|state)
+		return lv.DomainUndefineFlags(dom, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|libvirt.DomainUndefineCheckpointsMetadata|state)
 	})
 	if errors.Is(err, ErrNoGuest) {
 		return nil

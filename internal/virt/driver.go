@@ -66,6 +66,9 @@ type calls interface {
 	DomainGetAutostart(libvirt.Domain) (int32, error)
 	DomainSetAutostart(dom libvirt.Domain, on int32) error
 	DomainSnapshotNum(dom libvirt.Domain, flags uint32) (int32, error)
+	DomainListAllSnapshots(dom libvirt.Domain, needResults int32, flags uint32) ([]libvirt.DomainSnapshot, int32, error)
+	DomainListAllCheckpoints(dom libvirt.Domain, needResults int32, flags uint32) ([]libvirt.DomainCheckpoint, int32, error)
+	DomainSnapshotGetXMLDesc(s libvirt.DomainSnapshot, flags uint32) (string, error)
 	DomainSetMetadata(dom libvirt.Domain, typ int32, metadata, key, uri libvirt.OptString, flags libvirt.DomainModificationImpact) error
 
 	DomainGetJobStats(libvirt.Domain, libvirt.DomainGetJobStatsFlags) (int32, []libvirt.TypedParam, error)

@@ -45,6 +45,9 @@ type cached struct {
 	dom     domain
 	sizes   map[string]uint64 // bytes, by target; if the query failed, the old value or none
 	sizedAt time.Time         // of the last attempt
+
+	points   *ft.RestorePoints
+	pointsAt time.Time // zero: libvirt has not been asked since the XML or the state changed
 }
 
 // seen is a domain as returned by a list or a lookup.
@@ -80,6 +83,9 @@ func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
 		here[all[i].uuid()] = true
 	}
 	guests, err := c.describe(ctx, k, all)
+	if err == nil {
+		err = c.addRestorePoints(ctx, k, all, guests)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +181,7 @@ func (c *Client) parsed(s seen, doc string) (*cached, error) {
 	}
 	f := &cached{xml: doc, state: s.state, dom: d}
 	if old != nil {
-		f.sizes = old.sizes // until they are queried again, which is soon
+		f.sizes, f.points = old.sizes, old.points // until they are queried again, which is soon
 	}
 	c.mu.Lock()
 	c.cache[s.uuid()] = f

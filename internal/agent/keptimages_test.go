@@ -1,0 +1,29 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"testing"
+	"testing/synctest"
+)
+
+// A kept image is reported by the next agent, too, until it is gone.
+func TestKeptImages(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "kept")
+	synctest.Test(t, func(t *testing.T) {
+		first := &keptImages{file: file, changed: func() {}}
+		for _, image := range []string{"/a", "/b", "/a"} {
+			first.set(image, true)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		next := &keptImages{file: file, changed: stop, exists: func(_ context.Context, image string) (bool, error) { return image == "/a", nil }}
+		if next.load(); !slices.Equal(next.list(), []string{"/b", "/a"}) {
+			t.Errorf("after a restart: %v, want both", next.list())
+		}
+		if err := next.Run(ctx); err != nil || !slices.Equal(next.list(), []string{"/a"}) {
+			t.Errorf("after one was deleted: %v, %v; want the other", next.list(), err)
+		}
+	})
+}

@@ -1,0 +1,125 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// withPoints returns a cluster in which web runs on host-a, and has its replica on host-b. It has a snapshot and a checkpoint on each.
+func withPoints() *fake {
+	half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: "web"}} }
+	protection := &ft.PairProtection{
+		RestorePoints: ft.NewRestorePoints([]string{"here"}, []string{"monday"}),
+		Left:          map[ft.HostID]*ft.RestorePoints{"host-b": ft.NewRestorePoints([]string{"there"}, []string{"sunday"})},
+	}
+	done := standing(ft.FailoverDone, "")
+	done.Protection, done.To, done.Mode = protection, "host-b", "confirm"
+	f := &fake{standing: []ft.FailoverView{done}}
+	f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b"), Protection: protection, Lost: ft.LostPrimary}}
+	f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
+	for _, h := range []ft.HostID{"host-a", "host-b"} {
+		f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
+	}
+	f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-b"}}}
+	f.protecting = ft.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.RestorePoints.LeftOn("host-a")}
+	f.all = func(ft.ProtectAllRequest) ft.ProtectAll {
+		return ft.ProtectAll{Guests: []ft.Protectable{{Guest: "web", Host: "host-a", To: "host-b"}}}
+	}
+	return f
+}
+
+// Each command names the snapshots and checkpoints that it leaves behind, before it asks, and in its dry run.
+func TestCommandsNameWhatStaysBehind(t *testing.T) {
+	stay := []string{`web: its snapshots ("here") stay on host-a`, `web: its backup checkpoints ("monday") stay on host-a`}
+	removed := []string{`web: its images on host-b are kept, because they have its snapshots ("there")`, `web: its backup checkpoints on host-b ("sunday") are deleted`}
+	emptied := []string{`web: its images on host-a are kept, because they have its snapshots ("here")`, `web: its backup checkpoints on host-a ("monday") are deleted`}
+	for command, want := range map[string][]string{
+		"protect web": stay, "protect --all": stay, "switch web": stay, "failover --all": stay, "failover web --dry-run": stay,
+		"unprotect web": removed, "unprotect --all": removed, "rebalance": removed, "drain host-b": removed,
+		"drain host-a --primaries": emptied,
+	} {
+		for more, code := range map[string]int{"": exitUsage, " --dry-run": 0} { // without a terminal, the question ends the command
+			if strings.HasSuffix(command, "--dry-run") {
+				code = 0
+			}
+			inTime(t, func(t *testing.T) {
+				f := withPoints()
+				got := ftctl(t.Context(), f, strings.Fields(command+more)...)
+				if got.code != code || len(f.failovers) > 0 {
+					t.Errorf("%s%s: exit %d after %d failovers, want %d after none\n%s", command, more, got.code, len(f.failovers), code, got.stderr)
+				}
+				for _, line := range want {
+					if !strings.Contains(got.stdout, line) {
+						t.Errorf("%s%s does not say %s:\n%s", command, more, line, got.stdout)
+					}
+				}
+			})
+		}
+	}
+}
+
+// backedUp is a cluster whose guest has a backup for some questions. Another one may begin with the first switch.
+type backedUp struct {
+	*fake
+	lasts, again int
+	byLeader     bool // the leader refuses that switch, not the guest's host
+	broken       bool // a switch was asked for during a backup that ftctl could know
+}
+
+func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
+	v, err := b.fake.FailoverStatus(ctx, pair)
+	if b.lasts > 0 {
+		b.lasts, v.Job = b.lasts-1, "a backup"
+	}
+	return v, err
+}
+
+func (b *backedUp) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+	b.broken = b.broken || b.lasts > 0
+	if b.lasts, b.again = b.again, 0; b.lasts == 0 {
+		return b.fake.StartFailover(ctx, r)
+	}
+	if b.byLeader {
+		return ft.FailoverView{}, ft.BusyWith("web", "a backup")
+	}
+	return standing(ft.FailoverFailed, ft.BusyWith("web", "a backup").Detail), nil
+}
+
+func TestSwitchWaitsForABackup(t *testing.T) {
+	tests := []struct {
+		name string
+		is   backedUp
+		code int
+	}{
+		{name: "it runs", is: backedUp{lasts: 100}},
+		{name: "the leader sees it begin", is: backedUp{again: 100, byLeader: true}},
+		{name: "the host sees it begin", is: backedUp{again: 100}},
+		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exitFailed},
+	}
+	for _, tt := range tests {
+		inTime(t, func(t *testing.T) {
+			b := tt.is
+			b.fake = withPoints()
+			got := ftctl(t.Context(), &b, "switch", "web", "--yes")
+			if got.code != tt.code || b.broken || strings.Count(got.stdout, "web: waiting for the end of a backup\n") != 1 ||
+				strings.Contains(got.stdout, "web serves on host-b") != (tt.code == 0) {
+				t.Errorf("%s: asked during the backup: %v, %+v; want exit %d", tt.name, b.broken, got, tt.code)
+			}
+		})
+	}
+}
+
+// maintain hides the output of the commands that it runs, but not what they wait for.
+func TestMaintainSaysThatItWaitsForABackup(t *testing.T) {
+	inTime(t, func(t *testing.T) {
+		var out strings.Builder
+		m := &maintain{app: &app{o: Options{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}}
+		b := &backedUp{fake: withPoints(), lasts: 3}
+		if err := m.quiet().trade(t.Context(), b, b.status.Pairs); err != nil || !strings.HasSuffix(out.String(), " web: waiting for the end of a backup\n") {
+			t.Errorf("%v, output %q", err, out.String())
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"ftagent/internal/ft"
+)
+
+// noteFailover says what a guest leaves on its lost host, as far as that host had reported it.
+func (a *app) noteFailover(ctx context.Context, cl Cluster, pair string) {
+	s, _ := cl.Status(ctx) // a failover does not fail for a note
+	for _, p := range s.Pairs {
+		if p.Name == pair {
+			_ = a.note(pair, staysBehind(p)...) // the same
+		}
+	}
+}
+
+// dryFailover says what the leader makes of a failover now. It ends as the command would if that is refused.
+func (a *app) dryFailover(ctx context.Context, cl Cluster, r ft.FailoverRequest) error {
+	v, err := cl.FailoverStatus(ctx, r.Pair)
+	if err != nil {
+		return err
+	}
+	if why := whyNotOver(v, r); why != "" {
+		return &failure{exitRefused, fmt.Sprintf("%s would not be failed over: %s", r.Pair, why), ""}
+	}
+	return a.print(v, func(p *page) {
+		p.linef("%s would be failed over to %s", r.Pair, v.To)
+		if v.Look != "" {
+			p.parf(4, "%s.", v.Look)
+		}
+		p.linef("dry run: nothing was changed")
+	})
+}
+
+// whyNotOver returns why the leader would refuse a failover; empty: it would not.
+func whyNotOver(v ft.FailoverView, r ft.FailoverRequest) string {
+	switch {
+	case v.Unsafe != "":
+		return v.Unsafe
+	case v.To == "":
+		return "there is no secondary to take over"
+	case !r.Force && (v.Insist != "" || v.Mode == "off"):
+		return cmp.Or(v.Insist, "failover.mode is off") + " (use --force to do it anyway)"
+	}
+	return ""
+}

@@ -1,0 +1,35 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// keptImages returns the alarm for the images that a host has not deleted with their replicas, if there are any.
+func keptImages(host ft.HostID, images []string) []ft.Alarm {
+	if len(images) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("%s has kept images of removed replicas, because they have snapshots: %s; rename or delete them", host, strings.Join(images, ", "))
+	return []ft.Alarm{{Code: ft.AlarmKeptImage, Host: host, Text: text}}
+}
+
+// restorePoints returns the snapshots and checkpoints on the host of a pair's guest, and those on the hosts of its replicas. If the
+// guest does not run, its host is the one that has it as the primary.
+func restorePoints(all []reportedHalf, primary *reportedHalf) (own *ft.RestorePoints, left map[ft.HostID]*ft.RestorePoints) {
+	for _, s := range all {
+		switch points := s.guest.RestorePoints; {
+		case points == nil:
+		case primary != nil && s.host.Host == primary.host.Host, primary == nil && s.guest.Pair.Role == ft.RolePrimary:
+			own = points
+		default:
+			if left == nil {
+				left = map[ft.HostID]*ft.RestorePoints{}
+			}
+			left[s.host.Host] = points
+		}
+	}
+	return own, left
+}

@@ -1,0 +1,23 @@
+package leader
+
+import (
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+func TestRestorePointsByHost(t *testing.T) {
+	half := func(host ft.HostID, role ft.Role, snapshots ...string) reportedHalf {
+		return reportedHalf{host: &ft.HostView{Host: host}, guest: ft.Guest{Pair: &ft.PairMark{Role: role}, RestorePoints: ft.NewRestorePoints(snapshots, nil)}}
+	}
+	all := []reportedHalf{half("a", ft.RolePrimary, "new"), half("b", ft.RoleSecondary, "old"), half("c", ft.RoleSecondary)}
+	for name, primary := range map[string]*reportedHalf{"it runs": &all[0], "it is shut off": nil} {
+		own, left := restorePoints(all, primary)
+		want := ft.PairProtection{RestorePoints: all[0].guest.RestorePoints, Left: map[ft.HostID]*ft.RestorePoints{"b": all[1].guest.RestorePoints}}
+		if diff := cmp.Diff(ft.PairProtection{RestorePoints: own, Left: left}, want); diff != "" {
+			t.Errorf("%s: -got +want:\n%s", name, diff)
+		}
+	}
+}

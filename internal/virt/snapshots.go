@@ -1,0 +1,254 @@
+package virt
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+
+	"github.com/digitalocean/go-libvirt"
+	"libvirt.org/go/libvirtxml"
+)
+
+// pointsFor is how long the snapshots and checkpoints of a mirrored guest are cached for reports: no event tells of a new one.
+const pointsFor = 3 * time.Second
+
+// RestorePoints returns the snapshots and backup checkpoints of a guest, parents first; nil: it has none
+// (virDomainListAllSnapshots, virDomainListAllCheckpoints). Neither call waits for QEMU.
+func (c *Client) RestorePoints(ctx context.Context, uuid string) (points *ft.RestorePoints, err error) {
+	err = c.on(ctx, uuid, "snapshots of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) (err error) {
+		points, err = restorePoints(lv, dom)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return points, nil
+}
+
+func restorePoints(lv link, dom libvirt.Domain) (*ft.RestorePoints, error) {
+	snapshots, err := snapshotsOf(lv, dom)
+	if err != nil {
+		return nil, err
+	}
+	checkpoints, _, err := lv.DomainListAllCheckpoints(dom, 1, uint32(libvirt.DomainCheckpointListTopological))
+	if err = unlessUnsupported(err); err != nil {
+		return nil, err
+	}
+	var s, k []string
+	for _, one := range snapshots {
+		s = append(s, one.Name)
+	}
+	for _, one := range checkpoints {
+		k = append(k, one.Name)
+	}
+	return ft.NewRestorePoints(s, k), nil
+}
+
+func snapshotsOf(lv link, dom libvirt.Domain) ([]libvirt.DomainSnapshot, error) {
+	all, _, err := lv.DomainListAllSnapshots(dom, 1, uint32(libvirt.DomainSnapshotListTopological))
+	return all, unlessUnsupported(err)
+}
+
+func unlessUnsupported(err error) error {
+	if e := (libvirt.Error{}); errors.As(err, &e) && e.Code == uint32(libvirt.ErrNoSupport) {
+		return nil
+	}
+	return err
+}
+
+// addRestorePoints gives the mirrored guests of a list their snapshots and checkpoints. If libvirt refuses, they keep the last ones.
+func (c *Client) addRestorePoints(ctx context.Context, k *conn, all []seen, guests []ft.Guest) error {
+	doms := make(map[string]libvirt.Domain, len(all))
+	for _, s := range all {
+		doms[s.uuid()] = s.dom
+	}
+	points, err := pipeline(guests, func(g ft.Guest) (*ft.RestorePoints, error) {
+		last, due := c.cachedPoints(g)
+		if !due {
+			return last, nil
+		}
+		now, err := call(ctx, k, "snapshots of guest "+g.Name, func(lv link) (*ft.RestorePoints, error) { return restorePoints(lv, doms[g.UUID]) })
+		if errors.Is(err, ErrNoGuest) || errors.As(err, new(*Error)) {
+			now, err = last, nil
+		}
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if f := c.cache[g.UUID]; f != nil && err == nil {
+			f.points, f.pointsAt = now, time.Now()
+		}
+		return now, err
+	})
+	for i, p := range points {
+		guests[i].RestorePoints = p
+	}
+	return err
+}
+
+// cachedPoints returns what libvirt said last, and whether it is time to ask again.
+func (c *Client) cachedPoints(g ft.Guest) (last *ft.RestorePoints, due bool) {
+	if g.Pair == nil || g.Pair.Mechanism != ft.MechanismMirror {
+		return nil, false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	f := c.cache[g.UUID]
+	if f == nil {
+		return nil, true
+	}
+	return f.points, f.pointsAt.IsZero() || time.Since(f.pointsAt) > pointsFor
+}
+
+// jobNames names the jobs that libvirt carries out for a guest's owner.
+var jobNames = map[libvirt.DomainJobOperation]string{
+	libvirt.DomainJobOperationStrBackup:         "a backup",
+	libvirt.DomainJobOperationStrSnapshot:       "a snapshot",
+	libvirt.DomainJobOperationStrSnapshotDelete: "the deletion of a snapshot",
+	libvirt.DomainJobOperationStrSnapshotRevert: "a revert to a snapshot",
+	libvirt.DomainJobOperationStrSave:           "virsh save",
+	libvirt.DomainJobOperationStrDump:           "a dump of its memory",
+	libvirt.DomainJobOperationStrMigrationOut:   "a migration",
+}
+
+// RunningJob names the job that libvirt carries out for a guest, such as "a backup"; empty: there is none
+// (virDomainGetJobStats). Block jobs are not among these.
+func (c *Client) RunningJob(ctx context.Context, uuid string) (name string, err error) {
+	err = c.visit(ctx, func(k *conn) error {
+		dom, err := lookup(ctx, k, uuid)
+		if err != nil {
+			return err
+		}
+		j, err := jobStats(ctx, k, dom, 0)
+		if noStatsHere(err) {
+			return nil
+		}
+		if err == nil && j.kind != libvirt.DomainJobNone {
+			name = jobNames[j.operation()]
+		}
+		return err
+	})
+	return name, err
+}
+
+// namesDisksSince is the first libvirt that tells QEMU in which images to take or delete an internal snapshot. Older ones use
+// savevm and delvm, which look at the node of every device, and fail if one is a quorum (bdrv_all_can_snapshot).
+const namesDisksSince = 10009000
+
+// SnapshotsBelowQuorum reports whether this libvirt can take an internal snapshot of a mirrored guest.
+func (c *Client) SnapshotsBelowQuorum(ctx context.Context) (bool, error) {
+	k, err := c.conn(ctx)
+	if err != nil {
+		return false, err
+	}
+	version, err := call(ctx, k, "version", func(lv link) (uint64, error) { return lv.ConnectGetLibVersion() })
+	return version >= namesDisksSince, err
+}
+
+// SpareImage reports whether the image of a guest's disk must not be deleted: libvirt has snapshots of the guest, or the image
+// has internal ones that libvirt does not know. libvirt's descriptions of the snapshots end with the guest's definition, so they
+// are saved beside the image, as IMAGE.snapshot-1.xml and so on, in an order in which virsh snapshot-create --redefine takes them.
+func (c *Client) SpareImage(ctx context.Context, uuid, image, format string) (bool, error) {
+	if c.isForeign(ctx, image) {
+		return false, nil // DeleteImage keeps it
+	}
+	if there, err := c.HasImage(ctx, image); err != nil || !there {
+		return false, err
+	}
+	docs, err := c.snapshotXMLs(ctx, uuid)
+	switch {
+	case err != nil:
+		return false, err
+	case len(docs) > 0:
+		return true, c.saveSnapshots(ctx, image, docs)
+	case format != "qcow2":
+		return false, nil
+	}
+	var header bytes.Buffer
+	err = c.inPool(ctx, image, "read header of", func(lv link, p libvirt.StoragePool) error {
+		v, err := lv.StorageVolLookupByName(p, path.Base(image))
+		if err != nil {
+			return err
+		}
+		return lv.StorageVolDownload(v, &header, 0, qcow2Header, 0)
+	})
+	return err == nil && hasInternalSnapshots(header.Bytes()), err
+}
+
+// qcow2Header is the length of the part of a qcow2 header that ends with the number of snapshots.
+const qcow2Header = 64
+
+func hasInternalSnapshots(header []byte) bool {
+	return len(header) >= qcow2Header && bytes.HasPrefix(header, []byte("QFI\xfb")) && binary.BigEndian.Uint32(header[qcow2Header-4:]) > 0
+}
+
+// snapshotXMLs returns the descriptions of a guest's snapshots, parents first (virDomainSnapshotGetXMLDesc).
+func (c *Client) snapshotXMLs(ctx context.Context, uuid string) ([]string, error) {
+	var docs []string
+	err := c.on(ctx, uuid, "snapshots of guest", imageTimeout, func(lv link, dom libvirt.Domain) error {
+		all, err := snapshotsOf(lv, dom)
+		for _, s := range all {
+			doc, err := lv.DomainSnapshotGetXMLDesc(s, uint32(libvirt.DomainSnapshotXMLSecure))
+			if err != nil {
+				return err
+			}
+			docs = append(docs, doc)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return docs, nil
+}
+
+// saveSnapshots writes the descriptions of snapshots beside an image, for root only: they may have the password of a display.
+// Those of a block device go into the pool for files.
+func (c *Client) saveSnapshots(ctx context.Context, image string, docs []string) error {
+	if device, is := strings.CutPrefix(image, "/dev/"); is {
+		c.mu.Lock()
+		files := c.pools.targets[filesPool]
+		c.mu.Unlock()
+		if files == "" {
+			c.o.Log.Warn().Str("image", image).Msg("the descriptions of its snapshots are not saved: there is no storage pool named " + filesPool)
+			return nil
+		}
+		image = path.Join(files, strings.ReplaceAll(device, "/", "-"))
+	}
+	return c.inPool(ctx, image, "save snapshots of", func(lv link, p libvirt.StoragePool) error {
+		for i, doc := range docs {
+			if err := writeFile(lv, p, fmt.Sprintf("%s.snapshot-%d.xml", path.Base(image), i+1), doc); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// writeFile replaces a small file of a pool.
+func writeFile(lv link, p libvirt.StoragePool, name, content string) error {
+	if err := deleteVolume(lv, p, name); err != nil {
+		return err
+	}
+	doc, err := (&libvirtxml.StorageVolume{
+		Name:     name,
+		Capacity: &libvirtxml.StorageVolumeSize{Unit: "bytes", Value: uint64(len(content))},
+		Target: &libvirtxml.StorageVolumeTarget{
+			Format:      &libvirtxml.StorageVolumeTargetFormat{Type: "raw"},
+			Permissions: &libvirtxml.StorageVolumeTargetPermissions{Mode: "0600"},
+		},
+	}).Marshal()
+	if err != nil {
+		return err
+	}
+	v, err := lv.StorageVolCreateXML(p, doc, 0)
+	if err != nil {
+		return err
+	}
+	return lv.StorageVolUpload(v, strings.NewReader(content), 0, uint64(len(content)), 0)
+}
