@@ -15,15 +15,26 @@ import (
 
 // resetting is a watchdog that goes on when its agent has crashed.
 type resetting struct {
-	petted time.Time
-	late   time.Duration // the longest time between two pets
+	due     time.Time // of the reset
+	timeout time.Duration
+	open    bool
 }
 
-func (d *resetting) Timeout() time.Duration { return colo.WatchdogTimeout }
+func (d *resetting) hasReset() bool { return time.Now().After(d.due) }
 
-func (d *resetting) Pet() error {
-	d.late, d.petted = max(d.late, time.Since(d.petted)), time.Now()
+func (d *resetting) Pet(timeout time.Duration) error {
+	if !d.hasReset() {
+		d.due, d.timeout, d.open = time.Now().Add(timeout), timeout, true
+	}
 	return nil
+}
+
+// release is what the kernel does when the agent dies.
+func (d *resetting) release() {
+	if d.open {
+		d.Pet(d.timeout)
+	}
+	d.open = false
 }
 
 func (d *resetting) Close() error { return nil }
@@ -34,27 +45,28 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 	for name, refuses := range map[string]bool{"its guest can be paused": false, "its guest cannot": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, dev := time.Now(), &resetting{petted: time.Now()}
+				began, dev := time.Now(), &resetting{due: time.Now().Add(colo.WatchdogTimeout)}
 				last := lastContact{file: filepath.Join(t.TempDir(), "contact"), clock: func() time.Duration { return time.Since(began) + time.Hour }}
 				host, _, _, _ := watchdogOf(refuses)
-				reset := func() bool { return max(dev.late, time.Since(dev.petted)) > colo.WatchdogTimeout }
+				reset := dev.hasReset
 				for time.Since(began) < time.Minute && !reset() {
 					_, g, d, _ := watchdogOf(refuses)
 					g.hv, g.last, g.contact = host, last, time.Time{}
 					g.ask = func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
 						return ft.COLOAnswer{}, errors.New("no leader")
 					}
-					d.open = func() (Watchdog, error) { return dev, dev.Pet() } // the kernel counts from its opening
+					d.open = func() (Watchdog, error) { return dev, dev.Pet(colo.WatchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 					var parts sync.WaitGroup
 					parts.Go(func() { _ = g.Run(ctx) })
 					parts.Go(func() { _ = d.Run(ctx) })
 					parts.Wait()
 					crash()
+					dev.release()
 					time.Sleep(2 * time.Second) // until systemd starts it again
 				}
-				if took := time.Since(began); reset() != refuses || refuses && dev.petted.Sub(began) > 15*time.Second {
-					t.Errorf("after %v the host was reset: %v, want %v; petted until %v", took, reset(), refuses, dev.petted.Sub(began))
+				if took := time.Since(began); reset() != refuses || refuses && dev.due.Sub(began) > 25*time.Second {
+					t.Errorf("after %v the host was reset: %v, want %v; it was due after %v", took, reset(), refuses, dev.due.Sub(began))
 				}
 			})
 		})

@@ -15,11 +15,10 @@ import (
 // goodbyeTimeout is how long an agent that ends waits for a leader to learn that the watchdog is disarmed.
 const goodbyeTimeout = 5 * time.Second
 
-// Watchdog is an armed watchdog. It resets this host if it is not petted for Timeout.
+// Watchdog is an armed watchdog. It resets this host if it is not petted in time.
 type Watchdog interface {
-	Timeout() time.Duration
-	Pet() error
-	Close() error // disarms it
+	Pet(timeout time.Duration) error // the reset comes at most timeout from now
+	Close() error                    // disarms it
 }
 
 // hostWatchdog does what colo.SelfReset decides about this host's watchdog. If the agent is dead, nobody pets it either.
@@ -47,7 +46,7 @@ func (a *Agent) buildWatchdog() *hostWatchdog {
 		open = func(path string, timeout time.Duration) (Watchdog, error) { return watchdog.Open(path, timeout) }
 	}
 	return &hostWatchdog{
-		open:  func() (Watchdog, error) { return open(path, colo.WatchdogTimeout) },
+		open:  func() (Watchdog, error) { return open(path, colo.WatchdogTimeoutMin) },
 		guard: a.guard, reset: colo.SelfReset{FenceAfter: a.cfg.Failover.FenceAfter}, report: a.reportSoon.kick, log: a.component("watchdog"),
 	}
 }
@@ -62,7 +61,7 @@ func (d *hostWatchdog) resetAfter() time.Duration {
 	if d.dev == nil {
 		return 0
 	}
-	return d.reset.Promise(d.dev.Timeout())
+	return d.reset.Promise()
 }
 
 // trouble returns why the watchdog is not armed although it should be; empty if all is well.
@@ -105,7 +104,7 @@ func (d *hostWatchdog) arm() {
 		return
 	}
 	d.dev, d.failed = dev, ""
-	d.log.Info().Dur("timeout_ms", dev.Timeout()).Msg("the watchdog is armed")
+	d.log.Info().Dur("timeout_ms", colo.WatchdogTimeout).Msg("the watchdog is armed")
 	d.report()
 }
 
@@ -134,7 +133,7 @@ func (d *hostWatchdog) tend() bool {
 		d.log.Warn().Err(err).Msg("the time of the last contact with a leader was not stored: if the agent crashes, this host may pause its guests too late")
 	}
 	if care == colo.CarePet {
-		if err := d.dev.Pet(); err != nil {
+		if err := d.dev.Pet(d.reset.Timeout(time.Now(), is)); err != nil {
 			d.log.Error().Err(err).Msg("the watchdog does not respond, and may reset this host")
 		}
 	}

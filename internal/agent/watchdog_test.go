@@ -17,7 +17,8 @@ type fakeWatchdog struct {
 	mu      sync.Mutex
 	timer   *time.Timer // nil: disarmed
 	timeout time.Duration
-	deaf    bool // the agent's process is dead: its calls have no effect any more
+	due     time.Time // of the reset, by the agent's last pet
+	deaf    bool      // the agent's process is dead: its calls have no effect any more
 	resets  int
 }
 
@@ -41,15 +42,30 @@ func (d *fakeWatchdog) reset() {
 	d.n.Crash()
 }
 
-func (d *fakeWatchdog) Timeout() time.Duration { return d.timeout }
-
-func (d *fakeWatchdog) Pet() error {
+func (d *fakeWatchdog) Pet(timeout time.Duration) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.timer != nil && !d.deaf {
-		d.timer.Reset(d.timeout)
+		d.timeout, d.due = timeout, time.Now().Add(timeout)
+		d.timer.Reset(timeout)
 	}
 	return nil
+}
+
+// release is what the kernel does when the agent's process dies: it pets once more.
+func (d *fakeWatchdog) release() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.deaf = true; d.timer != nil {
+		d.timer.Reset(d.timeout)
+	}
+}
+
+// left returns the time until the reset.
+func (d *fakeWatchdog) left() time.Duration {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return time.Until(d.due)
 }
 
 func (d *fakeWatchdog) Close() error {
@@ -95,9 +111,16 @@ func TestTheWatchdogResetsAHostThatCannotHaltItsGuest(t *testing.T) {
 			c.isolate(f, true)
 		},
 		"its agent is killed": func(c *cluster, f *node) {
-			f.device.mu.Lock()
-			f.device.deaf = true
-			f.device.mu.Unlock()
+			f.device.release()
+			c.kill(f)
+		},
+		"its libvirt hangs, and its agent is killed just before the reset": func(c *cluster, f *node) {
+			f.Freeze(true)
+			c.isolate(f, true)
+			for f.device.left() > 500*time.Millisecond {
+				time.Sleep(100 * time.Millisecond)
+			}
+			f.device.release()
 			c.kill(f)
 		},
 	} {

@@ -38,9 +38,7 @@ type countingWatchdog struct {
 	closed bool
 }
 
-func (d *countingWatchdog) Timeout() time.Duration { return 7 * time.Second }
-
-func (d *countingWatchdog) Pet() error {
+func (d *countingWatchdog) Pet(time.Duration) error {
 	d.pets++
 	return nil
 }
@@ -121,14 +119,14 @@ func TestTheLeaderIsToldBeforeTheWatchdogIsDisarmed(t *testing.T) {
 				t.Errorf("it is said to reset after %v, closed %v; want %v, %v", got, dev.closed, want, closed)
 			}
 		}
-		turn(22*time.Second, false)
+		turn(25*time.Second, false)
 		h.guest.State = ft.GuestShutOff
 		sent := time.Now()
 		turn(0, false)
 		g.heard(sent) // that report did not say it yet
 		turn(0, false)
 		h.guest.State = ft.GuestRunning
-		turn(22*time.Second, false)
+		turn(25*time.Second, false)
 		h.guest.State = ft.GuestShutOff
 		turn(0, false)
 		time.Sleep(time.Second)

@@ -6,6 +6,8 @@ const (
 	// WatchdogTimeout is when a host's watchdog resets it if nobody pets it. It is longer than systemd takes to restart an
 	// agent that has crashed.
 	WatchdogTimeout = 10 * time.Second
+	// WatchdogTimeoutMin is the shortest timeout (SelfReset.Timeout). The watchdog is armed with it.
+	WatchdogTimeoutMin = WatchdogTimeout / 2
 	// PetEvery is how often the watchdog is petted.
 	PetEvery = time.Second
 	// HaltMargin is how long halting the primaries may take, beyond failover.fence_after.
@@ -61,19 +63,33 @@ func (r *SelfReset) ArmsAtOnce(silence time.Duration) bool { return silence < r.
 
 // Promise is what a report says about an armed watchdog (ft.Report.ResetAfter): this long after the last report that a leader
 // has accepted, no protected guest runs here, unless a leader has allowed it since. 0 means no promise.
-func (r *SelfReset) Promise(timeout time.Duration) time.Duration {
+func (r *SelfReset) Promise() time.Duration {
 	if !r.leaving.IsZero() {
 		return 0
 	}
-	return ResetsAfter(r.FenceAfter, timeout)
+	return ResetsAfter(r.FenceAfter, WatchdogTimeout)
+}
+
+// Timeout returns the timeout for a pet now, in whole seconds. The kernel pets once more when the agent's process ends, which
+// may be just before the reset. So two timeouts must fit into what is left of the promise.
+func (r *SelfReset) Timeout(now time.Time, s Lookout) time.Duration {
+	if r.paused(s) {
+		return WatchdogTimeout
+	}
+	left := ResetsAfter(r.FenceAfter, WatchdogTimeout) - now.Sub(s.Contact)
+	return min(WatchdogTimeout, max(WatchdogTimeoutMin, (left/2).Truncate(time.Second)))
+}
+
+// paused reports whether each primary was seen paused since this host was cut off, or is one that nobody starts elsewhere.
+func (r *SelfReset) paused(s Lookout) bool {
+	return !s.Newest.Loose && s.Newest.At.Sub(s.Contact) >= r.FenceAfter
 }
 
 // Tend returns what the watchdog needs now, and whether the next report says something else about it and is urgent.
 func (r *SelfReset) Tend(now time.Time, s Lookout) (c Care, report bool) {
 	unknown := s.Newest.At.IsZero() && !s.Bare // libvirt has not yet said whether there are primaries
 	silence, wanted := now.Sub(s.Contact), (s.Newest.Primaries || unknown) && !s.Ends
-	// Since this host was cut off, each primary was seen paused, or is one that nobody starts elsewhere.
-	stand := !s.Newest.Loose && s.Newest.At.Sub(s.Contact) >= r.FenceAfter
+	stand := r.paused(s)
 	if !s.Armed {
 		r.leaving = time.Time{}
 		if wanted && (silence < r.FenceAfter || stand) {

@@ -253,6 +253,7 @@ func (h *host) stopAgent(goodbye bool) {
 	before := h.s.truth.digest(h)
 	h.agent.dead = true
 	h.agent.endThreads()
+	h.releaseWatchdog()
 	if v := h.voter; v != nil {
 		if v.leads {
 			h.s.leaderDied()

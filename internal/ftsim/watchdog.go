@@ -14,6 +14,9 @@ const goodbyeTimeout = 5 * time.Second
 type watchdog struct {
 	armed  bool
 	petted time.Duration
+	// timeout is how long after a pet it resets the host. open: an agent's process holds the device.
+	timeout time.Duration
+	open    bool
 	// contact is what the agent stores while it is armed: when a leader last accepted a report (agent.lastContact).
 	contact time.Duration
 	// promised is for the checks: the last report that a leader has accepted says that it is armed.
@@ -21,12 +24,13 @@ type watchdog struct {
 }
 
 // pet gives a host another while before its watchdog resets it.
-func (h *host) pet() {
+func (h *host) pet(timeout time.Duration) {
 	s := h.s
 	at := s.now
-	h.dog.armed, h.dog.petted = true, at
-	s.after(s.o.Mutants.watchdogTimeout(), "watchdog", func() {
-		if !h.dog.armed || h.dog.petted != at {
+	h.dog.armed, h.dog.open, h.dog.petted, h.dog.timeout = true, true, at, timeout
+	late := s.o.Mutants.watchdogTimeout() - colo.WatchdogTimeout
+	s.after(timeout+late, "watchdog", func() {
+		if !h.dog.armed || h.dog.petted != at || h.dog.timeout != timeout {
 			return
 		}
 		s.trace.add("%s is reset by its watchdog", h.name)
@@ -38,6 +42,14 @@ func (h *host) pet() {
 			}
 		})
 	})
+}
+
+// releaseWatchdog is what the kernel does when the agent's process ends and has not disarmed the watchdog: it pets it once more.
+func (h *host) releaseWatchdog() {
+	if h.dog.open {
+		h.pet(h.dog.timeout)
+		h.dog.open = false
+	}
 }
 
 // lastContact returns the last contact with a leader that counts for an agent that starts.
@@ -62,7 +74,7 @@ func (a *agent) minds() {
 		return
 	}
 	if a.reset.ArmsAtOnce(a.s.now - a.contact) {
-		a.pet()
+		a.pet(colo.WatchdogTimeoutMin)
 	}
 	var tick func()
 	tick = func() {
@@ -74,7 +86,8 @@ func (a *agent) minds() {
 
 // tendWatchdog does what is needed now, and reports whether the watchdog is armed.
 func (a *agent) tendWatchdog() bool {
-	care, report := a.reset.Tend(epoch.Add(a.s.now), colo.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest})
+	now, is := epoch.Add(a.s.now), colo.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
+	care, report := a.reset.Tend(now, is)
 	if report || care == colo.CareArm {
 		a.kick()
 	}
@@ -82,8 +95,10 @@ func (a *agent) tendWatchdog() bool {
 		a.dog.contact = a.contact
 	}
 	switch care {
-	case colo.CareArm, colo.CarePet:
-		a.pet()
+	case colo.CareArm:
+		a.pet(colo.WatchdogTimeoutMin)
+	case colo.CarePet:
+		a.pet(a.reset.Timeout(now, is))
 	case colo.CareDisarm:
 		a.dog = watchdog{}
 	case colo.CareNone:
@@ -96,7 +111,7 @@ func (a *agent) resetAfter() time.Duration {
 	if !a.dog.armed {
 		return 0
 	}
-	return a.reset.Promise(colo.WatchdogTimeout)
+	return a.reset.Promise()
 }
 
 // quit stops the agent in an orderly way: it first disarms the watchdog.

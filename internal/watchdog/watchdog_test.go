@@ -19,6 +19,9 @@ type fake struct {
 	can     uint32
 	seconds int
 	fixed   bool
+	step    int // timeouts are rounded up to a multiple of it
+	pre     int // the pretimeout
+	keepPre bool
 	said    []string
 }
 
@@ -32,12 +35,23 @@ func (f *fake) options(int) (uint32, error) {
 func (f *fake) setTimeout(_, s int) error {
 	f.said = append(f.said, "set")
 	if !f.fixed {
-		f.seconds = s
+		step := max(f.step, 1)
+		f.seconds = (s + step - 1) / step * step
 	}
 	return nil
 }
 
 func (f *fake) timeout(int) (int, error) { return f.seconds, nil }
+
+func (f *fake) setPretimeout(_, s int) error {
+	if f.keepPre {
+		return unix.EINVAL
+	}
+	f.pre = s
+	return nil
+}
+
+func (f *fake) pretimeout(int) (int, error) { return f.pre, nil }
 
 func (f *fake) keepAlive(int) error {
 	f.said = append(f.said, "pet")
@@ -68,8 +82,8 @@ func TestWatchdog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := d.Pet(); err != nil || d.Timeout() != 10*time.Second || !slices.Equal(k.said, []string{"set", "pet", "pet"}) {
-		t.Errorf("%v, %v, %v", err, d.Timeout(), k.said)
+	if err := d.Pet(10 * time.Second); err != nil || k.seconds != 10 || !slices.Equal(k.said, []string{"set", "pet", "pet"}) {
+		t.Errorf("%v, %v, %v", err, k.seconds, k.said)
 	}
 	if got := written(t, path); got != "" {
 		t.Errorf("written before its end: %q", got)
@@ -79,11 +93,36 @@ func TestWatchdog(t *testing.T) {
 	}
 }
 
-// If the driver chooses another timeout, that one counts.
+// Whatever the driver makes of a timeout, the reset never comes later.
 func TestTimeoutOfTheDriver(t *testing.T) {
-	d, err := open(device(t), 10*time.Second, &fake{can: able, fixed: true, seconds: 8}, fstest.MapFS{})
-	if err != nil || d.Timeout() != 8*time.Second {
-		t.Fatalf("%v, %v", d, err)
+	for name, tt := range map[string]struct {
+		k    *fake
+		want []int
+	}{
+		"exact":     {&fake{can: able}, []int{10, 8, 5, 10}},
+		"rounds up": {&fake{can: able, step: 5}, []int{10, 5, 5, 10}},
+		"fixed":     {&fake{can: able &^ unix.WDIOF_SETTIMEOUT, seconds: 4}, []int{4, 4, 4, 4}},
+	} {
+		d, err := open(device(t), 5*time.Second, tt.k, fstest.MapFS{})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		for i, s := range []time.Duration{10, 8, 5, 10} {
+			if err := d.Pet(s * time.Second); err != nil || tt.k.seconds != tt.want[i] {
+				t.Errorf("%s: a pet for %d s: %d s, %v, want %d s", name, s, tt.k.seconds, err, tt.want[i])
+			}
+		}
+	}
+}
+
+func TestThePretimeoutIsSwitchedOff(t *testing.T) {
+	for name, k := range map[string]*fake{
+		"HPE's iLO":         {can: able | unix.WDIOF_PRETIMEOUT, pre: 9},
+		"it is off already": {can: able | unix.WDIOF_PRETIMEOUT, keepPre: true},
+	} {
+		if _, err := open(device(t), 10*time.Second, k, fstest.MapFS{}); err != nil || k.pre != 0 {
+			t.Errorf("%s: %v, pretimeout %d s", name, err, k.pre)
+		}
 	}
 }
 
@@ -101,6 +140,7 @@ func TestWatchdogsThatAreRefused(t *testing.T) {
 		"it stops when its user dies": {&fake{can: able &^ unix.WDIOF_MAGICCLOSE}, no("0\n"), "softdog", false},
 		"no watchdog":                 {&fake{}, no("0\n"), "it is not a watchdog", false},
 		"it is too slow":              {&fake{can: able, fixed: true, seconds: 64}, no("0\n"), "only after 1m4s", false},
+		"it keeps its pretimeout":     {&fake{can: able | unix.WDIOF_PRETIMEOUT, pre: 9, keepPre: true}, no("0\n"), "pretimeout of 9 s", false},
 		"no time":                     {&fake{can: able, fixed: true}, no("0\n"), "after what time", false},
 	} {
 		t.Run(name, func(t *testing.T) {
