@@ -84,13 +84,14 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		wrong, err := n.conditions(ctx)
 		if err != nil {
 			clear(r.seen) // another host leads, or the conditions are not known yet
+			r.labelled = nil
 			continue
 		}
 		ledger := n.told(c.Name)
 		m, told := r.news(wrong, ledger, time.Now())
 		if len(m.Began)+len(m.Over) > 0 {
 			m.By, m.Cluster = n.lead.host, string(n.lead.voter.Ledger().Cluster)
-			if err := n.send(ctx, target(c), m); err != nil {
+			if err := r.deliver(m, ledger, func(m notify.Message) error { return n.send(ctx, target(c), m) }); err != nil {
 				n.log.Warn().Err(err).Str("notify", c.Name).Str("title", m.Title).Dur("again_in", wait).Msg("the notification was not sent")
 				next, wait = wait, min(2*wait, notifyAgainMax)
 				continue
@@ -133,6 +134,32 @@ type receiver struct {
 	seen      map[string]time.Time // since when this leader has seen each condition
 	unwritten *unwrittenTold       // what it was notified of, while that is not in the ledger
 	whole     time.Time            // when it last got all conditions that it knows; for Alertmanager only
+	labelled  map[string][]string  // notify.Message.Labelled, for the conditions that this leader has sent
+}
+
+// deliver sends a message, and notes under which severities Alertmanager has its conditions afterwards. ledger is as for news.
+func (r *receiver) deliver(m notify.Message, ledger []string, send func(notify.Message) error) error {
+	if r.labelled == nil {
+		r.labelled = map[string][]string{}
+	}
+	for _, is := range m.Began {
+		had, known := r.labelled[is.Key]
+		isNew := !slices.Contains(ledger, is.Key)
+		if (known || isNew) && !slices.Contains(had, is.Severity.String()) {
+			r.labelled[is.Key] = append(had, is.Severity.String()) // the message may arrive even if sending it fails
+		}
+	}
+	m.Labelled = r.labelled
+	if err := send(m); err != nil {
+		return err
+	}
+	for _, is := range m.Began {
+		r.labelled[is.Key] = []string{is.Severity.String()}
+	}
+	for _, key := range m.Over {
+		delete(r.labelled, key)
+	}
+	return nil
 }
 
 // unwrittenTold is what a receiver was notified of. The ledger cannot store it while a voter has an older agent.
@@ -215,6 +242,7 @@ func (b leaderAPI) TestNotify(ctx context.Context, r ft.NotifyTest) (out []ft.No
 	}
 	is := ft.Condition{Key: "test/ftctl/notify", Kind: "test", Text: strings.TrimSpace("this is a test, and nothing is wrong " + byWhom(r.By))}
 	m := notify.Message{Version: 1, By: b.host, At: time.Now().UTC(), Title: is.Text, Began: []ft.Condition{is}, Over: []string{}}
+	m.Labelled = map[string][]string{is.Key: nil}
 	for _, c := range b.cfg.Notify {
 		if r.Name != "" && r.Name != c.Name {
 			continue

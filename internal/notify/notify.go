@@ -29,6 +29,9 @@ type Message struct {
 	Title    string         `json:"title"`             // a summary in one line
 	Began    []ft.Condition `json:"began"`             // the problems that began since the last message
 	Over     []string       `json:"over"`              // the keys of the problems that have ended since then
+	// Labelled has, by key, the values of the label severity under which Alertmanager may have the problem. For a key that is
+	// missing, that may be any.
+	Labelled map[string][]string `json:"-"`
 }
 
 // Target is a receiver of messages.
@@ -184,36 +187,4 @@ func oneLine(s string) string {
 // slackText escapes what Slack would interpret as a link, mention or channel.
 func slackText(m Message) string {
 	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text(m))
-}
-
-type alert struct {
-	Labels      map[string]string `json:"labels"`
-	Annotations map[string]string `json:"annotations,omitempty"`
-	StartsAt    time.Time         `json:"startsAt,omitzero"`
-	EndsAt      time.Time         `json:"endsAt"`
-}
-
-// lasts is how long Alertmanager keeps an alert without news, such as while there is no leader. It is told when the
-// alert ends.
-const lasts = 7 * 24 * time.Hour
-
-// alerts returns the message for version 2 of Alertmanager's API. Alertmanager identifies an alert by
-// its labels, so they are made from the condition's key.
-func alerts(m Message) []alert {
-	labels := func(key string) map[string]string {
-		l := map[string]string{"alertname": "ftagent", "condition": key}
-		if m.Cluster != "" {
-			l["cluster"] = m.Cluster
-		}
-		return l
-	}
-	all := []alert{}
-	for _, c := range m.Began {
-		all = append(all, alert{Labels: labels(c.Key), StartsAt: m.At, EndsAt: m.At.Add(lasts),
-			Annotations: map[string]string{"summary": oneLine(c.Text), "severity": c.Severity.String()}})
-	}
-	for _, key := range m.Over {
-		all = append(all, alert{Labels: labels(key), EndsAt: m.At})
-	}
-	return all
 }
