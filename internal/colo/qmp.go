@@ -128,7 +128,10 @@ func Ask(ctx context.Context, m Monitor) (State, error) {
 		command string
 		reply   any
 	}{{"query-status", &run}, {"query-colo-status", &colo}, {"query-migrate", &migrate}} {
-		if err := m.QMP(ctx, ask.command, nil, ask.reply); err != nil {
+		switch err := m.QMP(ctx, ask.command, nil, ask.reply); {
+		case ask.reply == &colo && isUnknownCommand(err): // this QEMU was built without COLO
+			colo.Mode = "none"
+		case err != nil:
 			return State{}, err
 		}
 	}

@@ -1,7 +1,9 @@
 package colo
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
 	"ftagent/internal/ft"
 )
@@ -21,7 +23,7 @@ func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g
 	if def.InArguments() {
 		return g, nil
 	}
-	if err := canKeepStep(g, kind); err != nil {
+	if err := cmp.Or(fits(g, kind), canKeepStep(g, kind)); err != nil {
 		return g, err
 	}
 	if _, err := identified(ctx, hv, g); err != nil {
@@ -44,6 +46,20 @@ func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g
 	return g, err
 }
 
+// fits refuses a guest that gets no new pair of this kind.
+func fits(g ft.COLOGuest, kind ft.Mechanism) error {
+	if why := g.Unfit.Why(kind); why != "" {
+		return refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
+	}
+	return nil
+}
+
+// isUnknownCommand reports whether QEMU does not have a command.
+func isUnknownCommand(err error) bool {
+	no, refused := errors.AsType[*ft.QMPError](err)
+	return refused && no.Class == "CommandNotFound"
+}
+
 // canKeepStep refuses COLO for a guest that cannot run on two hosts at once.
 func canKeepStep(g ft.COLOGuest, kind ft.Mechanism) error {
 	if g.NoLockStep == "" || kind == ft.MechanismMirror {
@@ -52,8 +68,13 @@ func canKeepStep(g ft.COLOGuest, kind ft.Mechanism) error {
 	return refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s; or have its disks mirrored: ftctl protect --kind mirror", g.Name, g.NoLockStep)
 }
 
-// canCOLO refuses a QEMU version whose COLO is known to be broken.
+// canCOLO refuses a QEMU without COLO, and a version whose COLO is known to be broken.
 func canCOLO(ctx context.Context, m Monitor) error {
+	if err := m.QMP(ctx, "query-colo-status", nil, nil); isUnknownCommand(err) {
+		return refuse(ft.RefusedMechanism, "its QEMU was built without COLO: have its disks mirrored instead, with ftctl protect --kind mirror")
+	} else if err != nil {
+		return err
+	}
 	var is ft.QEMUVersion
 	if err := m.QMP(ctx, "query-version", nil, &is); err != nil {
 		return err

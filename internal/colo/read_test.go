@@ -24,3 +24,17 @@ func TestReadSaysWhatProtectWouldDo(t *testing.T) {
 	_, err = Read(t.Context(), p, guestUUID, ft.MechanismCOLO)
 	wantCode(t, err, ft.RefusedVersion)
 }
+
+// A QEMU that was built without COLO can mirror.
+func TestQEMUWithoutCOLO(t *testing.T) {
+	w := newWorld(t, shapes["several of both"])
+	w.primary().NoCOLO = true
+	if is, err := Ask(t.Context(), w.primary()); err != nil || is.Mode != "none" || !is.Running {
+		t.Errorf("its state: %+v, %v", is, err)
+	}
+	if _, err := Read(t.Context(), w.hosts["p"], guestUUID, ft.MechanismMirror); err != nil {
+		t.Errorf("to mirror it: %v", err)
+	}
+	_, err := Read(t.Context(), w.hosts["p"], guestUUID, ft.MechanismCOLO)
+	wantCode(t, err, ft.RefusedMechanism)
+}

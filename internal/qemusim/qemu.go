@@ -38,6 +38,8 @@ type QEMU struct {
 	Rest time.Duration
 	// Version is major, minor and micro.
 	Version [3]int
+	// NoCOLO means that it was built without replication, and so lacks query-colo-status.
+	NoCOLO bool
 
 	ports   ports
 	w       *World
@@ -129,6 +131,9 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 		if err := json.Unmarshal(b, &in); err != nil {
 			return err
 		}
+	}
+	if q.NoCOLO && command == "query-colo-status" {
+		return &ft.QMPError{Command: command, Class: "CommandNotFound", Desc: "The command query-colo-status has not been found"}
 	}
 	no, fails := q.Fail[command]
 	var out any

@@ -39,7 +39,10 @@ func (g *COLODefinition) Attachable() (all []string, err error) {
 		if labels := g.labelsOf(&d); labels != nil {
 			*labels = g.spared(*labels)
 		}
-		if doc, err = d.Marshal(); err != nil {
+		if x.Source != nil { // the others have only their names
+			doc, err = marshalDevice(&d, &x, g.doc, "disk", x.Target.Dev)
+		}
+		if err != nil {
 			return nil, err
 		}
 		all = append(all, doc)
@@ -116,9 +119,11 @@ func withDisks(doc string, disks []string) (string, error) {
 		if i := slices.IndexFunc(rest, func(o libvirtxml.DomainDisk) bool { return o.Target.Dev == x.Target.Dev }); i >= 0 {
 			x = rest[i]
 			rest = slices.Delete(rest, i, i+1)
+		} else if end := strings.LastIndex(doc, "</devices>"); end >= 0 {
+			doc = doc[:end] + text + doc[end:] // for marshal
 		}
 		all = append(all, x)
 	}
 	d.Devices.Disks = append(all, rest...)
-	return d.Marshal()
+	return marshal(&d, doc)
 }

@@ -69,7 +69,7 @@ func (g *COLODefinition) Ordinary() (string, error) {
 	setVhost(devices.Interfaces, true)
 	devices.MemBalloon = nil
 	d.Devices = &devices
-	return d.Marshal()
+	return marshal(&d, g.doc)
 }
 
 // comma escapes a value for QEMU's comma-separated options.

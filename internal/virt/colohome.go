@@ -88,7 +88,7 @@ func withoutWaiting(doc string) (string, error) {
 		return "", err
 	}
 	g.d.Metadata, g.d.Title = &libvirtxml.DomainMetadata{XML: kept}, ownersTitle(g.d.Title)
-	return g.d.Marshal()
+	return marshal(&g.d, doc)
 }
 
 // readHome reads the element from a domain's metadata; nil if there is none.

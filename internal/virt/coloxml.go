@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strings"
 
@@ -32,6 +33,7 @@ type COLODefinition struct {
 	storage     sharing
 	sources     string
 	machine     string
+	doc         string                  // what d was parsed from
 	all         []libvirtxml.DomainDisk // its disks and drives, with those on shared storage, which d lacks
 	inArguments bool                    // its disk is defined in QEMU's arguments: see coloargs.go
 }
@@ -44,7 +46,7 @@ func (g *COLODefinition) Guest() ft.COLOGuest { return g.guest }
 func ReadCOLO(doc string) (*COLODefinition, error) { return readDefinition(doc, sharing{}) }
 
 func readDefinition(doc string, s sharing) (*COLODefinition, error) {
-	g := &COLODefinition{storage: s}
+	g := &COLODefinition{storage: s, doc: doc}
 	if err := g.d.Unmarshal(doc); err != nil {
 		return nil, fmt.Errorf("domain xml: %w", err)
 	}
@@ -78,6 +80,7 @@ func readDefinition(doc string, s sharing) (*COLODefinition, error) {
 	if g.machine, err = machineOf(doc, g.shared()); err != nil {
 		return nil, err
 	}
+	g.guest.Unfit = unfit(doc, os.DirFS("/"))
 	g.guest.UUID, g.guest.Name, g.d.ID = g.d.UUID, g.d.Name, nil
 	g.guest.UEFI = g.d.OS != nil && (g.d.OS.NVRam != nil || g.d.OS.Firmware == "efi")
 	return g, nil
@@ -326,7 +329,7 @@ func (g *COLODefinition) define(mark ft.PairMark, home *ft.COLOHome, bridge stri
 	}
 	d.Metadata = &libvirtxml.DomainMetadata{XML: metadata}
 	withArguments(&d, arguments)
-	return d.Marshal()
+	return marshal(&d, g.doc)
 }
 
 // withMark replaces our elements in a domain's metadata with an element from formatMark.

@@ -57,8 +57,9 @@ func moved(running, wanted string) (devices []string, err error) {
 		if !ok || network(there) == network(x) {
 			continue
 		}
+		was := x
 		x.Source, x.VirtualPort, x.PortOptions = there.Source, there.VirtualPort, there.PortOptions
-		device, err := x.Marshal()
+		device, err := marshalDevice(&x, &was, running, "interface", x.MAC.Address)
 		if err != nil {
 			return nil, err
 		}

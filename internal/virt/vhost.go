@@ -118,7 +118,7 @@ func changed(doc string, change func(*libvirtxml.Domain) error) (string, error) 
 			return "", err
 		}
 	}
-	return d.Marshal()
+	return marshal(&d, doc)
 }
 
 // readDrivers returns the words of driversXML; nil if there are none.

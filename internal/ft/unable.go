@@ -1,0 +1,61 @@
+package ft
+
+import (
+	"cmp"
+	"fmt"
+)
+
+// Unable says why a host's QEMU or libvirt cannot run either half of some kinds of pairs. The zero value: it can run all, or
+// that is not known. Replicated pairs and groups need nothing special.
+type Unable struct {
+	Mirror string `json:"mirror,omitempty"` // why it can run neither mirrored guests nor COLO pairs
+	COLO   string `json:"colo,omitempty"`   // why it cannot run COLO pairs, although it can mirror
+}
+
+// Why returns the reason for a kind of pair; empty: the host can run it.
+func (u Unable) Why(kind Mechanism) string {
+	switch kind {
+	case MechanismMirror:
+		return u.Mirror
+	case MechanismCOLO:
+		return cmp.Or(u.Mirror, u.COLO)
+	case MechanismReplicated, MechanismUnknown:
+	}
+	return ""
+}
+
+// Text says what the host cannot do and why, in words that follow its name; empty: it can do everything.
+func (u Unable) Text() string {
+	switch {
+	case u.Mirror != "":
+		return "cannot run mirrored guests or COLO pairs: " + u.Mirror
+	case u.COLO != "":
+		return "cannot run COLO pairs: " + u.COLO
+	}
+	return ""
+}
+
+// Refusal returns the refusal of a half of such a pair on the host; nil: it can run one.
+func (u Unable) Refusal(host HostID, kind Mechanism) *Refusal {
+	if u.Why(kind) == "" {
+		return nil
+	}
+	return &Refusal{Code: RefusedVersion, Detail: fmt.Sprintf("%s %s", host, u.Text())}
+}
+
+// Unfit says what in a guest's definition is against protecting it; empty: nothing.
+type Unfit struct {
+	Any    string // against both kinds
+	Mirror string // against mirroring alone
+}
+
+// Why returns the reason for a kind of pair.
+func (u Unfit) Why(kind Mechanism) string {
+	switch {
+	case kind != MechanismMirror || u.Mirror == "":
+		return u.Any
+	case u.Any == "":
+		return u.Mirror
+	}
+	return u.Any + "; " + u.Mirror
+}

@@ -1,0 +1,62 @@
+package virt
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"ftagent/internal/ft"
+)
+
+// definitionWith returns a definition with more in its <os> and its <devices>.
+func definitionWith(os, devices string) string {
+	return `<domain type='kvm'><name>web</name><uuid>6f1c1f52-0d0c-4c56-9d55-0d5d5f6f7a01</uuid><os><type>hvm</type>` + os + `</os><devices>
+		<disk type='file' device='disk'><driver name='qemu' type='qcow2'/><source file='/images/web.qcow2'/><target dev='vda' bus='virtio'/></disk>` +
+		devices + `</devices></domain>`
+}
+
+func TestGuestsThatGetNoNewPair(t *testing.T) {
+	const mac = "<mac address='52:54:00:00:00:01'/>"
+	ovs := func(bridge string) string {
+		return "<interface type='bridge'>" + mac + "<source bridge='" + bridge + "'/><virtualport type='openvswitch'><parameters interfaceid='09b11c53-8b5c-4eeb-8f00-d84eaa0aaa4f'/></virtualport></interface>"
+	}
+	for _, tt := range []struct {
+		name, os, device string
+		file             string // on the host
+		want             string // against mirroring
+		colo             bool   // and against COLO, which has its own rules for interfaces
+	}{
+		{name: "a bridge", device: "<interface type='bridge'>" + mac + "<source bridge='br0'/></interface>", file: "run/ovn/ovn-controller.pid"},
+		{name: "macvtap", device: "<interface type='direct'>" + mac + "<source dev='eth0' mode='bridge'/></interface>"},
+		{name: "SR-IOV", device: "<interface type='hostdev' managed='yes'>" + mac + "<source><address type='pci' domain='0' bus='3' slot='16' function='1'/></source></interface>", want: "52:54:00:00:00:01 is a device of the host (SR-IOV)"},
+		{name: "vDPA", device: "<interface type='vdpa'>" + mac + "<source dev='/dev/vhost-vdpa-0'/></interface>", want: "vDPA"},
+		{name: "Open vSwitch", device: ovs("ovsbr0")},
+		{name: "Open vSwitch with the name of OVN's bridge", device: ovs("br-int")},
+		{name: "Open vSwitch with a tunnel of its own", device: ovs("ovsbr0"), file: "sys/class/net/genev_sys_6081"},
+		{name: "OVN", device: ovs("br-guests"), file: "run/ovn/ovn-controller.pid", want: "OVN"},
+		{name: "OVN in a container", device: ovs("br-int"), file: "sys/class/net/genev_sys_6081", want: "OVN"},
+		{name: "VEPA", device: "<interface type='direct'>" + mac + "<source dev='eth0' mode='vepa'/><virtualport type='802.1Qbg'><parameters managerid='11'/></virtualport></interface>", want: "802.1Qbg"},
+		{name: "varstore", os: "<varstore path='/var/lib/libvirt/qemu/varstore/web.json'/>", want: "<varstore>", colo: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			doc, root := definitionWith(tt.os, tt.device), fstest.MapFS{}
+			if tt.file != "" {
+				root[tt.file] = &fstest.MapFile{}
+			}
+			got := unfit(doc, root)
+			if why := got.Why(ft.MechanismMirror); !strings.Contains(why, tt.want) || (why == "") != (tt.want == "") {
+				t.Errorf("mirrored: %q, want %q", why, tt.want)
+			}
+			if why := got.Why(ft.MechanismCOLO); (why != "") != tt.colo {
+				t.Errorf("COLO: %q", why)
+			}
+			def, err := ReadCOLO(doc)
+			if err != nil {
+				t.Fatalf("a pair that it has already could not be failed over: %v", err)
+			}
+			if tt.file == "" && tt.want != "" && def.Guest().Unfit != got {
+				t.Errorf("protect is told %+v, want %+v", def.Guest().Unfit, got)
+			}
+		})
+	}
+}

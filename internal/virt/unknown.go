@@ -1,0 +1,181 @@
+package virt
+
+import (
+	"cmp"
+	"encoding/xml"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"libvirt.org/go/libvirtxml"
+)
+
+// marshal returns the XML of a definition that was parsed from doc, and may have been changed since. libvirt can be newer than
+// libvirtxml, which drops the elements and attributes that it does not know. They are put back, unless what held them is gone.
+func marshal(d *libvirtxml.Domain, doc string) (string, error) {
+	changed, err := d.Marshal()
+	if err != nil || doc == "" {
+		return changed, err
+	}
+	var same libvirtxml.Domain
+	if err := same.Unmarshal(doc); err != nil {
+		return "", fmt.Errorf("domain xml: %w", err)
+	}
+	known, err := same.Marshal()
+	if err != nil {
+		return "", err
+	}
+	return keepUnknown(doc, known, changed)
+}
+
+// marshalDevice is marshal for one disk or interface of doc, with this target or MAC address. known is the device as it was
+// parsed from doc.
+func marshalDevice(changed, known interface{ Marshal() (string, error) }, doc, name, id string) (string, error) {
+	is, err1 := changed.Marshal()
+	was, err2 := known.Marshal()
+	root, err3 := parseTree(doc)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return "", fmt.Errorf("domain xml: %w", err)
+	}
+	if devices := root.child("devices", ""); devices != nil && devices.child(name, id) != nil {
+		return keepUnknown(devices.child(name, id).text, was, is)
+	}
+	return is, nil
+}
+
+// keepUnknown returns changed with what doc has and known lacks.
+func keepUnknown(doc, known, changed string) (_ string, err error) {
+	var trees [3]*xmlNode
+	for i, text := range [3]string{doc, known, changed} {
+		if trees[i], err = parseTree(text); err != nil {
+			return "", fmt.Errorf("domain xml: %w", err)
+		}
+	}
+	lost := restore(trees[0], trees[1], trees[2])
+	if len(lost) == 0 {
+		return changed, nil
+	}
+	for _, a := range trees[0].attrs { // what was lost may use these prefixes
+		if a.Name.Space == "xmlns" && !trees[2].has(a.Name) {
+			lost = append(lost, insertion{trees[2].attrsEnd, attribute("xmlns:"+a.Name.Local, a.Value)})
+		}
+	}
+	slices.SortStableFunc(lost, func(a, b insertion) int { return cmp.Compare(a.at, b.at) })
+	var out strings.Builder
+	from := 0
+	for _, l := range lost {
+		out.WriteString(changed[from:l.at] + l.text)
+		from = l.at
+	}
+	return out.String() + changed[from:], nil
+}
+
+// insertion is text to be put into a document at an offset.
+type insertion struct {
+	at   int
+	text string
+}
+
+// restore returns what an element has lost by being parsed and written (known), as insertions into its changed form.
+func restore(whole, known, changed *xmlNode) (lost []insertion) {
+	for _, a := range whole.attrs {
+		if a.Name.Space == "" && a.Name.Local != "xmlns" && !known.has(a.Name) && !changed.has(a.Name) {
+			lost = append(lost, insertion{changed.attrsEnd, attribute(a.Name.Local, a.Value)})
+		}
+	}
+	for _, key := range whole.order {
+		switch w, k, c := whole.children[key], known.children[key], changed.children[key]; {
+		case w.name == "metadata": // it is kept as text, and its callers decide about it
+		case k == nil && c == nil:
+			lost = append(lost, insertion{changed.contentEnd, w.text})
+		case k != nil && c != nil:
+			lost = append(lost, restore(w, k, c)...)
+		}
+	}
+	return lost
+}
+
+func attribute(name, value string) string {
+	var escaped strings.Builder
+	_ = xml.EscapeText(&escaped, []byte(value)) // writing to memory does not fail
+	return fmt.Sprintf(` %s="%s"`, name, escaped.String())
+}
+
+// xmlNode is an element with its place in a document.
+type xmlNode struct {
+	name                 string
+	attrs                []xml.Attr
+	text                 string // all of it
+	attrsEnd, contentEnd int    // offsets of the > of its start tag, and of its end tag
+	children             map[childKey]*xmlNode
+	order                []childKey
+}
+
+// childKey finds the same child in another form of a definition, from which disks and interfaces may have been taken.
+type childKey struct {
+	name xml.Name
+	id   string
+	nth  int // among those with this name and id
+}
+
+func (n *xmlNode) child(name, id string) *xmlNode {
+	return n.children[childKey{name: xml.Name{Local: name}, id: id}]
+}
+
+func (n *xmlNode) has(name xml.Name) bool {
+	return slices.ContainsFunc(n.attrs, func(a xml.Attr) bool { return a.Name == name })
+}
+
+// id returns the target of a disk, or the address of an interface.
+func (n *xmlNode) id() string {
+	by := map[string][2]string{"disk": {"target", "dev"}, "interface": {"mac", "address"}}[n.name]
+	if c := n.child(by[0], ""); c != nil {
+		for _, a := range c.attrs {
+			if a.Name.Local == by[1] {
+				return a.Value
+			}
+		}
+	}
+	return ""
+}
+
+func (n *xmlNode) add(name xml.Name, child *xmlNode) {
+	key := childKey{name: name, id: child.id()}
+	for n.children[key] != nil {
+		key.nth++
+	}
+	n.children[key], n.order = child, append(n.order, key)
+}
+
+// parseTree returns the root element of a document.
+func parseTree(doc string) (*xmlNode, error) {
+	d := xml.NewDecoder(strings.NewReader(doc))
+	var open []*xmlNode
+	var begins []int
+	for {
+		at := int(d.InputOffset())
+		t, err := d.Token()
+		if errors.Is(err, io.EOF) {
+			return nil, io.ErrUnexpectedEOF
+		}
+		if err != nil {
+			return nil, err
+		}
+		switch t := t.(type) {
+		case xml.StartElement:
+			n := &xmlNode{name: t.Name.Local, attrs: t.Attr, attrsEnd: int(d.InputOffset()) - 1, children: map[childKey]*xmlNode{}}
+			open, begins = append(open, n), append(begins, at)
+		case xml.EndElement:
+			last := len(open) - 1
+			n := open[last]
+			n.text, n.contentEnd = doc[begins[last]:d.InputOffset()], at
+			if last == 0 {
+				return n, nil
+			}
+			open, begins = open[:last], begins[:last]
+			open[last-1].add(t.Name, n)
+		}
+	}
+}
