@@ -51,12 +51,13 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, erro
 		c.SwitchesError = err.Error()
 	}
 	c.Workers = hostinfo.Workers(b.info.root, b.cfg.Libvirt.Socket)
+	c.ResumesGuests = hostinfo.ResumesGuests(b.info.root)
 	c.Hook = fileFact(b.info.root, "hook", hookPath)
 	var guests []ft.Guest
 	if f, err := b.hypervisor.Facts(ctx); err != nil {
 		c.HypervisorError = err.Error()
 	} else {
-		c.Hypervisor = f.Hypervisor
+		c.Hypervisor, c.Unable = f.Hypervisor, f.Unable
 	}
 	if c.HypervisorError == "" {
 		if guests, err = b.hypervisor.Guests(ctx); err != nil {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -23,11 +24,10 @@ func (l *lead) noCopy(ctx context.Context, v *ft.View, guest ft.Pair, to ft.Host
 	s.Hosts, s.Pairs = slices.Clone(s.Hosts), append(slices.Clip(s.Pairs), guest)
 	var first *ft.Refusal
 	for range s.Hosts {
-		plan, err := planner.Plan(s.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{guest.Name}, Host: to, Only: true}})
-		if err != nil || len(plan.Moves) == 0 {
-			return first
+		at := chosen(s, guest.Name, to)
+		if at == "" {
+			return cmp.Or(first, onlyUnable(v, s, guest, to))
 		}
-		at := plan.Moves[0].To
 		no, err := l.objection(ctx, v, guest, at, lasting...)
 		if err != nil || no == nil {
 			return nil // if a host does not answer, the order will tell
@@ -40,6 +40,33 @@ func (l *lead) noCopy(ctx context.Context, v *ft.View, guest ft.Pair, to ft.Host
 		}
 	}
 	return first
+}
+
+// chosen returns the host that a plan gives a pair's new secondary; empty: none.
+func chosen(s ft.Snapshot, pair string, to ft.HostID) ft.HostID {
+	plan, err := planner.Plan(s.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{pair}, Host: to, Only: true}})
+	if err != nil || len(plan.Moves) == 0 {
+		return ""
+	}
+	return plan.Moves[0].To
+}
+
+// onlyUnable returns the refusal of the host that would take a pair's secondary if all hosts could run one; nil: none would.
+func onlyUnable(v *ft.View, s ft.Snapshot, guest ft.Pair, to ft.HostID) *ft.Refusal {
+	s.Hosts = slices.Clone(s.Hosts)
+	for i := range s.Hosts {
+		s.Hosts[i].Unable = ft.Unable{}
+	}
+	return unableAt(v, chosen(s, guest.Name, to), guest.Mechanism)
+}
+
+// unableAt returns a refusal if a host has reported that it cannot run this kind of pair.
+func unableAt(v *ft.View, host ft.HostID, kind ft.Mechanism) *ft.Refusal {
+	i := slices.IndexFunc(v.Snapshot.Hosts, func(h ft.Host) bool { return h.Name == host })
+	if i < 0 {
+		return nil
+	}
+	return v.Snapshot.Hosts[i].Unable.Refusal(host, kind)
 }
 
 // objection returns the first objection with one of these codes to a guest's copy on a host. Nothing is changed.

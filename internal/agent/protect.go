@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/virt"
 )
 
 // Protect makes a running guest the primary of a pair without a secondary; a plan then makes the secondary. If the
@@ -221,6 +223,9 @@ func found(v *ft.View, r ft.ProtectRequest) (ft.HostID, ft.Guest, error) {
 
 // readGuest asks the guest's host what its definition means for a pair of this kind.
 func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.COLOGuest, error) {
+	if no := unableAt(v, host, kind); no != nil {
+		return ft.COLOGuest{}, no
+	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
 	req := ft.COLORequest{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
@@ -241,6 +246,11 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r ft.COLORequest) (ft.COLOGuest, error) {
 	if b.colo == nil {
 		return ft.COLOGuest{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
+	}
+	if c, ok := b.hypervisor.(*virt.Client); ok { // the guest's QEMU need not be the one that this host reports about
+		if no := c.UnableFor(ctx, r.UUID).Refusal(b.host, cmp.Or(r.Kind, ft.MechanismCOLO)); no != nil {
+			return ft.COLOGuest{}, no
+		}
 	}
 	return b.colo.read(ctx, r.UUID, r.Kind)
 }

@@ -100,6 +100,8 @@ func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 	switch at := x.named[ft.PairName(g.Name)]; {
 	case host.State != ft.StateAlive:
 		return fmt.Sprintf("%s is %v", host.Name, host.State), ""
+	case host.Unable.Why(x.r.Kind) != "":
+		return fmt.Sprintf("%s %s", host.Name, host.Unable.Text()), ""
 	case g.PairError != "":
 		return "its mark is malformed: " + g.PairError, "write it again with ftctl pair set"
 	case g.State != ft.GuestRunning:

@@ -164,7 +164,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withCOLO(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
 		HighestTerm: fence, Cordoned: at.cordoned, Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
-		Full: r.full(), ResetAfter: resetAfter, Ledger: r.ledgerOf(),
+		Full: r.full(), ResetAfter: resetAfter, Ledger: r.ledgerOf(), Unable: seen.Unable,
 		KeptImages: r.guests.keptImages(),
 	}, nil
 }

@@ -75,6 +75,34 @@ func TestFindings(t *testing.T) {
 		never string // must be in none
 	}{
 		{name: "all is well", do: func(*ft.Round, func(int) *ft.Checkup) {}},
+		{
+			name: "no host can mirror, and none has to", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+				for i := range 6 {
+					c(i).Unable.Mirror = "no quorum"
+				}
+			}, want: []string{"note unable"}, text: "host-e, host-f cannot run mirrored guests or COLO pairs: no quorum",
+		},
+		{
+			name: "a host without COLO mirrors", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+				c(1).Unable.COLO, c(1).COLO, c(1).Mirrors = "no replication", 1, 1
+			},
+			want: []string{"note unable"}, text: "host-b cannot run COLO pairs: no replication",
+		},
+		{
+			name: "a replica on too old a libvirt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+				c(1).Unable.Mirror, c(1).COLO, c(1).Mirrors = "too old", 1, 1
+			},
+			want: []string{"warning unable host-b"},
+		},
+		{
+			name: "libvirt-guests", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).ResumesGuests = "/etc/sysconfig/libvirt-guests" },
+			want: []string{"note libvirt-guests"}, text: "ON_BOOT=ignore in /etc/sysconfig/libvirt-guests",
+		},
+		{
+			name: "libvirt-guests and a mirrored guest", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+				c(1).ResumesGuests, c(2).COLO, c(2).Mirrors = "/etc/sysconfig/libvirt-guests", 1, 1
+			}, want: []string{"warning libvirt-guests"},
+		},
 		{name: "one host alone", round: one, do: func(*ft.Round, func(int) *ft.Checkup) {}, want: []string{"note configuration host-a"}, text: "ftctl cluster init"},
 		{name: "one host without a label", round: one, do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).Labels = ft.Labels{} }, want: []string{"note label-none host-a", "note configuration host-a"}},
 		{

@@ -42,6 +42,10 @@ type Checkup struct {
 	Mirrors     int        `json:"mirrors,omitempty"` // how many of these belong to mirrored guests
 	// Workers is max_workers of its libvirt, by the configuration; 0: not known.
 	Workers int `json:"workers,omitempty"`
+	// Unable says which kinds of pairs its QEMU or libvirt cannot run.
+	Unable Unable `json:"unable,omitzero"`
+	// ResumesGuests is the file of settings for libvirt-guests, if that service starts guests at boot; empty: it does not.
+	ResumesGuests string `json:"resumes_guests,omitempty"`
 	// Failover is failover.mode, and FencesItself is failover.fence.
 	Failover     string `json:"failover,omitempty"`
 	FencesItself bool   `json:"fences_itself,omitempty"`

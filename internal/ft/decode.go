@@ -128,6 +128,7 @@ type hostWire struct {
 	State    HostState      `json:"state"`
 	Cordoned bool           `json:"cordoned"`
 	Draining bool           `json:"draining"`
+	Unable   Unable         `json:"unable"`
 }
 
 type resourcesWire struct {
@@ -237,7 +238,7 @@ func (w *hostWire) host(h *Host) error {
 	if w.Name == nil {
 		return missing("name")
 	}
-	*h = Host{Name: *w.Name, Labels: w.Labels, State: w.State, Cordoned: w.Cordoned, Draining: w.Draining}
+	*h = Host{Name: *w.Name, Labels: w.Labels, State: w.State, Cordoned: w.Cordoned, Draining: w.Draining, Unable: w.Unable}
 	if err := w.Capacity.resources("capacity", &h.Capacity); err != nil {
 		return err
 	}

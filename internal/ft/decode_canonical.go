@@ -153,6 +153,16 @@ func appendHost(b []byte, h *Host) []byte {
 	b = appendText(b, `, "state": `, h.State.String())
 	b = strconv.AppendBool(append(b, `, "cordoned": `...), h.Cordoned)
 	b = strconv.AppendBool(append(b, `, "draining": `...), h.Draining)
+	if u := h.Unable; u != (Unable{}) {
+		b = append(b, `, "unable": {`...)
+		if comma = ""; u.Mirror != "" {
+			b, comma = appendText(b, `"mirror": `, u.Mirror), ", "
+		}
+		if u.COLO != "" {
+			b = appendText(b, comma+`"colo": `, u.COLO)
+		}
+		b = append(b, '}')
+	}
 	return append(b, '}')
 }
 

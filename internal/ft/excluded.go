@@ -18,9 +18,10 @@ const (
 	ExcludedDomain               // the host is in the primary's fault domain
 	ExcludedRoom                 // too little of a resource is free
 	ExcludedRule                 // a placement rule would be broken, or become worse
+	ExcludedUnable               // the host's QEMU or libvirt cannot run this kind of pair
 )
 
-var exclusionNames = names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule"}
+var exclusionNames = names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule", "unable"}
 
 func (e Exclusion) String() string { return exclusionNames.text(int(e)) }
 
@@ -56,7 +57,7 @@ func (e Exclusion) Remedy(host HostID) string {
 		return fmt.Sprintf("uncordon %s", host)
 	case ExcludedDraining:
 		return fmt.Sprintf("take %s out of the drain", host)
-	case ExcludedNot, ExcludedHere, ExcludedUnlabelled, ExcludedUnknown, ExcludedPrimary, ExcludedDomain, ExcludedRoom, ExcludedRule:
+	case ExcludedNot, ExcludedHere, ExcludedUnlabelled, ExcludedUnknown, ExcludedPrimary, ExcludedDomain, ExcludedRoom, ExcludedRule, ExcludedUnable:
 	}
 	return ""
 }

@@ -144,6 +144,7 @@ type NodeFacts struct {
 	// InHugePages is the guests' memory in huge pages, in MiB, by UUID.
 	InHugePages map[string]int64 `json:"-"`
 	Pools       []Pool           `json:"pools,omitempty"`
+	Unable      Unable           `json:"unable,omitzero"` // kinds of pairs that it cannot run
 }
 
 // HugePages are reserved pages of one size.

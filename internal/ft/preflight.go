@@ -131,6 +131,7 @@ type HostOffer struct {
 	OverlaysRule string
 	// NoIsolation is why a COLO secondary cannot have its isolated bridge here; empty: it can have one.
 	NoIsolation string
+	Unable      Unable
 	Errors      []string // what could not be determined
 }
 

@@ -44,6 +44,8 @@ type Report struct {
 	Driver string `json:"driver,omitempty"`
 	// Metrics is the host:port from which Prometheus reads /metrics of the host; empty: it is disabled.
 	Metrics string `json:"metrics,omitempty"`
+	// Unable says which kinds of pairs its QEMU or libvirt cannot run.
+	Unable Unable `json:"unable,omitzero"`
 	// HugeApart says that the host counts memory in huge pages separately, and counts all the memory that
 	// a COLO secondary uses. Older agents do neither.
 	HugeApart bool `json:"huge_apart,omitempty"`

@@ -113,6 +113,8 @@ type Host struct {
 	State    HostState `json:"state"`
 	Cordoned bool      `json:"cordoned"` // no guests are moved to it
 	Draining bool      `json:"draining"` // plans move secondaries away from it, and none to it
+	// Kinds of pairs that its QEMU or libvirt cannot run: plans put no secondary of them there. Left out: it can run all.
+	Unable Unable `json:"unable,omitzero"`
 }
 
 // Domain returns the host's fault domain at a level; empty if it is unlabelled there.

@@ -175,6 +175,9 @@ func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests
 	needs := *r.Needs
 	needs.Disks, shared = sharedWith(needs.Disks, has)
 	list = JudgeNeeds(d.o.Host, needs, has)
+	if has.Unable.Why(r.Order.Pair.Mechanism) != "" { // first: nothing else would help
+		list = slices.Insert(list, 0, ft.Check{Code: ft.RefusedVersion, Result: ft.CheckFails, Host: d.o.Host, Text: "it " + has.Unable.Text()})
+	}
 	if colo {
 		c := &checks{host: d.o.Host}
 		c.overlays(overlays, has)

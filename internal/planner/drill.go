@@ -362,5 +362,8 @@ func (d *drill) whyNot(p int) (why, common string) {
 		common = fmt.Sprintf("no host outside %v %s has room left", level, at)
 		return fmt.Sprintf("%s: nearest is %s (%s)", common, c.t.Snapshot.Hosts[nearest].Name, why), common
 	}
+	if cannot, _ := onlyUnable(c.t, p, c.prim[p]); cannot != "" {
+		return cannot, ""
+	}
 	return fmt.Sprintf("no open host is left outside %v %s", level, at), ""
 }

@@ -199,7 +199,7 @@ func (w *world) obstacle(p, h int) (ft.Exclusion, string) {
 	if h == row.Secondary {
 		return ft.ExcludedHere, "its secondary is here now"
 	}
-	if e, why := closedFor(w.t, row.Need, h, row.Primary); e != ft.ExcludedNot {
+	if e, why := closedToPair(w.t, p, h, row.Primary); e != ft.ExcludedNot {
 		return e, why
 	}
 	if why := noRoom(w.need[p], w.free[h], w.s.Hosts[h].Capacity); why != "" {

@@ -188,16 +188,18 @@ func (x *protection) none(p int) ft.Problem {
 		case ft.ExcludedUnknown:
 			out.Code, out.Reason, out.Remedy = ft.ProblemUnlabelled, "it has no secondary, and "+why, setLabel(x.w.t, row.Need, row.Primary)
 			return out
-		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain:
+		case ft.ExcludedNot, ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining, ft.ExcludedUnlabelled, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedUnable:
 		}
 	}
-	switch {
+	switch cannot, remedy := onlyUnable(x.w.t, p, row.Primary); {
 	case ruled != "":
 		out.Reason, out.Remedy = "it has no secondary, and of the hosts with room "+ruled, "relax the rule, or make room on another host"
 	case nearest >= 0:
 		name := x.w.s.Hosts[nearest].Name
 		out.Reason = fmt.Sprintf("it has no secondary, and no open host outside %s has room: nearest is %s (%s)", domain, name, x.w.need[p].Short(x.later.left[nearest].resources()))
 		out.Remedy = fmt.Sprintf("make room on %s, or add a host outside %s", name, domain)
+	case cannot != "":
+		out.Reason, out.Remedy = "it has no secondary, and "+cannot, remedy
 	default:
 		out.Reason, out.Remedy = fmt.Sprintf("it has no secondary, and there is no open host outside %s", domain), openAnother(x.w.t, row.Need, row.Primary, func(h int) bool { return x.w.need[p].Fits(x.later.left[h].resources()) })
 	}

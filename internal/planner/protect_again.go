@@ -96,7 +96,7 @@ func (d *drill) choices(pairs []int) map[int]int {
 	seen := map[view]int{}
 	out := make(map[int]int, len(pairs))
 	for _, p := range pairs {
-		of, look := c.from(c.t.Rows[p].Need, c.prim[p])
+		of, look := c.forPair(p, c.prim[p], -1)
 		at := of[c.prim[p]]
 		if at < 0 {
 			continue

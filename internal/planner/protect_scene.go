@@ -53,7 +53,7 @@ func (c *scene) suits(p, h int) bool {
 	if c.down[h] || !c.w.open[h] || c.prim[p] < 0 {
 		return false
 	}
-	of, _ := c.from(c.t.Rows[p].Need, c.prim[p])
+	of, _ := c.forPair(p, c.prim[p], -1)
 	return of[h] >= 0 && of[c.prim[p]] >= 0 && of[h] != of[c.prim[p]]
 }
 
@@ -62,7 +62,7 @@ func (c *scene) obstacle(p, h int, ties []tie) (ft.Exclusion, string) {
 	if c.down[h] && c.t.Snapshot.Hosts[h].State == ft.StateAlive {
 		return ft.ExcludedDown, "lost"
 	}
-	if e, why := closedFor(c.t, c.t.Rows[p].Need, h, c.prim[p]); e != ft.ExcludedNot {
+	if e, why := closedToPair(c.t, p, h, c.prim[p]); e != ft.ExcludedNot {
 		return e, why
 	}
 	if why := noRoom(c.w.need[p], c.left[h].resources(), c.t.Snapshot.Hosts[h].Capacity); why != "" {

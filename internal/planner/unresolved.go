@@ -181,7 +181,9 @@ func (w *world) explainDestinations(p int, reason string, a ft.Approach) ft.Prob
 	}
 	row := w.t.Rows[p]
 	domain := w.t.Place(row.Need, row.Primary)
-	switch {
+	switch cannot, remedy := onlyUnable(w.t, p, row.Primary); {
+	case nearest < 0 && ruled < 0 && cannot != "":
+		return ft.Problem{Code: ft.ProblemNoFaultDomain, Reason: reason + ", and " + cannot, Remedy: remedy}
 	case nearest < 0 && ruled < 0:
 		return ft.Problem{Code: ft.ProblemNoFaultDomain,
 			Reason: fmt.Sprintf("%s, and there is no open host outside %s", reason, domain),

@@ -77,7 +77,7 @@ func newWorld(t *fdmatrix.Table, o Options) *world {
 	looks := newLooks(t)
 	for p, row := range t.Rows {
 		w.sec[p], w.need[p] = row.Secondary, w.s.Pairs[p].Demand
-		w.of[p], w.look[p] = looks.from(row.Need, row.Primary)
+		w.of[p], w.look[p] = looks.forPair(p, row.Primary, row.Secondary)
 		w.movable[p] = w.mayMove(p)
 	}
 	for g := range w.s.Groups { // groupSearch moves their members, so that the group is respected
@@ -97,6 +97,9 @@ type looks struct {
 	t    *fdmatrix.Table
 	seen map[look]int // index in all
 	all  [][]int
+
+	someUnable bool             // a host cannot run some kind of pair
+	able       map[ableLook]int // index in all
 }
 
 type look struct {
@@ -106,7 +109,10 @@ type look struct {
 	host   int // set if the host's own labels do not determine its fault domain; else -1
 }
 
-func newLooks(t *fdmatrix.Table) *looks { return &looks{t: t, seen: map[look]int{}} }
+func newLooks(t *fdmatrix.Table) *looks {
+	some := slices.ContainsFunc(t.Snapshot.Hosts, func(h ft.Host) bool { return h.Unable != ft.Unable{} })
+	return &looks{t: t, seen: map[look]int{}, someUnable: some, able: map[ableLook]int{}}
+}
 
 // from returns the fault domain of each host, and the number of that list. 0: the level's own list.
 func (l *looks) from(need fdmatrix.Need, host int) ([]int, int) {

@@ -75,6 +75,8 @@ type Client struct {
 	clusterDirs           sync.Map // by directory: whether it was last seen on a file system of several hosts
 
 	visiting chan struct{} // its one place is taken while inDir works
+
+	emulators emulators
 }
 
 // New checks the options. It does not connect.

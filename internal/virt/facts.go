@@ -20,20 +20,25 @@ import (
 // the QEMU binaries after its start.
 func (c *Client) Facts(ctx context.Context) (ft.NodeFacts, error) {
 	var f ft.NodeFacts
+	var lib uint64
+	var capabilities string
 	err := c.visit(ctx, func(k *conn) (err error) {
-		if f.Hypervisor, err = versions(ctx, k); err != nil {
+		if f.Hypervisor, lib, err = versions(ctx, k); err != nil {
 			return err
 		}
 		if f.Threads, f.MemoryMiB, err = machine(ctx, k); err != nil {
 			return err
 		}
-		f.HugePages, err = hugePages(ctx, k)
+		if capabilities, err = call(ctx, k, "capabilities", func(lv link) (string, error) { return lv.ConnectGetCapabilities() }); err != nil {
+			return err
+		}
+		f.HugePages, err = hugePagesIn(ctx, k, capabilities)
 		return err
 	})
 	if err != nil {
 		return ft.NodeFacts{}, err
 	}
-	f.InHugePages = c.inHugePages()
+	f.InHugePages, f.Unable = c.inHugePages(), c.unable(ctx, lib, capabilities)
 	f.Pools, err = c.readPools(ctx)
 	return f, err
 }
@@ -53,20 +58,20 @@ func (c *Client) inHugePages() map[string]int64 {
 
 // versions calls virConnectGetLibVersion and virConnectGetVersion. The latter fails on a host without QEMU, which is
 // worth reporting too.
-func versions(ctx context.Context, k *conn) (string, error) {
-	lib, err := call(ctx, k, "version", func(lv link) (uint64, error) { return lv.ConnectGetLibVersion() })
+func versions(ctx context.Context, k *conn) (text string, lib uint64, err error) {
+	lib, err = call(ctx, k, "version", func(lv link) (uint64, error) { return lv.ConnectGetLibVersion() })
 	if err != nil {
-		return "", err
+		return "", 0, err
 	}
 	s := "libvirt " + version(lib)
 	qemu, err := call(ctx, k, "version of QEMU", func(lv link) (uint64, error) { return lv.ConnectGetVersion() })
 	switch {
 	case err == nil:
-		return s + ", QEMU " + version(qemu), nil
+		return s + ", QEMU " + version(qemu), lib, nil
 	case errors.As(err, new(*Error)):
-		return s + ", no QEMU", nil
+		return s + ", no QEMU", lib, nil
 	}
-	return "", err
+	return "", 0, err
 }
 
 func version(n uint64) string {
@@ -108,6 +113,11 @@ func hugePages(ctx context.Context, k *conn) ([]ft.HugePages, error) {
 	if err != nil {
 		return nil, err
 	}
+	return hugePagesIn(ctx, k, doc)
+}
+
+// hugePagesIn is hugePages for capabilities that were read already.
+func hugePagesIn(ctx context.Context, k *conn, doc string) ([]ft.HugePages, error) {
 	cells, err := parsePages(doc, os.Getpagesize()>>10)
 	if err != nil {
 		return nil, err

@@ -79,6 +79,7 @@ func (c *Client) NeedsToStart(doc string) (ft.GuestNeeds, error) {
 // question about a QEMU after libvirt's start makes libvirt probe it. Parts that libvirt cannot answer are listed in
 // Errors. It returns an error only if libvirt does not answer at all.
 func (c *Client) Offer(ctx context.Context, n ft.GuestNeeds) (has ft.HostOffer, err error) {
+	has.Unable = c.lastUnable()
 	err = c.visit(ctx, func(k *conn) (err error) {
 		if has.Versions, err = versionNumbers(ctx, k); err != nil {
 			return err

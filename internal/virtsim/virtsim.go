@@ -396,11 +396,18 @@ func (h *Host) Offer(ctx context.Context, _ ft.GuestNeeds) (ft.HostOffer, error)
 	}
 	defer h.c.mu.Unlock()
 	o := h.offer
-	o.PortsAll, o.PortsFree = 64, 64
+	o.PortsAll, o.PortsFree, o.Unable = 64, 64, h.facts.Unable
 	if o.Versions == (ft.Versions{}) {
 		o.Versions = ft.Versions{Libvirt: 9000000, QEMU: 7002000}
 	}
 	return o, nil
+}
+
+// SetUnable sets which kinds of pairs the host says that it cannot run.
+func (h *Host) SetUnable(u ft.Unable) {
+	h.c.mu.Lock()
+	defer h.c.mu.Unlock()
+	h.facts.Unable = u
 }
 
 // SetOffer sets what the host has for incoming guests.

@@ -1,0 +1,72 @@
+package planner
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/fdmatrix"
+	"ftagent/internal/ft"
+)
+
+// unable reports whether a host's QEMU or libvirt cannot run a half of a pair.
+func unable(t *fdmatrix.Table, p, host int) bool {
+	return t.Snapshot.Hosts[host].Unable.Why(t.Snapshot.Pairs[p].Mechanism) != ""
+}
+
+// ableLook identifies a list of looks from which the hosts were taken that cannot run a kind of pair.
+type ableLook struct {
+	look   int
+	kind   ft.Mechanism
+	halves [2]int // such hosts that have a half of the pair anyway; -1: none
+}
+
+// forPair is like from, for a pair whose halves are on these hosts; -1: on none. Other hosts that cannot run the pair
+// are in no fault domain, as if they lacked a label. So no search puts its secondary there.
+func (l *looks) forPair(p, primary, secondary int) ([]int, int) {
+	of, number := l.from(l.t.Rows[p].Need, primary)
+	if !l.someUnable || !l.t.Snapshot.Pairs[p].Mechanism.OneGuest() {
+		return of, number
+	}
+	at := ableLook{look: number, kind: l.t.Snapshot.Pairs[p].Mechanism, halves: [2]int{-1, -1}}
+	if number == 0 {
+		at.look = -int(l.t.Rows[p].Level) // each level has its own list 0
+	}
+	for i, h := range [2]int{primary, secondary} {
+		if h >= 0 && unable(l.t, p, h) {
+			at.halves[i] = h
+		}
+	}
+	i, ok := l.able[at]
+	if !ok {
+		of = slices.Clone(of)
+		for h := range of {
+			if unable(l.t, p, h) && !slices.Contains(at.halves[:], h) {
+				of[h] = -1
+			}
+		}
+		i = len(l.all)
+		l.able[at], l.all = i, append(l.all, of)
+	}
+	return l.all[i], i + 1
+}
+
+// closedToPair is closedFor for the secondary of a pair whose primary is on the host other.
+func closedToPair(t *fdmatrix.Table, p, host, other int) (ft.Exclusion, string) {
+	e, why := closedFor(t, t.Rows[p].Need, host, other)
+	if e == ft.ExcludedNot && unable(t, p, host) {
+		return ft.ExcludedUnable, t.Snapshot.Hosts[host].Unable.Text()
+	}
+	return e, why
+}
+
+// onlyUnable explains that no host suits a pair's secondary, if one would but for its QEMU or libvirt. Empty: none would.
+func onlyUnable(t *fdmatrix.Table, p, primary int) (reason, remedy string) {
+	for h := range t.Snapshot.Hosts {
+		if e, why := closedToPair(t, p, h, primary); e == ft.ExcludedUnable {
+			name, domain := t.Snapshot.Hosts[h].Name, t.Place(t.Rows[p].Need, primary)
+			return fmt.Sprintf("no open host outside %s can take it: %s %s", domain, name, why),
+				fmt.Sprintf("give %s another QEMU or libvirt, or add a host outside %s", name, domain)
+		}
+	}
+	return "", ""
+}
