@@ -182,6 +182,9 @@ func (c *Client) Quit(ctx context.Context, uuid string) error {
 	})
 }
 
+// tpmFlagsSince is the first libvirt that can be told what to do with a TPM's state.
+const tpmFlagsSince = 8009000
+
 // Undefine deletes the definition of a guest (virDomainUndefineFlags). It is not an error if there is none. The images
 // stay; the variables of the firmware and the state of the TPM are deleted, unless the guest runs, or they are on shared
 // storage, where it may run with them on another host.
@@ -211,6 +214,10 @@ func (c *Client) Undefine(ctx context.Context, uuid string) error {
 		}
 		if active != 0 || keepTPM {
 			tpm = libvirt.DomainUndefineKeepTpm
+		}
+		// Such a libvirt refuses both flags, and deletes the state.
+		if v, err := lv.ConnectGetLibVersion(); err == nil && v < tpmFlagsSince && (tpm == libvirt.DomainUndefineTpm || !strings.Contains(doc, "<tpm")) {
+			tpm = 0
 		}
 		state := nvram | tpm
 		return lv.DomainUndefineFlags(dom, libvirt.DomainUndefineManagedSave|libvirt.DomainUndefineSnapshotsMetadata|libvirt.DomainUndefineCheckpointsMetadata|state)

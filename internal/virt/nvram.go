@@ -62,7 +62,7 @@ func withNVRAM(doc, file string) (string, error) {
 		return doc, err
 	}
 	*nvramPath(d) = file
-	return d.Marshal()
+	return marshal(d, doc)
 }
 
 // othersUseNVRAM reports whether a guest's UEFI variables are in a file that the same guest may use on another host.

@@ -172,7 +172,7 @@ func (c *Client) eachDisk(doc string, change func(sharing, *libvirtxml.DomainDis
 	if !changed {
 		return doc, nil
 	}
-	return marshal(&d, doc)
+	return marshal(d, doc)
 }
 
 // WithoutMedia returns a definition that starts with an empty drive where this host lacks the medium, and the names of

@@ -46,3 +46,28 @@ func TestUndefineKeepsWhatARunningGuestUses(t *testing.T) {
 		})
 	}
 }
+
+// A replica that an older agent has made on libvirt 8.0 can be removed.
+func TestUndefineOnLibvirt8(t *testing.T) {
+	const procIsActive, procUndefine, tpmFlags = 150, 231, 32 | 64
+	synctest.Test(t, func(t *testing.T) {
+		d := migrating(nil)
+		d.set(procGetLibVersion, func([]byte) reply { return reply{payload: u64(nil, 8000000)} })
+		d.set(procIsPersistent, func([]byte) reply { return reply{payload: u32(nil, 1)} })
+		d.set(procIsActive, func([]byte) reply { return reply{payload: u32(nil, 0)} })
+		d.set(procGetXML, func([]byte) reply { return reply{payload: str(nil, "<domain/>")} })
+		d.set(procUndefine, func(args []byte) reply {
+			if args[len(args)-1]&tpmFlags != 0 {
+				return reply{code: 8, message: "unsupported flags"}
+			}
+			return reply{}
+		})
+		c := start(t, d)
+		if err := c.Undefine(t.Context(), uuidN(1)); err != nil {
+			t.Error(err)
+		}
+		if got := c.UnableFor(t.Context(), uuidN(1)); got.Mirror == "" {
+			t.Error("it would get a new one")
+		}
+	})
+}
