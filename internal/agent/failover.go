@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -27,6 +28,8 @@ func (l *lead) promote(ctx context.Context, h leader.HalfRequest) {
 	l.unaccepted("promotion", h, err)
 	var no *ft.Refusal
 	switch {
+	case ft.UnknownField(err) == "outdated":
+		l.refuses(h, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is too old to start an outdated replica: upgrade it", h.At)})
 	case errors.As(err, &no) && (no.Code == ft.RefusedFenced || no.Code == ft.RefusedNotHere || no.Code == ft.RefusedNotSecondary || no.Code == ft.RefusedPromotion):
 		l.refuses(h, no)
 	case err != nil && h.Request.Promotion == nil && (no == nil || no.Code != ft.RefusedStaleTerm):
@@ -143,14 +146,35 @@ func (l *lead) failoverAlarms() []ft.Alarm {
 	return out
 }
 
+// judged is a pair as this leader sees it at one moment.
+type judged struct {
+	view     ft.View
+	verdict  leader.Verdict
+	is       ft.FailoverView
+	outdated ft.Failover // to is.Outdated
+}
+
 // judge evaluates a pair by what this leader sees now.
-func (l *lead) judge(pair string) (leader.Verdict, ft.View, ft.ServeRecord) {
-	v := l.view()
+func (l *lead) judge(pair string) (j judged, err error) {
+	j.view = l.view()
+	v := &j.view
+	if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
+		return j, noPair(v, pair)
+	}
 	l.mu.Lock()
 	state := l.newest
 	l.mu.Unlock()
 	state.Ledger, state.Settings = l.voter.Ledger(), l.settings()
-	return leader.Judge(time.Now(), state, &v, pair), v, state.Ledger.ServeRecord(pair)
+	p, record := leader.Judge(time.Now(), state, v, pair), state.Ledger.ServeRecord(pair)
+	j.verdict, j.is = p, ft.FailoverView{
+		Pair: pair, Mode: l.cfg.Failover.Mode, Record: record,
+		To: p.Failover.To, Unsafe: p.Unsafe, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: l.trouble(record),
+	}
+	if c := v.COLOOf(pair); c != nil {
+		j.is.Protection = &c.Protection
+		j.is.Outdated, j.outdated = leader.JudgeOutdated(time.Now(), state, v, pair)
+	}
+	return j, nil
 }
 
 // FailoverStatus reports whether a COLO pair can be failed over, and how far a failover is.
@@ -159,18 +183,11 @@ func (b leaderAPI) FailoverStatus(ctx context.Context, pair string) (ft.Failover
 	if err != nil {
 		return ft.FailoverView{}, err
 	}
-	p, v, record := l.judge(pair)
-	if ft.PairByName(v.Snapshot.Pairs, pair) == nil {
-		return ft.FailoverView{}, noPair(&v, pair)
+	j, err := l.judge(pair)
+	if err != nil {
+		return j.is, err
 	}
-	is := ft.FailoverView{
-		Pair: pair, Mode: b.cfg.Failover.Mode, Record: record,
-		To: p.Failover.To, Unsafe: p.Unsafe, Insist: p.Insist, Look: p.Look, Alive: p.Alive, Trouble: l.trouble(record),
-	}
-	if c := v.COLOOf(pair); c != nil {
-		is.Protection = &c.Protection
-	}
-	return l.withOwned(ctx, &v, is), nil
+	return l.withOwned(ctx, &j.view, j.is), nil
 }
 
 // StartFailover begins a failover at an operator's request. Unsafe ones are refused, even if the operator insists.
@@ -179,17 +196,17 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 	if err != nil {
 		return ft.FailoverView{}, err
 	}
-	is, err := b.FailoverStatus(ctx, r.Pair)
+	j, err := l.judge(r.Pair)
+	is, p, v := j.is, j.verdict, j.view
 	if err != nil || is.Record.Failing() {
 		return is, err // it is already under way
 	}
-	p, v, _ := l.judge(r.Pair)
 	f := p.Failover
 	if r.Switch {
 		if pair := ft.PairByName(v.Snapshot.Pairs, r.Pair); pair != nil && pair.Mechanism == ft.MechanismMirror {
 			f.Switch = true
 		}
-		if is.Job != "" {
+		if is = l.withOwned(ctx, &v, is); is.Job != "" {
 			return is, ft.BusyWith(r.Pair, is.Job)
 		}
 		r.Drill = true
@@ -202,12 +219,17 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 			err = b.groupQuiet(&v.Snapshot, r.Pair)
 		}
 	} else {
-		err = refusedFailover(r, p, is)
+		err = is.Refusal(r)
 	}
 	if err != nil {
 		return is, err
 	}
 	f.Detail = p.Insist
+	if !r.Drill && is.UsesOutdated(r) {
+		f = j.outdated
+		f.Detail = is.Outdated.Loses
+		r.Reason = strings.TrimPrefix(r.Reason+"; "+f.Detail, "; ")
+	}
 	e := ft.Entry{Kind: ft.EntryFailover, Stamped: ft.Stamped{By: r.By, Reason: r.Reason}, Failover: &f}
 	if err := l.write(ctx, e); err != nil {
 		if errors.Is(err, ft.ErrSuperseded) {
@@ -217,28 +239,6 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 	}
 	l.log.Warn().Str("pair", r.Pair).Str("from", string(f.From)).Str("to", string(f.To)).Str("by", r.By).Bool("drill", r.Drill).Msg("failover begins")
 	return b.FailoverStatus(ctx, r.Pair)
-}
-
-// refusedFailover returns the reason why a failover must not begin.
-func refusedFailover(r ft.FailoverRequest, p leader.Verdict, is ft.FailoverView) error {
-	refused := func(why, hint string) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not failed over: %s", r.Pair, why), Hint: hint}
-	}
-	switch {
-	case p.Unsafe != "" && is.Protection == nil:
-		return refused(p.Unsafe, "--force does not help here")
-	case p.Alive && p.Unsafe != "":
-		return refused(p.Unsafe, "to test a failover: ftctl drill pair "+r.Pair)
-	case p.Unsafe != "":
-		return refused(p.Unsafe, "--force does not help: two copies could serve, or the only one left is incomplete")
-	case r.Force:
-		return nil
-	case p.Insist != "":
-		return refused(p.Insist, "use --force to do it anyway")
-	case is.Mode == "off":
-		return refused("failover.mode is off", "use --force to do it anyway")
-	}
-	return nil
 }
 
 // drilled returns the failover of a protected pair: its primary is halted first, or is handed to its copy while it
@@ -259,6 +259,8 @@ func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is ft.FailoverView) (f
 		why = "a mirrored guest boots on its other host: to try that, cut the power of its own"
 	case !p.Alive || f.To == "":
 		why, cause = "its primary or its secondary is missing: "+p.Unsafe, ft.CauseCatchingUp
+	case is.Protection.Unready != "":
+		why = is.Protection.Unready
 	case is.Protection.State != ft.ProtectionProtected:
 		why, cause = fmt.Sprintf("it is %v, not protected", is.Protection.State), unprotectedCause(is.Protection.State)
 	case f.Generation != is.Protection.Generation:

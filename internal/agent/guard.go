@@ -66,6 +66,7 @@ type guard struct {
 // guardedPrimary is a primary that is guarded.
 type guardedPrimary struct {
 	colo.SelfHalt
+	asleep   bool // its own power management has suspended it: there is nothing to pause or to resume
 	release  func()
 	breakOff context.CancelFunc // aborts the order that has the guest; nil: none has it
 	idle     chan struct{}      // closed when that order has released the guest
@@ -258,6 +259,7 @@ func (g *guard) tend(ctx context.Context, guest ft.Guest) (loose bool) {
 	}
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
+	w.asleep = guest.Stopped == ft.StopSuspended
 	duty := w.Duty(colo.Sighting{Guest: guest, Silence: time.Since(g.contact), FenceAfter: g.fenceAfter, Suspended: suspended, Carried: w.breakOff != nil})
 	g.mu.Unlock()
 	switch duty {

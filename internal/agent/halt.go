@@ -19,7 +19,7 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 	if w.release == nil {
 		w.release = g.hv.Hold(uuid)
 	}
-	stop, idle := w.breakOff, w.idle
+	stop, idle, asleep := w.breakOff, w.idle, w.asleep
 	g.mu.Unlock()
 	if first {
 		g.log.Warn().Str("guest", name).Msg("no leader with a majority answers, or a failover is running: the guest is paused, because it may be started elsewhere")
@@ -33,6 +33,9 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 		case <-end.C:
 		case <-ctx.Done():
 		}
+	}
+	if asleep { // if it wakes up, the next look pauses it
+		return true
 	}
 	quick, cancel := context.WithTimeout(ctx, 2*leader.GuardTimeout)
 	defer cancel()
@@ -49,7 +52,7 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.COLOAsk, record ft.ServeRecord) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
-	halted, leaves := w.Halted(), w.Leaves(guest)
+	halted, leaves, asleep := w.Halted(), w.Leaves(guest), w.asleep
 	g.mu.Unlock()
 	if halted {
 		quick, cancel := context.WithTimeout(ctx, leader.GoOnTimeout)
@@ -60,9 +63,11 @@ func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.COLOAsk, record 
 				return
 			}
 		}
-		if err := g.hv.GoOn(quick, guest.UUID); err != nil {
-			g.log.Error().Err(err).Str("guest", guest.Name).Msg("the guest may serve, but could not be resumed: trying again")
-			return
+		if !asleep {
+			if err := g.hv.GoOn(quick, guest.UUID); err != nil {
+				g.log.Error().Err(err).Str("guest", guest.Name).Msg("the guest may serve, but could not be resumed: trying again")
+				return
+			}
 		}
 		g.log.Warn().Str("guest", guest.Name).Msg("the leader confirms that there was no failover: the guest continues")
 	}

@@ -104,12 +104,17 @@ func JudgePromote(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done 
 // judgeTakeOver is JudgePromote for the copy of a mirrored guest. It needs no running process: only the disks count.
 func judgeTakeOver(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done bool, err error) {
 	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.COLO != nil && p.COLO.Generation <= r.Generation && st.Run != "inmigrate" {
+		if r.Outdated > 0 && p.COLO.Generation < r.Generation {
+			return false, judgeOutdated(host, r, g, st)
+		}
 		return g.State.Active(), nil // if shut off: the agent was stopped before it started the guest
 	}
 	have, err := secondaryMark(host, r.Pair, g)
 	switch {
 	case err != nil:
 		return false, err
+	case r.Outdated > 0:
+		return false, judgeOutdated(host, r, g, st)
 	case have.Fenced:
 		return false, refuse(ft.RefusedFenced, "the copy of %s on %s is fenced: another one is current", g.Name, host)
 	case have.Generation != r.Generation:
@@ -118,4 +123,17 @@ func judgeTakeOver(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done
 		return false, refuse(ft.RefusedNotSecondary, "the copy of %s on %s was never complete", g.Name, host)
 	}
 	return false, nil
+}
+
+// judgeOutdated checks that a guest may be started from disks that lack writes, because an operator has asked for these.
+func judgeOutdated(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) error {
+	switch have := g.Pair.COLO.Generation; {
+	case have != r.Outdated:
+		return refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
+	case !g.Pair.WasComplete():
+		return refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
+	case st.Running || g.Pair.WasPrimary() && g.State.Active():
+		return refuse(ft.RefusedNotSecondary, "%s was started from its old disks on %s: stop it there with virsh destroy", g.Name, host)
+	}
+	return nil
 }

@@ -258,7 +258,7 @@ func (h *Secondaries) whole(ctx context.Context, want ft.PairMark, g ft.Guest) e
 func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest) error {
 	hv, began := h.o.Hypervisor, now(ctx)
 	transient, starts := false, g.Pair.COLO.Autostart
-	if g.Pair.Role == ft.RoleSecondary {
+	if !g.Pair.WasPrimary() {
 		if err := h.keep(ctx, g); err != nil {
 			return err
 		}

@@ -574,7 +574,7 @@ func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition
 func promoted(g ft.Guest) *ft.PairMark {
 	mark, m := *g.Pair, *g.Pair.COLO
 	m.State, m.Peer, m.Ports, m.Autostart = ft.ProtectionUnprotected, ft.COLOPeer{}, ft.COLOPorts{}, false
-	m.Machine = ""
+	m.Machine, m.Fenced = "", false
 	mark.Role, mark.COLO = ft.RolePrimary, &m
 	return &mark
 }

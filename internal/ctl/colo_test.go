@@ -297,7 +297,7 @@ func TestWhyOfACOLOPair(t *testing.T) {
 		{ft.PairLine{Status: ft.PairNonCompliant, Reason: "both halves in rack r1", Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: "no checkpoint"}}, "both halves in rack r1; degraded: no checkpoint"},
 	}
 	for _, tt := range tests {
-		if got := why(tt.line); got != tt.want {
+		if got := tt.line.Why(); got != tt.want {
 			t.Errorf("%+v: %q, want %q", tt.line, got, tt.want)
 		}
 	}

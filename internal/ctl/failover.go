@@ -38,9 +38,14 @@ A replicated pair needs proof that the primary is off: its host was switched off
 
 --force helps if failover.mode is off; if you have checked that a replicated primary is
 off; to run a failed promotion again; to bring back a mirrored guest that was deleted
-by mistake; and to use a secondary that was being replaced, which loses the guest's
-last seconds. It can start a guest that still runs on a silent host, so first make sure
-that the host is off.
+by mistake; to start a guest that was shut off, saved or paused; to use a replica whose
+host has rebooted; and to use a secondary that was being replaced, which loses the
+guest's last seconds. It can start a guest that still runs on a silent host, so first
+make sure that the host is off. It never starts one that a living host reports as active.
+
+--outdated is the last resort for a mirrored guest without a current replica. It starts
+the guest from a replica that was complete once, or from its disks on a former host, and
+says since when writes are missing. It needs --force unless the host is known to be off.
 
 If the primary is probably off, but not certainly, the command says what to check, and
 asks.
@@ -70,6 +75,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	f.BoolVarP(&yes, "yes", "y", false, "do not ask")
 	f.BoolVar(&dry, "dry-run", false, "show what would be done, and change nothing")
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
+	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if there is no current one: writes are lost")
 	f.StringVar(&request.Reason, "reason", "", "`WHY`, shown in the events")
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		cl, err := a.cluster()
@@ -77,6 +83,9 @@ func (a *app) failoverCommand() *cobra.Command {
 			return err
 		}
 		request.By = a.o.By
+		if all && request.Outdated {
+			return &failure{exitUsage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover PAIR --outdated --dry-run"}
+		}
 		if all {
 			p := failoverAll{app: a, how: request, yes: yes, dry: dry}
 			return p.run(ctx, strings.Join(args, ""))
@@ -86,12 +95,13 @@ func (a *app) failoverCommand() *cobra.Command {
 		if dry {
 			return a.dryFailover(ctx, cl, request)
 		}
-		if !yes {
-			if err := a.lookFirst(ctx, cl, request); err != nil {
-				return err
-			}
+		if err := a.lookFirst(ctx, cl, request, yes); err != nil {
+			return err
 		}
 		began, err := cl.StartFailover(ctx, request)
+		if ft.UnknownField(err) == "outdated" {
+			return &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for --outdated: upgrade it"}
+		}
 		if err != nil {
 			return err
 		}

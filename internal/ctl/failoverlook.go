@@ -7,18 +7,51 @@ import (
 	"ftagent/internal/ft"
 )
 
-// lookFirst tells a person what to check before a secondary takes over from a primary that may still run, and asks.
-// Scripts are not asked: their author has decided.
-func (a *app) lookFirst(ctx context.Context, cl Cluster, r ft.FailoverRequest) error {
-	if !terminal(a.o.Stdin) {
+// lookFirst says what a failover changes or loses. It tells a person what to check before a secondary takes over from a primary
+// that may still run, and asks. Scripts are not asked: their author has decided.
+func (a *app) lookFirst(ctx context.Context, cl Cluster, r ft.FailoverRequest, yes bool) error {
+	v, err := cl.FailoverStatus(ctx, r.Pair)
+	if err != nil || v.Record.Failing() || v.Refusal(r) != nil {
+		return err // if it is refused, the leader says why
+	}
+	asks := !yes && terminal(a.o.Stdin)
+	v = v.For(r)
+	for _, text := range cautions(v, asks) {
+		if err := tellf(a.people(), "%s.\n", text); err != nil {
+			return fmt.Errorf("write what to look at: %w", err)
+		}
+	}
+	if !asks || v.Look == "" && v.Changes == "" {
 		return nil
 	}
-	v, err := cl.FailoverStatus(ctx, r.Pair)
-	if err != nil || v.Look == "" || v.Unsafe != "" || v.Insist != "" && !r.Force {
-		return err // if it is unsafe, it is refused anyway, with the reason
-	}
-	if err := tellf(a.people(), "%s.\n", v.Look); err != nil {
-		return fmt.Errorf("write what to look at: %w", err)
-	}
 	return a.confirm(ctx, fmt.Sprintf("Start %s on %s?", r.Pair, v.To), "nothing was done", "--yes does it without asking")
+}
+
+// cautions lists what a failover changes and, if look is true, what to check before.
+func cautions(v ft.FailoverView, look bool) (all []string) {
+	if v.Changes != "" {
+		all = append(all, v.Pair+": "+v.Changes)
+	}
+	if look && v.Look != "" {
+		all = append(all, v.Look)
+	}
+	return all
+}
+
+// failoverDryRun says what a failover would do, or why it would be refused.
+func (a *app) failoverDryRun(ctx context.Context, cl Cluster, r ft.FailoverRequest) error {
+	v, err := cl.FailoverStatus(ctx, r.Pair)
+	if err == nil {
+		err = v.Refusal(r)
+	}
+	if err != nil {
+		return err
+	}
+	return a.print(v, func(p *page) {
+		v := v.For(r)
+		for _, text := range cautions(v, true) {
+			p.linef("%s.", text)
+		}
+		p.linef("%s would be failed over to %s; nothing was done", v.Pair, v.To)
+	})
 }

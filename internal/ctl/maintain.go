@@ -246,6 +246,8 @@ func (m *maintain) stuck(ctx context.Context, s *ft.Status, batches [][]ft.HostI
 			case p.Primary == nil || !slices.Contains(batch, p.Primary.Host) || !p.Mechanism.OneGuest():
 			case p.Secondary == nil:
 				stays = append(stays, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no secondary to which it could move (ftctl protect gives it one)"})
+			case p.Protection != nil && p.Protection.Unready != "":
+				never = append(never, fmt.Sprintf("%s cannot leave %s now: %s", p.Name, p.Primary.Host, p.Protection.Unready))
 			case p.Protection != nil && slices.Contains([]ft.Protection{ft.ProtectionSeeding, ft.ProtectionUnprotected, ft.ProtectionDegraded}, p.Protection.State):
 				never = append(never, fmt.Sprintf("%s cannot leave %s now, because its secondary is not complete: ftctl pairs %s", p.Name, p.Primary.Host, p.Name))
 			}

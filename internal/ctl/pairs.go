@@ -141,7 +141,7 @@ func (p *page) pairsInShort(all []ft.PairLine) {
 	}
 	var bad []ft.PairLine
 	for _, l := range all {
-		if l.Status != ft.PairCompliant || l.Reason != "" {
+		if l.Status != ft.PairCompliant || l.Reason != "" || l.Exposed() {
 			bad = append(bad, l)
 		}
 	}
@@ -171,7 +171,7 @@ func (p *page) pairs(all []ft.PairLine) {
 	}
 	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
 	for _, l := range all {
-		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), beside(l, why(l)))
+		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), beside(l, l.Why()))
 	}
 	g.end()
 }
@@ -196,33 +196,13 @@ func beside(l ft.PairLine, why string) string {
 	).Replace(why)
 }
 
-// why returns the reason for a pair's status. For a COLO pair it also says how it is protected, if that is not as it
-// should be.
-func why(l ft.PairLine) string {
-	x := l.Protection
-	if x == nil || x.State == ft.ProtectionProtected {
-		return l.Reason
-	}
-	text := x.State.String()
-	if x.Reason != "" {
-		text += ": " + x.Reason
-	}
-	if !x.Since.IsZero() {
-		text += ", since " + x.Since.Format("15:04:05")
-	}
-	if l.Reason != "" && l.Status != ft.PairUnprotected {
-		text = l.Reason + "; " + text
-	}
-	return text
-}
-
 func (p *page) pairsWide(all []ft.PairLine) {
 	g := p.grid("PAIR", "MECHANISM", "PRIMARY", "DOMAIN", "UUID", "SECONDARY", "DOMAIN", "UUID", "STATUS", "WHY")
 	for _, l := range all {
 		pd, pu := identity(l.Primary)
 		sd, su := identity(l.Secondary)
 		g.row(l.Name, l.Mechanism.String(), place(l.Primary), pd, pu, place(l.Secondary), sd, su,
-			p.paint(lineStyle(l), l.Status.String()), why(l))
+			p.paint(lineStyle(l), l.Status.String()), l.Why())
 	}
 	g.end()
 }
@@ -260,7 +240,7 @@ func identity(h *ft.HalfStatus) (domain, uuid string) {
 // lineStyle returns the color of a pair's status. A compliant pair has a reason only if the host of a half is not
 // alive.
 func lineStyle(l ft.PairLine) style {
-	if l.Status == ft.PairCompliant && l.Reason != "" {
+	if l.Status == ft.PairCompliant && l.Reason != "" || l.Exposed() {
 		return styleWarn
 	}
 	return statusStyle(l.Status)

@@ -89,6 +89,13 @@ func (p *page) header(s ft.Status, from string) []string {
 	if c.Unprotected > 0 {
 		parts = append(parts, p.paint(styleWarn, fmt.Sprintf("UNPROTECTED %d", c.Unprotected)))
 	}
+	exposed := 0
+	for i := range s.Pairs {
+		exposed += one(s.Pairs[i].Exposed())
+	}
+	if exposed > 0 {
+		parts = append(parts, p.paint(styleWarn, fmt.Sprintf("NOT PROTECTED NOW %d", exposed)))
+	}
 	parts = append(parts, p.losses(s.Losses)...)
 	if s.Controls != nil && s.Controls.Pause != nil {
 		parts = append(parts, p.paint(styleWarn, "PAUSED"))

@@ -111,7 +111,7 @@ func mayTrade(s ft.Status, name string) (ft.PairLine, error) {
 		if p.Primary == nil || p.Secondary == nil {
 			return p, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no secondary", name), Hint: "ftctl protect " + name}
 		}
-		return p, nil
+		return p, unready(p)
 	}
 	return ft.PairLine{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", name), Hint: ft.Suggest(name, namesOf(s), "ftctl pairs lists them")}
 }

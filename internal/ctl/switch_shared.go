@@ -13,9 +13,20 @@ import (
 // shares reports whether both hosts of a mirrored guest see all of its disks.
 func shares(p ft.PairLine) bool { return p.Protection != nil && p.Protection.Shared }
 
+// unready refuses to switch a guest to a host on which it could not serve.
+func unready(p ft.PairLine) error {
+	if p.Protection == nil || p.Protection.Unready == "" {
+		return nil
+	}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no switch of %s: %s", p.Name, p.Protection.Unready), Hint: "repair that first: see ftctl status"}
+}
+
 // tradeShared live-migrates a guest whose disks both hosts see, as if it were in no pair. Then, also if the migration fails, it
 // gets a second host again.
 func (a *app) tradeShared(ctx context.Context, cl Cluster, p ft.PairLine) error {
+	if err := unready(p); err != nil {
+		return err
+	}
 	s, err := cl.Snapshot(ctx)
 	if err != nil {
 		return err

@@ -30,6 +30,9 @@ func causeOf(l ft.PairLine) (c cause, host, domain string) {
 	if m := sharedIn.FindStringSubmatch(l.Reason); m != nil {
 		return cause{l.Status, fmt.Sprintf("both halves %s one %s", m[1], m[2]) + beside(l, l.Reason[len(m[0]):])}, "", m[3]
 	}
+	if l.Exposed() && l.Reason == "" {
+		return cause{l.Status, "not protected now: " + l.Protection.State.String()}, "", ""
+	}
 	c = cause{l.Status, beside(l, l.Reason)}
 	for _, h := range []*ft.HalfStatus{l.Secondary, l.Primary} {
 		if h != nil && masked(l.Reason, string(h.Host)) != l.Reason {

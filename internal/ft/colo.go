@@ -278,6 +278,8 @@ type COLORequest struct {
 	UUID  string `json:"uuid"`
 	// Generation is the secondary's. A newer secondary is left alone.
 	Generation int `json:"generation"`
+	// Outdated is the generation of the outdated replica that a promotion starts, as Generation. An older agent refuses the key.
+	Outdated int `json:"outdated,omitempty"`
 	// Kind is the kind of pair planned for the guest in question; The zero value, MechanismReplicated, is not set, and means COLO.
 	Kind Mechanism `json:"kind,omitzero"`
 	// Promotion is set for a replicated pair, which is promoted by its own program.

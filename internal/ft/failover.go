@@ -37,6 +37,8 @@ type ServeRecord struct {
 	// True for a replicated pair: UUID is then the half that is the primary now, and any other half that
 	// claims to be the primary is out of date.
 	Replicated bool `json:"replicated,omitempty"`
+	// When the newest generations were outdated, oldest first. Voters with older agents do not keep it.
+	Outdated []Outdating `json:"outdated,omitempty"`
 	// What leaders have last heard of a mirrored or COLO guest from its own host.
 	Guest GuestNote `json:"guest,omitzero"`
 }
@@ -84,7 +86,7 @@ type Failover struct {
 	Refused string `json:"refused,omitempty"`
 	// Planned is a drill: the primary's host is alive, and halts its guest first.
 	Planned bool `json:"planned,omitempty"`
-	// Void is a drill that failed before the promotion was requested, so its secondary still protects.
+	// Void says that it failed before anything was promoted, and outdates no secondary, as a drill may.
 	Void bool `json:"void,omitempty"`
 	// Replicated says that the pair has a guest on each side and is promoted by its own program.
 	// Generation then counts the pair's failovers.
@@ -96,6 +98,9 @@ type Failover struct {
 	// so if that host is lost, the guest does not continue on its old one without an operator.
 	Copied bool `json:"copied,omitempty"`
 	Switch bool `json:"switch,omitempty"` // a mirrored guest moves, running, to the host of its copy
+	// The number of the outdated replica from which a mirrored guest is started; `generation` is then a new one. Left out:
+	// the replica is current.
+	Outdated int `json:"outdated,omitempty"`
 	// That move succeeded, and the disks that the guest left are its copy now.
 	Swapped bool `json:"swapped,omitempty"`
 	Stamped
@@ -219,7 +224,7 @@ func (l *Ledger) serve(e Entry) error {
 	w.Count++
 	switch {
 	case e.Kind == EntryAlone:
-		w.Generation = max(w.Generation, h.Generation)
+		l.outdate(&w, h.Generation, e.At)
 	case bound: // everything before this generation is over, fenced or not
 		w.Bound, w.Generation = h.Generation, max(w.Generation, h.Generation-1)
 	}
@@ -277,7 +282,7 @@ func (l *Ledger) failOver(e Entry) error {
 		w.Count++
 		ev.Outcome, ev.Text = AuditFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Pair, f.To, f.Detail)
 		if !f.Void && !f.Swapped { // a failed promotion may have got half-way
-			w.Generation = max(w.Generation, f.Generation)
+			l.outdate(&w, f.Generation, e.At)
 		}
 		if f.Phase == FailoverDone {
 			w.Host = f.To
@@ -351,6 +356,8 @@ type FailoverRequest struct {
 	// Force carries the failover out when it is safe, but something speaks against it: failover.mode is
 	// off, failover.promote_after has not passed yet, or the guest would lose work.
 	Force bool `json:"force,omitempty"`
+	// Outdated allows an outdated replica of a mirrored guest, if there is no current one.
+	Outdated bool `json:"outdated,omitempty"`
 	// Drill fails over a pair whose primary is serving. The primary is halted first.
 	Drill bool `json:"drill,omitempty"`
 	// Switch makes the two halves trade places while the guest keeps running: for a mirrored guest, only
@@ -373,6 +380,10 @@ type FailoverView struct {
 	// Look is what a person should check first, because the primary is probably down, but not certainly.
 	// Empty: it is certain.
 	Look string `json:"look,omitempty"`
+	// Changes is what a failover would change or lose, such as that it starts a guest that was shut off; left out: nothing.
+	Changes string `json:"changes,omitempty"`
+	// The last resort of a mirrored guest that has no current replica; left out: there is none.
+	Outdated *OutdatedReplica `json:"outdated,omitempty"`
 	// Alive says that its primary is serving.
 	Alive bool `json:"alive,omitempty"`
 	// Trouble is why the guest of a failover that is under way does not start. The leader goes on trying.

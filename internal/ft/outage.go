@@ -133,7 +133,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			other = !too || to != at
 		}
 		switch {
-		case !other || !p.Protection.takesOver():
+		case !other || !p.Protection.takesOver() || p.Protection != nil && p.Protection.Unready != "":
 			o.Down++
 		case p.Mechanism == MechanismMirror:
 			if wait := waits[p.Primary.Host]; o.StartAgain == 0 || wait < o.StartAgainS {

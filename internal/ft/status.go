@@ -247,6 +247,26 @@ func (l *PairLine) Exposed() bool {
 		!slices.Contains([]Protection{ProtectionUnknown, ProtectionProtected, ProtectionMoving}, l.Protection.State)
 }
 
+// Why returns the reason for a pair's status. For a COLO pair it also says how it is protected, if that is not as it
+// should be.
+func (l *PairLine) Why() string {
+	x := l.Protection
+	if x == nil || x.State == ProtectionProtected {
+		return l.Reason
+	}
+	text := x.State.String()
+	if x.Reason != "" {
+		text += ": " + x.Reason
+	}
+	if !x.Since.IsZero() {
+		text += ", since " + x.Since.Format("15:04:05")
+	}
+	if l.Reason != "" && l.Status != PairUnprotected {
+		text = l.Reason + "; " + text
+	}
+	return text
+}
+
 // PairProtection is how well a COLO pair is protected, as reported by the primary's host.
 type PairProtection struct {
 	// `protected` and `moving`: either half may fail. In all other states, losing the primary may end the
@@ -254,6 +274,8 @@ type PairProtection struct {
 	State  Protection `json:"state"`
 	Reason string     `json:"reason,omitempty"` // the reason, in a sentence
 	Since  time.Time  `json:"since,omitzero"`   // when this state began, by the clock of the leader; left out: not known
+	// Why the guest could not serve on the host of its secondary now; left out: it could.
+	Unready string `json:"unready,omitempty"`
 	// Number of the pair's secondary, from 1. Each new one gets the next number.
 	Generation int `json:"generation,omitempty"`
 	// An operator has suspended the mirroring, such as for a backup; left out: nobody has, or it is over.
@@ -299,6 +321,8 @@ const (
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries
 	AlarmFailover   = "failover"   // a COLO pair can be failed over, or is being failed over
+	// AlarmLink reports a protected guest on a bridge or interface that has no link.
+	AlarmLink = "link"
 	// AlarmCertificate reports certificates that expire soon.
 	AlarmCertificate = "certificate"
 	// AlarmHosts reports more hosts than are supported.

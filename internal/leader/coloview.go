@@ -31,6 +31,29 @@ func (s reportedHalf) complete() bool {
 	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && !m.COLO.Fenced
 }
 
+// atRest reports whether a half is a current replica whose process has ended, such as with its host. It has every write that
+// the guest has flushed. One that was made for another primary than the ledger's is left from before a failover.
+func (s reportedHalf) atRest(w ft.ServeRecord) bool {
+	if s.guest.State != ft.GuestShutOff || !s.complete() || s.generation() <= w.Generation {
+		return false
+	}
+	return w.Host == "" || w.Host == s.guest.Pair.COLO.Peer.Host
+}
+
+// apart returns how long a replica has been disconnected from its guest, as far as its host knows.
+func (s reportedHalf) apart() time.Duration {
+	if s.guest.COLO == nil {
+		return 0
+	}
+	return s.guest.COLO.Apart
+}
+
+// inSyncWith reports whether a primary says that it writes to a complete replica on a host.
+func (s reportedHalf) inSyncWith(at ft.HostID) bool {
+	m, h := s.guest.Pair.COLO, s.guest.COLO
+	return m != nil && m.Peer.Host == at && m.State == ft.ProtectionProtected && h != nil && h.Mode == "primary"
+}
+
 // coloMaker builds a COLO pair from its halves.
 type coloMaker struct {
 	in     Inputs
@@ -89,7 +112,7 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 	if primary != nil && p.Secondary == nil && p.Mechanism == ft.MechanismMirror && primary.guest.Pair.COLO != nil {
 		p.Former = primary.guest.Pair.COLO.Peer.Host
 	}
-	colo.Protection = c.protection(p, primary, secondary)
+	colo.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
 	if primary != nil && primary.guest.Pair.COLO != nil {
 		m := primary.guest.Pair.COLO
 		colo.Protection.RestartAfter, colo.Protection.Shared = m.DiskGiB > 0, len(m.Shared) > 0 && m.Copied() == 0
@@ -108,13 +131,14 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 		colo.Protection.Reason = fmt.Sprintf("its guest is shut off on %s", at)
 	} else if at := c.deletedOn(secondary); primary == nil && at != "" {
 		colo.Protection.Reason, colo.DeletedOn = fmt.Sprintf("its guest was deleted on %s", at), at
-		if h := secondary.guest.COLO; h != nil && h.Mode == "secondary" { // it is complete
+		if h := secondary.guest.COLO; h != nil && h.Mode == "secondary" || secondary.atRest(c.record) { // it is complete
 			colo.Protection.Reason += fmt.Sprintf(": ftctl failover %s --force starts it from its copy on %s", c.name, secondary.host.Host)
 		}
 	} else if primary == nil && secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMark) != "" {
 		colo.Protection.Reason, colo.Unmarked = "its guest has lost ftagent's metadata: ftctl protect "+c.name+" writes them again", true
 	}
-	return p, colo, c.leftOver(stale, all, secondary, suspension(primary) != nil || colo.Resume || colo.Unmarked)
+	alarms := c.leftOver(stale, all, secondary, suspension(primary) != nil || colo.Resume || colo.Unmarked)
+	return p, colo, append(alarms, c.noLink(primary, secondary)...)
 }
 
 // unmarked returns the pair's guest if it is to be protected and has lost its metadata, or nil.
@@ -207,9 +231,11 @@ func (c coloMaker) primaries(all []reportedHalf) (primaries, stale []reportedHal
 // secondary protects the pair or could do so.
 func (c coloMaker) secondary(all []reportedHalf, primary *reportedHalf) *reportedHalf {
 	var best *reportedHalf
+	down := primary == nil || primary.host.State != ft.StateAlive // else the guest leaves a replica that has no process
 	for i := range all {
 		s := &all[i]
-		if s.guest.Pair.Role != ft.RoleSecondary || !s.guest.State.Active() || s.guest.State == ft.GuestIncoming || s.fenced() ||
+		there := s.guest.State.Active() || down && s.atRest(c.record)
+		if s.guest.Pair.Role != ft.RoleSecondary || !there || s.guest.State == ft.GuestIncoming || s.fenced() ||
 			s.generation() <= c.record.Generation && s.generation() > 0 {
 			continue
 		}
@@ -252,7 +278,8 @@ func (c coloMaker) named(primary reportedHalf) *ft.Half {
 	}
 	inCOLO := h != nil && (h.Protection == ft.ProtectionProtected || h.Protection == ft.ProtectionMoving || h.Protection == ft.ProtectionDegraded)
 	known := slices.ContainsFunc(c.hosts, func(o ft.HostView) bool { return o.Host == m.Peer.Host })
-	if !inCOLO && c.move == nil || !known {
+	resyncs := primary.guest.Pair.Mechanism == ft.MechanismMirror && (m.State == ft.ProtectionSeeding || m.State == ft.ProtectionUnprotected)
+	if !inCOLO && c.move == nil || !known || resyncs {
 		return nil
 	}
 	return &ft.Half{Domain: primary.guest.Name, Host: m.Peer.Host, UUID: primary.guest.UUID}
@@ -263,6 +290,9 @@ func (c coloMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	switch {
 	case primary == nil:
 		out.Reason = "its primary is seen on no host"
+		if n := c.record.Guest; n.Stopped.Wanted() && n.Host == c.record.Host {
+			out.Reason = fmt.Sprintf("its guest was %s on %s", n.Stopped, n.Host)
+		}
 		if secondary != nil {
 			out.Generation = secondary.generation()
 		}

@@ -176,6 +176,8 @@ func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 // of a switch know whether the guest has moved, so the ledger decides nothing about its halves.
 func (d *decision) endFailover(f ft.Failover, phase ft.FailoverPhase, detail string) {
 	f.Phase, f.Detail, f.Void = phase, detail, phase == ft.FailoverFailed && (f.Switch || f.Planned && !d.maybeAsked(f))
+	// An outdated replica whose host has refused must not cost the guest a current one, whose host may come back.
+	f.Void = f.Void || f.Outdated > 0 && phase == ft.FailoverFailed && d.state.Refused[f.Pair].refuses(f)
 	f.Swapped = f.Switch && phase == ft.FailoverDone
 	d.propose(ft.Entry{Kind: ft.EntryFailoverResult, Failover: &f})
 }
@@ -265,6 +267,6 @@ func (d *decision) lostFor(h ft.HostID) bool {
 
 func (d *decision) request(f ft.Failover, at ft.HostID) *HalfRequest {
 	return &HalfRequest{At: at, Count: f.Count, Request: ft.COLORequest{
-		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation,
+		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation, Outdated: f.Outdated,
 	}}
 }

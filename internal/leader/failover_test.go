@@ -307,7 +307,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 	w = webWorld(t, FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
-	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "that on host-b has stopped since then, and may lack writes") {
+	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "has everything that it wrote until the copy's process ended") {
 		t.Errorf("deleted, and its copy has stopped: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto)

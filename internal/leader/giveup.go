@@ -20,8 +20,8 @@ type PromotionFailed struct {
 
 // givesUp reports whether no promotion may be requested, because the failover is being given up: the guest does not
 // start on its new host, and the old one is back and could continue with it. As long as the old host is lost, the leader
-// goes on trying, because nothing else could serve. It does not if the new host was lost, and is back with a copy that it has not
-// started: the copy's process has ended, so its images may lack the last writes.
+// goes on trying, because nothing else could serve. The old host is also preferred to a new one that was lost, and is back with a
+// replica that it has not started: that lacks what the guest had not flushed.
 //
 // No promotion is requested either while another host reports the guest as active.
 //
@@ -34,7 +34,7 @@ func (d *decision) givesUp(to, from *ft.HostView, f ft.Failover) bool {
 	case at != "" && hasNotStarted(to, f.UUID):
 		why = fmt.Sprintf("the guest runs on %s", at)
 	case f.Planned || f.Switch:
-	case d.state.Promoted[f.Pair].Lost && isUnused(to, f.UUID):
+	case d.state.Promoted[f.Pair].Lost && isUnused(to, f.UUID) && isBack(from, f.UUID):
 		why = fmt.Sprintf("%s was lost before it had started the guest", f.To)
 	case failed.Count == f.Count && failed.Times >= failuresMax && isDown(to, f.UUID) && isBack(from, f.UUID):
 		why = fmt.Sprintf("%s could not start it (%s), and %s is back", f.To, failed.Detail, f.From)

@@ -13,7 +13,7 @@ func (d *decision) mayHaveWritten(f ft.Failover) bool {
 }
 
 // awaitHeir keeps a failover open until its lost host is back, and tells the operators why. Nothing is requested from that host
-// before it has reported: if it was restarted, its copy may lack the last writes.
+// before it has reported: if it was restarted, the guest's old host may be the better one.
 func (d *decision) awaitHeir(f ft.Failover) {
 	asked := d.state.Promoted[f.Pair]
 	asked.Lost = true

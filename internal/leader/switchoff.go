@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -162,7 +163,7 @@ func (d *decision) atStake(which func(ft.HostID) bool) []lostHost {
 	for _, c := range d.view.COLO {
 		j := evidence{now: d.now, s: d.state, v: d.view, record: d.state.Ledger.ServeRecord(c.Pair), pair: c.Pair}
 		j.look(d.halves(c.Pair))
-		if h := of(j.primaryHost); h != nil && j.secondary != nil && !j.bound() && j.notNow() == "" && j.behind() == "" {
+		if h := of(j.primaryHost); h != nil && j.secondary != nil && !j.bound() && cmp.Or(j.notNow(), j.behind(), j.stopped()) == "" {
 			h.guests = append(h.guests, c.Pair)
 		}
 	}

@@ -25,6 +25,8 @@ type Verdict struct {
 	// Confirm says that an operator must confirm it even in the automatic mode: a mirrored guest would run twice if its
 	// host is not down after all. It is no longer set once the host is known to be off.
 	Confirm bool
+	// Changes is what the failover changes or loses, which an operator is told before. Empty: nothing.
+	Changes string
 	// Alive says that the primary is serving, as far as is known, so nobody needs to be told.
 	Alive bool
 	// Ended says that the primary has ended on a host that is alive. It is set in State.Offers.
@@ -83,7 +85,8 @@ func (j *evidence) look(halves []reportedHalf) {
 		case g.Pair.Role == ft.RoleSecondary:
 			j.others = append(j.others, s)
 			whole := g.State.Active() && g.State != ft.GuestIncoming && g.COLO != nil && g.COLO.Mode == "secondary" && !s.fenced()
-			if whole && s.generation() > j.record.Generation && (j.secondary == nil || j.newerThan(s, *j.secondary)) {
+			current := whole && s.generation() > j.record.Generation || s.atRest(j.record)
+			if current && (j.secondary == nil || j.newerThan(s, *j.secondary)) {
 				j.secondary = &s
 			}
 		}
@@ -93,15 +96,24 @@ func (j *evidence) look(halves []reportedHalf) {
 		j.primaryHost = j.primary.host.Host
 	case j.secondary != nil && j.secondary.guest.Pair.COLO != nil:
 		j.primaryHost = j.secondary.guest.Pair.COLO.Peer.Host
+	default:
+		j.primaryHost = j.record.Host
 	}
 }
 
 // newerThan reports whether a secondary has more of the guest's state than another one. After a failover in the middle of a move, a copy
-// with a higher generation may be left that was not written to since.
+// with a higher generation may be left that was not written to since. Of two replicas that have the same, one that is ready comes first.
 func (j *evidence) newerThan(a, b reportedHalf) bool {
 	if a.guest.Pair.Mechanism == ft.MechanismMirror && a.host.State == ft.StateAlive && b.host.State == ft.StateAlive {
-		if later := b.guest.COLO.Apart - a.guest.COLO.Apart; later.Abs() > j.s.Settings.Failover.fenceAfter() {
+		runs := a.guest.State.Active()
+		if runs != b.guest.State.Active() {
+			return runs // of the other, nobody knows since when it was not written to
+		}
+		if later := b.apart() - a.apart(); later.Abs() > j.s.Settings.Failover.fenceAfter() {
 			return later > 0
+		}
+		if a.ready() != b.ready() {
+			return a.ready()
 		}
 	}
 	return cmp.Or(cmp.Compare(a.generation(), b.generation()), cmp.Compare(b.host.State, a.host.State)) > 0
@@ -119,17 +131,18 @@ func (j *evidence) judge() (p Verdict) {
 		return p
 	}
 	sec := j.secondary
-	p.Failover = ft.Failover{
-		Pair: j.pair, Domain: sec.guest.Name, UUID: sec.guest.UUID, From: j.primaryHost, To: sec.host.Host,
-		Generation: sec.generation(), Count: j.record.Count, Shared: onSharedStorage(&sec.guest),
-		Copied: j.mirror() && sec.guest.Pair.COLO.Copied() > 0,
-	}
+	p.Failover, p.Changes = j.failover(), j.stopped()
 	p.Unsafe = cmp.Or(j.notNow(), j.serving(running))
 	if p.Unsafe == "" && !j.bound() && j.lost() {
 		p.Unsafe, p.Insist, p.Wait = j.tooEarly()
 	}
 	if p.Deleted = j.deleted(); p.Deleted {
-		what := fmt.Sprintf("was deleted on %s; its copy on %s has everything that it wrote until %v ago", j.primaryHost, sec.host.Host, sec.guest.COLO.Apart.Round(time.Second))
+		what := fmt.Sprintf("was deleted on %s; its copy on %s has everything that it wrote until ", j.primaryHost, sec.host.Host)
+		if sec.guest.State.Active() {
+			what += fmt.Sprintf("%v ago", sec.apart().Round(time.Second))
+		} else {
+			what += "the copy's process ended"
+		}
 		p.Insist, p.Look = "it "+what, j.pair+" "+what
 	}
 	if wait := j.s.switchingOff(j.now, j.primaryHost); p.Unsafe == "" && p.Insist == "" && !j.bound() && wait > 0 {
@@ -139,11 +152,29 @@ func (j *evidence) judge() (p Verdict) {
 		p.Look = j.uncertain()
 		p.Confirm = p.Look != "" && j.mirror()
 	}
-	if late := cmp.Or(j.behind(), j.onShared()); p.Insist == "" && !j.bound() {
+	if late := joined(j.behind(), j.onShared()); p.Insist == "" && !j.bound() {
 		p.Insist = late
 	}
-	p.Insist = cmp.Or(p.Insist, j.unknown())
+	p.Insist = joined(joined(p.Changes, p.Insist), j.unknown())
 	return p
+}
+
+// joined lists two reasons, either of which may be empty.
+func joined(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "; " + b
+}
+
+// failover returns the failover to the secondary.
+func (j *evidence) failover() ft.Failover {
+	sec := j.secondary
+	return ft.Failover{
+		Pair: j.pair, Domain: sec.guest.Name, UUID: sec.guest.UUID, From: j.primaryHost, To: sec.host.Host,
+		Generation: sec.generation(), Count: j.record.Count, Shared: onSharedStorage(&sec.guest),
+		Copied: j.mirror() && sec.guest.Pair.COLO.Copied() > 0,
+	}
 }
 
 // unknown returns why the guest may still run although its host is dead, or unknown to the membership. An agent that was
@@ -157,7 +188,7 @@ func (j *evidence) unknown() string {
 	if j.primaryHost == "" || j.v.Host(j.primaryHost) != nil || known.Forgot(j.primaryHost) || known.Fence(j.primaryHost) != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s has not been heard for a day: its agent may only have been stopped, and the guest may still run there", j.primaryHost)
+	return fmt.Sprintf("%s has not been heard for a day, or since the other agents started: its agent may only have been stopped, and the guest may still run there", j.primaryHost)
 }
 
 // mirror reports whether the pair is a mirrored one.
@@ -170,7 +201,13 @@ func (j *evidence) behind() string {
 	if !j.mirror() {
 		return j.newer()
 	}
-	apart := j.secondary.guest.COLO.Apart
+	if !j.secondary.guest.State.Active() {
+		return j.unwatched()
+	}
+	if stop, _ := j.stop(); stop.Wanted() && stop != ft.StopPaused && stop != ft.StopSuspended {
+		return "" // the connection ended with the guest
+	}
+	apart := j.secondary.apart()
 	silence, heard := j.unheard()
 	if m := j.secondary.guest.Pair.COLO; m != nil && m.Copied() == 0 || apart <= silence+j.s.Settings.Failover.fenceAfter() {
 		return ""
@@ -181,6 +218,20 @@ func (j *evidence) behind() string {
 	}
 	return fmt.Sprintf("the copy on %s was disconnected %v ago, and %s: everything written in between would be lost",
 		j.secondary.host.Host, apart.Round(time.Second), last)
+}
+
+// unwatched returns why a replica whose process has ended may lack writes, or "". A guest whose agent is dead continues without
+// its replica after a while, and does not tell the ledger. Only a watchdog prevents that.
+func (j *evidence) unwatched() string {
+	sec, hv := j.secondary, j.v.Host(j.primaryHost)
+	at := sec.host.Host
+	if j.record.Count == 0 {
+		return fmt.Sprintf("the process of the replica on %s has ended, and the ledger has no record of the pair: the replica may be old", at)
+	}
+	if j.primary != nil && j.primary.generation() == sec.generation() && hv.ResetAfter > 0 && j.primary.inSyncWith(at) {
+		return ""
+	}
+	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, j.primaryHost)
 }
 
 // unheard returns how long the primary's host has certainly been silent, and whether this leader has ever heard it. One that
@@ -215,6 +266,9 @@ func (j *evidence) notNow() string {
 	}
 	if at := j.elsewhere(); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
+	}
+	if sec.guest.COLO == nil || !sec.guest.State.Active() || sec.fenced() { // nothing that the guest writes can arrive there
+		return ""
 	}
 	switch h := sec.guest.COLO; h.Protection {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
@@ -356,6 +410,8 @@ func (j *evidence) whyNone() string {
 			return fmt.Sprintf("that on %s is over, because the primary continued alone", o.host.Host)
 		case o.guest.State == ft.GuestIncoming:
 			return fmt.Sprintf("that on %s still waits for it", o.host.Host)
+		case o.guest.Pair.Mechanism == ft.MechanismMirror && !o.guest.Pair.WasComplete():
+			return fmt.Sprintf("that on %s is not complete", o.host.Host)
 		case !o.guest.State.Active():
 			return fmt.Sprintf("that on %s has stopped since then, and may lack writes", o.host.Host)
 		}

@@ -217,7 +217,7 @@ func look(ctx context.Context, o Options, lose string) (v view) {
 	}
 	v.Pairs = slices.Clone(s.Pairs)
 	slices.SortStableFunc(v.Pairs, func(a, b ft.PairLine) int {
-		return cmp.Or(cmp.Compare(rank(a.Status), rank(b.Status)), ft.CompareNatural(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), ft.CompareNatural(a.Name, b.Name))
 	})
 	if v.MorePairs = len(v.Pairs) - pairsShown; v.MorePairs > 0 {
 		v.Pairs = v.Pairs[:pairsShown]
@@ -230,8 +230,8 @@ func look(ctx context.Context, o Options, lose string) (v view) {
 	return v
 }
 
-func rank(s ft.PairStatus) int {
-	if s == ft.PairCompliant {
+func rank(p *ft.PairLine) int {
+	if p.Status == ft.PairCompliant && !p.Exposed() {
 		return 1
 	}
 	return 0
@@ -243,7 +243,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
 		one, two := fmt.Sprintf("p%d", i), fmt.Sprintf("s%d", i)
-		bad := p.Status != ft.PairCompliant
+		bad := rank(p) == 0
 		if p.Primary != nil {
 			at[p.Primary.Host] = append(at[p.Primary.Host], half{one, two, p.Name, "primary", bad})
 		}

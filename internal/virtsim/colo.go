@@ -251,13 +251,14 @@ func (c COLO) Promote(_ context.Context, r ft.COLORequest) error {
 	switch {
 	case g == nil:
 		return &ft.Refusal{Code: ft.RefusedNotHere, Detail: "no such secondary"}
+	case r.Outdated == g.Pair.COLO.Generation && g.Pair.WasComplete():
 	case g.Pair.COLO.Fenced || g.Pair.COLO.Generation != r.Generation:
 		return &ft.Refusal{Code: ft.RefusedFenced, Detail: "it is fenced"}
 	case g.colo.mode != "secondary":
 		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: "it was never in COLO"}
 	}
 	mark, m := *g.Pair, *g.Pair.COLO
-	m.State, m.Peer = ft.ProtectionUnprotected, ft.COLOPeer{}
+	m.State, m.Peer, m.Generation, m.Fenced = ft.ProtectionUnprotected, ft.COLOPeer{}, r.Generation, false
 	mark.Role, mark.COLO = ft.RolePrimary, &m
 	g.Pair, g.State, g.colo.mode = &mark, ft.GuestShutOff, "none"
 	return c.h.startPromoted(g)

@@ -1,0 +1,46 @@
+package agent
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+)
+
+// counting is a host that counts how often its guest is paused or resumed.
+type counting struct {
+	connected
+	halts, resumes int
+}
+
+func (h *counting) Halt(context.Context, string) error { h.halts++; return nil }
+func (h *counting) GoOn(context.Context, string) error { h.resumes++; return nil }
+
+// A guest that has suspended itself stays so when the leader is lost and comes back. It is paused if it wakes up meanwhile.
+func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
+	for _, wakes := range []bool{false, true} {
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
+			Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"},
+		}}
+		h := &counting{}
+		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &mark}, true
+		g := &guard{
+			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
+			ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) { return ft.COLOAnswer{May: ft.COLOServe}, nil },
+		}
+		g.look(t.Context())
+		want := 0
+		if wakes {
+			h.guest.State, h.guest.Stopped, want = ft.GuestRunning, ft.StopNone, 1
+		}
+		g.look(t.Context())
+		g.heard(time.Now())
+		g.look(t.Context())
+		if h.halts != want || h.resumes != want || g.isHalted("u-1") {
+			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; halted: %v", wakes, h.halts, h.resumes, want, g.isHalted("u-1"))
+		}
+	}
+}

@@ -1,0 +1,63 @@
+package ft
+
+import (
+	"slices"
+	"time"
+)
+
+// Outdating records when the ledger outdated some generations of a pair's secondaries.
+type Outdating struct {
+	After int       `json:"after"` // the generations above this one
+	UpTo  int       `json:"up_to"` // and up to this one
+	At    time.Time `json:"at"`    // when, by the clock of the leader
+}
+
+// outdatingsMax is how many outdatings a record keeps. Older replicas have usually been replaced.
+const outdatingsMax = 4
+
+// OutdatedAt returns when the ledger outdated a generation; zero: it has not, or that is not known.
+func (w ServeRecord) OutdatedAt(generation int) time.Time {
+	for _, o := range w.Outdated {
+		if o.After < generation && generation <= o.UpTo {
+			return o.At
+		}
+	}
+	return time.Time{}
+}
+
+// outdate rules out the secondaries of a record up to a generation. A record that an entry has just made does not know since
+// when they lack writes.
+func (l *Ledger) outdate(w *ServeRecord, generation int, at time.Time) {
+	if generation <= w.Generation {
+		return
+	}
+	if l.Version >= LedgerNewest && !w.Replicated && w.Count > 1 {
+		w.Outdated = last(append(slices.Clip(w.Outdated), Outdating{After: w.Generation, UpTo: generation, At: at}), outdatingsMax)
+	}
+	w.Generation = generation
+}
+
+// OutdatedReplica is a replica that lacks writes, from which a mirrored guest can be started as the last resort.
+type OutdatedReplica struct {
+	Host HostID `json:"host"` // its host
+	// It lacks what the guest has written since this time at the latest, by the clock of the leader; left out: not known.
+	Since  time.Time `json:"since,omitzero"`
+	Loses  string    `json:"loses"`            // what is lost by starting it, in a sentence
+	Unsafe string    `json:"unsafe,omitempty"` // why it must not be started now
+	Insist string    `json:"insist,omitempty"` // why it needs --force, too
+}
+
+// WasComplete reports whether the metadata are those of a mirrored guest's disks that had all of its writes at some time, and were
+// not touched by a resync since: a replica that was declared complete, or what a primary has left behind.
+func (m *PairMark) WasComplete() bool {
+	if m == nil || m.Mechanism != MechanismMirror || m.COLO == nil {
+		return false
+	}
+	return m.WasPrimary() || m.COLO.State == ProtectionProtected
+}
+
+// WasPrimary reports whether a half has its owner's definition and the disks on which the guest itself has run. An agent marks
+// such a half as a fenced secondary without protection when it learns of a failover.
+func (m *PairMark) WasPrimary() bool {
+	return m.Role == RolePrimary || m.COLO.Fenced && m.COLO.State == ProtectionUnprotected
+}

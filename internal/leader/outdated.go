@@ -1,0 +1,89 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// unseenGenerations is more than the generations that hosts which are not heard may have made.
+const unseenGenerations = 100
+
+// JudgeOutdated returns the outdated replica from which an operator could start a mirrored guest, and the failover that does
+// so. It returns nil if there is none, or if a host that is not dead has a current one.
+//
+// The ledger refuses a failover to an outdated generation, and voters with older agents must decide alike. So the failover has a
+// new generation, which outdates everything else that is left of the guest.
+func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.OutdatedReplica, ft.Failover) {
+	halves := halvesOf(v, pair)
+	j := evidence{now: now, s: s, v: v, record: s.Ledger.ServeRecord(pair), pair: pair}
+	j.look(halves)
+	if j.secondary != nil && j.secondary.host.State != ft.StateDead {
+		return nil, ft.Failover{}
+	}
+	if j.secondary = j.newestOutdated(halves); j.secondary == nil {
+		return nil, ft.Failover{}
+	}
+	f := j.failover()
+	f.Outdated, f.Generation = f.Generation, max(j.record.Generation, j.record.Served, j.record.Guest.Generation)
+	for _, h := range halves {
+		f.Generation = max(f.Generation, h.generation())
+	}
+	f.Generation += unseenGenerations
+	is := &ft.OutdatedReplica{Host: f.To, Since: j.record.OutdatedAt(f.Outdated)}
+	is.Loses = j.loses(is.Since)
+	is.Unsafe = cmp.Or(j.serving(j.primary != nil && j.primary.guest.State.Active()), j.notNow())
+	if is.Unsafe == "" && j.lost() {
+		is.Unsafe, is.Insist, _ = j.tooEarly()
+	}
+	is.Insist = cmp.Or(j.mayRunAlone(), is.Insist)
+	return is, f
+}
+
+// newestOutdated returns the outdated replica that lacks the fewest writes, or nil.
+func (j *evidence) newestOutdated(halves []reportedHalf) (best *reportedHalf) {
+	for i, s := range halves {
+		m := s.guest.Pair
+		if !m.WasComplete() || !hasTold(s.host) || s.host.Host == j.primaryHost || s.generation() == 0 {
+			continue
+		}
+		if m.WasPrimary() && s.guest.State.Active() || s.guest.State.Active() && !isReplica(&s.guest) {
+			continue // it must be destroyed first
+		}
+		if m.Role == ft.RolePrimary && !j.record.Stale(s.host.Host, s.generation()) {
+			continue
+		}
+		if best == nil || cmp.Or(cmp.Compare(s.generation(), best.generation()), cmp.Compare(one(s.ready()), one(best.ready()))) > 0 {
+			best = &halves[i]
+		}
+	}
+	return best
+}
+
+// loses says what is lost if the guest starts from an outdated replica.
+func (j *evidence) loses(since time.Time) string {
+	at := j.secondary.host.Host
+	text := fmt.Sprintf("the replica on %s is outdated, and it is not known since when it lacks writes", at)
+	if !since.IsZero() {
+		text = fmt.Sprintf("the replica on %s is outdated: it lacks at least all writes since %s, %v ago", at, j.date(since), j.now.Sub(since).Abs().Round(time.Second))
+	}
+	if onSharedStorage(&j.secondary.guest) {
+		text += "; it opens the guest's disks on shared storage where they were then"
+	}
+	if j.lost() {
+		text += fmt.Sprintf("; if %s comes back, the newer disks there are overwritten when it gets the next replica", j.primaryHost)
+	}
+	return text
+}
+
+// mayRunAlone returns why a guest without a current replica may still run on its lost host, or "". Neither its agent nor a
+// watchdog stops such a guest, so no waiting helps.
+func (j *evidence) mayRunAlone() string {
+	controls, hv := &j.s.Ledger.Controls, j.v.Host(j.primaryHost)
+	if !j.lost() || hv != nil && hv.Off || hv == nil && controls.Fence(j.primaryHost) != nil || controls.Forgot(j.primaryHost) {
+		return ""
+	}
+	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", j.primaryHost, j.primaryHost)
+}

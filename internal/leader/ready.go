@@ -1,0 +1,54 @@
+package leader
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// unready returns why the host of a secondary could not make the guest serve now, or "".
+func (s reportedHalf) unready() string {
+	switch g := s.guest; {
+	case g.Unready != "":
+		return fmt.Sprintf("%s could not start the guest: %s", s.host.Host, g.Unready)
+	case len(g.NoLink) > 0:
+		return fmt.Sprintf("no client would reach the guest on %s: no link on %s", s.host.Host, strings.Join(g.NoLink, ", "))
+	}
+	return ""
+}
+
+func (s reportedHalf) ready() bool { return s.unready() == "" }
+
+// checked returns the protection of a pair, given what its primary's host claims. That host knows only that it writes to the
+// secondary.
+func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHalf) ft.PairProtection {
+	if primary == nil || primary.guest.Pair.COLO == nil {
+		return is
+	}
+	m := primary.guest.Pair.COLO
+	if primary.guest.Pair.Mechanism == ft.MechanismMirror && m.State == ft.ProtectionSeeding && m.Next != "" && primary.host.State == ft.StateAlive {
+		is.State, is.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", m.Next)
+	}
+	if secondary == nil || secondary.ready() {
+		return is
+	}
+	is.Unready = secondary.unready()
+	if is.State == ft.ProtectionProtected || is.State == ft.ProtectionMoving {
+		is.State, is.Reason, is.Since = ft.ProtectionDegraded, is.Unready, time.Time{}
+	}
+	return is
+}
+
+// noLink returns an alarm if a primary runs on a bridge or interface that has no link.
+func (c coloMaker) noLink(primary, secondary *reportedHalf) []ft.Alarm {
+	if primary == nil || primary.host.State != ft.StateAlive || len(primary.guest.NoLink) == 0 {
+		return nil
+	}
+	text := fmt.Sprintf("no client reaches %s on %s: no link on %s; check the cable and the switch", primary.guest.Name, primary.host.Host, strings.Join(primary.guest.NoLink, ", "))
+	if secondary != nil && secondary.ready() {
+		text += fmt.Sprintf(", or move the guest to %s: ftctl switch %s", secondary.host.Host, c.name)
+	}
+	return []ft.Alarm{{Code: ft.AlarmLink, Host: primary.host.Host, Pair: c.name, Text: text}}
+}

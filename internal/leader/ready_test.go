@@ -1,0 +1,74 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+func noLink(g *ft.Guest)    { g.NoLink = []string{"br0"} }
+func runsAlone(g *ft.Guest) { is(ft.ProtectionUnprotected, "none")(g) }
+
+func TestAnUnreadyReplicaDoesNotProtect(t *testing.T) {
+	for want, set := range map[string]func(*ft.Guest){
+		"host-b could not start the guest: its image is gone":       func(g *ft.Guest) { g.Unready = "its image is gone" },
+		"no client would reach the guest on host-b: no link on br0": noLink,
+	} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored, set)
+		w.after(time.Hour)
+		w.want() // and it gets no other replica
+		v := w.view()
+		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
+			t.Errorf("%+v, want it degraded: %s", p, want)
+		}
+		w.replica(set)
+		w.loses()
+		w.want(begins) // there is no choice
+	}
+}
+
+func TestAFailoverPrefersAReadyReplica(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.replica()
+	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary"), noLink)
+	w.loses()
+	w.want(begins)
+	w.coloHalf("host-b", ft.RolePrimary, 3, mirrored, runsAlone)
+	w.want("failover-result web host-e -> host-b done")
+	if w.want("alone"); w.ledger.ServeRecord("web").Generation != 4 {
+		t.Errorf("%+v: want the other replica outdated", w.ledger.ServeRecord("web"))
+	}
+}
+
+func TestAPrimaryWithoutALinkIsAnAlarm(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto, noLink)
+	v := w.view()
+	if len(v.Alarms) != 1 || v.Alarms[0].Code != ft.AlarmLink || !strings.Contains(v.Alarms[0].Text, "no link on br0") {
+		t.Errorf("alarms %+v", v.Alarms)
+	}
+	if p := v.COLOOf("web").Protection; p.State != ft.ProtectionProtected {
+		t.Errorf("%+v: want it protected, so that it can be switched", p)
+	}
+}
+
+func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
+	for _, health := range []func(*ft.Guest){is(ft.ProtectionSeeding, "none"), is(ft.ProtectionProtected, "primary")} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.alone(3)
+		w.primary(runsAlone)
+		w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", To: "host-b", Kind: ft.KindProtect})
+		w.want("intent 1")
+		w.primary(health, seeding, func(g *ft.Guest) { g.Pair.COLO.Next = "host-b" })
+		w.coloHalf("host-b", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, seeding, incoming)
+		v := w.view()
+		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionSeeding || p.Reason != "its replica on host-b is not in sync yet" {
+			t.Errorf("%+v", p)
+		}
+		if s := ft.PairByName(v.Snapshot.Pairs, "web").Secondary; s != nil {
+			t.Errorf("it has the secondary %+v", s)
+		}
+	}
+}

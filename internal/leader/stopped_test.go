@@ -1,0 +1,222 @@
+package leader
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+func stoppedAs(s ft.Stop) func(*ft.Guest) {
+	return func(g *ft.Guest) {
+		if g.State, g.Stopped = ft.GuestPaused, s; s != ft.StopPaused && s != ft.StopSuspended {
+			stopped(g)
+		}
+	}
+}
+
+// A guest that was stopped on purpose stays so when its host dies, also under a leader that has never heard that host.
+func TestAStoppedGuestIsLeftToItsOwner(t *testing.T) {
+	for stop, want := range map[ft.Stop]string{
+		ft.StopNone:      "was shut off on host-e at 00:00:00 (1 Jan), and a failover starts it", // an older agent
+		ft.StopShutOff:   "was shut off on host-e",
+		ft.StopDestroyed: "was destroyed on host-e",
+		ft.StopSaved:     "boots it without what it had in memory",
+		ft.StopPaused:    "was paused on host-e",
+		ft.StopSuspended: "was suspended on host-e",
+	} {
+		for _, anew := range []bool{false, true} {
+			w := mirrorWorld(t, FailoverAuto)
+			w.with.Failover.HasFence = func(ft.HostID) bool { return true }
+			w.primary(stoppedAs(stop))
+			w.want()
+			if anew {
+				w.newLeader()
+			}
+			w.replica()
+			w.loses()
+			w.want("offer web host-e -> host-b intent")
+			w.off(reported)
+			w.want()
+			p := w.verdict()
+			wantText(t, "Unsafe", p.Unsafe, "")
+			wantText(t, "Insist", p.Insist, want)
+			wantText(t, "Changes", p.Changes, want)
+		}
+	}
+}
+
+func TestAGuestThatItsOwnerHasNotStoppedIsFailedOver(t *testing.T) {
+	for name, become := range map[string]func(*world){
+		"it has crashed":          func(w *world) { w.primary(stoppedAs(ft.StopCrashed)) },
+		"its agent has paused it": func(w *world) { w.primary(pausedGuest) },
+		"it was resumed":          func(w *world) { w.primary(stoppedAs(ft.StopPaused)); w.step(); w.primary() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverAuto)
+			become(w)
+			w.want()
+			w.newLeader()
+			w.replica()
+			w.loses()
+			w.want(begins)
+		})
+	}
+}
+
+func TestADestroyedCOLOPrimaryIsNotFailedOver(t *testing.T) {
+	for stop, want := range map[ft.Stop]string{ft.StopDestroyed: "offer web host-e -> host-b intent", ft.StopCrashed: begins, ft.StopNone: begins} {
+		w := webWorld(t, FailoverAuto)
+		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), stoppedAs(stop))
+		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+		w.want()
+		w.after(goneFor)
+		w.want(want)
+	}
+}
+
+func TestAStopIsUrgent(t *testing.T) {
+	report := func(set ...func(*ft.Guest)) ft.Report {
+		w := newWorld(t)
+		w.primary(set...)
+		return ft.Report{Guests: w.hosts["host-e"].guests}
+	}
+	if Urgent(report(), report(pausedGuest)) || !Urgent(report(), report(stopped)) || !Urgent(report(), report(noMark)) {
+		t.Error("want a stop and lost metadata to be urgent, and a halt not")
+	}
+}
+
+// Both hosts have lost power, and only that of the replica is back.
+func TestAReplicaWithoutAProcessCanStart(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.newLeader()
+	w.replica(stopped)
+	w.loses()
+	w.want("offer web host-e -> host-b intent")
+	p := w.verdict()
+	wantText(t, "Unsafe", p.Unsafe, "")
+	wantText(t, "Insist", p.Insist, "the process of the replica on host-b has ended")
+	if s := ft.PairByName(w.pairs(), "web").Secondary; s == nil || s.Host != "host-b" {
+		t.Errorf("the view shows the secondary %+v", s)
+	}
+
+	w = mirrorWorld(t, FailoverAuto) // the watchdog has kept the guest from running on without its agent
+	w.replica(stopped)
+	w.loses()
+	w.want(begins)
+
+	for name, become := range map[string]func(*world){
+		"fenced":          func(w *world) { w.replica(stopped, fencedHalf) },
+		"not complete":    func(w *world) { w.replica(stopped, seeding) },
+		"outdated":        func(w *world) { w.replica(stopped); w.alone(3) },
+		"of another host": func(w *world) { w.replica(stopped, withPeer("host-f")) },
+	} {
+		w := mirrorWorld(t, FailoverAuto)
+		become(w)
+		w.loses()
+		if w.want(); w.verdict().Unsafe == "" {
+			t.Errorf("%s: %+v", name, w.verdict())
+		}
+	}
+}
+
+// The replica's host reboots during the failover. As long as the old host is lost, nothing else can serve.
+func TestAFailoverOutlastsARebootOfItsNewHost(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.replica()
+	w.loses()
+	w.want(begins)
+	w.want("promote web at host-b")
+	w.hosts["host-b"].state, w.hosts["host-b"].silent = ft.StateDead, true
+	w.after(time.Hour)
+	w.want()
+	w.hosts["host-b"].state, w.hosts["host-b"].silent = ft.StateAlive, false
+	w.replica(stopped)
+	w.want("promote web at host-b")
+}
+
+func seeding(g *ft.Guest) { g.Pair.COLO.State = ft.ProtectionSeeding }
+
+func (w *world) alone(generation int) {
+	e := ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
+	e.At = w.now
+	w.commit(e)
+}
+
+func (w *world) outdated() (*ft.OutdatedReplica, ft.Failover) {
+	v := w.view()
+	w.state.Ledger = w.ledger.Clone()
+	return JudgeOutdated(w.now, w.state, &v, "web")
+}
+
+func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
+	oldPrimary := func(g *ft.Guest) { stopped(g); g.Pair.COLO.Fenced, g.Pair.COLO.State = true, ft.ProtectionUnprotected }
+	for _, tt := range []struct {
+		name           string
+		become         func(*world)
+		none           bool
+		unsafe, insist string
+	}{
+		{name: "by the ledger", become: func(w *world) { w.replica() }, insist: "nobody knows that host-e is off"},
+		{name: "fenced", become: func(w *world) { w.replica(stopped, fencedHalf); w.off(reported) }},
+		{name: "the disks of a former primary", become: func(w *world) { w.replica(oldPrimary); w.off(reported) }},
+		{name: "of one that has not heard of its failover", become: func(w *world) {
+			w.coloHalf("host-b", ft.RolePrimary, 3, mirrored, stopped)
+			w.off(reported)
+		}},
+		{name: "under a new leader", become: func(w *world) { w.replica(); w.newLeader() }, unsafe: "the guest may still run there", insist: "nobody knows"},
+		{name: "its host is back", become: func(w *world) { w.replica(); w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false }, unsafe: "its primary runs on host-e"},
+		{name: "it runs elsewhere", become: func(w *world) { w.replica(); w.coloHalf("host-c", ft.RolePrimary, 0, noMark); w.off(reported) }, unsafe: "it runs on host-c"},
+		{name: "its resync was interrupted", become: func(w *world) { w.coloHalf("host-b", ft.RoleSecondary, 4, mirrored, stopped, seeding) }, none: true},
+		{name: "and it was fenced then", become: func(w *world) { w.replica(stopped, seeding, fencedHalf) }, none: true},
+		{name: "there is a current one", become: func(w *world) {
+			w.replica()
+			w.coloHalf("host-c", ft.RoleSecondary, 4, mirrored, withPeer("host-e"))
+		}, none: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverAuto)
+			w.after(time.Minute)
+			w.alone(3)
+			w.loses()
+			tt.become(w)
+			is, f := w.outdated()
+			if is == nil || tt.none {
+				if is != nil || !tt.none {
+					t.Fatalf("%+v, want none: %v", is, tt.none)
+				}
+				return
+			}
+			wantText(t, "Unsafe", is.Unsafe, tt.unsafe)
+			wantText(t, "Insist", is.Insist, tt.insist)
+			wantText(t, "Loses", is.Loses, "lacks at least all writes since 00:01:00 (1 Jan), 40s ago")
+			if said := strings.Join(w.step(), "\n"); strings.Contains(said, "failover") || strings.Contains(said, "offer") {
+				t.Errorf("the leader does it on its own: %s", said)
+			}
+			if tt.unsafe != "" {
+				return
+			}
+			w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+			w.want("promote web at host-b")
+			w.coloHalf("host-b", ft.RolePrimary, f.Generation, mirrored, runsAlone)
+			w.want("failover-result web host-e -> host-b done")
+			if r := w.ledger.ServeRecord("web"); f.Outdated != 3 || !r.Stale("host-e", 9) || r.Stale("host-b", f.Generation) {
+				t.Errorf("%+v, %+v", f, r)
+			}
+		})
+	}
+}
+
+func TestARefusedLastResortOutdatesNothing(t *testing.T) {
+	w := mirrorWorld(t, FailoverConfirm)
+	w.replica(fencedHalf)
+	w.loses()
+	_, f := w.outdated()
+	w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+	w.state.Refused = map[string]PromotionRefused{"web": {Generation: f.Generation, Term: w.term, Count: f.Count, Detail: "too old"}}
+	w.want("failover-result web host-e -> host-b failed")
+	if r := w.ledger.ServeRecord("web"); r.Generation != 0 {
+		t.Errorf("%+v", r)
+	}
+}

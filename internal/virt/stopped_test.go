@@ -1,0 +1,32 @@
+package virt
+
+import (
+	"testing"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+)
+
+func TestWhyAGuestIsStopped(t *testing.T) {
+	for _, tt := range []struct {
+		state  libvirt.DomainState
+		reason int32
+		want   ft.Stop
+	}{
+		{libvirt.DomainRunning, 1, ft.StopNone},
+		{libvirt.DomainPaused, int32(libvirt.DomainPausedUnknown), ft.StopNone},
+		{libvirt.DomainPaused, int32(libvirt.DomainPausedIoerror), ft.StopNone},
+		{libvirt.DomainPaused, int32(libvirt.DomainPausedUser), ft.StopPaused},
+		{libvirt.DomainPmsuspended, 0, ft.StopSuspended},
+		{libvirt.DomainShutoff, int32(libvirt.DomainShutoffUnknown), ft.StopShutOff},
+		{libvirt.DomainShutoff, int32(libvirt.DomainShutoffShutdown), ft.StopShutOff},
+		{libvirt.DomainShutoff, int32(libvirt.DomainShutoffDestroyed), ft.StopDestroyed},
+		{libvirt.DomainShutoff, int32(libvirt.DomainShutoffSaved), ft.StopSaved},
+		{libvirt.DomainShutoff, int32(libvirt.DomainShutoffCrashed), ft.StopCrashed},
+	} {
+		if got := (seen{state: int32(tt.state), reason: tt.reason}).stopped(); got != tt.want {
+			t.Errorf("state %d, reason %d: %q, want %q", tt.state, tt.reason, got, tt.want)
+		}
+	}
+}
