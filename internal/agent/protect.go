@@ -97,7 +97,7 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 	if w.Count > 0 {
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryForget, Target: pair})
 	}
-	if err == nil && before > 0 {
+	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	return before, err

@@ -54,3 +54,22 @@ func TestAPairThatWasUnsetIsNotRestored(t *testing.T) {
 		}
 	})
 }
+
+// The guest's agent asks the leader about it only some seconds after its first replica is in sync. It may be reverted before.
+func TestANewPairIsInTheLedgerAtOnce(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		ask := c.nodes["a"].client
+		c.nodes["f"].Start(ft.Guest{UUID: uuidOf("shop"), Name: "shop", Demand: ft.Resources{CPU: 1, MemoryMiB: 128}})
+		c.within(time.Minute, "shop can be protected", func() error {
+			_, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Kind: ft.MechanismMirror})
+			return err
+		})
+		c.within(10*time.Second, "its record", func() error {
+			v, err := ask.FailoverStatus(t.Context(), "shop")
+			if err == nil && v.Record.Host != "host-f" {
+				err = fmt.Errorf("%+v", v.Record)
+			}
+			return err
+		})
+	})
+}

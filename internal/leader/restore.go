@@ -166,13 +166,17 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
-// protected guest has stopped, runs again, or has lost its metadata.
+// protected guest has stopped, runs again, has a new secondary, or has lost its metadata.
 func Urgent(before, now ft.Report) bool {
-	primaries := func(r ft.Report) map[string]ft.Stop {
-		all := map[string]ft.Stop{}
+	type news struct {
+		stop       ft.Stop
+		generation int
+	}
+	primaries := func(r ft.Report) map[string]news {
+		all := map[string]news{}
 		for _, g := range r.Guests {
 			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
-				all[g.UUID] = g.Stop()
+				all[g.UUID] = news{g.Stop(), reportedHalf{guest: g}.generation()}
 			}
 		}
 		return all
