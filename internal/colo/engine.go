@@ -188,6 +188,8 @@ type orderRun struct {
 	since int
 	// missed is set if an event said that a write to a copy has failed.
 	missed string
+	// failed is the generation of a newer copy for which an event said so.
+	failed int
 	// sources is the COLOMark.Sources of the secondary that this order has made; empty: an earlier agent made it.
 	sources string
 }

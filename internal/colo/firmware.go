@@ -62,6 +62,15 @@ func (p *Primary) KeepVariables(ctx context.Context, l Link) error {
 	})
 }
 
+// VariablesKept fails if a write to the copy of the firmware's variables has failed since KeepVariables.
+func (p *Primary) VariablesKept(ctx context.Context, l Link) error {
+	all, err := p.jobs(ctx)
+	if j := all[l.vars()]; j != nil && j.Status == "concluded" {
+		return refuse(ft.RefusedMigration, "the copy of the firmware's variables has ended: %s", j.Error)
+	}
+	return err
+}
+
 // LeaveVariables stops copying the firmware's variables.
 func (p *Primary) LeaveVariables(ctx context.Context) error {
 	ctx, cancel := within(ctx, variablesWithin)

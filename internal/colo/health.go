@@ -45,6 +45,7 @@ type Health struct {
 	waitedFrom time.Time // since when they may have waited then
 	bad        string    // what is wrong with the copy of the disk
 	badAt      time.Time
+	early      int    // generation of a newer copy that lacks a write: it has joined, and the metadata do not name it yet
 	own        string // why a write to the guest's own disk failed
 	ownAt      time.Time
 	paused     bool   // until nobody can start a copy that lacks a write
@@ -59,10 +60,15 @@ func (v *Health) Marked(m ft.PairMark) {
 	}
 	if v.Mirror = m.Mechanism == ft.MechanismMirror; v.Mirror && v.Generation != m.COLO.Generation {
 		v.bad, v.own = "", ""
+		if v.early != 0 && v.early == m.COLO.Generation {
+			v.bad = missedEarly
+		}
 		v.NoCopy()
 	}
 	v.Role, v.State, v.Generation, v.suspended = m.Role, m.COLO.State, m.COLO.Generation, m.COLO.Suspended
 }
+
+const missedEarly = "a write to the replica has failed at the end of its resync"
 
 // badFor is how long one error report makes a copy's disk count as bad. If the link to a secondary is still bad, the
 // next write reports it again.
@@ -100,6 +106,9 @@ func (v *Health) Event(now time.Time, e ft.QMPEvent) {
 	case "RESET": // a secondary resets before each checkpoint, but QEMU sends no event for that
 		v.anew = v.qemu.Mode == "primary"
 	case "QUORUM_REPORT_BAD":
+		if g := generationOf(data.Node, "nbd"); g > v.Generation {
+			v.early = g
+		}
 		if isCopy(data.Node) && (!v.Mirror || generationOf(data.Node, "nbd") == v.Generation) {
 			v.bad, v.badAt = fmt.Sprintf("writes to the secondary's disk fail (%s): %s", data.Node, data.Error), now
 		} else if v.Role == ft.RolePrimary && !isCopy(data.Node) && data.Type != "read" {
@@ -108,6 +117,9 @@ func (v *Health) Event(now time.Time, e ft.QMPEvent) {
 	case "BLOCK_JOB_ERROR":
 		if v.Mirror && !strings.HasPrefix(data.Device, variablesExport) {
 			return // of a backup, or of a copy that is still being made
+		}
+		if g := generationOf(data.Device, variablesExport); g > v.Generation {
+			v.early = g
 		}
 		v.bad, v.badAt = fmt.Sprintf("the copy of the disk fails (%s of %s)", data.Op, data.Device), now
 	}
@@ -129,6 +141,11 @@ func (v *Health) Poll(now time.Time, st State) {
 	}
 	if st.Mode == "none" {
 		v.exit, v.anew = "", false
+	}
+	if v.early > st.Joined { // it was given up, and the next one may have its number
+		v.early = 0
+	} else if v.early != 0 && v.early == v.Generation && v.bad == "" {
+		v.bad = missedEarly
 	}
 	v.qemu, v.asked = st, now
 }

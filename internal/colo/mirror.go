@@ -219,6 +219,9 @@ func (t *orderRun) replace(ctx context.Context, next target, old *target) error 
 	b, err := t.secondary(ctx, next.generation, ft.ProtectionProtected)
 	place := ft.COLOPlace{}
 	if err == nil {
+		err = t.inSync(ctx, next)
+	}
+	if err == nil {
 		place, err = t.toPeer(ctx, next.host, b, old)
 	}
 	if next.link.Address == "" {
@@ -254,6 +257,17 @@ func (t *orderRun) replace(ctx context.Context, next target, old *target) error 
 		t.log.Warn().Err(err).Msg("the old copy is not fenced: the ledger says that it is over")
 	}
 	t.drop(ctx, old.host, old.generation)
+	return nil
+}
+
+// inSync refuses a new copy that has missed a write since it was complete. The watch notices later ones (Health.early).
+func (t *orderRun) inSync(ctx context.Context, next target) error {
+	if err := t.p.VariablesKept(ctx, next.link); err != nil {
+		return err
+	}
+	if t.drain(); t.failed == next.generation {
+		return refuse(ft.RefusedMigration, "%s on %s", missedEarly, next.host)
+	}
 	return nil
 }
 

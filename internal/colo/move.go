@@ -427,6 +427,7 @@ func (t *orderRun) sees(e ft.QMPEvent) {
 		v := Health{Mirror: true, Role: ft.RolePrimary, Generation: t.mark.COLO.Generation}
 		v.Event(time.Time{}, e)
 		t.missed = cmp.Or(t.missed, v.bad)
+		t.failed = max(t.failed, v.early)
 	}
 }
 

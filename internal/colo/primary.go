@@ -438,7 +438,7 @@ func (p *Primary) Abandon(ctx context.Context, l Link) error {
 func (p *Primary) remove(ctx context.Context, l Link) error {
 	errs := []error{p.endMirror(ctx, l.vars()), p.q.may(ctx, "blockdev-del", args{"node-name": l.vars()})}
 	for n := range l.connections() {
-		errs = append(errs, p.endMirror(ctx, l.job(n)), p.q.may(ctx, "blockdev-del", args{"node-name": l.node(n)}))
+		errs = append(errs, p.endMirror(ctx, l.job(n)), p.dropRound(ctx, l, n), p.q.may(ctx, "blockdev-del", args{"node-name": l.node(n)}))
 	}
 	if l.TLS {
 		errs = append(errs, p.q.may(ctx, "object-del", args{"id": l.id("tls")}))

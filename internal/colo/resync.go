@@ -87,16 +87,41 @@ func (p *Primary) forgetChanges(ctx context.Context, l Link) error {
 	return err
 }
 
-// sendChanges starts to send what has changed since an earlier copy joined.
+// A backup job puts a filter above its source, which copies each old block before it is overwritten, and fails that write if the
+// target fails. So the source is a view of the disk, through which the guest does not write. The job may then read a block that is
+// being written, which is sent again in the next round.
+
+const views = "view"
+
+// view names the view of a disk, and round the bitmaps of a round. That on the view has what the round sends. That on the quorum
+// has what the guest writes meanwhile.
+func (l Link) view(disk int) string { return nth(l.id(views), disk) }
+
+func (l Link) round() string { return l.id("round") }
+
+// sendChanges starts to send what has changed since an earlier copy joined. That stays in its bitmap until endRound.
 func (p *Primary) sendChanges(ctx context.Context, l Link, bandwidth int64) error {
 	limits, err := p.limits(ctx, l, bandwidth)
 	if err != nil {
 		return err
 	}
+	var actions []args
+	for n := range l.Disks {
+		// Without force-share, the job would forbid the guest to write.
+		view := args{"driver": "raw", "node-name": l.view(n), "file": quorumOf(n), "read-only": true, "force-share": true}
+		if err := p.q.do(ctx, "blockdev-add", view); err != nil {
+			return err
+		}
+		actions = append(actions, onBitmap("add", quorumOf(n), l.round()), onBitmap("add", l.view(n), l.round()),
+			merging(l.view(n), l.round(), quorumOf(n), l.Earlier().id(bitmaps)))
+	}
+	if err := p.q.do(ctx, "transaction", args{"actions": actions}); err != nil {
+		return err
+	}
 	for n := range l.Disks {
 		job := args{
-			"device": quorumOf(n), "job-id": l.job(n), "target": l.node(n), "sync": "bitmap", "bitmap": l.Earlier().id(bitmaps),
-			"bitmap-mode": "on-success", "auto-dismiss": false, "on-target-error": "report",
+			"device": l.view(n), "job-id": l.job(n), "target": l.node(n), "sync": "bitmap", "bitmap": l.round(),
+			"bitmap-mode": "never", "auto-dismiss": false, "on-target-error": "report",
 		}
 		if limits[n] > 0 {
 			job["speed"] = limits[n]
@@ -108,20 +133,40 @@ func (p *Primary) sendChanges(ctx context.Context, l Link, bandwidth int64) erro
 	return nil
 }
 
+// onBitmap and merging return actions of a transaction.
+func onBitmap(verb, node, name string) args {
+	return args{"type": "block-dirty-bitmap-" + verb, "data": args{"node": node, "name": name}}
+}
+
+func merging(node, name, from, its string) args {
+	return args{"type": "block-dirty-bitmap-merge", "data": args{"node": node, "target": name, "bitmaps": []args{{"node": from, "name": its}}}}
+}
+
 // Earlier returns the link of the copy that is brought up to date.
 func (l Link) Earlier() Link {
 	l.Generation = l.Since
 	return l
 }
 
-// dismiss removes jobs that have ended.
-func (p *Primary) dismiss(ctx context.Context, l Link) error {
+// endRound follows jobs that have sent everything. What is left to send is what the guest has written meanwhile.
+func (p *Primary) endRound(ctx context.Context, l Link) error {
+	var actions []args
 	for n := range l.Disks {
 		if err := p.q.do(ctx, "job-dismiss", args{"id": l.job(n)}); err != nil {
 			return err
 		}
+		if err := p.q.do(ctx, "blockdev-del", args{"node-name": l.view(n)}); err != nil {
+			return err
+		}
+		quorum, since := quorumOf(n), l.Earlier().id(bitmaps)
+		actions = append(actions, onBitmap("clear", quorum, since), merging(quorum, since, quorum, l.round()), onBitmap("remove", quorum, l.round()))
 	}
-	return nil
+	return p.q.do(ctx, "transaction", args{"actions": actions})
+}
+
+// dropRound removes what a round that has failed has left of a disk, after its job.
+func (p *Primary) dropRound(ctx context.Context, l Link, disk int) error {
+	return errors.Join(p.q.sweep(ctx, l.view(disk)), p.q.may(ctx, "block-dirty-bitmap-remove", args{"node": quorumOf(disk), "name": l.round()}))
 }
 
 // sendLast sends the remaining changes while the guest is paused. A backup job flushes nothing, but stop does, also if the
@@ -137,7 +182,7 @@ func (p *Primary) sendLast(ctx context.Context, l Link) error {
 	if err != nil {
 		return err
 	}
-	if err := p.dismiss(ctx, l); err != nil {
+	if err := p.endRound(ctx, l); err != nil {
 		return err
 	}
 	return p.q.do(ctx, "stop", nil)
@@ -193,7 +238,7 @@ func (p *Primary) CatchUp(ctx context.Context, l *Link, bandwidth int64, wait fu
 			err = wait()
 		}
 		if err == nil {
-			err = p.dismiss(ctx, *l)
+			err = p.endRound(ctx, *l)
 		}
 		if err != nil {
 			return err

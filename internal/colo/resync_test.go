@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qemusim"
 )
 
 // loseCopy ends the copy on x, and makes the guest run alone, as its watch would.
@@ -28,6 +30,42 @@ func (w *world) loseCopy(t *testing.T) {
 
 func (w *world) sends(command string) bool {
 	return slices.ContainsFunc(w.primary().Said, func(s string) bool { return strings.HasPrefix(s, command+" nbd") })
+}
+
+// A new replica that misses a write before the metadata name it is not in sync, whether the order sees that or only the watch.
+func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
+	const lost = `{"node-name":"nbd2","type":"write","error":"No space left on device"}`
+	synctest.Test(t, func(t *testing.T) {
+		w := withReplica(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
+		q := w.primary()
+		q.Before = func(command string) {
+			if command == "cont" && slices.Contains(written(q, 1), 2) {
+				q.Emit("QUORUM_REPORT_BAD", lost)
+			}
+		}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("x", "y"), false); err == nil {
+			t.Error("the order has succeeded")
+		}
+		w.wantMirror(t, "x", 1, "rolled back")
+	})
+	for _, tt := range []struct {
+		name   string
+		joined int // meanwhile
+		lost   bool
+	}{{"it is named", 2, true}, {"it is given up, and made again", 0, false}} {
+		var v Health
+		var at time.Time
+		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionSeeding}}
+		v.Marked(mark)
+		v.Event(at, ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
+		v.Poll(at, State{Mode: "none", Generation: 1, Joined: tt.joined})
+		mark.COLO = &ft.COLOMark{Generation: 2, State: ft.ProtectionProtected}
+		v.Marked(mark)
+		v.Poll(at, State{Mode: "primary", Generation: 2, Joined: 2})
+		if why := v.Lost(at, 0); (why != "") != tt.lost {
+			t.Errorf("%s: the guest must leave it because %q", tt.name, why)
+		}
+	}
 }
 
 // A copy that was disconnected gets only what has changed since, every time. A copy on another host, or of a guest that

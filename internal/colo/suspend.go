@@ -189,10 +189,7 @@ func (p *Primary) NoteAbove(ctx context.Context, disks []ft.COLODisk, l Link) er
 // inherit makes QEMU record the changes of a node, beginning with those that another bitmap has. If QEMU refuses, such
 // as because there is no such bitmap, nothing is recorded, and the disk is copied in full.
 func (p *Primary) inherit(ctx context.Context, node, name, from, its string) error {
-	return p.q.may(ctx, "transaction", args{"actions": []args{
-		{"type": "block-dirty-bitmap-add", "data": args{"node": node, "name": name}},
-		{"type": "block-dirty-bitmap-merge", "data": args{"node": node, "target": name, "bitmaps": []args{{"node": from, "name": its}}}},
-	}})
+	return p.q.may(ctx, "transaction", args{"actions": []args{onBitmap("add", node, name), merging(node, name, from, its)}})
 }
 
 // chain returns a node and its backing nodes.

@@ -143,7 +143,7 @@ func (g graph) top(node string) string {
 			continue
 		}
 		for _, n := range g.Nodes {
-			if n.ID == e.Parent && n.Type == "block-driver" {
+			if n.ID == e.Parent && n.Type == "block-driver" && generationOf(n.Name, views) == 0 {
 				return g.top(n.Name)
 			}
 		}

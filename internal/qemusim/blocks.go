@@ -200,7 +200,7 @@ func (q *QEMU) writer(name string) string {
 		}
 	}
 	for _, id := range sorted(q.Jobs) {
-		if j := q.Jobs[id]; j.target == name && j.Status != "concluded" {
+		if j := q.Jobs[id]; (j.target == name || j.source != "" && j.of == name) && j.Status != "concluded" {
 			return "job " + id
 		}
 	}
@@ -283,7 +283,7 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 // written is how many bytes the guest writes in the meantime.
 const written = 8 << 20
 
-// bitmap adds or removes a dirty bitmap of a node.
+// bitmap adds, clears or removes a dirty bitmap of a node.
 func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 	n, name := q.nodes[str(in, "node")], str(in, "name")
 	if n == nil {
@@ -291,14 +291,16 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 	}
 	_, there := n.bitmaps[name]
 	switch {
-	case command == "block-dirty-bitmap-remove" && !there:
+	case command != "block-dirty-bitmap-add" && !there:
 		return name, fmt.Sprintf("Dirty bitmap '%s' not found", name)
 	case command == "block-dirty-bitmap-remove":
 		delete(n.bitmaps, name)
+	case command == "block-dirty-bitmap-clear":
+		n.bitmaps[name] = 0
 	case there:
 		return name, fmt.Sprintf("Bitmap already exists: %s", name)
 	default:
-		if q.Run == "running" {
+		if q.Run == "running" && strings.HasPrefix(name, "since") {
 			q.wrong("what is on its way to the copy is not noted: the guest runs")
 		}
 		if n.bitmaps == nil {
@@ -361,6 +363,8 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 		case string:
 			if q.nodes[below] == nil {
 				no = missing(below)
+			} else if n.driver == "raw" {
+				n.bytes, n.thread = q.nodes[below].bytes, q.nodes[below].thread
 			}
 			n.edges = append(n.edges, edge{key, below})
 		case map[string]any:

@@ -31,6 +31,16 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 		return no
 	}
 	device := str(in, "device")
+	if command == "blockdev-backup" {
+		if _, there := q.nodes[device].bitmaps[str(in, "bitmap")]; !there {
+			return fmt.Sprintf("Bitmap '%s' could not be found", str(in, "bitmap"))
+		}
+		if q.nodes[device].driver == "quorum" {
+			q.wrong("the guest's writes fail if the target of a backup job does")
+		} else {
+			device = q.Children(device)[0] // of a view
+		}
+	}
 	if (command == "blockdev-mirror" || q.Version[0] < 9) && (q.threads && q.Run == "running" && slices.Contains(q.Drives(), device) || q.nodes[device].thread) {
 		q.crash("a disk is written to in an I/O thread while " + command + " copies it: segmentation fault, or assertion failed")
 		return ""
@@ -38,10 +48,7 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	speed, _ := in["speed"].(float64)
 	j := &Job{Speed: int64(speed), target: target, of: str(in, "device"), begun: q.w.now()}
 	if command == "blockdev-backup" {
-		j.source, j.bitmap, j.stands = str(in, "device"), str(in, "bitmap"), q.Run != "running"
-		if _, there := q.nodes[j.source].bitmaps[j.bitmap]; !there {
-			return fmt.Sprintf("Bitmap '%s' could not be found", j.bitmap)
-		}
+		j.source, j.bitmap, j.stands = device, str(in, "bitmap"), q.Run != "running"
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
@@ -69,8 +76,8 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 	return "ready", 1000
 }
 
-// sent ends a backup. What the guest has written meanwhile remains to be sent. The copy is complete only if the guest
-// was paused.
+// sent ends a backup. What the guest has written meanwhile is in the disk's bitmap of the same name. The copy is complete
+// only if the guest was paused.
 func (q *QEMU) sent(j *Job) {
 	j.Status = "concluded"
 	left := int64(written / 8)
