@@ -37,21 +37,3 @@ func cautions(v ft.FailoverView, look bool) (all []string) {
 	}
 	return all
 }
-
-// failoverDryRun says what a failover would do, or why it would be refused.
-func (a *app) failoverDryRun(ctx context.Context, cl Cluster, r ft.FailoverRequest) error {
-	v, err := cl.FailoverStatus(ctx, r.Pair)
-	if err == nil {
-		err = v.Refusal(r)
-	}
-	if err != nil {
-		return err
-	}
-	return a.print(v, func(p *page) {
-		v := v.For(r)
-		for _, text := range cautions(v, true) {
-			p.linef("%s.", text)
-		}
-		p.linef("%s would be failed over to %s; nothing was done", v.Pair, v.To)
-	})
-}

@@ -20,10 +20,10 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		begins bool
 	}{
 		{args: "web --dry-run", is: off, code: exitRefused, says: starts},
-		{args: "web --dry-run --force", is: off, says: starts + ".\nweb would be failed over to host-b; nothing was done"},
+		{args: "web --dry-run --force", is: off, says: "web would be failed over to host-b\nweb: " + starts},
 		{args: "web --force --yes", is: off, says: starts, begins: true},
 		{args: "web --dry-run --force", is: old, code: exitRefused, says: "ftctl failover web --outdated starts it; " + lacks},
-		{args: "web --dry-run --outdated", is: old, says: lacks + ".\nweb would be failed over to host-c"},
+		{args: "web --dry-run --outdated", is: old, says: "web would be failed over to host-c\nweb: " + lacks},
 		{args: "web --outdated", is: old, says: lacks, begins: true},
 		{args: "--all --outdated", is: old, code: exitUsage, says: "takes one pair"},
 	} {

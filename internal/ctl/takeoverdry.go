@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"fmt"
 
 	"ftagent/internal/ft"
 )
@@ -24,13 +23,14 @@ func (a *app) dryFailover(ctx context.Context, cl Cluster, r ft.FailoverRequest)
 	if err != nil {
 		return err
 	}
-	if why := whyNotOver(v, r); why != "" {
-		return &failure{exitRefused, fmt.Sprintf("%s would not be failed over: %s", r.Pair, why), ""}
+	if err := v.Refusal(r); err != nil {
+		return err
 	}
 	return a.print(v, func(p *page) {
+		v := v.For(r)
 		p.linef("%s would be failed over to %s", r.Pair, v.To)
-		if v.Look != "" {
-			p.parf(4, "%s.", v.Look)
+		for _, text := range cautions(v, true) {
+			p.parf(4, "%s.", text)
 		}
 		p.linef("dry run: nothing was changed")
 	})
