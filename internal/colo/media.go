@@ -41,6 +41,22 @@ func (e *Engine) Medium(ctx context.Context, r ft.MediumRequest) (part ft.Medium
 	return part, err
 }
 
+// mediaNotes names the drives of a guest that may be empty after a takeover.
+func mediaNotes(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (notes []string, err error) {
+	all, err := mediaIn(ctx, hv, uuid, hv.RunningXML)
+	for _, m := range all {
+		if !m.Drive || m.Path == "" {
+			continue
+		}
+		if kind != ft.MechanismMirror {
+			notes = append(notes, fmt.Sprintf("its drive %s will be empty after a failover", m.Target))
+		} else if sum, _ := hv.MediumSum(ctx, m.Path); sum == "" { // one that cannot be read is not copied either
+			notes = append(notes, fmt.Sprintf("its drive %s will be empty on a host that lacks %q: only files of up to %d MiB are copied", m.Target, m.Path, ft.MediumMax>>20))
+		}
+	}
+	return notes, err
+}
+
 // mediaIn returns the media in one of a guest's definitions.
 func mediaIn(ctx context.Context, hv Hypervisor, uuid string, definition func(context.Context, string) (string, error)) ([]ft.Medium, error) {
 	doc, err := definition(ctx, uuid)

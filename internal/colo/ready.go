@@ -83,7 +83,7 @@ func (h *Secondaries) Run(ctx context.Context, changed func()) error {
 		for _, uuid := range h.ready.due(now(ctx)) {
 			was := h.Unready(uuid)
 			if h.check(ctx, uuid); h.Unready(uuid) != was {
-				h.o.Log.Warn().Str("uuid", uuid).Str("unready", h.Unready(uuid)).Msg("the readiness of a replica has changed")
+				h.o.Log.Info().Str("uuid", uuid).Str("unready", h.Unready(uuid)).Msg("the readiness of a replica has changed")
 				changed()
 			}
 		}

@@ -214,6 +214,9 @@ func TestMedia(t *testing.T) {
 				})
 			})
 			onReplicated(t, d, before, func(r replicated) {
+				if notes, err := mediaNotes(r.t.Context(), r.p, guestUUID, ft.MechanismMirror); err != nil || len(notes) > 0 != (test.guest == qemusim.Large) {
+					r.t.Errorf("%q, %v: want a note only for a large medium", notes, err)
+				}
 				if r.order("x", ""); len(r.x.Files) != test.left || r.x.Files[seedImage] != test.there {
 					r.t.Errorf("%d files are left, want %d: the host's own", len(r.x.Files), test.left)
 				}

@@ -38,6 +38,9 @@ func ReadOwned(ctx context.Context, hv Hypervisor, g ft.COLOGuest, kind ft.Mecha
 	if g.Job, err = ownersJob(ctx, hv, NewPrimary(s), g.UUID); err != nil {
 		return g, err
 	}
+	if g.Notes, err = mediaNotes(ctx, hv, g.UUID, kind); err != nil {
+		return g, err
+	}
 	if kind != ft.MechanismMirror || !slices.ContainsFunc(g.Disks, func(k ft.COLODisk) bool { return k.Format == "qcow2" }) {
 		return g, nil
 	}

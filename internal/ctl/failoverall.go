@@ -158,7 +158,7 @@ func (p *failoverAll) lost(ctx context.Context, cl Cluster, target string) ([]ta
 		}
 		t.To, t.Why, t.Look, t.Changes = v.To, whyNotOver(v, p.how), v.Look, v.Changes
 		if v.Protection != nil && t.Why == "" {
-			t.Notes = v.Protection.RestorePoints.LeftOn(t.From)
+			t.Notes = v.Protection.LeftOn(t.From)
 		}
 	})
 	return all, ctx.Err()

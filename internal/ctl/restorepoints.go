@@ -33,9 +33,9 @@ func staysBehind(p ft.PairLine) []string {
 	case p.Protection == nil:
 		return nil
 	case p.Primary == nil: // it is shut off
-		return p.Protection.RestorePoints.LeftOn("its old host")
+		return p.Protection.LeftOn("its old host")
 	}
-	return p.Protection.RestorePoints.LeftOn(p.Primary.Host)
+	return p.Protection.LeftOn(p.Primary.Host)
 }
 
 // noteSwitch says what a guest leaves behind if it is switched now.

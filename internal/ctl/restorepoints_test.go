@@ -13,6 +13,7 @@ func withPoints() *fake {
 	half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: "web"}} }
 	protection := &ft.PairProtection{
 		RestorePoints: ft.NewRestorePoints([]string{"here"}, []string{"monday"}),
+		EmptyDrives:   []string{"hdc"},
 		Left:          map[ft.HostID]*ft.RestorePoints{"host-b": ft.NewRestorePoints([]string{"there"}, []string{"sunday"})},
 	}
 	done := standing(ft.FailoverDone, "")
@@ -24,7 +25,7 @@ func withPoints() *fake {
 		f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
 	}
 	f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-b"}}}
-	f.protecting = ft.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.RestorePoints.LeftOn("host-a")}
+	f.protecting = ft.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.LeftOn("host-a")}
 	f.all = func(ft.ProtectAllRequest) ft.ProtectAll {
 		return ft.ProtectAll{Guests: []ft.Protectable{{Guest: "web", Host: "host-a", To: "host-b"}}}
 	}
@@ -33,7 +34,7 @@ func withPoints() *fake {
 
 // Each command names the snapshots and checkpoints that it leaves behind, before it asks, and in its dry run.
 func TestCommandsNameWhatStaysBehind(t *testing.T) {
-	stay := []string{`web: its snapshots ("here") stay on host-a`, `web: its backup checkpoints ("monday") stay on host-a`}
+	stay := []string{`web: its snapshots ("here") stay on host-a`, `web: its backup checkpoints ("monday") stay on host-a`, "web: its drive hdc will be empty"}
 	removed := []string{`web: its images on host-b are kept, because they have its snapshots ("there")`, `web: its backup checkpoints on host-b ("sunday") are deleted`}
 	emptied := []string{`web: its images on host-a are kept, because they have its snapshots ("here")`, `web: its backup checkpoints on host-a ("monday") are deleted`}
 	for command, want := range map[string][]string{

@@ -99,6 +99,8 @@ type Guest struct {
 	// Disks names the disks of a mirrored guest, such as vda. Only its own host uses them, to see whether
 	// one is not copied.
 	Disks []string `json:"-"`
+	// Loaded names the CD and floppy drives of a mirrored guest, or of its replica, that have a medium.
+	Loaded []string `json:"loaded,omitempty"`
 	// Uplinks are the bridges and devices of its host that a half of a mirrored or COLO pair is connected to. Only its own
 	// host uses them, for NoLink.
 	Uplinks []string `json:"-"`

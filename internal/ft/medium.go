@@ -1,5 +1,7 @@
 package ft
 
+import "fmt"
+
 // MediumMax is the size in bytes up to which a read-only image, such as a cloud image's seed, is copied to the host of a
 // guest's replica.
 const MediumMax = 64 << 20
@@ -38,3 +40,12 @@ const (
 	FileMissing                  // no file has this name
 	FileUnused                   // it exists, and no QEMU has it open
 )
+
+// LeftOn says what a guest leaves on its host when it moves or is failed over, a sentence for each kind.
+func (p *PairProtection) LeftOn(host HostID) []string {
+	notes := p.RestorePoints.LeftOn(host)
+	for _, drive := range p.EmptyDrives {
+		notes = append(notes, fmt.Sprintf("its drive %s will be empty: the medium is too large to be copied, and stays on %s", drive, host))
+	}
+	return notes
+}

@@ -285,6 +285,8 @@ type PairProtection struct {
 	RestartAfter bool `json:"restart_after,omitempty"`
 	// All disks of the guest are on storage that both hosts see, so there is no copy of them.
 	Shared bool `json:"shared,omitempty"`
+	// The CD and floppy drives, such as hdc, that would be empty on the replica's host, which lacks their media; left out: none.
+	EmptyDrives []string `json:"empty_drives,omitempty"`
 	// The snapshots and backup checkpoints on the guest's host, as last reported; left out: none.
 	RestorePoints *RestorePoints `json:"restore_points,omitempty"`
 	// Those that the guest has left on the hosts of its replicas, also of outdated ones, by host; left out: none.

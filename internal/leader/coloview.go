@@ -120,6 +120,7 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 	note := c.record.Guest
 	colo.Resume = note.Restored && note.Protected() && primary != nil && p.Secondary == nil
 	colo.Protection.RestorePoints, colo.Protection.Left = restorePoints(all, primary)
+	colo.Protection.EmptyDrives = emptyDrives(primary, secondary)
 	if s := suspension(primary); s != nil && p.Secondary == nil {
 		if colo.Resume = s.Over(c.in.Now); !colo.Resume {
 			p.Suspended, colo.Protection.Suspended = s.String(), s

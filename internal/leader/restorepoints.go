@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -32,4 +33,17 @@ func restorePoints(all []reportedHalf, primary *reportedHalf) (own *ft.RestorePo
 		}
 	}
 	return own, left
+}
+
+// emptyDrives returns the drives of a guest whose media its secondary lacks.
+func emptyDrives(primary, secondary *reportedHalf) (empty []string) {
+	if primary == nil || secondary == nil {
+		return nil
+	}
+	for _, drive := range primary.guest.Loaded {
+		if !slices.Contains(secondary.guest.Loaded, drive) {
+			empty = append(empty, drive)
+		}
+	}
+	return empty
 }

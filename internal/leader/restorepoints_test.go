@@ -21,3 +21,10 @@ func TestRestorePointsByHost(t *testing.T) {
 		}
 	}
 }
+
+func TestEmptyDrives(t *testing.T) {
+	half := func(loaded ...string) *reportedHalf { return &reportedHalf{guest: ft.Guest{Loaded: loaded}} }
+	if got := emptyDrives(half("hdc", "hdd"), half("hdd")); len(got) != 1 || got[0] != "hdc" {
+		t.Errorf("%v, want hdc", got)
+	}
+}

@@ -44,6 +44,7 @@ type domain struct {
 	groupErr   error
 	sources    string // see sourcesOf
 	uplinks    []string
+	loaded     []string // the drives that have a medium
 }
 
 // disk is a writable disk, but not a cdrom or floppy.
@@ -91,6 +92,9 @@ func parseDomain(doc string) (domain, error) {
 	for i := range x.Devices.Disks {
 		if k, ok := readDisk(&x.Devices.Disks[i]); ok {
 			d.disks = append(d.disks, k)
+		}
+		if k := &x.Devices.Disks[i]; isDrive(k) && k.Target != nil && strings.Join(sourceOf(k), "") != "" {
+			d.loaded = append(d.loaded, k.Target.Dev)
 		}
 	}
 	var rate uint64 // kB/s

@@ -40,7 +40,7 @@ func TestParseDomain(t *testing.T) {
 				{target: "sdb", path: "/var/lib/libvirt/images/quorum.img", shareable: true},
 			},
 			mark:    mark{pair: &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelPod, Pinned: true}},
-			uplinks: []string{"br0", "virbr0"},
+			uplinks: []string{"br0", "virbr0"}, loaded: []string{"sdd", "fda"},
 		}},
 		{file: "plain.xml", want: domain{uuid: "92eb5ffe-e6ae-4fec-8ad7-1c777531578f", name: "builder", cpu: 4, memoryMiB: 2048}},
 		{file: "badmeta.xml", want: domain{uuid: "4a8a08f0-9d37-4737-9564-9038408b5f33", name: "odd", cpu: 1, memoryMiB: 954},

@@ -203,7 +203,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	half := d.mark.pair != nil && d.mark.pair.COLO != nil
 	if half {
-		g.Uplinks = d.uplinks
+		g.Uplinks, g.Loaded = d.uplinks, d.loaded
 	}
 	switch {
 	case g.State == ft.GuestPaused && half:
