@@ -49,6 +49,7 @@ var callers = map[string]any{
 	"POST /v1/colo/fence":             (*Client).FenceSecondary,
 	"POST /v1/colo/halt":              (*Client).HaltPrimary,
 	"POST /v1/colo/may":               (*Client).MayServe,
+	"POST /v1/colo/medium":            (*Client).Medium,
 	"POST /v1/colo/promote":           (*Client).PromoteSecondary,
 	"POST /v1/colo/read":              (*Client).ReadGuest,
 	"POST /v1/colo/receive-attaching": (*Client).ReceiveGuest,
