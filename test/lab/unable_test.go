@@ -14,24 +14,22 @@ import (
 	"ftagent/internal/ft"
 )
 
+const labQEMU = "/usr/bin/qemu-system-x86_64"
+
 // likeRHEL makes the QEMU of some hosts say that it has neither quorum nor replication. The agents go on running.
 func likeRHEL(t *testing.T, on ...ft.HostID) {
 	t.Helper()
-	const qemu = "/usr/bin/qemu-system-x86_64"
 	const wrapper = `#!/bin/bash
 case $* in *format=help) . /run/qemu-of-the-lab | sed 's/ quorum//; s/ replication//'; exit ;; esac
 . /run/qemu-of-the-lab
 `
 	for _, h := range on {
-		cmd := exec.Command("./lab", "exec", string(h), "sh", "-c", "cp "+qemu+" /run/qemu-of-the-lab && cat >/run/qemu-kvm && chmod 755 /run/qemu-kvm && mount --bind /run/qemu-kvm "+qemu)
+		cmd := exec.Command("./lab", "exec", string(h), "sh", "-c", "cp "+labQEMU+" /run/qemu-of-the-lab && cat >/run/qemu-kvm && chmod 755 /run/qemu-kvm && mount --bind /run/qemu-kvm "+labQEMU)
 		cmd.Stdin = strings.NewReader(wrapper)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		t.Cleanup(func() {
-			lab(t, "exec", string(h), "umount", "-l", qemu)
-			unableAre(t, h, false)
-		})
+		t.Cleanup(func() { _ = labErr("exec", string(h), "sh", "-c", "! [ "+labQEMU+" -ef /run/qemu-kvm ] || umount -l "+labQEMU) })
 	}
 	for _, h := range on {
 		unableAre(t, h, true)
@@ -97,4 +95,7 @@ func TestHostsThatCannotMirror(t *testing.T) {
 	if got := doctorSays(t, socket("host-a"), "note"); !slices.Contains(got, "unable") {
 		t.Errorf("doctor's notes: %q", got)
 	}
+
+	lab(t, "exec", "host-d", "umount", "-l", labQEMU) // it gets a QEMU that can
+	unableAre(t, "host-d", false)
 }
