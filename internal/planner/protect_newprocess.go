@@ -42,6 +42,8 @@ func NewProcesses(s ft.Snapshot, guest ft.Pair, wish ft.MigrateWish) (all []NewP
 			no = "it runs there"
 		case closed != "":
 			no = fmt.Sprintf("%s is %s", h.Name, closed)
+		case !wish.Back && h.Unable.Why(guest.Mechanism) != "":
+			no = fmt.Sprintf("%s %s", h.Name, h.Unable.Text())
 		case short != "":
 			no = fmt.Sprintf("%s has too little room: %s", h.Name, short)
 		}

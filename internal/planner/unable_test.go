@@ -75,3 +75,15 @@ func TestAPlanSaysThatNoHostCanRunASecondary(t *testing.T) {
 		t.Errorf("for many guests: %+v, %v", seats, err)
 	}
 }
+
+// A guest that needs a new process for COLO is not migrated to a host on which it could not be protected.
+func TestNoNewProcessOnAHostThatCannotRunThePair(t *testing.T) {
+	s := racksOf(8192, 8192, 8192)
+	s.Hosts[1].Unable = noReplication
+	guest := toBe("web", "h1", 1024)
+	guest.Mechanism = ft.MechanismCOLO
+	all, why, err := planner.NewProcesses(s, guest, ft.MigrateWish{Host: "h2"})
+	if err != nil || len(all) > 0 || why != "h2 cannot run COLO pairs: no replication" {
+		t.Errorf("%+v, %q, %v", all, why, err)
+	}
+}
