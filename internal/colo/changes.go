@@ -229,7 +229,7 @@ func (t *orderRun) tellCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	media, err := t.Engine.o.Hypervisor.Media(b.Definition)
+	media, err := mediaSums(ctx, t.Engine.o.Hypervisor, b.Definition)
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ type Hypervisor interface {
 	// and stores the content if there is none. DeleteMedium deletes what it has stored, unless another guest has it, too.
 	MediumSum(ctx context.Context, file string) (string, error)
 	ReadMedium(ctx context.Context, file string, offset, length uint64) ([]byte, error)
-	KeepMedium(ctx context.Context, uuid, file, sum string, content func() ([]byte, error)) (string, error)
+	KeepMedium(ctx context.Context, file, sum string, content func() ([]byte, error)) (string, error)
 	DeleteMedium(ctx context.Context, uuid, file string) error
 	// WithoutMedia returns a definition that starts even if this host lacks the media in the guest's drives, and the
 	// drives that would be empty.

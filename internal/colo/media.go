@@ -48,13 +48,26 @@ func mediaNotes(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechani
 		if !m.Drive || m.Path == "" {
 			continue
 		}
-		if kind != ft.MechanismMirror {
-			notes = append(notes, fmt.Sprintf("its drive %s will be empty after a failover", m.Target))
+		if kind != ft.MechanismMirror || m.Stays {
+			notes = append(notes, fmt.Sprintf("its drive %s will be empty on another host", m.Target))
 		} else if sum, _ := hv.MediumSum(ctx, m.Path); sum == "" { // one that cannot be read is not copied either
 			notes = append(notes, fmt.Sprintf("its drive %s will be empty on a host that lacks %q: only files of up to %d MiB are copied", m.Target, m.Path, ft.MediumMax>>20))
 		}
 	}
 	return notes, err
+}
+
+// mediaSums describes the media of a definition with their content, which a file may change under the same name.
+func mediaSums(ctx context.Context, hv Hypervisor, doc string) (all []string, err error) {
+	media, err := hv.Media(doc)
+	for _, m := range media {
+		sum := ""
+		if m.Path != "" && !m.Stays {
+			sum, _ = hv.MediumSum(ctx, m.Path) // the replica's host asks again, and reports the error
+		}
+		all = append(all, m.Target, m.Path, sum)
+	}
+	return all, err
 }
 
 // mediaIn returns the media in one of a guest's definitions.
@@ -86,7 +99,7 @@ func (m mediaOf) forProcess(ctx context.Context, guest, doc string) (string, err
 		return "", err
 	}
 	for i, k := range all {
-		if all[i].Path, err = m.get(ctx, k.Path); err != nil {
+		if all[i].Path, err = m.get(ctx, k); err != nil {
 			return "", err
 		}
 		if all[i].Path == "" && k.Path != "" && !k.Drive {
@@ -104,7 +117,7 @@ func (m mediaOf) forHome(ctx context.Context, doc string) (string, error) {
 		return "", err
 	}
 	for i, k := range all {
-		here, err := m.get(ctx, k.Path)
+		here, err := m.get(ctx, k)
 		if err != nil {
 			return "", err
 		}
@@ -114,8 +127,9 @@ func (m mediaOf) forHome(ctx context.Context, doc string) (string, error) {
 }
 
 // get returns where this host has a medium, after fetching it if that is possible.
-func (m mediaOf) get(ctx context.Context, path string) (here string, err error) {
-	if here, known := m.here[path]; known || path == "" {
+func (m mediaOf) get(ctx context.Context, k ft.Medium) (here string, err error) {
+	path := k.Path
+	if here, known := m.here[path]; known || path == "" || k.Stays {
 		return here, nil
 	}
 	hv, r := m.h.o.Hypervisor, ft.MediumRequest{By: m.h.o.Host, UUID: m.uuid, Path: path}
@@ -127,7 +141,7 @@ func (m mediaOf) get(ctx context.Context, path string) (here string, err error) 
 	switch {
 	case err != nil:
 	case theirs.Sum != "":
-		here, err = hv.KeepMedium(ctx, m.uuid, path, theirs.Sum, func() ([]byte, error) { return m.fetch(ctx, r) })
+		here, err = hv.KeepMedium(ctx, path, theirs.Sum, func() ([]byte, error) { return m.fetch(ctx, r) })
 	default:
 		if state, err = hv.FileState(ctx, path); state != ft.FileMissing {
 			here = path

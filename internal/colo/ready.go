@@ -259,11 +259,16 @@ func (h *Secondaries) auditNow(ctx context.Context, uuid string) error {
 }
 
 // audit refuses a held replica that has lost an image, and marks it as one that never was in sync. Nothing starts it then, and
-// no resync relies on what its files have.
+// no resync relies on what its files have. If that cannot be found out soon, nothing waits for it.
 func (h *Secondaries) audit(ctx context.Context, g ft.Guest) error {
-	why, err := h.lostImage(ctx, g)
+	soon, cancel := within(ctx, askWithin)
+	defer cancel()
+	why, err := h.lostImage(soon, g)
+	if err != nil {
+		h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("the images of a replica could not be checked")
+	}
 	if err != nil || why == "" {
-		return err
+		return ctx.Err()
 	}
 	mark, m := *g.Pair, *g.Pair.COLO
 	m.Fenced, m.State, mark.COLO = true, ft.ProtectionSeeding, &m

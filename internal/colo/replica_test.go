@@ -238,6 +238,19 @@ func TestAMediumThatIsInsertedJustBeforeASwitchover(t *testing.T) {
 	})
 }
 
+func TestAMediumThatIsRebuiltUnderItsName(t *testing.T) {
+	inBothWays(t, func(t *testing.T, leave func(replicated) error) {
+		before := func(p, _ *host) { p.Files[seedImage] = "first" }
+		onReplicated(t, withMedia(ft.Medium{Target: "hdc", Path: seedImage, Drive: true}), before, func(r replicated) {
+			r.p.Files[seedImage] = "second"
+			r.update()
+			if err := leave(r); err != nil || r.x.Files[r.x.dom().Live.Media[0].Path] != "second" {
+				r.t.Errorf("%v, %+v, %v: want the second one", err, r.x.dom().Live.Media, r.x.Files)
+			}
+		})
+	})
+}
+
 func TestOnlyTheReplicasHostGetsOnlyTheGuestsMedia(t *testing.T) {
 	before := func(p, _ *host) { p.Files[seedImage], p.Files["/etc/shadow"] = "seed", "secret" }
 	onReplicated(t, withMedia(ft.Medium{Target: "hdc", Path: seedImage, Drive: true}), before, func(r replicated) {

@@ -86,6 +86,8 @@ func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.COLOHom
 
 // upgrade brings the qcow2 images of a replica whose process has ended to the newest version. They work without that, too.
 func (h *Secondaries) upgrade(ctx context.Context, def Definition) {
+	ctx, cancel := within(ctx, askWithin)
+	defer cancel()
 	for _, k := range def.Guest().Disks {
 		if k.Format != "qcow2" {
 			continue

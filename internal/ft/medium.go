@@ -11,6 +11,7 @@ type Medium struct {
 	Target string // hdc
 	Path   string // of its file or block device; empty: it has none
 	Drive  bool   // the guest can run without the medium
+	Stays  bool   // it cannot leave its host: a drive of the host, or a floppy that the guest may write to
 }
 
 // MediumRequest asks the host of a mirrored guest about one of the guest's read-only images.
@@ -45,7 +46,7 @@ const (
 func (p *PairProtection) LeftOn(host HostID) []string {
 	notes := p.RestorePoints.LeftOn(host)
 	for _, drive := range p.EmptyDrives {
-		notes = append(notes, fmt.Sprintf("its drive %s will be empty: the medium is too large to be copied, and stays on %s", drive, host))
+		notes = append(notes, fmt.Sprintf("its drive %s will be empty: its medium cannot be copied, and stays on %s", drive, host))
 	}
 	return notes
 }

@@ -117,11 +117,11 @@ func (h *Host) ReadMedium(ctx context.Context, file string, offset, length uint6
 	return part, err
 }
 
-// KeepMedium stores a medium, unless the host has it. It overwrites only what it has stored itself.
-func (h *Host) KeepMedium(ctx context.Context, _, file, sum string, content func() ([]byte, error)) (string, error) {
+// KeepMedium stores a medium, unless the host has it. It overwrites nothing.
+func (h *Host) KeepMedium(ctx context.Context, file, sum string, content func() ([]byte, error)) (string, error) {
 	has := false
 	err := h.files(ctx, func() {
-		if theirs, taken := h.Files[file]; taken && !h.Fetched[file] && sumOf(theirs) != sum {
+		if theirs, taken := h.Files[file]; taken && sumOf(theirs) != sum {
 			file += ".other"
 		}
 		has = sumOf(h.Files[file]) == sum

@@ -74,6 +74,7 @@ type Client struct {
 	statfs                func(string, *syscall.Statfs_t) error
 	clusterDirs           sync.Map // by directory: whether it was last seen on a file system of several hosts
 
+	sums     sync.Map      // a knownSum for each medium, by its path
 	visiting chan struct{} // its one place is taken while inDir works
 
 	emulators emulators

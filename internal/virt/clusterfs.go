@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -16,23 +18,45 @@ var clusterFS = map[uint32]bool{
 	0x6969: true, 0x00C36400: true, 0x01161970: true, 0x7461636F: true, 0x47504653: true, 0xFF534D42: true, 0xFE534D42: true,
 }
 
+// clusterTypes are the same by their names.
+var clusterTypes = []string{"nfs", "nfs4", "ceph", "gfs2", "ocfs2", "gpfs", "cifs", "smb3"}
+
 // onClusterFS reports whether a file is on a file system that several hosts mount. If that does not answer, the last answer counts.
 func (c *Client) onClusterFS(ctx context.Context, file string) bool {
-	if file == "" || file == "/" || strings.HasPrefix(file, "/dev/") {
+	if file == "" || strings.HasPrefix(file, "/dev/") {
 		return false
 	}
 	dir, turn := path.Dir(file), c.statShared
-	if was, known := c.clusterDirs.Load(dir); known && was == false {
+	if c.isLocal(dir) {
 		turn = c.statLocal // it does not wait for a server that hangs
 	}
 	s, err := inTurn(ctx, turn, statWithin, dir, c.statfs)
 	switch {
 	case err == nil:
 		c.clusterDirs.Store(dir, clusterFS[uint32(s.Type)])
-	case errors.Is(err, fs.ErrPermission): // such as below /var/lib/libvirt/qemu: the directory above says more than nothing
-		return c.onClusterFS(ctx, dir)
+	case errors.Is(err, fs.ErrPermission): // such as below /var/lib/libvirt/qemu
+		if mounts, err := os.ReadFile("/proc/self/mounts"); err == nil {
+			c.clusterDirs.Store(dir, slices.Contains(clusterTypes, mountType(string(mounts), dir)))
+		}
 	}
 	return c.wasOnClusterFS(file)
+}
+
+// isLocal reports whether a directory was on no such file system when it was last asked.
+func (c *Client) isLocal(dir string) bool {
+	was, _ := c.clusterDirs.Load(dir)
+	return was == false
+}
+
+// mountType returns the type of the file system that a directory is on, from the table of mounts.
+func mountType(mounts, dir string) (typ string) {
+	longest := 0
+	for line := range strings.Lines(mounts) {
+		if f := strings.Fields(line); len(f) > 2 && len(f[1]) >= longest && (sharing{paths: f[1:2]}).path(dir) {
+			typ, longest = f[2], len(f[1])
+		}
+	}
+	return typ
 }
 
 // wasOnClusterFS returns the last answer of onClusterFS, without waiting.

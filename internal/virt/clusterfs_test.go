@@ -63,3 +63,12 @@ func TestADiskOnNFS(t *testing.T) {
 		}
 	})
 }
+
+func TestMountType(t *testing.T) {
+	const mounts = "/dev/vda / ext4 rw 0 0\nfiler:/vars /var/lib/libvirt/qemu/nvram nfs4 rw 0 0\ntmpfs /var/lib tmpfs rw 0 0\n"
+	for dir, want := range map[string]string{"/var/lib/libvirt/qemu/nvram": "nfs4", "/var/lib/libvirt/qemu/nvram2": "tmpfs", "/srv": "ext4"} {
+		if got := mountType(mounts, dir); got != want {
+			t.Errorf("%s: %s, want %s", dir, got, want)
+		}
+	}
+}

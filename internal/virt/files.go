@@ -2,7 +2,6 @@ package virt
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -25,7 +24,7 @@ const visitPool = "ftagent-visit"
 // errNoFile reports that a file does not exist.
 var errNoFile = errors.New("no such file")
 
-// inDir does work in the storage pool of a directory, which libvirt has just listed.
+// inDir does work in the storage pool of a directory. If that is the owner's, libvirt may not have listed it for long.
 func (c *Client) inDir(ctx context.Context, dir string, do func(link, libvirt.StoragePool) error) error {
 	select {
 	case c.visiting <- struct{}{}:
@@ -34,6 +33,7 @@ func (c *Client) inDir(ctx context.Context, dir string, do func(link, libvirt.St
 		return context.Cause(ctx)
 	}
 	return c.visit(ctx, func(k *conn) error {
+		defer k.fail(errEnded) // go-libvirt does not finish a download, whose pipe libvirtd then keeps as long as the connection
 		_, err := callWithin(ctx, k, imageTimeout, "files in "+dir, func(lv link) (none struct{}, _ error) {
 			p, err := poolOf(lv, dir)
 			if err != nil {
@@ -57,7 +57,7 @@ func isVisit(pool string) bool {
 // an agent may have been stopped before it had ended another one.
 func poolOf(lv link, dir string) (libvirt.StoragePool, error) {
 	p, err := lv.StoragePoolLookupByTargetPath(dir)
-	if err == nil {
+	if err == nil && isVisit(p.Name) {
 		return p, lv.StoragePoolRefresh(p, 0)
 	}
 	if e := (libvirt.Error{}); !errors.As(err, &e) || e.Code != uint32(libvirt.ErrNoStoragePool) {
@@ -68,37 +68,65 @@ func poolOf(lv link, dir string) (libvirt.StoragePool, error) {
 	if err != nil {
 		return p, err
 	}
-	return lv.StoragePoolCreateXML(doc, 0)
+	p, err = lv.StoragePoolCreateXML(doc, 0)
+	if no, refused := errors.AsType[libvirt.Error](err); refused { // the directory does not exist, or a pool that is stopped has it
+		return p, libvirt.Error{Code: uint32(libvirt.ErrNoStoragePool), Message: no.Message}
+	}
+	return p, err
 }
 
-// onFile does work on a file. It returns errNoFile if there is none.
+// onFile does work on a file. It returns errNoFile if libvirt finds none. A pool is refreshed only if it does not list the file:
+// that takes long, and libvirt refuses it while a volume is created or cloned.
 func (c *Client) onFile(ctx context.Context, file string, do func(link, libvirt.StorageVol) error) error {
 	found := false
 	err := c.inDir(ctx, path.Dir(file), func(lv link, p libvirt.StoragePool) error {
 		v, err := lv.StorageVolLookupByName(p, path.Base(file))
+		if err != nil && unlessNoVolume(err) == nil {
+			if err = lv.StoragePoolRefresh(p, 0); err == nil {
+				v, err = lv.StorageVolLookupByName(p, path.Base(file))
+			}
+		}
 		if found = err == nil; !found {
 			return unlessNoVolume(err)
 		}
 		return do(lv, v)
 	})
-	if found {
-		return err
+	if !found && (err == nil || isCode(err, libvirt.ErrNoStoragePool)) {
+		return errNoFile
 	}
-	if errors.As(err, new(*Error)) { // libvirt makes no pool of a directory that does not exist
-		if _, no := inTurn(ctx, c.statLocal, statWithin, path.Dir(file), syscall.Stat); errors.Is(no, fs.ErrNotExist) {
-			err = nil
-		}
+	return err
+}
+
+// stat asks the kernel about a file. It returns errNoFile if there certainly is none, and errMountHangs if libvirt must not be
+// asked either. After any other error only libvirt can tell: the packaged service does not see all directories.
+func (c *Client) stat(ctx context.Context, file string) (syscall.Stat_t, error) {
+	turn := c.statShared
+	if !c.onClusterFS(ctx, file) && c.isLocal(path.Dir(file)) {
+		turn = c.statLocal
 	}
-	return cmp.Or(err, errNoFile)
+	s, err := inTurn(ctx, turn, statWithin, file, syscall.Stat)
+	private := strings.HasPrefix(file, "/tmp/") || strings.HasPrefix(file, "/var/tmp/")
+	if errors.Is(err, fs.ErrNotExist) && !private {
+		err = errNoFile
+	}
+	return s, err
 }
 
 // hasFile reports whether a file exists.
 func (c *Client) hasFile(ctx context.Context, file string) (bool, error) {
-	err := c.onFile(ctx, file, func(link, libvirt.StorageVol) error { return nil })
+	_, err := c.stat(ctx, file)
+	if needsLibvirt(err) {
+		err = c.onFile(ctx, file, func(link, libvirt.StorageVol) error { return nil })
+	}
 	if errors.Is(err, errNoFile) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// needsLibvirt reports whether an error of stat leaves the question to libvirt.
+func needsLibvirt(err error) bool {
+	return err != nil && !errors.Is(err, errNoFile) && !errors.Is(err, errMountHangs)
 }
 
 // download returns a part of a file, which is shorter at the file's end.

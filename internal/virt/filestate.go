@@ -2,8 +2,8 @@ package virt
 
 import (
 	"context"
+	"errors"
 	"os"
-	"path"
 	"strconv"
 	"strings"
 	"syscall"
@@ -12,37 +12,45 @@ import (
 )
 
 // FileState says whether a file exists, and whether a QEMU has it open. QEMU locks its images, and the kernel lists all locks by
-// inode. So a file that was put in the place of an open image is unused. This is not known of a block device, whose node is
-// another one in QEMU's mount namespace, nor of a file in a directory that the agent may not search.
+// inode. So a file that was put in the place of an open image is unused. What is not known counts as ft.FileExists: a block
+// device, which cannot be removed while it is open, and a file whose mount hangs.
 func (c *Client) FileState(ctx context.Context, file string) (ft.FileState, error) {
-	s, err := inTurn(ctx, c.statLocal, statWithin, file, syscall.Stat)
-	if err != nil { // the packaged service does not see all directories
-		has := c.hasFile
-		if strings.HasPrefix(file, "/dev/") {
-			has = c.hasDevice
-		}
-		if there, err := has(ctx, file); err != nil || there {
+	if strings.HasPrefix(file, "/dev/") {
+		return ft.FileExists, nil
+	}
+	s, err := c.stat(ctx, file)
+	if needsLibvirt(err) {
+		if has, err := c.hasFile(ctx, file); err != nil || has {
 			return ft.FileExists, err
 		}
 		return ft.FileMissing, nil
 	}
-	locks, err := os.ReadFile("/proc/locks")
-	if err != nil || s.Mode&syscall.S_IFMT != syscall.S_IFREG || isLocked(string(locks), s.Ino) {
-		return ft.FileExists, nil
+	switch {
+	case errors.Is(err, errNoFile):
+		return ft.FileMissing, nil
+	case err == nil && s.Mode&syscall.S_IFMT == syscall.S_IFREG && isUnlocked(s.Ino) && c.listsLocks(ctx, file):
+		return ft.FileUnused, nil
 	}
-	return ft.FileUnused, nil
+	return ft.FileExists, nil
 }
 
-// hasDevice reports whether a block device may exist: the packaged service has a /dev of its own, and libvirt knows only those
-// in storage pools.
-func (c *Client) hasDevice(ctx context.Context, device string) (bool, error) {
-	if known, err := c.hasPool(ctx, path.Dir(device)); err != nil || !known {
-		return true, err
+// lockReads is how often /proc/locks must lack an inode. A read skips lines if other locks end meanwhile.
+const lockReads = 5
+
+// isUnlocked reports whether /proc/locks lacks an inode. Its device is not compared, because stat names another one on btrfs.
+func isUnlocked(inode uint64) bool {
+	for range lockReads {
+		locks, err := os.ReadFile("/proc/locks")
+		if err != nil || strings.Contains(string(locks), ":"+strconv.FormatUint(inode, 10)+" ") {
+			return false
+		}
 	}
-	return c.HasImage(ctx, device)
+	return true
 }
 
-// isLocked reports whether /proc/locks has an inode. Its device is not compared, because stat names another one on btrfs.
-func isLocked(locks string, inode uint64) bool {
-	return strings.Contains(locks, ":"+strconv.FormatUint(inode, 10)+" ")
+// listsLocks reports whether a file's locks are known to be in /proc/locks, under the inode that stat names.
+func (c *Client) listsLocks(ctx context.Context, file string) bool {
+	const overlayMagic = 0x794C7630
+	s, err := inTurn(ctx, c.statLocal, statWithin, file, c.statfs)
+	return err == nil && localFS[uint32(s.Type)] && s.Type != overlayMagic
 }

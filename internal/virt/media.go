@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	libvirt "github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
@@ -22,7 +23,8 @@ import (
 // A guest cannot change the media in its drives, or its read-only disks. So they are not mirrored: small ones are copied to the
 // replica's host once, and others must be there already.
 
-// oursSuffix ends the name of an empty file beside a medium that ftagent has copied here. No other medium is ever deleted.
+// oursSuffix ends the name of a file beside a medium that ftagent has copied here, which has the medium's digest. No other
+// medium is ever deleted.
 const oursSuffix = ".ftagent"
 
 // renamed begins the name of a copy that could not have the medium's own path.
@@ -55,7 +57,8 @@ func ejected(disks []libvirtxml.DomainDisk) []libvirtxml.DomainDisk {
 func (c *Client) Media(doc string) (all []ft.Medium, err error) {
 	_, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
 		if isMedium(x) {
-			all = append(all, ft.Medium{Target: x.Target.Dev, Path: s.file(x), Drive: isDrive(x)})
+			stays := isDrive(x) && (x.Device == "floppy" && x.ReadOnly == nil || strings.HasPrefix(s.file(x), "/dev/"))
+			all = append(all, ft.Medium{Target: x.Target.Dev, Path: s.file(x), Drive: isDrive(x), Stays: stays})
 		}
 		return false, nil
 	})
@@ -86,26 +89,42 @@ func (c *Client) ReadMedium(ctx context.Context, file string, offset, length uin
 	return part, err
 }
 
-// MediumSum returns ft.MediumPart.Sum for a read-only image. It is empty, too, if there is no such file.
+// knownSum is the digest of a file, for as long as it has this stamp.
+type knownSum struct{ stamp, sum string }
+
+// MediumSum returns ft.MediumPart.Sum for a read-only image. It is empty, too, if there is no such file, or its mount hangs.
 func (c *Client) MediumSum(ctx context.Context, file string) (string, error) {
 	if strings.HasPrefix(file, "/dev/") {
 		return "", nil
 	}
+	s, err := c.stat(ctx, file)
+	stamp := fmt.Sprint(s.Ino, s.Size, s.Ctim)
+	switch {
+	case needsLibvirt(err): // read again after a minute
+		stamp = time.Now().Truncate(time.Minute).String()
+	case err != nil || s.Size > ft.MediumMax:
+		return "", nil
+	}
+	if was, ok := c.sums.Load(file); ok && was.(knownSum).stamp == stamp {
+		return was.(knownSum).sum, nil
+	}
 	var data []byte
-	err := c.onFile(ctx, file, func(lv link, v libvirt.StorageVol) error {
+	err = c.onFile(ctx, file, func(lv link, v libvirt.StorageVol) error {
 		beyond, err := download(lv, v, ft.MediumMax, 1)
 		if err == nil && len(beyond) == 0 {
 			data, err = download(lv, v, 0, ft.MediumMax)
 		}
 		return err
 	})
-	if errors.Is(err, errNoFile) {
-		return "", nil
-	}
-	if err != nil || len(data) == 0 || hasBacking(data) {
+	if err != nil && !errors.Is(err, errNoFile) {
 		return "", err
 	}
-	return sumOf(data), nil
+	known := knownSum{stamp: stamp}
+	if len(data) > 0 && !hasBacking(data) {
+		known.sum = sumOf(data)
+	}
+	c.sums.Store(file, known)
+	return known.sum, nil
 }
 
 func sumOf(data []byte) string {
@@ -119,23 +138,27 @@ func hasBacking(image []byte) bool {
 }
 
 // KeepMedium returns the path of a file on this host that has the content of a guest's medium. If there is none, it calls
-// content and stores one: under the same path if that is free and in a storage pool, else under another name. It overwrites
-// nothing but its own earlier copy for this guest.
-func (c *Client) KeepMedium(ctx context.Context, uuid, file, sum string, content func() ([]byte, error)) (string, error) {
-	if has, err := c.MediumSum(ctx, file); err != nil || has == sum {
-		return file, err
-	}
-	free, err := c.makeRoom(ctx, uuid, file)
+// content and stores one: under the same path if that is free and in a storage pool, else under a name with its digest. It
+// overwrites nothing, so a process that has a medium under the right path has the right content.
+func (c *Client) KeepMedium(ctx context.Context, file, sum string, content func() ([]byte, error)) (string, error) {
+	pooled, err := c.hasPool(ctx, path.Dir(file))
 	if err != nil {
 		return "", err
 	}
-	if !free {
-		if file, err = c.otherPlace(ctx, file, sum); err != nil {
-			return "", err
+	other := c.otherPlace(file, sum, pooled)
+	for _, at := range slices.DeleteFunc([]string{other, file}, func(at string) bool { return at == "" }) {
+		if has, err := c.MediumSum(ctx, at); err != nil || has == sum {
+			return at, err
 		}
-		if has, err := c.MediumSum(ctx, file); err != nil || has == sum {
-			return file, err
-		}
+	}
+	taken, err := c.hasFile(ctx, file)
+	switch {
+	case err != nil:
+		return "", err
+	case other == "":
+		return "", noPool(path.Dir(file))
+	case taken || !pooled:
+		file = other
 	}
 	data, err := content()
 	if err != nil {
@@ -144,56 +167,49 @@ func (c *Client) KeepMedium(ctx context.Context, uuid, file, sum string, content
 	if sumOf(data) != sum {
 		return "", fmt.Errorf("%s has changed while it was copied", file)
 	}
+	defer c.sums.Delete(file)
 	return file, c.inDir(ctx, path.Dir(file), func(lv link, p libvirt.StoragePool) error {
-		readable := &libvirtxml.StorageVolumeTargetPermissions{Mode: "0600"} // a seed may have passwords; libvirt gives it to QEMU
-		if err := writeVolume(lv, p, path.Base(file)+oursSuffix, readable, nil); err != nil {
+		private := &libvirtxml.StorageVolumeTargetPermissions{Mode: "0600"} // a seed may have passwords; libvirt gives it to QEMU
+		if err := writeVolume(lv, p, path.Base(file)+oursSuffix, private, []byte(sum)); err != nil {
 			return err
 		}
-		return writeVolume(lv, p, path.Base(file), readable, data)
+		return writeVolume(lv, p, path.Base(file), private, data)
 	})
 }
 
-// makeRoom reports whether a medium can be stored under its own path.
-func (c *Client) makeRoom(ctx context.Context, uuid, file string) (bool, error) {
-	if has, err := c.hasPool(ctx, path.Dir(file)); err != nil || !has || c.isForeign(ctx, file) {
-		return false, err
-	}
-	if err := c.DeleteMedium(ctx, uuid, file); err != nil {
-		return false, err
-	}
-	taken, err := c.hasFile(ctx, file)
-	return !taken, err
-}
-
-// otherPlace returns a path for the copy of a medium that only files with this content have.
-func (c *Client) otherPlace(ctx context.Context, file, sum string) (string, error) {
+// otherPlace returns a path for the copy of a medium that only files with this content have; empty if there is no pool for it.
+func (c *Client) otherPlace(file, sum string, pooled bool) string {
 	dir := path.Dir(file)
-	has, err := c.hasPool(ctx, dir)
-	if err != nil {
-		return "", err
-	}
-	if !has {
+	if !pooled {
 		c.mu.Lock()
 		dir = c.pools.targets[filesPool]
 		c.mu.Unlock()
 	}
 	if dir == "" {
-		return "", noPool(path.Dir(file))
+		return ""
 	}
-	return path.Join(dir, fmt.Sprintf("ftagent-%.12s-%s", sum, renamed.ReplaceAllString(path.Base(file), ""))), nil
+	return path.Join(dir, fmt.Sprintf("ftagent-%.12s-%s", sum, renamed.ReplaceAllString(path.Base(file), "")))
 }
 
-// DeleteMedium deletes a medium that KeepMedium has stored, unless another guest than this one has it, too.
+// DeleteMedium deletes a medium that KeepMedium has stored, unless it has changed since, or another guest than this one has it, too.
 func (c *Client) DeleteMedium(ctx context.Context, uuid, file string) error {
-	if file == "" || strings.HasPrefix(file, "/dev/") || c.isForeign(ctx, file) {
+	if strings.HasPrefix(file, "/dev/") || c.isForeign(ctx, file) {
 		return nil
 	}
 	if ours, err := c.hasFile(ctx, file+oursSuffix); err != nil || !ours {
 		return err
 	}
+	stored, err := c.ReadMedium(ctx, file+oursSuffix, 0, 2*sha256.Size)
+	if err != nil {
+		return err
+	}
+	if sum, err := c.MediumSum(ctx, file); err != nil || sum != string(stored) {
+		return err
+	}
 	if used, err := c.othersName(ctx, uuid, path.Base(file)); err != nil || used {
 		return err
 	}
+	defer c.sums.Delete(file)
 	return c.inDir(ctx, path.Dir(file), func(lv link, p libvirt.StoragePool) error {
 		if err := deleteVolume(lv, p, path.Base(file)); err != nil {
 			return err

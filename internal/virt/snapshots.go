@@ -169,22 +169,16 @@ func (c *Client) SpareImage(ctx context.Context, uuid, image, format string) (bo
 	case format != "qcow2":
 		return false, nil
 	}
-	var header bytes.Buffer
-	err = c.inPool(ctx, image, "read header of", func(lv link, p libvirt.StoragePool) error {
-		v, err := lv.StorageVolLookupByName(p, path.Base(image))
-		if err != nil {
-			return err
-		}
-		return lv.StorageVolDownload(v, &header, 0, qcow2Header, 0)
+	var header []byte
+	err = c.onFile(ctx, image, func(lv link, v libvirt.StorageVol) (err error) {
+		header, err = download(lv, v, 0, sector)
+		return err
 	})
-	return err == nil && hasInternalSnapshots(header.Bytes()), err
+	return err == nil && hasInternalSnapshots(header), err
 }
 
-// qcow2Header is the length of the part of a qcow2 header that ends with the number of snapshots.
-const qcow2Header = 64
-
 func hasInternalSnapshots(header []byte) bool {
-	return len(header) >= qcow2Header && bytes.HasPrefix(header, []byte("QFI\xfb")) && binary.BigEndian.Uint32(header[qcow2Header-4:]) > 0
+	return len(header) >= qcow2Snapshots+4 && bytes.HasPrefix(header, qcow2Magic) && binary.BigEndian.Uint32(header[qcow2Snapshots:]) > 0
 }
 
 // snapshotXMLs returns the descriptions of a guest's snapshots, parents first (virDomainSnapshotGetXMLDesc).

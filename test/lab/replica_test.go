@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -31,7 +32,8 @@ func TestReplicaIsChecked(t *testing.T) {
 	r := &row{name: "web", host: firstHost, shape: &shape{
 		drives: []drive{vda("qcow2"), seed}, uefi: true,
 		devices: "<interface type='bridge'><source bridge='br0'/><model type='virtio'/><rom enabled='no'/></interface>" +
-			"<disk type='file' device='disk'><source file='/var/lib/libvirt/images/config.img'/><target dev='vdb' bus='virtio'/><readonly/></disk>",
+			"<disk type='file' device='disk'><source file='/var/lib/libvirt/images/config.img'/><target dev='vdb' bus='virtio'/><readonly/></disk>" +
+			"<disk type='file' device='cdrom'><source file='/var/lib/libvirt/only-here/tools.iso'/><target dev='hdd' bus='ide'/></disk>",
 	}}
 	must := func(step string, err error) {
 		t.Helper()
@@ -45,6 +47,8 @@ func TestReplicaIsChecked(t *testing.T) {
 		config      = "/var/lib/libvirt/images/config.img"
 	)
 	must("a read-only disk", os.WriteFile(outside(firstHost, config), bytes.Repeat([]byte("config"), 1<<20), 0o644))
+	tools := outside(firstHost, "/var/lib/libvirt/only-here/tools.iso")
+	must("a CD in no pool", errors.Join(os.Mkdir(filepath.Dir(tools), 0o755), os.WriteFile(tools, bytes.Repeat([]byte("cd"), 1<<10), 0o644)))
 	must("create", r.create())
 	must("both hosts see the same variables", os.Link(outside(firstHost, vars), outside(replicaHost, vars)))
 	must("another guest's seed", os.WriteFile(theirs, []byte("theirs"), 0o644))
@@ -74,11 +78,14 @@ func TestReplicaIsChecked(t *testing.T) {
 	must("switch", typed("switch", r.name, "--yes"))
 	r.host = replicaHost
 	must("arrived", errors.Join(r.inSync(0), r.compare(), r.titled(replicaHost, ""), r.titled(firstHost, "ftagent: replica of web, which runs on host-d")))
+	if drives := lab(t, "virsh", string(replicaHost), "domblklist", r.name); !strings.Contains(drives, "-tools.iso") {
+		t.Errorf("want the CD under another name:\n%s", drives)
+	}
 	must("back", typed("switch", r.name, "--yes"))
 	r.host = firstHost
 	must("unprotect", errors.Join(r.inSync(0), typed("unprotect", r.name, "--yes")))
 	must("what is left", soon(func() error {
-		left := lab(t, "exec", string(replicaHost), "sh", "-c", "cd /var/lib/libvirt; ls images qemu/nvram | grep -e web -e config; cat images/web-hdc.raw")
+		left := lab(t, "exec", string(replicaHost), "sh", "-c", "cd /var/lib/libvirt; ls images qemu/nvram | grep -e web -e config -e tools; cat images/web-hdc.raw")
 		if want := "web-hdc.raw\nweb_VARS.fd\ntheirs"; left != want {
 			return fmt.Errorf("%q, want %q", left, want)
 		}
