@@ -100,6 +100,9 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
+	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
+		err = l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
+	}
 	return before, err
 }
 

@@ -39,6 +39,8 @@ type GuestNote struct {
 	Since      time.Time `json:"since,omitzero"`       // when a leader first heard that, by its clock
 	// The settings of the pair, from which lost metadata are written again.
 	Settings PairSettings `json:"settings,omitzero"`
+	// The generation from which the pair counts on, if the guest has been in an earlier one.
+	Began int `json:"began,omitempty"`
 	// The generation at which the pair was ended. The guest is to be protected only if `generation` is higher.
 	Ended int `json:"ended,omitempty"`
 	// Its metadata were written again, and it has had no secondary since. The leader makes one in any mode.
@@ -91,7 +93,8 @@ func (l *Ledger) noteGuests(e Entry) {
 	}
 	for _, c := range e.Notes {
 		if i, ok := serveRecordIndex(l.COLO, c.Pair); ok && l.COLO[i].UUID == c.UUID {
-			c.Note.Ended = max(c.Note.Ended, l.COLO[i].Guest.Ended)
+			was := l.COLO[i].Guest
+			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
 			l.COLO[i].Guest = c.Note
 		}
 	}

@@ -251,7 +251,7 @@ func (l *PairLine) Exposed() bool {
 // should be.
 func (l *PairLine) Why() string {
 	x := l.Protection
-	if x == nil || x.State == ProtectionProtected {
+	if x == nil || x.State == ProtectionProtected || x.Reason != "" && x.Reason == l.Reason && x.State == ProtectionUnknown {
 		return l.Reason
 	}
 	text := x.State.String()

@@ -218,3 +218,15 @@ func TestALivingHostIsNotCalledLost(t *testing.T) {
 		t.Errorf("offers %+v", w.state.Offers)
 	}
 }
+
+// A guest's second pair counts its generations on from the first. Its first secondary is still the operator's to place.
+func TestANewPairOfAnOldGuestIsLeftToItsOperator(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.hosts["host-b"].drop(uuidOf("web"))
+	w.alone(3)
+	w.commit(ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: "web", UUID: uuidOf("web"), Note: ft.GuestNote{Began: 3}}}})
+	w.primary(runsAlone)
+	w.want()
+	w.after(time.Hour)
+	w.want()
+}

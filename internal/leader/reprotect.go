@@ -76,7 +76,8 @@ func (d *decision) unprotected(of map[string]bool) []string {
 		}
 		c := d.view.COLOOf(pair.Name)
 		_, restoring := d.state.Marked[pair.Name]
-		if c != nil && c.Protection.Generation > 0 && !restoring && !d.state.Ledger.ServeRecord(pair.Name).Failing() {
+		w := d.state.Ledger.ServeRecord(pair.Name)
+		if c != nil && c.Protection.Generation > w.Guest.Began && !restoring && !w.Failing() {
 			out = append(out, pair.Name)
 		}
 	}
