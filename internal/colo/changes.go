@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/ft"
 )
 
@@ -56,6 +58,9 @@ func (h *half) lags() string {
 func (w *Watch) update(ctx context.Context, uuid, name string) {
 	for failed := 0; pause(ctx, updateEvery) == nil; {
 		mark := w.markOf(uuid)
+		if isReplica(ft.Guest{Pair: mark}) {
+			w.calm(ctx, uuid, w.o.Log.With().Str("guest", name).Logger())
+		}
 		if mark == nil || !hasCopy(*mark) {
 			continue
 		}
@@ -78,6 +83,16 @@ func (w *Watch) update(ctx context.Context, uuid, name string) {
 	}
 }
 
+// calm has the process of a replica looked after: see Secondaries.Calm.
+func (w *Watch) calm(ctx context.Context, uuid string, log zerolog.Logger) {
+	if w.o.Update == nil {
+		return
+	}
+	if err := w.o.Update(ctx, uuid); err != nil {
+		log.Debug().Err(err).Msg("the process of a replica is looked at again")
+	}
+}
+
 // hasCopy reports whether a guest is mirrored and has a complete copy.
 func hasCopy(m ft.PairMark) bool {
 	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && m.COLO.Suspended == nil
@@ -85,12 +100,16 @@ func hasCopy(m ft.PairMark) bool {
 
 // Update tells the host of a guest's copy what has changed in the guest's definition, and takes the next step in copying
 // disks that were attached since. QEMU's state says which one that is. It does nothing while an order works on the guest.
+// For a replica it is Secondaries.Calm.
 func (e *Engine) Update(ctx context.Context, uuid string) error {
 	if !e.take(uuid) {
 		return nil
 	}
 	defer e.leave(uuid)
 	g, err := e.o.Hypervisor.Guest(ctx, uuid)
+	if err == nil && isReplica(g) && e.o.Secondaries != nil {
+		return e.o.Secondaries.Calm(ctx, uuid)
+	}
 	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) {
 		return err
 	}

@@ -141,19 +141,29 @@ func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared .
 // trust refuses a copy whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
 // or is flushed. So the image may lack writes that the guest was told are done, and the guest's next flush would succeed in
 // a new process, which knows nothing of them. Such a copy is fenced before its process is started again. That is done
-// because the guest cannot leave the copy quickly while writes wait for it.
+// because the guest cannot leave the copy quickly while writes wait for it. The same holds if somebody else has started the
+// process again, or has let the guest write in it.
 func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
-	if g.State.Active() || g.Pair.COLO.Copied() == 0 {
+	if g.Pair.COLO.Copied() == 0 {
 		return nil
+	}
+	why, err := h.doubt(ctx, g)
+	if err != nil || why == "" {
+		return err
 	}
 	mark, m := *g.Pair, *g.Pair.COLO
 	m.Fenced, mark.COLO = true, &m
+	if g.State.Active() { // first, because each refusal from now on lets the guest continue on its old host
+		if err := h.o.Hypervisor.Quit(ctx, g.UUID); err != nil {
+			return err
+		}
+	}
 	if err := h.o.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
 		return err
 	}
-	_, err := h.resume(ctx, g, by)
-	h.o.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", m.Generation).Msg("the QEMU of a copy had ended unexpectedly: the copy cannot take over until it has been brought up to date")
-	return refuse(ft.RefusedFenced, "the copy's QEMU on %s has ended unexpectedly, so the copy may lack the last writes", h.o.Host)
+	_, err = h.resume(ctx, g, by)
+	h.o.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", m.Generation).Str("its_qemu", why).Msg("the copy cannot take over until it has been brought up to date")
+	return refuse(ft.RefusedFenced, "the copy's QEMU on %s %s, so the copy may lack the last writes", h.o.Host, why)
 }
 
 // resume starts the process of a complete copy, unless it runs, and exports its images.

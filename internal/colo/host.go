@@ -16,6 +16,8 @@ type Session interface {
 	// Suspended reports whether the guest's owner has paused it, and Suspend pauses it in that way.
 	Suspended(ctx context.Context) (bool, error)
 	Suspend(ctx context.Context) error
+	// Park takes the interfaces of a paused guest down until it is resumed.
+	Park(ctx context.Context) error
 	// Unplug takes a process that its guest has left off the network, for good.
 	Unplug(ctx context.Context) error
 	Close()

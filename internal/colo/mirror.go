@@ -21,6 +21,9 @@ func (t *orderRun) mirror(ctx context.Context) error {
 	if err := t.p.Conceal(ctx); err != nil {
 		return err
 	}
+	if err := t.p.q.reclaim(ctx); err != nil {
+		return err
+	}
 	disks := t.def.Guest().Disks
 	if err := t.p.leaveNew(ctx, t.newDisks()); err != nil { // they get a copy with all others
 		return err

@@ -33,7 +33,8 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.C
 		there.COLOPlace = ft.COLOPlace{Address: h.o.Address, Ports: g.Pair.COLO.Ports}
 		switch {
 		case a.Back != nil:
-			return h.arrive(ctx, a, g, st.Running)
+			there.Outdated, err = h.arrive(ctx, a, g, st.Running)
+			return err
 		case a.Sent:
 			return nil
 		}
@@ -72,6 +73,9 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 	by := client{a.Peer, a.Named}
 	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
 	if fresh {
+		if err := h.trust(ctx, g, by); err != nil {
+			return err
+		}
 		restart, err := h.needsRestart(ctx, def)
 		if fresh = !restart; err != nil {
 			return err
@@ -104,6 +108,10 @@ func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 			return err
 		}
 		q := qemu{m}
+		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here.
+		if err := q.do(ctx, "stop", nil); err != nil {
+			return err
+		}
 		if err := q.do(ctx, "migrate-set-parameters", args{"tls-creds": creds, "tls-authz": authz}); err != nil {
 			return err
 		}
@@ -111,36 +119,39 @@ func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 	})
 }
 
-// arrive resumes the guest here, unless an earlier agent has. The disks that it left on the other host become its copy.
-func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, runs bool) error {
+// arrive resumes the guest here, unless an earlier agent has. The disks that it left on the other host become its copy,
+// unless they are outdated.
+func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, runs bool) (outdated bool, err error) {
 	if h.o.Wanted != nil {
 		if err := h.o.Wanted(ctx, a.COLORequest); err != nil {
-			return err
+			return false, err
 		}
 	}
 	def, err := h.running(ctx, a.UUID)
 	if err != nil {
-		return err
+		return false, err
 	}
 	guest := def.Guest()
 	l := Link{
 		UUID: a.UUID, Generation: a.Generation, Address: a.Back.Address, Ports: a.Back.Ports,
 		Disks: len(guest.Disks), HoldWrites: h.o.HoldWrites, TLS: a.Peer != "",
 	}
-	if !runs {
-		err = h.with(ctx, a.UUID, func(m Monitor) error { return NewPrimary(m).Arrive(ctx, guest.Disks, l, !a.Unlike) })
-	}
-	if no := new(ft.Refusal); err != nil && (answered(err) || errors.As(err, &no)) {
+	copied := false
+	err = h.with(ctx, a.UUID, func(m Monitor) (err error) {
+		copied, err = NewPrimary(m).land(ctx, guest.Disks, l, runs, !a.Unlike)
+		return err
+	})
+	if no := new(ft.Refusal); err != nil && !runs && (answered(err) || errors.As(err, &no)) {
 		_, err2 := h.renew(ctx, g, client{a.Peer, a.Named}) // this discards the memory here, so the guest may continue on its old host
 		if err2 != nil {
-			return err2
+			return false, err2
 		}
-		return refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.o.Host, err)
+		return false, refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.o.Host, err)
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
-	if !a.Unlike {
+	if copied {
 		err = h.with(ctx, a.UUID, func(m Monitor) error { return NewPrimary(m).KeepVariables(ctx, l) })
 	}
 	if err != nil { // the guest runs
@@ -148,17 +159,19 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 	}
 	mark, home := promoted(g), *a.Home
 	m := mark.COLO
-	if m.Autostart = home.Autostart; !a.Unlike {
+	if m.Autostart = home.Autostart; copied {
 		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.COLOPeer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
+	} else if !a.Unlike { // a suspension that is over: the leader has the replica resynced, in any mode
+		m.Peer, m.Suspended = ft.COLOPeer{Host: a.By}, &ft.Suspension{}
 	}
 	if home, err = h.bootable(ctx, a.UUID, home); err != nil {
-		return err
+		return false, err
 	}
 	home.Autostart = false // the agent starts it with its host: see autostart.go
 	if err := h.o.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
-		return err
+		return false, err
 	}
-	return h.o.Hypervisor.SetPair(ctx, a.UUID, mark)
+	return !copied, h.o.Hypervisor.SetPair(ctx, a.UUID, mark)
 }
 
 // Arrive resumes a guest whose memory has arrived. With copied, the disks that it left become its copy.

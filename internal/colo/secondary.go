@@ -82,6 +82,9 @@ func incomingAt(address string, p ft.COLOPorts) string {
 // localNode is the image's node in a pair whose disk is named in QEMU's arguments.
 const localNode = "parent0"
 
+// exportIDs begins the IDs of those exports.
+const exportIDs = "ftagent-"
+
 // export exports an image to the primary as writable.
 func (s *Secondary) export(ctx context.Context, names Names, export, node string) error {
 	all := []string{ownName(names.UUID, export)}
@@ -89,7 +92,7 @@ func (s *Secondary) export(ctx context.Context, names Names, export, node string
 		all = append(all, export)
 	}
 	for _, name := range all {
-		a := args{"type": "nbd", "id": "ftagent-" + name, "node-name": node, "name": name, "writable": true}
+		a := args{"type": "nbd", "id": exportIDs + name, "node-name": node, "name": name, "writable": true}
 		if err := s.q.once(ctx, "block-export-add", a); err != nil {
 			return err
 		}

@@ -194,7 +194,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if err == nil {
 		err = t.whole() // the guest is paused, so no more writes can fail
 	}
-	if err == nil && t.mark.Role == ft.RolePrimary {
+	if err == nil {
 		err = t.unlessSuspended(ctx) // while its memory was sent
 	}
 	if err = errors.Join(err, t.p.q.sweep(ctx, l.id(hailing))); err != nil {
@@ -357,7 +357,10 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 		return t.retake(ctx, a, err)
 	}
 	for a.Sent, a.Back = true, &back; ; {
-		_, err := t.Engine.o.Receive(ctx, t.o.Move.To, a)
+		there, err := t.Engine.o.Receive(ctx, t.o.Move.To, a)
+		if err == nil && there.Outdated {
+			err = t.write(ctx, func(m *ft.COLOMark) { m.Fenced = true })
+		}
 		if no := new(ft.Refusal); errors.As(err, &no) {
 			return t.retake(ctx, a, no)
 		}

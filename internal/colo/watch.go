@@ -312,6 +312,9 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 			return err
 		}
 		v.Poll(now(ctx), st)
+		if st.Running && isReplica(ft.Guest{Pair: w.markOf(uuid)}) {
+			w.calm(ctx, uuid, log)
+		}
 		w.listen(ctx, uuid, v)
 		w.renew(ctx, uuid, v, log)
 		w.note(ctx, uuid, v)

@@ -323,6 +323,8 @@ type COLOLanding struct {
 	Named bool `json:"named,omitempty"`
 	// Runs says that the guest has resumed there.
 	Runs bool `json:"runs,omitempty"`
+	// Outdated says that it has resumed there without the disks that it has left, which must not take over.
+	Outdated bool `json:"outdated,omitempty"`
 }
 
 // COLOHealth is what a host knows about one of its halves of a COLO pair or a mirrored guest, from

@@ -230,7 +230,7 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 	case "query-blockstats":
 		all := []any{}
 		for _, d := range q.devices {
-			all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed}})
+			all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "wr_operations": q.Wrote}})
 		}
 		return all, "", true
 	case "query-named-block-nodes":

@@ -8,6 +8,10 @@ type cpus struct {
 	ByOwner bool
 	// Unplugged means that nothing that the process sends reaches the network.
 	Unplugged bool
+	// Plugged means that libvirt has brought its interfaces up.
+	Plugged bool
+	// Wrote counts the guest's writes in this process.
+	Wrote     int64
 	autostart bool // it runs as soon as the guest's memory has arrived
 }
 
@@ -18,6 +22,22 @@ func (q *QEMU) Pause() {
 		q.become("paused")
 	}
 }
+
+// Resume does what virsh resume does. A process that waits for its guest stays paused until that has arrived. The world must be locked.
+func (q *QEMU) Resume() {
+	switch q.Plugged = true; {
+	case q.Run == "inmigrate":
+		q.autostart = true
+	case q.Unplugged: // it runs without disks, and nobody hears it
+		q.Run, q.ByOwner = "running", false
+		q.host.changed()
+	default:
+		q.become("running")
+	}
+}
+
+// Park takes the interfaces down until the next Resume (colo.Session).
+func (q *QEMU) Park(ctx context.Context) error { return q.through(ctx, func() { q.Plugged = false }) }
 
 // Suspend is Pause for an agent (colo.Session).
 func (q *QEMU) Suspend(ctx context.Context) error { return q.through(ctx, q.Pause) }

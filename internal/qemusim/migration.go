@@ -189,7 +189,9 @@ func (q *QEMU) arrive() {
 			o.host.TPMs[o.uuid] = q.host.TPMs[q.uuid]
 		}
 		q.become("postmigrate")
-		o.become("paused")
+		if o.become("paused"); o.autostart {
+			o.become("running")
+		}
 		q.Emit("MIGRATION", `{"status":"completed"}`)
 		return
 	case !q.COLO():

@@ -237,13 +237,20 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 		}
 		return object0{"disabled": booting, "status": object0{"statuses": status}}, "", true
 	case "stop":
+		if q.Run == "inmigrate" {
+			q.autostart = false
+			break
+		}
 		if q.ending > 0 {
 			q.note("stopped too early")
 		}
 		q.become("paused")
 		q.drain()
 	case "cont":
-		q.become("running")
+		if q.Unplugged {
+			q.wrong("the process that the guest has left is resumed")
+		}
+		q.Resume()
 	case "system_powerdown":
 		q.note("%s", command)
 		if q.host != nil && !q.host.Stubborn {

@@ -15,6 +15,7 @@ import (
 type hostInterface struct {
 	alias  string // of the device in QEMU
 	device string // the tap or macvtap that libvirt has made; empty: there is none
+	direct bool   // device is a macvtap
 	mac    net.HardwareAddr
 }
 
@@ -23,6 +24,16 @@ type hostInterface struct {
 func (m *Monitor) Unplug(ctx context.Context) error {
 	return m.eachInterface(ctx, func(i hostInterface) error {
 		return errors.Join(m.send(ctx, "set_link", map[string]any{"name": i.alias, "up": false}, nil), i.leaveTable(), i.down())
+	})
+}
+
+// Park takes down what libvirt brings up when it resumes a guest, as libvirt does when it pauses one.
+func (m *Monitor) Park(ctx context.Context) error {
+	return m.eachInterface(ctx, func(i hostInterface) error {
+		if i.direct {
+			return i.down()
+		}
+		return i.leaveTable()
 	})
 }
 
@@ -58,7 +69,7 @@ func hostInterfaces(doc string) (all []hostInterface, err error) {
 		}
 		// The next process needs a device that libvirt does not manage as it is.
 		if s := x.Source; x.Target != nil && x.Target.Managed != "no" && s != nil && (s.Bridge != nil || s.Network != nil || s.Direct != nil || s.Ethernet != nil) {
-			i.device = x.Target.Dev
+			i.device, i.direct = x.Target.Dev, s.Direct != nil
 		}
 		all = append(all, i)
 	}
