@@ -29,7 +29,7 @@ func (h *Secondaries) Calm(ctx context.Context, uuid string) error {
 	defer s.Close()
 	st, err := Ask(ctx, s)
 	switch {
-	case err != nil || st.Run == "postmigrate" || st.Run == "prelaunch":
+	case err != nil || st.Run == "postmigrate":
 		return err
 	case st.Run == "inmigrate":
 		return s.Park(ctx)
@@ -37,7 +37,7 @@ func (h *Secondaries) Calm(ctx context.Context, uuid string) error {
 	if left, err := (qemu{s}).isLeft(ctx); err != nil || !left {
 		return err // the guest is arriving
 	}
-	h.o.Log.Warn().Str("guest", g.Name).Msg("somebody has resumed the process that the guest has left: it is ended, and the replica gets a resync")
+	h.o.Log.Warn().Str("guest", g.Name).Msg("somebody has resumed or reset the process that the guest has left: it is ended, and the replica gets a resync")
 	if err := s.Suspend(ctx); err != nil {
 		return err
 	}

@@ -296,7 +296,7 @@ func TestACopyIsStartedAnew(t *testing.T) {
 		}
 		x := w.hosts["x"]
 		images, before := maps.Clone(x.Images), x.qemu()
-		before.Fail["query-block-exports"] = "no"
+		before.Fail["block-export-add"] = "no"
 		if err := w.engine(t, "p").Renew(t.Context(), guestUUID); err != nil {
 			t.Fatal(err)
 		}

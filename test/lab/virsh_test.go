@@ -24,6 +24,8 @@ const idleImage = "/var/lib/libvirt/images/web.qcow2"
 // newIdle protects such a guest. source is that of its network interface.
 func newIdle(t *testing.T, source string) *idle {
 	t.Helper()
+	lab(t, "mend")
+	lab(t, "guests", "clear")
 	t.Cleanup(clearCOLO)
 	t.Cleanup(func() { tell(t) })
 	g := &idle{coloPair: &coloPair{at: "host-a"}, t: t}
@@ -33,6 +35,7 @@ func newIdle(t *testing.T, source string) *idle {
 		<disk type='file'><driver type='qcow2'/><source file='`+idleImage+`'/><target dev='vda'/></disk>
 		`+source+`<model type='virtio'/><rom enabled='no'/></interface><memballoon model='none'/></devices></domain>`+"\nE\n"+
 		`virsh -q define /run/web.xml; virsh -q start web`)
+	eventually(t, time.Minute, "the leader sees it run", func() error { return typed("protect", "web", "--kind", "mirror", "--dry-run") })
 	g.types("protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	g.mirrored(t, "host-c")
 	return g
@@ -97,9 +100,14 @@ func TestVirshOnAReplica(t *testing.T) {
 			t.Logf("virsh %s: %v", c, labErr(append([]string{"virsh", string(h)}, strings.Fields(c)...)...))
 		}
 	}
+	t.Cleanup(func() {
+		for _, h := range hosts {
+			_ = labErr("virsh", string(h), "undefine", "web", "--snapshots-metadata") // most have none
+		}
+	})
 	harmless := []string{"suspend web", "reset web", "reboot web", "shutdown web", "managedsave web", "save web /run/web.saved"}
 
-	tries("host-c", append(harmless, "snapshot-create-as web", "resume web")...)
+	tries("host-c", append(harmless, "resume web")...)
 	eventually(t, time.Minute, "the replica's macvtap down again", func() error {
 		if isUp("host-c") {
 			return errors.New("it is up")
@@ -119,6 +127,10 @@ func TestVirshOnAReplica(t *testing.T) {
 		lab(t, "exec", "host-b", "sh", "-c", "kill -9 $(cat /run/libvirt/qemu/web.pid); virsh destroy web; virsh start web; true")
 	})
 	g.write("host-c")
+
+	tries("host-b", "snapshot-create-as web before")
+	g.write("host-c")
+	g.resynced(func() { tries("host-b", "snapshot-revert web before --force") })
 
 	tries("host-b", "snapshot-create-as web --disk-only")
 	g.write("host-c")
