@@ -350,7 +350,7 @@ func TestADiskIsDetached(t *testing.T) {
 						}
 						return
 					case "its process is restarted":
-						x.qemu().Fail["query-block-exports"] = "no"
+						x.qemu().Fail["block-export-add"] = "no"
 						if err := w.engine(t, "p").Renew(t.Context(), guestUUID); err != nil {
 							t.Fatal(err)
 						}

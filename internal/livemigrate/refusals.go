@@ -88,10 +88,11 @@ func JudgeDestinationAtSource(host ft.HostID, o ft.Order, d Directory) error {
 // secondary. A secondary is always refused.
 func JudgeCarried(host ft.HostID, o ft.Order, g ft.Guest, found bool) error {
 	want := o.Pair.Primary
+	staysPaused := g.State == ft.GuestPaused && o.Pair.Mechanism == ft.MechanismMirror // COLO would resume it
 	switch {
 	case !found:
 		return refuse(ft.RefusedNotHere, "%s (%s) is not on %s", want.Domain, want.UUID, host)
-	case g.State != ft.GuestRunning:
+	case g.State != ft.GuestRunning && !staysPaused:
 		return refuse(ft.RefusedNotHere, "%s is %v on %s, not running", g.Name, g.State, host)
 	case g.PairError != "":
 		return refuse(ft.RefusedPrimary, "the metadata of %s are malformed: %s", g.Name, g.PairError)
