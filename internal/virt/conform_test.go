@@ -115,6 +115,7 @@ func conform(t *testing.T, p place) {
 	t.Run("events", func(t *testing.T) { conformEvents(t, p) })
 	if !p.mock {
 		t.Run("colo", func(t *testing.T) { conformCOLO(t, p) })
+		t.Run("snapshots", func(t *testing.T) { conformSnapshots(t, p) })
 	}
 	t.Run("two clients", func(t *testing.T) { // each one receives its events
 		one, two := p.client(t), p.client(t)
