@@ -209,7 +209,10 @@ func (a *Agent) buildCOLO() (err error) {
 		if c.Bridge == ft.COLOBridge {
 			isolate = colo.Isolate
 		}
-		parts.kept = &keptImages{file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), exists: hv.HasImage, changed: a.reportSoon.kick, log: a.component("colo")}
+		parts.kept = &keptImages{
+			file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: a.component("colo"),
+			unused: func(ctx context.Context, image string) (bool, error) { return colo.Unused(ctx, hv, image) },
+		}
 		parts.kept.load()
 		halves, err = colo.NewSecondaries(colo.SecondariesOptions{
 			Kept: func(image string) { parts.kept.set(image, true) },

@@ -15,14 +15,14 @@ import (
 	"ftagent/internal/atomicfile"
 )
 
-// keptLook is how often the agent looks whether the images that it has kept are still there.
-const keptLook = 10 * time.Second
+// keptLook is how often the agent looks whether the images that it has kept are still left over.
+const keptLook = 5 * time.Second
 
 // keptImages are the images of removed replicas that this host has kept because they have snapshots. The leader may have removed
-// the replica by itself, so each is reported until somebody has renamed or deleted it. A nil *keptImages has none.
+// the replica by itself, so each is reported until somebody has renamed, deleted or used it. A nil *keptImages has none.
 type keptImages struct {
 	file    string // where they are remembered
-	exists  func(ctx context.Context, image string) (bool, error)
+	unused  func(ctx context.Context, image string) (bool, error)
 	changed func()
 	log     zerolog.Logger
 
@@ -74,18 +74,19 @@ func (k *keptImages) set(image string, kept bool) {
 	k.changed()
 }
 
-// Run forgets the images that are gone, until ctx ends.
+// Run forgets the images that are gone or in use again, until ctx ends.
 func (k *keptImages) Run(ctx context.Context) error {
 	tick := time.NewTicker(keptLook)
 	defer tick.Stop()
 	for {
+		all := k.list() // the replica of a newer one may still be defined
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		for _, image := range k.list() {
-			if there, err := k.exists(ctx, image); err == nil && !there {
+		for _, image := range all {
+			if unused, err := k.unused(ctx, image); err == nil && !unused {
 				k.set(image, false)
 			}
 		}

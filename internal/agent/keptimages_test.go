@@ -18,7 +18,7 @@ func TestKeptImages(t *testing.T) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		next := &keptImages{file: file, changed: stop, exists: func(_ context.Context, image string) (bool, error) { return image == "/a", nil }}
+		next := &keptImages{file: file, changed: stop, unused: func(_ context.Context, image string) (bool, error) { return image == "/a", nil }}
 		if next.load(); !slices.Equal(next.list(), []string{"/b", "/a"}) {
 			t.Errorf("after a restart: %v, want both", next.list())
 		}

@@ -101,6 +101,24 @@ func (p *Primary) stopOurServer(ctx context.Context) error {
 	return p.q.may(ctx, "nbd-server-stop", nil)
 }
 
+// Unused reports whether an image exists, and is the disk of no guest of this host that could be protected.
+func Unused(ctx context.Context, hv Hypervisor, image string) (bool, error) {
+	if there, err := hv.HasImage(ctx, image); err != nil || !there {
+		return false, err
+	}
+	guests, err := hv.Guests(ctx)
+	for _, g := range guests {
+		doc, err := hv.DomainXML(ctx, g.UUID)
+		if err != nil {
+			return false, err
+		}
+		if def, err := hv.ReadCOLO(doc); err == nil && slices.ContainsFunc(def.Guest().Disks, func(k ft.COLODisk) bool { return k.Image == image }) {
+			return false, nil
+		}
+	}
+	return err == nil, err
+}
+
 // deleteImage deletes an image of a secondary, unless it belongs to a snapshot. Then it is the image that the guest has left, and no
 // other has that snapshot. It stays where it is, because libvirt cannot rename an image.
 func (h *Secondaries) deleteImage(ctx context.Context, uuid string, i image) error {

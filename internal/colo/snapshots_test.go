@@ -106,7 +106,10 @@ func TestImagesWithSnapshotsAreKept(t *testing.T) {
 						t.Fatal(err)
 					}
 					for i, k := range d.Disks {
-						if p.Images[k.Image] {
+						if is, err := Unused(t.Context(), w.hosts["x"], k.Image); is || err != nil {
+							t.Errorf("the guest's own %s counts as unused: %v", k.Image, err)
+						}
+						if is, _ := Unused(t.Context(), p, k.Image); is {
 							left = append(left, k.Image)
 						}
 						if i < tt.kept || tt.kept < 0 {
