@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/promote"
@@ -21,11 +22,21 @@ type handovers struct {
 	asked chan ft.COLORequest
 	mu    sync.Mutex
 	under map[string]bool
-	no    map[string]*ft.Refusal
+	no    map[string]handoverRefusal
 }
 
+// handoverRefusal is why a handover failed, and when.
+type handoverRefusal struct {
+	why *ft.Refusal
+	at  time.Time
+}
+
+// refusalFor is how long a refusal waits for the leader to repeat its order. One that nobody has fetched by then belongs to a
+// switch that has ended.
+const refusalFor = 15 * time.Second
+
 func newHandovers(h Hypervisor, leave *promote.Leave, g *guard) *handovers {
-	return &handovers{hypervisor: h, leave: leave, guard: g, asked: make(chan ft.COLORequest), under: map[string]bool{}, no: map[string]*ft.Refusal{}}
+	return &handovers{hypervisor: h, leave: leave, guard: g, asked: make(chan ft.COLORequest), under: map[string]bool{}, no: map[string]handoverRefusal{}}
 }
 
 // Run carries out the handovers until ctx ends. QEMU continues after that, and the leader orders it again from the next
@@ -46,7 +57,10 @@ func (h *handovers) Run(ctx context.Context) error {
 // begin starts a handover, or returns the reason why the last one failed.
 func (h *handovers) begin(ctx context.Context, r ft.COLORequest) error {
 	h.mu.Lock()
-	no, under := h.no[r.UUID], h.under[r.UUID]
+	no, under := h.no[r.UUID].why, h.under[r.UUID]
+	if time.Since(h.no[r.UUID].at) > refusalFor {
+		no = nil
+	}
 	delete(h.no, r.UUID)
 	h.under[r.UUID] = under || no == nil
 	h.mu.Unlock()
@@ -110,7 +124,7 @@ func (h *handovers) carry(ctx context.Context, r ft.COLORequest) {
 	h.mu.Lock()
 	delete(h.under, r.UUID)
 	if stays {
-		h.no[r.UUID] = no
+		h.no[r.UUID] = handoverRefusal{no, time.Now()}
 	}
 	h.mu.Unlock()
 	log := h.guard.log.With().Str("guest", r.Pair).Str("to", string(r.To)).Logger()

@@ -93,6 +93,7 @@ func (a *app) tradeWhenIdle(ctx context.Context, cl Cluster, p ft.PairLine) (v f
 	if _, err := a.pastJob(ctx, cl, p); err != nil {
 		return v, err
 	}
+	afterJob := false // the host may answer the next attempt with the refusal that the job has caused
 	for range jobsMax {
 		if v, err = a.tradeOne(ctx, cl, p); err == nil || ctx.Err() != nil {
 			break
@@ -102,13 +103,29 @@ func (a *app) tradeWhenIdle(ctx context.Context, cl Cluster, p ft.PairLine) (v f
 		if f := v.Record.Failover; !busy && (f == nil || f.Phase != ft.FailoverFailed) {
 			break // it may have moved
 		}
-		if waited, err2 := a.pastJob(ctx, cl, p); err2 != nil {
-			return v, err2
-		} else if !waited && !busy {
+		waited, err := a.pastJob(ctx, cl, p)
+		if err != nil {
+			return v, err
+		}
+		if !waited && !busy && !afterJob {
 			break
 		}
+		afterJob = waited
+		pastResync(ctx, cl, p)
 	}
 	return v, err
+}
+
+// resyncWithin limits the wait in pastResync. It covers the leader's longest delay before it repeats an order.
+const resyncWithin = 3 * time.Minute
+
+// pastResync waits until a guest is protected again. A switch that is cancelled while it sends the memory ends the replica's QEMU.
+func pastResync(ctx context.Context, cl Cluster, p ft.PairLine) {
+	for began := time.Now(); time.Since(began) < resyncWithin; {
+		if is := ownedNow(ctx, cl, p).Protection; is == nil || is.State == ft.ProtectionProtected || sleep(ctx, lookAgain) != nil {
+			return
+		}
+	}
 }
 
 // leftOn says what becomes of the snapshots and checkpoints that a guest has left on a host when its replica there is removed.

@@ -12,6 +12,7 @@ import (
 func withPoints() *fake {
 	half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: "web"}} }
 	protection := &ft.PairProtection{
+		State:         ft.ProtectionProtected,
 		RestorePoints: ft.NewRestorePoints([]string{"here"}, []string{"monday"}),
 		EmptyDrives:   []string{"hdc"},
 		Left:          map[ft.HostID]*ft.RestorePoints{"host-b": ft.NewRestorePoints([]string{"there"}, []string{"sunday"})},
@@ -66,6 +67,7 @@ func TestCommandsNameWhatStaysBehind(t *testing.T) {
 type backedUp struct {
 	*fake
 	lasts, again int
+	resync       int  // for how many questions the guest is unprotected after that one
 	byLeader     bool // the leader refuses that switch, not the guest's host
 	broken       bool // a switch was asked for during a backup that ftctl could know
 }
@@ -74,12 +76,14 @@ func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (ft.Failover
 	v, err := b.fake.FailoverStatus(ctx, pair)
 	if b.lasts > 0 {
 		b.lasts, v.Job = b.lasts-1, "a backup"
+	} else if b.again == 0 && b.resync > 0 {
+		b.resync, v.Protection = b.resync-1, &ft.PairProtection{State: ft.ProtectionUnprotected}
 	}
 	return v, err
 }
 
 func (b *backedUp) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
-	b.broken = b.broken || b.lasts > 0
+	b.broken = b.broken || b.lasts > 0 || b.again == 0 && b.resync > 0
 	if b.lasts, b.again = b.again, 0; b.lasts == 0 {
 		return b.fake.StartFailover(ctx, r)
 	}
@@ -97,7 +101,7 @@ func TestSwitchWaitsForABackup(t *testing.T) {
 	}{
 		{name: "it runs", is: backedUp{lasts: 100}},
 		{name: "the leader sees it begin", is: backedUp{again: 100, byLeader: true}},
-		{name: "the host sees it begin", is: backedUp{again: 100}},
+		{name: "the host sees it begin", is: backedUp{again: 100, resync: 20}},
 		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exitFailed},
 	}
 	for _, tt := range tests {

@@ -1,0 +1,23 @@
+package agent
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A repeated order may cross the answer that ends a switch. Its refusal is not the answer to a later switch.
+func TestAnOldRefusalIsNotRepeated(t *testing.T) {
+	for age, refused := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
+		synctest.Test(t, func(t *testing.T) {
+			h := newHandovers(nil, nil, nil)
+			h.asked = make(chan ft.COLORequest, 1)
+			h.no["web"] = handoverRefusal{ft.BusyWith("web", "a backup"), time.Now().Add(-age)}
+			if err := h.begin(t.Context(), ft.COLORequest{UUID: "web"}); err != nil != refused || len(h.asked) == 0 != refused {
+				t.Errorf("after %v: %v, begun: %d; want it refused: %v", age, err, len(h.asked), refused)
+			}
+		})
+	}
+}
