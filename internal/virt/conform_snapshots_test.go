@@ -49,9 +49,12 @@ func conformSnapshots(t *testing.T, p place) {
 		must(lv.DomainSnapshotCreateXML(dom, "<domainsnapshot><name>"+name+"</name></domainsnapshot>", 0))
 	}
 	wantSpared(true, "with snapshots")
-	pool, err := imagePool(lv, image)
-	must(nil, err)
-	if saved, err := readVolume(lv, pool, "virt-test-snapshots.qcow2.snapshot-2.xml"); err != nil || !strings.Contains(string(saved), "<name>child</name>") {
+	var saved []byte
+	err = c.inPool(ctx, image, "read", func(lv link, p libvirt.StoragePool) (err error) {
+		saved, err = readVolume(lv, p, "virt-test-snapshots.qcow2.snapshot-2.xml")
+		return err
+	})
+	if err != nil || !strings.Contains(string(saved), "<name>child</name>") {
 		t.Errorf("the second description: %v, want that of the child:\n%s", err, saved)
 	}
 
