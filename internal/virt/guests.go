@@ -206,6 +206,8 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		g.Uplinks, g.Loaded = d.uplinks, d.loaded
 	}
 	switch {
+	case half && d.mark.pair.Role == ft.RoleSecondary && libvirtState(s.state) == stateShutdown:
+		g.State = coloState(int32(libvirt.DomainPausedUser), d.mark.pair) // its QEMU ends: nobody has started it
 	case g.State == ft.GuestPaused && half:
 		g.State = coloState(s.reason, d.mark.pair)
 	case g.State == ft.GuestPaused:

@@ -1,0 +1,21 @@
+package virt
+
+import (
+	"testing"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+)
+
+// While the QEMU of a replica ends, libvirt reports it as shutting down. If that counted as running, the guard would take an
+// outdated replica for a guest that somebody has started, and end it and write its metadata while the next one is made.
+func TestAReplicaThatEndsDoesNotRun(t *testing.T) {
+	for role, want := range map[ft.Role]ft.GuestState{ft.RolePrimary: ft.GuestRunning, ft.RoleSecondary: ft.GuestPaused} {
+		pair := &ft.PairMark{Role: role, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{State: ft.ProtectionProtected, Fenced: true}}
+		g := new(Client).guest(t.Context(), seen{state: int32(libvirt.DomainShutdown)}, &cached{dom: domain{mark: mark{pair: pair}}})
+		if g.State != want {
+			t.Errorf("%v: %v, want %v", role, g.State, want)
+		}
+	}
+}
