@@ -20,7 +20,10 @@ func (h *Secondaries) Place(ctx context.Context, nics int) (ft.COLOPlace, error)
 	if free == nil {
 		free = canListen(ctx, h.o.Address)
 	}
+	h.used.giving.Lock()
+	defer h.used.giving.Unlock()
 	ports, err := freePorts(h.used.last(h.o.PortFirst, h.o.PortLast), nics, guests, free)
+	h.used.end(ports) // it takes a moment until somebody listens on them, and the next caller must get others
 	return ft.COLOPlace{Address: h.o.Address, Ports: ports}, err
 }
 
@@ -62,10 +65,11 @@ func canListen(ctx context.Context, address string) func(int) bool {
 
 // usedPorts are the ports of secondaries that have ended, the newest last. For a while, QEMU may try to reach the ended
 // copy of a guest there. If an older agent has connected it, another guest's copy would take its writes (ownName), so these
-// ports are given away last.
+// ports are given away last. So are those that were just given away.
 type usedPorts struct {
-	mu  sync.Mutex
-	all []int
+	giving sync.Mutex // held while ports are chosen; taken before mu
+	mu     sync.Mutex
+	all    []int
 }
 
 func (u *usedPorts) end(p ft.COLOPorts) {
