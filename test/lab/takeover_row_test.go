@@ -76,14 +76,15 @@ func outside(h ft.HostID, path string) string {
 	return filepath.Join(dir, "host", string(h), strings.TrimPrefix(path, "/var"))
 }
 
-// soon is eventually for a row: it returns the last error.
+// soon is eventually for a row: it returns the last error. The limit allows for the resyncs of a whole batch, one after
+// the other.
 func soon(try func() error) error {
 	for began := time.Now(); ; {
 		err := try()
-		if err == nil || time.Since(began) > 90*time.Second {
+		if err == nil || time.Since(began) > 4*time.Minute {
 			return err
 		}
-		<-time.After(max(200*time.Millisecond, time.Since(began)/15))
+		<-time.After(max(200*time.Millisecond, min(3*time.Second, time.Since(began)/15)))
 	}
 }
 

@@ -53,6 +53,10 @@ func TestTakeover(t *testing.T) {
 			t.Fatalf("FTLAB_TAKEOVER: no row matches %q; their names are like %s", expr, allRows()[0])
 		}
 	}
+	clearCOLO()
+	lab(t, "mend")
+	stand(t)
+	lab(t, "guests", "clear")
 	for b := range slices.Chunk(rows, rowsAtOnce) {
 		b.run(t)
 	}
@@ -89,11 +93,8 @@ func (b batch) run(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	clearCOLO()
-	lab(t, "guests", "clear")
 	roomForAll(t)
-	lab(t, "mend")
-	stand(t)
+	lab(t, "agent", "all", "start")
 	installFirmware(t)
 	settled(t, "host-a")
 	for i, r := range b {
