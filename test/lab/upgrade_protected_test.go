@@ -81,6 +81,9 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 		return nil
 	})
 	db.check(t, replica)
+	if got := db.compat(t, replica); got != "1.1" {
+		t.Errorf("the guest runs from an image with qcow2 compat %s, want 1.1", got)
+	}
 	p.ftctl(t, "protect", upgradedName, "--to", "host-e", "--yes")
 	p.copied(t, upgradedName, "host-e")
 

@@ -212,7 +212,9 @@ func (c *cluster) lose(leader string) {
 // busiest returns the host with the most secondaries, except the leader.
 func (c *cluster) busiest() string {
 	c.t.Helper()
-	s, n, most := c.status(), map[ft.HostID]int{}, ft.HostID("")
+	var s ft.Status
+	c.until("a settled leader", func() bool { s = c.status(); return s.Settled }) // on a busy machine, leaders come and go
+	n, most := map[ft.HostID]int{}, ft.HostID("")
 	for _, p := range s.Pairs {
 		if h := p.Secondary.Host; h != *s.Leader {
 			if n[h]++; n[h] > n[most] {
