@@ -46,7 +46,7 @@ func newReporter(a *Agent) *reporter {
 func (r *reporter) Run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var told ft.Leadership
+	var told, passedOn ft.Leadership
 	look := time.NewTicker(leader.ReportGap)
 	defer look.Stop()
 	var dirty bool
@@ -70,6 +70,10 @@ func (r *reporter) Run(ctx context.Context) error {
 			told, dirty = l, true
 			r.followTerm(l)
 		}
+		if told != passedOn && confirmed(r.voter, told) { // for the hosts that do not vote
+			passedOn = told
+			r.gossip.SetLeadership(told)
+		}
 		if !dirty || time.Since(last) < leader.ReportGap {
 			continue // the next tick tries again
 		}
@@ -82,8 +86,7 @@ func (r *reporter) Run(ctx context.Context) error {
 	}
 }
 
-// followTerm raises the fence to a term that membership announces, and passes on who leads, as raft says, to the hosts
-// that do not vote.
+// followTerm raises the fence to a term that membership announces.
 func (r *reporter) followTerm(l ft.Leadership) {
 	if l.Term == 0 {
 		return
@@ -92,9 +95,6 @@ func (r *reporter) followTerm(l ft.Leadership) {
 		if err := r.terms.Admit(l.Term); err != nil {
 			r.log.Error().Err(err).Msg("term not noted")
 		}
-	}
-	if l.Leader != "" && r.voter.Leadership() == l {
-		r.gossip.SetLeadership(l)
 	}
 	r.log.Info().Str("leader", string(l.Leader)).Uint64("term", uint64(l.Term)).Msg("leader known")
 }
