@@ -2,8 +2,8 @@ package agent
 
 import "ftagent/internal/ft"
 
-// witness is what a voter knows of the leader.
-type witness interface {
+// raftView is what a voter knows of the leader.
+type raftView interface {
 	Leadership() ft.Leadership
 	Stored() (ft.Term, uint64)
 }
@@ -11,7 +11,7 @@ type witness interface {
 // confirmed reports whether a voter may tell others that l leads. During an election, a late heartbeat makes raft name the
 // old leader with the new term, until the new leader's first entry arrives. Gossip could keep that for the whole term, and
 // hosts that do not vote would report to the wrong host.
-func confirmed(voter witness, l ft.Leadership) bool {
+func confirmed(voter raftView, l ft.Leadership) bool {
 	if l.Leader == "" {
 		return false
 	}
