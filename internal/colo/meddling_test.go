@@ -1,9 +1,13 @@
 package colo
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/qemusim"
@@ -68,6 +72,24 @@ func TestAReplicaIsCalmed(t *testing.T) {
 		q.Resume()
 		if err := w.engine(t, "p").Update(t.Context(), guestUUID); err != nil || !q.Ended() || o.Run != "running" {
 			t.Errorf("after it was resumed: %v; ended: %v; the guest is %s", err, q.Ended(), o.Run)
+		}
+	})
+}
+
+// The host of a replica whose process is just ending gives no verdict, and is asked again.
+func TestAReplicaIsAskedForAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		answers := []error{errors.New("domain is not running"), refuse(ft.RefusedFenced, "it has ended"), nil}
+		w := &Watch{o: WatchOptions{Renew: func(context.Context, string) (err error) {
+			err, answers = answers[0], answers[1:]
+			return err
+		}}}
+		v := &Health{Role: ft.RolePrimary, Mirror: true, qemu: State{Mode: "primary"}, closed: time.Now().Add(-time.Second)}
+		for range 3 {
+			w.renew(t.Context(), guestUUID, v, zerolog.Nop())
+		}
+		if len(answers) != 1 {
+			t.Errorf("it was asked %d times, want 2", 3-len(answers))
 		}
 	})
 }

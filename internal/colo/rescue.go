@@ -36,6 +36,8 @@ func (w *Watch) renew(ctx context.Context, uuid string, v *Health, log zerolog.L
 	w.refused(uuid, err)
 	if err != nil {
 		log.Warn().Err(err).Msg("the guest's copy is not there, and does not come back")
+		// Without a verdict it is asked again: the process may have been just ending.
+		_, v.renewed = errors.AsType[*ft.Refusal](err)
 		return
 	}
 	v.Renewed(now(ctx))
