@@ -55,7 +55,7 @@ func TestPairsAndGroupsOnHostsThatCannotMirror(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		for _, n := range c.nodes {
 			n.SetUnable(ft.Unable{Mirror: "its libvirt is 8.0.0"})
-			n.SetOffer(ft.HostOffer{Versions: ft.Versions{Libvirt: 8000000, QEMU: 6002000}})
+			n.SetOffer(ft.HostOffer{Versions: ft.Versions{Libvirt: 8000000, QEMU: 7002000}})
 		}
 		members := []string{"pg-1", "pg-2", "pg-3"}
 		for _, name := range members {
