@@ -29,7 +29,9 @@ case $* in *format=help) . /run/qemu-of-the-lab | sed 's/ quorum//; s/ replicati
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		t.Cleanup(func() { _ = labErr("exec", string(h), "sh", "-c", "! [ "+labQEMU+" -ef /run/qemu-kvm ] || umount -l "+labQEMU) })
+		t.Cleanup(func() {
+			_ = labErr("exec", string(h), "sh", "-c", "! [ "+labQEMU+" -ef /run/qemu-kvm ] || umount -l "+labQEMU)
+		})
 	}
 	for _, h := range on {
 		unableAre(t, h, true)
