@@ -335,3 +335,22 @@ func TestAPermissionBeginsWithAReport(t *testing.T) {
 		t.Errorf("it lasts until %v, want %v", got, sent.Add(g.fenceAfter))
 	}
 }
+
+// The leader says that a primary is obsolete, because it has just been switched over. What is left of it here is the replica.
+func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
+	m := ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"}}
+	half := func(role ft.Role) *ft.PairMark {
+		return &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismMirror, COLO: &m}
+	}
+	h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
+	g := &guard{
+		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
+		ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+			h.guest.Pair = half(ft.RoleSecondary)
+			return ft.COLOAnswer{May: ft.COLOOver}, nil
+		},
+	}
+	if g.look(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.COLO.Fenced {
+		t.Errorf("%v, %+v: want a replica that is in sync", h.guest.Pair.Role, h.guest.Pair.COLO)
+	}
+}

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/colo"
@@ -115,6 +116,9 @@ func (g *guard) leaveBehind(ctx context.Context, guest ft.Guest) error {
 func (g *guard) end(ctx context.Context, guest ft.Guest) {
 	quick, cancel := context.WithTimeout(ctx, 2*leader.GuardTimeout)
 	defer cancel()
+	if !g.hasRole(quick, guest) { // a switchover has made it the replica while the leader was asked
+		return
+	}
 	if err := g.hv.End(quick, guest.UUID); err != nil {
 		g.log.Error().Err(err).Str("guest", guest.Name).Msg("an old primary could not be stopped after a failover: trying again")
 		return
@@ -131,6 +135,14 @@ func (g *guard) end(ctx context.Context, guest ft.Guest) {
 	delete(g.halves, guest.UUID)
 	g.mu.Unlock()
 	g.report()
+}
+
+// hasRole reports whether a guest still has the role with which it was listed. If libvirt does not tell, the next look does.
+func (g *guard) hasRole(ctx context.Context, listed ft.Guest) bool {
+	guests, _ := g.hv.Guests(ctx)
+	return slices.ContainsFunc(guests, func(now ft.Guest) bool {
+		return now.UUID == listed.UUID && now.Pair != nil && now.Pair.Role == listed.Pair.Role
+	})
 }
 
 // endStray destroys a guest that somebody has started from its old disks while it serves on another host.
