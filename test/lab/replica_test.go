@@ -17,17 +17,7 @@ import (
 // Somebody changes things on the host of a replica. The guest is not shown as protected meanwhile, and what the agent can mend
 // is mended. The replica never takes the guest's own files for its own, nor another guest's.
 func TestReplicaIsChecked(t *testing.T) {
-	defer func() {
-		if err := errors.Join(labErr("down"), labErr("up")); err != nil {
-			t.Error(err)
-		}
-	}()
-	clearCOLO()
-	lab(t, "guests", "clear")
-	lab(t, "mend")
-	stand(t)
-	installFirmware(t)
-	settled(t, "host-a")
+	emptyLab(t)
 	seed := drive{target: "hdc", bus: "ide", device: "ide0-1-0", format: "raw", readOnly: true}
 	r := &row{name: "web", host: firstHost, shape: &shape{
 		drives: []drive{vda("qcow2"), seed}, uefi: true,
@@ -35,12 +25,7 @@ func TestReplicaIsChecked(t *testing.T) {
 			"<disk type='file' device='disk'><source file='/var/lib/libvirt/images/config.img'/><target dev='vdb' bus='virtio'/><readonly/></disk>" +
 			"<disk type='file' device='cdrom'><source file='/var/lib/libvirt/only-here/tools.iso'/><target dev='hdd' bus='ide'/></disk>",
 	}}
-	must := func(step string, err error) {
-		t.Helper()
-		if err != nil {
-			fatalf(t, "%s: %v\n%s", step, err, r.logs())
-		}
-	}
+	must := r.must(t)
 	var (
 		image, vars = outside(replicaHost, r.image(vda("qcow2"), "qcow2")), "/var/lib/libvirt/qemu/nvram/web_VARS.fd"
 		theirs      = outside(replicaHost, r.image(seed, "raw"))
@@ -92,6 +77,60 @@ func TestReplicaIsChecked(t *testing.T) {
 		return nil
 	}))
 	must("a cold start", errors.Join(r.restart(), r.compare()))
+}
+
+// A guest runs without its replica, and its host dies. Only --outdated starts it, and says since when writes are missing.
+func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
+	emptyLab(t)
+	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}
+	must := r.must(t)
+	must("create", r.create())
+	must("protect", typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes"))
+	must("write", errors.Join(r.inSync(0), r.write()))
+	must("suspend", typed("backup", r.name, "--begin", "--for", "1h"))
+	_, err := r.qemuIO(r.disks[0], "write -P 0x77 0 65536")
+	must("a write that the replica lacks", err)
+	lab(t, "crash", string(firstHost))
+	must("the dry run", soon(func() error {
+		out, errs, code := ftctl(t, "host-a", "failover", "web", "--outdated", "--force", "--dry-run")
+		if code != 0 || !strings.Contains(out+errs, "lacks at least all writes since") {
+			return fmt.Errorf("exit %d: %s%s", code, out, errs)
+		}
+		return nil
+	}))
+	if _, errs, code := ftctl(t, "host-a", "failover", "web", "--force", "--yes"); code != 5 || !strings.Contains(errs, "--outdated") {
+		t.Errorf("--force alone: exit %d, want a refusal that names the flag: %s", code, errs)
+	}
+	must("failover", typed("failover", "web", "--outdated", "--force", "--yes"))
+	r.host = replicaHost
+	must("the disk is as it was then", r.compare())
+}
+
+// emptyLab gives a test a lab without guests, and leaves a new one behind.
+func emptyLab(t *testing.T) {
+	t.Helper()
+	t.Cleanup(func() {
+		if err := errors.Join(labErr("down"), labErr("up")); err != nil {
+			t.Error(err)
+		}
+	})
+	clearCOLO()
+	lab(t, "guests", "clear")
+	lab(t, "mend")
+	stand(t)
+	installFirmware(t)
+	settled(t, "host-a")
+}
+
+// must returns a function that ends the test if a step has failed.
+func (r *row) must(t *testing.T) func(step string, err error) {
+	t.Helper()
+	return func(step string, err error) {
+		t.Helper()
+		if err != nil {
+			fatalf(t, "%s: %v\n%s", step, err, r.logs())
+		}
+	}
 }
 
 // titled checks how the title of the guest's process on a host begins. Empty: it has none.
