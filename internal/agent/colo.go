@@ -204,6 +204,7 @@ func (a *Agent) buildCOLO() (err error) {
 		identity, agent = colo.Identity, a.keys.clientTLS
 	}
 	var halves *colo.Secondaries
+	var finish func(ctx context.Context, uuid string) error
 	if address != "" {
 		var isolate func(needed bool) error
 		if c.Bridge == ft.COLOBridge {
@@ -223,6 +224,7 @@ func (a *Agent) buildCOLO() (err error) {
 		if err != nil {
 			return err
 		}
+		finish = halves.Finish
 		parts.halves, parts.receive, parts.storeTPM, parts.sums = halves, halves.Receive, halves.StoreTPM, halves.Sums
 		parts.check = func(ctx context.Context) error { return halves.Run(ctx, a.reportSoon.kick) }
 	}
@@ -233,6 +235,7 @@ func (a *Agent) buildCOLO() (err error) {
 	}
 	var engine *colo.Engine
 	watch, err := colo.NewWatch(colo.WatchOptions{
+		Finish:     finish,
 		Hangs:      (&hung{ask: a.peers.Hung}).Hangs,
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },

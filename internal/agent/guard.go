@@ -326,7 +326,7 @@ type guardedMechanism struct {
 
 func (y guardedMechanism) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	for {
-		if err := y.g.mayCarry(ctx, o.GuestUUID(), resumed); err != nil {
+		if err := y.g.mayCarry(ctx, o.GuestUUID()); err != nil {
 			return err
 		}
 		inner, done := y.g.carries(ctx, o.GuestUUID())
@@ -340,12 +340,12 @@ func (y guardedMechanism) Carry(ctx context.Context, o ft.Order, resumed bool, t
 	}
 }
 
-// mayCarry waits until a guest is not halted. For an order that an earlier agent left open, this is only known after
-// the guest has been checked.
-func (g *guard) mayCarry(ctx context.Context, uuid string, resumed bool) error {
+// mayCarry waits until a guest is not halted. This is only known after the guest has been checked: an earlier agent may
+// have halted it.
+func (g *guard) mayCarry(ctx context.Context, uuid string) error {
 	tick := time.NewTicker(leader.GuardEvery)
 	defer tick.Stop()
-	for g.isHalted(uuid) || resumed && !g.hasSeen(uuid) {
+	for g.isHalted(uuid) || !g.hasSeen(uuid) {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

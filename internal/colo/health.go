@@ -268,6 +268,9 @@ const silentAfter = 5 * time.Second
 // guest may wait for its copy (0: no limit).
 func (v *Health) Judge(now time.Time, late time.Duration) ft.COLOHealth {
 	h := ft.COLOHealth{Mode: v.qemu.Mode, Generation: v.qemu.Generation, Joined: v.qemu.Joined, Stands: (v.qemu.Mode == "none" || v.Mirror) && v.qemu.Run == "paused"}
+	if h.Sent = v.Mirror && v.Role == ft.RolePrimary && v.qemu.Run == "postmigrate"; h.Sent {
+		h.Stands = true
+	}
 	if v.Role == ft.RolePrimary && (v.qemu.Run == "io-error" || now.Sub(v.ownAt) < ownFor) {
 		h.OwnDisk = v.own
 	}

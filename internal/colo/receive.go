@@ -27,8 +27,12 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.C
 		if !found {
 			return refuse(ft.RefusedNotHere, "%s has no guest %s", h.o.Host, a.UUID)
 		}
-		if there.Runs, err = judgeArrival(h.o.Host, a, g, st); there.Runs || err != nil {
+		if there.Runs, err = judgeArrival(h.o.Host, a, g, st); err != nil {
 			return err
+		}
+		if there.Runs {
+			there.Outdated = g.Pair.COLO.State == ft.ProtectionUnprotected
+			return h.complete(ctx, a, g, st)
 		}
 		there.COLOPlace = ft.COLOPlace{Address: h.o.Address, Ports: g.Pair.COLO.Ports}
 		switch {
@@ -43,9 +47,10 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.C
 	return there, err
 }
 
-// judgeArrival checks that a guest may continue from this copy. runs means that it already runs here.
+// judgeArrival checks that a guest may continue from this copy. runs means that it has become the primary here, so it may
+// have run, whatever has happened to it since.
 func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs bool, err error) {
-	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.COLO != nil && m.COLO.Generation == a.Generation && st.Running {
+	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.COLO != nil && m.COLO.Generation == a.Generation {
 		return true, nil
 	}
 	have, err := secondaryMark(host, a.Pair, g)
@@ -119,13 +124,13 @@ func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 	})
 }
 
-// arrive resumes the guest here, unless an earlier agent has. The disks that it left on the other host become its copy,
-// unless they are outdated.
+// arrive resumes the guest here. The disks that it left on the other host become its copy, unless they are outdated.
+//
+// It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
+// old host learns that its memory is of no use any more.
 func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, runs bool) (outdated bool, err error) {
-	if h.o.Wanted != nil {
-		if err := h.o.Wanted(ctx, a.COLORequest); err != nil {
-			return false, err
-		}
+	if err := h.wanted(ctx, a); err != nil {
+		return false, err
 	}
 	def, err := h.running(ctx, a.UUID)
 	if err != nil {
@@ -138,25 +143,45 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 	}
 	copied := false
 	err = h.with(ctx, a.UUID, func(m Monitor) (err error) {
-		copied, err = NewPrimary(m).land(ctx, guest.Disks, l, runs, !a.Unlike)
-		return err
-	})
-	if no := new(ft.Refusal); err != nil && !runs && (answered(err) || errors.As(err, &no)) {
-		_, err2 := h.renew(ctx, g, client{a.Peer, a.Named}) // this discards the memory here, so the guest may continue on its old host
-		if err2 != nil {
-			return false, err2
+		p := NewPrimary(m)
+		if copied, err = p.land(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
+			if err := h.makePrimary(ctx, a, g, copied); err != nil {
+				return err
+			}
+			err = p.q.cont(ctx)
 		}
-		return false, refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.o.Host, err)
+		if no := new(ft.Refusal); err != nil && !runs && (answered(err) || errors.As(err, &no)) {
+			if wrote, _ := p.q.wrote(ctx); !wrote { // a QEMU that refuses to say so has just refused to run, too
+				return h.turnAway(ctx, a, g, err)
+			}
+		}
+		if err != nil {
+			return undecided(err)
+		}
+		if err := p.introduce(ctx); err != nil {
+			return err
+		}
+		if copied {
+			err = p.KeepVariables(ctx, l)
+		}
+		if err != nil { // the guest runs
+			h.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the variables of the guest's firmware are not copied")
+		}
+		return nil
+	})
+	return err == nil && !copied, err
+}
+
+// wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
+func (h *Secondaries) wanted(ctx context.Context, a ft.COLOArrival) error {
+	if h.o.Wanted == nil {
+		return nil
 	}
-	if err != nil {
-		return false, err
-	}
-	if copied {
-		err = h.with(ctx, a.UUID, func(m Monitor) error { return NewPrimary(m).KeepVariables(ctx, l) })
-	}
-	if err != nil { // the guest runs
-		h.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the variables of the guest's firmware are not copied")
-	}
+	return h.o.Wanted(ctx, a.COLORequest)
+}
+
+// makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
+func (h *Secondaries) makePrimary(ctx context.Context, a ft.COLOArrival, g ft.Guest, copied bool) (err error) {
 	mark, home := promoted(g), *a.Home
 	m := mark.COLO
 	if m.Autostart = home.Autostart; copied {
@@ -165,16 +190,52 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 		m.Peer, m.Suspended = ft.COLOPeer{Host: a.By}, &ft.Suspension{}
 	}
 	if home, err = h.bootable(ctx, a.UUID, home); err != nil {
-		return false, err
+		return err
 	}
 	home.Autostart = false // the agent starts it with its host: see autostart.go
 	if err := h.o.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
-		return false, err
+		return err
 	}
-	return !copied, h.o.Hypervisor.SetPair(ctx, a.UUID, mark)
+	return h.o.Hypervisor.SetPair(ctx, a.UUID, mark)
 }
 
-// Arrive resumes a guest whose memory has arrived. With copied, the disks that it left become its copy.
+// turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
+func (h *Secondaries) turnAway(ctx context.Context, a ft.COLOArrival, g ft.Guest, why error) error {
+	err := h.o.Hypervisor.SetPair(ctx, a.UUID, g.Pair)
+	if err == nil {
+		err = h.keep(ctx, g)
+	}
+	if err == nil {
+		_, err = h.renew(ctx, g, client{a.Peer, a.Named})
+	}
+	if err != nil {
+		return err
+	}
+	return refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.o.Host, why)
+}
+
+// complete resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
+// it as paused since its process was started. One that it shows as running has run, and was halted by the guard.
+func (h *Secondaries) complete(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
+	if st.Run != "paused" || g.State != ft.GuestPaused {
+		return nil
+	}
+	if err := h.wanted(ctx, a); err != nil {
+		if _, over := errors.AsType[*ft.Refusal](err); over {
+			return nil
+		}
+		return err
+	}
+	return h.with(ctx, a.UUID, func(m Monitor) error {
+		p := NewPrimary(m)
+		if err := p.q.cont(ctx); err != nil {
+			return undecided(err) // the old host must not take the guest back
+		}
+		return p.introduce(ctx)
+	})
+}
+
+// Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its copy.
 func (p *Primary) Arrive(ctx context.Context, disks []ft.COLODisk, l Link, copied bool) error {
 	if err := p.q.may(ctx, "nbd-server-stop", nil); err != nil {
 		return err
@@ -192,13 +253,11 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.COLODisk, l Link, copie
 	if err == nil && copied {
 		err = p.note(ctx, l)
 	}
-	if err == nil {
-		err = p.q.cont(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	// So that switches learn the guest's new location.
+	return err
+}
+
+// introduce tells the network's switches where a guest is that has just continued here.
+func (p *Primary) introduce(ctx context.Context) error {
 	if err := p.q.may(ctx, "announce-self", args{"initial": 50, "max": 550, "rounds": 5, "step": 100}); err != nil {
 		return err
 	}

@@ -515,32 +515,37 @@ func (h *Secondaries) Promote(ctx context.Context, r ft.COLORequest) error {
 			if g.Pair.Mechanism == ft.MechanismMirror {
 				return h.takeOver(ctx, r, g)
 			}
-			nics := max(1, g.Pair.COLO.NICs)
-			s := NewSecondary(q)
-			if err := s.Detach(ctx, nics); err != nil {
-				return err
-			}
-			home, err := h.home(ctx, g)
-			if err != nil {
-				return err
-			}
-			if err := h.o.Hypervisor.Connect(ctx, r.UUID, home.Definition); err != nil {
-				return err
-			}
-			if err := s.Promote(ctx, nics); err != nil {
-				return err
-			}
-			h.o.Log.Warn().Str("guest", g.Name).Int("generation", r.Generation).Dur("took_ms", now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
-			mark := promoted(g)
-			mark.COLO.Autostart, home.Autostart = home.Autostart, false
-			err = errors.Join(h.o.Hypervisor.GoHome(ctx, r.UUID, home), h.o.Hypervisor.SetPair(ctx, r.UUID, mark))
-			h.o.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
-			if err == nil {
-				h.tidy(ctx)
-			}
-			return err
+			return h.promote(ctx, g, q, began)
 		})
 	})
+}
+
+// promote promotes a COLO secondary, from whatever state an earlier attempt has left.
+func (h *Secondaries) promote(ctx context.Context, g ft.Guest, q Monitor, began time.Time) error {
+	nics := max(1, g.Pair.COLO.NICs)
+	s := NewSecondary(q)
+	if err := s.Detach(ctx, nics); err != nil {
+		return err
+	}
+	home, err := h.home(ctx, g)
+	if err != nil {
+		return err
+	}
+	if err := h.o.Hypervisor.Connect(ctx, g.UUID, home.Definition); err != nil {
+		return err
+	}
+	if err := s.Promote(ctx, nics); err != nil {
+		return err
+	}
+	h.o.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Dur("took_ms", now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
+	mark := promoted(g)
+	mark.COLO.Autostart, home.Autostart = home.Autostart, false
+	err = errors.Join(h.o.Hypervisor.GoHome(ctx, g.UUID, home), h.o.Hypervisor.SetPair(ctx, g.UUID, mark))
+	h.o.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
+	if err == nil {
+		h.tidy(ctx)
+	}
+	return err
 }
 
 // running reads the definition that a secondary runs with.
@@ -558,7 +563,16 @@ func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.COLOHome, error)
 	if err != nil {
 		return ft.COLOHome{}, err
 	}
-	return h.storedHome(ctx, g, def)
+	home, err := h.storedHome(ctx, g, def)
+	if err == nil || def.InArguments() {
+		return home, err
+	}
+	if is, err2 := h.o.Hypervisor.DefinedAsSecondary(ctx, g.UUID); is || err2 != nil {
+		return home, errors.Join(err, err2)
+	}
+	home, err = h.o.Hypervisor.Home(ctx, g.UUID) // an interrupted promotion has restored it already
+	home.Autostart = g.Pair.COLO.Autostart
+	return home, err
 }
 
 // storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.

@@ -17,6 +17,7 @@ type SelfHalt struct {
 	parting bool // it has asked to leave its copy, and the answer was lost
 	alone   int  // no secondary up to this generation will ever be promoted
 	stood   int  // in how many looks a mirrored guest was paused, before it is first judged
+	sent    int  // in how many looks in a row it was paused by a switchover that nobody carries on
 	// bound is the generation that is settled: the ledger has bound the guest to it, or never will. count is that of
 	// the newest answer from the leader.
 	bound int
@@ -112,6 +113,11 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 			return DutyNone
 		}
 		return DutyDown
+	}
+	if w.sent++; h == nil || !h.Sent || s.Carried || w.halted {
+		w.sent = 0
+	} else if w.sent >= standsLooks { // the switchover has ended undecided: only the leader's answer resumes the guest
+		w.halted, w.found = true, true
 	}
 	// Writes that have waited too long for the copy fail, and the guest continues without it. By then the leader must
 	// have allowed that, or the guest must be halted.

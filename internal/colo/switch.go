@@ -28,12 +28,15 @@ func (e *Engine) Switch(ctx context.Context, r ft.COLORequest) error {
 	defer e.leave(r.UUID)
 	defer e.o.Hold(r.UUID)()
 	e.tells(r.UUID, "") // so that Update asks about the copy if this fails
+	if g, err := e.o.Hypervisor.Guest(ctx, r.UUID); err == nil && !g.State.Active() || err != nil && e.o.Hypervisor.IsNoGuest(err) {
+		return unlessEstranged(e.abandon(ctx, r, g))
+	}
 	t, err := e.of(ctx, r)
 	if err != nil {
 		return err
 	}
 	defer func() { t.s.Close() }()
-	return t.trade(ctx, r.To)
+	return unlessEstranged(t.trade(ctx, r.To))
 }
 
 // Renew makes the process of a guest's copy listen again, and restarts it if necessary. The guest's writes wait for it. If it
@@ -207,7 +210,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 // again for as long as the guest's writes wait.
 func (t *orderRun) announce(ctx context.Context, a ft.COLOArrival) (ft.COLOLanding, error) {
 	for began := now(ctx); ; {
-		there, err := t.Engine.o.Receive(ctx, t.o.Move.To, a)
+		there, err := t.receive(ctx, t.o.Move.To, a)
 		f, ok := errors.AsType[*ft.Fault](err)
 		if !ok || f.Code != ft.FaultUnavailable || !t.works(ctx, t.o.Move.To, err) || now(ctx).Sub(began) >= t.Engine.o.Settings.HoldWrites {
 			return there, err
@@ -312,7 +315,7 @@ func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error 
 	err := t.p.StopSending(ctx)
 	err = errors.Join(err, t.p.stopOurServer(ctx))
 	if err == nil {
-		_, err = t.Engine.o.Receive(ctx, t.o.Move.To, a)
+		_, err = t.receive(ctx, t.o.Move.To, a)
 	}
 	if err != nil {
 		t.log.Error().Err(err).Msg("the guest stays, and its copy may be lost")
@@ -357,7 +360,7 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 		return t.retake(ctx, a, err)
 	}
 	for a.Sent, a.Back = true, &back; ; {
-		there, err := t.Engine.o.Receive(ctx, t.o.Move.To, a)
+		there, err := t.receive(ctx, t.o.Move.To, a)
 		if err == nil && there.Outdated {
 			err = t.write(ctx, func(m *ft.COLOMark) { m.Fenced = true })
 		}
@@ -366,6 +369,9 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 		}
 		if err == nil {
 			break
+		}
+		if estranged(err) {
+			return err
 		}
 		t.log.Warn().Err(err).Msg("whether the guest has gone on is not known: asked again")
 		if err := t.unlessSilent(ctx, t.o.Move.To); err != nil {
@@ -394,10 +400,14 @@ func (t *orderRun) retake(ctx context.Context, a ft.COLOArrival, why error) erro
 	}
 	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
 	defer cancel()
+	mayRun := a.Sent && !refusedThere(why)
 	a.Sent, a.Back, a.Attach = false, nil, nil
-	there, err := t.Engine.o.Receive(ctx, t.o.Move.To, a) // this discards the memory there
-	if there.Runs {
-		return fmt.Errorf("the guest continues on %s, and its disks here are no copy: %w", t.o.Move.To, why)
+	there, err := t.receive(ctx, t.o.Move.To, a) // this discards the memory there
+	switch {
+	case there.Runs:
+		return undecided(fmt.Errorf("the guest continues on %s, and its disks here are no copy: %w", t.o.Move.To, why))
+	case mayRun && err != nil && !refusedThere(err): // what it writes there arrives on the disks here
+		return undecided(why, err)
 	}
 	l := t.copyLink(a.Generation, there.COLOPlace)
 	if err2 := t.p.Retake(ctx, t.def.Guest().Disks); err2 != nil {

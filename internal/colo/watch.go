@@ -38,6 +38,8 @@ type WatchOptions struct {
 	// Update tells the copy of a mirrored guest what has changed in the guest's definition, and copies disks that were
 	// attached since. It is called again and again. Nil: the copy stays as it was made.
 	Update func(ctx context.Context, uuid string) error
+	// Finish completes the promotion of a COLO secondary if it was interrupted (Secondaries.Finish). Nil: this host has no secondaries.
+	Finish func(ctx context.Context, uuid string) error
 	// Hangs asks the agent of another host whether the process of a guest's copy there has stopped answering. An error
 	// means that this is not known. Nil: it never hangs.
 	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
@@ -318,6 +320,7 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 		w.listen(ctx, uuid, v)
 		w.renew(ctx, uuid, v, log)
 		w.note(ctx, uuid, v)
+		w.finish(ctx, uuid, v, log)
 		if why := v.Lost(now(ctx), w.late(v)); why == "" || w.vouched(ctx, uuid, v) {
 			if !w.lost(uuid, "") { // else it may be halted
 				w.resume(ctx, s, v, log)

@@ -348,6 +348,8 @@ type COLOHealth struct {
 	Runs bool `json:"runs,omitempty"`
 	// Hangs says that the half's QEMU does not answer its monitor. Only the host itself uses it.
 	Hangs bool `json:"-"`
+	// Sent says that it is paused because its memory was sent in a switchover. Only its own host needs to know.
+	Sent bool `json:"-"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
 	// Generation is that of the mirrored guest's copy described here; 0: not known, -1: there is no copy.
@@ -359,6 +361,7 @@ type COLOHealth struct {
 
 // Shown returns the guest with its health, and as paused if Stands is set.
 func (h COLOHealth) Shown(g Guest) Guest {
+	h.Stands = h.Stands && g.State != GuestPaused // libvirt can tell, so no agent has halted it
 	g.COLO = &h
 	if h.Stands && g.State == GuestRunning {
 		g.State = GuestPaused

@@ -165,11 +165,14 @@ func (d *decision) carryFailover(f ft.Failover) {
 	}
 }
 
-// promoted reports whether the host reports the secondary as the serving guest.
+// promoted reports whether the host reports the secondary as the serving guest. After a switchover it may have stopped or been
+// halted there already. It is the primary all the same, and can leave its copy only after the switchover has ended.
 func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 	g := h.Guest(f.UUID)
-	return h.Known && g != nil && g.State == ft.GuestRunning && g.Pair != nil && g.Pair.Role == ft.RolePrimary &&
-		g.Pair.COLO != nil && g.Pair.COLO.Generation == f.Generation
+	if !h.Known || g == nil || g.Pair == nil || g.Pair.Role != ft.RolePrimary || g.Pair.COLO == nil || g.Pair.COLO.Generation != f.Generation {
+		return false
+	}
+	return g.State == ft.GuestRunning || f.Switch && (!g.State.Active() || g.COLO != nil && g.COLO.Stands)
 }
 
 // endFailover ends a failover. A secondary that may have been asked to serve is obsolete after a failure. Only the agents

@@ -272,6 +272,9 @@ func (j *evidence) notNow() string {
 	}
 	switch h := sec.guest.COLO; h.Protection {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
+		if j.mirror() && j.onlyCopies() {
+			return "" // the connection is left from the switchover
+		}
 		if j.mirror() { // if its host was reset, the connection may look alive for hours
 			return cmp.Or(j.shutOff(), fmt.Sprintf("its copy on %s is still connected to it, as far as is known: try again in some seconds", sec.host.Host))
 		}
@@ -356,6 +359,16 @@ func shutOffOn(h ft.HostID) string {
 func (j *evidence) hasCopy(hv *ft.HostView) bool {
 	g := hv.Guest(j.secondary.guest.UUID)
 	return g != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary
+}
+
+// onlyCopies reports whether a switchover has left a copy on both hosts, and the guest runs on neither.
+func (j *evidence) onlyCopies() bool {
+	hv := j.v.Host(j.primaryHost)
+	if !tells(hv) || !j.hasCopy(hv) {
+		return false
+	}
+	g := hv.Guest(j.secondary.guest.UUID)
+	return !g.State.Active() || g.COLO != nil && g.COLO.Mode == "secondary"
 }
 
 // bound reports whether the primary is bound to this secondary.

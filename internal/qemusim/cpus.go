@@ -44,7 +44,7 @@ func (q *QEMU) Suspend(ctx context.Context) error { return q.through(ctx, q.Paus
 
 // Suspended reports whether libvirt has paused the guest (colo.Session).
 func (q *QEMU) Suspended(ctx context.Context) (is bool, err error) {
-	err = q.through(ctx, func() { is = q.ByOwner })
+	err = q.through(ctx, func() { is = q.ByOwner || q.unused })
 	return is, err
 }
 

@@ -216,6 +216,9 @@ func (d *Domain) Definition() *Definition {
 // Mark returns the guest's metadata.
 func (d *Domain) Mark() *ft.PairMark { return d.Definition().Pair }
 
+// State returns the guest's state as libvirt reports it.
+func (d *Domain) State() ft.GuestState { return d.guest().State }
+
 func (d *Domain) guest() ft.Guest {
 	def := d.Definition()
 	g := ft.Guest{UUID: def.UUID, Name: def.Name, State: ft.GuestShutOff, Pair: def.Pair, Sources: def.sources()}
@@ -229,7 +232,7 @@ func (d *Domain) guest() ft.Guest {
 		g.State = ft.GuestPaused
 	case d.QEMU.Run == "inmigrate":
 		g.State = ft.GuestIncoming
-	case d.QEMU.Run == "paused" && !half, d.QEMU.ByOwner:
+	case d.QEMU.Run == "paused" && !half, d.QEMU.ByOwner, d.QEMU.Run == "paused" && d.QEMU.unused: // it was started paused
 		g.State = ft.GuestPaused
 	default: // libvirt shows a paused half as one at a checkpoint
 		g.State = ft.GuestRunning

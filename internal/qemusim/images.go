@@ -69,11 +69,12 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 // WithoutMedia returns the definition as it is: a drive is empty here if its medium is missing.
 func (*Host) WithoutMedia(doc string) (string, []string, error) { return doc, nil, nil }
 
-// writes returns the QEMU that has an image on shared storage open, or nil.
+// writes returns the QEMU that has an image on shared storage open, or nil. One whose guest has not arrived yet, or has left,
+// does not write.
 func (w *World) writes(path string) *QEMU {
 	for _, h := range w.hosts {
 		for _, d := range h.domains {
-			if d.QEMU != nil && slices.ContainsFunc(d.Live.Shared, func(k ft.SharedDisk) bool { return k.Path == path }) {
+			if d.QEMU != nil && !d.QEMU.unused && d.QEMU.Run != "postmigrate" && slices.ContainsFunc(d.Live.Shared, func(k ft.SharedDisk) bool { return k.Path == path }) {
 				return d.QEMU
 			}
 		}

@@ -20,6 +20,7 @@ type migration struct {
 	incoming string          // URI on which it waits for a migration
 	uri      string          // URI to which it sends a migration
 	to       *QEMU           // the QEMU that accepted the connection
+	from     *QEMU           // the QEMU whose guest has arrived here, paused
 	begun    time.Duration
 	takes    time.Duration
 	passes   int           // of this copy of memory
@@ -184,7 +185,7 @@ func (q *QEMU) arrive() {
 		q.fails("failed")
 		return
 	case !q.COLO() && o != nil && o.copies && !o.ended() && !o.Deaf() && q.w.reaches(q, o):
-		q.Migrate, o.Migrate = "completed", "completed"
+		q.Migrate, o.Migrate, o.from = "completed", "completed", q
 		if q.host != nil && o.host != nil { // its TPM's state is sent with its memory
 			o.host.TPMs[o.uuid] = q.host.TPMs[q.uuid]
 		}
@@ -194,11 +195,11 @@ func (q *QEMU) arrive() {
 		}
 		q.Emit("MIGRATION", `{"status":"completed"}`)
 		return
-	case !q.COLO():
+	case !q.COLO() && (o == nil || !o.copies):
 		q.wrong("an ordinary migration, to a secondary")
 		q.fails("failed")
 		return
-	case q.able["return-path"] != q.ReturnPath:
+	case q.COLO() && q.able["return-path"] != q.ReturnPath:
 		q.fails("failed")
 		return
 	case q.isSilent(q.uri):
@@ -229,6 +230,9 @@ func (q *QEMU) arrive() {
 		q.checkpoints(q.count)
 	}
 }
+
+// Source returns the QEMU from which this one has received its guest in a switchover, or nil.
+func (q *QEMU) Source() *QEMU { return q.from }
 
 // checkpoints makes regular checkpoints as long as this COLO lasts.
 func (q *QEMU) checkpoints(n int) {

@@ -46,6 +46,7 @@ type QEMU struct {
 	host    *Host // nil: it is not on any host
 	uuid    string
 	waits   bool // started with -incoming
+	unused  bool // so its guest has not run yet
 	threads bool // its disks use an I/O thread
 	pinned  bool // they are on a SCSI controller with one
 	copies  bool // it belongs to a mirrored pair
@@ -65,7 +66,7 @@ func begin(w *World, h *Host, d Definition) *QEMU {
 	q := &QEMU{
 		Run: "running", Mode: "none", Fail: map[string]string{}, Version: [3]int{7, 2, 22},
 		ports: ports{rcba: 0xfed1c001, chosen: guestsChoice},
-		w:     w, host: h, threads: d.Threads, pinned: d.Pinned, uuid: d.UUID, waits: d.Waits, copies: d.Pair != nil && d.Pair.Mechanism == ft.MechanismMirror,
+		w:     w, host: h, threads: d.Threads, pinned: d.Pinned, uuid: d.UUID, waits: d.Waits, unused: d.Waits, copies: d.Pair != nil && d.Pair.Mechanism == ft.MechanismMirror,
 		packets: packets{objects: map[string]*object{}, chardevs: map[string]*chardev{}, vhost: map[string]bool{}},
 	}
 	if w != nil {
@@ -244,7 +245,9 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 		if q.ending > 0 {
 			q.note("stopped too early")
 		}
-		q.become("paused")
+		if q.Run != "postmigrate" {
+			q.become("paused")
+		}
 		q.drain()
 	case "cont":
 		if q.Unplugged {
@@ -278,6 +281,7 @@ func (q *QEMU) become(run string) {
 		}
 	}
 	q.Run, q.ByOwner = run, q.ByOwner && run != "running"
+	q.unused = q.unused && run != "running"
 	q.host.changed()
 }
 

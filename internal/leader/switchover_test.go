@@ -1,0 +1,60 @@
+package leader
+
+import (
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func pausedCopy(g *ft.Guest) { g.State = ft.GuestPaused }
+
+func asMirror(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
+
+// beginSwitchover returns a world in which web is being switched over from host-e to host-b, and host-e has handed it over.
+func beginSwitchover(t *testing.T) *world {
+	t.Helper()
+	w := webWorld(t, FailoverAuto)
+	watched(w)
+	w.coloHalf("host-e", ft.RoleSecondary, 3, withPeer("host-b"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
+	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
+	w.commit(ft.Entry{Kind: ft.EntryFailover, Term: w.term, Failover: &ft.Failover{
+		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
+	}})
+	return w
+}
+
+// A switchover ends when the guest is the primary on its new host, unless it still waits to be resumed there.
+func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		state  ft.GuestState
+		halted bool
+		want   ft.FailoverPhase
+	}{
+		{name: "its host has rebooted", state: ft.GuestShutOff, want: ft.FailoverDone},
+		{name: "it was halted", state: ft.GuestPaused, halted: true, want: ft.FailoverDone},
+		{name: "it has not run yet", state: ft.GuestPaused, want: ft.FailoverIntent},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := beginSwitchover(t)
+			w.coloHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) { g.State, g.COLO.Stands = tt.state, tt.halted })
+			w.step()
+			if got := w.ledger.ServeRecord("web").Failover.Phase; got != tt.want {
+				t.Errorf("the switchover is %v, want %v", got, tt.want)
+			}
+		})
+	}
+}
+
+// A switchover has failed with a copy on both hosts. The connection that is left between them does not mean that the guest runs.
+func TestFailoverBetweenTwoCopies(t *testing.T) {
+	w := beginSwitchover(t)
+	w.state.Refused = map[string]PromotionRefused{"web": {Generation: 3, Term: w.term, Detail: "it has stopped"}}
+	w.step()
+	w.step()
+	w.after(2 * goneFor)
+	w.step()
+	if f := w.ledger.ServeRecord("web").Failover; f.Switch || f.Phase != ft.FailoverIntent {
+		t.Errorf("%+v: want a failover under way", f)
+	}
+}
