@@ -21,6 +21,7 @@ const (
 	checkKept    Check = "11 nothing that may be needed is ended"
 	checkData    Check = "11 a guest keeps its disk"
 
+	checkVoid     Check = "11 a secondary that was asked to serve never protects again"
 	checkPromised Check = "11 what counts as protected can be taken over"
 )
 
@@ -67,6 +68,11 @@ func (h *host) mustHalt() bool {
 func (s *Sim) checkHalt(a *agent, x *half) {
 	a.noteAble()
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
+	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.Switch && f.Phase == ft.FailoverIntent {
+		// Its writes wait for its copy, and the ledger lets it leave that copy only after the switchover.
+		s.fig.count("(excused: halted in a switchover whose new host does not answer)")
+		return
+	}
 	if s.now-h.unheard > least && s.now-h.ableSince > least {
 		s.fail(checkHalted, "%s halts %s: a leader with quorum has heard it for %v", a.name, x.d.g.name, s.now-h.unheard)
 	}
@@ -83,6 +89,15 @@ func (s *Sim) checkServing(g *guest) {
 	}
 	if len(all) < 2 {
 		return
+	}
+	if slices.ContainsFunc(all, (*half).ownersDoing) {
+		if !g.colo.byOwner {
+			g.colo.byOwner = true
+			s.fig.count(countByOwner)
+		}
+		if all = slices.DeleteFunc(all, (*half).ownersDoing); len(all) < 2 {
+			return
+		}
 	}
 	record := s.truth.ledger.ServeRecord(g.colo.pair)
 	may := record.Host
@@ -129,6 +144,7 @@ func (s *Sim) checkPromoted(x *half) {
 		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as over", x.at.name, g, pair, f.Phase, w.Generation)
 	}
 	x.d.g.colo.protected = g // the next one may have the number of one that was left behind
+	s.scene.promotes(s)
 	s.fig.count("(COLO secondaries promoted)")
 	s.trace.add("%s: %s is promoted, generation %d", x.at.name, x.d.g.name, g)
 }

@@ -3,6 +3,7 @@ package ftsim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -44,6 +45,9 @@ func (s *Sim) open() (why []string) {
 		}
 	}
 	for _, g := range s.guests {
+		if g.colo != nil && len(slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.serves() })) > 1 {
+			add("%s runs twice without an alarm: %s", g.name, s.whereHalves(g))
+		}
 		if g.colo != nil && !s.served(g) && !s.hopeless(g) {
 			says := ""
 			if l != nil {

@@ -25,6 +25,11 @@ type half struct {
 	late    bool          // its monitor answers late, although the guest runs
 	waiting []func()      // commands that its monitor has not read yet
 	data    data          // for a mirrored half
+	// For a mirrored half: why its owner has stopped it, when he last started it, and the role in its last metadata.
+	stopped   ft.Stop
+	startedAt time.Duration
+	role      ft.Role
+	procs     processes
 }
 
 // coloGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
@@ -33,6 +38,16 @@ type coloGuest struct {
 	life      int  // counts its promotions
 	protected int  // the highest generation that has protected it
 	twice     bool // it was excused that two halves served
+	byOwner   bool // the same, because of its owner
+
+	plain       string // its definition from before it was protected
+	shared      bool   // it has disks on shared storage
+	wish        wish
+	asked       uint64        // one more than the count of the last failover for which a promotion was requested
+	ambush      *ambush       // nil: no fault waits for its operations
+	named       []opFault     // by a scenario, for its next operation
+	losesAnswer bool          // the next answer of an agent to one of its operations is lost
+	backupEnds  time.Duration // when its last backup is certainly over
 }
 
 // The settings of every host.
@@ -55,7 +70,13 @@ func (x *half) mode() string {
 	return "none"
 }
 
-func (x *half) mark() *ft.PairMark { return x.dom.Mark() }
+// mark returns its metadata. If its owner has removed them, it returns what the checks take it for: a half without a partner.
+func (x *half) mark() *ft.PairMark {
+	if m := x.dom.Mark(); m != nil || x.role == ft.RoleUnset {
+		return m
+	}
+	return &ft.PairMark{Name: x.d.g.colo.pair, Role: x.role, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{State: ft.ProtectionUnprotected}}
+}
 
 func (x *half) hangs() bool { return x.qemu() != nil && x.qemu().Deaf() }
 
@@ -124,7 +145,7 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 		}
 		st := ft.GuestShutOff
 		if q := dom.QEMU; q != nil {
-			st = map[string]ft.GuestState{"inmigrate": ft.GuestIncoming, "paused": ft.GuestPaused}[q.Run]
+			st = map[string]ft.GuestState{"inmigrate": ft.GuestIncoming, "paused": ft.GuestPaused, "postmigrate": ft.GuestPaused}[q.Run]
 			switch {
 			case q.Run == "running":
 				st = ft.GuestRunning
@@ -136,6 +157,12 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 			d = h.define(g, st)
 			d.half = &half{s: s, at: h, d: d, dom: dom}
 			d.half.data.lacks = dom.Mark() != nil && dom.Mark().Role == ft.RoleSecondary
+		}
+		if m := dom.Mark(); m != nil {
+			d.half.role = m.Role
+		}
+		if st == ft.GuestRunning {
+			d.half.stopped = ft.StopNone
 		}
 		if d.state != st {
 			d.state, d.since = st, s.now

@@ -27,6 +27,7 @@ type coloAgent struct {
 	building  map[string]*carried // by UUID: the order for which a secondary is being made
 	primaries map[string]*guardedPrimary
 	trips     map[string]*trip
+	handovers map[string]handover
 	looked    bool // whether this agent has looked at the host's primaries yet
 	newest    colo.Looked
 	reset     colo.SelfReset
@@ -37,7 +38,18 @@ type coloAgent struct {
 // guardedPrimary is a primary that the guard looks after.
 type guardedPrimary struct {
 	colo.SelfHalt
-	release func() // lets the watch act on it again; nil: it already may
+	release  func() // lets the watch act on it again; nil: it already may
+	breakOff func() // interrupts the order or the switchover that has the guest; nil: none has it
+}
+
+// carries notes that an order or a switchover has a guest, until done is called (agent.guard.carries).
+func (a *agent) carries(ctx context.Context, uuid string) (inner *limited, done func()) {
+	inner, w := &limited{Context: ctx, s: a.s}, a.primary(uuid)
+	w.breakOff = func() {
+		inner.over = true
+		threadOf(ctx).wake()
+	}
+	return inner, func() { w.breakOff = nil }
 }
 
 func (w *guardedPrimary) letGo() {
@@ -50,7 +62,7 @@ func (w *guardedPrimary) letGo() {
 func (a *agent) newHalves(hv colo.Hypervisor) *colo.Secondaries {
 	h, err := colo.NewSecondaries(colo.SecondariesOptions{
 		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: coloBridge, PortFirst: 49300, PortLast: 49399,
-		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom,
+		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
 		Record: func(ctx context.Context, h ft.COLOHalf) (ft.ServeRecord, error) {
 			r, err := a.ask(ctx, ft.COLOAsk{Half: h, Down: true})
 			return r.Record, err
@@ -99,6 +111,7 @@ func (l logged) Write(line []byte) (int, error) {
 func (a *agent) startCOLO() {
 	a.began, a.contact = a.s.now, a.lastContact()
 	a.primaries, a.trips, a.building = map[string]*guardedPrimary{}, map[string]*trip{}, map[string]*carried{}
+	a.handovers = map[string]handover{}
 	if !a.s.shape.colo {
 		return
 	}
@@ -109,6 +122,7 @@ func (a *agent) startCOLO() {
 	a.watch, err = colo.NewWatch(colo.WatchOptions{
 		Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
 		Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Renew: func(ctx context.Context, uuid string) error { return a.engine.Renew(ctx, uuid) },
+		Finish: a.halves.Finish,
 		Update: func(ctx context.Context, uuid string) error { return a.engine.Update(ctx, uuid) },
 		Free:   func(ctx context.Context, uuid string, m ft.PairMark) error { return a.free(ctx, uuid, m, true) },
 		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
@@ -121,7 +135,7 @@ func (a *agent) startCOLO() {
 	if err == nil {
 		a.engine, err = colo.NewEngine(colo.EngineOptions{
 			Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.halted,
-			Sever: a.sever, Free: a.freeForOrder, Term: a.fence.Highest, Log: a.log(),
+			Sever: a.sever, Free: a.freeForOrder, Term: a.fence.Highest, Secondaries: a.halves, Receive: a.receive, Replica: a.guestOn, Log: a.log(),
 		})
 	}
 	if err != nil {
@@ -138,6 +152,7 @@ func (a *agent) startCOLO() {
 
 func (a *agent) able() {
 	a.noteAble()
+	a.noteWishes()
 	a.after(leader.GuardEvery, "able", a.able)
 }
 
@@ -154,6 +169,11 @@ func (a *agent) primary(uuid string) *guardedPrimary {
 		a.primaries[uuid] = w
 	}
 	return w
+}
+
+// guestOn asks the agent of another host for one of its guests.
+func (a *agent) guestOn(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
+	return request(ctx, a.s.host(at), "guest", callTimeout, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
 }
 
 // vouches reports whether the agent of another host sees its half of a pair alive.
@@ -243,14 +263,19 @@ func (a *agent) guard(ctx context.Context) {
 		guests, err := a.kvm.Guests(quick)
 		cancel()
 		guarded, started, seen, busy := false, err == nil, colo.Looked{At: epoch.Add(began)}, 1
+		here := map[string]bool{}
 		for _, g := range guests {
 			started = started && !a.due(g)
+			if a.due(g) && !colo.Guarded(g) {
+				a.startWithHost(ctx, g)
+			}
 			if colo.Stray(g) {
 				a.endStray(ctx, g)
 			}
-			if !colo.Guarded(g) {
+			if !colo.Guarded(g) && !a.joined(g) {
 				continue
 			}
+			here[g.UUID] = true
 			guarded, seen.Primaries = true, seen.Primaries || g.State.Active()
 			busy++
 			a.run(context.Background(), "guard", func(own context.Context) { // no guest waits for another one
@@ -264,6 +289,12 @@ func (a *agent) guard(ctx context.Context) {
 		}
 		if err == nil {
 			a.looked, a.newest = true, seen
+			for uuid, w := range a.primaries {
+				if !here[uuid] && w.breakOff == nil {
+					w.letGo()
+					delete(a.primaries, uuid)
+				}
+			}
 		}
 		a.starts = a.starts && !started
 		if guarded && a.s.now-a.contact > leader.KeepContact {
@@ -273,13 +304,20 @@ func (a *agent) guard(ctx context.Context) {
 	}
 }
 
+// joined reports whether a guest must be guarded although its metadata name no copy.
+func (a *agent) joined(g ft.Guest) bool {
+	h, known := a.watch.Health(g.UUID)
+	return known && colo.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.halted(g.UUID))
+}
+
 // tend does what is necessary for one primary. It reports whether the primary may be running although it must be paused.
 func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
+	suspended := g.State == ft.GuestPaused
 	if h, ok := a.watch.Health(g.UUID); ok {
 		g = h.Shown(g)
 	}
 	w := a.primary(g.UUID)
-	s := colo.Sighting{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Carried: a.trips[g.UUID].carries()}
+	s := colo.Sighting{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Suspended: suspended, Carried: w.breakOff != nil}
 	switch duty := a.s.o.Mutants.duty(&w.SelfHalt, s); duty {
 	case colo.DutyAsk, colo.DutyDown, colo.DutyBind, colo.DutyAlone:
 		a.askFor(ctx, g, w.Ask(a.name, g.UUID, *g.Pair, duty))
@@ -303,9 +341,9 @@ func (a *agent) haltPrimary(ctx context.Context, g ft.Guest) error {
 	if w.release == nil {
 		w.release = a.watch.Hold(g.UUID)
 	}
-	if t := a.trips[g.UUID]; t.carries() {
-		t.breakOff()
-		for until := a.s.now + leader.CarryEnds; t.carries() && a.s.now < until; {
+	if w.breakOff != nil {
+		w.breakOff()
+		for until := a.s.now + leader.CarryEnds; w.breakOff != nil && a.s.now < until; {
 			if err := threadOf(ctx).pause(ctx, 10*time.Millisecond); err != nil {
 				return err
 			}
@@ -367,6 +405,11 @@ func (a *agent) serve(ctx context.Context, g ft.Guest, q ft.COLOAsk, record ft.S
 		a.s.fig.count("(halted COLO primaries that went on)")
 		a.s.trace.add("%s: %s goes on", a.name, g.Name)
 		defer a.kick()
+	}
+	if x := a.half(g.UUID); x != nil && x.procs.byHand != nil && x.procs.byHand == x.qemu() && record.Host == a.name {
+		if x.procs.byHand = nil; x.life != x.d.g.colo.life {
+			x.life, x.d.g.colo.wish = a.s.lives(x), wish{}
+		}
 	}
 	w.Serve(q, record)
 	a.watch.Obsolete(g.UUID, record.Generation)

@@ -80,34 +80,47 @@ func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest) er
 	return nil
 }
 
-// promote makes a secondary the guest that serves. It is completed even if the caller no longer waits.
-func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+// obeys refuses a request that does not come from the leader of the newest term.
+func (b *agent) obeys(peer *host, r ft.COLORequest) error {
 	b.sees(r.Term)
 	err := b.fence.Admit(r.Term)
 	if err == nil && b.leadership().Leader != peer.name {
-		err = refusal(ft.RefusedUnauthorized, "only the leader promotes")
+		err = &ft.Fault{Code: ft.FaultForbidden, Text: "only the leader may ask for that"}
 	}
-	if err != nil {
+	return err
+}
+
+// promote makes a secondary the guest that serves. It is completed even if the caller no longer waits.
+func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
 	}
 	b.run(context.Background(), "promote", func(ctx context.Context) {
-		// Is it still wanted (agent.stillWanted)?
+		threadOf(ctx).guest = b.s.guest(r.UUID)
 		ctx = colo.NeedsPermission(ctx)
-		until := colo.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
-		q := ft.COLOAsk{Half: ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true}
-		w, err := b.ask(ctx, q)
-		if err == nil && w.May != ft.COLOServe && !b.s.o.Mutants.Promotion {
-			err = refusal(ft.RefusedStaleTerm, "no such failover is under way")
-		}
+		err := b.stillWanted(ctx, r)
 		if err == nil {
-			colo.Permit(ctx, b.s.o.Mutants.permission(until))
 			b.s.strikePromotion(b)
 			err = b.s.o.Mutants.promoter(b, r).Promote(ctx, r)
-			b.kick()
 		}
+		b.kick()
 		reply(struct{}{}, err)
 	})
+}
+
+// stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
+func (b *agent) stillWanted(ctx context.Context, r ft.COLORequest) error {
+	until := colo.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
+	w, err := b.ask(ctx, ft.COLOAsk{Half: ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
+	switch {
+	case err != nil:
+		return err
+	case w.May != ft.COLOServe && !b.s.o.Mutants.Promotion:
+		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
+	}
+	colo.Permit(ctx, b.s.o.Mutants.permission(until))
+	return nil
 }
 
 // lives starts another life of a guest.
@@ -116,18 +129,18 @@ func (s *Sim) lives(x *half) int {
 	return x.d.g.colo.life
 }
 
-// haltFor halts a primary for a drill.
+// haltFor halts a primary for a drill, or hands it to its copy (agent.guestAPI.HaltPrimary).
 func (b *agent) haltFor(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
-	b.sees(r.Term)
-	err := b.fence.Admit(r.Term)
-	if err == nil && b.leadership().Leader != peer.name {
-		err = refusal(ft.RefusedUnauthorized, "only the leader halts a primary")
-	}
-	if err != nil {
+	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
 	}
+	if r.To != "" {
+		reply(struct{}{}, b.beginHandover(r))
+		return
+	}
 	b.run(context.Background(), "halt", func(ctx context.Context) {
+		threadOf(ctx).guest = b.s.guest(r.UUID)
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:

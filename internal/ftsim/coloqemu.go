@@ -85,6 +85,7 @@ var errNoLibvirt = errors.New("cannot connect to libvirt: connection refused")
 // answers makes an agent's thread wait for libvirt's answer, for a moment or longer.
 func (h *host) answers(ctx context.Context) error {
 	if t := threadOf(ctx); t != nil {
+		t.takesStep()
 		t.a.calls++
 		err := t.pause(ctx, h.s.between(50*time.Microsecond, 1500*time.Microsecond))
 		t.a.calls--

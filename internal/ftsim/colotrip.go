@@ -11,11 +11,10 @@ import (
 // trip is an order of a COLO or mirrored pair in progress on its primary's host. colo.Engine carries it out. If the
 // guest must be halted, the order is interrupted (agent.guardedMechanism).
 type trip struct {
-	c        *carried
-	a        *agent
-	on       bool // the order is working on its guest
-	stage    ft.COLOStage
-	breakOff func() // interrupts the order
+	c     *carried
+	a     *agent
+	on    bool // the order is working on its guest
+	stage ft.COLOStage
 }
 
 // carries reports whether the order is working on its guest now.
@@ -30,18 +29,16 @@ func (c *carried) carry(resumed bool) {
 
 func (t *trip) carry(ctx context.Context, resumed bool) error {
 	for {
-		for t.waits(resumed) {
+		for t.waits() {
 			if err := threadOf(ctx).pause(ctx, leader.GuardEvery); err != nil {
 				return err
 			}
 		}
-		inner := &limited{Context: ctx, s: t.a.s}
-		t.on, t.breakOff = true, func() {
-			inner.over = true
-			threadOf(ctx).wake()
-		}
+		inner, done := t.a.carries(ctx, t.c.o.GuestUUID())
+		t.on = true
 		err := t.a.engine.Carry(inner, t.c.o, resumed, t.tell, t.stopped)
 		t.on = false
+		done()
 		if !inner.over {
 			return err
 		}
@@ -49,11 +46,11 @@ func (t *trip) carry(ctx context.Context, resumed bool) error {
 	}
 }
 
-// waits reports whether the guest is halted or may be. An order that an earlier agent left open waits until the guard
+// waits reports whether the guest is halted or may be. An earlier agent may have halted it, so an order waits until the guard
 // has looked at the guest.
-func (t *trip) waits(resumed bool) bool {
+func (t *trip) waits() bool {
 	w := t.a.primaries[t.c.o.GuestUUID()]
-	return w != nil && (w.Halted() || resumed && !w.Seen()) || resumed && !t.a.looked
+	return w != nil && (w.Halted() || !w.Seen()) || !t.a.looked
 }
 
 func (t *trip) tell(st ft.OrderStatus) {

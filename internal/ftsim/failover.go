@@ -3,7 +3,6 @@ package ftsim
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -25,18 +24,16 @@ func (l *lead) promote(h leader.HalfRequest) {
 	}
 	l.a.after(0, "promotion leaves", func() {
 		s.checkAsked(l, h.Request, h.At)
+		s.guest(h.Request.UUID).colo.asked = h.Count + 1
 		s.trace.add("%s: promote %s on %s, generation %d", l.a.name, h.Request.Pair, h.At, h.Request.Generation)
 		callLong(l.a, s.host(h.At), "promote", promoteTimeout, func(b *agent, reply func(struct{}, error)) { b.promote(l.a.host, h.Request, reply) }, func(_ struct{}, err error) {
-			var no *ft.Refusal
-			if errors.As(err, &no) && (no.Code == ft.RefusedFenced || no.Code == ft.RefusedNotHere || no.Code == ft.RefusedNotSecondary) {
-				s.trace.add("%s: promotion of %s refused: %v", l.a.name, h.Request.Pair, err)
+			no, _ := errors.AsType[*ft.Refusal](err)
+			switch {
+			case no != nil && (no.Code == ft.RefusedFenced || no.Code == ft.RefusedNotHere || no.Code == ft.RefusedNotSecondary):
 				s.fig.count("(promotions refused)")
-				refused := maps.Clone(l.refused)
-				if refused == nil {
-					refused = map[string]leader.PromotionRefused{}
-				}
-				refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Detail: no.Detail}
-				l.refused = refused
+				l.refuses(h, no)
+			case err != nil && (no == nil || no.Code != ft.RefusedStaleTerm):
+				l.fails(h, err)
 			}
 			l.wake()
 		})
@@ -59,10 +56,31 @@ func (l *lead) restore(m leader.Mark) {
 	}, func(struct{}, error) { l.wake() })
 }
 
-// halt asks the host of a primary to halt it.
+// refuses remembers a definite refusal for the next Step.
+func (l *lead) refuses(h leader.HalfRequest, no *ft.Refusal) {
+	l.a.s.trace.add("%s: %s refuses for %s: %v", l.a.name, h.At, h.Request.Pair, no)
+	l.refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Code: no.Code, Detail: no.Detail}
+}
+
+// fails remembers why a guest could not be started on its new host.
+func (l *lead) fails(h leader.HalfRequest, err error) {
+	is := l.failures[h.Request.Pair]
+	if is.Count != h.Count {
+		is = leader.PromotionFailed{Count: h.Count}
+	}
+	is.Times, is.Detail = is.Times+1, err.Error()
+	l.failures[h.Request.Pair] = is
+}
+
+// halt asks the host of a primary to halt it, or to hand it to its copy.
 func (l *lead) halt(h leader.HalfRequest) {
 	callLong(l.a, l.a.s.host(h.At), "halt", haltTimeout, func(b *agent, reply func(struct{}, error)) { b.haltFor(l.a.host, h.Request, reply) },
-		func(struct{}, error) { l.wake() })
+		func(_ struct{}, err error) {
+			if no, ok := errors.AsType[*ft.Refusal](err); ok && h.Request.To != "" && no.Code != ft.RefusedStaleTerm {
+				l.refuses(h, no)
+			}
+			l.wake()
+		})
 }
 
 // mayServe answers a primary from the ledger (agent.backend.MayServe).
@@ -88,7 +106,7 @@ func (b *agent) mayServe(ask ft.COLOAsk, reply func(ft.COLOAnswer, error)) {
 		}
 		ask.Down = false
 	}
-	if l.state.Abandons(record(), ask.Half) {
+	if l.newest.Abandons(record(), ask.Half) {
 		reply(ft.COLOAnswer{May: ft.COLOWait, Record: record()}, nil)
 		return
 	}
@@ -122,45 +140,57 @@ func (b *agent) mayServe(ask ft.COLOAsk, reply func(ft.COLOAnswer, error)) {
 // judge evaluates a pair by what the leader sees now.
 func (l *lead) judge(pair string) (leader.Verdict, ft.View, ft.ServeRecord) {
 	v, _ := l.view()
-	state := l.state
+	state := l.newest
 	state.Ledger, state.Settings = l.a.voter.ledger.Clone(), l.a.s.o.Mutants.settings(l.a.s.shape.settings)
 	return leader.Judge(l.a.clock(), state, &v, pair), v, state.Ledger.ServeRecord(pair)
 }
 
-// failOver corresponds to ftctl failover and ftctl drill pair (agent.backend.StartFailover).
-func (p *operator) failOver(l *lead, pair string, force, drill bool) bool {
+// failOver corresponds to ftctl failover (agent.leaderAPI.StartFailover).
+func (p *operator) failOver(l *lead, pair string, force bool) bool {
 	s := p.s
 	is, v, record := l.judge(pair)
-	c := v.COLOOf(pair)
-	if record.Failing() || c == nil {
+	f := is.Failover
+	if record.Failing() || v.COLOOf(pair) == nil || is.Unsafe != "" || !force && (is.Insist != "" || s.shape.settings.Failover.Mode == leader.FailoverOff) {
 		return false
 	}
-	f := is.Failover
-	if drill {
-		f.Planned = true
-		if pair := ft.PairByName(v.Snapshot.Pairs, pair); pair == nil || pair.Mechanism == ft.MechanismMirror {
-			return false
-		}
-		if v.Unsettled != "" || !is.Alive || f.To == "" || c.Protection.State != ft.ProtectionProtected || f.Generation != c.Protection.Generation || l.moving(pair) {
-			return false
-		}
-	} else if is.Unsafe != "" || !force && (is.Insist != "" || s.shape.settings.Failover.Mode == leader.FailoverOff) {
-		return false
-	} else if from := s.host(f.From); is.Insist != "" && f.Shared && (from.up || from.agent != nil) {
+	if from := s.host(f.From); is.Insist != "" && f.Shared && (from.up || from.agent != nil) {
 		return false // whoever insists has looked whether the host is off, and does not only hang
 	}
-	f.Detail = is.Insist
-	s.trace.add("%s: operator says failover of %s to %s, generation %d (drill %v, insists %q)", l.a.name, pair, f.To, f.Generation, drill, is.Insist)
-	switch {
-	case drill:
-		s.fig.count("operator: drill pair")
-	case is.Insist != "":
+	if f.Detail = is.Insist; is.Insist != "" {
 		s.fig.count("operator: failover --force")
-	default:
+	} else {
 		s.fig.count("operator: failover")
 	}
-	l.a.voter.propose(ft.Entry{Kind: ft.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
+	p.enter(l, f)
 	return true
+}
+
+// drill corresponds to ftctl drill pair.
+func (p *operator) drill(l *lead, g *guest) bool {
+	if !p.planned(l, g.colo.pair, ft.MechanismCOLO) {
+		return false
+	}
+	p.s.fig.count("operator: drill pair")
+	p.s.ambush(g, opDrill)
+	return true
+}
+
+// planned begins the drill of a COLO pair, or the switchover of a mirrored one, if the pair is of this kind and protected.
+func (p *operator) planned(l *lead, name string, kind ft.Mechanism) bool {
+	is, v, record := l.judge(name)
+	f, c, pair := is.Failover, v.COLOOf(name), ft.PairByName(v.Snapshot.Pairs, name)
+	if record.Failing() || c == nil || pair == nil || pair.Mechanism != kind || v.Unsettled != "" || !is.Alive || f.To == "" ||
+		c.Protection.State != ft.ProtectionProtected || f.Generation != c.Protection.Generation || l.moving(name) {
+		return false
+	}
+	f.Planned, f.Switch, f.Detail = true, kind == ft.MechanismMirror, is.Insist
+	p.enter(l, f)
+	return true
+}
+
+func (p *operator) enter(l *lead, f ft.Failover) {
+	p.s.trace.add("%s: operator says failover of %s to %s, generation %d (planned %v, insists %q)", l.a.name, f.Pair, f.To, f.Generation, f.Planned, f.Detail)
+	l.a.voter.propose(ft.Entry{Kind: ft.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
 }
 
 // moving reports whether a move of a pair is in progress or still to come.
@@ -187,11 +217,28 @@ func (p *operator) tend(l *lead) {
 	w := pairs[s.rng.IntN(len(pairs))]
 	switch {
 	case s.o.Mutants.SelfFence || s.o.Mutants.Wait: // in mid-move, only a person starts the secondary
-		p.failOver(l, w.Pair, true, false)
+		p.failOver(l, w.Pair, true)
 	case s.chance(0.05):
-		p.failOver(l, w.Pair, false, true)
+		p.drill(l, s.guest(w.UUID))
 	case s.shape.settings.Failover.Mode != leader.FailoverAuto || s.chance(0.1) || p.asked(l, w.Pair):
-		p.failOver(l, w.Pair, s.chance(0.4), false)
+		p.failOver(l, w.Pair, s.chance(0.4))
+	}
+}
+
+// operate makes the operator switch a mirrored guest over, or back it up.
+func (p *operator) operate(l *lead) {
+	s := p.s
+	x := s.someHalf("primary")
+	switch {
+	case x == nil:
+	case !x.mirrored():
+		if s.chance(0.1) {
+			p.drill(l, x.d.g)
+		}
+	case s.chance(0.7):
+		p.switchOver(l, x.d.g)
+	default:
+		p.backUp(l, x.d.g, s.between(5*time.Second, 30*time.Second))
 	}
 }
 
@@ -215,18 +262,22 @@ func (p *operator) forsake(l *lead, h ft.HostID) {
 // there is something to wait for.
 func (p *operator) rescue(l *lead) bool {
 	s := p.s
-	wait := slices.ContainsFunc(l.a.voter.ledger.COLO, ft.ServeRecord.Failing)
+	wait := slices.ContainsFunc(l.a.voter.ledger.COLO, ft.ServeRecord.Failing) || s.backsUp()
 	for _, w := range l.a.voter.ledger.COLO {
-		if l.state.Unresolved[w.Pair] != "" && w.Failing() && s.host(w.Failover.To).gone {
+		if l.newest.Unresolved[w.Pair] != "" && w.Failing() && s.host(w.Failover.To).gone {
 			p.forsake(l, w.Failover.To)
 		}
 	}
 	for _, g := range s.guests {
+		if g.colo != nil && p.mend(l, g) {
+			wait = true
+			continue
+		}
 		if g.colo == nil || s.served(g) || s.hopeless(g) {
 			continue
 		}
 		if wait = true; !p.start(l, g) {
-			p.failOver(l, g.colo.pair, true, false)
+			p.failOver(l, g.colo.pair, true)
 		}
 	}
 	return wait

@@ -85,10 +85,14 @@ func delayMonitor(s *Sim) bool {
 }
 
 func (s *Sim) delay(x *half) bool {
+	return s.delayFor(x, s.between(50*time.Millisecond, 12*time.Second))
+}
+
+func (s *Sim) delayFor(x *half, d time.Duration) bool {
 	s.trace.add("the monitor of %s on %s answers late", x.mark().Name, x.at.name)
 	q := x.qemu()
 	x.late = true
-	s.after(s.between(50*time.Millisecond, 12*time.Second), "monitor answers", func() {
+	s.after(d, "monitor answers", func() {
 		if x.qemu() == q {
 			x.late = false
 			s.lockSteps()

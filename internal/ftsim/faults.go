@@ -19,6 +19,9 @@ type injector struct {
 	// midPromotion is the share of promotions in which the agent stalls or its host hangs.
 	midPromotion float64
 	midSeats     float64 // share of changes of the voters in which something else fails
+	// midOperation is the share of switchovers, suspensions and promotions for which two faults lie in wait.
+	midOperation float64
+	unheard      bool // a leader will miss that its next entry about a failover was committed
 }
 
 type faultKind struct {
@@ -99,6 +102,15 @@ func (f *injector) draw(s *Sim) {
 	if s.o.Mutants.voters() {
 		f.kinds, f.every, f.midSeats = s.o.Mutants.voterFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.3
 	}
+	if s.shape.operations {
+		f.midOperation = s.rng.Float64()
+		if s.chance(0.5) {
+			f.kinds = append(f.kinds, faultKind{"mirror: host lost, and its guest does not start on the other", failStart})
+		}
+		if s.chance(0.4) { // few other faults, so that more operations begin
+			f.every *= 5
+		}
+	}
 	if s.shape.colo {
 		f.midMove = max(0, 0.4*s.rng.Float64()-0.1)
 		if s.o.Mutants.colo() { // a primary is bound, except for a moment during each move
@@ -113,6 +125,9 @@ func (f *injector) draw(s *Sim) {
 
 func (f *injector) begin(s *Sim) {
 	s.after(s.between(4*time.Second, 10*time.Second), "fault", f.strike)
+	if s.shape.owner {
+		s.after(s.between(8*time.Second, 20*time.Second), "owner", s.own)
+	}
 }
 
 func (f *injector) strike() {
@@ -145,7 +160,7 @@ func (s *Sim) calmDown() {
 	clear(s.net.cut)
 	s.trace.add("faults end")
 	for _, h := range s.hosts {
-		h.frozen, h.starting, h.eaten = false, false, ft.Resources{}
+		h.frozen, h.starting, h.noStart, h.eaten = false, false, 0, ft.Resources{}
 		if h.old {
 			h.stopAgent(false)
 			h.old = false

@@ -27,6 +27,23 @@ type Figures struct {
 	Failovers  []time.Duration // from their commit to their result
 }
 
+// Counts that show whether the seeds still reach an operation (TestSeeds).
+const (
+	countSwitch     = "operator: switch"
+	countSwitchRuns = "(switchovers: attempts of the old host)"
+	countSwitched   = "(switchovers done)"
+	countStayed     = "(switchovers failed)"
+	countBackup     = "operator: backup"
+	countSuspended  = "(suspensions confirmed)"
+	countResumed    = "(suspensions ended by the operator)"
+	countGivenUp    = "(promotions given up)"
+	countUnheard    = "(commits that their leader did not hear)"
+	countByOwner    = "(excused: two serve, the owner has started one)"
+	countTwice      = "(guests that ran twice until the alarm was heeded)"
+	countVirsh      = "owner: virsh "
+	twoFaultsIn     = "two faults in "
+)
+
 func (f *Figures) count(kind string) {
 	if f.Faults == nil {
 		f.Faults = map[string]int{}

@@ -33,6 +33,7 @@ type host struct {
 	frozen   bool          // libvirt does not answer
 	starting bool          // libvirt is being restarted
 	starts   bool          // it has booted, and has guests to start
+	noStart  time.Duration // until when guests do not start from their copies here
 	kvm      *qemusim.Host // libvirt and QEMU of its COLO and mirrored guests
 	monitors []*monitor    // connections to their QEMUs
 
@@ -161,9 +162,10 @@ func (d *domain) guest() ft.Guest {
 		g.Pair = new(*d.g.mark)
 	}
 	if d.half != nil {
-		g.Pair = d.half.mark() // it is replaced, never changed
-		if g.State == ft.GuestPaused && !isCopy(g.Pair) {
-			g.State = ft.GuestRunning // libvirt shows it as at a checkpoint
+		g.Pair = d.half.dom.Mark() // it is replaced, never changed
+		g.State = d.half.dom.State()
+		if g.Pair != nil && g.Pair.Role == ft.RolePrimary && (g.State == ft.GuestPaused) == (d.half.stopped == ft.StopPaused) {
+			g.Stopped = d.half.stopped
 		}
 	}
 	return g

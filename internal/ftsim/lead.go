@@ -2,6 +2,7 @@ package ftsim
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,20 +14,23 @@ var errStale = errors.New("not the newest report")
 
 // lead is what a voter's agent does while it leads. It corresponds to agent.lead, but uses events.
 type lead struct {
-	a       *agent
-	term    ft.Term // the term in which we lead and have settled; 0: we do not lead
-	reports map[ft.HostID]leader.Received
-	alive   map[ft.HostID]bool
-	since   time.Time
-	state   leader.State
-	lost    map[ft.HostID]time.Duration // for the checks: since when hosts are silent
-	refused map[string]leader.PromotionRefused
-	looked  int               // commit index at the last look
-	at      time.Duration     // time of the last look
-	busy    bool              // a batch of actions is in progress
-	off     map[ft.HostID]int // the hosts that this batch wants to be off, by attempt
-	fences  map[ft.HostID]*fencing
-	awake   bool // a look is planned
+	a        *agent
+	term     ft.Term // the term in which we lead and have settled; 0: we do not lead
+	reports  map[ft.HostID]leader.Received
+	alive    map[ft.HostID]bool
+	since    time.Time
+	state    leader.State
+	newest   leader.State // of the newest Step, also if its batch is not committed
+	failures map[string]leader.PromotionFailed
+	lost     map[ft.HostID]time.Duration // for the checks: since when hosts are silent
+	refused  map[string]leader.PromotionRefused
+	looked   int               // commit index at the last look
+	at       time.Duration     // time of the last look
+	busy     bool              // a batch of actions is in progress
+	off      map[ft.HostID]int // the hosts that this batch wants to be off, by attempt
+	fences   map[ft.HostID]*fencing
+	urgent   bool // a report has news that cannot wait for the next look
+	awake    bool // a look is planned
 
 	arranging bool                     // the voters are being changed
 	given     map[string]time.Duration // when hosts were told to give up their seats
@@ -74,7 +78,8 @@ func (l *lead) look() {
 			return // a commit wakes us
 		}
 		l.term, l.reports, l.alive = v.term, map[ft.HostID]leader.Received{}, nil
-		l.lost, l.refused = nil, nil
+		l.lost, l.newest = nil, leader.State{}
+		l.refused, l.failures = map[string]leader.PromotionRefused{}, map[string]leader.PromotionFailed{}
 		l.dropFences()
 		l.reigns, l.aligned = l.a.s.now, 0
 		l.a.s.settledTerm(l)
@@ -97,6 +102,7 @@ func (l *lead) take(r ft.Report) error {
 		l.a.s.fig.count("stale report")
 		return errStale
 	}
+	l.urgent = l.urgent || leader.Urgent(old.Report, r)
 	l.reports[r.Availability.Host] = leader.Received{Report: r, At: l.a.clock()}
 	l.a.s.host(r.Availability.Host).dog.promised = r.ResetAfter > 0
 	return nil
@@ -152,16 +158,23 @@ func (l *lead) step() {
 	s := l.a.s
 	v := l.a.voter
 	running := v.ledger.Run != nil && v.ledger.Run.Outcome == ft.RunRunning
-	waits := slices.ContainsFunc(v.ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running })
-	if !running && !waits && v.commit == l.looked && s.now-l.at < leader.LookEvery {
+	waits := slices.ContainsFunc(v.ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) ||
+		slices.ContainsFunc(v.ledger.COLO, ft.ServeRecord.Failing)
+	if !running && !waits && !l.urgent && v.commit == l.looked && s.now-l.at < leader.LookEvery {
 		return
 	}
-	l.looked, l.at = v.commit, s.now
+	l.looked, l.at, l.urgent = v.commit, s.now, false
 	state := l.state
 	state.Ledger, state.Settings = v.ledger.Clone(), s.shape.settings
-	state.Refused = l.refused
+	state.Refused, state.Failures = maps.Clone(l.refused), maps.Clone(l.failures)
 	view, in := l.view()
 	next, actions := s.o.Mutants.step(l, in, state, view)
+	for _, w := range v.ledger.COLO {
+		if w.Failing() && l.newest.Abandoned[w.Pair].IsZero() && !next.Abandoned[w.Pair].IsZero() {
+			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
+		}
+	}
+	l.newest = next
 	s.fig.Steps++
 	l.noteLost(&view)
 	s.checkRuns(l, in, &view, actions)
@@ -201,9 +214,9 @@ func (l *lead) do(next leader.State, actions []leader.Action) {
 		l.busy = true
 		l.a.voter.propose(*act.Propose, func(err error) {
 			l.busy = false
-			if err != nil {
+			if err = l.a.s.heard(*act.Propose, err); err != nil {
 				l.a.s.trace.add("%s: %v not committed: %v", l.a.name, act.Propose.Kind, err)
-				l.state = l.state.Undone(next) // what was sent stays recorded
+				l.state = l.a.s.o.Mutants.undone(l.state, next) // what was sent stays recorded
 				l.wake()
 				return
 			}

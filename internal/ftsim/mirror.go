@@ -50,6 +50,17 @@ type data struct {
 	from *qemusim.QEMU // the process that they received them from
 }
 
+// processes are those of a mirrored half about which the checks know something.
+type processes struct {
+	arrived   *qemusim.QEMU // its guest came in a switchover, and has continued
+	left      *qemusim.QEMU // its guest has continued on another host
+	byHand    *qemusim.QEMU // its owner has made it run, and no leader has agreed yet
+	started   *qemusim.QEMU // its owner has started it
+	booted    *qemusim.QEMU // it was started with its host
+	last      *qemusim.QEMU // the last one in which the guest has run here
+	suspended *qemusim.QEMU // its mirroring was suspended for a backup
+}
+
 func (x *half) mirrored() bool {
 	m := x.mark()
 	return m != nil && m.Mechanism == ft.MechanismMirror
@@ -82,8 +93,11 @@ func (x *half) copyOf() (newest *half) {
 func (x *half) write() {
 	q := x.qemu()
 	runs := q != nil && q.Run == "running"
-	if runs && !x.data.runs {
-		x.s.checkData(x)
+	if runs && (!x.data.runs || x.procs.last != q) {
+		x.begins()
+	}
+	if !runs && x.data.runs && x.procs.byHand == q {
+		x.procs.byHand = nil
 	}
 	// An old primary that is not halted yet writes, too, but no longer for the guest.
 	is := runs && x.at.up && !q.Deaf() && x.life == x.d.g.colo.life
@@ -112,7 +126,9 @@ func (x *half) write() {
 			if o.data.from == q {
 				x.checkLeft(o, x.unheard())
 			}
-			o.data.lacks, o.data.unable, o.data.heir = true, false, x.at
+			// Until a leader has heard that the owner has started the guest anew, it takes the copy for current.
+			anew := x.procs.started == q && o.data.from != q && !x.at.heardSince(x.startedAt, 2*knownAfter)
+			o.data.lacks, o.data.unable, o.data.heir = true, anew, x.at
 		case is && o.data.misses && !o.data.lacks:
 			unable := !x.at.couldHalt() && !x.at.resetsBefore(o.data.parted)
 			x.checkLeft(o, unable)
@@ -127,6 +143,22 @@ func (x *half) write() {
 			o.data.lacks = true
 		}
 	}
+}
+
+// begins is called when the guest has been started or resumed here.
+func (x *half) begins() {
+	s, q := x.s, x.qemu()
+	if x.procs.byHand != q {
+		s.checkContinues(x)
+		s.checkData(x)
+		s.checkWish(x)
+		if x.procs.last != q {
+			s.checkRivals(x)
+		}
+	} else if q.Source() != nil && x.procs.arrived != q && x.mark().Role == ft.RolePrimary {
+		s.checkContinues(x)
+	}
+	x.data, x.procs.last = data{}, q // the disks are no copy any more
 }
 
 // checkLeft is called when a guest is told that a write is complete which this copy lacks. By then nobody may start the copy any
@@ -238,6 +270,9 @@ func (s *Sim) checkData(x *half) {
 // Start starts a guest. If a leader requested it, a mirrored guest starts from its copy.
 func (l libvirt) Start(ctx context.Context, uuid string) error {
 	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.mark().Role == ft.RolePrimary && x.mark().COLO.Generation > 0 {
+		if l.a.s.now < l.a.noStart {
+			return errors.New("cannot allocate memory")
+		}
 		l.a.s.checkPromoted(x)
 		x.life = l.a.s.lives(x)
 	}
@@ -267,6 +302,7 @@ func (p *operator) start(l *lead, g *guest) bool {
 	}
 	p.s.trace.add("%s: operator starts %s", h.name, g.name)
 	p.s.fig.count("operator: virsh start")
+	g.colo.wish = wish{}
 	return h.kvm.Start(context.Background(), g.uuid) == nil
 }
 
@@ -282,23 +318,23 @@ func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
 		return
 	}
-	if m.Generation > 0 {
-		q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, colo.DutyAlone)
-		q.Down = true
-		quick, cancel := within(ctx, leader.GuardTimeout)
-		r, err := a.ask(quick, q)
-		cancel()
-		if err != nil || r.May != ft.COLOServe {
-			return
-		}
+	q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, colo.DutyAlone)
+	q.Down = true
+	quick, cancel := within(ctx, leader.GuardTimeout)
+	r, err := a.ask(quick, q)
+	cancel()
+	if err != nil && m.Generation > 0 || err == nil && r.May != ft.COLOServe {
+		return
 	}
 	m.State, mark.COLO = ft.ProtectionUnprotected, &m
-	err := a.kvm.SetPair(ctx, g.UUID, &mark)
+	err = a.kvm.SetPair(ctx, g.UUID, &mark)
 	if err == nil {
 		err = a.kvm.Start(ctx, g.UUID)
 	}
-	if x := a.half(g.UUID); err == nil && x != nil && x.life != x.d.g.colo.life {
-		x.life = a.s.lives(x) // as in serve
+	if x := a.half(g.UUID); err == nil && x != nil {
+		if x.procs.booted = x.qemu(); x.life != x.d.g.colo.life {
+			x.life = a.s.lives(x) // as in serve
+		}
 	}
 	a.s.trace.add("%s: %s is started with its host: %v", a.name, g.Name, err)
 	a.s.fig.count("(primaries started with their host)")

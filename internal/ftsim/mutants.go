@@ -1,6 +1,7 @@
 package ftsim
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"time"
@@ -40,6 +41,8 @@ type Mutants struct {
 	Heir        bool // a guest continues on its old host although its new one is lost, with what it wrote there
 	Links       bool // an agent that starts trusts each copy that is connected
 	Drill       bool // a new leader ends a drill as if nobody had asked for the promotion
+	Stay        bool // a switchover that is asked again and fails resumes the guest on its old host
+	Undone      bool // a new leader that misses its first commit forgets that a promotion may have been requested
 
 	Seat     bool // a voter whose copy of the ledger is damaged goes on voting
 	Majority bool // a leader that changes the voters counts all as alive
@@ -52,7 +55,7 @@ type Mutants struct {
 
 // colo reports whether the mutant concerns COLO or mirrored pairs. Then the seeds concentrate on these.
 func (b Mutants) colo() bool {
-	return b.Generation || b.SelfFence || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.Heir || b.watchdogs()
+	return b.Generation || b.SelfFence || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.Heir || b.watchdogs()
 }
 
 // watchdogs reports whether the mutant concerns watchdogs.
@@ -234,6 +237,36 @@ func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.Sta
 		acts = promotionFirst(v, acts)
 	}
 	return next, acts
+}
+
+// undone returns the leader's state after a batch was interrupted. A broken one keeps the term from before the batch.
+func (b Mutants) undone(was, next leader.State) leader.State {
+	is := was.Undone(next)
+	if b.Undone {
+		is.Term = was.Term
+	}
+	return is
+}
+
+// switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it
+// as soon as the other host has answered, whatever that says.
+func (b Mutants) switches(a *agent) func(context.Context, ft.COLORequest) error {
+	if !b.Stay {
+		return a.engine.Switch
+	}
+	return func(ctx context.Context, r ft.COLORequest) error {
+		err := a.engine.Switch(ctx, r)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if _, no := a.receive(ctx, r.To, ft.COLOArrival{COLORequest: ft.COLORequest{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
+			return err
+		}
+		if x := a.half(r.UUID); x != nil && x.qemu() != nil && x.qemu().Run == "postmigrate" {
+			return errors.Join(err, x.qemu().QMP(ctx, "cont", nil, nil))
+		}
+		return err
+	}
 }
 
 // settings returns the leader's settings.

@@ -43,6 +43,8 @@ func (p *operator) act() {
 	case l == nil:
 	case s.chance(0.15):
 		p.say(l)
+	case s.shape.operations && s.chance(0.25):
+		p.operate(l)
 	case s.shape.colo && s.chance(0.3):
 		p.tend(l)
 	default:

@@ -249,13 +249,28 @@ func (s *Sim) failoverCommitted(e ft.Entry) {
 	case e.Kind == ft.EntryOffer:
 		s.fig.count("(failovers offered)")
 	case e.Kind == ft.EntryFailover && f.Term == e.Term && f.At.Equal(e.At):
-		s.fig.count("(failovers begun)")
+		if !f.Switch {
+			s.fig.count("(failovers begun)")
+		}
 		s.truth.failing = setTime(s.truth.failing, f.Pair, s.now)
+		if !f.Planned {
+			s.ambush(s.guest(f.UUID), opPromote)
+		}
+	case e.Kind == ft.EntryFailoverResult && f.Switch && f.Phase == ft.FailoverDone:
+		s.fig.count(countSwitched)
+	case e.Kind == ft.EntryFailoverResult && f.Switch:
+		s.fig.count(countStayed)
 	case e.Kind == ft.EntryFailoverResult && f.Phase == ft.FailoverDone:
 		s.fig.count("(failovers done)")
 		s.fig.Failovers = append(s.fig.Failovers, s.now-s.truth.failing[f.Pair])
 	case e.Kind == ft.EntryFailoverResult:
 		s.fig.count("(failovers failed)")
+		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Abandoned[f.Pair].IsZero() {
+			s.fig.count(countGivenUp)
+		}
+		if f.Void && s.guest(f.UUID).colo.asked == f.Count+1 {
+			s.fail(checkVoid, "%s ends the drill of %s as if nobody had asked %s to serve", e.Leader, f.Pair, f.To)
+		}
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 )
@@ -15,21 +16,30 @@ import (
 //
 //	hosts 6 racks=3 voters=3          h000, h001, … in racks r00, r01, …, in turn
 //	failover auto fence=8s promote=14s
+//	watchdogs                         all hosts have one
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its copy
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
 //	at 30s crash h001                 or: boot, hang, wake, restart (its agent), freeze and thaw (its libvirt)
-//	at 40s kill web h000              the guest's QEMU
-//	at 45s failover web               by an operator; or: failover web force; drill web
+//	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
+//	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
+//	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
+//	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
+//	at 45s unheard                    a leader misses the commit of its next entry about a failover
+//	at 45s full h001                  no guest starts from its copy there
+//	on promotion crash leader         when the first secondary is about to serve
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
 //	at 60s expect voters h000 h002 h004
+//	at 90s settle                     as at the end of a seed: faults end, and the operator brings the cluster to rest
 //
 // "leader" stands for the host that leads.
 type scene struct {
 	shape shape
 	pairs [][]string // mechanism, name, primary, secondary
 	acts  []sceneAct
+	// onPromotion happens when the first secondary is about to serve.
+	onPromotion []sceneAct
 }
 
 type sceneAct struct {
@@ -72,6 +82,9 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if set.FenceAfter, err = time.ParseDuration(strings.TrimPrefix(f[2], "fence=")); err == nil {
 			set.PromoteAfter, err = time.ParseDuration(strings.TrimPrefix(f[3], "promote="))
 		}
+	case f[0] == "watchdogs" && len(f) == 1:
+		sc.shape.watchdogs = true
+		sc.shape.settings.Failover.ResetAfter = colo.ResetsAfter(sc.shape.settings.Failover.FenceAfter, colo.WatchdogTimeout)
 	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
 		sc.pairs = append(sc.pairs, f)
 	case f[0] == "at" && len(f) > 2:
@@ -79,6 +92,8 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if a.at, err = time.ParseDuration(f[1]); err == nil {
 			sc.acts = append(sc.acts, a)
 		}
+	case f[0] == "on" && len(f) > 2 && f[1] == "promotion":
+		sc.onPromotion = append(sc.onPromotion, sceneAct{line: n, say: f[2:]})
 	default:
 		return fmt.Errorf("not understood")
 	}
@@ -97,15 +112,35 @@ func runScene(sc scene, o Options) Result {
 	end := time.Duration(0)
 	for _, a := range sc.acts {
 		end = max(end, a.at)
-		s.after(a.at, strings.Join(a.say, " "), func() {
-			s.trace.add("line %d: %s", a.line, strings.Join(a.say, " "))
-			if why := s.act(a.say); why != "" {
-				s.fail(checkScene, "line %d: %s: %s", a.line, strings.Join(a.say, " "), why)
-			}
-		})
+		s.schedule(a)
+	}
+	if slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "settle" }) {
+		s.shape.storm, end = end, end+settleWithin
 	}
 	s.run(end)
 	return s.result()
+}
+
+// schedule makes a line of the scenario happen, at its time from now.
+func (s *Sim) schedule(a sceneAct) {
+	say := strings.Join(a.say, " ")
+	s.after(a.at, say, func() {
+		s.trace.add("line %d: %s", a.line, say)
+		if why := s.act(a.say); why != "" {
+			s.fail(checkScene, "line %d: %s: %s", a.line, say, why)
+		}
+	})
+}
+
+// promotes is called when a secondary is about to serve.
+func (sc *scene) promotes(s *Sim) {
+	if sc == nil {
+		return
+	}
+	for _, a := range sc.onPromotion {
+		s.schedule(a)
+	}
+	sc.onPromotion = nil
 }
 
 const checkScene Check = "the scenario goes as it says"
@@ -146,9 +181,20 @@ func (s *Sim) act(f []string) string {
 	case f[0] == "heal":
 		clear(s.net.cut)
 		s.net.changed()
-	case (f[0] == "failover" || f[0] == "drill") && g != nil:
-		l := s.op.leader()
-		if l == nil || !s.op.failOver(l, f[1], len(f) > 2 && f[2] == "force", f[0] == "drill") {
+	case f[0] == "settle":
+		s.calmDown()
+	case f[0] == "unheard":
+		missCommit(s)
+	case f[0] == "virsh" && g != nil && len(f) == 2:
+		s.virshAny(g)
+	case f[0] == "virsh" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		if !s.virsh(at[0].half(g.uuid), f[2]) {
+			return "it is refused"
+		}
+	case f[0] == "ambush" && g != nil:
+		return s.ambushScene(g, f[2:])
+	case slices.Contains([]string{"failover", "drill", "switch", "backup"}, f[0]) && g != nil:
+		if leader == nil || !s.op.types(leader, g, f) {
 			return "it is refused"
 		}
 	case f[0] == "voters" && len(at) > 0 && leader != nil:
@@ -173,6 +219,8 @@ func (s *Sim) act(f []string) string {
 	case f[0] == "kill" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
 		s.others(g, at[0])
 		at[0].half(g.uuid).kill()
+	case f[0] == "late" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		s.delayFor(at[0].half(g.uuid), 9*time.Second)
 	case len(at) == 0:
 		return "not understood"
 	case f[0] == "cut":
@@ -186,13 +234,47 @@ func (s *Sim) act(f []string) string {
 	default:
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
-			"freeze": func(h *host) { h.frozen = true }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
+			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]
 		if !ok {
 			return "not understood"
 		}
 		do(at[0])
 	}
+	return ""
+}
+
+// types carries out a command of ftctl, and reports whether it was accepted.
+func (p *operator) types(l *lead, g *guest, f []string) bool {
+	switch f[0] {
+	case "drill":
+		return p.drill(l, g)
+	case "switch":
+		return p.switchOver(l, g)
+	case "backup":
+		return p.backUp(l, g, 20*time.Second)
+	}
+	return p.failOver(l, g.colo.pair, len(f) > 2 && f[2] == "force")
+}
+
+// ambushScene lays the named faults in wait for a guest's next operation.
+func (s *Sim) ambushScene(g *guest, names []string) string {
+	var faults []opFault
+	for _, name := range names {
+		all := opFaults()
+		i := slices.IndexFunc(all, func(f opFault) bool { return f.name == name })
+		if name == "any" {
+			i = s.rng.IntN(len(all))
+		}
+		if i < 0 {
+			return "no such fault: " + name
+		}
+		faults = append(faults, all[i])
+	}
+	if len(faults) == 0 {
+		return "it names no fault"
+	}
+	g.colo.named = faults
 	return ""
 }
 

@@ -1,7 +1,6 @@
 package ftsim
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,14 +14,7 @@ func TestScenarios(t *testing.T) {
 	}
 	for _, f := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(f)
-			if err != nil {
-				t.Fatal(err)
-			}
-			sc, err := parseScene(string(text))
-			if err != nil {
-				t.Fatal(err)
-			}
+			sc := readScene(t, f)
 			if r := runScene(sc, Options{Trace: true}); r.Violation != nil {
 				t.Errorf("%v\n%s", r.Violation, strings.Join(r.Trace, "\n"))
 			}
@@ -30,27 +22,34 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// The scenario of a drill that is lost with its leader shows what happens if the next leader assumes that nobody has
-// requested the promotion. Random seeds reach that too rarely for TestMutants.
+// Random seeds reach these mutants too rarely for TestMutants. Each has a scenario, in which the seed only chooses the moments.
 func TestScenarioOfAMutant(t *testing.T) {
-	text, err := os.ReadFile("testdata/scenarios/drill-lost-with-its-leader.txt")
-	if err != nil {
-		t.Fatal(err)
+	tests := []struct {
+		name, scenario string
+		broken         Mutants
+		want           Check
+	}{
+		{name: "a new leader assumes that nobody has requested the promotion", scenario: "drill-lost-with-its-leader", broken: Mutants{Drill: true}, want: checkVoid},
+		{name: "a new leader forgets that after an interrupted batch", scenario: "drill-and-an-unheard-commit", broken: Mutants{Undone: true}, want: checkVoid},
+		{name: "a switchover that is asked again resumes the old QEMU", scenario: "switch-asked-again", broken: Mutants{Stay: true}, want: checkData}, // which is the replica by then
 	}
-	sc, err := parseScene(string(text))
-	if err != nil {
-		t.Fatal(err)
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			sc := readScene(t, "testdata/scenarios/"+tt.scenario+".txt")
+			for seed := uint64(1); seed <= 50; seed++ {
+				r := runScene(sc, Options{Seed: seed, Mutants: tt.broken})
+				if r.Violation == nil || r.Violation.Check != tt.want {
+					continue
+				}
+				t.Logf("noticed at seed %d: %v", seed, r.Violation)
+				if r := runScene(sc, Options{Seed: seed}); r.Violation != nil {
+					t.Errorf("without the fault: %v", r.Violation)
+				}
+				return
+			}
+			t.Errorf("want %q", tt.want)
+		})
 	}
-	for seed := range uint64(50) {
-		if r := runScene(sc, Options{Seed: 1 + seed}); r.Violation != nil && r.Violation.Check != checkScene {
-			t.Fatalf("without the fault: %v", r.Violation)
-		}
-		if r := runScene(sc, Options{Seed: 1 + seed, Mutants: Mutants{Drill: true}}); r.Violation != nil && r.Violation.Check == checkServe {
-			t.Logf("noticed at seed %d", 1+seed)
-			return
-		}
-	}
-	t.Errorf("want %q", checkServe)
 }
 
 // Scenarios with errors are refused, and wrong expectations are noticed.

@@ -55,9 +55,29 @@ func TestSeeds(t *testing.T) {
 			}
 		}
 	})
+	if *seeds >= 60 && !*hard {
+		reaches(t, all, countSwitched, countBackup)
+	}
+	if *seeds >= 1000 && !*hard {
+		for _, verb := range virshVerbs {
+			reaches(t, all, countVirsh+verb)
+		}
+		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name)
+		reaches(t, all, countSuspended, countResumed, countByOwner, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
+	}
 	if *table {
 		all.Table(os.Stdout)
 		fmt.Printf("\nviolations %d\n", bad)
+	}
+}
+
+// reaches fails if the runs have never come to something. Their silence would then prove nothing about it.
+func reaches(t *testing.T, all Figures, counts ...string) {
+	t.Helper()
+	for _, what := range counts {
+		if all.Faults[what] == 0 {
+			t.Errorf("%d runs have never reached %q", all.Seeds, what)
+		}
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 type thread struct {
 	a      *agent
 	what   string
+	guest  *guest // whose operation it carries out, for the faults; nil: none
 	next   func() (struct{}, bool)
 	end    func()
 	yield  func(struct{}) bool
@@ -213,6 +214,16 @@ func answerOf[T any](ctx context.Context, ask func(done func(T, error))) (v T, e
 
 // request is callLong for a thread.
 func request[T any](ctx context.Context, to *host, what string, within time.Duration, handle func(*agent, func(T, error))) (T, error) {
-	a := threadOf(ctx).a
-	return answerOf(ctx, func(done func(T, error)) { callLong(a, to, what, within, handle, done) })
+	t := threadOf(ctx)
+	return answerOf(ctx, func(done func(T, error)) {
+		callLong(t.a, to, what, within, func(b *agent, reply func(T, error)) {
+			handle(b, func(v T, err error) {
+				if g := t.guest; g != nil && g.colo.losesAnswer && to != t.a.host {
+					g.colo.losesAnswer = false
+					return
+				}
+				reply(v, err)
+			})
+		}, done)
+	})
 }

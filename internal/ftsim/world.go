@@ -19,6 +19,8 @@ type shape struct {
 	copyPerGiB           time.Duration
 	settings             leader.Settings
 	colo                 bool // it has COLO or mirrored pairs
+	operations           bool // its operator switches and backs up mirrored guests, and faults wait for such operations
+	owner                bool // the owners of its mirrored guests use virsh
 	watchdogs            bool // all hosts have one
 	fences               bool // all hosts have a fence device, and the leader uses it
 	seats                bool // voters change

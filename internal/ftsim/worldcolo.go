@@ -26,6 +26,8 @@ func (s *Sim) drawCOLO(sh *shape) {
 	if !sh.colo {
 		return
 	}
+	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
+	sh.owner = sh.operations && s.chance(0.4)
 	fence := s.between(4*time.Second, 15*time.Second)
 	if s.o.Mutants.Wait {
 		fence += 15 * time.Second // a host counts as dead long before it has paused its guests
@@ -83,6 +85,7 @@ func (s *Sim) fillCOLO(name string, full int64, where func(*host) bool, beside f
 	case s.chance(0.15) && kind == ft.MechanismCOLO:
 		def = def.InTheOldWay()
 	}
+	g.colo.plain, g.colo.shared = def.Doc(), len(def.Shared) > 0
 	if peer == nil {
 		m := def.Mark()
 		m.Generation, m.State, m.Strict = 1, ft.ProtectionUnprotected, strict
