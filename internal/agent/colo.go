@@ -204,7 +204,7 @@ func (a *Agent) buildCOLO() (err error) {
 		identity, agent = colo.Identity, a.keys.clientTLS
 	}
 	var halves *colo.Secondaries
-	var finish func(ctx context.Context, uuid string) error
+	var finish, calm func(ctx context.Context, uuid string) error
 	if address != "" {
 		var isolate func(needed bool) error
 		if c.Bridge == ft.COLOBridge {
@@ -224,7 +224,7 @@ func (a *Agent) buildCOLO() (err error) {
 		if err != nil {
 			return err
 		}
-		finish = halves.Finish
+		finish, calm = halves.Finish, halves.Calm
 		parts.halves, parts.receive, parts.storeTPM, parts.sums = halves, halves.Receive, halves.StoreTPM, halves.Sums
 		parts.check = func(ctx context.Context) error { return halves.Run(ctx, a.reportSoon.kick) }
 	}
@@ -236,6 +236,7 @@ func (a *Agent) buildCOLO() (err error) {
 	var engine *colo.Engine
 	watch, err := colo.NewWatch(colo.WatchOptions{
 		Finish:     finish,
+		Calm:       calm,
 		Hangs:      (&hung{ask: a.peers.Hung}).Hangs,
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },

@@ -85,10 +85,12 @@ func (w *Watch) update(ctx context.Context, uuid, name string) {
 
 // calm has the process of a replica looked after: see Secondaries.Calm.
 func (w *Watch) calm(ctx context.Context, uuid string, log zerolog.Logger) {
-	if w.o.Update == nil {
+	if w.o.Calm == nil {
 		return
 	}
-	if err := w.o.Update(ctx, uuid); err != nil {
+	ctx, cancel := within(ctx, renewWithin)
+	defer cancel()
+	if err := w.o.Calm(ctx, uuid); err != nil {
 		log.Debug().Err(err).Msg("the process of a replica is looked at again")
 	}
 }
@@ -154,6 +156,10 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 // allMirrored refuses the replica if a disk that it counts was detached, and another one attached under the same name.
 func (t *orderRun) allMirrored(ctx context.Context) error {
 	m := t.mark.COLO
+	g, err := t.p.q.graph(ctx)
+	if err != nil || !slices.ContainsFunc(g.Nodes, func(n graphNode) bool { return isCopy(n.Name) }) {
+		return err // the guest was restarted, and the watch says so
+	}
 	devices, err := t.p.q.devices(ctx)
 	if err != nil {
 		return err

@@ -88,10 +88,11 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 		w.hosts[h].older = false
 	}
 	x := w.hosts["x"]
-	if err := x.Quit(t.Context(), guestUUID); err != nil { // such as because a device was added
+	g, err := x.Guest(t.Context(), guestUUID)
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := x.StartWaiting(t.Context(), guestUUID); err != nil {
+	if _, err := x.halves.renew(t.Context(), g, client{knows: !x.older && !w.hosts["p"].older}); err != nil { // as for a new device
 		t.Fatal(err)
 	}
 	if err := w.engine(t, "p").Renew(t.Context(), guestUUID); err != nil {

@@ -40,6 +40,9 @@ type WatchOptions struct {
 	Update func(ctx context.Context, uuid string) error
 	// Finish completes the promotion of a COLO secondary if it was interrupted (Secondaries.Finish). Nil: this host has no secondaries.
 	Finish func(ctx context.Context, uuid string) error
+	// Calm undoes what virsh resume has done to the process of a replica (Secondaries.Calm). The watch waits for it, so it must
+	// ask no other host: the half may just have become the primary. Nil: the next Update does it.
+	Calm func(ctx context.Context, uuid string) error
 	// Hangs asks the agent of another host whether the process of a guest's copy there has stopped answering. An error
 	// means that this is not known. Nil: it never hangs.
 	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
