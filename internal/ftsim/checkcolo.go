@@ -68,8 +68,10 @@ func (h *host) mustHalt() bool {
 func (s *Sim) checkHalt(a *agent, x *half) {
 	a.noteAble()
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
-	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.Switch && f.Phase == ft.FailoverIntent {
-		// Its writes wait for its copy, and the ledger lets it leave that copy only after the switchover.
+	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.Switch &&
+		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*leader.GuardEvery) {
+		// Its writes wait for its copy, and the ledger lets it leave that copy only after the switchover, of whose
+		// end its host learns with the next answer of the leader.
 		s.fig.count("(excused: halted in a switchover whose new host does not answer)")
 		return
 	}

@@ -122,7 +122,7 @@ func (a *agent) startCOLO() {
 	a.watch, err = colo.NewWatch(colo.WatchOptions{
 		Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
 		Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Renew: func(ctx context.Context, uuid string) error { return a.engine.Renew(ctx, uuid) },
-		Finish: a.halves.Finish,
+		Finish: a.halves.Finish, Calm: a.halves.Calm,
 		Update: func(ctx context.Context, uuid string) error { return a.engine.Update(ctx, uuid) },
 		Free:   func(ctx context.Context, uuid string, m ft.PairMark) error { return a.free(ctx, uuid, m, true) },
 		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {

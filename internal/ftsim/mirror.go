@@ -130,14 +130,14 @@ func (x *half) write() {
 			anew := x.procs.started == q && o.data.from != q && !x.at.heardSince(x.startedAt, 2*knownAfter)
 			o.data.lacks, o.data.unable, o.data.heir = true, anew, x.at
 		case is && o.data.misses && !o.data.lacks:
-			unable := !x.at.couldHalt() && !x.at.resetsBefore(o.data.parted)
+			unable := !x.at.couldHalt() && !x.at.resetsBefore(o.data.parted) || x.procs.byHand == q // virsh resume of a halted guest
 			x.checkLeft(o, unable)
 			o.data.lacks, o.data.unable = true, unable
 		}
 		if goes {
 			x.awaits(o)
 		}
-		if is && goes && o.data.lacks && x.at.couldHalt() { // this ends what excused it
+		if is && goes && o.data.lacks && x.at.couldHalt() && x.procs.byHand != q { // this ends what excused it
 			o.data.lacks = false
 			x.checkLeft(o, false)
 			o.data.lacks = true

@@ -73,7 +73,7 @@ func (s *Sim) virsh(x *half, verb string) bool {
 		stop, _ = ft.StopDestroyed, h.kvm.Destroy(ctx, g.uuid) // no call fails here
 	case verb == "define":
 		x.defineByHand()
-		is = false
+		is, stop = false, x.stopped
 	case verb == "revert" && is:
 		x.defineByHand()
 		_ = h.kvm.Destroy(ctx, g.uuid) // no call fails here
