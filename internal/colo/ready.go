@@ -207,7 +207,7 @@ func (h *Secondaries) undefined(ctx context.Context, g ft.Guest, err error) (str
 		return "", err
 	}
 	if _, left := def.Home(*g.Pair); left != nil {
-		return "", nil
+		return "", nil //nolint:nilerr // it is no replica's process, but the one that the guest has left
 	}
 	return "its definition was removed or replaced", nil
 }

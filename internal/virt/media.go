@@ -103,7 +103,7 @@ func (c *Client) MediumSum(ctx context.Context, file string) (string, error) {
 	case needsLibvirt(err): // read again after a minute
 		stamp = time.Now().Truncate(time.Minute).String()
 	case err != nil || s.Size > ft.MediumMax:
-		return "", nil
+		return "", nil //nolint:nilerr // a medium that cannot be read has no sum, and its drive will be empty
 	}
 	if was, ok := c.sums.Load(file); ok && was.(knownSum).stamp == stamp {
 		return was.(knownSum).sum, nil

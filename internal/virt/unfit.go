@@ -40,7 +40,7 @@ func unfit(doc string, root fs.FS) (u ft.Unfit) {
 	}
 	var errs []error
 	for _, i := range x.Interfaces {
-		why := ""
+		var why string
 		switch {
 		case i.Type == "hostdev":
 			why = "is a device of the host (SR-IOV), and its replica would take one with the same MAC address"
