@@ -50,6 +50,7 @@ type Health struct {
 	ownAt      time.Time
 	paused     bool   // until nobody can start a copy that lacks a write
 	links      string // the connections to the copy, as stored
+	linksSeen  string // and as they were seen last
 	unlinked   bool   // nothing is stored about them
 }
 

@@ -18,6 +18,9 @@ type Links interface {
 // unheardOf is why a mirrored guest leaves a copy that may lack a write.
 const unheardOf = "writes to the copy may have failed while QEMU's events were not received"
 
+// noLink is stored for a copy that the guest must leave. No connection is like it, so the next agent knows, too.
+const noLink = "lost"
+
 // compare compares, once, a guest's connections to its copy with those that an earlier agent has seen. Afterwards it keeps
 // them up to date.
 func (w *Watch) compare(uuid string, v *Health, connections []uint64) {
@@ -35,7 +38,14 @@ func (w *Watch) compare(uuid string, v *Health, connections []uint64) {
 			v.bad = unheardOf
 		}
 	}
-	if now := strings.Join(all, "\n"); v.bad == "" && v.links != now {
+	now, before := strings.Join(all, "\n"), v.linksSeen
+	switch v.linksSeen = now; {
+	case v.bad != "":
+		now = all[0] + "\n" + noLink
+	case v.links != "" && now != before:
+		return // the event about a write that failed with the old connection may not have been received yet
+	}
+	if v.links != now {
 		if err := w.o.Links.Keep(uuid, now); err != nil {
 			w.o.Log.Debug().Err(err).Msg("the connections of a guest to its copy are not stored: after a restart, it gets another copy")
 			return

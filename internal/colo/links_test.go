@@ -65,6 +65,25 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	}
 }
 
+// An agent has seen a write fail, and is stopped before the leader lets the guest leave its copy. The next one knows.
+func TestAFailedWriteOutlastsItsAgent(t *testing.T) {
+	for name, connection := range map[string]uint64{"with the same connection": 1, "after it has seen the next connection": 2} {
+		t.Run(name, func(t *testing.T) {
+			w := &Watch{o: WatchOptions{Links: storedLinks{}}}
+			first, next := &Health{Generation: 1}, &Health{Generation: 1}
+			w.compare(guestUUID, first, []uint64{1})
+			w.compare(guestUUID, first, []uint64{connection})
+			if connection == 1 { // else it has not received the event yet
+				first.bad = "a write has failed"
+				w.compare(guestUUID, first, []uint64{connection})
+			}
+			if w.compare(guestUUID, next, []uint64{connection}); next.bad != unheardOf {
+				t.Errorf("the next agent trusts the copy: %q", next.bad)
+			}
+		})
+	}
+}
+
 // A guest moves to its copy and comes back, and its agent restarts meanwhile. The connections that it had before its journey say
 // nothing about its copy now.
 func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
