@@ -165,14 +165,15 @@ func (d *decision) carryFailover(f ft.Failover) {
 	}
 }
 
-// promoted reports whether the host reports the secondary as the serving guest. After a switchover it may have stopped or been
-// halted there already. It is the primary all the same, and can leave its copy only after the switchover has ended.
+// promoted reports whether the host reports the secondary as the serving guest. After a switchover it may have stopped, been
+// halted or lost its copy there already. It is the primary all the same, and can leave its copy only after the switchover has ended.
 func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 	g := h.Guest(f.UUID)
 	if !h.Known || g == nil || g.Pair == nil || g.Pair.Role != ft.RolePrimary || g.Pair.COLO == nil || g.Pair.COLO.Generation != f.Generation {
 		return false
 	}
-	return g.State == ft.GuestRunning || f.Switch && (!g.State.Active() || g.COLO != nil && g.COLO.Stands)
+	waits := g.COLO != nil && (g.COLO.Stands || g.COLO.Protection == ft.ProtectionDegraded && g.COLO.For >= 3*haltEvery)
+	return g.State == ft.GuestRunning || f.Switch && (!g.State.Active() || waits)
 }
 
 // endFailover ends a failover. A secondary that may have been asked to serve is obsolete after a failure. Only the agents

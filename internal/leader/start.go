@@ -21,6 +21,9 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	if d.state.Held != "" || d.rests(r) || !d.withinLimits(m) {
 		return
 	}
+	if w := d.state.Ledger.ServeRecord(m.Pair); w.Failing() && w.Failover.Switch {
+		return // the order would keep the switchover from its guest, and wait for its end to leave a replica
+	}
 	if code, why := checkMove(d.view, d.pairOfRun(m.Pair), m); why != "" {
 		d.forbidden(m, r, code, why)
 		return

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -29,15 +30,22 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 		name   string
 		state  ft.GuestState
 		halted bool
+		apart  time.Duration
 		want   ft.FailoverPhase
 	}{
 		{name: "its host has rebooted", state: ft.GuestShutOff, want: ft.FailoverDone},
 		{name: "it was halted", state: ft.GuestPaused, halted: true, want: ft.FailoverDone},
+		{name: "it waits to leave its copy", state: ft.GuestPaused, apart: 10 * time.Second, want: ft.FailoverDone},
+		{name: "its copy does not listen yet", state: ft.GuestPaused, apart: time.Second, want: ft.FailoverIntent},
 		{name: "it has not run yet", state: ft.GuestPaused, want: ft.FailoverIntent},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := beginSwitchover(t)
-			w.coloHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) { g.State, g.COLO.Stands = tt.state, tt.halted })
+			w.coloHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
+				if g.State, g.COLO.Stands = tt.state, tt.halted; tt.apart > 0 {
+					g.COLO.Protection, g.COLO.For = ft.ProtectionDegraded, tt.apart
+				}
+			})
 			w.step()
 			if got := w.ledger.ServeRecord("web").Failover.Phase; got != tt.want {
 				t.Errorf("the switchover is %v, want %v", got, tt.want)
