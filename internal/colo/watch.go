@@ -61,13 +61,13 @@ type Watch struct {
 	looked bool // for halves, at least once
 	halves map[string]*half
 	held   map[string]int // by UUID: number of orders that work on the guest
+	over   map[string]int // by UUID, also before a guest is watched: no secondary up to this generation may be started
 }
 
 type half struct {
 	stop   func() // ends the watching, and waits for that
 	health ft.COLOHealth
 	mark   ft.PairMark
-	over   int      // the ledger says that no secondary up to this generation may be started
 	old    string   // why its secondary is outdated
 	lost   string   // why it must leave its secondary, for the order that works on it
 	lacks  []string // its disks that are not copied
@@ -103,7 +103,7 @@ func NewWatch(o WatchOptions) (*Watch, error) {
 	if o.Unanswered == nil {
 		o.Unanswered = func(string, int) (bool, error) { return false, nil }
 	}
-	return &Watch{o: o, halves: map[string]*half{}, held: map[string]int{}}, nil
+	return &Watch{o: o, halves: map[string]*half{}, held: map[string]int{}, over: map[string]int{}}, nil
 }
 
 // Hold stops the watch from changing a guest until release is called. The watch still monitors it.
@@ -167,9 +167,7 @@ func (w *Watch) Lost(uuid string) string {
 func (w *Watch) Obsolete(uuid string, generation int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if h := w.halves[uuid]; h != nil {
-		h.over = max(h.over, generation)
-	}
+	w.over[uuid] = max(w.over[uuid], generation)
 }
 
 // Anew forgets what the ledger said about an earlier pair of a guest, which becomes the primary of a new one. Its secondaries may
@@ -177,9 +175,7 @@ func (w *Watch) Obsolete(uuid string, generation int) {
 func (w *Watch) Anew(uuid string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if h := w.halves[uuid]; h != nil {
-		h.over = 0
-	}
+	delete(w.over, uuid)
 }
 
 // Run watches until ctx ends.
@@ -255,6 +251,7 @@ func (w *Watch) leave(here map[string]bool) (stops []func()) {
 		if !here[uuid] {
 			stops = append(stops, w.halves[uuid].stop)
 			delete(w.halves, uuid)
+			delete(w.over, uuid)
 			if w.o.Links != nil {
 				_ = w.o.Links.Keep(uuid, "") // what is left over does no harm
 			}
@@ -353,7 +350,7 @@ func (w *Watch) note(ctx context.Context, uuid string, v *Health) {
 		if h.fencedOf == h.mark.COLO.Generation {
 			v.fenced = h.fenced
 		}
-		if h.over >= h.mark.COLO.Generation && h.mark.Role == ft.RolePrimary && h.mark.COLO.State == ft.ProtectionProtected {
+		if w.over[uuid] >= h.mark.COLO.Generation && h.mark.Role == ft.RolePrimary && h.mark.COLO.State == ft.ProtectionProtected {
 			v.Obsolete()
 		}
 		if v.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
