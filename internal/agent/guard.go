@@ -277,9 +277,15 @@ func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty colo.Duty) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	g.mu.Lock()
-	q := g.primary(guest.UUID).Ask(g.host, guest.UUID, *guest.Pair, duty)
+	w := g.primary(guest.UUID)
+	q, drills := w.Ask(g.host, guest.UUID, *guest.Pair, duty), w.Drills()
 	g.mu.Unlock()
 	a, err := g.ask(quick, q)
+	g.mu.Lock()
+	if w.Drills() != drills {
+		err = errors.New("a drill has begun since the question")
+	}
+	g.mu.Unlock()
 	if err != nil {
 		g.log.Debug().Err(err).Str("guest", guest.Name).Msg("no answer from the leader about a primary: asking again")
 		if g.isHalted(guest.UUID) {

@@ -150,6 +150,23 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 	}
 }
 
+// The leader says that a guest may serve, and begins a drill. The request to halt overtakes the answer.
+func TestALateAnswerDoesNotEndADrill(t *testing.T) {
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+	h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
+	g := &guard{host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now()}
+	g.ask = func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+		g.primary("u-1").Plan(true)
+		g.primary("u-1").Halt()
+		h.guest.State = ft.GuestPaused
+		return ft.COLOAnswer{May: ft.COLOServe}, nil
+	}
+	g.askFor(t.Context(), h.guest, colo.DutyBind)
+	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
+		t.Errorf("it is %v, beside the secondary that is promoted", h.guest.State)
+	}
+}
+
 // joining is a host whose guest writes to a copy that its metadata do not name.
 type joining struct{ stubborn }
 

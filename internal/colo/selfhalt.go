@@ -18,6 +18,7 @@ type SelfHalt struct {
 	alone   int  // no secondary up to this generation will ever be promoted
 	stood   int  // in how many looks a mirrored guest was paused, before it is first judged
 	sent    int  // in how many looks in a row it was paused by a switchover that nobody carries on
+	drills  int  // how often a drill has halted it
 	// bound is the generation that is settled: the ledger has bound the guest to it, or never will. count is that of
 	// the newest answer from the leader.
 	bound int
@@ -173,7 +174,14 @@ func (w *SelfHalt) Halt() (first bool) {
 }
 
 // Plan begins or ends a drill. During a drill the guest is halted, and does not ask the leader.
-func (w *SelfHalt) Plan(on bool) { w.planned = on }
+func (w *SelfHalt) Plan(on bool) {
+	if w.planned = on; on {
+		w.drills++
+	}
+}
+
+// Drills changes whenever a drill halts the guest. An answer to a question from before that must not resume it.
+func (w *SelfHalt) Drills() int { return w.drills }
 
 // Go notes that the leader is moving the guest to its copy, and lets it run until then.
 func (w *SelfHalt) Go() { w.seen, w.known, w.halted = true, true, false }

@@ -367,8 +367,12 @@ func (a *agent) haltGuest(ctx context.Context, g ft.Guest) bool {
 // askFor sends a question to the leader, and acts on the answer.
 func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.COLOAsk) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
+	w := a.primary(g.UUID)
+	drills := w.Drills()
 	r, err := a.ask(quick, q)
-	cancel()
+	if cancel(); w.Drills() != drills {
+		err = errors.New("a drill has begun since the question")
+	}
 	switch {
 	case err != nil && a.primary(g.UUID).Halted(), err == nil && !q.Down && r.May == ft.COLOWait:
 		a.haltGuest(ctx, g)
