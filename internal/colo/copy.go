@@ -215,39 +215,38 @@ func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition
 		return found{}, err
 	}
 	defer h.used.end(m.Ports)
+	own, others, err := h.ownDisks(ctx, g)
+	if err != nil {
+		return found{}, err
+	}
 	kept := g.Pair.Mechanism == ft.MechanismMirror && b.Mark.Mechanism == ft.MechanismMirror && !def.InArguments()
 	for _, d := range def.Guest().Disks {
 		there, err := hv.HasImage(ctx, d.Image)
 		if err != nil {
 			return found{}, err
 		}
-		kept = kept && there
+		kept = kept && there && hasImage(own, d)
 	}
 	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.COLO.Peer.Host
 	if !kept || !known && h.o.Agent == nil {
-		return found{}, h.remove(ctx, g.UUID)
+		return found{}, h.remove(ctx, g)
 	}
-	doc, err := hv.DomainXML(ctx, g.UUID)
-	if err != nil {
+	disks := def.Guest().Disks
+	if !known && !slices.EqualFunc(own, disks, sameImage) {
+		return found{}, h.remove(ctx, g)
+	}
+	if err := h.spare(ctx, g.UUID, others); err != nil {
 		return found{}, err
 	}
-	was, err := hv.ReadCOLO(doc)
-	if err != nil {
-		return found{}, err
-	}
-	old, disks := was.Guest().Disks, def.Guest().Disks
 	if known {
 		h.o.Log.Info().Str("guest", g.Name).Int("since", b.Since).Msg("the copy from before is brought up to date")
 		err = hv.Destroy(ctx, g.UUID)
-		for _, d := range old {
-			if err == nil && !slices.ContainsFunc(disks, func(k ft.COLODisk) bool { return k.Image == d.Image }) {
+		for _, d := range own {
+			if err == nil && !hasImage(disks, d) {
 				err = h.deleteImage(ctx, g.UUID, image{path: d.Image, format: d.Format}) // it was detached since
 			}
 		}
 		return found{since: b.Since}, err
-	}
-	if !sameImages(was, def) {
-		return found{}, h.remove(ctx, g.UUID)
 	}
 	h.o.Log.Info().Str("guest", g.Name).Msg("the images from before are compared with the guest's disks")
 	return found{old: true}, hv.Destroy(ctx, g.UUID)
@@ -267,7 +266,7 @@ func (h *Secondaries) whole(ctx context.Context, want ft.PairMark, g ft.Guest) e
 // can be called again.
 func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest) error {
 	hv, began := h.o.Hypervisor, now(ctx)
-	transient, starts := false, g.Pair.COLO.Autostart
+	transient, starts, images := false, g.Pair.COLO.Autostart, g.Pair.COLO.Images
 	if !g.Pair.WasPrimary() {
 		if err := h.keep(ctx, g); err != nil {
 			return err
@@ -298,6 +297,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 				return err
 			}
 		}
+		images = digestsOf(slices.DeleteFunc(slices.Clone(def.Guest().Disks), func(k ft.COLODisk) bool { return !isCopied(*g.Pair.COLO, k) }))
 		transient, home.Transient = home.Transient, false
 		starts, home.Autostart = home.Autostart, false
 		if err := hv.GoHome(ctx, g.UUID, home); err != nil {
@@ -305,7 +305,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 		}
 	}
 	mark := promoted(g)
-	mark.COLO.Generation, mark.COLO.Autostart = r.Generation, starts
+	mark.COLO.Generation, mark.COLO.Autostart, mark.COLO.Images = r.Generation, starts, images
 	err := hv.SetPair(ctx, g.UUID, mark)
 	if err == nil {
 		err = hv.Start(ctx, g.UUID)

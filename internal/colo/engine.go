@@ -278,7 +278,7 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 		if c := g.Pair.COLO; c != nil {
 			m.Generation, m.State, m.Peer, m.Ports, m.Next, m.Strict = c.Generation, c.State, c.Peer, c.Ports, c.Next, c.Strict
 			m.DiskGiB, m.VHost, m.Autostart, m.Suspended = c.DiskGiB, c.VHost, c.Autostart, c.Suspended
-			m.Sources = c.Sources
+			m.Sources, m.Images = c.Sources, c.Images
 			if t.mark.Mechanism == ft.MechanismMirror && c.Generation > 0 {
 				m.SetCopied(c.Copied())
 			}
@@ -303,6 +303,7 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 func (t *orderRun) write(ctx context.Context, change func(*ft.COLOMark)) error {
 	mark, m := t.mark, *t.mark.COLO
 	change(&m)
+	m.Images = copiedImages(*t.mark.COLO, m, t.def.Guest().Disks)
 	mark.COLO = &m
 	if err := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err != nil {
 		return fmt.Errorf("metadata: %w", err)
@@ -423,7 +424,7 @@ func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Prote
 		}
 	}
 	m.Generation, m.State, m.Fenced, m.Ports, m.Next = generation, state, false, ft.COLOPorts{}, ""
-	m.Suspended = nil
+	m.Suspended, m.Images = nil, nil
 	m.Peer = ft.COLOPeer{Host: t.Engine.o.Host}
 	mark.Role, mark.COLO = ft.RoleSecondary, &m
 	b, err := t.machine(ctx)

@@ -192,6 +192,11 @@ func (h *Secondaries) makePrimary(ctx context.Context, a ft.COLOArrival, g ft.Gu
 	if home, err = h.bootable(ctx, a.UUID, home); err != nil {
 		return err
 	}
+	def, err := h.running(ctx, a.UUID)
+	if err != nil {
+		return err
+	}
+	m.Images = digestsOf(def.Guest().Disks)
 	home.Autostart = false // the agent starts it with its host: see autostart.go
 	if err := h.o.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
 		return err

@@ -39,7 +39,7 @@ type SecondariesOptions struct {
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
 	// nothing.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
-	// Kept is told of each image that is not deleted with its secondary, because it has snapshots. It may be nil.
+	// Kept is told of each image that is not deleted with its secondary, because it has snapshots or was not mirrored. It may be nil.
 	Kept func(image string)
 	// HoldWrites and Identity are the same as for the Engine.
 	HoldWrites time.Duration
@@ -375,21 +375,19 @@ func (h *Secondaries) define(ctx context.Context, b ft.COLOBuild, def Definition
 	return nil
 }
 
-// remove ends a secondary and deletes its images. The definition goes last, because it identifies the rest.
-func (h *Secondaries) remove(ctx context.Context, uuid string) error {
-	hv := h.o.Hypervisor
-	doc, err := hv.DomainXML(ctx, uuid)
+// remove ends a secondary and deletes its own images. The definition goes last, because it identifies the rest.
+func (h *Secondaries) remove(ctx context.Context, g ft.Guest) error {
+	own, others, err := h.ownDisks(ctx, g)
+	if err == nil {
+		err = h.spare(ctx, g.UUID, others)
+	}
 	if err != nil {
-		if hv.IsNoGuest(err) {
+		if h.o.Hypervisor.IsNoGuest(err) {
 			return nil
 		}
 		return err
 	}
-	def, err := hv.ReadCOLO(doc)
-	if err != nil {
-		return err
-	}
-	return h.discard(ctx, uuid, imagesOf(def.Guest(), nil))
+	return h.discard(ctx, g.UUID, imagesOf(ft.COLOGuest{Disks: own}, nil))
 }
 
 // discard ends a secondary and deletes these images and its definition.
@@ -457,7 +455,7 @@ func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 		defer h.used.end(g.Pair.COLO.Ports)
 		was, err := h.o.Hypervisor.DomainXML(ctx, r.UUID)
 		if err == nil {
-			err = h.remove(ctx, r.UUID)
+			err = h.remove(ctx, g)
 		}
 		if err == nil {
 			h.dropMedia(ctx, r.UUID, was, "")

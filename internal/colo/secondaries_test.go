@@ -262,7 +262,7 @@ func TestWhatIsNotTouched(t *testing.T) {
 		place := func() (*host, *qemusim.QEMU) {
 			x := newWorld(t, one).hosts["x"]
 			d := one
-			d.Pair, d.Waits = tt.mark, tt.mode == "none"
+			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &ft.COLOHome{Definition: one.Doc()}
 			q := x.Run(d).QEMU
 			q.Mode = tt.mode
 			return x, q
@@ -303,6 +303,7 @@ func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 		x := newWorld(t, one).hosts["x"]
 		d := one
 		d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 2, Peer: ft.COLOPeer{Host: "y"}}}
+		d.Back = &ft.COLOHome{Definition: one.Doc()}
 		x.Run(d).QEMU.Mode = "secondary"
 		x.halves.o.Record = func(_ context.Context, s ft.COLOHalf) (ft.ServeRecord, error) {
 			if want := (ft.COLOHalf{Pair: "web", UUID: guestUUID, Host: "x", Generation: 2}); s != want {
@@ -490,6 +491,7 @@ func TestWhatAnEndedPairLeftIsRemoved(t *testing.T) {
 	x := newWorld(t, one).hosts["x"]
 	d := one
 	d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 9, Fenced: true}}
+	d.Back = &ft.COLOHome{Definition: one.Doc()}
 	x.Run(d)
 	x.End(guestUUID)
 	if _, err := x.halves.Build(t.Context(), buildRequest(one, 1)); err != nil || x.qemu() == nil {

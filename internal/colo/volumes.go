@@ -55,6 +55,10 @@ func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, sa
 	if err = errors.Join(err, err2); err != nil || sameImages(theirs, ours) {
 		return stays, err
 	}
+	_, others, err := h.ownDisks(ctx, have)
+	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.COLODisk) bool { return hasImage(others, k) && !hasImage(theirs.Guest().Disks, k) }) {
+		return doc, err // its owner has given the disk another image, which is no replica
+	}
 	for i, k := range theirs.Guest().Disks {
 		if k.Image == ours.Guest().Disks[i].Image {
 			continue
@@ -68,8 +72,10 @@ func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, sa
 
 // sameImages reports whether two definitions have the same images for their mirrored disks.
 func sameImages(a, b Definition) bool {
-	return slices.EqualFunc(a.Guest().Disks, b.Guest().Disks, func(a, b ft.COLODisk) bool { return a.Image == b.Image && a.Format == b.Format })
+	return slices.EqualFunc(a.Guest().Disks, b.Guest().Disks, sameImage)
 }
+
+func sameImage(a, b ft.COLODisk) bool { return a.Image == b.Image && a.Format == b.Format }
 
 // bootable returns a guest's own definition as it must be to start on this host, from the images of its secondary.
 func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.COLOHome) (ft.COLOHome, error) {

@@ -51,7 +51,7 @@ type Report struct {
 	HugeApart bool `json:"huge_apart,omitempty"`
 	// Full says that the disk with the agent's data directory is full; empty: it has space.
 	Full string `json:"full,omitempty"`
-	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots.
+	// KeptImages are the images of removed replicas that were not deleted, because they have snapshots or were not mirrored.
 	KeptImages []string `json:"kept_images,omitempty"`
 	// ResetAfter is the longest time until the host's watchdog resets it, counted from the last report
 	// that a leader accepted. It does not reset the host if the COLO and mirrored guests there are paused

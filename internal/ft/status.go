@@ -318,7 +318,7 @@ const (
 	AlarmVoters     = "voters"     // a voter cannot use its copy of the ledger
 	AlarmLeftover   = "left-over"  // a half of a former COLO pair was left behind
 	AlarmDisk       = "disk"       // the disk of an agent's data directory is full
-	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots
+	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots or was not mirrored
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries

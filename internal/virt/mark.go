@@ -209,6 +209,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Shared     string     `xml:"shared,attr,omitempty"`
 		Sources    string     `xml:"sources,attr,omitempty"`
 		Order      string     `xml:"order,attr,omitempty"`
+		Images     string     `xml:"images,attr,omitempty"`
 		Machine    string     `xml:"machine,attr,omitempty"`
 		TPM        string     `xml:"tpm,attr,omitempty"`
 		Others     []xml.Attr `xml:",any,attr"`
@@ -222,6 +223,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Fenced
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
 		x.Order, x.Machine, x.TPM = strings.Join(c.Order, " "), c.Machine, c.TPM
+		x.Images = strings.Join(c.Images, " ")
 	}
 	for _, name := range ft.MigrationOptionNames {
 		if text := p.Migration.Text(name); text != "" {

@@ -37,6 +37,8 @@ func (c *colo) setAttr(name, value string) (known bool, err error) {
 		c.mark.Shared = strings.Fields(value)
 	case "order":
 		c.mark.Order = strings.Fields(value)
+	case "images":
+		c.mark.Images = strings.Fields(value)
 	case "machine":
 		c.mark.Machine = value
 	case "sources":
