@@ -20,7 +20,7 @@ import (
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its copy
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
-//	at 30s crash h001                 or: boot, hang, wake, restart (its agent), freeze and thaw (its libvirt)
+//	at 30s crash h001                 or: boot, hang, wake, stop and restart (its agent), freeze and thaw (its libvirt)
 //	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
@@ -234,6 +234,7 @@ func (s *Sim) act(f []string) string {
 	default:
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
+			"stop":   func(h *host) { h.stopAgent(false) },
 			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]
 		if !ok {
