@@ -3,7 +3,7 @@ package ft
 // CountOthers sets the number of guests on each host that no pair shows, for the hosts whose guests are known. Such a
 // guest may have the mark of a pair: if another guest has the same role, if it is an old primary after a failover, or
 // if only a newer version knows the mark. The copy that a migration is filling does not count, because the guest is
-// still on the other host.
+// still on the other host. Neither does a replica of a mirrored guest, such as a left-over one, unless somebody has started it.
 func (s *Status) CountOthers(v *View) {
 	shown := make(map[Half]bool, 2*len(s.Pairs))
 	for i := range s.Pairs {
@@ -22,7 +22,8 @@ func (s *Status) CountOthers(v *View) {
 		for j := range hv.Guests {
 			g := &hv.Guests[j]
 			arriving := g.Pair != nil && g.State == GuestIncoming
-			if g.State.Active() && !arriving && !shown[Half{Host: hv.Host, UUID: g.UUID}] {
+			replica := g.Pair != nil && g.Pair.Mechanism == MechanismMirror && g.Pair.Role == RoleSecondary && (g.COLO == nil || !g.COLO.Runs)
+			if g.State.Active() && !arriving && !replica && !shown[Half{Host: hv.Host, UUID: g.UUID}] {
 				n++
 			}
 		}

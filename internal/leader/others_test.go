@@ -50,3 +50,18 @@ func TestNoGuestIsOverlooked(t *testing.T) {
 		})
 	}
 }
+
+// A left-over replica is no guest: nothing stays down if its host is lost, unless somebody has started it.
+func TestALeftOverReplicaIsNoOtherGuest(t *testing.T) {
+	for runs, want := range map[bool]int{false: 0, true: 1} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.primary(runsAlone)
+		w.replica(fencedHalf, func(g *ft.Guest) { g.COLO.Runs = runs })
+		v := w.view()
+		s := fdmatrix.Status(v.Snapshot)
+		s.CountOthers(&v)
+		if n := s.OutageOf([]ft.HostID{"host-b"}).Unpaired; n == nil || *n != want {
+			t.Errorf("it runs: %v; want %d guests in no pair: %+v", runs, want, s.Hosts)
+		}
+	}
+}

@@ -31,14 +31,38 @@ func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHal
 	if primary.guest.Pair.Mechanism == ft.MechanismMirror && m.State == ft.ProtectionSeeding && m.Next != "" && primary.host.State == ft.StateAlive {
 		is.State, is.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", m.Next)
 	}
-	if secondary == nil || secondary.ready() {
-		return is
+	switch {
+	case secondary != nil:
+		is.Unready = secondary.unready()
+	case is.State == ft.ProtectionProtected:
+		is.Unready = c.lostReplica(*primary)
 	}
-	is.Unready = secondary.unready()
-	if is.State == ft.ProtectionProtected || is.State == ft.ProtectionMoving {
+	if is.Unready != "" && (is.State == ft.ProtectionProtected || is.State == ft.ProtectionMoving) {
 		is.State, is.Reason, is.Since = ft.ProtectionDegraded, is.Unready, time.Time{}
 	}
 	return is
+}
+
+// lostReplica returns what has become of the replica that a mirrored guest still relies on, if the replica's host says that it
+// is lost, or "". The pair keeps its secondary until the guest has left it, so nothing is planned because of this.
+func (c coloMaker) lostReplica(primary reportedHalf) string {
+	at, h := primary.guest.Pair.COLO.Peer.Host, primary.guest.COLO
+	hv := (&ft.View{Hosts: c.hosts}).Host(at)
+	if primary.guest.Pair.Mechanism != ft.MechanismMirror || !tells(hv) || c.record.Failing() {
+		return ""
+	}
+	if h != nil && hv.Age > primary.host.Age+h.For {
+		return "" // the report may be older than the replica
+	}
+	switch g := hv.Guest(primary.guest.UUID); {
+	case g == nil || g.Pair == nil:
+		return fmt.Sprintf("its replica on %s is gone", at)
+	case reportedHalf{hv, *g}.fenced():
+		return fmt.Sprintf("its replica on %s is fenced", at)
+	case !g.State.Active():
+		return fmt.Sprintf("its replica on %s has stopped", at)
+	}
+	return ""
 }
 
 // noLink returns an alarm if a primary runs on a bridge or interface that has no link.

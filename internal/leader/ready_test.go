@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -70,5 +71,42 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 		if s := ft.PairByName(v.Snapshot.Pairs, "web").Secondary; s != nil {
 			t.Errorf("it has the secondary %+v", s)
 		}
+	}
+}
+
+// The guest's host needs some seconds to notice what the replica's host has found.
+func TestALostReplicaDoesNotProtect(t *testing.T) {
+	for want, lose := range map[string]func(*world){
+		"its replica on host-b is fenced":   func(w *world) { w.replica(fencedHalf) },
+		"its replica on host-b has stopped": func(w *world) { w.replica(func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil }) },
+		"its replica on host-b is gone": func(w *world) {
+			h := w.hosts["host-b"]
+			h.guests = slices.DeleteFunc(h.guests, func(g ft.Guest) bool { return g.Name == "web" })
+		},
+	} {
+		w := mirrorWorld(t, FailoverAuto)
+		lose(w)
+		w.want() // nothing is planned before the guest has left it
+		v := w.view()
+		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
+			t.Errorf("%+v, want it degraded: %s", p, want)
+		}
+		// A report from before the guest was protected says nothing about its replica.
+		w.hosts["host-b"].silent = true
+		w.primary(func(g *ft.Guest) { g.COLO.For = 0 })
+		w.after(time.Second)
+		v = w.view()
+		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionProtected {
+			t.Errorf("%s, in an old report: %+v", want, p)
+		}
+	}
+}
+
+func TestARefusalForAMirroredGuestDoesNotSpeakOfCOLO(t *testing.T) {
+	w := mirrorWorld(t, FailoverAuto)
+	w.replica(fencedHalf)
+	w.loses()
+	if got, want := w.verdict().Unsafe, "it has no current replica: that on host-b is fenced"; got != want {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -125,6 +125,9 @@ func (j *evidence) judge() (p Verdict) {
 	if j.secondary == nil {
 		p.Failover.From = j.primaryHost
 		p.Unsafe = "no secondary of it was in COLO with its primary: " + j.whyNone()
+		if pair := ft.PairByName(j.v.Snapshot.Pairs, j.pair); pair != nil && pair.Mechanism == ft.MechanismMirror {
+			p.Unsafe = "it has no current replica: " + j.whyNone()
+		}
 		if h := j.primary; h != nil && !running && h.guest.Pair.Mechanism == ft.MechanismMirror && h.host.State == ft.StateAlive {
 			p.Unsafe = shutOffOn(j.primaryHost)
 		}
