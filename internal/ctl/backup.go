@@ -72,8 +72,16 @@ func (a *app) backupCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		b := backup{app: a, cl: cl, pair: args[0]}
-		mirrored, err := b.mirrored(ctx)
+		s, err := cl.Status(ctx)
+		if err != nil {
+			return err
+		}
+		pair, err := pairNamed(s, args[0])
+		if err != nil {
+			return err
+		}
+		b := backup{app: a, cl: cl, pair: pair}
+		mirrored, err := b.mirrored(s)
 		switch {
 		case err != nil:
 			return err
@@ -86,18 +94,18 @@ func (a *app) backupCommand() *cobra.Command {
 		case end:
 			hold = 0
 		}
-		s, err := b.suspend(ctx, hold)
+		held, err := b.suspend(ctx, hold)
 		if err != nil {
 			if begin {
 				b.resume(ctx, hold) // it may have been suspended
 			}
 			return err
 		}
-		return a.print(s, func(p *page) {
+		return a.print(held, func(p *page) {
 			if end {
 				p.linef("%s gets a current copy again: see ftctl status", b.pair)
 			} else {
-				p.linef("%s: %v", b.pair, s)
+				p.linef("%s: %v", b.pair, held)
 			}
 		})
 	})
@@ -111,17 +119,16 @@ type backup struct {
 }
 
 // mirrored reports whether the guest is mirrored. QEMU also refuses this work for a COLO pair, where it cannot be helped.
-func (b backup) mirrored(ctx context.Context) (bool, error) {
-	s, err := b.cl.Status(ctx)
+func (b backup) mirrored(s ft.Status) (bool, error) {
 	for _, p := range s.Pairs {
 		if p.Name == b.pair && p.Mechanism == ft.MechanismCOLO {
 			return false, &ft.Fault{Code: ft.FaultRefused, Text: b.pair + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + b.pair}
 		}
 		if p.Name == b.pair {
-			return p.Mechanism == ft.MechanismMirror, err
+			return p.Mechanism == ft.MechanismMirror, nil
 		}
 	}
-	return false, err
+	return false, nil
 }
 
 // suspend suspends the mirroring for some time from now; 0 ends that.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 )
@@ -49,7 +50,11 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return &failure{code: exitUsage, text: err.Error()}
 		}
-		e, err := planner.Explain(s, args[0], o)
+		pair, err := pairNamed(fdmatrix.Status(s), args[0])
+		if err != nil {
+			return err
+		}
+		e, err := planner.Explain(s, pair, o)
 		if err != nil {
 			return &failure{code: exitUsage, text: err.Error()}
 		}

@@ -90,8 +90,11 @@ func (a *app) failoverCommand() *cobra.Command {
 			p := failoverAll{app: a, how: request, yes: yes, dry: dry}
 			return p.run(ctx, strings.Join(args, ""))
 		}
-		request.Pair = args[0]
-		a.noteFailover(ctx, cl, request.Pair)
+		s, _ := cl.Status(ctx) // a failover does not depend on it
+		if request.Pair, err = pairNamed(s, args[0]); err != nil {
+			return err
+		}
+		a.noteFailover(s, request.Pair)
 		if dry {
 			return a.dryFailover(ctx, cl, request)
 		}
@@ -197,6 +200,9 @@ func (a *app) drillPairCommand() *cobra.Command {
 func (a *app) drillPair(ctx context.Context, pair string, how carry) error {
 	cl, err := a.cluster()
 	if err != nil {
+		return err
+	}
+	if pair, err = askPairNamed(ctx, cl, pair); err != nil {
 		return err
 	}
 	v, err := cl.FailoverStatus(ctx, pair)

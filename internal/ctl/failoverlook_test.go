@@ -12,6 +12,8 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 	const starts, lacks = "the guest was shut off on host-a, and a failover starts it", "it lacks at least all writes since 14:00:00 (2 Jan)"
 	off := ft.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Insist: starts, Changes: starts, Protection: &ft.PairProtection{}}
 	old := ft.FailoverView{Pair: "web", Mode: "confirm", Unsafe: "none is current", Protection: &ft.PairProtection{}, Outdated: &ft.OutdatedReplica{Host: "host-c", Loses: lacks}}
+	const cannot = "host-b could not start the guest: its image is gone"
+	unready := ft.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{Unready: cannot}}
 	for _, tt := range []struct {
 		args   string
 		is     ft.FailoverView
@@ -25,6 +27,7 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		{args: "web --dry-run --force", is: old, code: exitRefused, says: "ftctl failover web --outdated starts it; " + lacks},
 		{args: "web --dry-run --outdated", is: old, says: "web would be failed over to host-c\nweb: " + lacks},
 		{args: "web --outdated", is: old, says: lacks, begins: true},
+		{args: "web --dry-run", is: unready, says: "web: the failover may fail: " + cannot},
 		{args: "--all --outdated", is: old, code: exitUsage, says: "takes one pair"},
 	} {
 		inTime(t, func(t *testing.T) {

@@ -50,16 +50,21 @@ changes. With PAIR, it shows that pair and its events.`,
 			return err
 		}
 		v := historyOf(h)
-		if s, err := c.Status(ctx); err == nil {
-			v.Unsettled = s.Unsettled
-		}
+		s, _ := c.Status(ctx) // the history does not depend on it
+		v.Unsettled = s.Unsettled
 		if len(args) == 0 {
 			return a.print(v, func(p *page) {
 				p.standsStill(v.Unsettled)
 				p.history(v)
 			})
 		}
-		if err := v.only(ctx, c, args[0]); err != nil {
+		pair := args[0] // one that has ended keeps its name here
+		if !slices.ContainsFunc(v.Pairs, func(x ft.PairExposure) bool { return x.Pair == pair }) {
+			if pair, err = pairNamed(s, pair); err != nil {
+				return err
+			}
+		}
+		if err := v.only(ctx, c, pair); err != nil {
 			return err
 		}
 		return a.print(v, func(p *page) {

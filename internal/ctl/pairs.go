@@ -94,8 +94,11 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 	there := map[ft.HostID]bool{}
 	if len(place) > 0 {
 		in, err := hostsIn(s, place[0])
-		named := slices.IndexFunc(s.Pairs, func(l ft.PairLine) bool { return l.Name == place[0] })
+		name, ambiguous := pairNamed(s, place[0])
+		named := slices.IndexFunc(s.Pairs, func(l ft.PairLine) bool { return l.Name == name })
 		switch {
+		case err != nil && ambiguous != nil:
+			return nil, ambiguous
 		case err != nil && named >= 0:
 			s.Pairs, place = s.Pairs[named:named+1], nil
 		case err != nil:

@@ -138,12 +138,16 @@ them.`,
 		if err != nil {
 			return err
 		}
-		if err := cl.UnsetPair(ctx, args[0]); err != nil {
+		pair, err := askPairNamed(ctx, cl, args[0])
+		if err != nil {
+			return err
+		}
+		if err := cl.UnsetPair(ctx, pair); err != nil {
 			return err
 		}
 		v := struct {
 			Unset string `json:"unset"`
-		}{args[0]}
-		return a.print(v, func(p *page) { p.linef("pair %s is removed; its guests keep running", args[0]) })
+		}{pair}
+		return a.print(v, func(p *page) { p.linef("pair %s is removed; its guests keep running", pair) })
 	})
 }

@@ -34,7 +34,11 @@ for programs. The exit code is 5 if a check fails.`,
 		if err != nil {
 			return err
 		}
-		f, err := cl.Preflight(ctx, ft.PreflightRequest{Pair: args[0], To: ft.HostID(args[1])})
+		pair, err := askPairNamed(ctx, cl, args[0])
+		if err != nil {
+			return err
+		}
+		f, err := cl.Preflight(ctx, ft.PreflightRequest{Pair: pair, To: ft.HostID(args[1])})
 		if err != nil {
 			return err
 		}

@@ -296,6 +296,9 @@ func (a *app) unprotect(ctx context.Context, pair string, how carry, dry bool) e
 	if err != nil {
 		return err
 	}
+	if pair, err = pairNamed(s, pair); err != nil {
+		return err
+	}
 	var line *ft.PairLine
 	for i := range s.Pairs {
 		if s.Pairs[i].Name == pair {

@@ -1,7 +1,9 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -56,6 +58,10 @@ func (a *app) switchCommand() *cobra.Command {
 		}
 		pairs := make([]ft.PairLine, 0, len(args))
 		for _, name := range args {
+			name, err := pairNamed(s, name)
+			if err != nil {
+				return err
+			}
 			line, err := mayTrade(s, name)
 			if err != nil {
 				return err
@@ -80,6 +86,11 @@ func (a *app) switchCommand() *cobra.Command {
 // tellTrade says where guests move, unless that was confirmed in advance, and what they leave behind.
 func (a *app) tellTrade(ctx context.Context, cl Cluster, pairs []ft.PairLine, yes, dry bool) error {
 	for _, p := range pairs {
+		if dry {
+			if err := pausedByOwner(ctx, cl, p); err != nil {
+				return err
+			}
+		}
 		until := ""
 		if shares(p) {
 			until = "; meanwhile it is unprotected"
@@ -94,6 +105,15 @@ func (a *app) tellTrade(ctx context.Context, cl Cluster, pairs []ft.PairLine, ye
 		}
 	}
 	return nil
+}
+
+// pausedByOwner refuses the dry run for a guest that was paused with virsh suspend. In a real switch its host does, which knows
+// it sooner than the leader.
+func pausedByOwner(ctx context.Context, cl Cluster, p ft.PairLine) error {
+	if note := ownedNow(ctx, cl, p).Record.Guest; shares(p) || note.Stopped != ft.StopPaused || note.Host != p.Primary.Host {
+		return nil
+	}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is paused on %s, and would run after a switchover", p.Name, p.Primary.Host), Hint: "resume it there first, with virsh resume"}
 }
 
 // mayTrade returns a pair whose two halves can change places.
@@ -175,6 +195,9 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 			stay = append(stay, stayer{p, f.Detail})
 			continue
 		}
+		if f, failed := v.Record.Failover, new(failure); f != nil && f.Phase == ft.FailoverFailed && errors.As(err, &failed) {
+			failed.hint = cmp.Or(leftUnprotected(ctx, cl, p), failed.hint)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -191,6 +214,26 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 		}
 	}
 	return stay, nil
+}
+
+// lossWithin is how long after a failed switch the hosts may need to report that the replica is lost.
+const lossWithin = 3 * time.Second
+
+// leftUnprotected returns a hint if a failed switch has cost a mirrored guest its replica, or "".
+func leftUnprotected(ctx context.Context, cl Cluster, p ft.PairLine) string {
+	for began := time.Now(); ; {
+		switch v := ownedNow(ctx, cl, p); {
+		case v.Protection == nil:
+			return ""
+		case v.Protection.State == ft.ProtectionSeeding:
+			return p.Name + " is unprotected now, until its replica is in sync again: see ftctl status"
+		case v.Protection.State == ft.ProtectionUnprotected, v.Protection.State == ft.ProtectionDegraded && v.To == "":
+			return fmt.Sprintf("%s is unprotected now: ftctl protect %[1]s gives it a replica again", p.Name)
+		}
+		if time.Since(began) >= lossWithin || sleep(ctx, lookEvery) != nil {
+			return ""
+		}
+	}
 }
 
 func (a *app) tradeOne(ctx context.Context, cl Cluster, p ft.PairLine) (v ft.FailoverView, err error) {

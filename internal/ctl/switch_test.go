@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -186,5 +187,37 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A switch that fails may cost the guest its replica. The guest's host can report that later than the failure.
+func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
+	failed := func(p ft.Protection) ft.FailoverView {
+		v := standing(ft.FailoverFailed, "no memory")
+		v.Record.Failover.Switch, v.Protection = true, &ft.PairProtection{State: p}
+		return v
+	}
+	for then, want := range map[ft.Protection]string{
+		ft.ProtectionProtected:   "ftctl status shows the state",
+		ft.ProtectionUnprotected: "web is unprotected now: ftctl protect web",
+		ft.ProtectionSeeding:     "web is unprotected now, until its replica is in sync",
+	} {
+		inTime(t, func(t *testing.T) {
+			c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
+			c.standing = append(slices.Repeat([]ft.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
+			got := ftctl(t.Context(), c, "switch", "web", "--yes")
+			if got.code != exitFailed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
+				t.Errorf("%v: %+v, want %q", then, got, want)
+			}
+		})
+	}
+}
+
+func TestTheDryRunOfASwitchRefusesAPausedGuest(t *testing.T) {
+	c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
+	c.standing = []ft.FailoverView{{Record: ft.ServeRecord{Guest: ft.GuestNote{Host: "host-a", Stopped: ft.StopPaused}}}}
+	got := ftctl(t.Context(), c, "switch", "web", "--dry-run")
+	if got.code != exitRefused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {
+		t.Errorf("%+v", got)
 	}
 }

@@ -8,11 +8,10 @@ import (
 )
 
 // noteFailover says what a guest leaves on its lost host, as far as that host had reported it.
-func (a *app) noteFailover(ctx context.Context, cl Cluster, pair string) {
-	s, _ := cl.Status(ctx) // a failover does not fail for a note
+func (a *app) noteFailover(s ft.Status, pair string) {
 	for _, p := range s.Pairs {
 		if p.Name == pair {
-			_ = a.note(pair, staysBehind(p)...) // the same
+			_ = a.note(pair, staysBehind(p)...) // a failover does not fail for a note
 		}
 	}
 }
@@ -27,10 +26,14 @@ func (a *app) dryFailover(ctx context.Context, cl Cluster, r ft.FailoverRequest)
 		return err
 	}
 	return a.print(v, func(p *page) {
+		unready := v.Protection != nil && v.Protection.Unready != "" && !v.UsesOutdated(r)
 		v := v.For(r)
 		p.linef("%s would be failed over to %s", r.Pair, v.To)
 		for _, text := range cautions(v, true) {
 			p.parf(4, "%s.", text)
+		}
+		if unready {
+			p.parf(4, "%s: the failover may fail: %s.", r.Pair, v.Protection.Unready)
 		}
 		p.linef("dry run: nothing was changed")
 	})

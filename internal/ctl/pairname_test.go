@@ -1,0 +1,82 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func lineOf(pair, guest string) ft.PairLine {
+	half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: guest}} }
+	return ft.PairLine{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}
+}
+
+func TestPairNamed(t *testing.T) {
+	off := lineOf("off-vm", "off vm")
+	off.Primary = nil
+	s := ft.Status{Pairs: []ft.PairLine{lineOf("a", "b"), lineOf("b", "twin"), lineOf("c", "twin"), lineOf("my-vm", "my vm"), off}}
+	for name, want := range map[string]string{"my vm": "my-vm", "my-vm": "my-vm", "off vm": "off-vm", "b": "b", "other": "other", "twin": ""} {
+		if got, err := pairNamed(s, name); got != want || (err != nil) != (want == "") {
+			t.Errorf("%q: %q, %v; want %q", name, got, err, want)
+		}
+	}
+}
+
+// asked writes down the pairs that requests name.
+type asked struct {
+	*fake
+	pairs []string
+}
+
+func (a *asked) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspension, error) {
+	a.pairs = append(a.pairs, r.Pair)
+	return a.fake.Suspend(ctx, r)
+}
+
+func (a *asked) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
+	a.pairs = append(a.pairs, pair)
+	return a.fake.FailoverStatus(ctx, pair)
+}
+
+func (a *asked) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+	a.pairs = append(a.pairs, r.Unprotect)
+	return a.fake.Propose(ctx, r)
+}
+
+func (a *asked) Preflight(_ context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+	a.pairs = append(a.pairs, r.Pair)
+	return ft.Preflight{}, nil
+}
+
+func (a *asked) UnsetPair(_ context.Context, pair string) error {
+	a.pairs = append(a.pairs, pair)
+	return nil
+}
+
+func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
+	for _, command := range []string{
+		"backup X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "drill pair X",
+		"preflight X host-c", "pair unset X", "pairs X", "explain X", "history X",
+	} {
+		run := func(pairs ...ft.PairLine) (code int, said string, named []string) {
+			c := &asked{fake: &fake{status: ft.Status{Pairs: pairs}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
+			c.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
+			for _, p := range pairs {
+				c.snapshot.Pairs = append(c.snapshot.Pairs, ft.Pair{Name: p.Name, Mechanism: p.Mechanism, Primary: &p.Primary.Half, Secondary: &p.Secondary.Half})
+			}
+			args := strings.Fields(command)
+			args[slices.Index(args, "X")] = "my vm"
+			got := ftctl(t.Context(), c, args...)
+			return got.code, got.stdout + got.stderr, c.pairs
+		}
+		if _, said, named := run(lineOf("my-vm", "my vm")); slices.Contains(named, "my vm") || len(named) == 0 && (!strings.Contains(said, "my-vm") || strings.Contains(said, "did you mean")) {
+			t.Errorf("%s: asked for %q, and said %q", command, named, said)
+		}
+		if code, said, named := run(lineOf("one", "my vm"), lineOf("two", "my vm")); code != exitUsage || !strings.Contains(said, "one, two") || len(named) > 0 {
+			t.Errorf("%s of two guests: exit %d, %q, asked for %q", command, code, said, named)
+		}
+	}
+}
