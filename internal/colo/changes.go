@@ -135,11 +135,11 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 		if missing := t.mark.COLO.NotCopied(g.Disks); len(missing) > 0 {
 			return refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new copy, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
 		}
-		return t.tellCopy(ctx)
+		return t.keepUp(ctx)
 	}
 	l := t.newDisks()
 	if l.First >= l.Disks {
-		return t.tellCopy(ctx)
+		return t.keepUp(ctx)
 	}
 	_, ready, err := t.p.Mirrored(ctx, l)
 	switch {
@@ -245,6 +245,14 @@ func (t *orderRun) renumber(ctx context.Context, copies []int) error {
 			m.Order = append(m.Order, k.Target)
 		}
 	})
+}
+
+// keepUp is tellCopy, and then reports what the copy cannot follow.
+func (t *orderRun) keepUp(ctx context.Context) error {
+	if err := t.tellCopy(ctx); err != nil {
+		return err
+	}
+	return t.pending(ctx)
 }
 
 // tellCopy sends the guest's definition to the host of its copy, if it has changed since that was last done.

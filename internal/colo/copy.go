@@ -292,6 +292,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 			}
 		}
 		h.upgrade(ctx, def)
+		h.logLeftOut(ctx, g, def)
 		if version := g.Pair.COLO.TPM; version != "" {
 			if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
 				return err

@@ -96,6 +96,10 @@ type Hypervisor interface {
 	PlaceDisks(ctx context.Context, doc string) (string, error)
 	PlaceNVRAM(ctx context.Context, doc string, host ft.HostID) (string, error)
 	DisksAsIn(doc, here string) (string, error)
+	// Disks returns the names and images of a definition's disks, other than its Media. WithoutDisks returns a definition without
+	// the disks of these names, unless they are on shared storage, and the disks that it has lost.
+	Disks(doc string) ([]ft.COLODisk, error)
+	WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error)
 	// ReadTPM returns the state of a running guest's TPM, and a stamp. If the state still has the stamp seen, it returns
 	// nil. KeepTPM stores such a state for a takeover, and UseTPM makes the guest start with it.
 	ReadTPM(ctx context.Context, uuid, version, seen string) (state []byte, stamp string, err error)

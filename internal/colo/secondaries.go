@@ -576,6 +576,9 @@ func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.COLOHome, error)
 // storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
 func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (ft.COLOHome, error) {
 	home, err := def.Home(*promoted(g))
+	if err == nil {
+		home.Definition, _, err = h.mirroredOnly(ctx, g, home.Definition)
+	}
 	if err != nil {
 		return home, err
 	}

@@ -142,6 +142,9 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 		if err := t.idle(ctx); err != nil && !sending(st.Migrate) { // the same
 			return err
 		}
+		if err := t.pending(ctx); err != nil && !sending(st.Migrate) { // the same
+			return err
+		}
 		if a.Attach, err = t.attachable(to); err != nil {
 			return err
 		}

@@ -66,6 +66,30 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 	return d.Doc(), errors.Join(err, err2)
 }
 
+// Disks returns the local disks of a definition.
+func (*Host) Disks(doc string) ([]ft.COLODisk, error) {
+	d, err := Read(doc)
+	return d.Disks, err
+}
+
+// WithoutDisks returns a definition without these local disks, and the disks that it has lost.
+func (*Host) WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error) {
+	if len(targets) == 0 {
+		return doc, nil, nil
+	}
+	d, err := Read(doc)
+	var kept []ft.COLODisk
+	for _, k := range d.Disks {
+		if slices.Contains(targets, k.Target) {
+			gone = append(gone, k)
+		} else {
+			kept = append(kept, k)
+		}
+	}
+	d.Disks = kept
+	return d.Doc(), gone, err
+}
+
 // WithoutMedia returns the definition as it is: a drive is empty here if its medium is missing.
 func (*Host) WithoutMedia(doc string) (string, []string, error) { return doc, nil, nil }
 

@@ -1,0 +1,48 @@
+package virt
+
+import (
+	"context"
+	"slices"
+
+	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/ft"
+)
+
+// Disks returns the names and images of the disks in a definition, other than its Media.
+func (c *Client) Disks(doc string) (all []ft.COLODisk, err error) {
+	_, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
+		if x.Target != nil && !isMedium(x) {
+			all = append(all, ft.COLODisk{Target: x.Target.Dev, Image: s.file(x)})
+		}
+		return false, nil
+	})
+	return all, err
+}
+
+// WithoutDisks returns a definition without the disks of these names, and the disks that it has lost. Those on shared storage stay.
+func (c *Client) WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error) {
+	if len(targets) == 0 {
+		return doc, nil, nil
+	}
+	d, err := readDomain(doc)
+	if err != nil {
+		return "", nil, err
+	}
+	c.mu.Lock()
+	g := COLODefinition{storage: c.pools}
+	c.mu.Unlock()
+	g.storage.onCluster = func(file string) bool { return c.onClusterFS(context.Background(), file) }
+	d.Devices.Disks = slices.DeleteFunc(d.Devices.Disks, func(x libvirtxml.DomainDisk) bool {
+		if x.Target == nil || !slices.Contains(targets, x.Target.Dev) || g.isShared(&x) {
+			return false
+		}
+		gone = append(gone, ft.COLODisk{Target: x.Target.Dev, Image: g.storage.file(&x)})
+		return true
+	})
+	if len(gone) == 0 {
+		return doc, nil, nil
+	}
+	without, err = marshal(d, doc)
+	return without, gone, err
+}
