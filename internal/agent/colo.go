@@ -231,6 +231,9 @@ func (a *Agent) buildCOLO() (err error) {
 	parts.ready = func(g *ft.Guest) {
 		if g.NoLink = a.info.noLink(*g); halves != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 			g.Unready = halves.Unready(g.UUID)
+			if drives, known := halves.Loaded(g.UUID); known {
+				g.Loaded = drives
+			}
 		}
 	}
 	var engine *colo.Engine

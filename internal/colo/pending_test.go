@@ -77,3 +77,19 @@ func TestAnotherImageForTheNextStart(t *testing.T) {
 		}
 	})
 }
+
+// The process of a replica keeps the media that it was started with.
+func TestAReplicaReportsTheMediaOfItsDefinition(t *testing.T) {
+	before := func(p, _ *host) { p.Files[seedImage], p.Files["/images/large.iso"] = "seed", qemusim.Large }
+	onReplicated(t, withMedia(ft.Medium{Target: "hdc", Drive: true}), before, func(r replicated) {
+		for _, step := range []struct{ path, want string }{{seedImage, "hdc"}, {"/images/large.iso", ""}} {
+			media := []ft.Medium{{Target: "hdc", Path: step.path, Drive: true}}
+			r.p.dom().Live.Media, r.p.dom().Config.Media = media, media
+			r.update()
+			r.unready()
+			if got, known := r.x.halves.Loaded(guestUUID); !known || strings.Join(got, " ") != step.want {
+				r.t.Errorf("with %s: loaded %q, known %v; want %q", step.path, got, known, step.want)
+			}
+		}
+	})
+}

@@ -33,6 +33,7 @@ type readiness struct {
 
 type lastCheck struct {
 	unready string
+	loaded  []string  // see Loaded; nil: not known
 	failed  int       // how many checks in a row came to no result
 	next    time.Time // zero: at once
 }
@@ -72,6 +73,26 @@ func (h *Secondaries) Unready(uuid string) string {
 	h.ready.mu.Lock()
 	defer h.ready.mu.Unlock()
 	return h.ready.all[uuid].unready
+}
+
+// Loaded returns the drives that had a medium in the definition of a replica at the last check. Its process still has the media
+// that it was started with.
+func (h *Secondaries) Loaded(uuid string) (drives []string, known bool) {
+	h.ready.mu.Lock()
+	defer h.ready.mu.Unlock()
+	drives = h.ready.all[uuid].loaded
+	return drives, drives != nil
+}
+
+// noteLoaded keeps the answer of Loaded.
+func (h *Secondaries) noteLoaded(uuid string, media []ft.Medium) {
+	drives := []string{}
+	for _, m := range media {
+		if m.Drive && (m.Path != "" || m.Network) {
+			drives = append(drives, m.Target)
+		}
+	}
+	h.ready.change(uuid, func(c *lastCheck) { c.loaded = drives })
 }
 
 // Run checks the replicas of this host until ctx ends. It calls changed when a result has.
@@ -182,6 +203,9 @@ func (h *Secondaries) lacks(ctx context.Context, g ft.Guest) (string, error) {
 		return "its definition names other images than its process has open", err
 	}
 	media, err := hv.Media(stored.Definition)
+	if err == nil {
+		h.noteLoaded(g.UUID, media)
+	}
 	for _, k := range def.Guest().Disks {
 		media = append(media, ft.Medium{Path: k.Image})
 	}

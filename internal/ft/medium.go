@@ -12,6 +12,8 @@ type Medium struct {
 	Path   string // of its file or block device; empty: it has none
 	Drive  bool   // the guest can run without the medium
 	Stays  bool   // it cannot leave its host: a drive of the host, or a floppy that the guest may write to
+	// Network means that a server has the medium, so it has no Path.
+	Network bool
 }
 
 // MediumRequest asks the host of a mirrored guest about one of the guest's read-only images.

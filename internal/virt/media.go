@@ -58,7 +58,8 @@ func (c *Client) Media(doc string) (all []ft.Medium, err error) {
 	_, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
 		if isMedium(x) {
 			stays := isDrive(x) && (x.Device == "floppy" && x.ReadOnly == nil || strings.HasPrefix(s.file(x), "/dev/"))
-			all = append(all, ft.Medium{Target: x.Target.Dev, Path: s.file(x), Drive: isDrive(x), Stays: stays})
+			network := x.Source != nil && x.Source.Network != nil
+			all = append(all, ft.Medium{Target: x.Target.Dev, Path: s.file(x), Drive: isDrive(x), Stays: stays, Network: network})
 		}
 		return false, nil
 	})
