@@ -99,3 +99,25 @@ func (h *Secondaries) spare(ctx context.Context, uuid string, disks []ft.COLODis
 	}
 	return nil
 }
+
+// unanswered reports whether libvirt has failed to answer. That says nothing about the images that it was asked to use.
+func unanswered(err error) bool {
+	var silent interface{ Unanswered() bool }
+	return errors.As(err, &silent) && silent.Unanswered() || errors.Is(err, context.DeadlineExceeded)
+}
+
+// postpone ends an attempt to make a secondary from old images, and leaves it fenced, with the images, for the next attempt.
+func (h *Secondaries) postpone(ctx context.Context, uuid string, generation int) error {
+	hv := h.o.Hypervisor
+	h.postponed.Store(uuid, generation)
+	if err := hv.Destroy(ctx, uuid); err != nil {
+		return err
+	}
+	g, err := hv.Guest(ctx, uuid)
+	if err != nil || !isReplica(g) {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.COLO
+	m.Fenced, mark.COLO = true, &m
+	return hv.SetPair(ctx, uuid, &mark)
+}

@@ -1,6 +1,7 @@
 package colo
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -125,5 +126,33 @@ func TestImagesOfAnOldCOLOPrimaryAreDeleted(t *testing.T) {
 				t.Errorf("%v, left: %v", err, p.Images)
 			}
 		})
+	})
+}
+
+type noAnswer struct{ error }
+
+func (noAnswer) Unanswered() bool { return true }
+
+// A libvirt that does not answer in time says nothing about the old images: the attempt fails, and the next one uses them.
+func TestOldImagesOutlastATimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withCopy(t, qemusim.Ordinary(guestUUID, "web", 2, 1))
+		p := w.hosts["p"]
+		w.failedOver(t, p, w.hosts["x"])
+		p.halves.o.Agent, p.Calls = withCertificate(t, "p"), nil
+		o := mirrorOrder("", "p")
+		o.Pair.Primary.Host = "x"
+		p.Fail = map[string]error{"start": errors.Join(&ft.Fault{Code: ft.FaultInput}, noAnswer{errors.New("no answer within 5s")})}
+		if _, err := w.carry(t.Context(), t, o, false); err == nil {
+			t.Error("the attempt has succeeded")
+		}
+		p.Fail = nil
+		if _, err := w.carry(t.Context(), t, o, false); err != nil {
+			t.Fatal(err)
+		}
+		w.wantSwapped(t, "x", "p", 2, "the second attempt")
+		if calls := strings.Join(p.Calls, " "); strings.Contains(calls, "delete") {
+			t.Errorf("libvirt was told to %s: want the old images used", calls)
+		}
 	})
 }

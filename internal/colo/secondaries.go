@@ -58,6 +58,8 @@ type Secondaries struct {
 	ready readiness
 	// begun has, for each guest, what its newest secondary began with: a primary that missed the answer asks again.
 	begun sync.Map
+	// postponed has, for each guest, the generation that was not made from old images only because libvirt did not answer.
+	postponed sync.Map
 }
 
 // halvesTimeout limits the work on one secondary. The work continues if the caller goes away, so that it leaves nothing
@@ -172,7 +174,7 @@ func (h *Secondaries) Build(ctx context.Context, b ft.COLOBuild) (place ft.COLOP
 			}
 		}
 		place, err = h.make(ctx, b, def, images)
-		if err != nil && images.old { // such as because the disk has another size now
+		if err != nil && images.old && !unanswered(err) { // such as because the disk has another size now
 			h.o.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the images from before are of no use, and were deleted")
 			place, err = h.make(ctx, b, def, found{})
 		}
@@ -290,6 +292,7 @@ func (h *Secondaries) make(ctx context.Context, b ft.COLOBuild, def Definition, 
 		ours, images = images, nil
 	}
 	m := *b.Mark.COLO
+	h.postponed.Delete(g.UUID)
 	made, defined, err := h.claim(ctx, images, func(ctx context.Context) error { return h.define(ctx, b, def, &m) })
 	if err == nil && len(ours) > 0 {
 		h.upgrade(ctx, def)
@@ -302,6 +305,9 @@ func (h *Secondaries) make(ctx context.Context, b ft.COLOBuild, def Definition, 
 		place, err = h.open(ctx, g.UUID, b, m, State{}, kept)
 		place = kept.in(place)
 		h.begun.Store(g.UUID, beginning{m.Generation, kept})
+	}
+	if len(made) == 0 && len(ours) > 0 && unanswered(err) {
+		return place, errors.Join(err, h.postpone(ctx, g.UUID, m.Generation))
 	}
 	if err != nil && defined {
 		err = errors.Join(err, h.discard(ctx, g.UUID, ours))
@@ -448,6 +454,9 @@ func (h *Secondaries) over(ctx context.Context, r ft.COLORequest, work func(cont
 // not an error.
 func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
+		if h.postponed.CompareAndDelete(r.UUID, r.Generation) && !g.State.Active() {
+			return nil // the failed order cleans up, and the next one needs the images
+		}
 		if err := h.mayEnd(ctx, g); err != nil {
 			return err
 		}

@@ -47,6 +47,9 @@ type linkError struct {
 	text string
 }
 
+// Unanswered tells packages that do not know this one that libvirt has neither done nor refused something.
+func (e *linkError) Unanswered() bool { return true }
+
 func (e *linkError) Error() string        { return e.text }
 func (e *linkError) Is(target error) bool { return errors.Is(e.kind, target) }
 
