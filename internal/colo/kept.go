@@ -57,7 +57,7 @@ func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []f
 				continue
 			}
 			ours := slices.Contains(m.Images, digestOf(k))
-			if noHome == nil {
+			if noHome == nil || len(m.Images) == 0 && m.Generation > 0 { // or an older agent has protected it
 				ours = isCopied(*m, k)
 			}
 			if ours && !slices.ContainsFunc(own, func(o ft.COLODisk) bool { return o.Target == k.Target }) {
