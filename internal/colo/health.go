@@ -48,10 +48,11 @@ type Health struct {
 	early      int    // generation of a newer copy that lacks a write: it has joined, and the metadata do not name it yet
 	own        string // why a write to the guest's own disk failed
 	ownAt      time.Time
-	paused     bool   // until nobody can start a copy that lacks a write
-	links      string // the connections to the copy, as stored
-	linksSeen  string // and as they were seen last
-	unlinked   bool   // nothing is stored about them
+	paused     bool      // until nobody can start a copy that lacks a write
+	links      string    // the connections to the copy, as stored
+	linksSeen  string    // and as they were seen last
+	deaf       time.Time // when a replica was heard again after longer than writes wait
+	unlinked   bool      // nothing is stored about them
 }
 
 // Marked takes the state from the metadata, and forgets what was seen of another generation, or in another role.
@@ -140,6 +141,9 @@ func (v *Health) Poll(now time.Time, st State) {
 			v.checkpoint, v.seen = now, false // the first checkpoint has as much time as any other
 		}
 	}
+	if began && st.Mode == "primary" && now.Sub(v.deaf) < silentAfter { // it may have been the primary for all that time
+		v.bad, v.badAt = unheardOf, now
+	}
 	if st.Mode == "none" {
 		v.exit, v.anew = "", false
 	}
@@ -160,6 +164,9 @@ func (v *Health) Opened(now time.Time) { v.checkpoint = now }
 func (v *Health) Unheard(now time.Time, late time.Duration) {
 	if v.Mirror && v.Role == ft.RolePrimary && v.bad == "" && late > 0 && v.waited(now) >= late {
 		v.bad, v.badAt = unheardOf, now
+	}
+	if v.Mirror && v.Role == ft.RoleSecondary && late > 0 && !v.asked.IsZero() && now.Sub(v.asked) >= late {
+		v.deaf = now
 	}
 }
 

@@ -63,7 +63,7 @@ func TestSeeds(t *testing.T) {
 			reaches(t, all, countVirsh+verb)
 		}
 		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name)
-		reaches(t, all, countSuspended, countResumed, countByOwner, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
+		reaches(t, all, countSuspended, countResumed, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
 	}
 	if *table {
 		all.Table(os.Stdout)

@@ -173,7 +173,7 @@ func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 		return false
 	}
 	waits := g.COLO != nil && (g.COLO.Stands || g.COLO.Protection == ft.ProtectionDegraded && g.COLO.For >= 3*haltEvery)
-	return g.State == ft.GuestRunning || f.Switch && (!g.State.Active() || waits)
+	return g.State == ft.GuestRunning || g.Stopped == ft.StopPaused || f.Switch && (!g.State.Active() || waits)
 }
 
 // endFailover ends a failover. A secondary that may have been asked to serve is obsolete after a failure. Only the agents
