@@ -92,7 +92,8 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 	must("a write that the replica lacks", err)
 	lab(t, "crash", string(firstHost))
 	must("the dry run", soon(func() error {
-		out, errs, code := ftctl(t, "host-a", "failover", "web", "--outdated", "--force", "--dry-run")
+		dryRun := []string{"failover", "web", "--outdated", "--force", "--dry-run"}
+		out, errs, code := ftctl(t, "host-a", dryRun...)
 		if code != 0 || !strings.Contains(out+errs, "lacks at least all writes since") {
 			return fmt.Errorf("exit %d: %s%s", code, out, errs)
 		}
