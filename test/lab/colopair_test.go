@@ -64,7 +64,7 @@ func ownXML(t *testing.T, at ft.HostID) string {
 	return regexp.MustCompile(`(?s)\s*<metadata(/>|.*</metadata>)`).ReplaceAllString(doc, "")
 }
 
-// define defines a guest and starts it.
+// define defines a guest and starts it. It gets a new UUID: the ledger would take it for the guest of an earlier test, and protect it again.
 func define(t testing.TB, at ft.HostID, name string, options ...string) {
 	t.Helper()
 	out, err := exec.Command("./mkdom", append([]string{name}, options...)...).Output()
@@ -72,7 +72,7 @@ func define(t testing.TB, at ft.HostID, name string, options ...string) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("./lab", "exec", string(at), "sh", "-c", "cat >/run/"+name+".xml; virsh -q define /run/"+name+".xml && virsh -q start "+name)
-	cmd.Stdin = bytes.NewReader(out)
+	cmd.Stdin = bytes.NewReader(regexp.MustCompile(`<uuid>.*</uuid>`).ReplaceAll(out, nil))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
