@@ -19,6 +19,7 @@ const sharedImage = "/run/lab/shared/web.qcow2"
 func share(t *testing.T, more ...string) {
 	t.Helper()
 	lab(t, "virsh", "host-b", "destroy", "web")
+	lab(t, "virsh", "host-b", "undefine", "web")
 	lab(t, "exec", "host-b", "mv", "/var/lib/libvirt/images/web.qcow2", sharedImage)
 	t.Cleanup(func() { _ = labErr("exec", "host-a", "rm", "-f", sharedImage) })
 	define(t, "host-b", "web", append([]string{"--memory", "128", "--serve", coloAddress + "/24", "--machine", "q35", "--disk", sharedImage + ":qcow2"}, more...)...)
