@@ -69,7 +69,7 @@ func documented(t *testing.T, column, did string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, table, _ := strings.Cut(string(doc), "\n## Systems\n")
+	_, table, _ := strings.Cut(string(doc), "\n## Tested systems\n")
 	var titles []string
 	rows := map[string][]string{}
 	for _, line := range strings.Split(table, "\n") {
