@@ -96,6 +96,9 @@ func (x *half) write() {
 	if runs && (!x.data.runs || x.procs.last != q) {
 		x.begins()
 	}
+	if runs && !q.Unplugged {
+		q.Wrote++
+	}
 	if !runs && x.data.runs && x.procs.byHand == q {
 		x.procs.byHand = nil
 	}
