@@ -141,7 +141,7 @@ func (v *Health) Poll(now time.Time, st State) {
 			v.checkpoint, v.seen = now, false // the first checkpoint has as much time as any other
 		}
 	}
-	if began && st.Mode == "primary" && now.Sub(v.deaf) < silentAfter { // it may have been the primary for all that time
+	if began && st.Mode == "primary" && !v.deaf.IsZero() && now.Sub(v.deaf) < silentAfter { // it may have been the primary for all that time
 		v.bad, v.badAt = unheardOf, now
 	}
 	if st.Mode == "none" {

@@ -310,7 +310,7 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 func TestANewPairIsNotTakenForTheOldOne(t *testing.T) {
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
 	for _, anew := range []bool{false, true} {
-		w, v := &Watch{halves: map[string]*half{guestUUID: {mark: mark}}}, &Health{}
+		w, v := &Watch{halves: map[string]*half{guestUUID: {mark: mark}}, over: map[string]int{}}, &Health{}
 		w.o.OnChange = func() {}
 		w.Obsolete(guestUUID, 4)
 		if anew {
