@@ -37,7 +37,9 @@ func TestReplicaIsChecked(t *testing.T) {
 	must("create", r.create())
 	must("both hosts see the same variables", os.Link(outside(firstHost, vars), outside(replicaHost, vars)))
 	must("another guest's seed", os.WriteFile(theirs, []byte("theirs"), 0o644))
-	must("protect", soon(func() error { return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes") }))
+	must("protect", soon(func() error {
+		return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes")
+	}))
 	must("protected", r.inSync(0))
 	must("write", r.write())
 	must("title", r.titled(replicaHost, "ftagent: replica of web, which runs on host-b"))
@@ -85,7 +87,9 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}
 	must := r.must(t)
 	must("create", r.create())
-	must("protect", soon(func() error { return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes") }))
+	must("protect", soon(func() error {
+		return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes")
+	}))
 	must("write", errors.Join(r.inSync(0), r.write()))
 	must("suspend", typed("backup", r.name, "--begin", "--for", "1h"))
 	_, err := r.qemuIO(r.disks[0], "write -P 0x77 0 65536")
