@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -61,21 +62,23 @@ func TestRoundIsControlledFromElsewhere(t *testing.T) {
 				program, ran := logged(t, "")
 				f := &fleet{}
 				f.snapshot = numbered(3, 3, 0)
+				var elsewhere sync.WaitGroup
 				f.before = func(f *fleet, o ft.Operation) {
 					if o.Do != ft.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceReturning {
 						return
 					}
 					f.before = nil
-					go func() {
+					elsewhere.Go(func() {
 						for _, word := range strings.Fields(tt.words) {
 							time.Sleep(5 * time.Second)
 							if got := ftctl(t.Context(), f, "maintain", word); got.code != 0 || !strings.Contains(got.stdout, "host") {
 								t.Errorf("%s: %+v", word, got)
 							}
 						}
-					}()
+					})
 				}
 				got := ftctl(t.Context(), f, "maintain", "--all", "--each", program, "--yes")
+				elsewhere.Wait() // abort ends the round first, and then its drains
 				if is := f.ledger.Controls; got.code != 0 || is.Maintenance.Phase != tt.phase || len(is.Drains) > 0 || ran() != tt.ran {
 					t.Errorf("exit %d, %v, drains %v, it ran for %s, want %v, %s\n%s%s", got.code, is.Maintenance, is.Drains, ran(), tt.phase, tt.ran, got.stdout, got.stderr)
 				}
