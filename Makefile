@@ -75,10 +75,10 @@ page-test: ## test the web page in headless Chromium: make page-test [RUN=regexp
 SEEDS ?= 1000
 FROM ?= 1
 sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1]
-	$(GO) test ./internal/ftsim -run 'TestSeeds$$' -count=1 -v -timeout 30m -seeds $(SEEDS) -from $(FROM) -table
+	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 30m -seeds $(SEEDS) -from $(FROM) -table
 
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
-RACELESS := $(addprefix ./internal/,atomicfile config doctor fdmatrix ft ftsim hostinfo leader planner) ./packaging/...
+RACELESS := $(addprefix ./internal/,atomicfile config doctor fdmatrix ft sim/cluster hostinfo leader planner) ./packaging/...
 RACE_SLOW := $(call any,\
 	TestADiskIsAttachedAndSomethingFails TestADiskIsDetachedAndSomethingFails TestAHostFailsDuringASwitch \
 	TestAMoveGoesOnAfterARestart TestASwitchMayFailAnywhere TestEveryCommandOfAMoveMayFail TestNoStaleCopyCanBeStarted \

@@ -21,9 +21,9 @@ import (
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
+	"ftagent/internal/sim/virtsim"
 	"ftagent/internal/virt"
-	"ftagent/internal/virtsim"
 )
 
 // placement is the patent's Fig. 1: the hosts of the primaries and secondaries of vm-1 to vm-6. Each of fd1, fd2 and

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // withVhost runs six machines with an unpaired guest shop on host-f that uses vhost networking.

@@ -14,7 +14,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // bare is a hypervisor that leaves the machine's part of an offer to the agent.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // operate sends an operator's request to a machine's agent.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 var errBroken = errors.New("operation failed: migration out job: unexpectedly failed")

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 // five are the machines of the partitions; all of them vote. Without host-f, vm-1 and vm-5 remain of Fig. 3's

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 // voting waits until exactly these machines vote.

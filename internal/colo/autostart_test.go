@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // libvirt does not start the halves of a pair with their hosts. Once the pair has ended, in whatever way, it starts the

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // A guest of any shape is protected while it runs, moved, and finally becomes an ordinary guest again.

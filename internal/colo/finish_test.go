@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // A secondary that clients can hear becomes a primary without the leader, so that the guard halts it. No other secondary does.

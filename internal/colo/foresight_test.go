@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // While the guest is paused to be mirrored, QEMU is asked nothing that could be known before.

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // failedOver lets the host of the guest crash, starts the guest on the host of its replica, and fences the old primary as the

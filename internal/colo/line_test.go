@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // bubbleTime makes the QEMUs of a world take their time. It is that of a synctest bubble.

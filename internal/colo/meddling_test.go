@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // Somebody resumes the replica before or during a switch. The guest arrives. It keeps its replica unless it has written

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 
 	"github.com/rs/zerolog"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // olderSession is that of an agent that exports the disks of all guests under the same names, and asks for these.

@@ -3,7 +3,7 @@ package colo
 import (
 	"testing"
 
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // When a pair of the released version ends, libvirt knows the guest's disk from its next start on, also if the guest is shut

@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // wantPending checks that the pair is degraded because of a disk's image, and that no switchover loses that image.

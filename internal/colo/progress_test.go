@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // Disks may take hours to copy. What is shown of a move meanwhile is its Progress.

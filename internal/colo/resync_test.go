@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // loseCopy ends the copy on x, and makes the guest run alone, as its watch would.

@@ -13,7 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // suspend asks a new engine to suspend the mirroring for some time; 0 ends it.

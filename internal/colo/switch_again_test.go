@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // lateOnce is a hypervisor whose QEMU does not answer one blockdev-del in time.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // withTPM returns a world with a mirrored guest that has a TPM with this state. Its copy is on x.

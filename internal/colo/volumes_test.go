@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qemusim"
+	"ftagent/internal/sim/qemusim"
 )
 
 // The copy of an LVM volume is a volume on a host that has the volume group, and a file on any other. Wherever the

@@ -15,8 +15,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
-	"ftagent/internal/memnet"
 	"ftagent/internal/page"
+	"ftagent/internal/sim/memnet"
 )
 
 // quiet is a cluster without hosts.

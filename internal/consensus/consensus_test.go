@@ -20,7 +20,7 @@ import (
 
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 var trio = []ft.HostID{"host-a", "host-b", "host-c"}

@@ -8,7 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 // All hosts know a new leader at once, even if gossip is busy because all have just joined, and packets are lost.

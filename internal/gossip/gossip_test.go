@@ -20,7 +20,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 // lines is a log to which several goroutines write.

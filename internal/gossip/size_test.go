@@ -10,7 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 var size = flag.Int("hosts", 30, "how many hosts TestNewLeaderIsKnown has; 1000 take some minutes")

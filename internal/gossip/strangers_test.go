@@ -17,7 +17,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
-	"ftagent/internal/memnet"
+	"ftagent/internal/sim/memnet"
 )
 
 // tapped records the packets that a host sends.

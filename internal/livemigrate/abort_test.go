@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 func abortOf(id string, term ft.Term) ft.OrderAbort {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // libvirt does not take autostart along when a guest migrates.

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 func (r *rig) wantAt(t *testing.T, hosts ...ft.HostID) {

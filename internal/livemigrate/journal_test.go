@@ -15,7 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // Guarantee 8: an agent that is stopped and started again finds its orders on disk, and reports how they ended without

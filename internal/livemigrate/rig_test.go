@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // rig is three hosts in three racks: src has the secondary of vm-1, pri its primary, and dst is the destination. The

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // unpaired returns the order for a guest that an operator wants to migrate before it is protected.

@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // craft runs f on a rig with these limits, with or without post-copy.

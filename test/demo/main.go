@@ -29,7 +29,7 @@ import (
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 func main() {

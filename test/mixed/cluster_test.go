@@ -24,7 +24,7 @@ import (
 
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 	"ftagent/test/mixed/remote"
 )
 

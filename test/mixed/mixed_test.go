@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/virtsim"
 )
 
 // A cluster of each released version plans and migrates, and is upgraded host by host. It loses a new leader to an old

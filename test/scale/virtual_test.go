@@ -18,8 +18,8 @@ import (
 
 	"ftagent/internal/agent"
 	"ftagent/internal/api"
-	"ftagent/internal/memnet"
-	"ftagent/internal/virtsim"
+	"ftagent/internal/sim/memnet"
+	"ftagent/internal/sim/virtsim"
 )
 
 var (

@@ -1,0 +1,190 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// ambush is a series of faults that wait for one operation on a guest, such as its switchover. An operation takes milliseconds
+// between two waits, so faults at random times would hardly ever hit it, let alone twice. These count its steps instead: each call
+// of libvirt and each command to QEMU, on any host, also when the operation is repeated or undone.
+type ambush struct {
+	op     operation
+	faults []opFault // the next one first
+	steps  int       // until the next one
+	struck int
+	until  time.Duration
+}
+
+// opFault is a fault in an operation. at is the host that takes the step; other has the guest's other half, or is nil.
+type opFault struct {
+	name string
+	do   func(s *Sim, g *guest, at, other *host) bool
+}
+
+// ambushFor is how long faults wait for a step.
+const ambushFor = 90 * time.Second
+
+func opFaults() []opFault {
+	on := func(do func(*Sim, *host) bool) func(*Sim, *guest, *host, *host) bool {
+		return func(s *Sim, _ *guest, at, _ *host) bool { return running(at) && do(s, at) }
+	}
+	beside := func(do func(*Sim, *host) bool) func(*Sim, *guest, *host, *host) bool {
+		return func(s *Sim, _ *guest, _, other *host) bool { return running(other) && do(s, other) }
+	}
+	anywhere := func(do func(*Sim) bool) func(*Sim, *guest, *host, *host) bool {
+		return func(s *Sim, _ *guest, _, _ *host) bool { return do(s) }
+	}
+	return []opFault{
+		{"agent-killed", on(killAgent)},
+		{"other-agent-killed", beside(killAgent)},
+		{"agent-stalls", on(stall)},
+		{"host-crashes", on(crash)},
+		{"other-host-crashes", beside(crash)},
+		{"host-cut-off", on(cutOffLong)},
+		{"other-host-cut-off", beside(cutOffLong)},
+		{"link-cut", func(s *Sim, _ *guest, at, other *host) bool {
+			return other != nil && sever(s, func(a, b *host) bool { return a == at && b == other || a == other && b == at })
+		}},
+		{"libvirtd-restarts", on(restartLibvirt)},
+		{"answer-late", func(s *Sim, g *guest, at, _ *host) bool {
+			x := at.half(g.uuid)
+			return x != nil && x.qemu() != nil && s.delayFor(x, libvirtWithin+s.between(0, libvirtWithin))
+		}},
+		{"answer-lost", func(_ *Sim, g *guest, _, _ *host) bool { g.colo.losesAnswer = true; return true }},
+		{"leader-killed", anywhere(restartLeader)},
+		{"leader-cut-off", anywhere(isolateLeader)},
+		{"commit-unheard", anywhere(missCommit)},
+		{"next-leader-misses-a-commit", anywhere(func(s *Sim) bool { return restartLeader(s) && missCommit(s) })},
+	}
+}
+
+// operation is something that takes about so many steps.
+type operation struct {
+	name  string
+	steps int
+}
+
+var (
+	opSwitch  = operation{"a switchover", 90}
+	opSuspend = operation{"a suspension", 30}
+	opDrill   = operation{"a drill", 25}
+	opPromote = operation{"a failover", 20}
+	opGiveUp  = operation{name: "the giving up of a promotion"}
+)
+
+// nextFaults returns the faults for an operation that begins now: those that a scenario has named, or else two or none.
+func (s *Sim) nextFaults(g *guest) []opFault {
+	if s.scene != nil {
+		named := g.colo.named
+		g.colo.named = nil
+		return named
+	}
+	if s.calm || !s.chance(s.faults.midOperation) {
+		return nil
+	}
+	first, _ := pick(s, opFaults())
+	second, _ := pick(s, opFaults())
+	return []opFault{first, second}
+}
+
+// ambush may lay faults in wait for an operation that begins now.
+func (s *Sim) ambush(g *guest, op operation) {
+	if faults := s.nextFaults(g); faults != nil {
+		g.colo.ambush = &ambush{op: op, faults: faults, steps: s.rng.IntN(op.steps), until: s.now + ambushFor}
+	}
+}
+
+// ambushGivingUp may cause faults while a leader gives up the promotion on a host. That takes no steps: the leader only waits.
+func (s *Sim) ambushGivingUp(g *guest, to *host) {
+	b := &ambush{op: opGiveUp, faults: s.nextFaults(g), until: s.now + ambushFor}
+	for _, f := range b.faults {
+		s.after(s.between(0, s.shape.settings.Failover.FenceAfter+2*ft.FenceMargin), "fault in an operation", func() { b.strike(f, g, to) })
+	}
+}
+
+// takesStep is called before a thread calls libvirt or QEMU. A fault happens before the call takes effect.
+func (t *thread) takesStep() {
+	g, s := t.guest, t.a.s
+	if g == nil || g.colo.ambush == nil {
+		return
+	}
+	b := g.colo.ambush
+	if b.steps--; b.steps >= 0 {
+		return
+	}
+	f := b.faults[0]
+	// What follows a fault is short: the operation is undone, or continued.
+	if b.faults, b.steps = b.faults[1:], s.rng.IntN(1+s.rng.IntN(1+b.op.steps/3)); len(b.faults) == 0 {
+		g.colo.ambush = nil
+	}
+	s.after(0, "fault in an operation", func() { b.strike(f, g, t.a.host) })
+}
+
+func (b *ambush) strike(f opFault, g *guest, at *host) {
+	s := at.s
+	if s.calm || s.now > b.until {
+		return
+	}
+	s.trace.add("FAULT %s on %s, in %s of %s", f.name, at.name, b.op.name, g.name)
+	if !f.do(s, g, at, s.otherHost(g, at)) {
+		return
+	}
+	s.fig.count("in an operation: " + f.name)
+	if b.struck++; b.struck == 2 {
+		s.fig.count(twoFaultsIn + b.op.name)
+	}
+}
+
+// otherHost returns a host other than this one on which a half of the guest is active, or nil.
+func (s *Sim) otherHost(g *guest, h *host) *host {
+	o, _ := pick(s, slices.DeleteFunc(s.seats(g), func(o *host) bool { return o == h }))
+	return o
+}
+
+// killAgent kills an agent, which systemd starts again.
+func killAgent(s *Sim, h *host) bool {
+	crashAgain(s, h, 0)
+	return true
+}
+
+// missCommit makes a leader miss that the next entry about a failover in one of its batches was committed.
+func missCommit(s *Sim) bool {
+	s.faults.unheard = true
+	return true
+}
+
+// heard returns what a leader hears about an entry of a batch.
+func (s *Sim) heard(e ft.Entry, err error) error {
+	if err != nil || e.Failover == nil || !s.faults.unheard || s.calm {
+		return err
+	}
+	s.faults.unheard = false
+	s.fig.count(countUnheard)
+	return errUnknown
+}
+
+// failStart loses the host of a mirrored guest for a while, during which the guest does not start on the host of its copy. The
+// leader gives that promotion up when the old host is back (leader.givesUp).
+func failStart(s *Sim) bool {
+	x := s.someHalf("primary")
+	if x == nil || !x.mirrored() || !running(x.at) {
+		return false
+	}
+	to, lost := x.copyOf().at, s.shape.settings.Failover.ResetAfter+s.between(15*time.Second, 40*time.Second)
+	to.noStart = s.now + lost + s.between(10*time.Second, time.Minute)
+	s.trace.add("%s starts no guest until %v, and %s is lost for %v", to.name, to.noStart, x.at.name, lost)
+	h := x.at
+	if s.chance(0.5) {
+		return severFor(s, lost, func(a, b *host) bool { return a == h || b == h })
+	}
+	h.crash()
+	s.after(lost, "host boots", func() {
+		if !h.up && h.agent == nil && !h.gone {
+			h.boot()
+		}
+	})
+	return true
+}

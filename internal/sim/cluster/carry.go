@@ -1,0 +1,383 @@
+package cluster
+
+import (
+	"errors"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/livemigrate"
+)
+
+// carried is an order on the host that carries it out. livemigrate makes the decisions. The waiting between them is
+// done with events, not in a goroutine.
+type carried struct {
+	a     *agent
+	o     ft.Order
+	guest ft.Guest
+	over  bool // libvirt has answered, or the existing job has ended
+	// The rest is for the checks.
+	begun   time.Duration
+	asked   time.Duration // when the primary's host answered
+	primary *host         // where the primary really ran at that moment
+	judged  [2]ft.Labels  // labels of the primary's host and of the destination, as the source knew them then
+	granted time.Duration
+}
+
+const (
+	checkTimeout   = 5 * time.Second
+	lookAgain      = 2 * time.Second
+	progressEvery  = 500 * time.Millisecond
+	migrateTimeout = time.Minute
+)
+
+func refusal(code, detail string) *ft.Refusal { return &ft.Refusal{Code: code, Detail: detail} }
+
+// take corresponds to Executor.Take.
+func (a *agent) take(o ft.Order) (ft.OrderStatus, error) {
+	s := a.s
+	a.sees(o.Term)
+	if err := a.fence.Admit(o.Term); err != nil {
+		return ft.OrderStatus{}, err
+	}
+	st, isNew, err := s.o.Mutants.enter(a, o)
+	if err != nil || !isNew {
+		return st, err
+	}
+	a.keep()
+	s.checkTaken(a, o)
+	c := &carried{a: a, o: o}
+	a.after(s.between(0, 5*time.Millisecond), "carry out", c.begin)
+	return st, nil
+}
+
+// keep writes the orders to the host's disk.
+func (a *agent) keep() { a.kept = a.orders.Records() }
+
+// abortOrder corresponds to Executor.Abort.
+func (a *agent) abortOrder(o ft.OrderAbort) (ft.OrderStatus, error) {
+	a.sees(o.Term)
+	if err := a.fence.Admit(o.Term); err != nil {
+		return ft.OrderStatus{}, err
+	}
+	r, ok := a.orders.Get(o.ID)
+	if !ok {
+		return ft.OrderStatus{}, refusal(ft.RefusedUnknownOrder, string(a.name)+" knows no such order")
+	}
+	a.halt(o.ID, refusal(ft.RefusedAborted, string(o.Leader)+" has asked for it"))
+	return r.Status, nil
+}
+
+func (a *agent) halt(id string, why *ft.Refusal) {
+	a.orders.Change(id, func(r *livemigrate.Record) { r.Halt(why) })
+	a.keep()
+}
+
+func (c *carried) begin() {
+	a := c.a
+	uuid := c.o.GuestUUID()
+	c.begun = a.s.now
+	if other, ok := a.orders.Claim(uuid, c.o.ID); !ok {
+		c.fail(refusal(ft.RefusedBusy, c.o.Move.Domain+" is being moved already, by order "+other))
+		return
+	}
+	if a.frozen {
+		a.after(checkTimeout, "libvirt does not answer", func() {
+			c.refused(refusal(ft.RefusedHypervisor, string(a.name)+": libvirt does not answer"))
+		})
+		return
+	}
+	d := a.domain(uuid)
+	if d != nil {
+		c.guest = d.guest()
+	}
+	judge := a.s.o.Mutants.judge()
+	if c.o.Pair.Mechanism.OneGuest() {
+		c.beginCOLO(d != nil)
+		return
+	}
+	if err := judge.guest(a.name, c.o, c.guest, d != nil); err != nil {
+		c.refused(err)
+		return
+	}
+	if err := judge.destination(a.name, c.o, a.host); err != nil {
+		c.refused(err)
+		return
+	}
+	c.askPrimary(judge)
+}
+
+// beginCOLO is begin for the order of a COLO or mirrored pair, which the primary's host carries out.
+func (c *carried) beginCOLO(found bool) {
+	a := c.a
+	err := livemigrate.JudgeCarried(a.name, c.o, c.guest, found)
+	if err == nil {
+		err = livemigrate.JudgeDestinationAtSource(a.name, c.o, a.host)
+	}
+	if err != nil {
+		c.refused(err)
+		return
+	}
+	c.asked, c.primary = a.s.now, a.host
+	c.reserve()
+}
+
+func (c *carried) askPrimary(judge judges) {
+	a, s := c.a, c.a.s
+	p := *c.o.Pair.Primary
+	at := s.host(p.Host)
+	pm, _ := s.net.member(a.host, at)
+	dm, _ := s.net.member(a.host, s.host(c.o.Move.To))
+	c.judged = [2]ft.Labels{pm.Labels, dm.Labels}
+	type answer struct {
+		guest   ft.Guest
+		at      time.Duration
+		primary *host
+	}
+	call(a, at, "where is the primary", checkTimeout, func(b *agent) (answer, error) {
+		g, err := b.lookFor(p.UUID)
+		return answer{g, s.now, s.primaryOf(c.o.Move.Pair)}, err
+	}, func(is answer, err error) {
+		g := is.guest
+		c.asked, c.primary = is.at, is.primary // of this answer: the request may arrive twice
+		if err != nil {
+			err = judge.unknownPrimary(refusal(ft.RefusedPrimary, "the primary on "+string(p.Host)+": "+err.Error()))
+		} else {
+			err = judge.primary(c.o, g)
+		}
+		if err != nil {
+			c.refused(err)
+			return
+		}
+		c.reserve()
+	})
+}
+
+// lookFor answers a request for one of the agent's guests.
+func (a *agent) lookFor(uuid string) (ft.Guest, error) {
+	if a.frozen {
+		return ft.Guest{}, errTimeout
+	}
+	d := a.domain(uuid)
+	if d == nil {
+		return ft.Guest{}, refusal(ft.RefusedNotHere, "no such guest")
+	}
+	return a.withCOLO([]ft.Guest{d.guest()})[0], nil
+}
+
+func (c *carried) reserve() {
+	a, s := c.a, c.a.s
+	uuid := c.o.GuestUUID()
+	if d := a.domain(uuid); d != nil && d.job != nil && !a.frozen {
+		c.found()
+		return
+	}
+	dst := s.host(c.o.Move.To)
+	call(a, dst, "reserve", checkTimeout, func(b *agent) (struct{}, error) {
+		c.granted = s.now
+		return struct{}{}, b.grant(ft.ReservationRequest{Order: c.o, Source: a.name, Guest: c.guest})
+	}, func(_ struct{}, err error) {
+		var no *ft.Refusal
+		switch {
+		case errors.As(err, &no):
+			c.refused(no)
+			return
+		case err != nil:
+			c.refused(refusal(ft.RefusedUnreachable, string(dst.name)+": "+err.Error()))
+			return
+		}
+		err = a.fence.Admit(c.o.Term)
+		if err == nil {
+			a.orders.Change(c.o.ID, func(r *livemigrate.Record) { err = r.Begin() })
+			a.keep()
+		}
+		if err != nil {
+			c.release()
+			c.refused(err)
+			return
+		}
+		if c.o.Pair.Mechanism.OneGuest() {
+			s.checkCarries(c)
+			c.carry(false)
+			return
+		}
+		c.watch()
+		a.migrate(uuid, dst, c, func(err error) {
+			c.over = true
+			c.conclude(err)
+		})
+	})
+}
+
+// grant corresponds to Destination.Reserve.
+func (a *agent) grant(r ft.ReservationRequest) error {
+	s := a.s
+	a.sees(r.Order.Term)
+	if err := a.fence.Admit(r.Order.Term); err != nil {
+		return err
+	}
+	if err := s.o.Mutants.judge().arrival(a.name, r, a.host, a.cordoned); err != nil {
+		return err
+	}
+	if a.frozen {
+		return refusal(ft.RefusedHypervisor, string(a.name)+": libvirt does not answer")
+	}
+	err := s.o.Mutants.grant(a, r)
+	if err == nil {
+		s.truth.granted(a.host, r.Order.ID, livemigrate.Takes(r))
+	}
+	return err
+}
+
+// found watches an existing job until it has ended.
+func (c *carried) found() {
+	uuid := c.o.Pair.Secondary.UUID
+	// Even if the order was told to stop: then the job is watched, too.
+	c.a.orders.Change(c.o.ID, func(r *livemigrate.Record) { _ = r.Begin() })
+	c.a.keep()
+	c.watch()
+	var look func()
+	look = func() {
+		if d := c.a.domain(uuid); !c.a.frozen && (d == nil || d.job == nil) {
+			c.over = true
+			c.conclude(errors.New("the migration that was under way has ended"))
+			return
+		}
+		c.a.after(progressEvery, "watch", look)
+	}
+	c.a.after(progressEvery, "watch", look)
+}
+
+// watch aborts a migration that has exceeded its time limit or was told to stop, as soon as libvirt accepts the abort.
+func (c *carried) watch() {
+	a := c.a
+	a.kick()
+	a.after(migrateTimeout, "migration takes too long", func() {
+		if !c.over {
+			a.halt(c.o.ID, refusal(ft.RefusedTimeout, "it took too long"))
+		}
+	})
+	var tick func()
+	tick = func() {
+		if c.over {
+			return
+		}
+		if r, ok := a.orders.Get(c.o.ID); ok && r.Stop != nil && a.abort(c.o.Pair.Secondary.UUID) {
+			return
+		}
+		a.after(2*progressEvery, "watch", tick)
+	}
+	a.after(2*progressEvery, "watch", tick)
+}
+
+// conclude finds out where the guest runs, and only then reports how the order ended.
+func (c *carried) conclude(cause error) {
+	a, s := c.a, c.a.s
+	search := livemigrate.Locator{Order: c.o, Cause: cause}
+	uuid := c.o.Pair.Secondary.UUID
+	var look func()
+	look = func() {
+		here := a.lookHere(uuid)
+		call(a, s.host(c.o.Move.To), "where is the guest", checkTimeout, func(b *agent) (ft.Guest, error) { return b.lookFor(uuid) },
+			func(g ft.Guest, err error) {
+				var there livemigrate.Sight
+				var no *ft.Refusal
+				if err == nil {
+					there = livemigrate.Sight{Answered: true, State: g.State}
+				} else {
+					there.Answered = errors.As(err, &no) && no.Code == ft.RefusedNotHere
+				}
+				if r, ok := a.orders.Get(c.o.ID); ok && r.Stop != nil {
+					search.Cause = refusal(r.Stop.Code, "aborted: "+r.Stop.Detail)
+				}
+				found := search.Found(livemigrate.Where(here, there, cause == nil))
+				c.update(func(st *ft.OrderStatus) {
+					st.Phase, st.Code, st.Detail, st.Stayed = found.Phase, found.Code, found.Detail, found.Stayed
+				})
+				if found.Phase.Ended() {
+					a.orders.Unclaim(uuid)
+					c.release()
+					return
+				}
+				a.after(lookAgain, "look again", look)
+			})
+	}
+	look()
+}
+
+func (a *agent) lookHere(uuid string) (here livemigrate.Sight) {
+	if a.frozen {
+		return here
+	}
+	here.Answered = true
+	if d := a.domain(uuid); d != nil {
+		here.State, here.Leaving = d.state, d.job != nil
+	}
+	return here
+}
+
+// resumeAll continues the orders that an earlier agent left open.
+func (a *agent) resumeAll() {
+	for _, r := range a.orders.Open() {
+		c := &carried{a: a, o: r.Order, begun: a.s.now}
+		if other, ok := a.orders.Claim(r.Order.GuestUUID(), r.Order.ID); !ok {
+			c.fail(refusal(ft.RefusedBusy, "it is being moved already, by order "+other))
+			continue
+		}
+		a.after(a.s.between(0, 20*time.Millisecond), "resume", func() { c.resume(r) })
+	}
+}
+
+func (c *carried) resume(r livemigrate.Record) {
+	if c.o.Pair.Mechanism.OneGuest() {
+		c.resumeCOLO(r)
+		return
+	}
+	here := c.a.lookHere(c.o.Pair.Secondary.UUID)
+	st, ended := r.Resumed(here)
+	switch {
+	case ended:
+		c.release()
+		c.a.orders.Unclaim(c.o.Pair.Secondary.UUID)
+		c.update(func(now *ft.OrderStatus) { now.Phase, now.Code, now.Detail = st.Phase, st.Code, st.Detail })
+	case here.Leaving:
+		c.found()
+	case here.Answered:
+		c.conclude(errors.New("the migration ended while the agent was away"))
+	default:
+		c.a.after(lookAgain, "look again", func() { c.resume(r) })
+	}
+}
+
+func (c *carried) release() {
+	call(c.a, c.a.s.host(c.o.Move.To), "release", checkTimeout, func(b *agent) (struct{}, error) {
+		b.reservations.Release(c.a.name, c.o.ID)
+		b.s.truth.released(b.host, c.o.ID)
+		return struct{}{}, nil
+	}, func(struct{}, error) {})
+}
+
+func (c *carried) refused(err error) {
+	c.a.orders.Unclaim(c.o.GuestUUID())
+	c.fail(err)
+}
+
+func (c *carried) fail(err error) {
+	code := ft.RefusedMigration
+	var no *ft.Refusal
+	if errors.As(err, &no) {
+		code = no.Code
+	}
+	c.update(func(st *ft.OrderStatus) { st.Phase, st.Code, st.Detail = ft.OrderFailed, code, err.Error() })
+}
+
+func (c *carried) update(change func(*ft.OrderStatus)) {
+	c.a.orders.Update(c.o.ID, func(st *ft.OrderStatus) {
+		change(st)
+		c.a.s.trace.add("%s: order %s %v %s", c.a.name, c.o.ID, st.Phase, st.Code)
+		if st.Phase == ft.OrderFailed {
+			c.a.s.fig.refusal(st.Code)
+		}
+	})
+	c.a.keep()
+	c.a.kick()
+}

@@ -1,0 +1,331 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// The checks of COLO and mirrored pairs.
+const (
+	checkServe   Check = "11 never two halves serve"
+	checkStale   Check = "11 no fenced or stale secondary is promoted"
+	checkHalted  Check = "11 nobody halts while a leader with quorum hears it"
+	checkWritten Check = "11 the failover is in the ledger before the promotion"
+	checkOne     Check = "11 one half serves in the end"
+	checkKept    Check = "11 nothing that may be needed is ended"
+	checkData    Check = "11 a guest keeps its disk"
+
+	checkVoid     Check = "11 a secondary that was asked to serve never protects again"
+	checkPromised Check = "11 what counts as protected can be taken over"
+)
+
+// ableFor is how long an agent that could not act (dead, frozen or without its libvirt) may take to halt a primary that
+// must be halted. This excuses exactly what ARCHITECTURE.md lists as not guaranteed.
+const ableFor = 7 * time.Second
+
+// noteAble notes that the host's agent can act, and whether a leader hears it.
+func (a *agent) noteAble() {
+	h, s := a.host, a.s
+	if h.frozen || slices.ContainsFunc(h.domains, func(d *domain) bool { return d.half != nil && d.half.late }) {
+		h.ableSince, h.unheard = s.now, s.now
+		return
+	}
+	if s.now-h.ableAt > 3*leader.GuardEvery/2 {
+		h.ableSince, h.unheard = s.now, s.now
+	}
+	h.ableAt = s.now
+	l := a.leadership().Leader
+	heard := l != "" && s.net.loss == 0 && s.net.late == 0 && s.net.link(h, s.host(l))
+	if heard {
+		b := s.host(l).agent
+		heard = b != nil && s.now >= b.frozenUntil && b.lead != nil && b.lead.leading() && b.voter.leads
+	}
+	if !heard {
+		h.unheard = s.now
+	}
+}
+
+// couldHalt reports whether the agent has been able to act for long enough. A restarted agent does not know when a
+// leader last heard it, and counts from its start.
+func (h *host) couldHalt() bool {
+	return h.agent != nil && h.s.now-h.ableAt <= 3*leader.GuardEvery/2 && h.s.now-h.ableSince > ableFor &&
+		h.s.now-h.agent.began > h.s.shape.settings.Failover.FenceAfter+ableFor
+}
+
+// mustHalt reports whether a guest that may have been started elsewhere cannot run here any more: its agent has paused it, the
+// watchdog has reset the host, or the ledger says that the host was switched off.
+func (h *host) mustHalt() bool {
+	return h.couldHalt() || h.dog.promised || h.s.truth.ledger.Controls.Fence(h.name) != nil
+}
+
+// checkHalt is called when a primary is about to be halted because no leader hears its host.
+func (s *Sim) checkHalt(a *agent, x *half) {
+	a.noteAble()
+	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
+	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.Switch &&
+		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*leader.GuardEvery) {
+		// Its writes wait for its copy, and the ledger lets it leave that copy only after the switchover, of whose
+		// end its host learns with the next answer of the leader.
+		s.fig.count("(excused: halted in a switchover whose new host does not answer)")
+		return
+	}
+	if s.now-h.unheard > least && s.now-h.ableSince > least {
+		s.fail(checkHalted, "%s halts %s: a leader with quorum has heard it for %v", a.name, x.d.g.name, s.now-h.unheard)
+	}
+}
+
+// checkServing checks that two halves of a pair never serve at once. If they do, the one that the ledger does not name
+// is at fault.
+func (s *Sim) checkServing(g *guest) {
+	var all []*half
+	for _, x := range s.halves(g) {
+		if x.serves() {
+			all = append(all, x)
+		}
+	}
+	if len(all) < 2 {
+		return
+	}
+	if slices.ContainsFunc(all, (*half).ownersDoing) {
+		if !g.colo.byOwner {
+			g.colo.byOwner = true
+			s.fig.count(countByOwner)
+		}
+		if all = slices.DeleteFunc(all, (*half).ownersDoing); len(all) < 2 {
+			return
+		}
+	}
+	record := s.truth.ledger.ServeRecord(g.colo.pair)
+	may := record.Host
+	if f := record.Failover; f != nil && f.Phase != ft.FailoverFailed {
+		may = f.To
+	}
+	for _, x := range all {
+		if x.at.name != may && x.at.mustHalt() {
+			s.fail(checkServe, "%s serves on %s and on %s: the ledger names %s", g.name, all[0].at.name, all[1].at.name, may)
+			return
+		}
+		if f := record.Failover; x.mirrored() && f != nil && x.at.name == f.From && f.By == "" && !x.at.fled {
+			s.fail(checkServe, "%s still serves on %s, and nobody has told the leader to start it on %s", g.name, f.From, f.To)
+			return
+		}
+	}
+	if !g.colo.twice {
+		g.colo.twice = true
+		s.fig.count("(excused: two serve, the agent of one could not act)")
+	}
+}
+
+// checkAsked is called when a leader is about to request a promotion.
+func (s *Sim) checkAsked(l *lead, r ft.COLORequest, at ft.HostID) {
+	w := s.truth.ledger.ServeRecord(r.Pair)
+	if f := w.Failover; f == nil || f.To != at || f.Generation != r.Generation {
+		s.fail(checkWritten, "%s asks %s to promote generation %d of %s: the ledger has no such failover", l.a.name, at, r.Generation, r.Pair)
+	}
+}
+
+// checkPromoted is called when a secondary is about to serve.
+func (s *Sim) checkPromoted(x *half) {
+	pair, g := x.mark().Name, x.mark().COLO.Generation
+	w := s.truth.ledger.ServeRecord(pair)
+	f := w.Failover
+	switch {
+	case x.mark().COLO.Fenced:
+		s.fail(checkStale, "%s promotes generation %d of %s, which is fenced", x.at.name, g, pair)
+	case x.life != x.d.g.colo.life && !x.mirrored(): // for a mirrored one, checkData checks the disks instead
+		s.fail(checkStale, "%s promotes generation %d of %s, left behind %d failovers ago", x.at.name, g, pair, x.d.g.colo.life-x.life)
+	case f == nil || f.To != x.at.name:
+		s.fail(checkWritten, "%s promotes generation %d of %s: the ledger has no such failover", x.at.name, g, pair)
+	case f.Generation != g || f.Phase != ft.FailoverIntent || g <= w.Generation:
+		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as over", x.at.name, g, pair, f.Phase, w.Generation)
+	}
+	x.d.g.colo.protected = g // the next one may have the number of one that was left behind
+	s.scene.promotes(s)
+	s.fig.count("(COLO secondaries promoted)")
+	s.trace.add("%s: %s is promoted, generation %d", x.at.name, x.d.g.name, g)
+}
+
+// checkEnd is called when a half is about to be ended.
+func (s *Sim) checkEnd(x *half) {
+	q := x.qemu()
+	switch {
+	case q == nil:
+	case x.mark().Role == ft.RoleSecondary:
+		if p := q.With; q.Whole() && s.halfOf(p).mark().COLO.Generation == x.mark().COLO.Generation {
+			s.fail(checkKept, "the secondary of %s on %s is removed, which protects it", x.mark().Name, x.at.name)
+		}
+	default:
+		for _, o := range s.halves(x.d.g) {
+			if o != x && (o.d.state.Active() || x.mirrored() && !o.data.lacks) && o.mode() != "secondary" && o.mark().Role == ft.RolePrimary {
+				return
+			}
+		}
+		if x.d.g.others < s.now-deadAfter-2*time.Second { // a host that is back counts as what it was until it reports
+			s.fail(checkKept, "%s is ended on %s: no other half has the guest", x.d.g.name, x.at.name)
+		}
+	}
+}
+
+// checkProtects is called when a new secondary may have started to protect.
+func (s *Sim) checkProtects(t *trip) {
+	x, o := t.a.half(t.c.o.GuestUUID()), t.c.o
+	if x == nil || x.mode() != "primary" || !x.mirrored() && x.qemu().With == nil {
+		return
+	}
+	next, g := x.copyOf(), x.d.g.colo
+	if !x.mirrored() {
+		next = s.halfOf(x.qemu().With)
+	}
+	// A copy that was given up is made again.
+	if next == nil || next.mark().COLO.Generation <= g.protected && !x.mirrored() {
+
+		return
+	}
+	g.protected = next.mark().COLO.Generation
+	s.fig.count("(COLO secondaries seeded)")
+	begun := t.c.begun
+	if ot := s.truth.orders[o.ID]; ot != nil {
+		begun = ot.begun
+		if next.at.name == o.Move.To {
+			ot.switched++
+			ot.at = s.now
+		}
+	}
+	at, to := x.at.labelsNow().Domain(t.a.name, o.Level), next.at.labelsNow().Domain(next.at.name, o.Level)
+	if since := begun - labelLag - deadAfter; at == to && next.at.name == o.Move.To && !o.Relay && !s.relabelled(x.at, since) && !s.relabelled(next.at, since) {
+		s.fail(checkApart, "order %s takes the secondary of %s to %s in %s, where its primary is on %s", o.ID, o.Move.Pair, next.at.name, to, t.a.name)
+	}
+}
+
+// served reports whether a half of a pair serves.
+func (s *Sim) served(g *guest) bool {
+	for _, x := range s.halves(g) {
+		if x.serves() {
+			return true
+		}
+	}
+	return false
+}
+
+// hopeless reports whether no half of a pair could continue the guest.
+func (s *Sim) hopeless(g *guest) bool {
+	w := s.truth.ledger.ServeRecord(g.colo.pair)
+	for _, x := range s.halves(g) {
+		c := x.mark().COLO
+		switch {
+		case x.mirrored() && x.at.up && x.at.agent != nil && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
+			return false // somebody can start it
+		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():
+		case x.mirrored() && x.data.lacks:
+		case x.mode() == "secondary" && !c.Fenced && c.Generation > w.Generation && (x.mirrored() || x.life == g.colo.life):
+			return false
+		case x.mark().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
+			return false
+		}
+	}
+	return true
+}
+
+// checkServed is called when faults have ended and everything has settled.
+func (s *Sim) checkServed() {
+	for _, g := range s.guests {
+		switch {
+		case g.colo == nil:
+		case s.served(g):
+			s.fig.count("(COLO guests that serve in the end)")
+		case s.hopeless(g):
+			s.fig.count("(COLO guests lost with all their halves)")
+		default:
+			s.fail(checkOne, "%s does not serve, and could: %s", g.name, s.whereHalves(g))
+		}
+	}
+}
+
+// checkPromise is called when everything has settled. A pair that the leader calls protected must have a secondary that
+// could take over.
+func (s *Sim) checkPromise(l *lead) {
+	v, _ := l.view()
+	for _, g := range s.guests {
+		if g.colo == nil {
+			continue
+		}
+		c, w := v.COLOOf(g.colo.pair), s.truth.ledger.ServeRecord(g.colo.pair)
+		if c == nil || c.Protection.State != ft.ProtectionProtected {
+			continue
+		}
+		if !slices.ContainsFunc(s.halves(g), func(x *half) bool {
+			m := x.mark()
+			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.COLO.Fenced && m.COLO.Generation > w.Generation && !(x.mirrored() && x.data.lacks)
+		}) {
+			s.fail(checkPromised, "%s counts as protected, and nothing could take over after generation %d: %s", g.name, w.Generation, s.whereHalves(g))
+		}
+	}
+}
+
+// whereHalves describes what exists of a guest.
+func (s *Sim) whereHalves(g *guest) (text string) {
+	for _, x := range s.halves(g) {
+		c := x.mark().COLO
+		text += fmt.Sprintf("%s: %v %v %s, generation %d, %v; ", x.at.name, x.mark().Role, x.d.state, x.mode(), c.Generation, c.State)
+	}
+	return text
+}
+
+// duty returns the duty from colo.SelfHalt, or from a broken one.
+func (b Mutants) duty(w *colo.SelfHalt, s colo.Sighting) colo.Duty {
+	switch {
+	case b.SelfFence:
+		s.Silence = 0
+	case b.Heard:
+		s.Silence += s.FenceAfter - time.Second
+	}
+	return w.Duty(s)
+}
+
+// promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
+// the requested one.
+func (b Mutants) promoter(a *agent, r ft.COLORequest) *colo.Secondaries {
+	if !b.Generation {
+		return a.halves
+	}
+	return a.newHalves(forgetful{libvirt{a.kvm, a}, r.Generation})
+}
+
+type forgetful struct {
+	libvirt
+	generation int
+}
+
+func (f forgetful) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
+	g, err := f.libvirt.Guest(ctx, uuid)
+	if err == nil && g.Pair.Role == ft.RoleSecondary {
+		mark, m := *g.Pair, *g.Pair.COLO
+		m.Fenced, m.Generation, mark.COLO = false, f.generation, &m
+		g.Pair = &mark
+	}
+	return g, err
+}
+
+// checkCarries is called when an order of a COLO or mirrored pair begins.
+func (s *Sim) checkCarries(c *carried) {
+	o := c.o
+	t := s.truth.orders[o.ID]
+	switch {
+	case t == nil:
+		s.fail(checkIntent, "%s begins order %s: the ledger has no such intent", c.a.name, o.ID)
+	case o.Term < c.a.seen:
+		s.fail(checkTerm, "%s begins order %s of term %d after it had seen term %d", c.a.name, o.ID, o.Term, c.a.seen)
+	case t.closed != ft.MoveIntent && s.truth.ledger.ServeRecord(o.Move.Pair).Host == c.a.name:
+		// If the ledger names another host, the guest here is halted and obsolete.
+		s.fail(checkResult, "%s begins order %s, which the ledger has closed as %v", c.a.name, o.ID, t.closed)
+	}
+	if t != nil {
+		t.starts++
+	}
+}

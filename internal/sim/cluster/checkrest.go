@@ -1,0 +1,111 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// checkSettled is called when the cluster has not come to rest long after the last fault.
+func (s *Sim) checkSettled() {
+	s.fail(checkLive, "%v after the last fault: %s", settleWithin, strings.Join(s.open(), "; "))
+}
+
+// open returns what the operator still waits for at the end (operator.finish). It is never empty.
+func (s *Sim) open() (why []string) {
+	add := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }
+	if r := s.truth.ledger.Run; r != nil && r.Outcome == ft.RunRunning {
+		add("run %s has not ended", r.Name())
+		for i, m := range r.Moves {
+			if !m.Phase.Ended() {
+				add("move %d (%v) is %v, attempt %d%s", m.Move, r.Plan.Moves[i], m.Phase, m.Attempt, s.leaderSees(r, i))
+			}
+		}
+	}
+	for _, j := range s.jobs {
+		add("%s migrates still", j.g.name)
+	}
+	for _, w := range s.truth.ledger.COLO {
+		if w.Failing() {
+			add("the failover of %s to %s has not ended", w.Pair, w.Failover.To)
+		}
+	}
+	l := s.op.leader()
+	if l == nil {
+		add("nobody leads")
+	} else {
+		if v, _ := l.view(); v.Unsettled != "" {
+			add("the view is not settled: %s", v.Unsettled)
+		}
+		if voters := s.votersOpen(l); voters != "" {
+			add("%s", voters)
+		}
+	}
+	for _, g := range s.guests {
+		if g.colo != nil && len(slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.serves() })) > 1 {
+			add("%s runs twice without an alarm: %s", g.name, s.whereHalves(g))
+		}
+		if g.colo != nil && !s.served(g) && !s.hopeless(g) {
+			says := ""
+			if l != nil {
+				is, _, _ := l.judge(g.colo.pair)
+				says = "the leader says: " + cmp.Or(is.Unsafe, is.Insist)
+			}
+			add("%s does not serve: %s%s", g.name, s.whereHalves(g), says)
+		}
+	}
+	if why == nil {
+		add("the operator has not finished, and nothing is open: its controls are %+v", s.truth.ledger.Controls)
+	}
+	return why
+}
+
+// leaderSees describes what the leader knows of the hosts involved in a move.
+func (s *Sim) leaderSees(r *ft.Run, i int) string {
+	l := s.op.leader()
+	if l == nil || r.Moves[i].Phase != ft.MoveIntent {
+		return ""
+	}
+	v, _ := l.view()
+	m, text := r.Plan.Moves[i], ""
+	for _, h := range []ft.HostID{r.Carrier(m), m.From, m.To} {
+		if h == "" {
+			continue
+		}
+		hv := v.Host(h)
+		if hv == nil {
+			text += fmt.Sprintf(", %s is no member", h)
+			continue
+		}
+		text += fmt.Sprintf(", %s is %v", h, hv.State)
+		for _, p := range r.Pairs {
+			if p.Name == m.Pair {
+				if g := hv.Guest(uuidOf(p)); g != nil {
+					text += fmt.Sprintf(" and has the guest %v", g.State)
+				}
+			}
+		}
+		if st := hv.Order(ft.OrderID(r, m.ID, r.Moves[i].Attempt)); st != nil {
+			text += fmt.Sprintf(" and the order %v", st.Phase)
+		}
+	}
+	return text
+}
+
+// checkRest is called when nothing is left to do. So nothing may be open anywhere.
+func (s *Sim) checkRest() {
+	s.checkServed()
+	for _, h := range s.hosts {
+		if h.agent == nil {
+			continue
+		}
+		for _, o := range h.agent.orders.Orders() {
+			if t := s.truth.orders[o.ID]; !o.Phase.Ended() && t != nil && t.closed != ft.MoveIntent && t.starts > 0 {
+				s.trace.add("%s still has order %s: %v", h.name, o.ID, o.Phase)
+			}
+		}
+	}
+}

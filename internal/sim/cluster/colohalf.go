@@ -1,0 +1,301 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// half is one half of a COLO or mirrored pair on a host. Its state is in the host's simulated libvirt and QEMU
+// (qemusim), which continue without the agent.
+type half struct {
+	s    *Sim
+	at   *host
+	d    *domain
+	dom  *qemusim.Domain
+	life int // of the guest's lives, the one that this half shares; used by the checks only
+
+	with    *qemusim.QEMU // the QEMU that it believed to be in COLO with at the last look
+	lost    time.Duration // since when that is no longer true; 0: it is
+	late    bool          // its monitor answers late, although the guest runs
+	waiting []func()      // commands that its monitor has not read yet
+	data    data          // for a mirrored half
+	// For a mirrored half: why its owner has stopped it, when he last started it, and the role in its last metadata.
+	stopped   ft.Stop
+	startedAt time.Duration
+	role      ft.Role
+	procs     processes
+}
+
+// coloGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
+type coloGuest struct {
+	pair      string
+	life      int  // counts its promotions
+	protected int  // the highest generation that has protected it
+	twice     bool // it was excused that two halves served
+	byOwner   bool // the same, because of its owner
+
+	plain       string // its definition from before it was protected
+	shared      bool   // it has disks on shared storage
+	wish        wish
+	asked       uint64        // one more than the count of the last failover for which a promotion was requested
+	ambush      *ambush       // nil: no fault waits for its operations
+	named       []opFault     // by a scenario, for its next operation
+	losesAnswer bool          // the next answer of an agent to one of its operations is lost
+	backupEnds  time.Duration // when its last backup is certainly over
+}
+
+// The settings of every host.
+var coloSettings = colo.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}
+
+func (x *half) qemu() *qemusim.QEMU { return x.dom.QEMU } // nil: it does not run
+
+// mode returns its COLO mode, or for a mirrored half the corresponding one.
+func (x *half) mode() string {
+	switch {
+	case x.qemu() == nil:
+		return "none"
+	case !x.mirrored():
+		return x.qemu().Mode
+	case x.mark().Role == ft.RolePrimary && x.copyOf() != nil:
+		return "primary"
+	case x.mark().Role == ft.RoleSecondary && x.mark().COLO.State == ft.ProtectionProtected && !x.mark().COLO.Fenced && x.qemu().Run != "running":
+		return "secondary"
+	}
+	return "none"
+}
+
+// mark returns its metadata. If its owner has removed them, it returns what the checks take it for: a half without a partner.
+func (x *half) mark() *ft.PairMark {
+	if m := x.dom.Mark(); m != nil || x.role == ft.RoleUnset {
+		return m
+	}
+	return &ft.PairMark{Name: x.d.g.colo.pair, Role: x.role, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{State: ft.ProtectionUnprotected}}
+}
+
+func (x *half) hangs() bool { return x.qemu() != nil && x.qemu().Deaf() }
+
+// deaf reports whether its monitor does not answer now.
+func (x *half) deaf() bool { return x.late || x.hangs() }
+
+// serves reports whether the guest really answers its clients here. While its packets are compared, its answers are
+// held back until a secondary has sent the same ones.
+func (x *half) serves() bool {
+	q := x.qemu()
+	if q == nil || !x.at.up || q.Run != "running" || q.Deaf() || q.Stands || q.Mode == "secondary" && x.isolated() {
+		return false
+	}
+	return !q.Compared() || q.Whole()
+}
+
+// isolated reports whether its network interfaces are on the bridge for secondaries.
+func (x *half) isolated() bool { return x.dom.Live != nil && x.dom.Live.NICs[0].Bridge == coloBridge }
+
+// whole reports whether checkpoints are possible, or for a mirrored half whether writes go to a copy.
+func (x *half) whole() bool {
+	if x.mirrored() {
+		return x.copyOf() != nil
+	}
+	return x.qemu() != nil && x.qemu().Whole()
+}
+
+// gone reports whether this half no longer exists.
+func (x *half) gone() bool { return x.at.domain(x.d.g.uuid) != x.d || !x.d.state.Active() }
+
+// kill ends its QEMU.
+func (x *half) kill() { x.at.kvm.End(x.d.g.uuid) }
+
+// half returns a guest's half on this host, or nil.
+func (h *host) half(uuid string) *half {
+	if d := h.domain(uuid); d != nil {
+		return d.half
+	}
+	return nil
+}
+
+// halves returns the halves of a guest, by host.
+func (s *Sim) halves(g *guest) (all []*half) {
+	for _, h := range s.hosts {
+		if x := h.half(g.uuid); x != nil {
+			all = append(all, x)
+		}
+	}
+	return all
+}
+
+// kvmChanged updates the simulation's guests from a host's simulated libvirt.
+func (s *Sim) kvmChanged(k *qemusim.Host) {
+	h := s.host(k.Name)
+	for _, g := range s.guests {
+		if g.colo == nil {
+			continue
+		}
+		dom, d := k.Domain(g.uuid), h.domain(g.uuid)
+		if d != nil && (dom == nil || d.half == nil || d.half.dom != dom) {
+			h.undefine(g.uuid)
+			d = nil
+		}
+		if dom == nil {
+			continue
+		}
+		st := ft.GuestShutOff
+		if q := dom.QEMU; q != nil {
+			st = map[string]ft.GuestState{"inmigrate": ft.GuestIncoming, "paused": ft.GuestPaused, "postmigrate": ft.GuestPaused}[q.Run]
+			switch {
+			case q.Run == "running":
+				st = ft.GuestRunning
+			case q.Run == "inmigrate" && isCopy(dom.Mark()):
+				st = ft.GuestPaused
+			}
+		}
+		if d == nil {
+			d = h.define(g, st)
+			d.half = &half{s: s, at: h, d: d, dom: dom}
+			d.half.data.lacks = dom.Mark() != nil && dom.Mark().Role == ft.RoleSecondary
+		}
+		if m := dom.Mark(); m != nil {
+			d.half.role = m.Role
+		}
+		if st == ft.GuestRunning {
+			d.half.stopped = ft.StopNone
+		}
+		if d.state != st {
+			d.state, d.since = st, s.now
+		}
+	}
+	s.truth.dirty(h)
+	h.libvirtChanged()
+	s.stepped = true
+}
+
+// lockSteps notices which connections between halves have broken or recovered.
+func (s *Sim) lockSteps() {
+	s.stepped = false
+	if !s.shape.colo {
+		return
+	}
+	for _, h := range s.hosts {
+		for _, d := range h.domains {
+			if d.half != nil {
+				d.half.look()
+			}
+		}
+	}
+}
+
+func (x *half) look() {
+	s, q := x.s, x.qemu()
+	if x.mirrored() {
+		x.write()
+	}
+	if q == nil {
+		x.with, x.lost, x.late, x.waiting = nil, 0, false, nil
+		return
+	}
+	if len(x.waiting) > 0 && !x.deaf() {
+		waiting := x.waiting
+		x.waiting = nil
+		s.after(0, "monitor answers", func() {
+			for _, do := range waiting {
+				do()
+			}
+		})
+	}
+	if q.With != x.with {
+		x.with, x.lost = q.With, 0
+		if q.Mode == "secondary" && q.With != nil {
+			x.life = s.halfOf(q.With).life
+		}
+	}
+	switch whole := q.Whole(); {
+	case x.with == nil:
+	case whole && x.lost != 0:
+		x.lost = 0
+		s.truth.dirty(x.at)
+	case !whole && x.lost == 0:
+		s.breaks(x)
+		s.truth.dirty(x.at)
+	}
+}
+
+func (s *Sim) halfOf(q *qemusim.QEMU) *half { return s.host(q.Host().Name).half(q.UUID()) }
+
+// breaks handles the loss of the other half. QEMU may notice it at once. Otherwise it pauses at the next checkpoint.
+func (s *Sim) breaks(x *half) {
+	x.lost = max(1, s.now)
+	at, q := x.lost, x.qemu()
+	if s.chance(0.6) {
+		s.after(s.between(10*time.Millisecond, 1500*time.Millisecond), "COLO ends with an error", func() {
+			if x.lost == at && x.qemu() == q && q.With == x.with && x.at.up && !q.Hangs {
+				q.Break()
+			}
+		})
+	}
+}
+
+// instant is a clock for building the initial pairs: nobody waits by it.
+type instant struct{ now time.Time }
+
+func (c *instant) Now() time.Time { return c.now }
+
+func (c *instant) Within(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
+	return ctx, func() {}
+}
+
+func (c *instant) Wait(_ context.Context, d time.Duration, events <-chan ft.QMPEvent) (e ft.QMPEvent, err error) {
+	select {
+	case e = <-events:
+	default:
+		c.now = c.now.Add(d)
+	}
+	return e, nil
+}
+
+func (c *instant) Beside(context.Context, func(context.Context)) (stop func()) { return func() {} }
+
+// maker provides the agents that build a pair before time begins.
+type maker struct{ s *Sim }
+
+func (m maker) halves(at ft.HostID) *colo.Secondaries {
+	a := &agent{host: m.s.host(at)}
+	return a.newHalves(libvirt{a.kvm, a})
+}
+
+func (m maker) BuildSecondary(ctx context.Context, at ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error) {
+	return m.halves(at).Build(ctx, b)
+}
+
+func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+	return m.halves(at).Drop(ctx, r)
+}
+
+func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+	return m.halves(at).Fence(ctx, r)
+}
+
+// firstOrder makes a pair before time begins.
+const firstOrder = "first"
+
+// protect makes a running guest the primary of a pair.
+func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) {
+	ctx := colo.WithClock(context.Background(), &instant{now: epoch})
+	e, err := colo.NewEngine(colo.EngineOptions{
+		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
+		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },
+		Term: func() ft.Term { return 0 },
+	})
+	if err == nil {
+		err = e.Carry(ctx, ft.Order{
+			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.colo.pair, Domain: g.name, To: peer.name},
+			Pair: ft.Pair{Name: g.colo.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},
+		}, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+	}
+	if err != nil {
+		panic("ftsim: a pair cannot be made where nothing goes wrong: " + err.Error())
+	}
+}

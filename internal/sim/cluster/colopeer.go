@@ -1,0 +1,165 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+)
+
+// secondaries sends requests about secondaries to the agents of other hosts (colo.Peers).
+type secondaries struct{ a *agent }
+
+// peerTimeout is the longest that a request to another agent may take (api.Client).
+const peerTimeout = 3 * time.Minute
+
+// BuildSecondary asks for a secondary to be made.
+func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.COLOBuild) (ft.COLOPlace, error) {
+	var c *carried // nil: it is for no order, or for one that has ended
+	if t := p.a.trips[r.Order.GuestUUID()]; t != nil {
+		c = t.c
+	}
+	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(ft.COLOPlace, error)) {
+		b.sees(r.Order.Term)
+		if err := b.fence.Admit(r.Order.Term); err != nil {
+			reply(ft.COLOPlace{}, err)
+			return
+		}
+		b.building[r.Order.GuestUUID()] = c
+		b.run(context.Background(), "build", func(ctx context.Context) {
+			reply(b.halves.Build(ctx, r))
+			b.kick()
+		})
+	})
+}
+
+// DropSecondary asks for a secondary to be ended.
+func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+	return p.ask(ctx, at, "drop", r, (*colo.Secondaries).Drop)
+}
+
+// FenceSecondary asks for a secondary never to be promoted.
+func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+	return p.ask(ctx, at, "fence", r, (*colo.Secondaries).Fence)
+}
+
+func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.COLORequest, do func(*colo.Secondaries, context.Context, ft.COLORequest) error) error {
+	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
+		b.sees(r.Term)
+		if err := b.fence.Admit(r.Term); err != nil {
+			reply(struct{}{}, err)
+			return
+		}
+		b.run(context.Background(), what, func(ctx context.Context) {
+			err := b.maySay(ctx, p.a.name, r)
+			if err == nil {
+				err = do(b.halves, ctx, r)
+				b.kick()
+			}
+			reply(struct{}{}, err)
+		})
+	})
+	return err
+}
+
+// maySay allows requests from the host of a secondary's primary and from the leader (agent.maySay).
+func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+	if b.leadership().Leader == peer {
+		return nil
+	}
+	g, err := b.kvm.Guest(ctx, r.UUID)
+	switch {
+	case err != nil && b.kvm.IsNoGuest(err):
+		return nil
+	case err != nil:
+		return err
+	case g.Pair == nil || g.Pair.COLO == nil || g.Pair.COLO.Peer.Host != peer:
+		return &ft.Fault{Code: ft.FaultForbidden, Text: "it belongs to another primary"}
+	}
+	return nil
+}
+
+// obeys refuses a request that does not come from the leader of the newest term.
+func (b *agent) obeys(peer *host, r ft.COLORequest) error {
+	b.sees(r.Term)
+	err := b.fence.Admit(r.Term)
+	if err == nil && b.leadership().Leader != peer.name {
+		err = &ft.Fault{Code: ft.FaultForbidden, Text: "only the leader may ask for that"}
+	}
+	return err
+}
+
+// promote makes a secondary the guest that serves. It is completed even if the caller no longer waits.
+func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+	if err := b.obeys(peer, r); err != nil {
+		reply(struct{}{}, err)
+		return
+	}
+	b.run(context.Background(), "promote", func(ctx context.Context) {
+		threadOf(ctx).guest = b.s.guest(r.UUID)
+		ctx = colo.NeedsPermission(ctx)
+		err := b.stillWanted(ctx, r)
+		if err == nil {
+			b.s.strikePromotion(b)
+			err = b.s.o.Mutants.promoter(b, r).Promote(ctx, r)
+		}
+		b.kick()
+		reply(struct{}{}, err)
+	})
+}
+
+// stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
+func (b *agent) stillWanted(ctx context.Context, r ft.COLORequest) error {
+	until := colo.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
+	w, err := b.ask(ctx, ft.COLOAsk{Half: ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
+	switch {
+	case err != nil:
+		return err
+	case w.May != ft.COLOServe && !b.s.o.Mutants.Promotion:
+		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
+	}
+	colo.Permit(ctx, b.s.o.Mutants.permission(until))
+	return nil
+}
+
+// lives starts another life of a guest.
+func (s *Sim) lives(x *half) int {
+	x.d.g.colo.life++
+	return x.d.g.colo.life
+}
+
+// haltFor halts a primary for a drill, or hands it to its copy (agent.guestAPI.HaltPrimary).
+func (b *agent) haltFor(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+	if err := b.obeys(peer, r); err != nil {
+		reply(struct{}{}, err)
+		return
+	}
+	if r.To != "" {
+		reply(struct{}{}, b.beginHandover(r))
+		return
+	}
+	b.run(context.Background(), "halt", func(ctx context.Context) {
+		threadOf(ctx).guest = b.s.guest(r.UUID)
+		g, err := b.kvm.Guest(ctx, r.UUID)
+		switch {
+		case err != nil:
+		case !colo.Guarded(g) || g.Pair.COLO.Generation != r.Generation:
+			err = refusal(ft.RefusedPrimary, "no such primary")
+		case g.State.Active():
+			b.primary(r.UUID).Plan(true)
+			err = b.haltPrimary(ctx, g)
+			b.primary(r.UUID).Plan(false)
+		}
+		reply(struct{}{}, err)
+	})
+}
+
+func (s *Sim) guest(uuid string) *guest {
+	for _, g := range s.guests {
+		if g.uuid == uuid {
+			return g
+		}
+	}
+	panic("ftsim: no guest " + uuid)
+}

@@ -1,0 +1,252 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// qemuTime makes QEMUs run in the simulator's time.
+type qemuTime struct{ s *Sim }
+
+// Now returns the time since the start.
+func (t qemuTime) Now() time.Duration { return t.s.now }
+
+// After waits for as long as the QEMU's host hangs.
+func (t qemuTime) After(q *qemusim.QEMU, d time.Duration, what string, do func()) {
+	h := t.s.host(q.Host().Name)
+	var later func()
+	later = func() {
+		if !h.up && !q.Ended() {
+			t.s.after(time.Second, what, later)
+			return
+		}
+		do()
+	}
+	t.s.after(d, what, later)
+}
+
+// CopyDisk returns how long the copy takes. It may make the copy fail.
+func (t qemuTime) CopyDisk(q *qemusim.QEMU) time.Duration {
+	s := t.s
+	took := s.shape.copyFor(s.guest(q.UUID())) + s.between(200*time.Millisecond, 3*time.Second)
+	if s.faults.coloFate(s, "mirror fails") {
+		s.after(time.Duration(s.rng.Int64N(int64(took))), "mirror fails", q.Spoil)
+	}
+	return took
+}
+
+// CopyMemory returns how long the copy takes. It may make the copy fail, or the secondary hang before its first
+// checkpoint.
+func (t qemuTime) CopyMemory(q *qemusim.QEMU) time.Duration {
+	s := t.s
+	took := s.shape.copyFor(s.guest(q.UUID()))/2 + s.between(200*time.Millisecond, time.Second)
+	switch {
+	case s.faults.coloFate(s, "copy of memory fails"):
+		s.after(time.Duration(s.rng.Int64N(int64(took))), "copy of memory fails", q.Spoil)
+	case s.faults.coloFate(s, "no first checkpoint"):
+		s.after(took+10*time.Millisecond, "secondary hangs", func() {
+			if q.With != nil {
+				s.hang(q.With, s.between(20*time.Second, 40*time.Second))
+			}
+		})
+	}
+	return took
+}
+
+// hang makes a QEMU hang for a while.
+func (s *Sim) hang(q *qemusim.QEMU, d time.Duration) {
+	q.Hangs = true
+	s.lockSteps()
+	s.after(d, "QEMU goes on", func() {
+		q.Hangs = false
+		s.lockSteps()
+	})
+}
+
+// libvirt is a host's libvirt, as package colo uses it on behalf of the host's agent.
+type libvirt struct {
+	*qemusim.Host
+	a *agent
+}
+
+const (
+	// libvirtWithin is how long we wait for an answer from libvirt.
+	libvirtWithin = 5 * time.Second
+	coloBridge    = "br-colo"
+)
+
+var errNoLibvirt = errors.New("cannot connect to libvirt: connection refused")
+
+// answers makes an agent's thread wait for libvirt's answer, for a moment or longer.
+func (h *host) answers(ctx context.Context) error {
+	if t := threadOf(ctx); t != nil {
+		t.takesStep()
+		t.a.calls++
+		err := t.pause(ctx, h.s.between(50*time.Microsecond, 1500*time.Microsecond))
+		t.a.calls--
+		if err != nil {
+			return err
+		}
+	}
+	return h.connects(ctx)
+}
+
+// connects waits while libvirt does not answer.
+func (h *host) connects(ctx context.Context) error {
+	t, s := threadOf(ctx), h.s
+	if t == nil {
+		return nil // called by the simulation itself
+	}
+	for began := s.now; h.frozen; {
+		switch {
+		case h.starting:
+			return errNoLibvirt
+		case s.now-began >= libvirtWithin:
+			return errLibvirt
+		}
+		if err := t.pause(ctx, 250*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// OpenSession opens a connection to a QEMU's monitor.
+func (l libvirt) OpenSession(ctx context.Context, uuid string) (colo.Session, error) {
+	s, err := l.Session(ctx, uuid)
+	if err != nil {
+		return nil, err
+	}
+	m := &monitor{Session: s, h: l.a.host}
+	if t := threadOf(ctx); t != nil {
+		s.Heard = t.wake
+	}
+	l.a.monitors = append(l.a.monitors, m)
+	return m, nil
+}
+
+// ReadCOLO reads a definition.
+func (libvirt) ReadCOLO(doc string) (colo.Definition, error) { return qemusim.Read(doc) }
+
+// StartWaiting starts a secondary, which then begins to use resources.
+func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
+	err := l.Host.StartWaiting(ctx, uuid, disks...)
+	if c := l.a.building[uuid]; err == nil && c != nil {
+		l.a.s.checkArrival(l.a.host, l.a.s.guest(uuid), c)
+	}
+	return err
+}
+
+// Connect attaches a secondary to the guest's network. Clients hear it from then on.
+func (l libvirt) Connect(ctx context.Context, uuid, doc string) error {
+	x := l.a.half(uuid)
+	first := x != nil && x.isolated()
+	err := l.Host.Connect(ctx, uuid, doc)
+	if err == nil && first {
+		l.a.s.checkPromoted(x)
+		x.life = l.a.s.lives(x)
+	}
+	return err
+}
+
+// Destroy ends a half.
+func (l libvirt) Destroy(ctx context.Context, uuid string) error {
+	if x := l.a.half(uuid); x != nil {
+		l.a.s.checkEnd(x)
+	}
+	return l.Host.Destroy(ctx, uuid)
+}
+
+// Quit ends a half in an orderly way.
+func (l libvirt) Quit(ctx context.Context, uuid string) error {
+	if x := l.a.half(uuid); x != nil {
+		l.a.s.checkEnd(x)
+	}
+	return l.Host.Quit(ctx, uuid)
+}
+
+// monitor is a connection to a QEMU's monitor through libvirt.
+type monitor struct {
+	*qemusim.Session
+	h   *host
+	cut bool // libvirt was restarted
+}
+
+// Close ends the connection.
+func (m *monitor) Close() {
+	m.h.monitors = remove(m.h.monitors, m)
+	m.Session.Close()
+}
+
+// QMP sends a command. If QEMU does not answer now, it runs the command once it answers again, even if the caller no
+// longer waits.
+func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err error) {
+	t, s, q := threadOf(ctx), m.h.s, m.QEMU
+	if t == nil {
+		return m.Session.QMP(ctx, command, args, reply)
+	}
+	takes := m.h.connects // queries are many and change nothing, so they take no time
+	if qemusim.Changes(command) {
+		takes = m.h.answers
+	}
+	if err := takes(ctx); err != nil {
+		return err
+	}
+	if m.cut {
+		return errEnded
+	}
+	done := false
+	do := func() {
+		err, done = m.Session.QMP(context.Background(), command, args, reply), true
+		s.stepped = s.stepped || qemusim.Changes(command)
+	}
+	x := m.h.half(q.UUID())
+	if x == nil || !x.deaf() {
+		do()
+	} else {
+		x.waiting = append(x.waiting, func() { do(); t.wake() })
+	}
+	no := new(ft.QMPError)
+	for until := s.now + libvirtWithin; !done || q.Deaf() && err != nil && !errors.As(err, &no); {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case s.now >= until:
+			reply = nil // nobody is left to read it
+			return errMonitor
+		case m.cut:
+			reply = nil
+			return errEnded
+		}
+		t.sleepWithin(ctx, min(until, s.now+250*time.Millisecond))
+	}
+	return err
+}
+
+var errMonitor = errors.New("QEMU's monitor does not answer within 5s")
+
+// restartLibvirt ends all connections to a host's libvirt, which is soon back. Guests continue to run.
+func (h *host) restartLibvirt(takes time.Duration) {
+	s := h.s
+	h.frozen, h.starting = true, true
+	for len(h.monitors) > 0 {
+		h.monitors[0].cut = true
+		h.monitors[0].Close()
+	}
+	for _, j := range append([]*job(nil), s.jobs...) {
+		if j.src == h || j.dst == h {
+			j.breakOff(errBroken)
+		}
+	}
+	s.after(takes, "libvirt is back", func() {
+		if h.starting {
+			h.frozen, h.starting = false, false
+			h.libvirtChanged()
+		}
+	})
+}

@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/livemigrate"
+)
+
+// trip is an order of a COLO or mirrored pair in progress on its primary's host. colo.Engine carries it out. If the
+// guest must be halted, the order is interrupted (agent.guardedMechanism).
+type trip struct {
+	c     *carried
+	a     *agent
+	on    bool // the order is working on its guest
+	stage ft.COLOStage
+}
+
+// carries reports whether the order is working on its guest now.
+func (t *trip) carries() bool { return t != nil && t.on }
+
+// carry carries out a COLO or mirrored order, from whatever state it is in.
+func (c *carried) carry(resumed bool) {
+	t := &trip{c: c, a: c.a}
+	c.a.trips[c.o.GuestUUID()] = t
+	c.a.run(context.Background(), "order", func(ctx context.Context) { t.end(t.carry(ctx, resumed)) })
+}
+
+func (t *trip) carry(ctx context.Context, resumed bool) error {
+	for {
+		for t.waits() {
+			if err := threadOf(ctx).pause(ctx, leader.GuardEvery); err != nil {
+				return err
+			}
+		}
+		inner, done := t.a.carries(ctx, t.c.o.GuestUUID())
+		t.on = true
+		err := t.a.engine.Carry(inner, t.c.o, resumed, t.tell, t.stopped)
+		t.on = false
+		done()
+		if !inner.over {
+			return err
+		}
+		resumed = true
+	}
+}
+
+// waits reports whether the guest is halted or may be. An earlier agent may have halted it, so an order waits until the guard
+// has looked at the guest.
+func (t *trip) waits() bool {
+	w := t.a.primaries[t.c.o.GuestUUID()]
+	return w != nil && (w.Halted() || !w.Seen()) || !t.a.looked
+}
+
+func (t *trip) tell(st ft.OrderStatus) {
+	if st.Stage == t.stage {
+		return
+	}
+	t.stage = st.Stage
+	if st.Stage == ft.COLOCleaning {
+		t.a.s.checkProtects(t)
+	}
+	t.a.s.strikeLater(t, st.Stage)
+	t.c.update(func(s *ft.OrderStatus) { s.Stage = st.Stage })
+}
+
+func (t *trip) stopped() *ft.Refusal {
+	if r, ok := t.a.orders.Get(t.c.o.ID); ok {
+		return r.Stop
+	}
+	return nil
+}
+
+// end ends the order.
+func (t *trip) end(err error) {
+	uuid := t.c.o.GuestUUID()
+	delete(t.a.trips, uuid)
+	t.a.orders.Unclaim(uuid)
+	t.c.release()
+	if err != nil {
+		t.a.s.trace.add("%s: order %s: %v", t.a.name, t.c.o.ID, err)
+		t.c.fail(err)
+		return
+	}
+	t.c.update(func(s *ft.OrderStatus) { s.Phase, s.Detail, s.Stage = ft.OrderDone, "", ft.COLOIdle })
+}
+
+// resumeCOLO continues an order that an earlier agent left open.
+func (c *carried) resumeCOLO(r livemigrate.Record) {
+	if !r.Begun {
+		c.a.orders.Unclaim(c.o.GuestUUID())
+		c.fail(refusal(ft.RefusedRestarted, "the agent was restarted before anything began"))
+		return
+	}
+	c.update(func(st *ft.OrderStatus) { st.Phase = ft.OrderMigrating })
+	c.carry(true)
+}

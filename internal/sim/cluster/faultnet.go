@@ -1,0 +1,75 @@
+package cluster
+
+import "time"
+
+// sever cuts the links for which cut returns true, for a while.
+func sever(s *Sim, cut func(a, b *host) bool) bool {
+	return severFor(s, s.between(time.Second, 30*time.Second), cut)
+}
+
+func severFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
+	type pair struct{ a, b *host }
+	var cuts []pair
+	for _, a := range s.hosts {
+		for _, b := range s.hosts {
+			if a != b && cut(a, b) {
+				cuts = append(cuts, pair{a, b})
+				s.net.block(a, b, 1)
+			}
+		}
+	}
+	s.net.changed()
+	s.after(d, "way is back", func() {
+		if s.calm {
+			return // everything has been repaired already
+		}
+		for _, c := range cuts {
+			s.net.block(c.a, c.b, -1)
+		}
+		s.net.changed()
+	})
+	return len(cuts) > 0
+}
+
+func partition(s *Sim) bool {
+	side := make([]int, len(s.hosts))
+	n := 2 + s.rng.IntN(2)
+	for i := range side {
+		side[i] = s.rng.IntN(n)
+	}
+	return sever(s, func(a, b *host) bool { return side[a.index] != side[b.index] })
+}
+
+func isolate(s *Sim, h *host) bool {
+	if h == nil {
+		return false
+	}
+	s.trace.add("%s is cut off", h.name)
+	return sever(s, func(a, b *host) bool { return a == h || b == h })
+}
+
+func isolateSome(s *Sim) bool { return isolate(s, s.some(running)) }
+
+func isolateLeader(s *Sim) bool { return isolate(s, s.some(leads)) }
+
+func oneWay(s *Sim) bool {
+	h := s.some(running)
+	if h == nil {
+		return false
+	}
+	out := s.chance(0.5)
+	s.trace.add("%s: one way is cut, out %v", h.name, out)
+	return sever(s, func(a, b *host) bool { return out && a == h || !out && b == h })
+}
+
+func cutLink(s *Sim) bool {
+	x, y := s.some(running), s.some(running)
+	if j, ok := pick(s, s.jobs); ok && s.chance(0.6) {
+		x, y = j.src, j.dst
+	}
+	if x == nil || y == nil || x == y {
+		return false
+	}
+	s.trace.add("link %s to %s is cut", x.name, y.name)
+	return sever(s, func(a, b *host) bool { return a == x && b == y || a == y && b == x })
+}

@@ -1,0 +1,240 @@
+package cluster
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// others marks a guest as changed by somebody else.
+func (s *Sim) others(g *guest, at ...*host) {
+	g.others = s.now
+	for _, h := range at {
+		s.truth.loaded[h.index] = s.now
+	}
+}
+
+// settledGuest returns a running guest that is not being migrated, on a host that is up.
+func (s *Sim) settledGuest(ok func(*domain) bool) (*host, *domain) {
+	type seat struct {
+		h *host
+		d *domain
+	}
+	var list []seat
+	for _, h := range s.hosts {
+		for _, d := range h.domains {
+			if h.up && d.state == ft.GuestRunning && d.job == nil && d.half == nil && ok(d) && !s.migrating(d.g) {
+				list = append(list, seat{h, d})
+			}
+		}
+	}
+	x, _ := pick(s, list)
+	return x.h, x.d
+}
+
+func (s *Sim) migrating(g *guest) bool {
+	for _, j := range s.jobs {
+		if j.g == g {
+			return true
+		}
+	}
+	return false
+}
+
+func anyDomain(*domain) bool { return true }
+
+func stopGuest(s *Sim) bool {
+	h, d := s.settledGuest(anyDomain)
+	if d == nil {
+		return false
+	}
+	s.others(d.g, h)
+	s.trace.add("others stop %s on %s", d.g.name, h.name)
+	if s.chance(0.5) {
+		d.become(h, ft.GuestShutOff)
+		return true
+	}
+	h.undefine(d.g.uuid)
+	return true
+}
+
+func moveGuest(s *Sim) bool {
+	h, d := s.settledGuest(anyDomain)
+	to := s.some(func(t *host) bool { return t.up && d != nil && t != h && t.domain(d.g.uuid) == nil })
+	if d == nil || to == nil {
+		return false
+	}
+	s.trace.add("others move %s from %s to %s", d.g.name, h.name, to.name)
+	s.others(d.g, h, to)
+	h.undefine(d.g.uuid)
+	to.define(d.g, ft.GuestRunning)
+	return true
+}
+
+func startGuest(s *Sim) bool {
+	to := s.some(func(t *host) bool { return t.up })
+	if to == nil {
+		return false
+	}
+	g := s.newGuest(fmt.Sprintf("y%03d", len(s.guests)), nil)
+	s.others(g, to)
+	s.trace.add("others start %s on %s", g.name, to.name)
+	to.define(g, ft.GuestRunning)
+	return true
+}
+
+// restartLost starts a guest that runs nowhere, on a random host.
+func restartLost(s *Sim) bool {
+	var lost []*guest
+	for _, g := range s.guests {
+		if g.colo == nil && len(s.seats(g)) == 0 && !s.migrating(g) {
+			lost = append(lost, g)
+		}
+	}
+	g, ok := pick(s, lost)
+	to := s.some(func(t *host) bool { return t.up })
+	if !ok || to == nil {
+		return false
+	}
+	s.trace.add("others restart %s on %s", g.name, to.name)
+	s.others(g, to)
+	for _, h := range s.hosts {
+		if h.domain(g.uuid) != nil {
+			h.undefine(g.uuid) // a definition that is shut off
+		}
+	}
+	to.define(g, ft.GuestRunning)
+	return true
+}
+
+// seats returns the hosts on which a guest is active.
+func (s *Sim) seats(g *guest) (at []*host) {
+	for _, h := range s.hosts {
+		if d := h.domain(g.uuid); d != nil && d.state.Active() {
+			at = append(at, h)
+		}
+	}
+	return at
+}
+
+// doubleGuest takes a guest on a host that hangs, and starts it on another host, too. When the first host returns, the
+// guest runs on both.
+func doubleGuest(s *Sim) bool {
+	from := s.some(func(h *host) bool { return !h.up && h.agent != nil && len(h.domains) > 0 })
+	if from == nil {
+		return false
+	}
+	d, _ := pick(s, from.domains)
+	to := s.some(func(t *host) bool { return t.up && t.domain(d.g.uuid) == nil })
+	if to == nil || d.job != nil || d.half != nil || s.migrating(d.g) {
+		return false
+	}
+	s.trace.add("others start %s on %s, too, beside %s", d.g.name, to.name, from.name)
+	s.others(d.g, from, to)
+	d.g.doubled = true
+	to.define(d.g, ft.GuestRunning)
+	return true
+}
+
+// undouble is a person who stops all copies of a guest but one, after the end of a migration.
+func (s *Sim) undouble(g *guest) {
+	if s.migrating(g) {
+		s.after(time.Second, "undouble", func() { s.undouble(g) })
+		return
+	}
+	g.doubled = false
+	for i, h := range s.seats(g) {
+		if i > 0 {
+			s.others(g, h)
+			h.undefine(g.uuid)
+		}
+	}
+}
+
+func swapRoles(s *Sim) bool {
+	_, d := s.settledGuest(func(d *domain) bool { return d.g.mark != nil })
+	if d == nil {
+		return false
+	}
+	for _, g := range s.guests {
+		if g.mark == nil || g.mark.Name != d.g.mark.Name {
+			continue
+		}
+		m := *g.mark
+		m.Role = ft.RolePrimary + ft.RoleSecondary - m.Role
+		g.mark = &m
+		s.others(g)
+		for _, h := range s.seats(g) {
+			h.libvirtChanged()
+		}
+	}
+	s.trace.add("others swap the roles of %s", d.g.mark.Name)
+	return true
+}
+
+func relabel(s *Sim) bool {
+	h, like := s.some(running), s.some(running)
+	if h == nil || h.labelsNow() == like.labelsNow() {
+		return false
+	}
+	s.trace.add("%s: labels as of %s", h.name, like.name)
+	h.labels = append(h.labels, labelling{s.now, like.labelsNow()})
+	h.agent.kick()
+	return true
+}
+
+func eatRoom(s *Sim) bool {
+	h := s.some(running)
+	if r := s.truth.ledger.Run; r != nil && r.Outcome == ft.RunRunning && s.chance(0.8) {
+		m, ok := pick(s, r.Plan.Moves) // where it does the most harm
+		if ok && running(s.host(m.To)) {
+			h = s.host(m.To)
+		}
+	}
+	if h == nil {
+		return false
+	}
+	s.truth.loaded[h.index] = s.now
+	h.eaten = ft.Resources{}
+	free := h.capacity.Sub(h.used()).MemoryMiB
+	h.eaten = ft.Resources{MemoryMiB: max(0, free-int64(s.rng.IntN(10*1024)))}
+	s.trace.add("%s: %d MiB are eaten", h.name, h.eaten.MemoryMiB)
+	s.truth.dirty(h)
+	return true
+}
+
+// squeeze finds a host that is the destination of several moves, and leaves room for only one of them.
+func (s *Sim) squeeze(plan ft.Plan, pairs []ft.Pair) {
+	into, most := map[ft.HostID]int{}, map[ft.HostID]int64{}
+	for _, m := range plan.Moves {
+		into[m.To]++
+		for _, p := range pairs {
+			if p.Name == m.Pair {
+				most[m.To] = max(most[m.To], p.Demand.MemoryMiB)
+			}
+		}
+	}
+	for _, h := range s.hosts {
+		if into[h.name] > 1 && h.agent != nil {
+			s.truth.loaded[h.index] = s.now
+			h.eaten = ft.Resources{}
+			h.eaten.MemoryMiB = max(0, h.capacity.Sub(h.used()).MemoryMiB-most[h.name])
+			s.trace.add("%s: %d MiB are eaten", h.name, h.eaten.MemoryMiB)
+			s.fig.count("room eaten by others")
+			s.truth.dirty(h)
+			h.agent.kick()
+			return
+		}
+	}
+}
+
+func cordonSome(s *Sim) bool {
+	h := s.some(running)
+	if h == nil {
+		return false
+	}
+	h.cordoned, h.cordonedAt = !h.cordoned && s.chance(0.6), s.now
+	h.agent.kick()
+	return true
+}

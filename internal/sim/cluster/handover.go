@@ -1,0 +1,149 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// The switchover of a mirrored guest. colo.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
+// agents do around them (agent.handovers).
+
+const (
+	checkMemory Check = "12 a guest never continues from memory that has continued elsewhere"
+
+	// callTimeout limits an ordinary request to another agent (api.Client).
+	callTimeout = 10 * time.Second
+	// refusalFor is that of the agent.
+	refusalFor = 15 * time.Second
+)
+
+// handover is what an agent remembers about the switchover of one guest.
+type handover struct {
+	under bool
+	no    *ft.Refusal   // why the last one failed; returned once
+	at    time.Duration // when it failed
+}
+
+// beginHandover starts a switchover, or returns why the last one failed.
+func (a *agent) beginHandover(r ft.COLORequest) error {
+	was := a.handovers[r.UUID]
+	switch {
+	case was.no != nil && a.s.now-was.at <= refusalFor:
+		delete(a.handovers, r.UUID)
+		return was.no
+	case was.under:
+		return nil
+	}
+	a.handovers[r.UUID] = handover{under: true}
+	a.run(context.Background(), "switch", func(ctx context.Context) {
+		threadOf(ctx).guest = a.s.guest(r.UUID)
+		a.s.fig.count(countSwitchRuns)
+		a.hands(r.UUID)
+		inner, done := a.carries(ctx, r.UUID)
+		err := a.s.o.Mutants.switches(a)(inner, r)
+		done()
+		a.s.trace.add("%s: switch of %s to %s: %v", a.name, r.Pair, r.To, err)
+		delete(a.handovers, r.UUID)
+		if no, stays := errors.AsType[*ft.Refusal](err); stays {
+			a.handovers[r.UUID] = handover{no: no, at: a.s.now}
+			a.stands(ctx, r.UUID)
+		}
+		a.kick()
+	})
+	return nil
+}
+
+// hands notes that a guest may run until it has been handed to its copy (agent.guard.hands).
+func (a *agent) hands(uuid string) {
+	w := a.primary(uuid)
+	w.Go()
+	w.letGo()
+}
+
+// stands makes sure that a primary that was found paused is resumed only when the leader confirms it (agent.guard.stands).
+func (a *agent) stands(ctx context.Context, uuid string) {
+	quick, cancel := within(ctx, leader.GuardTimeout)
+	defer cancel()
+	g, err := a.kvm.Guest(quick, uuid)
+	if h, known := a.watch.Health(uuid); err == nil && known && colo.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
+		a.haltGuest(ctx, g)
+	}
+}
+
+// receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
+func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error) {
+	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(ft.COLOLanding, error)) {
+		b.sees(r.Term)
+		if err := b.fence.Admit(r.Term); err != nil {
+			reply(ft.COLOLanding{}, err)
+			return
+		}
+		b.run(context.Background(), "receive", func(ctx context.Context) {
+			threadOf(ctx).guest = b.s.guest(r.UUID)
+			if err := b.maySay(ctx, a.name, r.COLORequest); err != nil {
+				reply(ft.COLOLanding{}, err)
+				return
+			}
+			there, err := b.halves.Receive(colo.NeedsPermission(ctx), r)
+			if r.Back != nil && err == nil {
+				b.hands(r.UUID)
+				b.kick()
+			}
+			reply(there, err)
+		})
+	})
+	switch {
+	case errors.Is(err, errTimeout):
+		return ft.COLOLanding{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
+	case err != nil:
+		return ft.COLOLanding{}, err // an error is the whole answer
+	}
+	return there, nil
+}
+
+// checkContinues is called when a mirrored guest's processors start to run in a QEMU.
+func (s *Sim) checkContinues(x *half) {
+	q, g := x.qemu(), x.d.g.colo
+	switch {
+	case x.procs.left == q:
+		s.fail(checkMemory, "%s continues on %s, which it has left: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
+	case q.Source() != nil && x.procs.arrived != q:
+		s.checkArrived(x)
+		x.procs.arrived, x.life = q, s.lives(x)
+		if from := s.halfOf(q.Source()); from != nil {
+			from.procs.left = q.Source()
+		}
+		s.trace.add("%s: %s continues after a switchover", x.at.name, g.pair)
+	}
+}
+
+// checkArrived is called when a guest continues on its new host for the first time. The switchover may have ended by then, because
+// the guest is the primary there before it runs.
+func (s *Sim) checkArrived(x *half) {
+	m, w := x.mark(), s.truth.ledger.ServeRecord(x.d.g.colo.pair)
+	s.scene.promotes(s)
+	switch {
+	case m.Role != ft.RolePrimary:
+		s.fail(checkServe, "%s runs on %s as a copy, which nobody would halt", x.d.g.name, x.at.name)
+	case w.Stale(x.at.name, m.COLO.Generation):
+		s.fail(checkStale, "%s continues on %s: the ledger names %s", x.d.g.name, x.at.name, w.Host)
+	}
+	if from := s.halfOf(x.qemu().Source()); from != nil && from.life != x.d.g.colo.life || x.qemu().Source().Run == "running" && !x.qemu().Source().Ended() {
+		s.fail(checkMemory, "%s continues on %s from memory that is outdated: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
+	}
+}
+
+// switchOver corresponds to ftctl switch, for a mirrored guest.
+func (p *operator) switchOver(l *lead, g *guest) bool {
+	if !p.planned(l, g.colo.pair, ft.MechanismMirror) {
+		return false
+	}
+	p.s.fig.count(countSwitch)
+	p.s.ambush(g, opSwitch)
+	return true
+}

@@ -1,0 +1,338 @@
+package cluster
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/livemigrate"
+	"ftagent/internal/sim/qemusim"
+)
+
+// host is a machine: its libvirt, and everything that remains when its agent dies.
+type host struct {
+	s     *Sim
+	name  ft.HostID
+	index int
+
+	up         bool // if false it has crashed or hangs
+	left       bool // its agent has left the cluster properly
+	gone       bool // for good
+	forsaken   bool // an operator has said so
+	absent     bool // it has not joined yet
+	capacity   ft.Resources
+	eaten      ft.Resources // used by something other than guests
+	labels     []labelling  // oldest first
+	cordoned   bool
+	cordonedAt time.Duration
+	skew       time.Duration // of its clock
+
+	avail    []publishing  // newest last
+	domains  []*domain     // by UUID
+	frozen   bool          // libvirt does not answer
+	starting bool          // libvirt is being restarted
+	starts   bool          // it has booted, and has guests to start
+	noStart  time.Duration // until when guests do not start from their copies here
+	kvm      *qemusim.Host // libvirt and QEMU of its COLO and mirrored guests
+	monitors []*monitor    // connections to their QEMUs
+
+	// On the agent's disk.
+	highest ft.Term
+	kept    []livemigrate.Record
+	epoch   uint64
+	voter   *voter // nil: it has never voted
+	old     bool   // its agent is of the released version
+	links   links
+
+	dog   watchdog
+	fled  bool          // its agent ended while no leader heard it, and disarmed the watchdog
+	off   time.Duration // when its fence device last switched it off
+	agent *agent        // nil: it does not run
+	// For the checks: when the agent was last able to act, since when it has been able without interruption, and when
+	// no leader last heard it.
+	ableAt, ableSince, unheard time.Duration
+	lostSeat                   time.Duration // when its copy of the ledger was damaged
+	seen                       ft.Term       // the highest term in any message to its agent, counted by the checks themselves
+}
+
+// labelling holds the labels from a point in time on.
+type labelling struct {
+	at     time.Duration
+	labels ft.Labels
+}
+
+// domain is a guest on a host, as its libvirt knows it.
+type domain struct {
+	g     *guest
+	state ft.GuestState
+	job   *job  // migration away from this host
+	half  *half // half of a COLO or mirrored pair; nil: it is none
+	since time.Duration
+}
+
+// guest is what all domains of a guest have in common.
+type guest struct {
+	uuid, name string
+	mark       *ft.PairMark
+	demand     ft.Resources
+	copyGiB    int64
+	// others is when somebody else last moved, started, stopped or marked it.
+	others  time.Duration
+	doubled bool       // somebody else started it twice
+	colo    *coloGuest // nil: it is in no COLO or mirrored pair
+}
+
+func (h *host) labelsNow() ft.Labels { return h.labels[len(h.labels)-1].labels }
+
+// labelsSeenBy returns the labels that another host's membership has. Labels spread as fast as other news, and do not
+// cross a cut.
+func (h *host) labelsSeenBy(a *host) ft.Labels {
+	if a == h {
+		return h.labelsNow()
+	}
+	w := &h.s.net
+	i := a.index*w.n + h.index
+	until := h.s.now
+	if !w.conn[i] {
+		until = w.since[i]
+	}
+	until -= w.jitter(a.index, h.index, labelLag)
+	for k := len(h.labels) - 1; k > 0; k-- {
+		if h.labels[k].at <= until {
+			return h.labels[k].labels
+		}
+	}
+	return h.labels[0].labels
+}
+
+// labelLag is the longest time until other hosts see new labels.
+const labelLag = 1500 * time.Millisecond
+
+func (h *host) domain(uuid string) *domain {
+	for _, d := range h.domains {
+		if d.g.uuid == uuid {
+			return d
+		}
+	}
+	return nil
+}
+
+func (h *host) define(g *guest, st ft.GuestState) *domain {
+	d := &domain{g: g, state: st, since: h.s.now}
+	i, _ := slices.BinarySearchFunc(h.domains, g.uuid, func(d *domain, id string) int { return cmp.Compare(d.g.uuid, id) })
+	h.domains = slices.Insert(h.domains, i, d)
+	h.s.truth.dirty(h)
+	h.libvirtChanged()
+	return d
+}
+
+func (h *host) undefine(uuid string) {
+	h.domains = slices.DeleteFunc(h.domains, func(d *domain) bool { return d.g.uuid == uuid })
+	h.s.truth.dirty(h)
+	h.libvirtChanged()
+}
+
+func (d *domain) become(h *host, st ft.GuestState) {
+	d.state, d.since = st, h.s.now
+	h.s.truth.dirty(h)
+	h.libvirtChanged()
+}
+
+func (h *host) libvirtChanged() {
+	if h.agent != nil && !h.frozen {
+		h.agent.kick()
+	}
+}
+
+// used returns the resources used by active guests and by others.
+func (h *host) used() ft.Resources {
+	u := h.eaten
+	for _, d := range h.domains {
+		if d.state.Active() {
+			u = u.Add(d.guest().Takes())
+		}
+	}
+	return u
+}
+
+func (d *domain) guest() ft.Guest {
+	g := ft.Guest{UUID: d.g.uuid, Name: d.g.name, State: d.state, Demand: d.g.demand, CopyGiB: d.g.copyGiB}
+	if d.g.mark != nil {
+		g.Pair = new(*d.g.mark)
+	}
+	if d.half != nil {
+		g.Pair = d.half.dom.Mark() // it is replaced, never changed
+		g.State = d.half.dom.State()
+		if g.Pair != nil && g.Pair.Role == ft.RolePrimary && (g.State == ft.GuestPaused) == (d.half.stopped == ft.StopPaused) {
+			g.Stopped = d.half.stopped
+		}
+	}
+	return g
+}
+
+func (h *host) guests() []ft.Guest {
+	out := make([]ft.Guest, 0, len(h.domains))
+	for _, d := range h.domains {
+		out = append(out, d.guest())
+	}
+	return out
+}
+
+// talks reports whether the host's agent takes part in membership.
+func (h *host) talks() bool {
+	return h.up && !h.absent && h.agent != nil && h.s.now >= h.agent.frozenUntil
+}
+
+// clock returns the host's own time.
+func (h *host) clock() time.Time { return epoch.Add(h.s.now + h.skew) }
+
+// agent is the process on a host. Its state is lost when it stops.
+type agent struct {
+	*host
+	dead        bool
+	frozenUntil time.Duration
+	parked      []event // events from the time when it was frozen
+
+	fence        fence
+	orders       livemigrate.Orders
+	reservations livemigrate.Reservations
+	known        ft.Leadership
+
+	seq      uint64
+	reported time.Duration // time of the last report
+	planned  time.Duration // time of the next report; 0: none
+	told     ft.Leadership
+	last     *ft.Report // from libvirt's last answer
+
+	lead    *lead     // of a voter
+	threads []*thread // running code of the product that waits
+	coloAgent
+}
+
+// fence is the part of livemigrate.TermGate that a host uses.
+type fence interface {
+	Admit(ft.Term) error
+	Highest() ft.Term
+}
+
+// after makes the agent do something later. It does not happen if the agent is dead by then. If the agent is frozen, it
+// happens when the agent thaws.
+func (a *agent) after(d time.Duration, what string, do func()) {
+	a.s.q.push(event{at: a.s.now + d, what: what, agent: a, do: do})
+}
+
+// startAgent starts the host's agent with what is on its disk.
+func (h *host) startAgent() {
+	h.s.boots++
+	h.epoch++
+	a := &agent{host: h}
+	h.agent, h.left = a, false
+	a.fence = h.s.o.Mutants.fence(h)
+	if h.s.net.knows != nil {
+		for b := range h.s.net.n { // an agent knows only the hosts that it has heard of since its start
+			h.s.net.knows[h.index*h.s.net.n+b] = b == h.index
+		}
+	}
+	a.orders = livemigrate.Reopen(h.kept)
+	h.s.trace.add("%s: agent starts", h.name)
+	a.startCOLO()
+	a.resumeAll()
+	if h.votes() {
+		a.startVoting()
+	}
+	a.after(h.s.between(0, 200*time.Millisecond), "report", a.kick)
+	a.after(time.Second, "gossip", a.gossip)
+	h.s.net.changed()
+}
+
+// stopAgent ends the agent. Guests and migrations continue (guarantee 8).
+func (h *host) stopAgent(goodbye bool) {
+	if h.agent == nil {
+		return
+	}
+	h.s.trace.add("%s: agent ends", h.name)
+	before := h.s.truth.digest(h)
+	h.agent.dead = true
+	h.agent.endThreads()
+	h.releaseWatchdog()
+	if v := h.voter; v != nil {
+		if v.leads {
+			h.s.leaderDied()
+		}
+		v.leads, v.asking = false, nil
+		if h.old && h.votes() && h.s.chance(0.5) {
+			v.keep()
+		}
+	}
+	h.agent, h.left = nil, goodbye
+	if h.s.truth.digest(h) != before {
+		h.s.fail(checkDeath, "the end of the agent of %s has changed its guests", h.name)
+	}
+	h.s.net.changed()
+}
+
+func (a *agent) freeze(d time.Duration) {
+	a.frozenUntil = max(a.frozenUntil, a.s.now+d)
+	a.s.net.changed()
+	a.s.after(d, "thaw", a.thaw)
+}
+
+// thaw lets a frozen agent continue with everything that has waited for it.
+func (a *agent) thaw() {
+	if a.dead || a.s.now < a.frozenUntil {
+		return
+	}
+	parked := a.parked
+	a.parked = nil
+	for _, e := range parked {
+		e.at = a.s.now
+		a.s.q.push(e)
+	}
+	a.s.net.changed()
+}
+
+// gossip brings news of the leadership to a host that has missed it.
+func (a *agent) gossip() {
+	b := a.s.hosts[a.s.rng.IntN(len(a.s.hosts))]
+	if b.agent != nil && a.s.net.conn[a.index*a.s.net.n+b.index] {
+		a.follow(b.agent.known)
+		b.agent.follow(a.known)
+	}
+	a.after(time.Second, "gossip", a.gossip)
+}
+
+// follow adopts a newer leadership, and raises the fence to its term.
+func (a *agent) follow(l ft.Leadership) {
+	if a.s.now < a.frozenUntil || l.Term <= a.known.Term {
+		return
+	}
+	a.known = l
+	a.sees(l.Term)
+	_ = a.fence.Admit(l.Term) // storing the term never fails in the simulator
+	a.kick()
+}
+
+// sees records, for the checks, a term that a message has told the agent.
+func (a *agent) sees(t ft.Term) { a.seen = max(a.seen, t) }
+
+// leadership returns the leader according to raft on a voter, and according to membership elsewhere.
+func (a *agent) leadership() ft.Leadership {
+	if v := a.voter; v != nil && v.leader != nil {
+		return ft.Leadership{Leader: v.leader.name, Term: v.term}
+	}
+	return a.known
+}
+
+// roleChanged is called when raft reports a change.
+func (a *agent) roleChanged() {
+	if a == nil || a.dead {
+		return
+	}
+	if l := a.leadership(); l.Term > a.known.Term && l.Leader != "" {
+		a.follow(l)
+	}
+	if a.lead != nil {
+		a.lead.wake()
+	}
+}

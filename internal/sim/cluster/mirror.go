@@ -1,0 +1,371 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/sim/qemusim"
+)
+
+// Mirrored pairs: one guest runs, and its disks have a copy on another host. The guest writes all the time. Only the
+// simulator knows which of these writes each half's disks have.
+
+const (
+	checkLacks Check = "12 no guest starts from disks that lack a write"
+	checkLeft  Check = "12 no guest writes without a copy that may be started"
+)
+
+// settings returns the settings of every host.
+func (s *Sim) settings() colo.Settings {
+	c := coloSettings
+	c.FenceAfter = s.shape.settings.Failover.FenceAfter
+	if c.HoldWrites = colo.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
+		c.HoldWrites = 0
+	}
+	return c
+}
+
+// data describes the disks of a mirrored half.
+type data struct {
+	runs   bool          // the guest runs here
+	writes bool          // and so does its host
+	joined int           // the generation under which they were last copied in full, or brought up to date
+	lacks  bool          // they lack a write that the guest was told is complete
+	misses bool          // they lack a write that the guest will be told is complete as soon as it continues
+	unable bool          // this is excused: the agent of the guest's host could not halt the guest in time
+	heir   *host         // where the guest wrote without them; see host.forsaken
+	parted time.Duration // since when the connection to them is closed; 0: it is not
+	waits  bool          // a write has been waiting for them since then
+	over   bool          // QEMU waits no longer
+	// copy is the generation under which they last received writes. During a takeover their mark still has an older
+	// one.
+	copy int
+	from *qemusim.QEMU // the process that they received them from
+}
+
+// processes are those of a mirrored half about which the checks know something.
+type processes struct {
+	arrived   *qemusim.QEMU // its guest came in a switchover, and has continued
+	left      *qemusim.QEMU // its guest has continued on another host
+	byHand    *qemusim.QEMU // its owner has made it run, and no leader has agreed yet
+	started   *qemusim.QEMU // its owner has started it
+	booted    *qemusim.QEMU // it was started with its host
+	last      *qemusim.QEMU // the last one in which the guest has run here
+	suspended *qemusim.QEMU // its mirroring was suspended for a backup
+}
+
+func (x *half) mirrored() bool {
+	m := x.mark()
+	return m != nil && m.Mechanism == ft.MechanismMirror
+}
+
+// isCopy reports whether a half is a complete copy. libvirt shows its process as paused.
+func isCopy(m *ft.PairMark) bool {
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected
+}
+
+// writesTo reports whether the guest's writes go to another half or wait for it.
+func (x *half) writesTo(o *half) (goes, copied bool) {
+	if x.qemu() == nil || o.mark() == nil || o.mark().COLO == nil {
+		return false, false
+	}
+	return x.qemu().WritesTo(o.at.kvm, o.mark().COLO.Generation)
+}
+
+// copyOf returns the newest copy that a mirrored guest writes to, or nil.
+func (x *half) copyOf() (newest *half) {
+	for _, o := range x.s.halves(x.d.g) {
+		if goes, _ := x.writesTo(o); o != x && goes && (newest == nil || o.mark().COLO.Generation > newest.mark().COLO.Generation) {
+			newest = o
+		}
+	}
+	return newest
+}
+
+// write updates what each half's disks have, from one event to the next.
+func (x *half) write() {
+	q := x.qemu()
+	runs := q != nil && q.Run == "running"
+	if runs && (!x.data.runs || x.procs.last != q) {
+		x.begins()
+	}
+	if runs && !q.Unplugged {
+		q.Wrote++
+	}
+	if !runs && x.data.runs && x.procs.byHand == q {
+		x.procs.byHand = nil
+	}
+	// An old primary that is not halted yet writes, too, but no longer for the guest.
+	is := runs && x.at.up && !q.Deaf() && x.life == x.d.g.colo.life
+	x.data.runs, x.data.writes = runs, is
+	for _, o := range x.s.halves(x.d.g) {
+		if o == x || o.data.writes {
+			continue
+		}
+		if len(x.dom.Definition().Disks) == 0 { // all its disks are on shared storage
+			o.data.lacks = false
+			continue
+		}
+		goes, copied := x.writesTo(o)
+		if goes {
+			o.data.copy, o.data.from = o.mark().COLO.Generation, q
+		} else if o.data.copy > 0 && q != nil {
+			goes, copied = q.WritesTo(o.at.kvm, o.data.copy)
+		}
+		if o.data.waits = o.data.waits || o.data.parted != 0 && is && goes; goes && o.data.waits && o.data.over && !o.data.misses {
+			x.fails(o)
+		}
+		switch {
+		case goes && copied && o.data.joined != o.data.copy:
+			o.data = data{joined: o.data.copy, copy: o.data.copy, from: q}
+		case is && !goes:
+			if o.data.from == q {
+				x.checkLeft(o, x.unheard())
+			}
+			// Until a leader has heard that the owner has started the guest anew, it takes the copy for current.
+			anew := x.procs.started == q && o.data.from != q && !x.at.heardSince(x.startedAt, 2*knownAfter)
+			o.data.lacks, o.data.unable, o.data.heir = true, anew, x.at
+		case is && o.data.misses && !o.data.lacks:
+			unable := !x.at.couldHalt() && !x.at.resetsBefore(o.data.parted) || x.procs.byHand == q // virsh resume of a halted guest
+			x.checkLeft(o, unable)
+			o.data.lacks, o.data.unable = true, unable
+		}
+		if goes {
+			x.awaits(o)
+		}
+		if is && goes && o.data.lacks && x.at.couldHalt() && x.procs.byHand != q { // this ends what excused it
+			o.data.lacks = false
+			x.checkLeft(o, false)
+			o.data.lacks = true
+		}
+	}
+}
+
+// begins is called when the guest has been started or resumed here.
+func (x *half) begins() {
+	s, q := x.s, x.qemu()
+	if x.procs.byHand != q {
+		s.checkContinues(x)
+		s.checkData(x)
+		s.checkWish(x)
+		if x.procs.last != q {
+			s.checkRivals(x)
+		}
+	} else if q.Source() != nil && x.procs.arrived != q && x.mark().Role == ft.RolePrimary {
+		s.checkContinues(x)
+	}
+	x.data, x.procs.last = data{}, q // the disks are no copy any more
+}
+
+// checkLeft is called when a guest is told that a write is complete which this copy lacks. By then nobody may start the copy any
+// more: its process has ended, it is fenced, or the ledger says that it is over.
+func (x *half) checkLeft(o *half, excused bool) {
+	m, w := o.mark(), x.s.truth.ledger.ServeRecord(x.d.g.colo.pair)
+	if !o.data.lacks && !excused && o.qemu() != nil && isCopy(m) && !m.COLO.Fenced && m.COLO.Generation > w.Generation {
+		x.s.fail(checkLeft, "%s writes on %s without its copy on %s: %s", x.d.g.name, x.at.name, o.at.name, x.s.whereHalves(x.d.g))
+	}
+}
+
+// unheard reports whether no leader knows yet that the guest has been started here.
+func (x *half) unheard() bool {
+	f := x.s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover
+	return f != nil && f.To == x.at.name && f.Phase != ft.FailoverDone
+}
+
+// links is what an agent has stored about the connections of its guests (agent.copyLinks).
+type links map[string]string
+
+func (l links) Recall(uuid string) string { return l[uuid] }
+
+func (l links) Keep(uuid, text string) error {
+	l[uuid] = text
+	return nil
+}
+
+// awaits makes writes that wait for a copy fail after their time. The guest is told that they are complete, and the
+// copy lacks them.
+func (x *half) awaits(o *half) {
+	s, q := x.s, x.qemu()
+	closed := o.qemu() == nil || !s.net.link(x.at, o.at)
+	switch {
+	case !closed && o.hangs(): // writes that have not waited for too long wait for as long as it hangs
+		o.data.over = false
+		return
+	case !closed:
+		if o.data.parted != 0 {
+			q.Reconnect(o.at.kvm, o.mark().COLO.Generation)
+		}
+		o.data.parted, o.data.waits, o.data.over = 0, false, false
+		return
+	case o.data.parted != 0:
+		return
+	}
+	since := max(1, s.now)
+	o.data.parted, o.data.waits = since, x.data.writes
+	s.after(q.HoldsWrites(o.at.kvm, o.data.copy), "writes to a copy fail", func() {
+		if x.at.half(x.d.g.uuid) != x || o.at.half(o.d.g.uuid) != o || x.qemu() != q || o.data.parted != since {
+			return
+		}
+		if goes, _ := x.writesTo(o); !goes {
+			return
+		}
+		o.data.over = true
+		x.write()
+	})
+}
+
+// fails makes the writes to a copy fail that have waited for it.
+func (x *half) fails(o *half) {
+	s, q, g := x.s, x.qemu(), o.mark().COLO.Generation
+	s.trace.add("%s: writes to the copy of %s on %s fail", x.at.name, x.d.g.name, o.at.name)
+	s.fig.count("(writes to a copy failed)")
+	o.data.misses = true
+	q.Reconnect(o.at.kvm, g) // the old connection has ended
+	s.after(0, "QEMU says so", func() {
+		q.Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":"nbd%d","error":"Input/output error"}`, g))
+	})
+}
+
+// unanswered reports whether a guest of this host has written to a copy that its host's kernel does not reach (colo.Unanswered).
+func (a *agent) unanswered(address string, port int) (bool, error) {
+	for _, d := range a.domains {
+		if d.half == nil || d.half.qemu() == nil {
+			continue
+		}
+		for _, o := range a.s.halves(d.g) {
+			cut := o.data.waits && a.s.now-o.data.parted > 2*time.Second && !a.s.net.link(a.host, o.at)
+			if cut && o.at.kvm.Address == address && o.mark().COLO.Ports.NBD == port {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
+// checkData is called when a guest starts or resumes.
+func (s *Sim) checkData(x *half) {
+	if !x.data.lacks {
+		return
+	}
+	x.data.lacks = false
+	if x.data.unable {
+		s.fig.count("(excused: a copy lacks a write, see data.unable)")
+		return
+	}
+	if x.data.heir != nil && x.data.heir.forsaken {
+		s.fig.count("(an operator gave up the host with the last writes)")
+		return
+	}
+	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.To == x.at.name && f.Detail != "" {
+		s.fig.count("(an operator insisted on a copy that lacks a write)")
+		return
+	}
+	s.fail(checkLacks, "%s runs on %s, whose disks lack what it has written: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
+}
+
+// Start starts a guest. If a leader requested it, a mirrored guest starts from its copy.
+func (l libvirt) Start(ctx context.Context, uuid string) error {
+	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.mark().Role == ft.RolePrimary && x.mark().COLO.Generation > 0 {
+		if l.a.s.now < l.a.noStart {
+			return errors.New("cannot allocate memory")
+		}
+		l.a.s.checkPromoted(x)
+		x.life = l.a.s.lives(x)
+	}
+	return l.Host.Start(ctx, uuid)
+}
+
+// start makes the operator start a mirrored guest that is shut off: where the leader suggests it, or where the guest
+// last served if it has no copy that could be started.
+func (p *operator) start(l *lead, g *guest) bool {
+	is, _, record := l.judge(g.colo.pair)
+	at := is.Failover.From
+	switch {
+	case record.Failing():
+		return false
+	case is.Failover.To == "":
+		at = cmp.Or(record.Host, at) // the ledger has no record of a guest that ended early
+	case !strings.Contains(is.Unsafe, "virsh start") && !strings.Contains(is.Unsafe, "is not heard"):
+		// The copy's host is lost.
+		return false
+	}
+	if at == "" {
+		return false
+	}
+	h := p.s.host(at)
+	if x := h.half(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.mark().Role != ft.RolePrimary {
+		return false
+	}
+	p.s.trace.add("%s: operator starts %s", h.name, g.name)
+	p.s.fig.count("operator: virsh start")
+	g.colo.wish = wish{}
+	return h.kvm.Start(context.Background(), g.uuid) == nil
+}
+
+// due reports whether a guest must be started with this host (agent.boot).
+func (h *host) due(g ft.Guest) bool {
+	return h.starts && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.COLO != nil && g.Pair.COLO.Autostart && !g.State.Active()
+}
+
+// startWithHost starts a primary whose host has booted (agent.guard.start).
+func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
+	mark := colo.Restarted(*g.Pair)
+	m := *mark.COLO
+	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
+		return
+	}
+	q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, colo.DutyAlone)
+	q.Down = true
+	quick, cancel := within(ctx, leader.GuardTimeout)
+	r, err := a.ask(quick, q)
+	cancel()
+	if err != nil && m.Generation > 0 || err == nil && r.May != ft.COLOServe {
+		return
+	}
+	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	err = a.kvm.SetPair(ctx, g.UUID, &mark)
+	if err == nil {
+		err = a.kvm.Start(ctx, g.UUID)
+	}
+	if x := a.half(g.UUID); err == nil && x != nil {
+		if x.procs.booted = x.qemu(); x.life != x.d.g.colo.life {
+			x.life = a.s.lives(x) // as in serve
+		}
+	}
+	a.s.trace.add("%s: %s is started with its host: %v", a.name, g.Name, err)
+	a.s.fig.count("(primaries started with their host)")
+	a.kick()
+}
+
+// waits reports whether a secondary on another host can take over (agent.secondaryWaits).
+func (a *agent) waits(ctx context.Context, at ft.HostID, uuid string) bool {
+	g, err := request(ctx, a.s.host(at), "waits", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
+	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.COLO != nil && !g.Pair.COLO.Fenced &&
+		g.COLO != nil && g.COLO.Mode == "secondary"
+}
+
+// leaveBehind records that a primary continues without its secondary (agent.guard.leaveBehind).
+func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
+	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.COLO.Peer.Host != "" {
+		r, err := a.ask(ctx, a.primary(g.UUID).Ask(a.name, g.UUID, *g.Pair, colo.DutyAlone))
+		if !leader.Settled(err, new(bool)) {
+			a.primary(g.UUID).Parts()
+		}
+		if err == nil && r.May != ft.COLOServe {
+			err = errors.New("the leader says: " + r.May.String())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	mark, m := *g.Pair, *g.Pair.COLO
+	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	return a.kvm.SetPair(ctx, g.UUID, &mark)
+}

@@ -1,0 +1,349 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/livemigrate"
+)
+
+// Mutants selects real functions to replace with broken ones, to test that the checks notice. The zero value breaks
+// nothing.
+type Mutants struct {
+	Fence       bool // every term is accepted
+	Room        bool // the leader does not count the room of open moves
+	Settle      bool // a new leader treats open intents as failed instead of finding out
+	Intent      bool // orders are sent before their intent is committed
+	Recheck     bool // the source host checks nothing
+	Destination bool // the destination accepts every request
+	Once        bool // an order that arrives twice is carried out twice
+
+	Generation  bool // any secondary that was in COLO is promoted
+	SelfFence   bool // a primary without a leader is not halted
+	Wait        bool // a failover begins as soon as the primary's host counts as dead
+	Promotion   bool // a promotion is requested before its failover is committed
+	Heard       bool // a primary halts too early
+	Unconfirmed bool // a primary leaves its secondary without the leader's permission
+	Permission  bool // a host may promote a secondary however long ago the leader allowed it
+	Watchdog    bool // a leader does not wait for a host's watchdog
+	Blind       bool // a leader starts mirrored guests itself although nothing has stopped them on their lost host
+	Late        bool // a watchdog resets its host later than the host says
+	Crashes     bool // an agent that has crashed counts the silence anew
+	Brief       bool // writes to a copy do not wait until the watchdog has reset the host
+	Unheld      bool // the guest is told at once that a write is complete, although its copy is silent
+	Fenced      bool // a host counts as off although its fence device has failed
+	Shared      bool // a guest is started although its disks on shared storage may be in use
+	Heir        bool // a guest continues on its old host although its new one is lost, with what it wrote there
+	Links       bool // an agent that starts trusts each copy that is connected
+	Drill       bool // a new leader ends a drill as if nobody had asked for the promotion
+	Stay        bool // a switchover that is asked again and fails resumes the guest on its old host
+	Undone      bool // a new leader that misses its first commit forgets that a promotion may have been requested
+
+	Seat     bool // a voter whose copy of the ledger is damaged goes on voting
+	Majority bool // a leader that changes the voters counts all as alive
+	Newer    bool // entries are written that an older voter does not know
+	Ahead    bool // a leader gives others its ledger although one of them has more
+
+	Mirrored bool // all pairs are mirrored, to test the above on them
+	Nothing  bool // nothing is broken: seeds with as many faults as the mutants for COLO have
+}
+
+// colo reports whether the mutant concerns COLO or mirrored pairs. Then the seeds concentrate on these.
+func (b Mutants) colo() bool {
+	return b.Generation || b.SelfFence || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.Heir || b.watchdogs()
+}
+
+// watchdogs reports whether the mutant concerns watchdogs.
+func (b Mutants) watchdogs() bool {
+	return b.Nothing || b.Watchdog || b.Late || b.Crashes || b.Links || b.Brief
+}
+
+// voters reports whether the mutant concerns changes of the voters, or voters of different versions.
+func (b Mutants) voters() bool { return b.Seat || b.Majority || b.Newer || b.Ahead }
+
+type judges struct {
+	guest          func(ft.HostID, ft.Order, ft.Guest, bool) error
+	destination    func(ft.HostID, ft.Order, livemigrate.Directory) error
+	primary        func(ft.Order, ft.Guest) error
+	unknownPrimary func(error) error
+	arrival        func(ft.HostID, ft.ReservationRequest, livemigrate.Directory, bool) error
+}
+
+func (b Mutants) judge() judges {
+	j := judges{
+		guest: livemigrate.JudgeGuest, destination: livemigrate.JudgeDestinationAtSource, primary: livemigrate.JudgePrimary,
+		unknownPrimary: func(err error) error { return err }, arrival: livemigrate.JudgeAtDestination,
+	}
+	if b.Recheck {
+		j.guest = func(_ ft.HostID, _ ft.Order, _ ft.Guest, found bool) error {
+			if !found {
+				return errors.New("not here") // there is nothing that could be sent
+			}
+			return nil
+		}
+		j.destination = func(ft.HostID, ft.Order, livemigrate.Directory) error { return nil }
+		j.primary = func(ft.Order, ft.Guest) error { return nil }
+		j.unknownPrimary = func(error) error { return nil }
+	}
+	if b.Destination {
+		j.arrival = func(ft.HostID, ft.ReservationRequest, livemigrate.Directory, bool) error { return nil }
+	}
+	return j
+}
+
+type noFence struct{}
+
+func (noFence) Admit(ft.Term) error { return nil }
+func (noFence) Highest() ft.Term    { return 0 }
+
+func (b Mutants) fence(h *host) fence {
+	if b.Fence {
+		return noFence{}
+	}
+	return livemigrate.NewTermGate(h.highest, func(t ft.Term) error { h.highest = t; return nil })
+}
+
+func (b Mutants) enter(a *agent, o ft.Order) (ft.OrderStatus, bool, error) {
+	if b.Once {
+		a.orders.Forget(o.ID)
+		a.orders.Unclaim(o.GuestUUID())
+	}
+	return a.orders.Enter(a.name, o)
+}
+
+func (b Mutants) grant(a *agent, r ft.ReservationRequest) error {
+	if b.Destination {
+		return nil
+	}
+	return a.reservations.Grant(a.clock(), r, a.capacity.Sub(a.used()).Clamp(a.capacity), a.guests())
+}
+
+func (b Mutants) step(l *lead, in leader.Inputs, st leader.State, v ft.View) (leader.State, []leader.Action) {
+	if b.colo() {
+		return b.stepCOLO(in.Now, st, v)
+	}
+	if run := st.Ledger.Run; run == nil || run.Outcome != ft.RunRunning {
+		return leader.Step(in.Now, st, v)
+	}
+	switch {
+	case b.Room:
+		return stepWithoutRoom(l, st, v)
+	case b.Settle:
+		if acts := dropOpen(st.Ledger.Run, v.Leadership.Term); len(acts) > 0 {
+			return st, acts
+		}
+	case b.Intent:
+		next, acts := leader.Step(in.Now, st, v)
+		return next, orderFirst(st.Ledger.Run, v, acts)
+	}
+	return leader.Step(in.Now, st, v)
+}
+
+// stepWithoutRoom calls Step with hosts that appear as free as if no move were open.
+func stepWithoutRoom(l *lead, st leader.State, v ft.View) (leader.State, []leader.Action) {
+	v.Snapshot.Hosts = slices.Clone(v.Snapshot.Hosts)
+	for i, m := range st.Ledger.Run.Plan.Moves {
+		if st.Ledger.Run.Moves[i].Phase != ft.MoveIntent {
+			continue
+		}
+		for k := range v.Snapshot.Hosts {
+			if h := &v.Snapshot.Hosts[k]; h.Name == m.To {
+				for _, p := range st.Ledger.Run.Pairs {
+					if p.Name == m.Pair {
+						h.Free = h.Free.Add(p.Demand)
+					}
+				}
+			}
+		}
+	}
+	next, acts := leader.Step(l.a.clock(), st, v)
+	for i, a := range acts {
+		if a.Propose != nil && a.Propose.Kind == ft.EntryIntent {
+			return next, acts[:i+1] // moves started in this call are not counted either
+		}
+	}
+	return next, acts
+}
+
+func dropOpen(run *ft.Run, term ft.Term) (acts []leader.Action) {
+	for _, m := range run.Moves {
+		if m.Phase == ft.MoveIntent && m.Term < term {
+			acts = append(acts, leader.Action{Propose: &ft.Entry{Kind: ft.EntryResult, Term: term, Of: run.Name(), Move: m.Move, Phase: ft.MoveFailed, Code: "dropped"}})
+		}
+	}
+	return acts
+}
+
+func orderFirst(run *ft.Run, v ft.View, acts []leader.Action) (out []leader.Action) {
+	for _, a := range acts {
+		if e := a.Propose; e != nil && e.Kind == ft.EntryIntent {
+			for _, m := range run.Plan.Moves {
+				for _, p := range v.Snapshot.Pairs {
+					if m.ID == e.Move && p.Name == m.Pair {
+						out = append(out, leader.Action{Order: &ft.Order{
+							ID: ft.OrderID(run, m.ID, e.Attempt), Term: e.Term, Leader: v.Leadership.Leader, Move: m, Pair: p,
+							Level: p.Level(v.Snapshot.Policy), Relay: m.Kind == ft.KindRelay,
+						}})
+					}
+				}
+			}
+		}
+		out = append(out, a)
+	}
+	return out
+}
+
+// stepCOLO breaks Step's decisions about failovers.
+func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
+	switch {
+	case b.Wait:
+		st.Settings = b.settings(st.Settings)
+	case b.Generation:
+		v = ungenerated(v, st.Ledger)
+	case b.Shared:
+		v = unshared(v)
+	case b.Watchdog:
+		st.Settings.Failover.ResetAfter, v.Hosts = 0, slices.Clone(v.Hosts)
+		for i := range v.Hosts {
+			v.Hosts[i].ResetAfter = min(1, v.Hosts[i].ResetAfter) // armed, and waited for by nobody
+		}
+	case b.Blind:
+		v.Hosts = slices.Clone(v.Hosts)
+		for i := range v.Hosts {
+			v.Hosts[i].ResetAfter = max(1, v.Hosts[i].ResetAfter)
+		}
+	}
+	if b.Heir {
+		st.Ledger.COLO = slices.Clone(st.Ledger.COLO)
+		for i, w := range st.Ledger.COLO {
+			if f := w.Failover; f != nil {
+				st.Ledger.COLO[i].Failover = new(*f)
+				st.Ledger.COLO[i].Failover.Copied = false
+			}
+		}
+	}
+	next, acts := leader.Step(now, st, v)
+	for _, a := range acts {
+		if b.Drill && a.Propose != nil && a.Propose.Kind == ft.EntryFailoverResult && a.Propose.Failover.Phase == ft.FailoverFailed {
+			a.Propose.Failover.Void = a.Propose.Failover.Planned
+		}
+	}
+	if b.Promotion {
+		acts = promotionFirst(v, acts)
+	}
+	return next, acts
+}
+
+// undone returns the leader's state after a batch was interrupted. A broken one keeps the term from before the batch.
+func (b Mutants) undone(was, next leader.State) leader.State {
+	is := was.Undone(next)
+	if b.Undone {
+		is.Term = was.Term
+	}
+	return is
+}
+
+// switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it
+// as soon as the other host has answered, whatever that says.
+func (b Mutants) switches(a *agent) func(context.Context, ft.COLORequest) error {
+	if !b.Stay {
+		return a.engine.Switch
+	}
+	return func(ctx context.Context, r ft.COLORequest) error {
+		err := a.engine.Switch(ctx, r)
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+		if _, no := a.receive(ctx, r.To, ft.COLOArrival{COLORequest: ft.COLORequest{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
+			return err
+		}
+		if x := a.half(r.UUID); x != nil && x.qemu() != nil && x.qemu().Run == "postmigrate" {
+			return errors.Join(err, x.qemu().QMP(ctx, "cont", nil, nil))
+		}
+		return err
+	}
+}
+
+// settings returns the leader's settings.
+func (b Mutants) settings(s leader.Settings) leader.Settings {
+	if b.Wait {
+		s.Failover.FenceAfter, s.Failover.PromoteAfter, s.Failover.ResetAfter = 1, 1, 0
+	}
+	return s
+}
+
+// ungenerated makes all secondaries look as if none were fenced or of an earlier generation.
+func ungenerated(v ft.View, l ft.Ledger) ft.View {
+	v.Hosts = slices.Clone(v.Hosts)
+	for i := range v.Hosts {
+		guests := slices.Clone(v.Hosts[i].Guests)
+		for k, g := range guests {
+			if g.Pair == nil || g.Pair.COLO == nil || g.Pair.Role != ft.RoleSecondary {
+				continue
+			}
+			m, c := *g.Pair, *g.Pair.COLO
+			c.Fenced, c.Generation = false, max(c.Generation, l.ServeRecord(m.Name).Generation+1)
+			m.COLO, guests[k].Pair = &c, &m
+		}
+		v.Hosts[i].Guests = guests
+	}
+	return v
+}
+
+// unshared makes all guests look as if they had no disks on shared storage.
+func unshared(v ft.View) ft.View {
+	v.Hosts = slices.Clone(v.Hosts)
+	for i := range v.Hosts {
+		guests := slices.Clone(v.Hosts[i].Guests)
+		for k, g := range guests {
+			if g.Pair != nil && g.Pair.COLO != nil {
+				m, c := *g.Pair, *g.Pair.COLO
+				c.Shared, m.COLO, guests[k].Pair = nil, &c, &m
+			}
+		}
+		v.Hosts[i].Guests = guests
+	}
+	return v
+}
+
+// promotionFirst sends the promotion together with the failover's entry, before that is committed.
+func promotionFirst(v ft.View, acts []leader.Action) (out []leader.Action) {
+	for _, a := range acts {
+		if e := a.Propose; e != nil && e.Kind == ft.EntryFailover {
+			f := e.Failover
+			out = append(out, leader.Action{Promote: &leader.HalfRequest{At: f.To, Request: ft.COLORequest{
+				Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation,
+			}}})
+		}
+		out = append(out, a)
+	}
+	return out
+}
+
+// permission returns until when a secondary may be promoted.
+func (b Mutants) permission(until time.Time) time.Time {
+	if b.Permission {
+		return until.Add(time.Hour)
+	}
+	return until
+}
+
+// watchdogTimeout returns when a watchdog that nobody pets resets its host.
+func (b Mutants) watchdogTimeout() time.Duration {
+	if b.Late {
+		return 4 * colo.WatchdogTimeout
+	}
+	return colo.WatchdogTimeout
+}
+
+func (b Mutants) links(h *host) colo.Links {
+	if b.Links {
+		return nil
+	}
+	return h.links
+}

@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+var rounds = flag.Int("rounds", 20, "with how many seeds TestOperations runs each scenario")
+
+// readScene reads a scenario below testdata.
+func readScene(t *testing.T, file string) scene {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	sc, err := parseScene(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sc
+}
+
+// TestOperations runs one operation in a quiet cluster, again and again. The seed chooses two faults, and the steps at which they
+// happen.
+func TestOperations(t *testing.T) {
+	files, err := filepath.Glob("testdata/operations/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no scenarios: %v", err)
+	}
+	var all Figures
+	for _, f := range files {
+		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) {
+			sc, bad := readScene(t, f), 0
+			for seed := *from; seed < *from+uint64(*rounds); seed++ {
+				r := runScene(sc, Options{Seed: seed})
+				all.Add(r.Figures)
+				if r.Violation == nil {
+					continue
+				}
+				t.Errorf("%v", r.Violation)
+				if bad++; bad == 1 {
+					r = runScene(sc, Options{Seed: seed, Trace: true})
+					t.Logf("replay: go test ./internal/sim/cluster -run '%s$' -rounds 1 -from %d\n%s", t.Name(), seed, strings.Join(r.Trace, "\n"))
+				}
+			}
+		})
+	}
+	if *rounds >= 20 && all.Seeds == len(files)**rounds {
+		reaches(t, all, countSwitched, countStayed, countSuspended, countGivenUp, countUnheard)
+		for _, verb := range virshVerbs {
+			reaches(t, all, countVirsh+verb)
+		}
+		for _, op := range []operation{opSwitch, opSuspend, opDrill, opPromote, opGiveUp} {
+			reaches(t, all, twoFaultsIn+op.name)
+		}
+	}
+	if *table {
+		all.Table(os.Stdout)
+	}
+}

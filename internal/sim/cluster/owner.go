@@ -1,0 +1,213 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// The owner of a mirrored guest uses virsh on any host that has a domain of it, and tells ftagent nothing. Guests with disks on shared
+// storage are left alone, because QEMU's locks are not simulated.
+
+const (
+	checkOwner Check = "13 what its owner has stopped stays stopped"
+	checkRival Check = "13 no guest is started while a living host runs it"
+
+	// knownAfter is how long a leader must have heard a host before it must know what has happened there.
+	knownAfter = 8 * time.Second
+)
+
+// wish is the state in which the owner has left his guest.
+type wish struct {
+	stop  ft.Stop // ft.StopNone: it is to run
+	at    *host
+	since time.Duration
+	known bool // a leader has had the time to record it
+}
+
+var virshVerbs = []string{"start", "shutdown", "suspend", "resume", "destroy", "define", "revert"}
+
+// own makes owners type a command now and then, until faults end.
+func (s *Sim) own() {
+	if s.calm {
+		return
+	}
+	s.after(s.between(time.Second, 20*time.Second), "owner", s.own)
+	if g, _ := pick(s, slices.DeleteFunc(slices.Clone(s.guests), func(g *guest) bool { return g.colo == nil })); g != nil {
+		s.virshAny(g)
+	}
+}
+
+// virshAny types a random one of the commands that libvirt would accept for a guest, on any of its hosts.
+func (s *Sim) virshAny(g *guest) {
+	for range 2 * len(virshVerbs) {
+		x, _ := pick(s, s.halves(g))
+		if verb, _ := pick(s, virshVerbs); x == nil || s.virsh(x, verb) {
+			return
+		}
+	}
+}
+
+// virsh carries out a command, and reports whether libvirt has accepted it. define stands for a definition without ftagent's
+// metadata, and revert for a snapshot with such a definition.
+func (s *Sim) virsh(x *half, verb string) bool {
+	h, g, q := x.at, x.d.g, x.qemu()
+	if !h.up || h.frozen || !x.mirrored() || x.deaf() || g.colo.shared || x.dom.Config == nil {
+		return false
+	}
+	is, ctx, stop := x.isGuest(), context.Background(), ft.StopNone
+	switch {
+	case verb == "start" && q == nil:
+		x.startByHand()
+	case verb == "resume" && q != nil && q.Run == "paused":
+		x.procs.byHand = q
+		q.Resume()
+	case verb == "suspend" && q != nil && q.Run == "running":
+		q.Pause()
+		stop = ft.StopPaused
+	case verb == "shutdown" && q != nil && q.Run == "running":
+		stop, _ = ft.StopShutOff, h.kvm.Quit(ctx, g.uuid) // it runs
+	case verb == "destroy" && q != nil:
+		stop, _ = ft.StopDestroyed, h.kvm.Destroy(ctx, g.uuid) // no call fails here
+	case verb == "define":
+		x.defineByHand()
+		is, stop = false, x.stopped
+	case verb == "revert" && is:
+		x.defineByHand()
+		_ = h.kvm.Destroy(ctx, g.uuid) // no call fails here
+		s.lockSteps()
+		x.startByHand()
+	default:
+		return false
+	}
+	s.trace.add("%s: owner types virsh %s %s", h.name, verb, g.name)
+	s.fig.count(countVirsh + verb)
+	s.others(g, h)
+	if x.stopped = stop; is {
+		g.colo.wish = wish{stop: stop, at: h, since: s.now}
+	}
+	return true
+}
+
+// isGuest reports whether this half is the guest itself, and neither a copy nor what a failover has left behind.
+func (x *half) isGuest() bool { return x.life == x.d.g.colo.life && x.mark().Role == ft.RolePrimary }
+
+func (x *half) startByHand() {
+	is := x.isGuest()
+	if x.at.kvm.Start(context.Background(), x.d.g.uuid) != nil || x.dom.Config.Waits {
+		return
+	}
+	x.procs.byHand, x.procs.started, x.startedAt = x.qemu(), x.qemu(), x.s.now
+	if !is {
+		x.life = -1
+	}
+}
+
+// defineByHand gives a domain the definition that the guest had before it was protected.
+func (x *half) defineByHand() {
+	_ = x.at.kvm.Define(context.Background(), x.d.g.colo.plain) // no call fails here
+}
+
+// noteWishes records which wishes a leader must know by now, because it has heard their host.
+func (h *host) noteWishes() {
+	for _, d := range h.domains {
+		if c := d.g.colo; c != nil && c.wish.at == h && h.heardSince(c.wish.since, knownAfter) {
+			c.wish.known = true
+		}
+	}
+}
+
+// heardSince reports whether a leader has heard the host without interruption for a while, up to now, and after a point in time.
+func (h *host) heardSince(at, d time.Duration) bool {
+	return h.up && h.agent != nil && h.s.now-h.ableAt < 2*time.Second && h.s.now-max(at, h.unheard) > d
+}
+
+// checkWish is called when a mirrored guest begins to run, and its owner has not asked for that.
+func (s *Sim) checkWish(x *half) {
+	c, q := x.d.g.colo, x.qemu()
+	w, f := c.wish, s.truth.ledger.ServeRecord(c.pair).Failover
+	switch {
+	case w.stop == ft.StopNone:
+		return
+	case x.procs.booted == q: // libvirt's autostart would do the same
+	case x.at == w.at && w.stop == ft.StopPaused && x.procs.last == q:
+		// QEMU takes its disks back after a switchover only if it runs for a moment.
+		s.after(time.Second, "is it paused again", func() {
+			if c.wish.since == w.since && x.qemu() == q && q.Run == "running" {
+				s.fail(checkOwner, "%s runs on %s, where its owner had paused it", x.d.g.name, x.at.name)
+			}
+		})
+		return
+	case f != nil && f.To == x.at.name && f.By != "" && !f.Switch:
+		s.fig.count("(an operator started a guest that its owner had stopped)")
+	case !w.known || f != nil && f.At.Before(epoch.Add(w.since+knownAfter)):
+		s.fig.count("(excused: no leader knew that the owner had stopped the guest)")
+	default:
+		s.fail(checkOwner, "%s is started on %s: it was %s on %s %v ago", x.d.g.name, x.at.name, w.stop, w.at.name, s.now-w.since)
+	}
+	c.wish = wish{}
+}
+
+// checkRivals is called when ftagent has started a guest. A host that the leader has heard since before it gave its permission must not
+// run that guest, whoever has started it there, and with or without metadata.
+func (s *Sim) checkRivals(x *half) {
+	for _, o := range s.halves(x.d.g) {
+		if o != x && o.data.runs && o.at.heardSince(o.d.since, knownAfter+s.shape.settings.Failover.FenceAfter) {
+			s.fail(checkRival, "%s is started on %s: it has been running on %s for %v", x.d.g.name, x.at.name, o.at.name, s.now-o.d.since)
+		}
+	}
+}
+
+// ownersDoing reports whether this half runs only because its owner has started or resumed it, and no leader has agreed since, or
+// whether he has taken away the metadata by which its agent would halt it.
+func (x *half) ownersDoing() bool {
+	return x.procs.byHand != nil && x.procs.byHand == x.qemu() || x.dom.Mark() == nil
+}
+
+// mend does what ftctl status asks a person to do about a mirrored guest once faults have ended, and reports whether there is something
+// to wait for. A guest that runs twice is left alone until the alarm says so.
+func (p *operator) mend(l *lead, g *guest) (wait bool) {
+	s, ctx := p.s, context.Background()
+	all := slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.mirrored() || !running(x.at) })
+	w, runs := s.truth.ledger.ServeRecord(g.colo.pair), 0
+	for _, x := range all {
+		if x.serves() {
+			runs++
+		}
+	}
+	for _, x := range all {
+		q, m := x.qemu(), x.dom.Mark()
+		switch other := w.Host != "" && w.Host != x.at.name || x.life < 0 && w.Host == ""; {
+		case w.Failing():
+		case runs > 1 && other && x.serves():
+			if wait = true; l.alarmsTwice() {
+				s.fig.count(countTwice)
+				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
+			}
+		case other && (m == nil || m.Role == ft.RolePrimary && m.COLO.Generation == 0):
+			s.trace.add("%s: operator removes %s", x.at.name, g.name)
+			s.fig.count("operator: virsh undefine")
+			for _, k := range x.dom.Definition().Disks {
+				delete(x.at.kvm.Images, k.Image)
+			}
+			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
+			wait = true
+		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, x.mark().COLO.Generation):
+			if !q.ByOwner {
+				s.fig.count("(guests that a switchover has left paused)")
+			}
+			s.trace.add("%s: operator resumes %s", x.at.name, g.name)
+			x.procs.byHand, g.colo.wish, wait = q, wish{}, true
+			q.Resume()
+		}
+	}
+	return wait
+}
+
+// alarmsTwice reports whether ftctl status shows that a guest runs twice.
+func (l *lead) alarmsTwice() bool {
+	v, _ := l.view()
+	return slices.ContainsFunc(slices.Concat(v.Alarms, l.newest.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmTwice })
+}

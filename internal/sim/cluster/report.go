@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// kick requests a report soon.
+func (a *agent) kick() { a.reportAt(max(a.s.now, a.reported+leader.ReportGap)) }
+
+func (a *agent) reportAt(at time.Duration) {
+	if a.planned != 0 && a.planned <= at && a.planned >= a.s.now {
+		return
+	}
+	a.planned = at
+	a.after(at-a.s.now, "report", func() {
+		if a.planned == at {
+			a.planned = 0
+			a.report()
+		}
+	})
+}
+
+// report observes, publishes and reports, as agent.reporter does. It reads the orders first, and the guests a moment
+// later.
+func (a *agent) report() {
+	s := a.s
+	a.reported = s.now
+	sent := s.now
+	a.told = a.leadership()
+	fence, orders := a.fence.Highest(), a.orders.Orders()
+	took := s.between(time.Millisecond, 30*time.Millisecond)
+	if s.chance(0.02) {
+		took = s.between(100*time.Millisecond, time.Second)
+	}
+	a.after(took, "observed", func() {
+		r := a.observe()
+		r.Orders, r.HighestTerm = orders, fence
+		a.published(r.Availability)
+		next := s.shape.interval
+		l := a.told
+		if l.Leader == "" {
+			a.reportAt(s.now + min(next, leader.ReportAgain))
+			return
+		}
+		a.reportAt(s.now + next)
+		call(a, s.host(l.Leader), "report", leader.ReportTimeout, func(b *agent) (struct{}, error) {
+			if b.lead == nil || !b.lead.leading() {
+				return struct{}{}, errNotLeader
+			}
+			return struct{}{}, b.lead.take(r)
+		}, func(_ struct{}, err error) {
+			if err != nil {
+				a.reportAt(s.now + min(next, leader.ReportAgain))
+				return
+			}
+			a.contact, a.accepted = max(a.contact, sent), max(a.accepted, sent)
+		})
+	})
+}
+
+func (a *agent) observe() ft.Report {
+	h := a.host
+	a.seq++
+	r := ft.Report{
+		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.resetAfter()},
+		Labels:       h.labelsNow(), HighestTerm: a.fence.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.resetAfter(),
+	}
+	if h.frozen {
+		r.Availability.Hypervisor = "libvirt does not answer within 5s"
+		if a.last != nil {
+			r.Guests, r.GuestsKnown = a.last.Guests, true
+			r.Availability.Capacity, r.Availability.Free = a.last.Availability.Capacity, a.last.Availability.Free
+		}
+		return r
+	}
+	r.Guests, r.GuestsKnown = a.withCOLO(h.guests()), true
+	r.Availability.Capacity = h.capacity
+	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
+	a.last = &r
+	return r
+}
+
+// publishing is an availability that is being spread by gossip.
+type publishing struct {
+	at time.Duration
+	a  ft.Availability
+}
+
+func (h *host) published(a ft.Availability) {
+	h.avail = append(h.avail, publishing{h.s.now, a})
+	if len(h.avail) > 6 {
+		h.avail = h.avail[1:]
+	}
+}
+
+// availabilitySeenBy returns the availability that gossip has brought to another host by now.
+func (h *host) availabilitySeenBy(a *host) (ft.Availability, bool) {
+	w := &h.s.net
+	until := h.s.now
+	if i := a.index*w.n + h.index; !w.conn[i] && a != h {
+		until = w.since[i]
+	}
+	until -= w.jitter(a.index, h.index, 800*time.Millisecond)
+	for k := len(h.avail) - 1; k >= 0; k-- {
+		if h.avail[k].at <= until {
+			return h.avail[k].a, true
+		}
+	}
+	return ft.Availability{}, false
+}

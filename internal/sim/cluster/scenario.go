@@ -1,0 +1,299 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// scene is a run that a person has written (testdata/scenarios): a cluster without random faults, and what happens to
+// it at which time. All checks apply to it, too.
+//
+//	hosts 6 racks=3 voters=3          h000, h001, … in racks r00, r01, …, in turn
+//	failover auto fence=8s promote=14s
+//	watchdogs                         all hosts have one
+//	colo web h000 h001                a COLO pair: primary and secondary
+//	mirror web h000 h001              a mirrored guest, and its copy
+//	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
+//	at 30s crash h001                 or: boot, hang, wake, stop and restart (its agent), freeze and thaw (its libvirt)
+//	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
+//	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
+//	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
+//	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
+//	at 45s unheard                    a leader misses the commit of its next entry about a failover
+//	at 45s full h001                  no guest starts from its copy there
+//	on promotion crash leader         when the first secondary is about to serve
+//	at 50s voters h000 h002 h004      who is to vote
+//	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
+//	at 60s expect voters h000 h002 h004
+//	at 90s settle                     as at the end of a seed: faults end, and the operator brings the cluster to rest
+//
+// "leader" stands for the host that leads.
+type scene struct {
+	shape shape
+	pairs [][]string // mechanism, name, primary, secondary
+	acts  []sceneAct
+	// onPromotion happens when the first secondary is about to serve.
+	onPromotion []sceneAct
+}
+
+type sceneAct struct {
+	at   time.Duration
+	line int
+	say  []string
+}
+
+// parseScene reads a scenario.
+func parseScene(text string) (scene, error) {
+	sc := scene{shape: shape{
+		hosts: 6, racks: 3, voters: 3, interval: 5 * time.Second, lookGap: 20 * time.Millisecond, lease: 500 * time.Millisecond,
+		copyPerGiB: time.Second, colo: true,
+	}}
+	for n, line := range strings.Split(text, "\n") {
+		line, _, _ = strings.Cut(line, "#")
+		f := strings.Fields(line)
+		if len(f) == 0 {
+			continue
+		}
+		if err := sc.take(n+1, f); err != nil {
+			return sc, fmt.Errorf("line %d: %q: %w", n+1, strings.Join(f, " "), err)
+		}
+	}
+	return sc, nil
+}
+
+func (sc *scene) take(n int, f []string) (err error) {
+	switch {
+	case f[0] == "hosts" && len(f) == 4:
+		_, err = fmt.Sscanf(strings.Join(f, " "), "hosts %d racks=%d voters=%d", &sc.shape.hosts, &sc.shape.racks, &sc.shape.voters)
+	case f[0] == "failover" && len(f) == 4:
+		modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "confirm": leader.FailoverConfirm, "auto": leader.FailoverAuto}
+		mode, ok := modes[f[1]]
+		if !ok {
+			return fmt.Errorf("want off, confirm or auto")
+		}
+		set := &sc.shape.settings.Failover
+		set.Mode = mode
+		if set.FenceAfter, err = time.ParseDuration(strings.TrimPrefix(f[2], "fence=")); err == nil {
+			set.PromoteAfter, err = time.ParseDuration(strings.TrimPrefix(f[3], "promote="))
+		}
+	case f[0] == "watchdogs" && len(f) == 1:
+		sc.shape.watchdogs = true
+		sc.shape.settings.Failover.ResetAfter = colo.ResetsAfter(sc.shape.settings.Failover.FenceAfter, colo.WatchdogTimeout)
+	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
+		sc.pairs = append(sc.pairs, f)
+	case f[0] == "at" && len(f) > 2:
+		a := sceneAct{line: n, say: f[2:]}
+		if a.at, err = time.ParseDuration(f[1]); err == nil {
+			sc.acts = append(sc.acts, a)
+		}
+	case f[0] == "on" && len(f) > 2 && f[1] == "promotion":
+		sc.onPromotion = append(sc.onPromotion, sceneAct{line: n, say: f[2:]})
+	default:
+		return fmt.Errorf("not understood")
+	}
+	return err
+}
+
+// runScene runs a scenario to its last line. The seed decides how long everything takes.
+func runScene(sc scene, o Options) Result {
+	s := &Sim{o: o, rng: pcg(max(1, o.Seed))}
+	s.trace.on, s.trace.sim = o.Trace, s
+	s.truth.init(s)
+	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
+	s.scene = &sc
+	s.build()
+	s.op.s = s
+	end := time.Duration(0)
+	for _, a := range sc.acts {
+		end = max(end, a.at)
+		s.schedule(a)
+	}
+	if slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "settle" }) {
+		s.shape.storm, end = end, end+settleWithin
+	}
+	s.run(end)
+	return s.result()
+}
+
+// schedule makes a line of the scenario happen, at its time from now.
+func (s *Sim) schedule(a sceneAct) {
+	say := strings.Join(a.say, " ")
+	s.after(a.at, say, func() {
+		s.trace.add("line %d: %s", a.line, say)
+		if why := s.act(a.say); why != "" {
+			s.fail(checkScene, "line %d: %s: %s", a.line, say, why)
+		}
+	})
+}
+
+// promotes is called when a secondary is about to serve.
+func (sc *scene) promotes(s *Sim) {
+	if sc == nil {
+		return
+	}
+	for _, a := range sc.onPromotion {
+		s.schedule(a)
+	}
+	sc.onPromotion = nil
+}
+
+const checkScene Check = "the scenario goes as it says"
+
+// fillScene places the pairs of a scenario.
+func (s *Sim) fillScene() {
+	for _, p := range s.scene.pairs {
+		s.fillCOLO(p[1], 1<<40, func(h *host) bool { return string(h.name) == p[2] }, func(_, h *host) bool { return string(h.name) == p[3] })
+	}
+}
+
+// mechanism returns that of a pair of the scenario.
+func (sc *scene) mechanism(pair string) ft.Mechanism {
+	if slices.ContainsFunc(sc.pairs, func(p []string) bool { return p[0] == "mirror" && p[1] == pair }) {
+		return ft.MechanismMirror
+	}
+	return ft.MechanismCOLO
+}
+
+// act carries out one line. It returns why that failed, or an empty string.
+func (s *Sim) act(f []string) string {
+	var at []*host
+	leader := s.op.leader()
+	for _, name := range f[1:] {
+		for _, h := range s.hosts {
+			if string(h.name) == name || name == "leader" && leader != nil && h == leader.a.host {
+				at = append(at, h)
+			}
+		}
+	}
+	var g *guest
+	for _, o := range s.guests {
+		if len(f) > 1 && o.name == f[1] {
+			g = o
+		}
+	}
+	switch {
+	case f[0] == "heal":
+		clear(s.net.cut)
+		s.net.changed()
+	case f[0] == "settle":
+		s.calmDown()
+	case f[0] == "unheard":
+		missCommit(s)
+	case f[0] == "virsh" && g != nil && len(f) == 2:
+		s.virshAny(g)
+	case f[0] == "virsh" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		if !s.virsh(at[0].half(g.uuid), f[2]) {
+			return "it is refused"
+		}
+	case f[0] == "ambush" && g != nil:
+		return s.ambushScene(g, f[2:])
+	case slices.Contains([]string{"failover", "drill", "switch", "backup"}, f[0]) && g != nil:
+		if leader == nil || !s.op.types(leader, g, f) {
+			return "it is refused"
+		}
+	case f[0] == "voters" && len(at) > 0 && leader != nil:
+		e := ft.Entry{Kind: ft.EntryVoters}
+		for _, h := range at {
+			e.Voters = append(e.Voters, h.name)
+		}
+		leader.write(e, func(error) {})
+	case f[0] == "expect" && f[1] == "voters" && leader != nil:
+		now, _ := seats(leader.a.voter.log)
+		is := ""
+		for _, h := range s.hosts {
+			if slices.ContainsFunc(now, func(o ft.Seat) bool { return o.Host == h.name && o.Votes }) {
+				is += " " + string(h.name)
+			}
+		}
+		if want := " " + strings.Join(f[2:], " "); is != want {
+			return "they are" + is + ": " + s.votersOpen(leader)
+		}
+	case f[0] == "expect" && g != nil && len(f) > 2:
+		return s.expect(g, f[2:])
+	case f[0] == "kill" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		s.others(g, at[0])
+		at[0].half(g.uuid).kill()
+	case f[0] == "late" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		s.delayFor(at[0].half(g.uuid), 9*time.Second)
+	case len(at) == 0:
+		return "not understood"
+	case f[0] == "cut":
+		for _, o := range s.hosts {
+			if o != at[0] && (len(at) == 1 || o == at[1]) {
+				s.net.block(at[0], o, 1)
+				s.net.block(o, at[0], 1)
+			}
+		}
+		s.net.changed()
+	default:
+		do, ok := map[string]func(*host){
+			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
+			"stop":   func(h *host) { h.stopAgent(false) },
+			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
+		}[f[0]]
+		if !ok {
+			return "not understood"
+		}
+		do(at[0])
+	}
+	return ""
+}
+
+// types carries out a command of ftctl, and reports whether it was accepted.
+func (p *operator) types(l *lead, g *guest, f []string) bool {
+	switch f[0] {
+	case "drill":
+		return p.drill(l, g)
+	case "switch":
+		return p.switchOver(l, g)
+	case "backup":
+		return p.backUp(l, g, 20*time.Second)
+	}
+	return p.failOver(l, g.colo.pair, len(f) > 2 && f[2] == "force")
+}
+
+// ambushScene lays the named faults in wait for a guest's next operation.
+func (s *Sim) ambushScene(g *guest, names []string) string {
+	var faults []opFault
+	for _, name := range names {
+		all := opFaults()
+		i := slices.IndexFunc(all, func(f opFault) bool { return f.name == name })
+		if name == "any" {
+			i = s.rng.IntN(len(all))
+		}
+		if i < 0 {
+			return "no such fault: " + name
+		}
+		faults = append(faults, all[i])
+	}
+	if len(faults) == 0 {
+		return "it names no fault"
+	}
+	g.colo.named = faults
+	return ""
+}
+
+// expect returns how the state differs from what is expected, or an empty string.
+func (s *Sim) expect(g *guest, want []string) string {
+	where, protected := "nowhere", false
+	for _, x := range s.halves(g) {
+		if x.serves() {
+			where, protected = string(x.at.name), x.whole()
+		}
+	}
+	switch {
+	case want[0] == "serves" && len(want) == 2 && where != want[1]:
+		return fmt.Sprintf("it serves %s: %s", where, s.whereHalves(g))
+	case want[0] == "protected" && !protected, want[0] == "unprotected" && protected:
+		return fmt.Sprintf("it serves %s, protected: %v: %s", where, protected, s.whereHalves(g))
+	case want[0] != "serves" && want[0] != "protected" && want[0] != "unprotected":
+		return "not understood"
+	}
+	return ""
+}

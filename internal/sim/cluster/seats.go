@@ -1,0 +1,331 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// Changes of the voters. leader.Seats decides on each step. This file models what carries them out: agent.seats on the
+// leader, and the host that takes or gives up its seat (consensus.Sit and Leave).
+
+// These are the agent's.
+const (
+	seatTimeout = 10 * time.Second
+	givenFor    = 30 * time.Second
+)
+
+// votes reports whether a host has a seat.
+func (h *host) votes() bool { return h.voter != nil && h.voter.seat != "" }
+
+// begin gives the first voters their seats.
+func (s *Sim) beginLedger() {
+	var all []ft.Seat
+	for _, h := range s.first {
+		all = append(all, ft.Seat{ID: string(h.name), Host: h.name, Votes: true})
+	}
+	log := []logEntry{{seats: all, at: 1}}
+	older := 0.0
+	if s.shape.mixed && !s.o.Mutants.Ahead {
+		older = []float64{0, 0.3, 0.6}[s.rng.IntN(3)]
+	}
+	for _, h := range s.hosts {
+		h.old = s.chance(older)
+	}
+	if older == 0 {
+		log = append(log, logEntry{e: &ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ft.Ledger{}}, seats: all, at: 1})
+	}
+	for _, h := range s.first {
+		h.voter = &voter{h: h, seat: string(h.name), log: log}
+	}
+}
+
+// sit gives this host a seat, if it has none (consensus.Sit).
+func (a *agent) sit() string {
+	v := a.voter
+	if v == nil {
+		v = &voter{h: a.host}
+		a.voter = v
+	}
+	if v.seat != "" {
+		return v.seat
+	}
+	a.s.newSeats++
+	v.clear(fmt.Sprintf("%s/%d", a.name, a.s.newSeats))
+	a.startVoting()
+	return v.seat
+}
+
+// clear replaces a seat, and forgets everything about the old one.
+func (v *voter) clear(seat string) {
+	if v.leads {
+		v.resign()
+	}
+	*v = voter{h: v.h, seat: seat, ticks: v.ticks}
+}
+
+// startVoting starts the host's part in raft, and its agent's part as a leader.
+func (a *agent) startVoting() {
+	if a.lead == nil {
+		a.lead = newLead(a)
+		a.after(leader.StepEvery, "leader tick", a.lead.tick)
+	}
+	a.voter.start()
+}
+
+// ledgerOf returns what a host reports about its copy of the ledger (agent.ledgerOf).
+func (a *agent) ledgerOf() (of ft.LedgerOf) {
+	if a.old {
+		return of
+	}
+	of.Applies = ft.LedgerNewest
+	if v := a.voter; a.votes() {
+		of.Seat, of.Has, of.Index, of.Stored = v.seat, v.ledger.Version, uint64(v.applied), uint64(len(v.log))
+	}
+	return of
+}
+
+// seatsNow returns what this leader knows about the voters (agent.seats.now).
+func (l *lead) seatsNow() leader.Seats {
+	v := l.a.voter
+	now, _ := seats(v.log)
+	is := leader.Seats{Self: l.a.name, Now: now, Want: v.ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.applied)}
+	if len(is.Want) == 0 {
+		for _, seat := range now {
+			is.Want = append(is.Want, seat.Host)
+		}
+		slices.Sort(is.Want)
+		is.Want = slices.Compact(is.Want)
+	}
+	for h, r := range l.reports {
+		if !l.alive[h] {
+			continue
+		}
+		of := r.Report.Ledger
+		if at, gone := l.given[of.Seat]; gone && l.a.s.now-at < givenFor {
+			of.Seat = ""
+		}
+		is.Hosts[h] = of
+	}
+	is.Hosts[l.a.name] = l.a.ledgerOf()
+	return l.a.s.o.Mutants.seats(is)
+}
+
+// arrange makes the next change of the voters (agent.seats.look).
+func (l *lead) arrange() {
+	v, s := l.a.voter, l.a.s
+	if !l.leading() || !v.leads || l.arranging || l.a.old || v.ledger.Version < ft.LedgerNewest {
+		return
+	}
+	l.arranging = true
+	ended := false
+	done := func(err error) {
+		if ended {
+			return
+		}
+		if ended, l.arranging = true, false; err != nil {
+			s.trace.add("%s: the voters have not changed yet: %v", l.a.name, err)
+		}
+	}
+	l.a.after(seatTimeout, "seats time out", func() { done(errTimeout) })
+	now := l.seatsNow()
+	step := now.Next()
+	if step != (leader.SeatStep{}) {
+		s.trace.add("%s: voters: %+v", l.a.name, step)
+	}
+	switch {
+	case step.Invite != "":
+		l.takeSeat(step.Invite, "", func(seat string, err error) {
+			if err != nil {
+				done(err)
+				return
+			}
+			v.change(ft.Seat{ID: seat, Host: step.Invite}, true, done)
+		})
+	case step.Vote != "":
+		v.change(ft.Seat{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
+	case step.Remove != "":
+		v.change(ft.Seat{ID: step.Remove}, false, done)
+	case step.HandOver:
+		done(v.handOver(""))
+	default:
+		l.dismiss(now, done)
+	}
+	if step.Invite+ft.HostID(step.Vote)+ft.HostID(step.Remove) != "" {
+		s.strikeVoters()
+	}
+}
+
+func hostOf(all []ft.Seat, id string) ft.HostID {
+	return all[slices.IndexFunc(all, func(o ft.Seat) bool { return o.ID == id })].Host
+}
+
+// takeSeat asks a host to take a seat, or to give one up (agent.backend.TakeSeat).
+func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
+	term := l.term
+	call(l.a, l.a.s.host(at), "take seat", leader.OrderTimeout, func(b *agent) (string, error) {
+		b.sees(term)
+		if err := b.fence.Admit(term); err != nil {
+			return "", err
+		}
+		if leave == "" {
+			return b.sit(), nil
+		}
+		if b.votes() && b.voter.seat == leave {
+			b.s.trace.add("%s: does not vote any more", b.name)
+			b.voter.clear("")
+		}
+		return "", nil
+	}, done)
+}
+
+// renew asks the other voters whether they still have their seats. Then it makes a host give up its own (agent.seats.renew).
+func (l *lead) renew(now leader.Seats, h ft.HostID) {
+	asked := 1
+	next := func() {
+		if asked--; asked > 0 || !now.Spares(h) || !l.leading() {
+			return
+		}
+		if l.given == nil {
+			l.given = map[string]time.Duration{}
+		}
+		l.given[of(now, h)] = l.a.s.now
+		l.takeSeat(h, of(now, h), func(string, error) {})
+	}
+	for _, seat := range now.Now {
+		if !seat.Votes || seat.Host == l.a.name || seat.Host == h {
+			continue
+		}
+		asked++
+		call(l.a, l.a.s.host(seat.Host), "its seat", leader.OrderTimeout, func(b *agent) (ft.LedgerOf, error) { return b.ledgerOf(), nil }, func(is ft.LedgerOf, err error) {
+			if now.Hosts[seat.Host] = is; err != nil {
+				delete(now.Hosts, seat.Host)
+			}
+			next()
+		})
+	}
+	next()
+}
+
+// dismiss tells a host that has lost its seat for good to leave, and otherwise chooses voters (agent.seats.dismiss).
+func (l *lead) dismiss(now leader.Seats, done func(error)) {
+	v := l.a.voter
+	_, at := seats(v.log)
+	for _, h := range l.a.s.hosts {
+		of := now.Hosts[h.name]
+		if of.Seat == "" || slices.ContainsFunc(now.Now, func(seat ft.Seat) bool { return seat.ID == of.Seat }) {
+			continue
+		}
+		if v.commit < at || !v.settled() { // the removal must be committed
+			done(errUnknown)
+			return
+		}
+		l.takeSeat(h.name, of.Seat, func(_ string, err error) { done(err) })
+		return
+	}
+	l.choose(now, done)
+}
+
+// choose changes the voters, if the leader is to choose them by itself (agent.seats.choose).
+func (l *lead) choose(now leader.Seats, done func(error)) {
+	if !l.a.voter.ledger.AutoVoters {
+		done(nil)
+		return
+	}
+	var all []leader.Candidate
+	for _, m := range l.a.members() {
+		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, l.a.s.policy.Separation)}
+		if _, there := now.Hosts[m.Host]; !there || m.State != ft.StateAlive || m.Left {
+			c.Lost = l.a.clock()
+		}
+		all = append(all, c)
+	}
+	want := now.Choose(l.a.clock(), all)
+	if want == nil {
+		done(nil)
+		return
+	}
+	l.write(ft.Entry{Kind: ft.EntryVoters, Voters: want, Auto: true}, done)
+}
+
+// change adds, changes or removes a seat, on the leader (consensus.Change). raft makes one change after the other.
+func (v *voter) change(seat ft.Seat, in bool, done func(error)) {
+	all, at := seats(v.log)
+	if !v.leads || v.commit < v.noop || v.commit < at {
+		done(errNotLeader)
+		return
+	}
+	seat.Votes = seat.Votes || votes(v.log, seat.ID)
+	next := slices.DeleteFunc(slices.Clone(all), func(o ft.Seat) bool { return o.ID == seat.ID })
+	if in {
+		next = append(next, seat)
+		if _, known := v.acked[seat.ID]; !known {
+			v.acked[seat.ID] = v.h.s.now
+		}
+	}
+	v.h.s.checkSeats(v, all, next)
+	v.add(nil)
+	v.log[len(v.log)-1].seats, v.log[len(v.log)-1].at = next, len(v.log)
+	v.asking = append(v.asking, asking{len(v.log), v.term, done})
+	v.h.s.fig.count("(changes of a seat)")
+	v.replicate()
+	v.advance()
+}
+
+var errNoVoter = errors.New("no other voter can lead")
+
+// handOver lets another voter lead (consensus.Transfer).
+func (v *voter) handOver(to ft.HostID) error {
+	others, _ := v.others()
+	var best *voter
+	for _, seat := range others {
+		h := v.h.s.host(seat.Host)
+		if o := h.voter; o != nil && o.seat == seat.ID && h.talks() && v.h.s.net.link(v.h, h) && (to == "" || h.name == to) && !v.newer(o) {
+			best = o
+		}
+	}
+	if best == nil {
+		return errNoVoter
+	}
+	v.h.s.trace.add("%s: hands over to %s", v.h.name, best.h.name)
+	best.stand(true)
+	return nil
+}
+
+// checkSeats is called when a leader changes the seats: enough of the voters must be there afterwards.
+func (s *Sim) checkSeats(v *voter, was, next []ft.Seat) {
+	count := func(all []ft.Seat) (there, voters int) {
+		for _, seat := range all {
+			if !seat.Votes {
+				continue
+			}
+			voters++
+			// What has just changed, or has changed while the leader stalled, could not be known.
+			if h := s.host(seat.Host); (h.votes() && h.voter.seat == seat.ID || s.now-h.lostSeat < 15*time.Second) &&
+				s.now-max(h.goneAt(v.h), v.h.agent.frozenUntil) < suspectAfter+3*time.Second {
+				there++
+			}
+		}
+		return there, voters
+	}
+	before, of := count(was)
+	there, voters := count(next)
+	if before >= ft.Majority(of) && there < ft.Majority(voters) {
+		s.fail(checkVoters, "%s changes the voters to %v: %d of them are there", v.h.name, next, there)
+	}
+}
+
+// goneAt returns since when a host has been unreachable from another one; now: it is reachable.
+func (h *host) goneAt(from *host) time.Duration {
+	i := from.index*h.s.net.n + h.index
+	if from == h || h.s.net.conn[i] {
+		return h.s.now
+	}
+	return h.s.net.since[i]
+}
+
+const checkVoters Check = "no change of the voters loses their majority"

@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+)
+
+var (
+	seeds = flag.Int("seeds", 60, "how many seeds TestSeeds runs")
+	from  = flag.Uint64("from", 1, "the first of them")
+	hard  = flag.Bool("hard", false, "concentrate on the faults of COLO and mirrored pairs")
+	table = flag.Bool("table", false, "print the figures of TestSeeds")
+)
+
+// runAll runs seeds on all processors, one simulator on each.
+func runAll(n int, first uint64, o Options, each func(Result)) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	next := make(chan uint64)
+	for range 2 {
+		wg.Go(func() {
+			for seed := range next {
+				o := o
+				o.Seed = seed
+				r := Run(o)
+				mu.Lock()
+				each(r)
+				mu.Unlock()
+			}
+		})
+	}
+	for i := range n {
+		next <- first + uint64(i)
+	}
+	close(next)
+	wg.Wait()
+}
+
+// TestSeeds runs random clusters with random faults.
+func TestSeeds(t *testing.T) {
+	var all Figures
+	bad := 0
+	runAll(*seeds, *from, options(), func(r Result) {
+		all.Add(r.Figures)
+		if r.Violation != nil {
+			bad++
+			if bad <= 3 {
+				t.Errorf("%s", explain(r.Violation))
+			} else {
+				t.Errorf("%v", r.Violation)
+			}
+		}
+	})
+	if *seeds >= 60 && !*hard {
+		reaches(t, all, countSwitched, countBackup)
+	}
+	if *seeds >= 1000 && !*hard {
+		for _, verb := range virshVerbs {
+			reaches(t, all, countVirsh+verb)
+		}
+		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name)
+		reaches(t, all, countSuspended, countResumed, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
+	}
+	if *table {
+		all.Table(os.Stdout)
+		fmt.Printf("\nviolations %d\n", bad)
+	}
+}
+
+// reaches fails if the runs have never come to something. Their silence would then prove nothing about it.
+func reaches(t *testing.T, all Figures, counts ...string) {
+	t.Helper()
+	for _, what := range counts {
+		if all.Faults[what] == 0 {
+			t.Errorf("%d runs have never reached %q", all.Seeds, what)
+		}
+	}
+}
+
+// options returns the options that the flags ask for.
+func options() (o Options) {
+	o.Mutants.Nothing, o.Mutants.Mirrored = *hard, *hard
+	return o
+}
+
+// explain runs a seed again with its trace.
+func explain(v *Violation) string {
+	o := options()
+	o.Seed, o.Trace = v.Seed, true
+	r := Run(o)
+	return fmt.Sprintf("%v\nreplay: go test ./internal/sim/cluster -run TestSeeds -hard=%v -seeds 1 -from %d\n%s", v, *hard, v.Seed, strings.Join(r.Trace, "\n"))
+}
+
+// TestKept runs the seeds that once found a bug.
+func TestKept(t *testing.T) {
+	text, err := os.ReadFile("testdata/seeds.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		var seed uint64
+		if n, _ := fmt.Sscan(line, &seed); n != 1 || strings.HasPrefix(line, "#") {
+			continue
+		}
+		if r := Run(Options{Seed: seed}); r.Violation != nil {
+			t.Errorf("%sshows it again, or something else: %s", line, explain(r.Violation))
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// ftctl backup: the mirroring of a guest is suspended (colo.Engine.Suspend), while a backup tool works on its disks.
+
+const (
+	checkSuspended Check = "12 a suspended guest has no copy"
+
+	// suspendTimeout is that of the agent.
+	suspendTimeout = time.Minute
+)
+
+// backUp suspends the mirroring of a guest for a while. The tool puts an overlay on a disk, and commits it later. Then the
+// suspension is ended, unless ftctl has died by then.
+func (p *operator) backUp(l *lead, g *guest, d time.Duration) bool {
+	s, c := p.s, g.colo
+	if s.now < c.backupEnds {
+		return false
+	}
+	began := s.now
+	asked := p.suspend(l, g, d, func(x *half) {
+		s.fig.count(countSuspended)
+		s.checkSuspension(x, nil, began+d)
+		s.after(s.between(0, d), "backup ends", func() {
+			s.checkSuspension(x, x.procs.suspended, began+d)
+			if l := p.leader(); l != nil && s.chance(0.7) {
+				p.suspend(l, g, 0, func(*half) { s.fig.count(countResumed) })
+			}
+		})
+	})
+	if asked {
+		c.backupEnds = s.now + d + 2*callTimeout
+		s.fig.count(countBackup)
+		s.ambush(g, opSuspend)
+	}
+	return asked
+}
+
+// checkSuspension lets the backup tool work on a guest whose suspension was confirmed: first without an overlay, then with the one
+// that it has made in this QEMU.
+func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duration) {
+	q := x.qemu()
+	if x.gone() || s.now >= until || x.mark() == nil || x.mark().Role != ft.RolePrimary || x.life != x.d.g.colo.life || q != x.procs.suspended {
+		return
+	}
+	if o := x.copyOf(); o != nil {
+		s.fail(checkSuspended, "%s on %s writes to a copy on %s during its backup", x.d.g.name, x.at.name, o.at.name)
+	}
+	switch {
+	case len(x.dom.Definition().Disks) == 0:
+	case overlay == nil:
+		q.Snapshot(0)
+	default:
+		q.Commit(0) // QEMU refuses it if the disk is on a quorum again
+	}
+}
+
+// suspend corresponds to leaderAPI.Suspend; 0 ends the suspension. It reports whether the guest's host is asked. confirmed is
+// called if the operator hears that it has succeeded.
+func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*half)) bool {
+	s := p.s
+	v, _ := l.view()
+	pair := ft.PairByName(v.Snapshot.Pairs, g.colo.pair)
+	if pair == nil || pair.Mechanism != ft.MechanismMirror || pair.Primary == nil || d > 0 && l.moving(pair.Name) {
+		return false
+	}
+	is := ft.Suspension{By: "sim"}
+	if d > 0 {
+		is.Until = l.a.clock().Add(d)
+	}
+	r := ft.COLORequest{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair.Name, UUID: g.uuid}
+	s.trace.add("%s: operator suspends the mirroring of %s on %s for %v", l.a.name, g.name, pair.Primary.Host, d)
+	callLong(l.a, s.host(pair.Primary.Host), "suspend", callTimeout, func(b *agent, reply func(*half, error)) {
+		if err := b.obeys(l.a.host, r); err != nil {
+			reply(nil, err)
+			return
+		}
+		b.run(context.Background(), "suspend", func(ctx context.Context) {
+			threadOf(ctx).guest = g
+			ctx, cancel := within(ctx, suspendTimeout)
+			defer cancel()
+			err := b.engine.Suspend(ctx, r, is)
+			s.trace.add("%s: suspension of %s for %v: %v", b.name, g.name, d, err)
+			x := b.half(g.uuid)
+			if err == nil && x != nil && d > 0 {
+				x.procs.suspended = x.qemu()
+			}
+			b.kick()
+			reply(x, err)
+		})
+	}, func(x *half, err error) {
+		if err == nil && x != nil {
+			confirmed(x)
+		}
+	})
+	return true
+}
+
+// backsUp reports whether a backup may still be running.
+func (s *Sim) backsUp() bool {
+	for _, g := range s.guests {
+		if g.colo != nil && s.now < g.colo.backupEnds {
+			return true
+		}
+	}
+	return false
+}

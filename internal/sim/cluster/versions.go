@@ -1,0 +1,380 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+)
+
+// Agents of different versions. An older one ignores the entries of the ledger that it does not know, and may store what
+// is left. This file models how leaders deal with that (agent.lead.mayWrite and align).
+
+const (
+	// unheardFor and alignAgain are those of the agent.
+	unheardFor = 5 * time.Minute
+	alignAgain = time.Minute
+)
+
+var errUnread = errors.New("ledger entry of unknown kind")
+
+// kept is a snapshot of the ledger that an older agent has stored.
+type kept struct {
+	ledger  ft.Ledger
+	applied int
+}
+
+// apply applies an entry as this voter's agent understands it.
+func (v *voter) apply(e logEntry) error {
+	if v.h.old && e.e.Needs() > ft.LedgerReleased {
+		return errUnread
+	}
+	return v.ledger.Apply(e.term, *e.e)
+}
+
+// keep stores a snapshot when an older agent ends. It lacks what that agent does not know.
+func (v *voter) keep() {
+	l := v.ledger.Clone()
+	l.Version, l.Cluster, l.Voters, l.AutoVoters, l.Notified = 0, "", nil, false, nil
+	v.kept = &kept{l, v.applied}
+}
+
+// restore begins with the newest snapshot.
+func (v *voter) restore() {
+	if v.kept != nil {
+		v.ledger, v.applied, v.commit = v.kept.ledger.Clone(), v.kept.applied, v.kept.applied
+	}
+}
+
+// ledgers is what the voters report about their ledgers (agent.ledgers).
+type ledgers struct {
+	older, unheard []ft.HostID
+	behind         bool
+	ahead          ft.HostID
+}
+
+func (l *lead) ledgers() (is ledgers) {
+	others, _ := l.a.voter.others()
+	for _, seat := range others {
+		r, heard := l.reports[seat.Host]
+		switch of := r.Report.Ledger; {
+		case !heard:
+			is.unheard = append(is.unheard, seat.Host)
+		case l.a.clock().Sub(r.At) >= unheardFor:
+		case of.CanApply() < ft.LedgerNewest:
+			is.older = append(is.older, seat.Host)
+		case of.Has < l.a.voter.ledger.Version:
+			is.behind = true
+		case of.Has > l.a.voter.ledger.Version:
+			is.ahead = seat.Host
+		}
+	}
+	return is
+}
+
+// mayWrite returns an error unless every voter will apply an entry in the same way (agent.lead.mayWrite).
+func (l *lead) mayWrite(e ft.Entry) error {
+	if e.Needs() <= ft.LedgerReleased || l.a.s.o.Mutants.Newer {
+		return nil
+	}
+	if l.a.old {
+		return errUnread // an older agent has no such entries
+	}
+	ledger := &l.a.voter.ledger
+	if e.Kind == ft.EntryFenceResult || e.Failover != nil && ledger.ServeRecord(e.Failover.Pair).Failing() {
+		return nil
+	}
+	if is := l.ledgers(); len(is.older) > 0 || ledger.Version < e.Needs() {
+		return fmt.Errorf("%w: %v %v", ft.ErrLedgerVersion, is.older, is.unheard)
+	}
+	return nil
+}
+
+// write writes an entry of an operator (agent.lead.write).
+func (l *lead) write(e ft.Entry, done func(error)) {
+	e.Term, e.Leader, e.At = l.term, l.a.name, l.a.clock()
+	if err := l.mayWrite(e); err != nil {
+		done(err)
+		return
+	}
+	l.a.voter.propose(e, func(err error) {
+		l.wake()
+		done(err)
+	})
+}
+
+// align gives every voter the same ledger, of the newest version (agent.lead.align).
+func (l *lead) align() {
+	v, s := l.a.voter, l.a.s
+	if !l.leading() || !v.leads || l.a.old || l.busy {
+		return
+	}
+	is := l.ledgers()
+	if len(is.older) > 0 || len(is.unheard) > 0 && s.now-l.reigns < unheardFor || l.aligned != 0 && s.now-l.aligned < alignAgain {
+		return
+	}
+	if is.ahead != "" && !s.o.Mutants.Ahead {
+		l.aligned = s.now
+		s.fig.count("(handed over to a complete ledger)")
+		_ = v.handOver(is.ahead) // tried again
+		return
+	}
+	if v.ledger.Version >= ft.LedgerNewest && !is.behind || v.applied < len(v.log) { // nothing may come between reading and writing
+		return
+	}
+	all := v.ledger.Clone()
+	e := ft.Entry{Kind: ft.EntryLedger, Term: l.term, Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
+	e.At = l.a.clock()
+	l.aligned = s.now
+	s.fig.count("(ledgers aligned)")
+	v.propose(e, func(error) { l.wake() })
+}
+
+// checkWrites is called when an entry is written: each voter that runs, and that the leader has heard, must know it.
+func (s *Sim) checkWrites(v *voter, e ft.Entry) {
+	if e.Needs() <= ft.LedgerReleased || v.h.agent.lead == nil {
+		return
+	}
+	others, _ := v.others()
+	for _, seat := range others {
+		h := s.host(seat.Host)
+		if r, heard := v.h.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Report.Availability.Stamp.Epoch == h.epoch {
+			s.fail(checkLedger, "%s writes %v, which the agent of %s does not know", v.h.name, e.Kind, h.name)
+		}
+	}
+}
+
+// checkAligned is called when a leader's ledger replaces all others. Nothing that was committed may be missing, unless
+// older agents have run on all voters.
+func (s *Sim) checkAligned(was, is ft.Ledger) {
+	if !slices.ContainsFunc(s.hosts, func(h *host) bool { return h.votes() && h.voter.ledger.Version >= was.Version }) {
+		return
+	}
+	was.Version, was.Cluster, was.Events, was.Leader, was.Term = is.Version, is.Cluster, is.Events, is.Leader, is.Term
+	if !reflect.DeepEqual(was, is) {
+		s.fail(checkLedger, "what was in the ledger is lost: voters %v, then %v; %d notices, then %d", was.Voters, is.Voters, len(was.Notified), len(is.Notified))
+	}
+}
+
+// changeVersion restarts an agent of another version.
+func changeVersion(s *Sim) bool {
+	older := s.chance(0.4)
+	h := s.some(func(h *host) bool { return running(h) && h.old != older && (older || h.old) && h.released() })
+	if h == nil || !s.shape.mixed {
+		return false
+	}
+	h.stopAgent(false)
+	h.old = !h.old
+	s.trace.add("%s: its agent is replaced, older %v", h.name, h.old)
+	s.after(s.between(200*time.Millisecond, 5*time.Second), "agent starts", func() {
+		if h.up && h.agent == nil && !h.gone {
+			h.startAgent()
+		}
+	})
+	return true
+}
+
+// released reports whether the released version can run on a host. It refuses to start if the voters in its log are not
+// those of the configuration.
+func (h *host) released() bool {
+	if h.voter == nil {
+		return true
+	}
+	all, _ := seats(h.voter.log)
+	return h.votes() && slices.EqualFunc(all, h.s.first, func(seat ft.Seat, o *host) bool { return seat.Votes && seat.ID == string(o.name) })
+}
+
+// notify makes a leader write an entry that older agents do not know.
+func notify(s *Sim) bool {
+	l := s.op.leader()
+	if l == nil {
+		return false
+	}
+	l.write(ft.Entry{Kind: ft.EntryNotified, Notified: &ft.Notified{Target: fmt.Sprintf("t%d", s.rng.IntN(4)), Keys: []string{fmt.Sprint(s.now)}}}, func(err error) {
+		if err == nil {
+			s.fig.count("(newer entries written)")
+		}
+	})
+	return true
+}
+
+// Faults that concern the voters.
+func voterFaults() []faultKind {
+	return []faultKind{
+		{"voters changed", changeVoters},
+		{"voter's ledger damaged", damageLedger},
+		{"agent upgraded or rolled back", changeVersion},
+		{"newer entry", notify},
+	}
+}
+
+// voterFaults returns the faults that a mutant may turn into a violation.
+func (b Mutants) voterFaults() []faultKind {
+	crashVoter := func(s *Sim) bool {
+		return crash(s, s.some(func(h *host) bool { return running(h) && h.votes() && !h.voter.leads }))
+	}
+	change, damage, version, write := voterFaults()[0], voterFaults()[1], voterFaults()[2], voterFaults()[3]
+	dies, cut, crashes := faultKind{"leader's host crashes", crashLeader}, faultKind{"leader cut off", isolateLeader}, faultKind{"a voter's host crashes", crashVoter}
+	switch {
+	case b.Majority:
+		return []faultKind{change, change, crashes}
+	case b.Ahead:
+		return []faultKind{version, version, write, dies}
+	case b.Newer:
+		return []faultKind{version, write, dies}
+	}
+	return []faultKind{damage, damage, write, dies, cut, crashes, {"partition", partition}}
+}
+
+// changeVoters is an operator with ftctl voters (agent.backend.ChangeVoters).
+func changeVoters(s *Sim) bool {
+	l := s.op.leader()
+	if l == nil || !s.shape.seats {
+		return false
+	}
+	now := l.seatsNow()
+	want, e := slices.Clone(now.Want), ft.Entry{Kind: ft.EntryVoters}
+	var free []ft.HostID
+	for _, h := range s.hosts {
+		if of, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) && of.CanApply() >= ft.LedgerNewest {
+			free = append(free, h.name)
+		}
+	}
+	add, some := pick(s, free)
+	without, _ := pick(s, want)
+	switch k := s.rng.IntN(6); {
+	case k == 0:
+		e.Auto = true
+	case k == 1 && of(now, without) != "" && without != l.a.name && now.Spares(without): // it gets a new copy
+		s.trace.add("%s: operator replaces %s by itself", l.a.name, without)
+		l.renew(now, without)
+		return true
+	case k <= 3 && some:
+		want = append(want, add)
+		if k == 3 || len(want) > ft.VotersMax {
+			want = slices.DeleteFunc(want, func(h ft.HostID) bool { return h == without })
+		}
+	default:
+		want = slices.DeleteFunc(want, func(h ft.HostID) bool { return h == without })
+	}
+	there := 0
+	for _, h := range want {
+		if _, ok := now.Hosts[h]; ok {
+			there++
+		}
+	}
+	if len(want) == 0 || there < ft.Majority(len(want)) {
+		return false
+	}
+	slices.Sort(want)
+	s.trace.add("%s: operator wants the voters %v, auto %v", l.a.name, want, e.Auto)
+	e.Voters = want
+	l.write(e, func(err error) {
+		if err != nil {
+			s.trace.add("%s: voters not written: %v", l.a.name, err)
+		}
+	})
+	return true
+}
+
+func of(now leader.Seats, h ft.HostID) string { return now.Hosts[h].Seat }
+
+// damageLedger destroys a voter's copy of the ledger. It then needs a new seat.
+func damageLedger(s *Sim) bool {
+	for _, h := range s.hosts { // a majority must not lose it
+		if !h.votes() {
+			continue
+		}
+		others, _ := h.voter.others()
+		if len(others) < 2 {
+			return false
+		}
+		for _, seat := range others {
+			if o := s.host(seat.Host); !o.votes() || o.voter.seat != seat.ID {
+				return false
+			}
+		}
+	}
+	h := s.some(func(h *host) bool { return running(h) && h.votes() && !h.old })
+	if h == nil || !s.shape.seats {
+		return false
+	}
+	s.trace.add("%s: its copy of the ledger is damaged", h.name)
+	h.stopAgent(false)
+	seat := ""
+	if s.o.Mutants.Seat {
+		seat = h.voter.seat
+	}
+	h.voter.clear(seat)
+	h.lostSeat = s.now
+	s.after(s.between(200*time.Millisecond, 12*time.Second), "agent starts", func() {
+		if h.up && h.agent == nil && !h.gone {
+			h.startAgent()
+		}
+	})
+	return true
+}
+
+// strikeVoters may cause a fault while the voters change.
+func (s *Sim) strikeVoters() {
+	if s.calm || !s.chance(s.faults.midSeats) {
+		return
+	}
+	k, _ := pick(s, []faultKind{
+		{"leader's agent restarts", restartLeader},
+		{"leader's host crashes", crashLeader},
+		{"leader cut off", isolateLeader},
+		{"a host crashes", crashSome},
+	})
+	s.after(s.between(0, time.Second), "fault while voters change", func() {
+		s.trace.add("FAULT while voters change: %s", k.name)
+		if !s.calm && k.do(s) {
+			s.fig.count("while voters change: " + k.name)
+		}
+	})
+}
+
+// seats returns what a leader knows about the voters, or makes it count every one of them as alive.
+func (b Mutants) seats(now leader.Seats) leader.Seats {
+	if b.Majority {
+		for _, seat := range now.Now {
+			if _, there := now.Hosts[seat.Host]; !there {
+				now.Hosts[seat.Host] = ft.LedgerOf{Applies: ft.LedgerNewest, Seat: seat.ID, Index: now.Index}
+			}
+		}
+	}
+	return now
+}
+
+// settleVoters waits, once faults have ended, until the voters are the wanted ones and all have the same ledger. Hosts
+// that are gone for good are not wanted any more. It reports whether there is something to wait for.
+func (p *operator) settleVoters(l *lead) bool {
+	s := p.s
+	if why := s.votersOpen(l); why == "" {
+		return false
+	}
+	now := l.seatsNow()
+	want := slices.DeleteFunc(slices.Clone(now.Want), func(h ft.HostID) bool { return !s.host(h).up })
+	if len(want) > 0 && len(want) < len(now.Want) {
+		l.write(ft.Entry{Kind: ft.EntryVoters, Voters: want}, func(error) {})
+	}
+	return true
+}
+
+// votersOpen returns what is still to do about the voters, or "".
+func (s *Sim) votersOpen(l *lead) string {
+	now := l.seatsNow()
+	if step := now.Next(); step != (leader.SeatStep{}) {
+		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Now, now.Want, step)
+	}
+	for _, seat := range now.Now {
+		if v := s.host(seat.Host).voter; !reflect.DeepEqual(v.ledger, s.truth.ledger) {
+			return fmt.Sprintf("%s has another ledger: %d of %d entries, version %d, voters %v", seat.Host, v.applied, len(s.truth.entries), v.ledger.Version, v.ledger.Voters)
+		}
+	}
+	return ""
+}

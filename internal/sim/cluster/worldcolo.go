@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"time"
+
+	"ftagent/internal/colo"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/sim/qemusim"
+)
+
+// mirrors returns the share of pairs that are mirrored.
+func (s *Sim) mirrors() float64 {
+	switch {
+	case s.o.Mutants.Mirrored:
+		return 1
+	case s.o.Mutants.colo() || s.shape.mixed: // the released version has none
+		return 0
+	}
+	return 0.4
+}
+
+// drawCOLO decides whether a cluster has COLO or mirrored pairs, and how its leaders handle failovers.
+func (s *Sim) drawCOLO(sh *shape) {
+	sh.colo = s.chance(0.5) && sh.hosts <= 20 && !s.o.Mutants.voters() || s.o.Mutants.colo()
+	if !sh.colo {
+		return
+	}
+	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
+	sh.owner = sh.operations && s.chance(0.4)
+	fence := s.between(4*time.Second, 15*time.Second)
+	if s.o.Mutants.Wait {
+		fence += 15 * time.Second // a host counts as dead long before it has paused its guests
+	}
+	sh.settings.Failover = leader.FailoverSettings{
+		Mode:         []leader.FailoverMode{leader.FailoverAuto, leader.FailoverAuto, leader.FailoverConfirm, leader.FailoverOff}[s.rng.IntN(4)],
+		FenceAfter:   fence,
+		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
+		ResetAfter:   colo.ResetsAfter(fence, colo.WatchdogTimeout),
+	}
+	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.colo() || s.o.Mutants.Fenced // the released version knows none
+	if sh.fences {
+		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
+	}
+	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.colo() || s.o.Mutants.watchdogs() // the released version knows none
+	if s.o.Mutants.Shared || s.o.Mutants.Heir && !s.o.Mutants.Permission {
+		sh.watchdogs = true // leaders start no mirrored guests by themselves without them
+	}
+	if s.o.Mutants.colo() {
+		sh.settings.Failover.Mode = leader.FailoverAuto
+		if !sh.watchdogs {
+			sh.settings.Failover.ResetAfter = 0 // new leaders would wait so long that a mutant is hardly noticed
+		}
+	}
+	// raft's lease is half a second: a leader that is cut off accepts reports for no longer than that. The margin
+	// between FenceAfter and PromoteAfter relies on this, so the lease must stay short here, too.
+	sh.lease = min(sh.lease, 2*time.Second)
+}
+
+// fillCOLO places a COLO or mirrored pair, protected by its first secondary.
+func (s *Sim) fillCOLO(name string, full int64, where func(*host) bool, beside func(primary, h *host) bool) {
+	g := s.newGuest(name, nil)
+	g.colo = &coloGuest{pair: name, protected: 1}
+	strict := s.chance(0.3)
+	at := s.place(g, full, where)
+	if at == nil {
+		return
+	}
+	peer := s.place(g, full, func(h *host) bool { return h != at && beside(at, h) })
+	if peer == nil {
+		peer = s.place(g, full, func(h *host) bool { return h != at })
+	}
+	def, kind := qemusim.Ordinary(g.uuid, name, 1, 1), ft.MechanismCOLO
+	if s.chance(s.mirrors()) {
+		kind = ft.MechanismMirror
+	}
+	if s.scene != nil {
+		kind = s.scene.mechanism(name)
+	}
+	switch {
+	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.colo() || s.o.Mutants.Shared || s.o.Mutants.Fenced):
+		def = s.onShared(g)
+	case s.chance(0.15):
+		def = qemusim.Ordinary(g.uuid, name, 2, 2)
+	case s.chance(0.15) && kind == ft.MechanismCOLO:
+		def = def.InTheOldWay()
+	}
+	g.colo.plain, g.colo.shared = def.Doc(), len(def.Shared) > 0
+	if peer == nil {
+		m := def.Mark()
+		m.Generation, m.State, m.Strict = 1, ft.ProtectionUnprotected, strict
+		def.Pair = &ft.PairMark{Name: name, Role: ft.RolePrimary, Mechanism: kind, COLO: &m}
+	}
+	at.kvm.Run(def).Autostart = kind == ft.MechanismMirror
+	if peer != nil {
+		s.protect(g, at, peer, strict, kind)
+	}
+}
+
+// onShared returns the definition of a guest with a disk on storage that all hosts see. Half of these guests have no other disk.
+func (s *Sim) onShared(g *guest) qemusim.Definition {
+	def, path := qemusim.Ordinary(g.uuid, g.name, s.rng.IntN(2), 1), "/shared/"+g.name
+	def.Shared, s.kvm.Shared[path] = []ft.SharedDisk{{Target: "vdz", Path: path}}, true
+	return def
+}
