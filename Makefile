@@ -93,7 +93,7 @@ RACE_SLOW := $(call any,\
 	TestTwoBeginANewLedger \
 	TestDamagedPages TestFewLookForALostHost TestLogStoreIsAMap TestMuchTroubleIsToldInShort TestNewLeaderIsKnown)
 # These packages compute for minutes, in virtual time.
-VIRTUAL := ./internal/agent ./internal/colo ./test/scale
+VIRTUAL := ./internal/agent ./internal/protect ./test/scale
 # The arithmetic of TLS handshakes shares no memory, and takes a third of the time if the race detector watches it.
 RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
 RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 40m -skip '$(RACE_SLOW)'
@@ -109,7 +109,7 @@ race-virtual:
 
 unraced:
 	$(GO) test -timeout 40m $(RACELESS)
-	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $(addprefix ./internal/,agent colo consensus ctl gossip)
+	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $(addprefix ./internal/,agent protect consensus ctl gossip)
 
 demo: ## run the patent's example with six agents on this machine, without root or libvirt; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice

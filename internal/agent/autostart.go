@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"ftagent/internal/atomicfile"
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // boot remembers whether the COLO primaries with autostart have been started since this host booted.
@@ -56,7 +56,7 @@ func (b *boot) due(g ft.Guest) bool {
 func (g *guard) start(ctx context.Context, guest ft.Guest) {
 	g.starting.Lock()
 	defer g.starting.Unlock()
-	mark := colo.Restarted(*guest.Pair)
+	mark := protect.Restarted(*guest.Pair)
 	m := *mark.COLO
 	log := g.log.With().Str("guest", guest.Name).Logger()
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && g.waits(ctx, m.Peer.Host, guest.UUID) {
@@ -90,7 +90,7 @@ func (g *guard) mayStart(ctx context.Context, uuid string, mark ft.PairMark) err
 	ctx, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	g.mu.Lock()
-	q := g.primary(uuid).Ask(g.host, uuid, mark, colo.DutyAlone)
+	q := g.primary(uuid).Ask(g.host, uuid, mark, protect.DutyAlone)
 	g.mu.Unlock()
 	q.Down = true
 	a, err := g.ask(ctx, q)

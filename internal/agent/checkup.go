@@ -16,10 +16,10 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
+	"ftagent/internal/protect"
 )
 
 // hookPath is where the packages install libvirt's hook.
@@ -75,7 +75,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, erro
 			}
 		}
 	}
-	if err := colo.MaySever(ctx); err != nil {
+	if err := protect.MaySever(ctx); err != nil {
 		c.Sever = err.Error()
 	}
 	c.Promotions, c.PromotionErrors = b.promotions.All()
@@ -128,7 +128,7 @@ func credentials() fs.FS {
 }
 
 // qemuCert is the certificate that QEMU uses to copy disks to and from other hosts.
-const qemuCert = colo.CertificatesDir + "/client-cert.pem"
+const qemuCert = protect.CertificatesDir + "/client-cert.pem"
 
 // ownFiles checks the keys and certificates of the configuration, and QEMU's, if there are any.
 func (b *hostAPI) ownFiles() (all []ft.FileFact) {

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/protect"
 	"ftagent/internal/virt"
 )
 
@@ -51,7 +51,7 @@ type coloParts struct {
 	unset func(ctx context.Context, g ft.Guest) error
 }
 
-// coloSecondaries makes and promotes secondaries (colo.Secondaries).
+// coloSecondaries makes and promotes secondaries (protect.Secondaries).
 type coloSecondaries interface {
 	Build(ctx context.Context, b ft.COLOBuild) (ft.COLOPlace, error)
 	Drop(ctx context.Context, r ft.COLORequest) error
@@ -59,7 +59,7 @@ type coloSecondaries interface {
 	Promote(ctx context.Context, r ft.COLORequest) error
 }
 
-// coloWatch returns the health of the halves (colo.Watch).
+// coloWatch returns the health of the halves (protect.Watch).
 type coloWatch interface {
 	Run(ctx context.Context) error
 	Hold(uuid string) (release func())
@@ -121,7 +121,7 @@ func (h guardedHost) Obsolete(uuid string, generation int) {
 // coloLibvirt adapts libvirt to package colo.
 type coloLibvirt struct{ *virt.Client }
 
-func (h coloLibvirt) OpenSession(ctx context.Context, uuid string) (colo.Session, error) {
+func (h coloLibvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
 	m, err := h.OpenMonitor(ctx, uuid)
 	if err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (h coloLibvirt) OpenSession(ctx context.Context, uuid string) (colo.Session
 	return m, nil
 }
 
-func (h coloLibvirt) ReadCOLO(doc string) (colo.Definition, error) {
+func (h coloLibvirt) ReadCOLO(doc string) (protect.Definition, error) {
 	d, err := h.Client.ReadCOLO(doc)
 	if err != nil {
 		return nil, err
@@ -138,11 +138,11 @@ func (h coloLibvirt) ReadCOLO(doc string) (colo.Definition, error) {
 }
 
 // coloHypervisor returns the hypervisor in the form that package colo needs, if it has one.
-func coloHypervisor(h Hypervisor) colo.Hypervisor {
+func coloHypervisor(h Hypervisor) protect.Hypervisor {
 	switch h := h.(type) {
 	case *virt.Client:
 		return coloLibvirt{h}
-	case colo.Hypervisor:
+	case protect.Hypervisor:
 		return h
 	}
 	return nil
@@ -173,9 +173,9 @@ func (a *Agent) buildCOLO() (err error) {
 	}
 	a.guard.waits = a.secondaryWaits
 	c := a.cfg.COLO
-	settings := colo.Settings{
+	settings := protect.Settings{
 		CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter,
-		Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict", HoldWrites: colo.WritesWait(a.cfg.Failover.FenceAfter, a.cfg.Failover.Watchdog != ""),
+		Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict", HoldWrites: protect.WritesWait(a.cfg.Failover.FenceAfter, a.cfg.Failover.Watchdog != ""),
 		FenceAfter: a.cfg.Failover.FenceAfter,
 	}
 	address, err := a.coloAddress()
@@ -184,38 +184,38 @@ func (a *Agent) buildCOLO() (err error) {
 	}
 	parts := &coloParts{
 		at: address, start: hv.Start,
-		end: func(ctx context.Context, uuid string) error { return colo.Retire(ctx, hv, uuid) },
+		end: func(ctx context.Context, uuid string) error { return protect.Retire(ctx, hv, uuid) },
 		read: func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.COLOGuest, error) {
 			if kind == ft.MechanismMirror && a.cfg.Protect.TLS {
-				if _, err := colo.Identity(); err != nil {
+				if _, err := protect.Identity(); err != nil {
 					return ft.COLOGuest{}, err
 				}
 			}
-			g, err := colo.Read(ctx, hv, uuid, kind)
+			g, err := protect.Read(ctx, hv, uuid, kind)
 			if err != nil {
 				return g, err
 			}
-			return colo.ReadOwned(ctx, hv, g, kind)
+			return protect.ReadOwned(ctx, hv, g, kind)
 		},
 	}
 	var identity func() (string, error)
 	var agent *tls.Config // otherwise anybody on this host could read the disks meanwhile
 	if a.cfg.Protect.TLS {
-		identity, agent = colo.Identity, a.keys.clientTLS
+		identity, agent = protect.Identity, a.keys.clientTLS
 	}
-	var halves *colo.Secondaries
+	var halves *protect.Secondaries
 	var finish, calm func(ctx context.Context, uuid string) error
 	if address != "" {
 		var isolate func(needed bool) error
 		if c.Bridge == ft.COLOBridge {
-			isolate = colo.Isolate
+			isolate = protect.Isolate
 		}
 		parts.kept = &keptImages{
 			file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: a.component("colo"),
-			unused: func(ctx context.Context, image string) (bool, error) { return colo.Unused(ctx, hv, image) },
+			unused: func(ctx context.Context, image string) (bool, error) { return protect.Unused(ctx, hv, image) },
 		}
 		parts.kept.load()
-		halves, err = colo.NewSecondaries(colo.SecondariesOptions{
+		halves, err = protect.NewSecondaries(protect.SecondariesOptions{
 			Kept: func(image string) { parts.kept.set(image, true) },
 			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: isolate, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
 			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
@@ -236,25 +236,25 @@ func (a *Agent) buildCOLO() (err error) {
 			}
 		}
 	}
-	var engine *colo.Engine
-	watch, err := colo.NewWatch(colo.WatchOptions{
+	var engine *protect.Engine
+	watch, err := protect.NewWatch(protect.WatchOptions{
 		Finish:     finish,
 		Calm:       calm,
 		Hangs:      (&hung{ask: a.peers.Hung}).Hangs,
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },
 		Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
-		Silent: a.silent, Connections: colo.Connections, Unanswered: colo.Unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
+		Silent: a.silent, Connections: protect.Connections, Unanswered: protect.Unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
 		Free: func(ctx context.Context, uuid string, m ft.PairMark) error { return a.guard.free(ctx, uuid, m, true) },
 	})
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r ft.COLORequest) { watch.Unblock(r, colo.Sever) }
-	engine, err = colo.NewEngine(colo.EngineOptions{
+	parts.watch, parts.unblock = watch, func(r ft.COLORequest) { watch.Unblock(r, protect.Sever) }
+	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
-		Silent: a.silent, Sever: colo.Sever,
+		Silent: a.silent, Sever: protect.Sever,
 		Free: a.guard.freeForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.handovers.mayLeave,
 		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
 	})
@@ -418,12 +418,12 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.CO
 		return err
 	}
 	defer b.reportSoon.kick() // if the permission has ended, the next one lasts longer
-	ctx = colo.NeedsPermission(ctx)
+	ctx = protect.NeedsPermission(ctx)
 	if err := b.stillWanted(ctx, r); err != nil {
 		return err
 	}
 	if unblock := b.colo.unblock; unblock != nil {
-		defer time.AfterFunc(colo.UnblockAfter, func() { unblock(r) }).Stop()
+		defer time.AfterFunc(protect.UnblockAfter, func() { unblock(r) }).Stop()
 	}
 	return h.Promote(ctx, r)
 }
@@ -439,7 +439,7 @@ func (b *guestAPI) stillWanted(ctx context.Context, r ft.COLORequest) error {
 	case a.May != ft.COLOServe:
 		return &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.host, r.Generation)}
 	}
-	colo.Permit(ctx, until)
+	protect.Permit(ctx, until)
 	return nil
 }
 
@@ -461,7 +461,7 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.COLOAr
 	if err := b.forCopy(ctx, peer, r.COLORequest); err != nil {
 		return ft.COLOLanding{}, err
 	}
-	there, err := b.colo.receive(colo.NeedsPermission(ctx), r)
+	there, err := b.colo.receive(protect.NeedsPermission(ctx), r)
 	if r.Back != nil && err == nil {
 		b.guard.hands(r.UUID)
 		b.reportSoon.kick()

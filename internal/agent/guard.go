@@ -10,10 +10,10 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/protect"
 	"ftagent/internal/virt"
 )
 
@@ -58,14 +58,14 @@ type guard struct {
 	// one has crashed.
 	accepted time.Time
 	looked   bool                       // the guests of this host have been listed at least once
-	newest   colo.Looked                // for the watchdog
+	newest   protect.Looked             // for the watchdog
 	bare     bool                       // there was no libvirt at the last look
 	halves   map[string]*guardedPrimary // by uuid
 }
 
 // guardedPrimary is a primary that is guarded.
 type guardedPrimary struct {
-	colo.SelfHalt
+	protect.SelfHalt
 	asleep   bool // its own power management has suspended it: there is nothing to pause or to resume
 	release  func()
 	breakOff context.CancelFunc // aborts the order that has the guest; nil: none has it
@@ -92,16 +92,16 @@ func (g *guard) permits() time.Time {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return colo.PermittedUntil(g.accepted, g.fenceAfter)
+	return protect.PermittedUntil(g.accepted, g.fenceAfter)
 }
 
 // free asks the leader whether a primary may serve without the secondary with which it is in COLO; alone means for
 // good. On an error it must not serve: the secondary may have been promoted. Unless the error is a refusal, or says that
 // nothing was changed, the secondary may also be obsolete.
 func (g *guard) free(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error {
-	duty := colo.DutyAsk
+	duty := protect.DutyAsk
 	if alone {
-		duty = colo.DutyAlone
+		duty = protect.DutyAlone
 	}
 	g.mu.Lock()
 	q := g.primary(uuid).Ask(g.host, uuid, mark, duty)
@@ -164,7 +164,7 @@ func (g *guard) begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.contact.IsZero() {
-		g.contact = time.Now().Add(-g.last.read(colo.ResetsAfter(g.fenceAfter, colo.WatchdogTimeout)))
+		g.contact = time.Now().Add(-g.last.read(protect.ResetsAfter(g.fenceAfter, protect.WatchdogTimeout)))
 	}
 }
 
@@ -180,12 +180,12 @@ func (g *guard) look(ctx context.Context) {
 		g.mu.Unlock()
 		return
 	}
-	here, started, seen := map[string]bool{}, true, colo.Looked{At: began}
+	here, started, seen := map[string]bool{}, true, protect.Looked{At: began}
 	var all sync.WaitGroup // at the same time: no guest may wait for QEMU's or the leader's answer about another one
 	var loose atomic.Bool
 	for _, guest := range guests {
 		started = started && !g.boot.due(guest)
-		if colo.Guarded(guest) || g.joined(guest) {
+		if protect.Guarded(guest) || g.joined(guest) {
 			here[guest.UUID] = true
 			seen.Primaries = seen.Primaries || guest.State.Active()
 			all.Go(func() {
@@ -199,7 +199,7 @@ func (g *guard) look(ctx context.Context) {
 			if g.boot.due(guest) {
 				g.start(ctx, guest)
 			}
-			if colo.Stray(guest) {
+			if protect.Stray(guest) {
 				g.endStray(ctx, guest)
 			}
 		})
@@ -232,7 +232,7 @@ func (g *guard) joined(guest ft.Guest) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.halves[guest.UUID]
-	return known && colo.Joined(guest, h) && (time.Since(g.contact) >= g.fenceAfter || w != nil && w.Halted())
+	return known && protect.Joined(guest, h) && (time.Since(g.contact) >= g.fenceAfter || w != nil && w.Halted())
 }
 
 func (w *guardedPrimary) letGo() {
@@ -260,20 +260,20 @@ func (g *guard) tend(ctx context.Context, guest ft.Guest) (loose bool) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
 	w.asleep = guest.Stopped == ft.StopSuspended
-	duty := w.Duty(colo.Sighting{Guest: guest, Silence: time.Since(g.contact), FenceAfter: g.fenceAfter, Suspended: suspended, Carried: w.breakOff != nil})
+	duty := w.Duty(protect.Sighting{Guest: guest, Silence: time.Since(g.contact), FenceAfter: g.fenceAfter, Suspended: suspended, Carried: w.breakOff != nil})
 	g.mu.Unlock()
 	switch duty {
-	case colo.DutyAsk, colo.DutyDown, colo.DutyBind, colo.DutyAlone:
+	case protect.DutyAsk, protect.DutyDown, protect.DutyBind, protect.DutyAlone:
 		g.askFor(ctx, guest, duty)
-	case colo.DutyHalt:
+	case protect.DutyHalt:
 		return !g.halt(ctx, guest.UUID, guest.Name)
-	case colo.DutyNone:
+	case protect.DutyNone:
 	}
 	return false
 }
 
 // askFor asks the leader whether a primary may serve, and follows the answer.
-func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty colo.Duty) {
+func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty protect.Duty) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	g.mu.Lock()

@@ -11,8 +11,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // standing is a host whose mirrored guest is paused: by an agent, or by somebody else.
@@ -161,7 +161,7 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 		h.guest.State = ft.GuestPaused
 		return ft.COLOAnswer{May: ft.COLOServe}, nil
 	}
-	g.askFor(t.Context(), h.guest, colo.DutyBind)
+	g.askFor(t.Context(), h.guest, protect.DutyBind)
 	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
 		t.Errorf("it is %v, beside the secondary that is promoted", h.guest.State)
 	}
@@ -328,7 +328,7 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		began, done := time.Now(), make(chan struct{})
 		go func() { defer close(done); _ = g.Run(ctx) }()
-		time.Sleep(g.fenceAfter + colo.HaltMargin)
+		time.Sleep(g.fenceAfter + protect.HaltMargin)
 		cancel()
 		<-done
 		for _, guest := range h.guests {

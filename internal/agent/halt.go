@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // halt pauses a primary. It is called again and again while the primary must be paused, in case something has resumed
@@ -88,7 +88,7 @@ func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.COLOAsk, record 
 func (g *guard) leaveBehind(ctx context.Context, guest ft.Guest) error {
 	if guest.Pair.Mechanism == ft.MechanismMirror && guest.Pair.COLO.Peer.Host != "" {
 		g.mu.Lock()
-		q := g.primary(guest.UUID).Ask(g.host, guest.UUID, *guest.Pair, colo.DutyAlone)
+		q := g.primary(guest.UUID).Ask(g.host, guest.UUID, *guest.Pair, protect.DutyAlone)
 		g.mu.Unlock()
 		a, err := g.ask(ctx, q)
 		if !leader.Settled(err, new(bool)) {
@@ -187,7 +187,7 @@ func (g *guard) stands(ctx context.Context, uuid string) {
 		return
 	}
 	for _, guest := range guests {
-		if h, known := g.hv.Health(uuid); guest.UUID == uuid && known && colo.Guarded(guest) && h.Shown(guest).State == ft.GuestPaused {
+		if h, known := g.hv.Health(uuid); guest.UUID == uuid && known && protect.Guarded(guest) && h.Shown(guest).State == ft.GuestPaused {
 			g.halt(ctx, uuid, guest.Name)
 		}
 	}

@@ -14,10 +14,10 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/api"
-	"ftagent/internal/colo"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/protect"
 )
 
 // keysAPI keeps this host's certificates and the cluster's gossip keys, and shares them with the other hosts.
@@ -106,7 +106,7 @@ func (b *keysAPI) behind() string {
 		return ""
 	}
 	var late []string
-	for _, f := range []struct{ ca, cert string }{{colo.CertificatesDir[1:] + "/ca-cert.pem", qemuCert[1:]}, {libvirtCA, libvirtCert}} {
+	for _, f := range []struct{ ca, cert string }{{protect.CertificatesDir[1:] + "/ca-cert.pem", qemuCert[1:]}, {libvirtCA, libvirtCert}} {
 		ca, err := fs.ReadFile(b.root, f.ca)
 		if err != nil {
 			continue

@@ -11,11 +11,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/metrics"
+	"ftagent/internal/protect"
 )
 
 // lead is what this host does while it leads. It exists on voters only.
@@ -121,7 +121,7 @@ func (l *lead) settings() leader.Settings {
 	modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
 		MaxUnprotected: l.cfg.COLO.MaxUnprotectedPairs,
-		Failover:       leader.FailoverSettings{Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(), ResetAfter: colo.ResetsAfter(f.FenceAfter, colo.WatchdogTimeout)},
+		Failover:       leader.FailoverSettings{Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(), ResetAfter: protect.ResetsAfter(f.FenceAfter, protect.WatchdogTimeout)},
 		Attempts:       p.Attempts, Replan: p.Replan, Brake: leader.Brake{Share: a.BrakeShare, Within: a.BrakeWithin},
 		Auto: leader.Auto{On: p.Mode == "auto", After: a.After, MovesPerHour: a.MovesPerHour, Windows: a.Windows, Cooldown: a.Cooldown, Even: a.Even},
 	}

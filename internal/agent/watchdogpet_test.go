@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 	"ftagent/internal/virt"
 )
 
@@ -57,7 +57,7 @@ func watchdogOf(refuses bool) (*stubborn, *guard, *hostWatchdog, *countingWatchd
 		ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) { return ft.COLOAnswer{May: ft.COLOServe}, nil },
 	}
 	dev := &countingWatchdog{}
-	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: colo.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev
+	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: protect.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev
 }
 
 // busyQEMU is a host whose guest is paused, but its QEMU still waits for a silent copy. So nobody but Halt knows it.

@@ -27,7 +27,7 @@ var layers = map[string][]string{
 	"internal/gossip":      {"internal/ft", "internal/atomicfile", "internal/connlimit"},
 	"internal/consensus":   {"internal/ft", "internal/atomicfile"},
 	"internal/livemigrate": {"internal/ft", "internal/atomicfile"},
-	"internal/colo":        {"internal/ft"},
+	"internal/protect":     {"internal/ft"},
 	"internal/fence":       {"internal/ft"},
 	"internal/promote":     {"internal/ft", "internal/atomicfile"},
 	"internal/notify":      {"internal/ft"},
@@ -44,12 +44,12 @@ var layers = map[string][]string{
 	"internal/golden":      {"internal/ft"},
 	"internal/agent": {
 		"internal/ft", "internal/atomicfile", "internal/fdmatrix", "internal/planner", "internal/config", "internal/leader", "internal/virt",
-		"internal/hostinfo", "internal/gossip", "internal/consensus", "internal/livemigrate", "internal/colo", "internal/api", "internal/pki", "internal/fence", "internal/promote", "internal/notify", "internal/watchdog", "internal/audit",
+		"internal/hostinfo", "internal/gossip", "internal/consensus", "internal/livemigrate", "internal/protect", "internal/api", "internal/pki", "internal/fence", "internal/promote", "internal/notify", "internal/watchdog", "internal/audit",
 		"internal/metrics", "internal/page",
 	},
 	// The simulator runs the real decisions of the leader and the hosts. Those of livemigrate are pure,
 	// and colo uses the clock that it is given.
-	"internal/sim/cluster": {"internal/ft", "internal/fdmatrix", "internal/planner", "internal/leader", "internal/livemigrate", "internal/colo", "internal/sim/qemusim"},
+	"internal/sim/cluster": {"internal/ft", "internal/fdmatrix", "internal/planner", "internal/leader", "internal/livemigrate", "internal/protect", "internal/sim/qemusim"},
 	"internal/ctl":         {"internal/ft", "internal/atomicfile", "internal/fdmatrix", "internal/planner", "internal/config", "internal/api", "internal/pki", "internal/doctor"},
 	"internal/build":       {},
 	"cmd/ftagent":          {"internal/ft", "internal/agent", "internal/build", "internal/config", "internal/virt"},

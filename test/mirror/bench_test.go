@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // BenchmarkFio has fio read and write a plain disk, a mirrored one and one over the network, in turn, and prints the
@@ -53,7 +53,7 @@ func BenchmarkFio(b *testing.B) {
 		err = all[0].serve(ctx, "libvirt-1-format")
 	}
 	if err == nil {
-		err = colo.NewSecondary(all[1]).Offer(ctx, colo.Offering{Address: "127.0.0.1", Port: port}, []ft.COLODisk{disk})
+		err = protect.NewSecondary(all[1]).Offer(ctx, protect.Offering{Address: "127.0.0.1", Port: port}, []ft.COLODisk{disk})
 	}
 	p := pair{writer: w, here: all[2], away: all[3]}
 	if err == nil {

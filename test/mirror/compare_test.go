@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // An image from before is compared with the disk while that is written to. It gets only what differs, and is equal then.
@@ -42,20 +42,20 @@ func TestAnOldImage(t *testing.T) {
 			ports[i], err = freePort(ctx)
 		}
 	}
-	disks, here := []ft.COLODisk{disk}, colo.Exports{Address: "127.0.0.1"}
+	disks, here := []ft.COLODisk{disk}, protect.Exports{Address: "127.0.0.1"}
 	if err == nil {
-		err = colo.NewSecondary(p.away).Offer(ctx, colo.Offering{Address: here.Address, Port: ports[1]}, disks)
+		err = protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: here.Address, Port: ports[1]}, disks)
 	}
-	primary := colo.NewPrimary(p.here)
+	primary := protect.NewPrimary(p.here)
 	if err == nil {
 		err = primary.Enclose(ctx, disks)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := colo.Link{Generation: 2, Address: here.Address, Ports: ft.COLOPorts{NBD: ports[1]}, Disks: 1, HoldWrites: time.Second}
+	l := protect.Link{Generation: 2, Address: here.Address, Ports: ft.COLOPorts{NBD: ports[1]}, Disks: 1, HoldWrites: time.Second}
 	told := 0
-	different, err := primary.Compare(ctx, &l, colo.Comparison{
+	different, err := primary.Compare(ctx, &l, protect.Comparison{
 		Here: here, Port: ports[0], Part: 8 << 20,
 		There: func(ctx context.Context, _ int, offset, length int64) ([]byte, error) {
 			return here.Sums(ctx, ports[1], "parent0", offset, length)

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // The network between a guest and its copy is cut, and nothing else. Their connection stays established, and the guest's writes wait.
@@ -56,7 +56,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 	if err := p.protect(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	if cut, err := colo.Unanswered("127.0.0.1", p.port); err != nil || cut {
+	if cut, err := protect.Unanswered("127.0.0.1", p.port); err != nil || cut {
 		t.Fatalf("before the cut: %v, %v", cut, err)
 	}
 	if err := run("iptables", "-A", "INPUT", "-p", "tcp", "-j", "DROP"); err != nil {
@@ -66,7 +66,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 	go func() { written <- p.some(100) }()
 	for cut := false; !cut; time.Sleep(100 * time.Millisecond) {
 		var err error
-		if cut, err = colo.Unanswered("127.0.0.1", p.port); err != nil || time.Since(began) > 10*time.Second {
+		if cut, err = protect.Unanswered("127.0.0.1", p.port); err != nil || time.Since(began) > 10*time.Second {
 			t.Fatalf("not noticed after %v: %v", time.Since(began), err)
 		}
 	}
@@ -76,8 +76,8 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 		t.Fatalf("the writes did not wait for the copy: %v", err)
 	default:
 	}
-	link := colo.Link{Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: p.port}, Disks: 1}
-	if err := colo.NewPrimary(p.here).GoAlone(ctx, link, 1); err != nil {
+	link := protect.Link{Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: p.port}, Disks: 1}
+	if err := protect.NewPrimary(p.here).GoAlone(ctx, link, 1); err != nil {
 		t.Error(err)
 	}
 	if err := errors.Join(<-written, p.check(p.here.image)); err != nil {

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // Disks on each bus that a guest may have are mirrored, written to, and put back, twice. TestIOThreads has those with I/O
@@ -58,14 +58,14 @@ func (p *pair) thereAndBack(ctx context.Context, t *testing.T, image string, gen
 		return err
 	}
 	defer p.away.kill()
-	primary, disks := colo.NewPrimary(p.here), []ft.COLODisk{disk}
+	primary, disks := protect.NewPrimary(p.here), []ft.COLODisk{disk}
 	for _, step := range []func() error{
 		func() error { return primary.Enclose(ctx, disks) },
 		func() error { return p.here.QMP(ctx, "cont", nil, nil) }, // the firmware uses the disk
 		func() error { return p.protect(ctx, generation) },
 		func() error { return p.some(300) },
 		func() error { return errors.Join(p.check(p.here.image), p.check(image)) },
-		func() error { return primary.Part(ctx, colo.Link{Generation: generation, Disks: 1}) },
+		func() error { return primary.Part(ctx, protect.Link{Generation: generation, Disks: 1}) },
 		func() error { return p.here.QMP(ctx, "stop", nil, nil) },
 		func() error { return errors.Join(p.conn.Close(), p.here.QMP(ctx, "nbd-server-stop", nil, nil)) },
 		func() error { return primary.Release(ctx, disks) },

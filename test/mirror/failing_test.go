@@ -18,8 +18,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // A replica is killed, or its disk is full, at each stage of a resync. No write of the guest fails, and the resync does. A
@@ -68,8 +68,8 @@ func TestAReplicaFailsDuringAResync(t *testing.T) {
 type failing struct {
 	pair
 	t       *testing.T
-	primary *colo.Primary
-	link    colo.Link
+	primary *protect.Primary
+	link    protect.Link
 	kill    bool // else its disk is full
 	failed  bool
 }
@@ -92,8 +92,8 @@ func outdated(ctx context.Context, t *testing.T, kill bool) *failing {
 	if err == nil {
 		err = f.protect(ctx, 1)
 	}
-	f.primary = colo.NewPrimary(f.here)
-	f.link = colo.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
+	f.primary = protect.NewPrimary(f.here)
+	f.link = protect.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
 	if err == nil {
 		err = f.primary.Part(ctx, f.link.Earlier())
 	}
@@ -134,7 +134,7 @@ func (f *failing) writes(n int) {
 }
 
 // sent waits for the jobs of a link while the guest writes.
-func (f *failing) sent(ctx context.Context, l colo.Link) error {
+func (f *failing) sent(ctx context.Context, l protect.Link) error {
 	for {
 		f.writes(1)
 		if _, ready, err := f.primary.Mirrored(ctx, l); ready || err != nil {
@@ -171,8 +171,8 @@ func (f *failing) comparison(ctx context.Context) error {
 	if err = errors.Join(err, f.here.QMP(ctx, "nbd-server-stop", nil, nil)); err != nil { // QEMU has only one
 		return err
 	}
-	here := colo.Exports{Address: f.link.Address}
-	_, err = f.primary.Compare(ctx, &f.link, colo.Comparison{
+	here := protect.Exports{Address: f.link.Address}
+	_, err = f.primary.Compare(ctx, &f.link, protect.Comparison{
 		Here: here, Port: port, Part: 8 << 20,
 		There: func(ctx context.Context, _ int, offset, length int64) ([]byte, error) {
 			return here.Sums(ctx, f.port, "parent0", offset, length)
@@ -222,7 +222,7 @@ func (f *failing) lastRound(ctx context.Context) error {
 		return err
 	}
 	f.fail()
-	return colo.NewPrimary(impatient{f.here}).Join(ctx, f.link)
+	return protect.NewPrimary(impatient{f.here}).Join(ctx, f.link)
 }
 
 // impatient is a monitor that does not say how far jobs are.
@@ -273,7 +273,7 @@ func (f *failing) again(ctx context.Context) (err error) {
 	if !f.kill {
 		err = f.room(unix.RLIM_INFINITY)
 	} else if f.away, err = startWithVariables(ctx, f.t, f.away.image); err == nil {
-		err = colo.NewSecondary(f.away).Offer(ctx, colo.Offering{Address: f.link.Address, Port: f.port}, []ft.COLODisk{disk})
+		err = protect.NewSecondary(f.away).Offer(ctx, protect.Offering{Address: f.link.Address, Port: f.port}, []ft.COLODisk{disk})
 	}
 	l := f.link
 	l.Generation, l.Since, f.span = 3, max(l.Since, 1), 256

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // A disk with an I/O thread gets a copy, then another one, during which the first is lost, and is put back. The device
@@ -49,7 +49,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		}
 		all = append(all, q)
 	}
-	here, primary, disks := all[0], colo.NewPrimary(all[0]), []ft.COLODisk{disk}
+	here, primary, disks := all[0], protect.NewPrimary(all[0]), []ft.COLODisk{disk}
 	stage, want := 0, map[int]byte{}
 	writes := func() error { // by the device; QEMU prints the result where nobody reads it
 		stage++
@@ -76,8 +76,8 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		return err
 	}
 	qmp := func(command string) func() error { return func() error { return here.QMP(ctx, command, nil, nil) } }
-	link := func(generation int) colo.Link {
-		return colo.Link{Generation: generation, Address: "127.0.0.1", Disks: 1, HoldWrites: 20 * time.Second}
+	link := func(generation int) protect.Link {
+		return protect.Link{Generation: generation, Address: "127.0.0.1", Disks: 1, HoldWrites: 20 * time.Second}
 	}
 	port := 0
 	copies := func(generation int, meanwhile ...func() error) func() error {
@@ -89,7 +89,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 				return err
 			}
 			l.Ports.NBD = port
-			if err := colo.NewSecondary(away).Offer(ctx, colo.Offering{Address: l.Address, Port: port}, disks); err != nil {
+			if err := protect.NewSecondary(away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks); err != nil {
 				return err
 			}
 			if err := primary.Mirror(ctx, l, 8<<20); err != nil {

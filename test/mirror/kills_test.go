@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // The serving QEMU is killed 200 times under load. Each time, the copy has every acknowledged write; it serves next,
@@ -85,12 +85,12 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 		return err
 	}
 	disks := []ft.COLODisk{disk}
-	link := colo.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: len(disks), HoldWrites: cmp.Or(p.holds, 20*time.Second)}
-	if err := colo.NewSecondary(p.away).Offer(ctx, colo.Offering{Address: link.Address, Port: port}, disks); err != nil {
+	link := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: len(disks), HoldWrites: cmp.Or(p.holds, 20*time.Second)}
+	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: link.Address, Port: port}, disks); err != nil {
 		return err
 	}
 	p.port = port
-	primary := colo.NewPrimary(p.here)
+	primary := protect.NewPrimary(p.here)
 	if err := primary.Enclose(ctx, disks); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (p *pair) lose(ctx context.Context) error {
 	if left > 0 {
 		return fmt.Errorf("the load ended before: %w", err)
 	}
-	if err := colo.NewSecondary(p.away).Detach(ctx, 0); err != nil {
+	if err := protect.NewSecondary(p.away).Detach(ctx, 0); err != nil {
 		return err
 	}
 	return p.check(p.away.image)

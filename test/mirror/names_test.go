@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // A copy is lost, and another guest's copy listens on its port before the disk has left it. The disk's QEMU connects again, but
@@ -37,11 +37,11 @@ func TestThePortOfAnotherGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	offer := func(q *qemu, uuid string) error {
-		return colo.NewSecondary(q).Offer(ctx, colo.Offering{Names: colo.Names{UUID: uuid, Known: true}, Address: "127.0.0.1", Port: port}, disks)
+		return protect.NewSecondary(q).Offer(ctx, protect.Offering{Names: protect.Names{UUID: uuid, Known: true}, Address: "127.0.0.1", Port: port}, disks)
 	}
-	here, primary := all[0], colo.NewPrimary(all[0])
+	here, primary := all[0], protect.NewPrimary(all[0])
 	p := pair{writer: w, here: here}
-	l := colo.Link{UUID: "u-1", Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 5 * time.Second}
+	l := protect.Link{UUID: "u-1", Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 5 * time.Second}
 	for i, step := range []func() error{
 		func() error { return offer(all[1], "u-1") },
 		func() error { return primary.Enclose(ctx, disks) },

@@ -18,8 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // QEMU stores the tables of a qcow2 image only when it flushes the image. So a copy whose process was killed lacks writes
@@ -42,13 +42,13 @@ func TestACopyInQcow2(t *testing.T) {
 	if err = errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	primary, disks := colo.NewPrimary(p.here), []ft.COLODisk{disk}
-	l := colo.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second}
+	primary, disks := protect.NewPrimary(p.here), []ft.COLODisk{disk}
+	l := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second}
 	begin := func() error {
 		if p.away, err = start(ctx, t, images[1]); err != nil {
 			return err
 		}
-		return colo.NewSecondary(p.away).Offer(ctx, colo.Offering{Address: l.Address, Port: port}, disks)
+		return protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks)
 	}
 	sent := func() error {
 		for {

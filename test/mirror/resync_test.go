@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // A copy is killed again and again under load, and comes back with its old image. It receives what was written since,
@@ -57,10 +57,10 @@ func TestACopyThatWasAway(t *testing.T) {
 }
 
 // comesBack kills the copy while the disk is written to, and makes the next copy from its image.
-func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (colo.Link, error) {
-	primary, image := colo.NewPrimary(p.here), p.away.image
+func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (protect.Link, error) {
+	primary, image := protect.NewPrimary(p.here), p.away.image
 	port, err := freePort(ctx)
-	l := colo.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: p.holds, Since: generation - 1}
+	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: p.holds, Since: generation - 1}
 	if err != nil {
 		return l, err
 	}
@@ -80,7 +80,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (col
 	if p.away, err = start(ctx, t, image); err != nil {
 		return l, err
 	}
-	if err := colo.NewSecondary(p.away).Offer(ctx, colo.Offering{Address: l.Address, Port: port}, []ft.COLODisk{disk}); err != nil {
+	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, []ft.COLODisk{disk}); err != nil {
 		return l, err
 	}
 	p.span = 256

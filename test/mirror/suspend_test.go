@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // A disk gets an overlay while it is mirrored. While the mirroring is suspended the overlay is committed, as at the end of
@@ -67,12 +67,12 @@ func (p *pair) writesTo(ctx context.Context, node string) error {
 
 // backsUp does what a backup tool and the product do together.
 func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error {
-	primary, disks, image := colo.NewPrimary(p.here), []ft.COLODisk{disk}, p.away.image
+	primary, disks, image := protect.NewPrimary(p.here), []ft.COLODisk{disk}, p.away.image
 	port, err := freePort(ctx)
 	if err != nil {
 		return err
 	}
-	l := colo.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second, Since: generation - 1}
+	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second, Since: generation - 1}
 	old := l.Earlier()
 	for n, step := range []func() error{
 		func() error { return p.snapshot(ctx, filepath.Join(t.TempDir(), "overlay")) },
@@ -88,7 +88,7 @@ func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error 
 
 		func() error { p.away.kill(); p.away, err = start(ctx, t, image); return err },
 		func() error {
-			return colo.NewSecondary(p.away).Offer(ctx, colo.Offering{Address: l.Address, Port: port}, disks)
+			return protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks)
 		},
 		func() error { return p.here.QMP(ctx, "nbd-server-stop", nil, nil) },
 		func() error { return primary.Enclose(ctx, disks) },

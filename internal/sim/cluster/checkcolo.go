@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // The checks of COLO and mirrored pairs.
@@ -277,8 +277,8 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 	return text
 }
 
-// duty returns the duty from colo.SelfHalt, or from a broken one.
-func (b Mutants) duty(w *colo.SelfHalt, s colo.Sighting) colo.Duty {
+// duty returns the duty from protect.SelfHalt, or from a broken one.
+func (b Mutants) duty(w *protect.SelfHalt, s protect.Sighting) protect.Duty {
 	switch {
 	case b.SelfFence:
 		s.Silence = 0
@@ -290,7 +290,7 @@ func (b Mutants) duty(w *colo.SelfHalt, s colo.Sighting) colo.Duty {
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
-func (b Mutants) promoter(a *agent, r ft.COLORequest) *colo.Secondaries {
+func (b Mutants) promoter(a *agent, r ft.COLORequest) *protect.Secondaries {
 	if !b.Generation {
 		return a.halves
 	}

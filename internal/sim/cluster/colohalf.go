@@ -6,8 +6,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -51,7 +51,7 @@ type coloGuest struct {
 }
 
 // The settings of every host.
-var coloSettings = colo.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}
+var coloSettings = protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}
 
 func (x *half) qemu() *qemusim.QEMU { return x.dom.QEMU } // nil: it does not run
 
@@ -261,7 +261,7 @@ func (c *instant) Beside(context.Context, func(context.Context)) (stop func()) {
 // maker provides the agents that build a pair before time begins.
 type maker struct{ s *Sim }
 
-func (m maker) halves(at ft.HostID) *colo.Secondaries {
+func (m maker) halves(at ft.HostID) *protect.Secondaries {
 	a := &agent{host: m.s.host(at)}
 	return a.newHalves(libvirt{a.kvm, a})
 }
@@ -283,8 +283,8 @@ const firstOrder = "first"
 
 // protect makes a running guest the primary of a pair.
 func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) {
-	ctx := colo.WithClock(context.Background(), &instant{now: epoch})
-	e, err := colo.NewEngine(colo.EngineOptions{
+	ctx := protect.WithClock(context.Background(), &instant{now: epoch})
+	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
 		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },
 		Term: func() ft.Term { return 0 },
@@ -296,6 +296,6 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 		}, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 	}
 	if err != nil {
-		panic("ftsim: a pair cannot be made where nothing goes wrong: " + err.Error())
+		panic("simulator: a pair cannot be made where nothing goes wrong: " + err.Error())
 	}
 }

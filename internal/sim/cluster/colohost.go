@@ -8,9 +8,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // What a host's agent does for its COLO and mirrored halves. The parts come from package colo, and so do the decisions
@@ -21,23 +21,23 @@ type coloAgent struct {
 	began     time.Duration
 	contact   time.Duration // when the last accepted report was sent
 	accepted  time.Duration // the same, if this agent has had one
-	halves    *colo.Secondaries
-	watch     *colo.Watch
-	engine    *colo.Engine
+	halves    *protect.Secondaries
+	watch     *protect.Watch
+	engine    *protect.Engine
 	building  map[string]*carried // by UUID: the order for which a secondary is being made
 	primaries map[string]*guardedPrimary
 	trips     map[string]*trip
 	handovers map[string]handover
 	looked    bool // whether this agent has looked at the host's primaries yet
-	newest    colo.Looked
-	reset     colo.SelfReset
+	newest    protect.Looked
+	reset     protect.SelfReset
 	ends      bool // it is being stopped in an orderly way
 	calls     int  // calls of libvirt that have not returned
 }
 
 // guardedPrimary is a primary that the guard looks after.
 type guardedPrimary struct {
-	colo.SelfHalt
+	protect.SelfHalt
 	release  func() // lets the watch act on it again; nil: it already may
 	breakOff func() // interrupts the order or the switchover that has the guest; nil: none has it
 }
@@ -59,8 +59,8 @@ func (w *guardedPrimary) letGo() {
 	}
 }
 
-func (a *agent) newHalves(hv colo.Hypervisor) *colo.Secondaries {
-	h, err := colo.NewSecondaries(colo.SecondariesOptions{
+func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
+	h, err := protect.NewSecondaries(protect.SecondariesOptions{
 		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: coloBridge, PortFirst: 49300, PortLast: 49399,
 		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
 		Record: func(ctx context.Context, h ft.COLOHalf) (ft.ServeRecord, error) {
@@ -69,7 +69,7 @@ func (a *agent) newHalves(hv colo.Hypervisor) *colo.Secondaries {
 		},
 	})
 	if err != nil {
-		panic("ftsim: " + err.Error())
+		panic("simulator: " + err.Error())
 	}
 	return h
 }
@@ -119,7 +119,7 @@ func (a *agent) startCOLO() {
 	a.halves = a.newHalves(hv)
 	silent := func(_ context.Context, at ft.HostID) bool { return a.silent(at) }
 	var err error
-	a.watch, err = colo.NewWatch(colo.WatchOptions{
+	a.watch, err = protect.NewWatch(protect.WatchOptions{
 		Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
 		Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Renew: func(ctx context.Context, uuid string) error { return a.engine.Renew(ctx, uuid) },
 		Finish: a.halves.Finish, Calm: a.halves.Calm,
@@ -133,13 +133,13 @@ func (a *agent) startCOLO() {
 		},
 	})
 	if err == nil {
-		a.engine, err = colo.NewEngine(colo.EngineOptions{
+		a.engine, err = protect.NewEngine(protect.EngineOptions{
 			Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.halted,
 			Sever: a.sever, Free: a.freeForOrder, Term: a.fence.Highest, Secondaries: a.halves, Receive: a.receive, Replica: a.guestOn, Log: a.log(),
 		})
 	}
 	if err != nil {
-		panic("ftsim: " + err.Error())
+		panic("simulator: " + err.Error())
 	}
 	begin := func(what string, work func(context.Context)) {
 		a.after(a.s.between(0, leader.GuardEvery), what, func() { a.run(context.Background(), what, work) })
@@ -207,9 +207,9 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	if a.s.o.Mutants.Unconfirmed {
 		return nil
 	}
-	duty := colo.DutyAsk
+	duty := protect.DutyAsk
 	if alone {
-		duty = colo.DutyAlone
+		duty = protect.DutyAlone
 	}
 	w := a.primary(uuid)
 	q := w.Ask(a.name, uuid, mark, duty)
@@ -262,17 +262,17 @@ func (a *agent) guard(ctx context.Context) {
 		quick, cancel := within(ctx, leader.GuardTimeout)
 		guests, err := a.kvm.Guests(quick)
 		cancel()
-		guarded, started, seen, busy := false, err == nil, colo.Looked{At: epoch.Add(began)}, 1
+		guarded, started, seen, busy := false, err == nil, protect.Looked{At: epoch.Add(began)}, 1
 		here := map[string]bool{}
 		for _, g := range guests {
 			started = started && !a.due(g)
-			if a.due(g) && !colo.Guarded(g) {
+			if a.due(g) && !protect.Guarded(g) {
 				a.startWithHost(ctx, g)
 			}
-			if colo.Stray(g) {
+			if protect.Stray(g) {
 				a.endStray(ctx, g)
 			}
-			if !colo.Guarded(g) && !a.joined(g) {
+			if !protect.Guarded(g) && !a.joined(g) {
 				continue
 			}
 			here[g.UUID] = true
@@ -307,7 +307,7 @@ func (a *agent) guard(ctx context.Context) {
 // joined reports whether a guest must be guarded although its metadata name no copy.
 func (a *agent) joined(g ft.Guest) bool {
 	h, known := a.watch.Health(g.UUID)
-	return known && colo.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.halted(g.UUID))
+	return known && protect.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.halted(g.UUID))
 }
 
 // tend does what is necessary for one primary. It reports whether the primary may be running although it must be paused.
@@ -317,16 +317,16 @@ func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
 		g = h.Shown(g)
 	}
 	w := a.primary(g.UUID)
-	s := colo.Sighting{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Suspended: suspended, Carried: w.breakOff != nil}
+	s := protect.Sighting{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Suspended: suspended, Carried: w.breakOff != nil}
 	switch duty := a.s.o.Mutants.duty(&w.SelfHalt, s); duty {
-	case colo.DutyAsk, colo.DutyDown, colo.DutyBind, colo.DutyAlone:
+	case protect.DutyAsk, protect.DutyDown, protect.DutyBind, protect.DutyAlone:
 		a.askFor(ctx, g, w.Ask(a.name, g.UUID, *g.Pair, duty))
-	case colo.DutyHalt:
+	case protect.DutyHalt:
 		if x := a.half(g.UUID); !w.Halted() && x != nil {
 			a.s.checkHalt(a, x)
 		}
 		return !a.haltGuest(ctx, g)
-	case colo.DutyNone:
+	case protect.DutyNone:
 	}
 	return false
 }
@@ -435,7 +435,7 @@ func (a *agent) over(ctx context.Context, g ft.Guest) {
 	ctx, cancel := within(ctx, 2*leader.GuardTimeout)
 	defer cancel()
 	a.s.trace.add("%s: %s is over", a.name, g.Name)
-	if err := colo.Retire(ctx, libvirt{a.kvm, a}, g.UUID); err != nil {
+	if err := protect.Retire(ctx, libvirt{a.kvm, a}, g.UUID); err != nil {
 		return
 	}
 	mark, m := *g.Pair, *g.Pair.COLO

@@ -4,11 +4,11 @@ import (
 	"context"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
-// secondaries sends requests about secondaries to the agents of other hosts (colo.Peers).
+// secondaries sends requests about secondaries to the agents of other hosts (protect.Peers).
 type secondaries struct{ a *agent }
 
 // peerTimeout is the longest that a request to another agent may take (api.Client).
@@ -36,15 +36,15 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.COLO
 
 // DropSecondary asks for a secondary to be ended.
 func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
-	return p.ask(ctx, at, "drop", r, (*colo.Secondaries).Drop)
+	return p.ask(ctx, at, "drop", r, (*protect.Secondaries).Drop)
 }
 
 // FenceSecondary asks for a secondary never to be promoted.
 func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
-	return p.ask(ctx, at, "fence", r, (*colo.Secondaries).Fence)
+	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Fence)
 }
 
-func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.COLORequest, do func(*colo.Secondaries, context.Context, ft.COLORequest) error) error {
+func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.COLORequest, do func(*protect.Secondaries, context.Context, ft.COLORequest) error) error {
 	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
 		if err := b.fence.Admit(r.Term); err != nil {
@@ -98,7 +98,7 @@ func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error
 	}
 	b.run(context.Background(), "promote", func(ctx context.Context) {
 		threadOf(ctx).guest = b.s.guest(r.UUID)
-		ctx = colo.NeedsPermission(ctx)
+		ctx = protect.NeedsPermission(ctx)
 		err := b.stillWanted(ctx, r)
 		if err == nil {
 			b.s.strikePromotion(b)
@@ -111,7 +111,7 @@ func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error
 
 // stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
 func (b *agent) stillWanted(ctx context.Context, r ft.COLORequest) error {
-	until := colo.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
+	until := protect.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
 	w, err := b.ask(ctx, ft.COLOAsk{Half: ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
 	switch {
 	case err != nil:
@@ -119,7 +119,7 @@ func (b *agent) stillWanted(ctx context.Context, r ft.COLORequest) error {
 	case w.May != ft.COLOServe && !b.s.o.Mutants.Promotion:
 		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
 	}
-	colo.Permit(ctx, b.s.o.Mutants.permission(until))
+	protect.Permit(ctx, b.s.o.Mutants.permission(until))
 	return nil
 }
 
@@ -144,7 +144,7 @@ func (b *agent) haltFor(peer *host, r ft.COLORequest, reply func(struct{}, error
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:
-		case !colo.Guarded(g) || g.Pair.COLO.Generation != r.Generation:
+		case !protect.Guarded(g) || g.Pair.COLO.Generation != r.Generation:
 			err = refusal(ft.RefusedPrimary, "no such primary")
 		case g.State.Active():
 			b.primary(r.UUID).Plan(true)
@@ -161,5 +161,5 @@ func (s *Sim) guest(uuid string) *guest {
 			return g
 		}
 	}
-	panic("ftsim: no guest " + uuid)
+	panic("simulator: no guest " + uuid)
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -117,7 +117,7 @@ func (h *host) connects(ctx context.Context) error {
 }
 
 // OpenSession opens a connection to a QEMU's monitor.
-func (l libvirt) OpenSession(ctx context.Context, uuid string) (colo.Session, error) {
+func (l libvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
 	s, err := l.Session(ctx, uuid)
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func (l libvirt) OpenSession(ctx context.Context, uuid string) (colo.Session, er
 }
 
 // ReadCOLO reads a definition.
-func (libvirt) ReadCOLO(doc string) (colo.Definition, error) { return qemusim.Read(doc) }
+func (libvirt) ReadCOLO(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
 
 // StartWaiting starts a secondary, which then begins to use resources.
 func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string) error {

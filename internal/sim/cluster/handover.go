@@ -5,12 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
-// The switchover of a mirrored guest. colo.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
+// The switchover of a mirrored guest. protect.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
 // agents do around them (agent.handovers).
 
 const (
@@ -70,7 +70,7 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	defer cancel()
 	g, err := a.kvm.Guest(quick, uuid)
-	if h, known := a.watch.Health(uuid); err == nil && known && colo.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
+	if h, known := a.watch.Health(uuid); err == nil && known && protect.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
 		a.haltGuest(ctx, g)
 	}
 }
@@ -89,7 +89,7 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.COLOArrival) (ft
 				reply(ft.COLOLanding{}, err)
 				return
 			}
-			there, err := b.halves.Receive(colo.NeedsPermission(ctx), r)
+			there, err := b.halves.Receive(protect.NeedsPermission(ctx), r)
 			if r.Back != nil && err == nil {
 				b.hands(r.UUID)
 				b.kick()

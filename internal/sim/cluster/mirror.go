@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -23,10 +23,10 @@ const (
 )
 
 // settings returns the settings of every host.
-func (s *Sim) settings() colo.Settings {
+func (s *Sim) settings() protect.Settings {
 	c := coloSettings
 	c.FenceAfter = s.shape.settings.Failover.FenceAfter
-	if c.HoldWrites = colo.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
+	if c.HoldWrites = protect.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
 		c.HoldWrites = 0
 	}
 	return c
@@ -233,7 +233,7 @@ func (x *half) fails(o *half) {
 	})
 }
 
-// unanswered reports whether a guest of this host has written to a copy that its host's kernel does not reach (colo.Unanswered).
+// unanswered reports whether a guest of this host has written to a copy that its host's kernel does not reach (protect.Unanswered).
 func (a *agent) unanswered(address string, port int) (bool, error) {
 	for _, d := range a.domains {
 		if d.half == nil || d.half.qemu() == nil {
@@ -316,12 +316,12 @@ func (h *host) due(g ft.Guest) bool {
 
 // startWithHost starts a primary whose host has booted (agent.guard.start).
 func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
-	mark := colo.Restarted(*g.Pair)
+	mark := protect.Restarted(*g.Pair)
 	m := *mark.COLO
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
 		return
 	}
-	q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, colo.DutyAlone)
+	q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, protect.DutyAlone)
 	q.Down = true
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	r, err := a.ask(quick, q)
@@ -354,7 +354,7 @@ func (a *agent) waits(ctx context.Context, at ft.HostID, uuid string) bool {
 // leaveBehind records that a primary continues without its secondary (agent.guard.leaveBehind).
 func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
 	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.COLO.Peer.Host != "" {
-		r, err := a.ask(ctx, a.primary(g.UUID).Ask(a.name, g.UUID, *g.Pair, colo.DutyAlone))
+		r, err := a.ask(ctx, a.primary(g.UUID).Ask(a.name, g.UUID, *g.Pair, protect.DutyAlone))
 		if !leader.Settled(err, new(bool)) {
 			a.primary(g.UUID).Parts()
 		}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/protect"
 )
 
 // Mutants selects real functions to replace with broken ones, to test that the checks notice. The zero value breaks
@@ -336,12 +336,12 @@ func (b Mutants) permission(until time.Time) time.Time {
 // watchdogTimeout returns when a watchdog that nobody pets resets its host.
 func (b Mutants) watchdogTimeout() time.Duration {
 	if b.Late {
-		return 4 * colo.WatchdogTimeout
+		return 4 * protect.WatchdogTimeout
 	}
-	return colo.WatchdogTimeout
+	return protect.WatchdogTimeout
 }
 
-func (b Mutants) links(h *host) colo.Links {
+func (b Mutants) links(h *host) protect.Links {
 	if b.Links {
 		return nil
 	}

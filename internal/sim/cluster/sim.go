@@ -139,7 +139,7 @@ func (s *Sim) host(name ft.HostID) *host {
 			return h
 		}
 	}
-	panic(fmt.Sprintf("ftsim: no host %q", name))
+	panic(fmt.Sprintf("simulator: no host %q", name))
 }
 
 // event is something that happens at a point in time. An event of an agent does not happen if the agent is dead by

@@ -6,12 +6,12 @@ import (
 	"iter"
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // thread is code of the product that waits, running in an agent. It runs from one wait to the next, while everything
-// else stands still. It ends with its agent, wherever it is. It is also the clock of that code (colo.Clock).
+// else stands still. It ends with its agent, wherever it is. It is also the clock of that code (protect.Clock).
 type thread struct {
 	a      *agent
 	what   string
@@ -38,7 +38,7 @@ type killed struct{}
 // run starts a thread, and runs it until it first waits.
 func (a *agent) run(ctx context.Context, what string, work func(context.Context)) *thread {
 	t := &thread{a: a, what: what}
-	ctx = colo.WithClock(context.WithValue(ctx, threadKey{}, t), t)
+	ctx = protect.WithClock(context.WithValue(ctx, threadKey{}, t), t)
 	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			if r := recover(); r != nil && r != any(killed{}) {
@@ -117,7 +117,7 @@ func (t *thread) Within(ctx context.Context, d time.Duration) (context.Context, 
 
 var errEnded = errors.New("the connection to libvirt has ended")
 
-// Wait waits for an event, as colo.Clock requires.
+// Wait waits for an event, as protect.Clock requires.
 func (t *thread) Wait(ctx context.Context, d time.Duration, events <-chan ft.QMPEvent) (ft.QMPEvent, error) {
 	for until := t.a.s.now + d; ; {
 		if err := ctx.Err(); err != nil {

@@ -3,8 +3,8 @@ package cluster
 import (
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // goodbyeTimeout is that of the agent.
@@ -28,7 +28,7 @@ func (h *host) pet(timeout time.Duration) {
 	s := h.s
 	at := s.now
 	h.dog.armed, h.dog.open, h.dog.petted, h.dog.timeout = true, true, at, timeout
-	late := s.o.Mutants.watchdogTimeout() - colo.WatchdogTimeout
+	late := s.o.Mutants.watchdogTimeout() - protect.WatchdogTimeout
 	s.after(timeout+late, "watchdog", func() {
 		if !h.dog.armed || h.dog.petted != at || h.dog.timeout != timeout {
 			return
@@ -54,7 +54,7 @@ func (h *host) releaseWatchdog() {
 
 // lastContact returns the last contact with a leader that counts for an agent that starts.
 func (h *host) lastContact() time.Duration {
-	limit := colo.ResetsAfter(h.s.shape.settings.Failover.FenceAfter, colo.WatchdogTimeout)
+	limit := protect.ResetsAfter(h.s.shape.settings.Failover.FenceAfter, protect.WatchdogTimeout)
 	if at := h.dog.contact; h.dog.armed && at > 0 && h.s.now-at <= limit && !h.s.o.Mutants.Crashes {
 		return at
 	}
@@ -69,39 +69,39 @@ func (h *host) resetsBefore(parted time.Duration) bool {
 
 // minds makes an agent look after its host's watchdog (agent.hostWatchdog).
 func (a *agent) minds() {
-	a.reset = colo.SelfReset{FenceAfter: a.s.shape.settings.Failover.FenceAfter}
+	a.reset = protect.SelfReset{FenceAfter: a.s.shape.settings.Failover.FenceAfter}
 	if !a.s.shape.watchdogs {
 		return
 	}
 	if a.reset.ArmsAtOnce(a.s.now - a.contact) {
-		a.pet(colo.WatchdogTimeoutMin)
+		a.pet(protect.WatchdogTimeoutMin)
 	}
 	var tick func()
 	tick = func() {
 		a.tendWatchdog()
-		a.after(colo.PetEvery, "pets its watchdog", tick)
+		a.after(protect.PetEvery, "pets its watchdog", tick)
 	}
-	a.after(colo.PetEvery, "pets its watchdog", tick)
+	a.after(protect.PetEvery, "pets its watchdog", tick)
 }
 
 // tendWatchdog does what is needed now, and reports whether the watchdog is armed.
 func (a *agent) tendWatchdog() bool {
-	now, is := epoch.Add(a.s.now), colo.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
+	now, is := epoch.Add(a.s.now), protect.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
 	care, report := a.reset.Tend(now, is)
-	if report || care == colo.CareArm {
+	if report || care == protect.CareArm {
 		a.kick()
 	}
 	if a.dog.armed {
 		a.dog.contact = a.contact
 	}
 	switch care {
-	case colo.CareArm:
-		a.pet(colo.WatchdogTimeoutMin)
-	case colo.CarePet:
+	case protect.CareArm:
+		a.pet(protect.WatchdogTimeoutMin)
+	case protect.CarePet:
 		a.pet(a.reset.Timeout(now, is))
-	case colo.CareDisarm:
+	case protect.CareDisarm:
 		a.dog = watchdog{}
-	case colo.CareNone:
+	case protect.CareNone:
 	}
 	return a.dog.armed
 }

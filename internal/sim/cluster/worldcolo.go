@@ -3,9 +3,9 @@ package cluster
 import (
 	"time"
 
-	"ftagent/internal/colo"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -36,7 +36,7 @@ func (s *Sim) drawCOLO(sh *shape) {
 		Mode:         []leader.FailoverMode{leader.FailoverAuto, leader.FailoverAuto, leader.FailoverConfirm, leader.FailoverOff}[s.rng.IntN(4)],
 		FenceAfter:   fence,
 		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
-		ResetAfter:   colo.ResetsAfter(fence, colo.WatchdogTimeout),
+		ResetAfter:   protect.ResetsAfter(fence, protect.WatchdogTimeout),
 	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.colo() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {

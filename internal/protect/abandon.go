@@ -1,0 +1,59 @@
+package protect
+
+import (
+	"context"
+	"errors"
+
+	"ftagent/internal/ft"
+)
+
+// receive sends a request of a switchover to the other host, in the newest term: the switchover outlasts a change of the leader.
+func (e *Engine) receive(ctx context.Context, at ft.HostID, a ft.COLOArrival) (ft.COLOLanding, error) {
+	a.Term = max(a.Term, e.o.Term())
+	return e.o.Receive(ctx, at, a)
+}
+
+// refusedThere reports whether the other host has looked at its half, and refused. It refuses an old term without looking.
+func refusedThere(err error) bool {
+	no, is := errors.AsType[*ft.Refusal](err)
+	return is && no.Code != ft.RefusedStaleTerm
+}
+
+// estranged reports whether the other half's metadata no longer name this host, as after virsh define there. Asking again does not help.
+func estranged(err error) bool {
+	f, is := errors.AsType[*ft.Fault](err)
+	return is && f.Code == ft.FaultForbidden
+}
+
+// unlessEstranged turns such an error into a refusal, which ends the switchover and leaves both halves as they are.
+func unlessEstranged(err error) error {
+	if estranged(err) {
+		return asRefusal(err)
+	}
+	return err
+}
+
+// abandon ends the switchover of a guest whose QEMU has ended here, such as with its host. Unless the guest has become the primary on
+// the other host, that host discards what it has of the guest's memory.
+func (e *Engine) abandon(ctx context.Context, r ft.COLORequest, g ft.Guest) (err error) {
+	if m := g.Pair; m != nil && m.COLO != nil && m.Role == ft.RoleSecondary {
+		if err := e.o.Secondaries.Settle(ctx, r.UUID); err != nil {
+			return undecided(err)
+		}
+	}
+	a := ft.COLOArrival{COLORequest: ft.COLORequest{By: e.o.Host, Order: "switch", Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}, Named: true}
+	if e.o.Identity != nil {
+		if a.Peer, err = e.o.Identity(); err != nil {
+			return err
+		}
+	}
+	switch there, err := e.receive(ctx, r.To, a); {
+	case there.Runs:
+		return nil
+	case estranged(err):
+		return err
+	case err != nil && !refusedThere(err):
+		return undecided(err)
+	}
+	return refuse(ft.RefusedNotHere, "%s has stopped on %s during its switchover", r.Pair, e.o.Host)
+}

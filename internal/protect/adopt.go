@@ -1,0 +1,32 @@
+package protect
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// adopt returns a mirrored guest's metadata, after it has made them name the newest copy that the guest writes to.
+//
+// An order completes a copy in QEMU before the metadata name it. If it is stopped between the two, the leader knows nothing of a
+// copy that may be started. The next order to that host finishes the move. Everybody else calls adopt, which also marks the pair as
+// unprotected: the guest leaves all its copies, once the leader has ruled out the newest one. Peer and Next still name the hosts of
+// both copies, for the next order to remove them.
+func adopt(ctx context.Context, hv Hypervisor, m Monitor, uuid string, mark ft.PairMark) (ft.PairMark, error) {
+	current, _, err := NewPrimary(m).copies(ctx, mark.COLO.Copied())
+	newest := slices.Max(append(current, 0))
+	if err != nil || newest <= mark.COLO.Generation {
+		return mark, err
+	}
+	named, c := mark, *mark.COLO
+	c.Generation, c.State = newest, ft.ProtectionUnprotected
+	if c.Peer.Host == "" { // it is the guest's first copy
+		c.Peer.Host = c.Next
+	}
+	named.COLO = &c
+	if err := hv.SetPair(ctx, uuid, &named); err != nil {
+		return mark, err
+	}
+	return named, nil
+}

@@ -1,0 +1,56 @@
+package protect
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+)
+
+// After a failover, libvirt would start the old primary as soon as its host is back, beside the guest that now serves.
+// So autostart is off for both halves of a pair: the agent starts them, once the leader allows it. That includes a guest that
+// has taken over: its host may be lost before the leader hears of it, and then the old primary goes on. A guest gets its
+// setting back when its pair ends.
+
+// takeAutostart turns off libvirt's autostart for the guest and records in the mark that it was on.
+func (t *orderRun) takeAutostart(ctx context.Context) error {
+	hv, uuid := t.Engine.o.Hypervisor, t.o.GuestUUID()
+	home, err := hv.Home(ctx, uuid)
+	if err != nil || !home.Autostart {
+		return err
+	}
+	if err := t.write(ctx, func(m *ft.COLOMark) { m.Autostart = true }); err != nil {
+		return err
+	}
+	return hv.SetAutostart(ctx, uuid, false)
+}
+
+// Retire ends a guest that serves on another host now, if it runs. Its disks are out of date, so libvirt must not start it with
+// this host either. It would if the guest has taken over here, and then was given up.
+func Retire(ctx context.Context, hv Hypervisor, uuid string) error {
+	if err := hv.Destroy(ctx, uuid); err != nil {
+		return err
+	}
+	home, err := hv.Home(ctx, uuid)
+	if err != nil && hv.IsNoGuest(err) {
+		return nil // it was transient
+	}
+	if err != nil || !home.Autostart {
+		return err
+	}
+	return hv.SetAutostart(ctx, uuid, false)
+}
+
+// spent is more than the generations that a move uses. It takes another one whenever an agent was stopped while it copied.
+const spent = 100
+
+// Restarted returns the metadata with which a primary asks to start after its host has booted. A secondary that was
+// being made may have become complete just before. So its generation counts as used, and the leader records that it is
+// obsolete, too.
+func Restarted(mark ft.PairMark) ft.PairMark {
+	m := *mark.COLO
+	if m.Next != "" {
+		m.Generation += spent
+	}
+	mark.COLO = &m
+	return mark
+}

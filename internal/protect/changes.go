@@ -1,0 +1,513 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+)
+
+// A mirrored guest changes while it runs: it gets disks, memory, CPUs and interfaces. Its copy follows. The process of
+// the copy is restarted with the new devices, and the guest's writes wait for it. A new disk is then copied
+// beside the others, which stay copied all the time. A takeover starts the guest with the new disk once all of it is
+// there.
+
+const (
+	// updateEvery is how often the definition of a mirrored guest is compared with what its copy has.
+	updateEvery = 10 * time.Second
+	// lagsAfter is how often in a row that may fail before the pair is degraded: agents restart.
+	lagsAfter = 3
+)
+
+// lacking returns the disks of a guest that are not copied.
+func lacking(g ft.Guest) []string {
+	if g.Pair.Mechanism != ft.MechanismMirror || g.Pair.Role != ft.RolePrimary {
+		return nil
+	}
+	return g.Pair.COLO.NotCopied(g.Disks)
+}
+
+func notCopied(disks []string) string {
+	if len(disks) == 1 {
+		return "its disk " + disks[0] + " is not copied yet"
+	}
+	return "its disks " + strings.Join(disks, ", ") + " are not copied yet"
+}
+
+// lags returns what a takeover would lack, or an empty string.
+func (h *half) lags() string {
+	switch {
+	case len(h.lacks) > 0 && h.behind != "":
+		return notCopied(h.lacks) + ": " + h.behind
+	case len(h.lacks) > 0:
+		return notCopied(h.lacks)
+	case h.behind != "":
+		return "its copy would start with an older definition: " + h.behind
+	}
+	return ""
+}
+
+// update keeps the copy of a guest up to date with the guest's definition, until ctx ends.
+func (w *Watch) update(ctx context.Context, uuid, name string) {
+	for failed := 0; pause(ctx, updateEvery) == nil; {
+		mark := w.markOf(uuid)
+		if isReplica(ft.Guest{Pair: mark}) {
+			w.calm(ctx, uuid, w.o.Log.With().Str("guest", name).Logger())
+		}
+		if mark == nil || !hasCopy(*mark) {
+			continue
+		}
+		err := w.o.Update(ctx, uuid)
+		if failed++; err == nil {
+			failed = 0
+		} else {
+			w.o.Log.Warn().Err(err).Str("guest", name).Msg("the guest's copy does not have what has changed in the guest's definition")
+			w.refused(uuid, err)
+		}
+		w.mu.Lock()
+		if h := w.halves[uuid]; h != nil {
+			if no := new(ft.Refusal); err == nil {
+				h.behind = ""
+			} else if errors.As(err, &no) || failed >= lagsAfter {
+				h.behind = err.Error()
+			}
+		}
+		w.mu.Unlock()
+	}
+}
+
+// calm has the process of a replica looked after: see Secondaries.Calm.
+func (w *Watch) calm(ctx context.Context, uuid string, log zerolog.Logger) {
+	if w.o.Calm == nil {
+		return
+	}
+	ctx, cancel := within(ctx, renewWithin)
+	defer cancel()
+	if err := w.o.Calm(ctx, uuid); err != nil {
+		log.Debug().Err(err).Msg("the process of a replica is looked at again")
+	}
+}
+
+// hasCopy reports whether a guest is mirrored and has a complete copy.
+func hasCopy(m ft.PairMark) bool {
+	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && m.COLO.Suspended == nil
+}
+
+// Update tells the host of a guest's copy what has changed in the guest's definition, and takes the next step in copying
+// disks that were attached since. QEMU's state says which one that is. It does nothing while an order works on the guest.
+// For a replica it is Secondaries.Calm.
+func (e *Engine) Update(ctx context.Context, uuid string) error {
+	if !e.take(uuid) {
+		return nil
+	}
+	defer e.leave(uuid)
+	g, err := e.o.Hypervisor.Guest(ctx, uuid)
+	if err == nil && isReplica(g) && e.o.Secondaries != nil {
+		return e.o.Secondaries.Calm(ctx, uuid)
+	}
+	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) {
+		return err
+	}
+	t, err := e.of(ctx, ft.COLORequest{Term: e.o.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.COLO.Generation, To: g.Pair.COLO.Peer.Host})
+	if err != nil {
+		return err
+	}
+	defer func() { t.s.Close() }()
+	if err := t.allMirrored(ctx); err != nil {
+		return err
+	}
+	if e.o.Replica != nil {
+		if r, err := e.o.Replica(ctx, g.Pair.COLO.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
+			e.tells(uuid, "") // its host mends it with the guest's definition, or refuses that
+		}
+	}
+	if len(t.detached) > 0 {
+		if err := t.closeDetached(ctx); err != nil {
+			return err
+		}
+		if missing := t.mark.COLO.NotCopied(g.Disks); len(missing) > 0 {
+			return refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new copy, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
+		}
+		return t.keepUp(ctx)
+	}
+	l := t.newDisks()
+	if l.First >= l.Disks {
+		return t.keepUp(ctx)
+	}
+	_, ready, err := t.p.Mirrored(ctx, l)
+	switch {
+	case unheard(err):
+		return err
+	case err != nil:
+		return t.copyNew(ctx, l)
+	case !ready:
+		return nil
+	}
+	return t.joinNew(ctx, l)
+}
+
+// allMirrored refuses the replica if a disk that it counts was detached, and another one attached under the same name.
+func (t *orderRun) allMirrored(ctx context.Context) error {
+	m := t.mark.COLO
+	g, err := t.p.q.graph(ctx)
+	if err != nil || !slices.ContainsFunc(g.Nodes, func(n graphNode) bool { return isCopy(n.Name) }) {
+		return err // the guest was restarted, and the watch says so
+	}
+	devices, err := t.p.q.devices(ctx)
+	if err != nil {
+		return err
+	}
+	for _, k := range t.def.Guest().Disks {
+		n := slices.Index(m.Order, k.Target)
+		if d, there := devices[k.Device]; there && n >= 0 && n < m.Copied() && isLibvirts(d.node) {
+			return refuse(ft.RefusedFenced, "its disk %s was detached and attached again, and its replica has the old one", k.Target)
+		}
+	}
+	return nil
+}
+
+// newDisks describes the copies of the disks that were attached after the guest's copy was made.
+func (t *orderRun) newDisks() Link {
+	m := t.mark.COLO
+	l := t.copyLink(m.Generation, ft.COLOPlace{Address: m.Peer.Address, Ports: m.Ports})
+	if l.First = l.Disks; t.mark.Mechanism == ft.MechanismMirror && m.Generation > 0 {
+		l.First = min(m.Copied(), l.Disks)
+	}
+	return l
+}
+
+// closeDetached closes the images of disks that were detached, which libvirt could not do below a quorum. Until then nobody
+// else can use them. The other disks keep the numbers of their quorums.
+func (t *orderRun) closeDetached(ctx context.Context) error {
+	defer t.Engine.o.Hold(t.o.GuestUUID())()
+	g, err := t.p.q.graph(ctx)
+	if err != nil {
+		return err
+	}
+	in, err := t.p.q.devices(ctx)
+	if err != nil {
+		return err
+	}
+	for n, target := range t.mark.COLO.Order {
+		quorum := quorumOf(n)
+		used := slices.ContainsFunc(slices.Collect(maps.Values(in)), func(d device) bool { return d.node == quorum })
+		if !slices.Contains(t.detached, target) || !g.has(quorum) || used {
+			continue
+		}
+		nodes := []string{quorum}
+		for _, e := range g.below(g.copies(n)) {
+			nodes = append(nodes, g.name(e.Child))
+		}
+		nodes = slices.Insert(nodes, 1, copiesOf(n))
+		for _, node := range g.chain(g.image(n)) {
+			nodes = append(nodes, node)
+			for _, e := range g.below(node) {
+				if e.Name == "file" {
+					nodes = append(nodes, g.name(e.Child))
+				}
+			}
+		}
+		if err := t.p.q.sweep(ctx, slices.DeleteFunc(nodes, func(n string) bool { return n == "" || strings.HasPrefix(n, "#") })...); err != nil {
+			return err
+		}
+		t.log.Info().Str("disk", target).Msg("a disk that was detached is closed")
+	}
+	return nil
+}
+
+// renumber gives the disks that are left the numbers that their definition gives them, which their copies cannot keep.
+func (t *orderRun) renumber(ctx context.Context, copies []int) error {
+	if err := t.leaveCopies(ctx, copies); err != nil {
+		return err
+	}
+	if err := t.closeDetached(ctx); err != nil {
+		return err
+	}
+	if err := t.rearrange(ctx, false); err != nil {
+		return err
+	}
+	for n := range t.mark.COLO.Order { // what is left of them would be in the way of the new ones
+		if err := t.p.q.sweep(ctx, quorumOf(n), copiesOf(n)); err != nil {
+			return err
+		}
+	}
+	t.detached = nil
+	return t.write(ctx, func(m *ft.COLOMark) {
+		m.State, m.Order = ft.ProtectionUnprotected, nil
+		for _, k := range t.def.Guest().Disks {
+			m.Order = append(m.Order, k.Target)
+		}
+	})
+}
+
+// keepUp is tellCopy, and then reports what the copy cannot follow.
+func (t *orderRun) keepUp(ctx context.Context) error {
+	if err := t.tellCopy(ctx); err != nil {
+		return err
+	}
+	return t.pending(ctx)
+}
+
+// tellCopy sends the guest's definition to the host of its copy, if it has changed since that was last done.
+func (t *orderRun) tellCopy(ctx context.Context) error {
+	m := t.mark.COLO
+	b, err := t.secondary(ctx, m.Generation, ft.ProtectionProtected)
+	if err != nil {
+		return err
+	}
+	media, err := mediaSums(ctx, t.Engine.o.Hypervisor, b.Definition)
+	if err != nil {
+		return err
+	}
+	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.COLO.Machine, *b.Home, media)
+	if t.toldOf(t.o.GuestUUID()) == told {
+		return nil
+	}
+	soon, cancel := within(ctx, renewWithin)
+	defer cancel()
+	if _, err := t.Engine.o.Peers.BuildSecondary(soon, m.Peer.Host, b); err != nil {
+		return fmt.Errorf("%s: %w", m.Peer.Host, err)
+	}
+	t.tells(t.o.GuestUUID(), told)
+	return nil
+}
+
+// copyNew begins to copy the new disks.
+func (t *orderRun) copyNew(ctx context.Context, l Link) error {
+	if err := t.p.leaveNew(ctx, l); err != nil { // by an earlier agent, or because it failed
+		return err
+	}
+	if err := t.write(ctx, func(*ft.COLOMark) {}); err != nil { // the order of the disks
+		return err
+	}
+	t.tells(t.o.GuestUUID(), "")
+	if err := t.tellCopy(ctx); err != nil {
+		return err
+	}
+	defer t.Engine.o.Hold(t.o.GuestUUID())()
+	err := t.encloseNew(ctx)
+	for n := range l.each() {
+		if err == nil {
+			err = t.p.connect(ctx, l, l.node(n), exportOf(n))
+		}
+	}
+	if err == nil {
+		err = t.p.keepDisks(ctx, l, t.Engine.o.Settings.Bandwidth)
+	}
+	if err != nil {
+		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
+	}
+	t.log.Info().Strs("disks", t.mark.COLO.Order[l.First:]).Msg("disks that were attached to the guest are copied")
+	return nil
+}
+
+// joinNew adds the complete copies of the new disks to those of the others. The guest's mark counts them before the host
+// of the copy does: that one must never start with a disk that is not written to.
+func (t *orderRun) joinNew(ctx context.Context, l Link) error {
+	defer t.Engine.o.Hold(t.o.GuestUUID())()
+	soon, cancel := within(ctx, handOverWithin)
+	defer cancel()
+	if err := t.p.Join(soon, l); err != nil {
+		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
+	}
+	if err := t.write(ctx, func(m *ft.COLOMark) { m.SetCopied(l.Disks) }); err != nil {
+		return err
+	}
+	t.log.Info().Msg("the guest's copy has all its disks again")
+	return t.tellCopy(ctx)
+}
+
+// encloseNew puts disks that were attached since onto quorums, while the others keep their copies.
+func (t *orderRun) encloseNew(ctx context.Context) error {
+	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	defer cancel()
+	before, err := t.beforeRearranging(ctx)
+	if err != nil {
+		return err
+	}
+	err = t.standing(ctx, before.Running, t.p.Enclose)
+	if err == nil {
+		return nil
+	}
+	back := t.p.releaseNew(ctx, t.def.Guest().Disks, t.newDisks().First)
+	if before.Running {
+		back = errors.Join(back, t.p.q.goOn(ctx))
+	}
+	return errors.Join(err, back)
+}
+
+// releaseNew puts the disks from a number on back where libvirt expects them. The guest must be paused.
+func (p *Primary) releaseNew(ctx context.Context, disks []ft.COLODisk, first int) error {
+	return p.q.inMain(ctx, func() error {
+		all, err := p.q.disksOf(ctx, disks)
+		for n := first; err == nil && n < len(all); n++ {
+			err = p.q.release(ctx, n, all[n])
+		}
+		return err
+	})
+}
+
+// leaveNew removes copies of new disks that are not complete, or were not counted yet. The copies of the other disks stay.
+func (p *Primary) leaveNew(ctx context.Context, l Link) error {
+	if l.First >= l.Disks {
+		return nil
+	}
+	g, err := p.q.graph(ctx)
+	if err != nil {
+		return err
+	}
+	all, err := p.yankable(ctx)
+	if err != nil {
+		return err
+	}
+	for n := range l.each() {
+		node := l.node(n)
+		if !g.has(node) {
+			continue
+		}
+		if i := slices.IndexFunc(all, func(a args) bool { return a["node-name"] == node }); i >= 0 {
+			if err := p.q.may(ctx, "yank", args{"instances": []args{all[i]}}); err != nil {
+				return err
+			}
+		}
+		if err := p.endMirror(ctx, l.job(n)); err != nil {
+			return err
+		}
+		if g.stands(g.copies(n), node) {
+			if err := p.dropCopy(ctx, n, node); err != nil {
+				return err
+			}
+			continue
+		}
+		if err := p.q.may(ctx, "blockdev-del", args{"node-name": node}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// toldOf and tells remember what the host of a guest's copy was last told about the guest's definition.
+func (e *Engine) toldOf(uuid string) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.told[uuid]
+}
+
+func (e *Engine) tells(uuid, what string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.told[uuid] = what
+}
+
+// adapt gives a complete copy what has changed in its guest's definition, and makes sure that it listens.
+func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition, g ft.Guest) (ft.COLOPlace, error) {
+	hv, have, want := h.o.Hypervisor, *g.Pair.COLO, b.Mark.COLO
+	if err := h.settle(ctx, g); err != nil {
+		return ft.COLOPlace{}, err
+	}
+	if err := h.trust(ctx, g, clientOf(b)); err != nil {
+		return ft.COLOPlace{}, err
+	}
+	doc, err := hv.DomainXML(ctx, g.UUID)
+	if err != nil {
+		return ft.COLOPlace{}, err
+	}
+	old, err := hv.ReadCOLO(doc)
+	if err != nil {
+		return ft.COLOPlace{}, err
+	}
+	stored, err := old.Home(*promoted(g))
+	if err != nil {
+		return ft.COLOPlace{}, err
+	}
+	home, left := *b.Home, len(def.Guest().Disks)
+	if len(want.Order) > left { // a disk was detached: the process keeps it, and so the others their numbers
+		b.Sizes, want.Machine, def = nil, have.Machine, old
+	} else if want.Copied() < left { // it would start with a disk that is not complete
+		home = stored
+	}
+	another := want.Machine != "" && have.Machine != want.Machine
+	was, err := hv.Media(doc)
+	media, err2 := hv.Media(b.Definition)
+	if err = errors.Join(err, err2); err != nil {
+		return ft.COLOPlace{}, err
+	}
+	if another || stored != *b.Home || have.Copied() != want.Copied() || !sameImages(old, def) || !slices.Equal(was, media) {
+		mark := *g.Pair
+		mark.COLO = &have
+		have.Machine, have.Order, have.Disks, have.NICs, have.NetDev, have.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
+		next, err := def.Secondary(mark, &home, h.o.Bridge, h.o.Address, have.Ports)
+		if err != nil {
+			return ft.COLOPlace{}, err
+		}
+		if another {
+			return h.rebuild(ctx, b, old, def, g, doc, next)
+		}
+		if err := hv.Define(ctx, next); err != nil {
+			return ft.COLOPlace{}, err
+		}
+		if err := hv.SetPair(ctx, g.UUID, &mark); err != nil {
+			return ft.COLOPlace{}, err
+		}
+		h.dropMedia(ctx, g.UUID, doc, next)
+	}
+	if g.State.Active() {
+		place, err := h.open(ctx, g.UUID, b, have, State{}, found{})
+		if err == nil {
+			return place, nil
+		}
+		h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("a copy does not listen: its process is restarted")
+	}
+	return h.renew(ctx, g, clientOf(b))
+}
+
+// rebuild restarts the process of a copy with other devices. doc is its new definition. The metadata of the process that
+// runs say what it has, so an agent that is stopped half-way begins again. If the new process cannot start, the old one
+// comes back.
+func (h *Secondaries) rebuild(ctx context.Context, b ft.COLOBuild, old, def Definition, g ft.Guest, before, doc string) (place ft.COLOPlace, err error) {
+	hv, disks := h.o.Hypervisor, def.Guest().Disks
+	if len(b.Sizes) != len(disks) {
+		return place, refuse(ft.RefusedMechanism, "the request names the sizes of %d disks, its definition has %d", len(b.Sizes), len(disks))
+	}
+	var images []image
+	for i, k := range disks {
+		if i < b.Mark.COLO.Copied() || slices.ContainsFunc(old.Guest().Disks, func(o ft.COLODisk) bool { return o.Image == k.Image }) {
+			continue // it is there, perhaps from an earlier attempt
+		}
+		images = append(images, image{k.Image, k.Format, b.Sizes[i], false})
+	}
+	made, defined, err := h.claim(ctx, images, func(ctx context.Context) error { return hv.Define(ctx, doc) })
+	if !defined {
+		return place, err
+	}
+	if err == nil {
+		err = hv.Quit(ctx, g.UUID)
+	}
+	ended := err == nil
+	if ended {
+		place, err = h.resume(ctx, g, clientOf(b))
+	}
+	if err == nil {
+		h.o.Log.Info().Str("guest", g.Name).Int("disks", len(disks)).Msg("the copy has the guest's present devices")
+		return place, nil
+	}
+	back := hv.Define(ctx, before)
+	if back == nil && ended {
+		if back = hv.Destroy(ctx, g.UUID); back == nil {
+			_, back = h.resume(ctx, g, clientOf(b))
+		}
+	}
+	for _, i := range made {
+		if back == nil {
+			back = hv.DeleteImage(ctx, i.path)
+		}
+	}
+	return place, errors.Join(err, back)
+}

@@ -1,0 +1,449 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// added is a disk that is attached to a running guest.
+var added = ft.COLODisk{Target: "vdb", Device: "virtio-disk7", Image: "/images/web-new.qcow2", Format: "qcow2"}
+
+// withCopy returns a mirrored guest with a copy on x.
+func withCopy(t *testing.T, d qemusim.Definition) *world {
+	t.Helper()
+	w := newWorld(t, d)
+	if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+		t.Fatal(err)
+	}
+	w.asked = nil
+	return w
+}
+
+// updated lets the guest's host keep its copy up to date for a while, and returns the last health.
+func (w *world) updated(t *testing.T, e *Engine) ft.COLOHealth {
+	t.Helper()
+	p := w.hosts["p"]
+	o := WatchOptions{
+		Hypervisor: p, Settings: Settings{CheckpointDelay: time.Second, HangAfter: time.Second}, Connections: p.Connections,
+		Vouches: func(context.Context, ft.HostID, string) bool { return false },
+		Free: func(context.Context, string, ft.PairMark) error {
+			return errors.New("nobody leaves a copy that is well")
+		}, Log: zerolog.Nop(),
+	}
+	if e != nil {
+		o.Update = e.Update
+	}
+	watch, err := NewWatch(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 4*updateEvery+5*time.Second)
+	defer cancel()
+	done := make(chan error)
+	go func() { done <- watch.Run(ctx) }()
+	time.Sleep(4*updateEvery + 4*time.Second)
+	h, _ := watch.Health(guestUUID)
+	if err := <-done; err != nil {
+		t.Fatal(err)
+	}
+	return h
+}
+
+// A disk that is attached to a mirrored guest is reported, and then copied, too, while the other disks keep their copy.
+func TestADiskIsAttached(t *testing.T) {
+	for name, d := range mirrorShapes {
+		for place := range len(d.Disks) + 1 {
+			t.Run(fmt.Sprint(name, ", as number ", place), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, disks := withCopy(t, d), len(d.Disks)
+					p, x := w.hosts["p"], w.hosts["x"]
+					p.Attach(guestUUID, added, place)
+					if h := w.updated(t, nil); h.Protection != ft.ProtectionDegraded || !strings.Contains(h.Reason, "vdb") {
+						t.Errorf("%v, %q: want it degraded, with the name of the disk", h.Protection, h.Reason)
+					}
+					w.primary().Before = func(command string) {
+						if w.primary().Run == "running" && len(written(w.primary(), disks)) == 0 {
+							t.Errorf("before %s: the other disks have no copy", command)
+						}
+					}
+					if h := w.updated(t, w.engine(t, "p")); h.Protection != ft.ProtectionProtected {
+						t.Errorf("%v, %q: want it protected", h.Protection, h.Reason)
+					}
+					w.primary().Before = nil
+					w.wantMirror(t, "x", disks+1, "with the new disk")
+					if m := p.mark().COLO; m.Generation != 1 || m.Copied() != disks+1 {
+						t.Errorf("%+v: want the same copy, with one disk more", m)
+					}
+					for _, to := range []ft.HostID{"y", "x"} {
+						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().COLO.Peer.Host, to), false); err != nil {
+							t.Fatal(err)
+						}
+						w.wantMirror(t, to, disks+1, "moved")
+					}
+					p.End(guestUUID)
+					if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 3}); err != nil {
+						t.Fatal(err)
+					}
+					if def := x.dom().Live; x.qemu().Run != "running" || !slices.Contains(def.Disks, added) {
+						t.Errorf("it is started with %+v: want the new disk, too", def.Disks)
+					}
+				})
+			})
+		}
+	}
+}
+
+// lies returns why a takeover on x would go wrong: it would miss writes of the guest, or have a disk that is not complete.
+// The world must be locked.
+func (w *world) lies(disks int) string {
+	if s := w.stale(disks); s != "" {
+		return "a stale copy could be started: " + s
+	}
+	q, x := w.primary(), w.hosts["x"].dom()
+	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Mark().COLO.State != ft.ProtectionProtected || x.Mark().COLO.Fenced || x.Mark().COLO.Generation <= w.over {
+		return ""
+	}
+	home, err := qemusim.Read(x.Config.Back.Definition)
+	if err != nil {
+		return err.Error()
+	}
+	if slices.ContainsFunc(home.Disks, func(k ft.COLODisk) bool { return k.Target == added.Target }) && !slices.Contains(written(q, disks+1), x.Mark().COLO.Generation) {
+		return "it would start with a new disk that is not complete"
+	}
+	return ""
+}
+
+// Whichever command fails, or is the last before the agent is stopped, while a new disk is copied or the copy moves: the
+// old copy stays good, and in the end all disks are copied.
+func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
+	const disks = 2
+	for _, tt := range []struct {
+		to      ft.HostID // x: the new disk joins the copy there
+		updates int       // how far that gets before
+	}{{"x", 4}, {"y", 0}, {"y", 1}, {"", 1}} {
+		to := tt.to
+		for _, stopped := range []bool{false, true} {
+			for n, more := 0, true; more; n++ {
+				synctest.Test(t, func(t *testing.T) {
+					w := withCopy(t, qemusim.Ordinary(guestUUID, "web", disks, 1))
+					w.hosts["p"].Attach(guestUUID, added, 1)
+					q := w.primary()
+					ctx, kill := context.WithCancel(t.Context())
+					defer kill()
+					i, name := 0, ""
+					breaks := breaking(q, n, stopped, kill, &i, &name)
+					what := func() string {
+						return fmt.Sprintf("to %q after %d updates, stopped %v, command %d (%s)", to, tt.updates, stopped, n, name)
+					}
+					q.Before = func(command string) {
+						if s := w.lies(disks); s != "" {
+							t.Errorf("%s: before %s: %s", what(), command, s)
+						}
+						if qemusim.Changes(command) {
+							breaks(command)
+						}
+					}
+					update := func(ctx context.Context, times int) (err error) {
+						for range times {
+							err = w.engine(t, "p").Update(ctx, guestUUID)
+						}
+						return err
+					}
+					var err error
+					if err = update(ctx, tt.updates); to != "x" {
+						_, err = w.carry(ctx, t, mirrorOrder("x", to), false)
+					}
+					more = i > n
+					clear(q.Fail)
+					if s := w.lies(disks); s != "" || q.Run != "running" {
+						t.Errorf("%s: %v: the guest is %s; %s", what(), err, q.Run, s)
+					}
+					if m := w.hosts["p"].mark(); to == "" && m != nil || to == "y" && err != nil {
+						if _, err := w.carry(t.Context(), t, mirrorOrder("x", to), true); err != nil {
+							t.Errorf("%s: given again: %v", what(), err)
+						}
+					}
+					if to == "" {
+						if q.Run != "running" || slices.ContainsFunc(q.Drives(), func(d string) bool { return !isLibvirts(d) }) {
+							t.Errorf("%s: the guest is %s on %v: want an ordinary one", what(), q.Run, q.Drives())
+						}
+						return
+					}
+					if err := update(t.Context(), 4); err != nil {
+						t.Errorf("%s: then: %v", what(), err)
+					}
+					w.wantMirror(t, to, disks+1, what())
+				})
+			}
+		}
+	}
+}
+
+// What a user changes in a guest's definition reaches its copy. The process of the copy is restarted only for other
+// devices.
+func TestADefinitionChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withCopy(t, qemusim.Ordinary(guestUUID, "web", 2, 1))
+		p, x, e := w.hosts["p"], w.hosts["x"], w.engine(t, "p")
+		update := func() {
+			t.Helper()
+			if err := e.Update(t.Context(), guestUUID); err != nil {
+				t.Fatal(err)
+			}
+			w.wantMirror(t, "x", 2, "updated")
+		}
+		update()
+		process := x.qemu()
+		p.dom().Config.Other = "8 GiB"
+		update()
+		if x.qemu() != process {
+			t.Error("the process of the copy was restarted for a change that it does not have")
+		}
+		asked := len(w.asked)
+		update()
+		if len(w.asked) > asked {
+			t.Errorf("%v: want nobody asked without a change", w.asked[asked:])
+		}
+		nic := p.dom().Live.NICs[0]
+		nic.NetDev = "hostnet1"
+		for _, d := range []*qemusim.Definition{p.dom().Config, p.dom().Live} {
+			d.NICs = append(slices.Clone(d.NICs), nic)
+		}
+		update()
+		if x.qemu() == process || len(x.dom().Live.NICs) != 2 {
+			t.Errorf("the process of the copy has %+v: want both interfaces", x.dom().Live.NICs)
+		}
+		p.End(guestUUID)
+		if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+			t.Fatal(err)
+		}
+		if def := x.dom().Live; def.Other != "8 GiB" || len(def.NICs) != 2 {
+			t.Errorf("it is started with %+v: want what its user has changed", def)
+		}
+	})
+}
+
+// If the host of a copy has no place for a new disk, or cannot start the process with it, the copy stays as good as it was,
+// and the status says why.
+func TestNoPlaceForANewDisk(t *testing.T) {
+	full := errors.New("no space left on device")
+	for name, call := range map[string]string{"no room": "create " + added.Image, "the process does not start": "start"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := withCopy(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
+				p, x := w.hosts["p"], w.hosts["x"]
+				p.Attach(guestUUID, added, 1)
+				x.Fail[call] = full
+				if call == "start" { // only with the new disk
+					x.Answers = func(context.Context) error {
+						w.Lock()
+						defer w.Unlock()
+						if delete(x.Fail, call); len(x.dom().Config.Disks) > 1 {
+							x.Fail[call] = full
+						}
+						return nil
+					}
+				}
+				h := w.updated(t, w.engine(t, "p"))
+				if h.Protection != ft.ProtectionDegraded || !strings.Contains(h.Reason, "vdb") || !strings.Contains(h.Reason, full.Error()) {
+					t.Errorf("%v, %q: want it degraded, with the disk and the reason", h.Protection, h.Reason)
+				}
+				w.wantMirror(t, "x", 1, name)
+				if x.Images[added.Image] {
+					t.Error("an image is left")
+				}
+				x.Answers = nil
+				clear(x.Fail)
+				if h := w.updated(t, w.engine(t, "p")); h.Protection != ft.ProtectionProtected {
+					t.Errorf("%v, %q: want it protected", h.Protection, h.Reason)
+				}
+				w.wantMirror(t, "x", 2, "with room")
+			})
+		})
+	}
+}
+
+// The limit for copies holds for all disks of a guest together.
+func TestBandwidthIsThatOfAllDisks(t *testing.T) {
+	const limit = 400 << 20
+	for _, resync := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, qemusim.Ordinary(guestUUID, "web", 4, 1))
+			if resync {
+				if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+					t.Fatal(err)
+				}
+				w.loseCopy(t)
+			}
+			q, most := w.primary(), int64(0)
+			q.Before = func(string) {
+				sum := int64(0)
+				for _, j := range q.Jobs {
+					sum += j.Speed
+				}
+				most = max(most, sum)
+			}
+			e := w.engine(t, "p")
+			e.o.Settings.Bandwidth = limit
+			if err := e.Carry(t.Context(), mirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
+				t.Fatal(err)
+			}
+			if most > limit || most < limit-4 {
+				t.Errorf("resync %v: the jobs may send %d bytes per second together, want %d", resync, most, limit)
+			}
+		})
+	}
+}
+
+// A failed backup, or the failed copy of a new disk, says nothing about the copy that protects.
+func TestAJobFails(t *testing.T) {
+	now := time.Now()
+	v := &Health{}
+	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}})
+	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
+	for device, left := range map[string]bool{"backup-vda-libvirt-1-format": false, "resync1.1": false, (Link{Generation: 1}).vars(): true} {
+		v.bad = ""
+		v.Event(now, ft.QMPEvent{Event: "BLOCK_JOB_ERROR", Data: []byte(`{"device":"` + device + `","operation":"write","action":"report"}`)})
+		if why := v.Lost(now, 0); (why != "") != left {
+			t.Errorf("%s fails: %q, want the copy left: %v", device, why, left)
+		}
+	}
+}
+
+// A disk that is detached from a mirrored guest is closed, so that others can use its image, and a takeover starts the guest
+// without it. The other disks keep their copies until the copy moves.
+func TestADiskIsDetached(t *testing.T) {
+	for gone, target := range []string{"vda", "sdb", "sdc"} {
+		for _, then := range []string{"it takes over", "it moves", "it ends", "it is suspended", "its process is restarted"} {
+			t.Run(target+" is detached, "+then, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w := withCopy(t, qemusim.Ordinary(guestUUID, "web", 3, 1))
+					p, x, q := w.hosts["p"], w.hosts["x"], w.primary()
+					p.Detach(guestUUID, target)
+					if h := w.updated(t, w.engine(t, "p")); h.Protection != ft.ProtectionProtected {
+						t.Errorf("%v, %q: want it protected", h.Protection, h.Reason)
+					}
+					for _, node := range q.Nodes() {
+						if node == quorumOf(gone) || node == fmt.Sprintf("libvirt-%d-storage", 3-gone) {
+							t.Errorf("%s is still open", node)
+						}
+					}
+					switch then {
+					case "it takes over":
+						p.End(guestUUID)
+						if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+							t.Fatal(err)
+						}
+						if def := x.dom().Live; x.qemu().Run != "running" || len(def.Disks) != 2 {
+							t.Errorf("it is started with %+v: want two disks", def.Disks)
+						}
+						return
+					case "its process is restarted":
+						x.qemu().Fail["block-export-add"] = "no"
+						if err := w.engine(t, "p").Renew(t.Context(), guestUUID); err != nil {
+							t.Fatal(err)
+						}
+						if len(x.dom().Live.Disks) != 3 {
+							t.Errorf("%+v: want the process as it was", x.dom().Live.Disks)
+						}
+					case "it is suspended":
+						if err := w.suspend(t.Context(), t, time.Hour); err != nil {
+							t.Fatal(err)
+						}
+						if err := w.suspend(t.Context(), t, 0); err != nil {
+							t.Fatal(err)
+						}
+						if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+							t.Fatal(err)
+						}
+						w.wantMirror(t, "x", 2, then)
+					}
+					for _, to := range []ft.HostID{"y", "x", ""} {
+						if then == "it ends" && to != "" {
+							continue
+						}
+						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().COLO.Peer.Host, to), false); err != nil {
+							t.Fatal(err)
+						}
+						if to != "" {
+							w.wantMirror(t, to, 2, "moved")
+						}
+					}
+					if q.Run != "running" || slices.ContainsFunc(q.Drives(), func(d string) bool { return !isLibvirts(d) }) || p.mark() != nil {
+						t.Errorf("the guest is %s on %v, %+v: want an ordinary one", q.Run, q.Drives(), p.mark())
+					}
+					for _, h := range []*host{x, w.hosts["y"]} {
+						if h.dom() != nil || len(h.Images) > 0 {
+							t.Errorf("%s has %v still", h.Name, h.Images)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// Whichever command fails, or is the last before the agent is stopped, after a disk was detached: no stale copy can be
+// started, and the copy moves in the end.
+func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
+	for updates, to := range []ft.HostID{"y", ""} {
+		for _, stopped := range []bool{false, true} {
+			for n, more := 0, true; more; n++ {
+				synctest.Test(t, func(t *testing.T) {
+					w := withCopy(t, qemusim.Ordinary(guestUUID, "web", 3, 1))
+					w.hosts["p"].Detach(guestUUID, "sdb")
+					q := w.primary()
+					ctx, kill := context.WithCancel(t.Context())
+					defer kill()
+					i, name := 0, ""
+					breaks := breaking(q, n, stopped, kill, &i, &name)
+					what := func() string {
+						return fmt.Sprintf("to %q after %d updates, stopped %v, command %d (%s)", to, updates, stopped, n, name)
+					}
+					q.Before = func(command string) {
+						if s := w.stale(3); s != "" {
+							t.Errorf("%s: before %s a stale copy could be started: %s", what(), command, s)
+						}
+						if qemusim.Changes(command) {
+							breaks(command)
+						}
+					}
+					for range updates {
+						_ = w.engine(t, "p").Update(ctx, guestUUID) // it is tried again
+					}
+					_, err := w.carry(ctx, t, mirrorOrder("x", to), false)
+					more = i > n
+					clear(q.Fail)
+					if s := w.stale(3); s != "" || q.Run != "running" {
+						t.Errorf("%s: %v: the guest is %s; a stale copy could be started: %q", what(), err, q.Run, s)
+					}
+					if err != nil && w.hosts["p"].mark() != nil {
+						from := ft.HostID("x")
+						if w.hosts["p"].mark().COLO.State == ft.ProtectionUnprotected && to != "" {
+							from = ""
+						}
+						if _, err := w.carry(t.Context(), t, mirrorOrder(from, to), true); err != nil {
+							t.Errorf("%s: given again: %v", what(), err)
+						}
+					}
+					if to != "" {
+						w.wantMirror(t, to, 2, what())
+					} else if slices.ContainsFunc(q.Drives(), func(d string) bool { return !isLibvirts(d) }) {
+						t.Errorf("%s: the guest is on %v: want an ordinary one", what(), q.Drives())
+					}
+				})
+			}
+		}
+	}
+}

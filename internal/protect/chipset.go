@@ -1,0 +1,77 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// The chipset of a q35 machine has registers of its root complex in memory. QEMU maps them whenever it loads the state
+// of the LPC bridge, and aborts with an assertion if they are already mapped (ich9_lpc_post_load). A secondary would
+// hit this at its second checkpoint, so we unmap them while a guest is in a pair. Guests hardly use them: Linux does
+// for the iTCO watchdog, when it loads the driver.
+
+const (
+	pciAddress = 0xcf8 // I/O ports through which a guest accesses its PCI configuration
+	pciData    = 0xcfc
+	lpcBridge  = 0x8000f800 // 00:1f.0
+	lpcOfICH9  = 0x29188086 // its vendor and device ID
+	lpcRCBA    = lpcBridge | 0xf0
+	mapped     = 1 // the enable bit of that register
+)
+
+// mapRootComplex maps or unmaps the root complex registers of a q35. The guest must be paused, since it may be in the
+// middle of a PCI configuration access itself. The address register is restored afterwards.
+func (q qemu) mapRootComplex(ctx context.Context, on bool) error {
+	chosen, ok, err := q.in(ctx, pciAddress)
+	if err != nil || !ok { // other architectures have no I/O ports
+		return err
+	}
+	err = func() error {
+		is, err := q.pci(ctx, lpcBridge)
+		if err != nil || is != lpcOfICH9 {
+			return err
+		}
+		old, err := q.pci(ctx, lpcRCBA)
+		if err != nil || old&^mapped == 0 || old&mapped != 0 == on {
+			return err
+		}
+		return q.out(ctx, pciData, old^mapped)
+	}()
+	if back := q.out(ctx, pciAddress, chosen); err == nil {
+		err = back
+	}
+	return err
+}
+
+// pci reads a register of the PCI configuration, and leaves it selected.
+func (q qemu) pci(ctx context.Context, register uint32) (uint32, error) {
+	if err := q.out(ctx, pciAddress, register); err != nil {
+		return 0, err
+	}
+	value, _, err := q.in(ctx, pciData)
+	return value, err
+}
+
+// in reads an I/O port. ok is false if the machine has none.
+func (q qemu) in(ctx context.Context, port int) (value uint32, ok bool, err error) {
+	text, err := q.hmp(ctx, fmt.Sprintf("i /xw %#x", port))
+	_, text, ok = strings.Cut(text, "= 0x")
+	if err != nil || !ok {
+		return 0, false, err
+	}
+	n, err := strconv.ParseUint(strings.TrimSpace(text), 16, 32)
+	return uint32(n), err == nil, err
+}
+
+func (q qemu) out(ctx context.Context, port int, value uint32) error {
+	_, err := q.hmp(ctx, fmt.Sprintf("o /w %#x %#x", port, value))
+	return err
+}
+
+// hmp runs a command of the human monitor: QMP has none for I/O ports.
+func (q qemu) hmp(ctx context.Context, line string) (text string, err error) {
+	err = q.m.QMP(ctx, "human-monitor-command", args{"command-line": line}, &text)
+	return text, err
+}

@@ -1,0 +1,39 @@
+package protect
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+
+	"ftagent/internal/sim/qemusim"
+)
+
+// While the guest is paused to be mirrored, QEMU is asked nothing that could be known before.
+func TestNothingIsAskedInAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
+		var pauses [][]string
+		w.primary().Before = func(command string) {
+			switch n := len(pauses); {
+			case command == "stop":
+				pauses = append(pauses, []string{command})
+			case n > 0 && !slices.Contains(pauses[n-1], "cont"):
+				pauses[n-1] = append(pauses[n-1], command)
+			}
+		}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		if len(pauses) != 2 {
+			t.Errorf("%d pauses, want 2", len(pauses))
+		}
+		for _, commands := range pauses {
+			t.Log(len(commands), commands)
+			for _, query := range []string{queryThreads, queryDevices, queryGraph} {
+				if slices.Contains(commands, query) {
+					t.Errorf("in a pause, QEMU gets %v", commands)
+				}
+			}
+		}
+	})
+}

@@ -1,0 +1,123 @@
+package protect
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// Only images that ftagent has made or has copied to another host are ever deleted or overwritten. A definition does not say
+// which these are: that of an old primary is its owner's, who may have given it disks that the guest never ran with, or that were
+// not copied yet. So a primary's metadata list the images that were copied. Any other image is kept, and reported.
+
+// digestOf is what the metadata say for an image. Its path may be long, and have spaces.
+func digestOf(k ft.COLODisk) string {
+	sum := sha256.Sum256([]byte(k.Image))
+	return hex.EncodeToString(sum[:8])
+}
+
+func digestsOf(disks []ft.COLODisk) (all []string) {
+	for _, k := range disks {
+		all = append(all, digestOf(k))
+	}
+	return all
+}
+
+// copiedImages returns COLOMark.Images for a primary with these disks, whose metadata change from was to is. Images are added
+// only when a copy of them has become complete, and are forgotten when the guest no longer has them.
+func copiedImages(was, is ft.COLOMark, disks []ft.COLODisk) []string {
+	all := digestsOf(disks)
+	if is.State == ft.ProtectionProtected && (is.Generation != was.Generation || is.Copied() > was.Copied() || was.State == ft.ProtectionSeeding && len(was.Images) == 0) {
+		return all[:min(is.Copied(), len(all))]
+	}
+	return slices.DeleteFunc(all, func(d string) bool { return !slices.Contains(was.Images, d) })
+}
+
+// ownDisks returns the disks of a secondary or an old primary whose images may be deleted or overwritten, and the other disks of its
+// definitions.
+func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []ft.COLODisk, err error) {
+	hv, m := h.o.Hypervisor, g.Pair.COLO
+	doc, err := hv.DomainXML(ctx, g.UUID)
+	if err != nil {
+		return nil, nil, err
+	}
+	next, err := hv.ReadCOLO(doc)
+	runs, err2 := h.running(ctx, g.UUID)
+	if err = errors.Join(err, err2); err != nil {
+		return nil, nil, err
+	}
+	for _, def := range []Definition{runs, next} { // if they differ in a disk, the process has the image that was written to
+		_, noHome := def.Home(*promoted(g)) // only a definition that ftagent has made has one
+		for _, k := range def.Guest().Disks {
+			if hasImage(own, k) || hasImage(others, k) {
+				continue
+			}
+			ours := slices.Contains(m.Images, digestOf(k))
+			if noHome == nil || len(m.Images) == 0 && m.Generation > 0 { // or an older agent has protected it
+				ours = isCopied(*m, k)
+			}
+			if ours && !slices.ContainsFunc(own, func(o ft.COLODisk) bool { return o.Target == k.Target }) {
+				own = append(own, k)
+			} else {
+				others = append(others, k)
+			}
+		}
+	}
+	return own, others, nil
+}
+
+// isCopied reports whether a disk in the definition of a secondary is one of its primary's.
+func isCopied(m ft.COLOMark, k ft.COLODisk) bool {
+	return slices.Contains(m.Order, k.Target) || len(m.Order) == 0 && m.Copied() > 0
+}
+
+func hasImage(disks []ft.COLODisk, k ft.COLODisk) bool {
+	return slices.ContainsFunc(disks, func(o ft.COLODisk) bool { return o.Image == k.Image })
+}
+
+// spare reports the images of disks that are not ours, before the definition that names them ends.
+func (h *Secondaries) spare(ctx context.Context, uuid string, disks []ft.COLODisk) error {
+	hv := h.o.Hypervisor
+	for _, k := range disks {
+		there, err := hv.HasImage(ctx, k.Image)
+		if err == nil && !there {
+			continue
+		}
+		if there { // otherwise it may be in no storage pool
+			if _, err := hv.SpareImage(ctx, uuid, k.Image, k.Format); err != nil { // for the descriptions of its snapshots
+				return err
+			}
+		}
+		h.o.Log.Warn().Err(err).Str("uuid", uuid).Str("image", k.Image).Msg("an image of a removed replica is kept, because it is not known to have been mirrored")
+		if h.o.Kept != nil {
+			h.o.Kept(k.Image)
+		}
+	}
+	return nil
+}
+
+// unanswered reports whether libvirt has failed to answer. That says nothing about the images that it was asked to use.
+func unanswered(err error) bool {
+	var silent interface{ Unanswered() bool }
+	return errors.As(err, &silent) && silent.Unanswered() || errors.Is(err, context.DeadlineExceeded)
+}
+
+// postpone ends an attempt to make a secondary from old images, and leaves it fenced, with the images, for the next attempt.
+func (h *Secondaries) postpone(ctx context.Context, uuid string, generation int) error {
+	hv := h.o.Hypervisor
+	h.postponed.Store(uuid, generation)
+	if err := hv.Destroy(ctx, uuid); err != nil {
+		return err
+	}
+	g, err := hv.Guest(ctx, uuid)
+	if err != nil || !isReplica(g) {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.COLO
+	m.Fenced, mark.COLO = true, &m
+	return hv.SetPair(ctx, uuid, &mark)
+}

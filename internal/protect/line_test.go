@@ -1,0 +1,78 @@
+package protect
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// bubbleTime makes the QEMUs of a world take their time. It is that of a synctest bubble.
+type bubbleTime struct{ began time.Time }
+
+func (b bubbleTime) Now() time.Duration { return time.Since(b.began) }
+
+func (bubbleTime) After(_ *qemusim.QEMU, d time.Duration, _ string, do func()) {
+	time.AfterFunc(d, do)
+}
+func (bubbleTime) CopyDisk(*qemusim.QEMU) time.Duration   { return 10 * time.Second }
+func (bubbleTime) CopyMemory(*qemusim.QEMU) time.Duration { return 10 * time.Second }
+
+// QEMU continues to copy disks and memory while libvirtd restarts. So nothing is copied again, and the guest is
+// unprotected for as little time as without the restart.
+func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
+	for _, tt := range []struct {
+		stage       ft.COLOStage
+		after, away time.Duration
+	}{
+		{ft.COLOMirroring, 5 * time.Second, 2 * time.Second},  // the disk is still being copied
+		{ft.COLOMirroring, 5 * time.Second, 12 * time.Second}, // the copy is current by then
+		{ft.COLOSeeding, 5 * time.Second, 2 * time.Second},    // memory is still being copied
+		{ft.COLOSeeding, 5 * time.Second, 12 * time.Second},   // QEMU is in COLO by then
+		{ft.COLOSeeding, 10 * time.Second, 2 * time.Second},   // in the first checkpoint
+		{ft.COLOCleaning, 0, 2 * time.Second},
+	} {
+		t.Run(fmt.Sprint(tt.stage, " after ", tt.after, " for ", tt.away), func(t *testing.T) {
+			inEachShape(t, func(t *testing.T, d qemusim.Definition) {
+				synctest.Test(t, func(t *testing.T) {
+					w := protectedAs(t, d)
+					w.Begin(bubbleTime{time.Now()})
+					p, q := &restarting{host: w.hosts["p"]}, w.primary()
+					before := len(q.Said)
+					e := w.engine(t, "p")
+					e.o.Hypervisor = p
+					var once sync.Once
+					var restarts sync.WaitGroup
+					err := e.Carry(t.Context(), coloOrder("x", "y"), false, func(s ft.OrderStatus) {
+						if s.Stage == tt.stage {
+							once.Do(func() {
+								restarts.Go(func() {
+									time.Sleep(tt.after)
+									p.restart(tt.away)
+								})
+							})
+						}
+					}, func() *ft.Refusal { return nil })
+					restarts.Wait()
+					if err != nil {
+						t.Fatal(err)
+					}
+					w.wantProtectedOn(t, "y")
+					times := map[string]int{}
+					for _, said := range q.Said[before:] {
+						command, _, _ := strings.Cut(said, " ")
+						times[command]++
+					}
+					if times["migrate"] != 1 || times["blockdev-mirror"] != len(d.Guest().Disks) {
+						t.Errorf("memory was copied %d times, disks %d times: %q", times["migrate"], times["blockdev-mirror"], q.Said[before:])
+					}
+				})
+			})
+		})
+	}
+}

@@ -1,0 +1,37 @@
+package protect
+
+import (
+	"testing"
+
+	"ftagent/internal/sim/qemusim"
+)
+
+// When a pair of the released version ends, libvirt knows the guest's disk from its next start on, also if the guest is shut
+// off.
+func TestAPairOfTheFirstVersionEndsAsAnOrdinaryGuest(t *testing.T) {
+	for _, runs := range []bool{true, false} {
+		w := newWorld(t, one.InTheOldWay())
+		p := w.hosts["p"]
+		if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		if runs {
+			if _, err := w.carry(t.Context(), t, coloOrder("x", ""), false); err != nil {
+				t.Fatal(err)
+			}
+		} else {
+			p.End(guestUUID)
+			if err := w.engine(t, "p").End(t.Context(), p.guest(t)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		doc, err := p.DomainXML(t.Context(), guestUUID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := qemusim.Read(doc)
+		if err != nil || d.Arguments || d.Pair != nil || len(d.Disks) != 1 {
+			t.Errorf("running %v: %+v, %v: want an ordinary disk and no pair", runs, d, err)
+		}
+	}
+}

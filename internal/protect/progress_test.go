@@ -1,0 +1,29 @@
+package protect
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// Disks may take hours to copy. What is shown of a move meanwhile is its Progress.
+func TestTheCopyOfTheDisksIsProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
+		var most ft.Progress
+		tell := func(s ft.OrderStatus) {
+			if s.Stage == ft.COLOMirroring && s.Progress.Fraction() > most.Fraction() {
+				most = s.Progress
+			}
+		}
+		o := coloOrder("", "x")
+		if err := w.engine(t, o.Pair.Primary.Host).Carry(t.Context(), o, false, tell, func() *ft.Refusal { return nil }); err != nil {
+			t.Fatal(err)
+		}
+		if most.Fraction() == 0 || most.DoneBytes == 0 {
+			t.Errorf("the disks were copied, and the most that was reported is %+v", most)
+		}
+	})
+}

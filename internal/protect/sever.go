@@ -1,0 +1,201 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"syscall"
+)
+
+// Message types and sizes of sock_diag(7).
+const (
+	netlinkSockDiag  = 4  // NETLINK_SOCK_DIAG
+	sockDiagByFamily = 20 // SOCK_DIAG_BY_FAMILY
+	sockDestroy      = 21 // SOCK_DESTROY
+	tcpEstablished   = 1
+	tcpListen        = 10
+	notListening     = ^uint32(1 << tcpListen)
+	diagRequest      = 56 // struct inet_diag_req_v2
+	diagSocketID     = 48 // struct inet_diag_sockid: ports, addresses, interface, cookie
+	diagCookie       = 40 // offset of the cookie there
+	diagAnswer       = 4  // offset of struct inet_diag_sockid in struct inet_diag_msg
+	diagAgain        = 3  // offset of idiag_retrans there
+
+	sentAgain = 3 // how often data is sent again before a connection counts as cut: the intervals begin at 0.2 s, and double
+)
+
+// Sever makes this host's kernel end every TCP connection to the given ports of an address, as if the other end had
+// closed it. Without an address, it ends those of anybody to these ports of this host. It is for a QEMU that waits for a
+// silent host, and so cannot be asked to yank the connection.
+//
+// It needs CAP_NET_ADMIN and a kernel with CONFIG_INET_DIAG_DESTROY. It uses sock_diag(7), like ss --kill, because the
+// Go libraries do so for IPv4 only. Missing connections are not an error.
+func Sever(address string, ports ...int) error {
+	fd, err := openDiag()
+	if err != nil {
+		return fmt.Errorf("sever connections: %w", err)
+	}
+	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
+	ours := map[byte][][]byte{}
+	errs := []error{sockets(fd, notListening, address, ports, func(family byte, id []byte, _ uint8) {
+		ours[family] = append(ours[family], slices.Clone(id))
+	})}
+	for family, ids := range ours {
+		for _, id := range ids {
+			if err := diag(fd, sockDestroy, syscall.NLM_F_ACK, family, notListening, id, nil); !errors.Is(err, syscall.ENOENT) {
+				errs = append(errs, err)
+			}
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return fmt.Errorf("sever connections to %s: %w", cmp.Or(address, "this host"), err)
+	}
+	return nil
+}
+
+// Connections returns this host's established TCP connections to a port of an address. Without an address, it returns those
+// of anybody to a port of this host. The kernel uses each of these numbers only once until its next boot.
+func Connections(address string, port int) (all []uint64, err error) {
+	err = established(address, port, func(id []byte, _ uint8) { all = append(all, binary.NativeEndian.Uint64(id[diagCookie:])) })
+	return all, err
+}
+
+// Unanswered reports whether this host has sent something to a port of an address for which no answer comes, for about two seconds. If
+// the network between two hosts is cut, their connection stays established until TCP gives up, after a quarter of an hour.
+func Unanswered(address string, port int) (is bool, err error) {
+	err = established(address, port, func(_ []byte, again uint8) { is = is || again >= sentAgain })
+	return is, err
+}
+
+func established(address string, port int, each func(id []byte, again uint8)) error {
+	fd, err := openDiag()
+	if err != nil {
+		return fmt.Errorf("look for connections: %w", err)
+	}
+	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
+	err = sockets(fd, 1<<tcpEstablished, address, []int{port}, func(_ byte, id []byte, again uint8) { each(id, again) })
+	if err != nil {
+		return fmt.Errorf("look for connections: %w", err)
+	}
+	return nil
+}
+
+// sockets visits this host's TCP sockets that are connected to ports of an address or, without one, have these ports themselves.
+func sockets(fd int, states uint32, address string, ports []int, each func(family byte, id []byte, again uint8)) (err error) {
+	families := []byte{syscall.AF_INET, syscall.AF_INET6}
+	var to netip.Addr
+	if address != "" {
+		if to, err = netip.ParseAddr(address); err != nil {
+			return err
+		}
+		families = []byte{familyOf(to)}
+	}
+	for _, family := range families {
+		err := diag(fd, sockDiagByFamily, syscall.NLM_F_DUMP, family, states, nil, func(id []byte, again uint8) {
+			local, remote := int(binary.BigEndian.Uint16(id)), int(binary.BigEndian.Uint16(id[2:]))
+			is := slices.Contains(ports, local)
+			if address != "" {
+				peer, _ := netip.AddrFromSlice(id[20 : 20+to.BitLen()/8])
+				is = peer == to && slices.Contains(ports, remote)
+			}
+			if is {
+				each(family, id, again)
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func familyOf(a netip.Addr) byte {
+	if a.Is6() {
+		return syscall.AF_INET6
+	}
+	return syscall.AF_INET
+}
+
+func openDiag() (int, error) {
+	fd, err := syscall.Socket(syscall.AF_NETLINK, syscall.SOCK_RAW|syscall.SOCK_CLOEXEC, netlinkSockDiag)
+	if err != nil {
+		return fd, err
+	}
+	timeout := syscall.Timeval{Sec: 1}
+	if err := syscall.SetsockoptTimeval(fd, syscall.SOL_SOCKET, syscall.SO_RCVTIMEO, &timeout); err != nil {
+		return fd, errors.Join(err, syscall.Close(fd))
+	}
+	return fd, nil
+}
+
+// MaySever tries Sever on a loopback connection of its own. The kernel checks permissions only after it has found the
+// connection, so this needs a real one.
+func MaySever(ctx context.Context) error {
+	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return fmt.Errorf("try to sever a connection: %w", err)
+	}
+	defer ln.Close() //nolint:errcheck // nothing comes through it
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", ln.Addr().String())
+	if err != nil {
+		return fmt.Errorf("try to sever a connection: %w", err)
+	}
+	defer c.Close() //nolint:errcheck // as above
+	return Sever("127.0.0.1", ln.Addr().(*net.TCPAddr).Port)
+}
+
+// diag queries the kernel about TCP sockets, or makes it end one, and reads the answer. again is how often in a row it has sent the
+// same data, or asked whether it may send more.
+func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, each func(id []byte, again uint8)) error {
+	m := make([]byte, syscall.NLMSG_HDRLEN+diagRequest)
+	native := binary.NativeEndian
+	native.PutUint32(m, uint32(len(m)))
+	native.PutUint16(m[4:], kind)
+	native.PutUint16(m[6:], flags|syscall.NLM_F_REQUEST)
+	body := m[syscall.NLMSG_HDRLEN:]
+	body[0], body[1] = family, syscall.IPPROTO_TCP
+	native.PutUint32(body[4:], states)
+	copy(body[8:], id)
+	if err := syscall.Sendto(fd, m, 0, &syscall.SockaddrNetlink{Family: syscall.AF_NETLINK}); err != nil {
+		return err
+	}
+	buf := make([]byte, 1<<16)
+	for {
+		n, _, err := syscall.Recvfrom(fd, buf, 0)
+		if err != nil {
+			return err
+		}
+		all, err := syscall.ParseNetlinkMessage(buf[:n])
+		if err != nil {
+			return err
+		}
+		for _, a := range all {
+			switch a.Header.Type {
+			case syscall.NLMSG_DONE:
+				return nil
+			case syscall.NLMSG_ERROR:
+				if code := int32(native.Uint32(a.Data)); code != 0 {
+					return syscall.Errno(-code)
+				}
+				return nil
+			case sockDiagByFamily:
+				if each != nil && len(a.Data) >= diagAnswer+diagSocketID {
+					each(a.Data[diagAnswer:diagAnswer+diagSocketID], a.Data[diagAgain])
+				}
+			}
+		}
+	}
+}
+
+// remote returns the address and ports that a generation's connections go to.
+func (l Link) remote() (address string, ports []int) {
+	if net.ParseIP(l.Address) == nil {
+		return "", nil
+	}
+	return l.Address, l.Ports.All()
+}

@@ -1,0 +1,71 @@
+package protect
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// The kernel ends connections to this port of this address, and no others.
+func TestSever(t *testing.T) {
+	var ends, others [3]net.Conn
+	var ports [3]int
+	for i, address := range []string{"127.0.0.1", "127.0.0.1", "127.0.0.2"} {
+		port := 0
+		if i == 2 { // the same port on another address
+			port = ports[0]
+		}
+		ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprintf("%s:%d", address, port))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		ports[i] = ln.Addr().(*net.TCPAddr).Port
+		if ends[i], err = new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String()); err != nil {
+			t.Fatal(err)
+		}
+		defer ends[i].Close()
+		if err := ends[i].SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		if others[i], err = ln.Accept(); err != nil {
+			t.Fatal(err)
+		}
+		defer others[i].Close()
+	}
+	may, err := MaySever(t.Context()), Sever("127.0.0.1", ports[0])
+	if (may == nil) != (err == nil) {
+		t.Errorf("it may: %v; it does: %v", may, err)
+	}
+	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EOPNOTSUPP) {
+		t.Skipf("the kernel does not let us: %v", err)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ends[0].Read(make([]byte, 4)); !errors.Is(err, syscall.ECONNABORTED) {
+		t.Errorf("the severed end reads %v", err)
+	}
+	for i := 1; i < len(ends); i++ {
+		if _, err := others[i].Write([]byte("here")); err != nil {
+			t.Errorf("connection %d, written to: %v", i, err)
+		}
+		if _, err := io.ReadFull(ends[i], make([]byte, 4)); err != nil {
+			t.Errorf("connection %d, read: %v", i, err)
+		}
+	}
+	if err := Sever("127.0.0.1", ports[0]); err != nil {
+		t.Errorf("again: %v", err)
+	}
+	// Without an address it is the end that was accepted at this port.
+	if err := Sever("", ports[1]); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := others[1].Write([]byte("gone")); !errors.Is(err, syscall.ECONNABORTED) {
+		t.Errorf("the accepted end writes: %v", err)
+	}
+}

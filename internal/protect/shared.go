@@ -1,0 +1,110 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// Disks on storage that both hosts use are not copied. The process that waits on the other host does not have them:
+// libvirt would take away the guest's access to their files when that process ends. It gets them only when the guest moves there: see
+// receive.go and left.go. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
+// notice when the other half is lost.
+
+// lobby names the node behind that export.
+const lobby = "ftagent-lobby"
+
+// greet exports it. If an earlier agent did so, it changes nothing.
+func (s *Secondary) greet(ctx context.Context, names Names) error {
+	if err := s.q.may(ctx, "blockdev-add", args{"driver": "null-co", "node-name": lobby, "size": 1 << 20, "read-zeroes": true}); err != nil {
+		return err
+	}
+	return s.export(ctx, names, exportOf(0), lobby)
+}
+
+// meet connects to it, also if an earlier connection was closed: QEMU would only open it again for a write.
+func (p *Primary) meet(ctx context.Context, l Link) error {
+	if err := p.q.sweep(ctx, l.node(0)); err != nil {
+		return err
+	}
+	return p.connect(ctx, l, l.node(0), exportOf(0))
+}
+
+// connections returns the number of connections to the copies of the disks.
+func (l Link) connections() int { return max(1, l.Disks) }
+
+// hailing names the node of hail.
+const hailing = "hail"
+
+// hail opens another connection to a copy whose process may have been restarted. QEMU opens the old ones only for a write. If the guest
+// writes to none of the copied disks, it would leave the copy meanwhile.
+func (p *Primary) hail(ctx context.Context, l Link) error {
+	if err := p.q.sweep(ctx, l.id(hailing)); err != nil {
+		return err
+	}
+	l.HoldWrites = 0 // it does not wait when it is closed
+	return p.connect(ctx, l, l.id(hailing), exportOf(0))
+}
+
+// identified returns the disks on shared storage with their identities on this host.
+func identified(ctx context.Context, hv Hypervisor, g ft.COLOGuest) ([]ft.SharedDisk, error) {
+	all := slices.Clone(g.Shared)
+	for i := range all {
+		d := &all[i]
+		if d.Path == "" {
+			continue
+		}
+		var err error
+		if d.Identity, err = hv.Identity(ctx, d.Path); err != nil {
+			return nil, refuse(ft.RefusedDisk, "disk %s of %s is on shared storage, but other hosts could not check whether they see the same one: %v", d.Target, g.Name, err)
+		}
+	}
+	return all, nil
+}
+
+// described returns the COLOMark.Sources of a secondary whose definition was just taken from the running guest. It is
+// empty if they have changed since the order began: then the watch finds the secondary outdated, and it is made again.
+func (t *orderRun) described(ctx context.Context) (string, error) {
+	if len(t.mark.COLO.Shared) == 0 {
+		return "", nil
+	}
+	doc, err := t.Engine.o.Hypervisor.RunningXML(ctx, t.o.GuestUUID())
+	if err != nil {
+		return "", err
+	}
+	def, err := t.Engine.o.Hypervisor.ReadCOLO(doc)
+	if err != nil || def.Mark().Sources != t.def.Mark().Sources {
+		return "", err
+	}
+	return def.Mark().Sources, nil
+}
+
+// outdated returns why the secondary of a guest must not take over: libvirt has put a disk on shared storage elsewhere,
+// and the secondary would start from the old image, below the new one. Empty: it may.
+func outdated(g ft.Guest) string {
+	m := g.Pair.COLO
+	if g.Pair.Role != ft.RolePrimary || len(m.Shared) == 0 || g.Sources == m.Sources {
+		return ""
+	}
+	return fmt.Sprintf("a snapshot or similar has changed the image of a disk on shared storage (%s), and its secondary would start from the old one", strings.Join(m.Shared, ", "))
+}
+
+// sees refuses a secondary whose primary has disks on shared storage that this host does not see.
+func (h *Secondaries) sees(ctx context.Context, b ft.COLOBuild) error {
+	for _, d := range b.Shared {
+		if d.Path == "" {
+			continue
+		}
+		is, err := h.o.Hypervisor.Identity(ctx, d.Path)
+		switch {
+		case err != nil:
+			return refuse(ft.RefusedDisk, "disk %s of %s is on shared storage that %s does not see: %v", d.Target, b.Mark.Name, h.o.Host, err)
+		case is != d.Identity:
+			return refuse(ft.RefusedDisk, "disk %s of %s is not on shared storage: %s has another %s (%s, not %s)", d.Target, b.Mark.Name, h.o.Host, d.Path, is, d.Identity)
+		}
+	}
+	return nil
+}

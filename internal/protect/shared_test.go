@@ -1,0 +1,330 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+const (
+	lunImage = "/shared/web-lun.img"
+	lun      = "virtio-disk25"     // its device
+	night    = lunImage + ".night" // after a snapshot
+)
+
+// onShared returns a guest with this number of local disks, and one on shared storage.
+func onShared(local int) qemusim.Definition {
+	d := qemusim.Ordinary(guestUUID, "web", local, 1)
+	d.UEFI, d.Files = true, true
+	d.Shared = []ft.SharedDisk{{Target: "vdz", Path: lunImage, Device: lun}, {Target: "vdy"}}
+	return d
+}
+
+// A guest with disks on shared storage gets a secondary that has none of them open. Only its other disks are copied.
+// When its host is lost, it starts with all of them, and never twice. Nothing is ever deleted from shared storage.
+func TestDisksOnSharedStorage(t *testing.T) {
+	for name, local := range map[string]int{"all of them": 0, "one of two": 1, "one of three": 2} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, onShared(local))
+				w.Shared = map[string]bool{lunImage: true}
+				p, x, y := w.hosts["p"], w.hosts["x"], w.hosts["y"]
+				carry := func(from, to ft.HostID) {
+					t.Helper()
+					if _, err := w.carry(t.Context(), t, mirrorOrder(from, to), false); err != nil {
+						t.Fatal(err)
+					}
+					if to != "" {
+						w.wantShared(t, to, local)
+					}
+				}
+				carry("", "x")
+				if local == 0 {
+					const byHand = "type ftctl unprotect web, then on p virsh migrate --live --p2p --persistent --undefinesource web qemu+tls://x/system, then ftctl protect web"
+					if err := w.swap(t.Context(), t, "p", "x"); err == nil || !strings.HasSuffix(err.Error(), byHand) {
+						t.Errorf("switch: %v, want %q", err, byHand)
+					}
+					w.wantShared(t, "x", local)
+				}
+				carry("x", "y")
+				if x.dom() != nil || len(x.Images) > 0 {
+					t.Errorf("the old host keeps %+v, %v", x.dom(), x.Images)
+				}
+				if local == 0 { // else it may lack writes
+					y.End(guestUUID)
+				}
+				if err := w.engine(t, "p").Renew(t.Context(), guestUUID); err != nil {
+					t.Fatal(err)
+				}
+				w.wantShared(t, "y", local)
+
+				p.End(guestUUID)
+				if err := y.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 2}); err != nil {
+					t.Fatal(err)
+				}
+				if def := *y.dom().Live; y.qemu().Run != "running" || len(def.Shared) != 2 || len(def.Disks) != local {
+					t.Errorf("it is %s with %+v, %+v: want the guest with all its disks", y.qemu().Run, def.Disks, def.Shared)
+				}
+
+				old, m := *p.mark(), *p.mark().COLO // as the guard leaves a primary that was replaced
+				old.Role, m.State, m.Fenced, old.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+				if err := p.SetPair(t.Context(), guestUUID, &old); err != nil {
+					t.Fatal(err)
+				}
+				back := mirrorOrder("", "p")
+				back.Pair.Primary = &ft.Half{Domain: "web", Host: "y", UUID: guestUUID}
+				if _, err := w.carry(t.Context(), t, back, false); err != nil {
+					t.Fatal(err)
+				}
+				if s := p.dom(); s.QEMU == nil || len(s.Live.Shared) > 0 || !isWhole(p.guest(t)) {
+					t.Errorf("back on its first host: %+v, want a secondary without the shared disks", s)
+				}
+				for _, h := range w.hosts {
+					if slices.ContainsFunc(h.Calls, func(c string) bool { return strings.HasSuffix(c, lunImage) }) {
+						t.Errorf("%s: %v: want nothing created or deleted on shared storage", h.Name, h.Calls)
+					}
+				}
+			})
+		})
+	}
+}
+
+// A guest with some of its disks on shared storage moves to its copy, and back. What it leaves could not write to them.
+func TestSwitchWithADiskOnSharedStorage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, onShared(2))
+		w.Shared = map[string]bool{lunImage: true}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		w.hosts["x"].Fail["attach"] = errors.New("no such device")
+		if no := new(ft.Refusal); !errors.As(w.swap(t.Context(), t, "p", "x"), &no) {
+			t.Errorf("it moves to a process without its disks: %+v", no)
+		}
+		w.wantShared(t, "x", 2)
+		delete(w.hosts["x"].Fail, "attach")
+		for from, to := ft.HostID("p"), ft.HostID("x"); from != "y"; from, to = to, from {
+			if err := w.swap(t.Context(), t, from, to); err != nil {
+				t.Fatal(err)
+			}
+			w.wantSwapped(t, to, from, 2, "on "+string(to))
+			if is := w.hosts[to].dom().Live.Shared; len(is) != 2 {
+				t.Errorf("on %s it has %+v: want both shared disks", to, is)
+			}
+			if to == "p" {
+				break
+			}
+		}
+	})
+}
+
+// wantShared checks that the guest runs, connected to a secondary on this host that has only copies open.
+func (w *world) wantShared(t *testing.T, at ft.HostID, local int) {
+	t.Helper()
+	q, s := w.primary(), w.hosts[at].dom()
+	if s == nil || s.QEMU == nil {
+		t.Fatalf("%s has no secondary", at)
+	}
+	m, o := w.hosts["p"].mark().COLO, s.Mark().COLO
+	if q.Run != "running" || !isWhole(w.hosts[at].guest(t)) || m.Peer.Host != at || m.Generation != o.Generation || len(s.Live.Shared) > 0 || len(s.Live.Disks) != local {
+		t.Errorf("guest %s, %+v; secondary %+v, %+v", q.Run, m, o, s.Live)
+	}
+	if !slices.Equal(m.Shared, []string{"vdz", "vdy"}) || !slices.Equal(o.Shared, m.Shared) || m.Copied() != local {
+		t.Errorf("metadata: %v and %v are shared, %d copied; want vdz and vdy, and %d", m.Shared, o.Shared, m.Copied(), local)
+	}
+	if all, _, err := NewPrimary(mustSession(t, w.hosts["p"])).copies(t.Context(), local); err != nil || !slices.Equal(all, []int{m.Generation}) {
+		t.Errorf("connected to generations %v, %v; want %d alone", all, err, m.Generation)
+	}
+	if all, err := w.hosts["p"].Connections(w.hosts[at].Address, m.Ports.NBD); err != nil || len(all) == 0 {
+		t.Errorf("connected: %v, %v", all, err)
+	}
+}
+
+func mustSession(t *testing.T, h *host) Session {
+	t.Helper()
+	s, err := h.OpenSession(t.Context(), guestUUID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// Storage counts as shared only if the other host sees the same file. Otherwise the guest stays as it was.
+func TestStorageThatIsNotShared(t *testing.T) {
+	for name, tt := range map[string]struct {
+		image bool // the other host has another file there
+		want  string
+	}{"nothing there": {false, "does not see"}, "another file": {true, "is not on shared storage"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, onShared(0))
+				w.hosts["p"].Images[lunImage] = true
+				w.hosts["x"].Images[lunImage] = tt.image
+				before := maps.Clone(w.hosts["x"].Images)
+				_, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false)
+				if no := new(ft.Refusal); !errors.As(err, &no) || no.Code != ft.RefusedDisk || !strings.Contains(no.Detail, tt.want) {
+					t.Errorf("%v: want it refused, because x %s", err, tt.want)
+				}
+				if q := w.primary(); q.Run != "running" || w.hosts["x"].dom() != nil || !maps.Equal(before, w.hosts["x"].Images) {
+					t.Errorf("the guest is %s, x has %+v: want nothing changed", q.Run, w.hosts["x"].dom())
+				}
+			})
+		})
+	}
+}
+
+// After a snapshot, a disk on shared storage is on another image. A secondary that would start from the old one is left
+// at once, and the next one starts from the new image.
+func TestSnapshotOnSharedStorage(t *testing.T) {
+	for name, local := range map[string]int{"all disks": 0, "one of three": 2} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, onShared(local))
+				w.Shared = map[string]bool{lunImage: true, night: true}
+				p, x := w.hosts["p"], w.hosts["x"]
+				order := func(from, to ft.HostID) {
+					t.Helper()
+					if _, err := w.carry(t.Context(), t, mirrorOrder(from, to), false); err != nil {
+						t.Fatal(err)
+					}
+				}
+				order("", "x")
+				w.look(t)
+				w.wantShared(t, "x", local)
+				order("x", "y")
+				order("y", "x")
+				w.look(t)
+				w.wantShared(t, "x", local)
+
+				p.puts(night)
+				w.look(t)
+				m := p.mark().COLO
+				if all, _, err := NewPrimary(mustSession(t, p)).copies(t.Context(), local); err != nil || len(all) > 0 || m.State != ft.ProtectionUnprotected {
+					t.Fatalf("%v, connected to %v, %+v: want the secondary left", err, all, m)
+				}
+				if m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.primary().Run != "running" {
+					t.Errorf("%+v, the guest is %s: want the leader to make another secondary of a running guest", m.Suspended, w.primary().Run)
+				}
+
+				w.primary().Said = nil
+				order("", "x")
+				w.look(t)
+				w.wantShared(t, "x", local)
+				if w.sends("blockdev-mirror") {
+					t.Error("its other disks are copied in full, not what has changed")
+				}
+				p.End(guestUUID)
+				if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().COLO.Generation}); err != nil {
+					t.Fatal(err)
+				}
+				if is := x.dom().Live.Shared; len(is) != 2 || is[0].Path != night {
+					t.Errorf("it is started with %+v: want %s", is, night)
+				}
+			})
+		})
+	}
+}
+
+// puts makes the running guest use this image for its first disk on shared storage, as libvirt does.
+func (h *host) puts(image string) {
+	live := h.dom().Live
+	live.Shared = slices.Clone(live.Shared)
+	live.Shared[0].Path = image
+}
+
+// look lets the guest's host watch it for some seconds.
+func (w *world) look(t *testing.T) {
+	t.Helper()
+	p := w.hosts["p"]
+	watch, err := NewWatch(WatchOptions{
+		Hypervisor: p, Settings: Settings{CheckpointDelay: time.Second, HangAfter: time.Second}, Connections: p.Connections,
+		Vouches: func(context.Context, ft.HostID, string) bool { return false },
+		Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+		Renew: w.engine(t, "p").Renew, Update: w.engine(t, "p").Update,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), updateEvery+5*time.Second)
+	defer cancel()
+	if err := watch.Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A secondary that was made in the middle of a snapshot is not trusted, even if the disk is back on its image since.
+func TestSnapshotWhileASecondaryIsMade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, onShared(0))
+		w.Shared = map[string]bool{lunImage: true, night: true}
+		p := w.hosts["p"]
+		w.primary().Before = func(string) {
+			if p.puts(night); w.hosts["x"].dom() != nil {
+				p.puts(lunImage)
+			}
+		}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		w.primary().Before = nil
+		if is := p.dom().Live.Shared[0].Path; is != lunImage || p.mark().COLO.State != ft.ProtectionProtected {
+			t.Fatalf("the guest uses %s, %+v", is, p.mark().COLO)
+		}
+		w.look(t)
+		if m := p.mark().COLO; m.State != ft.ProtectionUnprotected {
+			t.Errorf("%+v: want the secondary left, which would start from %s", m, night)
+		}
+	})
+}
+
+// A secondary without copies is left, too, while an operator has the mirroring suspended.
+func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, onShared(0))
+		w.Shared = map[string]bool{lunImage: true}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // the second time extends it
+			if err := w.suspend(t.Context(), t, time.Hour); err != nil {
+				t.Fatal(err)
+			}
+			all, _, err := NewPrimary(mustSession(t, w.hosts["p"])).copies(t.Context(), 0)
+			if m := w.hosts["p"].mark().COLO; err != nil || len(all) > 0 || w.over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.primary().Run != "running" {
+				t.Errorf("%v, connected to %v, over up to %d, %+v: want the secondary left", err, all, w.over, m)
+			}
+		}
+		if err := w.suspend(t.Context(), t, 0); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		w.wantShared(t, "x", 0)
+	})
+}
+
+// A volume that LVM has rounded up is refused as a copy, and removed again.
+func TestACopyOfAnotherSize(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, mirrorShapes["one disk"])
+		w.Rounds = 4 << 20
+		_, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false)
+		if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "disk vda of web") {
+			t.Errorf("%v: want it refused with the disk's name", err)
+		}
+		if w.hosts["x"].dom() != nil || len(w.hosts["x"].Images) > 0 || w.primary().Run != "running" {
+			t.Errorf("x has %+v, %v: want nothing left", w.hosts["x"].dom(), w.hosts["x"].Images)
+		}
+	})
+}

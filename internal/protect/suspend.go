@@ -1,0 +1,217 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// While a disk is on a quorum, QEMU refuses some of libvirt's work on it: blockcommit, blockcopy and blockresize. So an
+// operator can suspend the mirroring. The copy becomes obsolete, the disks return to where libvirt expects them, and
+// QEMU records changes on libvirt's own nodes. Afterwards the copy gets what has changed.
+//
+// libvirt may replace the node of a disk meanwhile:
+//
+//   - A blockcommit ends on a node of the old chain. Whatever the guest has written since is written to that node, by the
+//     guest or by the commit. So each node of the chain has a bitmap, and that of the last top node has every change.
+//   - After a blockcopy the disk is on a new node without a bitmap, and is copied in full.
+//   - A resized disk is copied in full, too: the copy needs another size. The name of a bitmap has the size.
+
+// Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
+// then makes a new copy. A refusal means that nothing has changed.
+func (e *Engine) Suspend(ctx context.Context, r ft.COLORequest, s ft.Suspension) error {
+	if !e.take(r.UUID) {
+		return refuse(ft.RefusedBusy, "the copy of %s is being made or moved: try again when that has ended", r.Pair)
+	}
+	defer e.leave(r.UUID)
+	defer e.o.Hold(r.UUID)()
+	t, err := e.of(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer func() { t.s.Close() }()
+	m := t.mark.COLO
+	if t.mark.Mechanism != ft.MechanismMirror || t.mark.Role != ft.RolePrimary {
+		return refuse(ft.RefusedMechanism, "%s is not a mirrored guest on %s", r.Pair, e.o.Host)
+	}
+	disks := t.def.Guest().Disks
+	mirrored, err := t.p.onQuorum(ctx, disks)
+	if len(disks) == 0 { // all are on shared storage, where the copy would look for them at their old places
+		mirrored = m.State != ft.ProtectionUnprotected
+	}
+	switch {
+	case err != nil:
+		return err
+	case m.Suspended == nil && s.Over(now(ctx)):
+		return nil
+	case s.Over(now(ctx)) || !mirrored:
+		return t.write(ctx, func(m *ft.COLOMark) { m.Suspended = &s })
+	}
+	return t.suspend(ctx, s)
+}
+
+func (t *orderRun) suspend(ctx context.Context, s ft.Suspension) error {
+	if err := t.p.undisturbed(ctx); err != nil {
+		return err
+	}
+	current, others, err := t.copies(ctx)
+	if err != nil {
+		return err
+	}
+	generation, copies := t.mark.COLO.Generation, append(current, others...)
+	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
+		return refuse(ft.RefusedBusy, "the copy of %s is being moved: try again when that has ended", t.mark.Name)
+	}
+	// If this ends half-way, the watch leaves the copy (Health.apart).
+	if err := t.write(ctx, func(m *ft.COLOMark) { m.Suspended = &s }); err != nil {
+		return err
+	}
+	if err := t.leaveCopies(ctx, copies); err != nil {
+		return err
+	}
+	if err := t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = ft.ProtectionUnprotected, "" }); err != nil {
+		return err
+	}
+	return t.rearrange(ctx, false)
+}
+
+// leaveCopies makes the guest run alone, after the leader has recorded that its copies are obsolete.
+func (t *orderRun) leaveCopies(ctx context.Context, current []int) (err error) {
+	if len(current) == 0 {
+		return nil
+	}
+	if t.mark, err = adopt(ctx, t.Engine.o.Hypervisor, t.s, t.o.GuestUUID(), t.mark); err != nil {
+		return err
+	}
+	if err := t.Engine.o.Free(ctx, t.o.GuestUUID(), t.mark, true); err != nil {
+		return err
+	}
+	for _, g := range current {
+		if err := t.p.Part(ctx, t.copyLink(g, ft.COLOPlace{})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unsuspend prepares a guest whose mirroring was suspended for its next copy. It returns the copies that are current.
+func (t *orderRun) unsuspend(ctx context.Context, current []int) ([]int, error) {
+	s := t.mark.COLO.Suspended
+	switch {
+	case s == nil || t.o.Move.To == "":
+		return current, nil
+	case !s.Over(now(ctx)):
+		return nil, refuse(ft.RefusedBlocked, "%v", s)
+	}
+	if err := t.leaveCopies(ctx, current); err != nil { // an earlier agent was stopped before it did so
+		return nil, err
+	}
+	return nil, t.rearrange(ctx, true)
+}
+
+// enclose and release are those of the Primary. If the mirroring is suspended, what has changed since is known
+// afterwards, too.
+func (t *orderRun) enclose(ctx context.Context, disks []ft.COLODisk) error {
+	err := t.p.Enclose(ctx, disks)
+	if err == nil && t.mark.COLO.Suspended != nil {
+		err = t.p.NoteAbove(ctx, disks, t.copyLink(t.mark.COLO.Generation, ft.COLOPlace{}))
+	}
+	return err
+}
+
+func (t *orderRun) release(ctx context.Context, disks []ft.COLODisk) error {
+	if t.mark.COLO.Suspended != nil {
+		if err := t.p.NoteBelow(ctx, disks, t.copyLink(t.mark.COLO.Generation, ft.COLOPlace{})); err != nil {
+			return err
+		}
+	}
+	return t.p.Release(ctx, disks)
+}
+
+// onQuorum reports whether a disk of the guest uses a quorum.
+func (p *Primary) onQuorum(ctx context.Context, disks []ft.COLODisk) (bool, error) {
+	all, err := p.q.disksOf(ctx, disks)
+	for _, d := range all {
+		if _, is := diskOf(d.node); is {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+// noteBelow names the bitmap of a node of libvirt's, for a disk of this size.
+func (l Link) noteBelow(node string, bytes uint64) string {
+	return fmt.Sprintf("%s.%s.%d", l.id(bitmaps), node, bytes)
+}
+
+// NoteBelow makes QEMU record the changes since the copy of a link joined on libvirt's nodes, too. The guest must be
+// paused.
+func (p *Primary) NoteBelow(ctx context.Context, disks []ft.COLODisk, l Link) error {
+	all, err := p.q.disksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	g, err := p.q.graph(ctx)
+	if err != nil {
+		return err
+	}
+	for n, d := range all {
+		for _, node := range g.chain(g.image(n)) {
+			if err := p.inherit(ctx, node, l.noteBelow(node, d.bytes), quorumOf(n), l.id(bitmaps)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// NoteAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
+func (p *Primary) NoteAbove(ctx context.Context, disks []ft.COLODisk, l Link) error {
+	all, err := p.q.disksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	g, err := p.q.graph(ctx)
+	if err != nil {
+		return err
+	}
+	for n, d := range all {
+		node := g.image(n)
+		if err := p.inherit(ctx, quorumOf(n), l.id(bitmaps), node, l.noteBelow(node, d.bytes)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inherit makes QEMU record the changes of a node, beginning with those that another bitmap has. If QEMU refuses, such
+// as because there is no such bitmap, nothing is recorded, and the disk is copied in full.
+func (p *Primary) inherit(ctx context.Context, node, name, from, its string) error {
+	return p.q.may(ctx, "transaction", args{"actions": []args{onBitmap("add", node, name), merging(node, name, from, its)}})
+}
+
+// chain returns a node and its backing nodes.
+func (g graph) chain(node string) (all []string) {
+	for node != "" && !slices.Contains(all, node) {
+		all = append(all, node)
+		below := ""
+		for _, e := range g.below(node) {
+			if e.Name == "backing" {
+				below = g.name(e.Child)
+			}
+		}
+		node = below
+	}
+	return all
+}
+
+// undisturbed refuses if libvirt works on the guest's disks, such as for a backup: their nodes must not be moved then.
+func (p *Primary) undisturbed(ctx context.Context) error {
+	id, err := p.blockJob(ctx)
+	if id == "" {
+		return err
+	}
+	return refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
+}

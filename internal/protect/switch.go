@@ -1,0 +1,458 @@
+package protect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A mirrored guest can move to the host of its copy while it runs, and only its memory is sent. The disks that it
+// leaves become the copy. They join the quorums before the guest continues, so it always has a copy. Both halves keep
+// their generation and swap roles.
+
+// Switch moves a mirrored guest of this host to the host of its copy. A refusal means that it still serves here as
+// before. After any other error, call Switch again: it finds out how far it got.
+func (e *Engine) Switch(ctx context.Context, r ft.COLORequest) error {
+	if e.o.Secondaries == nil {
+		return refuse(ft.RefusedMechanism, "%s can have no copy of a guest's disks: see colo.address", e.o.Host)
+	}
+	if err := e.turnOf(ctx, r.UUID); err != nil {
+		return err
+	}
+	defer e.leave(r.UUID)
+	defer e.o.Hold(r.UUID)()
+	e.tells(r.UUID, "") // so that Update asks about the copy if this fails
+	if g, err := e.o.Hypervisor.Guest(ctx, r.UUID); err == nil && !g.State.Active() || err != nil && e.o.Hypervisor.IsNoGuest(err) {
+		return unlessEstranged(e.abandon(ctx, r, g))
+	}
+	t, err := e.of(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer func() { t.s.Close() }()
+	return unlessEstranged(t.trade(ctx, r.To))
+}
+
+// Renew makes the process of a guest's copy listen again, and restarts it if necessary. The guest's writes wait for it. If it
+// has ended by itself, it is refused: see Secondaries.trust.
+func (e *Engine) Renew(ctx context.Context, uuid string) error {
+	g, err := e.o.Hypervisor.Guest(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	m := g.Pair
+	if m == nil || m.Mechanism != ft.MechanismMirror || m.Role != ft.RolePrimary || m.COLO == nil || m.COLO.State != ft.ProtectionProtected {
+		return errors.New("the guest has no copy")
+	}
+	t, err := e.of(ctx, ft.COLORequest{Term: e.o.Term(), Pair: m.Name, UUID: uuid, Generation: m.COLO.Generation, To: m.COLO.Peer.Host})
+	if err != nil {
+		return err
+	}
+	defer func() { t.s.Close() }()
+	e.tells(uuid, "") // so that Update asks again if the answer is lost
+	l, err := t.build(ctx, m.COLO.Peer.Host, m.COLO.Generation, nil)
+	if err == nil { // its host may have lost power before the last one was on disk
+		if err := t.sendTPM(ctx, m.COLO.Peer.Host, m.COLO.Generation); err != nil {
+			t.log.Warn().Err(err).Msg("the copy's host may have an old state of the guest's TPM")
+		}
+	}
+	if err == nil && l.Disks == 0 {
+		err = t.p.meet(ctx, t.copyLink(l.Generation, ft.COLOPlace{Address: l.Address, Ports: l.Ports}))
+	}
+	return err
+}
+
+// of opens a mirrored guest of this host.
+func (e *Engine) of(ctx context.Context, r ft.COLORequest) (*orderRun, error) {
+	t := &orderRun{
+		Engine: e, tell: func(ft.OrderStatus) {}, stopped: func() *ft.Refusal { return nil }, halted: func() bool { return e.o.Halted(r.UUID) },
+		o: ft.Order{ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.o.Host, To: r.To}, Pair: ft.Pair{
+			Name: r.Pair, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Host: e.o.Host, UUID: r.UUID},
+		}},
+		log: e.o.Log.With().Str("guest", r.Pair).Str("to", string(r.To)).Logger(),
+	}
+	if err := t.read(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.open(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.p.Conceal(ctx); err != nil {
+		t.s.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// attachable returns the guest's disks on shared storage, which the process of its copy needs for its memory. A guest without any
+// other is live-migrated by ftctl instead.
+func (t *orderRun) attachable(to ft.HostID) ([]string, error) {
+	if m := t.mark.COLO; len(m.Shared) > 0 && m.Copied() == 0 {
+		guest := t.def.Guest().Name
+		return nil, refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
+			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.mark.Name, t.Engine.o.Host, guest, to)
+	}
+	return t.def.Attachable()
+}
+
+// trade swaps the guest and its copy, from whatever state they are in.
+func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
+	m := t.mark.COLO
+	if t.mark.Mechanism != ft.MechanismMirror || m.State != ft.ProtectionProtected || m.Peer.Host != to {
+		return refuse(ft.RefusedMechanism, "%s has no current copy on %s", t.mark.Name, to)
+	}
+	if t.mark.Role == ft.RoleSecondary {
+		switch moved, err := t.Engine.o.Hypervisor.DefinedAsSecondary(ctx, t.o.GuestUUID()); {
+		case err != nil:
+			return err
+		case moved: // whatever has become of the guest there, it never continues from the memory here
+			return t.Engine.o.Secondaries.Settle(ctx, t.o.GuestUUID())
+		}
+	}
+	if len(t.detached) > 0 && t.mark.Role == ft.RolePrimary {
+		return refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its copy was made: make a new copy first, with ftctl unprotect and ftctl protect", t.mark.Name, strings.Join(t.detached, ", "))
+	}
+	if l := t.newDisks(); l.First < l.Disks && t.mark.Role == ft.RolePrimary {
+		return refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.mark.Name, notCopied(m.Order[l.First:]))
+	}
+	st, err := Ask(ctx, t.s)
+	if err != nil {
+		return err
+	}
+	a := ft.COLOArrival{COLORequest: t.request(m.Generation), Sent: st.Run == "postmigrate"}
+	if sending(st.Migrate) { // started by an agent that was then stopped
+		if err := t.p.StopSending(ctx); err != nil {
+			return err
+		}
+	} else if may := t.Engine.o.MayLeave; !a.Sent && may != nil {
+		if err := may(ctx, t.o.GuestUUID(), to); err != nil {
+			return err
+		}
+	}
+	if !a.Sent && t.mark.Role == ft.RolePrimary {
+		if err := t.unlessSuspended(ctx); err != nil && !sending(st.Migrate) { // else there is something to roll back
+			return err
+		}
+		if err := t.idle(ctx); err != nil && !sending(st.Migrate) { // the same
+			return err
+		}
+		if err := t.pending(ctx); err != nil && !sending(st.Migrate) { // the same
+			return err
+		}
+		if a.Attach, err = t.attachable(to); err != nil {
+			return err
+		}
+		if err := t.tellCopy(ctx); err != nil { // a medium or a device may have changed a moment ago
+			return err
+		}
+	}
+	if t.Engine.o.Identity != nil {
+		if a.Peer, err = t.Engine.o.Identity(); err != nil {
+			return err
+		}
+	}
+	home, err := t.Engine.o.Hypervisor.Home(ctx, t.o.GuestUUID())
+	if err != nil {
+		return err
+	}
+	home.Autostart = home.Autostart || m.Autostart
+	a.Home = &home
+	back := ft.COLOPlace{Address: t.Engine.o.Secondaries.o.Address, Ports: m.Ports}
+	if t.mark.Role == ft.RolePrimary {
+		if back, err = t.Engine.o.Secondaries.Place(ctx, len(t.def.Guest().NICs)); err != nil {
+			return err
+		}
+	}
+	if a.Unlike, err = t.p.writesFailed(ctx, t.def.Guest().Disks); err != nil {
+		return err
+	}
+	if a.Named, err = t.p.knows(ctx, t.copyLink(m.Generation, ft.COLOPlace{})); err != nil {
+		return err
+	}
+	if err := t.whole(); err != nil && !a.Sent { // the guest may not leave such a copy before the switch has ended
+		return t.stay(ctx, a, err)
+	}
+	there, err := t.announce(ctx, a)
+	if no := new(ft.Refusal); a.Sent && errors.As(err, &no) {
+		return t.retake(ctx, a, no)
+	}
+	if err != nil || there.Runs && t.mark.Role == ft.RolePrimary {
+		return err // the leader allowed it to continue there, and also ends this half
+	}
+	l, by := t.copyLink(m.Generation, there.COLOPlace), client{there.Peer, there.Named}
+	if t.mark.Role == ft.RoleSecondary { // handed over: the guest may run there, and only retake brings it back
+		if !a.Sent {
+			return t.retake(ctx, a, refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.mark.Name, t.Engine.o.Host))
+		}
+		return t.follow(ctx, a, l, back, by)
+	}
+	if !a.Sent {
+		if err = t.rejoin(ctx, l); err == nil {
+			err = t.sendMemory(ctx, l, back, by)
+		}
+	}
+	if err == nil {
+		err = t.whole() // the guest is paused, so no more writes can fail
+	}
+	if err == nil {
+		err = t.unlessSuspended(ctx) // while its memory was sent
+	}
+	if err = errors.Join(err, t.p.q.sweep(ctx, l.id(hailing))); err != nil {
+		return t.stay(ctx, a, err)
+	}
+	return t.follow(ctx, a, l, back, by)
+}
+
+// announce tells the other host that the guest is coming. If that host restarts the copy's process, it may not answer in time. It is asked
+// again for as long as the guest's writes wait.
+func (t *orderRun) announce(ctx context.Context, a ft.COLOArrival) (ft.COLOLanding, error) {
+	for began := now(ctx); ; {
+		there, err := t.receive(ctx, t.o.Move.To, a)
+		f, ok := errors.AsType[*ft.Fault](err)
+		if !ok || f.Code != ft.FaultUnavailable || !t.works(ctx, t.o.Move.To, err) || now(ctx).Sub(began) >= t.Engine.o.Settings.HoldWrites {
+			return there, err
+		}
+		if err := pause(ctx, lookAgain); err != nil {
+			return there, err
+		}
+	}
+}
+
+// rejoin connects the guest to a copy whose process may have been restarted, and gives the watch the time to notice that. It refuses like
+// whole.
+func (t *orderRun) rejoin(ctx context.Context, l Link) error {
+	if err := t.p.hail(ctx, l); err != nil {
+		return err
+	}
+	for began := now(ctx); ; {
+		if err := t.whole(); err == nil || now(ctx).Sub(began) >= 3*watchEvery {
+			return err
+		}
+		if err := pause(ctx, lookAgain); err != nil {
+			return err
+		}
+	}
+}
+
+// whole refuses if the copy may lack a write. QEMU reports such a write once, and the guest goes on without the copy, such as when the
+// copy's process has taken longer to start again than writes wait for it.
+func (t *orderRun) whole() error {
+	if t.mark.Role != ft.RolePrimary {
+		return nil // the disks here are the copy
+	}
+	t.drain()
+	if why := cmp.Or(t.missed, t.Engine.o.Lost(t.o.GuestUUID())); why != "" {
+		return refuse(ft.RefusedMechanism, "the copy of %s may lack what the guest has written: %s", t.mark.Name, why)
+	}
+	return nil
+}
+
+const (
+	// standsFor is how long the guest may be paused for the last of its memory.
+	standsFor = 100 * time.Millisecond
+	// sentLook is how often we poll the copy of memory, in addition to QEMU's events.
+	sentLook = 50 * time.Millisecond
+)
+
+// sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
+func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by client) error {
+	disks := t.def.Guest().Disks
+	current, others, err := t.p.copies(ctx, len(disks))
+	if err != nil {
+		return err
+	}
+	if !slices.Equal(current, []int{l.Generation}) || len(others) > 0 {
+		return refuse(ft.RefusedMechanism, "the copy of %s is being moved", t.mark.Name)
+	}
+	if err := t.idle(ctx); err != nil { // the other host may have taken seconds, and serve would end a pull backup
+		return err
+	}
+	if err := NewSecondary(t.s).serve(ctx, t.Engine.o.Secondaries.offering(l.UUID, back.Ports, by)); err != nil {
+		return err
+	}
+	if err := t.p.LeaveVariables(ctx); err != nil { // they travel with the memory
+		return err
+	}
+	if err := t.p.Send(ctx, l, t.Engine.o.Settings.Bandwidth); err != nil {
+		return err
+	}
+	for s := (stall{after: stallAfter}); ; {
+		m, err := t.p.migration(ctx)
+		switch {
+		case err != nil:
+			return err
+		case m.Status == "completed":
+			return nil
+		case !sending(m.Status):
+			if err := t.p.undisturbed(ctx); err != nil { // QEMU gives no reason then
+				return err
+			}
+			return refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
+		case s.still(now(ctx), float64(m.RAM.Transferred)):
+			return refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", stallAfter)
+		}
+		if err := t.p.undisturbed(ctx); err != nil { // QEMU cannot let go of a disk that a job works on
+			return err
+		}
+		if err := t.eventOr(ctx, sentLook, "MIGRATION"); err != nil {
+			return err
+		}
+	}
+}
+
+// stay keeps the guest and its copy here after its memory could not be sent. The QEMU at the other end has exited
+// because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
+func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	defer cancel()
+	a.Sent, a.Attach = false, nil
+	err := t.p.StopSending(ctx)
+	err = errors.Join(err, t.p.stopOurServer(ctx))
+	if err == nil {
+		_, err = t.receive(ctx, t.o.Move.To, a)
+	}
+	if err != nil {
+		t.log.Error().Err(err).Msg("the guest stays, and its copy may be lost")
+	}
+	st, err2 := Ask(ctx, t.s)
+	if err2 == nil && st.Run == "postmigrate" {
+		if err != nil {
+			return undecided(why, err) // it might continue there, too
+		}
+		err2 = t.takeBack(ctx)
+	}
+	if err2 != nil {
+		return undecided(why, err2)
+	}
+	t.keepVariables(ctx, t.copyLink(a.Generation, ft.COLOPlace{Address: t.mark.COLO.Peer.Address, Ports: t.mark.COLO.Ports}))
+	return asRefusal(why)
+}
+
+// follow makes the guest continue on the other host, which already has its memory. From the first step this half is a
+// copy. Both halves are complete, and only the ledger says which one may start.
+func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft.COLOPlace, by client) error {
+	began := now(ctx)
+	if t.mark.Role == ft.RolePrimary {
+		mark, m := t.mark, *t.mark.COLO
+		m.Peer, m.Ports = ft.COLOPeer{Host: t.o.Move.To, Address: l.Address}, back.Ports
+		m.Fenced, m.Machine = a.Unlike, t.def.Machine()
+		mark.Role, mark.COLO = ft.RoleSecondary, &m
+		if err := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err != nil {
+			return err
+		}
+		t.mark = mark
+	}
+	disks, offer := t.def.Guest().Disks, t.Engine.o.Secondaries.offering(l.UUID, back.Ports, by)
+	images, variables, err := t.p.Yield(ctx, disks)
+	if err == nil && a.Sent { // an earlier agent sent it, and we do not know what that left
+		err = NewSecondary(t.s).listen(ctx, offer)
+	}
+	if err == nil {
+		err = NewSecondary(t.s).exports(ctx, offer.Names, images, variables)
+	}
+	if err != nil {
+		return t.retake(ctx, a, err)
+	}
+	for a.Sent, a.Back = true, &back; ; {
+		there, err := t.receive(ctx, t.o.Move.To, a)
+		if err == nil && there.Outdated {
+			err = t.write(ctx, func(m *ft.COLOMark) { m.Fenced = true })
+		}
+		if no := new(ft.Refusal); errors.As(err, &no) {
+			return t.retake(ctx, a, no)
+		}
+		if err == nil {
+			break
+		}
+		if estranged(err) {
+			return err
+		}
+		t.log.Warn().Err(err).Msg("whether the guest has gone on is not known: asked again")
+		if err := t.unlessSilent(ctx, t.o.Move.To); err != nil {
+			return err // with the leader's permission it starts here, from disks that have all its writes
+		}
+		if err := pause(ctx, lookAgain); err != nil {
+			return err
+		}
+	}
+	t.log.Info().Dur("stood_ms", now(ctx).Sub(began)).Msg("the guest has gone on where its copy was; its disks here are the copy")
+	if err := t.Engine.o.Secondaries.Settle(ctx, t.o.GuestUUID()); err != nil {
+		return undecided(err)
+	}
+	// Without Cut, QEMU waits for the old copy, which does not listen any more, when it deletes the nodes.
+	if err := errors.Join(t.p.Cut(ctx, l), t.p.q.sweep(ctx, leftBehind(disks, l)...)); err != nil {
+		t.log.Warn().Err(err).Msg("the guest's old connections to its copy are still open")
+	}
+	return nil
+}
+
+// retake resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its copy
+// back, it stays paused until the leader says that nobody starts that copy.
+func (t *orderRun) retake(ctx context.Context, a ft.COLOArrival, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err() // the next agent checks and continues
+	}
+	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	defer cancel()
+	mayRun := a.Sent && !refusedThere(why)
+	a.Sent, a.Back, a.Attach = false, nil, nil
+	there, err := t.receive(ctx, t.o.Move.To, a) // this discards the memory there
+	switch {
+	case there.Runs:
+		return undecided(fmt.Errorf("the guest continues on %s, and its disks here are no copy: %w", t.o.Move.To, why))
+	case mayRun && err != nil && !refusedThere(err): // what it writes there arrives on the disks here
+		return undecided(why, err)
+	}
+	l := t.copyLink(a.Generation, there.COLOPlace)
+	if err2 := t.p.Retake(ctx, t.def.Guest().Disks); err2 != nil {
+		return undecided(why, err, err2)
+	}
+	if err == nil {
+		err = t.p.Attach(ctx, l)
+	}
+	mark, m := t.mark, *t.mark.COLO
+	m.Peer, m.Ports, m.Fenced = ft.COLOPeer{Host: t.o.Move.To, Address: l.Address}, l.Ports, false
+	if err != nil {
+		m.State = ft.ProtectionUnprotected
+	}
+	mark.Role, mark.COLO = ft.RolePrimary, &m
+	if err2 := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err2 != nil {
+		return undecided(why, err, err2)
+	}
+	if err != nil {
+		t.log.Error().Err(err).Msg("the guest comes back without its copy")
+		return asRefusal(why)
+	}
+	if err := t.takeBack(ctx); err != nil {
+		return undecided(why, err)
+	}
+	t.keepVariables(ctx, l)
+	return asRefusal(why)
+}
+
+// keepVariables resumes the copy of the firmware's variables, for a guest that already runs.
+func (t *orderRun) keepVariables(ctx context.Context, l Link) {
+	if err := t.p.KeepVariables(ctx, l); err != nil {
+		t.log.Error().Err(err).Msg("the variables of the guest's firmware are not copied any more")
+	}
+}
+
+// undecided joins errors after which the guest is not running yet. None of them counts as a refusal, so the leader asks again.
+func undecided(all ...error) error { return errors.New(errors.Join(all...).Error()) }
+
+// asRefusal turns an error into a refusal, which means that the guest stays where it is.
+func asRefusal(why error) error {
+	if no := new(ft.Refusal); errors.As(why, &no) {
+		return no
+	}
+	return refuse(ft.RefusedMigration, "%v", why)
+}

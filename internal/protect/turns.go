@@ -1,0 +1,46 @@
+package protect
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// turns lets one piece of work at a time have a guest.
+type turns struct {
+	mu   sync.Mutex
+	busy map[string]bool // by UUID
+}
+
+// turnEvery is how often we check whether a guest is free to work on.
+const turnEvery = 10 * time.Millisecond
+
+// turnOf waits until nothing else works on a guest. The caller then calls leave.
+func (t *turns) turnOf(ctx context.Context, uuid string) error {
+	for !t.take(uuid) {
+		if err := pause(ctx, turnEvery); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take reserves a guest. It returns false if something else works on it.
+func (t *turns) take(uuid string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.busy[uuid] {
+		return false
+	}
+	if t.busy == nil {
+		t.busy = map[string]bool{}
+	}
+	t.busy[uuid] = true
+	return true
+}
+
+func (t *turns) leave(uuid string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.busy, uuid)
+}

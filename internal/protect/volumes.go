@@ -1,0 +1,136 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// The definition of a replica says which images it has, and that of its process which ones the guest's writes go to. The
+// guest's own definition does not: a snapshot gives its disks other paths, formats and backing chains at any time.
+
+// place makes a request for a mirrored guest's replica name the images and media that this host has, or will have. have is
+// the replica that is here already, if any.
+func (h *Secondaries) place(ctx context.Context, b *ft.COLOBuild, uuid string, have ft.Guest) (Definition, error) {
+	hv := h.o.Hypervisor
+	doc, err := hv.PlaceDisks(ctx, b.Definition)
+	if err == nil && isReplica(have) {
+		doc, err = h.inPlace(ctx, doc, have, have.Pair.COLO.Generation == b.Mark.COLO.Generation)
+	}
+	if err != nil {
+		return nil, err
+	}
+	media := mediaOf{h: h, from: b.Mark.COLO.Peer.Host, uuid: uuid, here: map[string]string{}}
+	if b.Definition, err = media.forProcess(ctx, b.Definition, doc); err != nil {
+		return nil, err
+	}
+	if b.Home != nil {
+		home := *b.Home
+		if home.Definition, err = media.forHome(ctx, home.Definition); err == nil {
+			home.Definition, err = hv.DisksAsIn(home.Definition, b.Definition)
+		}
+		if b.Home = &home; err != nil {
+			return nil, err
+		}
+	}
+	return hv.ReadCOLO(b.Definition)
+}
+
+// inPlace returns a guest's definition with the images of its replica here. Only a new generation follows the guest's disks to
+// other paths, and only if these are free: after a switchover they may be those of the replica's own backing files.
+func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, same bool) (string, error) {
+	hv := h.o.Hypervisor
+	here, err := hv.RunningXML(ctx, have.UUID)
+	if err != nil {
+		return "", err
+	}
+	stays, err := hv.DisksAsIn(doc, here)
+	if err != nil || same {
+		return stays, err
+	}
+	theirs, err := hv.ReadCOLO(doc)
+	ours, err2 := hv.ReadCOLO(stays)
+	if err = errors.Join(err, err2); err != nil || sameImages(theirs, ours) {
+		return stays, err
+	}
+	_, others, err := h.ownDisks(ctx, have)
+	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.COLODisk) bool { return hasImage(others, k) && !hasImage(theirs.Guest().Disks, k) }) {
+		return doc, err // its owner has given the disk another image, which is no replica
+	}
+	for i, k := range theirs.Guest().Disks {
+		if k.Image == ours.Guest().Disks[i].Image {
+			continue
+		}
+		if taken, err := hv.HasImage(ctx, k.Image); err != nil || taken {
+			return stays, err
+		}
+	}
+	return doc, nil
+}
+
+// sameImages reports whether two definitions have the same images for their mirrored disks.
+func sameImages(a, b Definition) bool {
+	return slices.EqualFunc(a.Guest().Disks, b.Guest().Disks, sameImage)
+}
+
+func sameImage(a, b ft.COLODisk) bool { return a.Image == b.Image && a.Format == b.Format }
+
+// bootable returns a guest's own definition as it must be to start on this host, from the images of its secondary.
+func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.COLOHome) (ft.COLOHome, error) {
+	hv := h.o.Hypervisor
+	here, err := hv.RunningXML(ctx, uuid)
+	if err == nil {
+		home.Definition, err = hv.DisksAsIn(home.Definition, here)
+	}
+	if err == nil {
+		home.Definition, _, err = hv.WithoutMedia(home.Definition)
+	}
+	return home, err
+}
+
+// upgrade brings the qcow2 images of a replica whose process has ended to the newest version. They work without that, too.
+func (h *Secondaries) upgrade(ctx context.Context, def Definition) {
+	ctx, cancel := within(ctx, askWithin)
+	defer cancel()
+	for _, k := range def.Guest().Disks {
+		if k.Format != "qcow2" {
+			continue
+		}
+		if err := h.o.Hypervisor.UpgradeImage(ctx, k.Image); err != nil {
+			h.o.Log.Warn().Err(err).Str("image", k.Image).Msg("the image is not upgraded to qcow2 version 3")
+		}
+	}
+}
+
+// needsRestart reports whether the process of a replica must start again before the guest moves into it: it has other media
+// than its definition, or an image that can be upgraded.
+func (h *Secondaries) needsRestart(ctx context.Context, def Definition) (bool, error) {
+	hv, uuid := h.o.Hypervisor, def.Guest().UUID
+	has, err := mediaIn(ctx, hv, uuid, hv.RunningXML)
+	wants, err2 := mediaIn(ctx, hv, uuid, hv.DomainXML)
+	if err = errors.Join(err, err2); err != nil || !slices.Equal(has, wants) {
+		return true, err
+	}
+	return slices.ContainsFunc(def.Guest().Disks, func(k ft.COLODisk) bool {
+		if k.Format != "qcow2" {
+			return false
+		}
+		can, _ := hv.CanUpgrade(ctx, k.Image) // if that is not known, it stays as it is
+		return can
+	}), nil
+}
+
+// sized refuses a copy whose images are not as large as the guest's disks. LVM rounds the size of a volume up to whole
+// extents, and QEMU cannot keep disks of different sizes identical.
+func (q qemu) sized(ctx context.Context, g ft.COLOGuest, sizes []uint64) error {
+	all, err := q.disksOf(ctx, g.Disks)
+	for i, d := range all {
+		if i < len(sizes) && d.bytes != sizes[i] {
+			return refuse(ft.RefusedDisk, "disk %s of %s has %d bytes, but its copy in %s would have %d: want a multiple of the extents of both volume groups",
+				g.Disks[i].Target, g.Name, sizes[i], g.Disks[i].Image, d.bytes)
+		}
+	}
+	return err
+}
