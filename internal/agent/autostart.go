@@ -47,7 +47,7 @@ func (b *boot) finish() error {
 
 // due reports whether a guest is stopped and must be started because the host has booted.
 func (b *boot) due(g ft.Guest) bool {
-	return b != nil && !b.done && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.COLO != nil && g.Pair.COLO.Autostart && !g.State.Active()
+	return b != nil && !b.done && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Autostart && !g.State.Active()
 }
 
 // start starts a primary without its secondary after the host has booted. It does not if a COLO secondary can take
@@ -57,7 +57,7 @@ func (g *guard) start(ctx context.Context, guest ft.Guest) {
 	g.starting.Lock()
 	defer g.starting.Unlock()
 	mark := protect.Restarted(*guest.Pair)
-	m := *mark.COLO
+	m := *mark.Replication
 	log := g.log.With().Str("guest", guest.Name).Logger()
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && g.waits(ctx, m.Peer.Host, guest.UUID) {
 		log.Warn().Str("secondary", string(m.Peer.Host)).Msg("this host has booted, but the guest is not started, because its secondary can take over: see ftctl failover")
@@ -68,7 +68,7 @@ func (g *guard) start(ctx context.Context, guest ft.Guest) {
 		log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
 		return
 	}
-	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	m.State, mark.Replication = ft.ProtectionUnprotected, &m
 	err := g.hv.SetPair(ctx, guest.UUID, &mark)
 	if err == nil {
 		err = g.hv.Start(ctx, guest.UUID)
@@ -94,7 +94,7 @@ func (g *guard) mayStart(ctx context.Context, uuid string, mark ft.PairMark) err
 	g.mu.Unlock()
 	q.Down = true
 	a, err := g.ask(ctx, q)
-	if err == nil && a.May != ft.COLOServe {
+	if err == nil && a.May != ft.LeaseGranted {
 		err = errServesElsewhere
 	}
 	return err

@@ -42,9 +42,9 @@ func (h *booted) End(context.Context, string) error {
 	return nil
 }
 
-func (h *booted) Health(string) (ft.COLOHealth, bool) { return ft.COLOHealth{}, false }
-func (h *booted) Hold(string) func()                  { return func() {} }
-func (h *booted) Obsolete(string, int)                {}
+func (h *booted) Health(string) (ft.ReplicationHealth, bool) { return ft.ReplicationHealth{}, false }
+func (h *booted) Hold(string) func()                         { return func() {} }
+func (h *booted) Obsolete(string, int)                       {}
 
 // A primary with autostart starts once after each boot, when the leader allows it, and not if its secondary can take
 // over.
@@ -53,28 +53,28 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 		name       string
 		generation int
 		off        bool // libvirt did not start it before the pair
-		may        ft.COLOMay
+		may        ft.LeaseDecision
 		silent     bool // no leader answers
 		waits      bool // its secondary can take over
 		starts     int
 		role       ft.Role
 		kind       ft.Mechanism
 	}{
-		{name: "it never had a secondary", may: ft.COLOServe, starts: 1, role: ft.RolePrimary},
+		{name: "it never had a secondary", may: ft.LeaseGranted, starts: 1, role: ft.RolePrimary},
 		{name: "it never had a secondary, and there is no leader", silent: true, starts: 1, role: ft.RolePrimary},
-		{name: "it never had a secondary, and runs on another host", may: ft.COLOWait, role: ft.RolePrimary},
-		{name: "its secondary is lost as well", generation: 2, may: ft.COLOServe, starts: 1, role: ft.RolePrimary},
-		{name: "its user starts it", generation: 2, off: true, may: ft.COLOServe, role: ft.RolePrimary},
-		{name: "its secondary waits", generation: 2, may: ft.COLOServe, waits: true, role: ft.RolePrimary},
-		{name: "its copy waits, and has no more", generation: 2, may: ft.COLOServe, waits: true, starts: 1, role: ft.RolePrimary, kind: ft.MechanismMirror},
-		{name: "its copy was started", generation: 2, may: ft.COLOOver, waits: true, role: ft.RoleSecondary, kind: ft.MechanismMirror},
-		{name: "it was failed over", generation: 2, may: ft.COLOOver, role: ft.RoleSecondary},
+		{name: "it never had a secondary, and runs on another host", may: ft.LeaseWait, role: ft.RolePrimary},
+		{name: "its secondary is lost as well", generation: 2, may: ft.LeaseGranted, starts: 1, role: ft.RolePrimary},
+		{name: "its user starts it", generation: 2, off: true, may: ft.LeaseGranted, role: ft.RolePrimary},
+		{name: "its secondary waits", generation: 2, may: ft.LeaseGranted, waits: true, role: ft.RolePrimary},
+		{name: "its copy waits, and has no more", generation: 2, may: ft.LeaseGranted, waits: true, starts: 1, role: ft.RolePrimary, kind: ft.MechanismMirror},
+		{name: "its copy was started", generation: 2, may: ft.LeaseRevoked, waits: true, role: ft.RoleSecondary, kind: ft.MechanismMirror},
+		{name: "it was failed over", generation: 2, may: ft.LeaseRevoked, role: ft.RoleSecondary},
 		{name: "no leader", generation: 2, silent: true, role: ft.RolePrimary},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: max(tt.kind, ft.MechanismCOLO), COLO: &ft.COLOMark{Generation: tt.generation, Autostart: !tt.off}}
+			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: max(tt.kind, ft.MechanismCOLO), Replication: &ft.Replication{Generation: tt.generation, Autostart: !tt.off}}
 			if tt.generation > 0 {
-				mark.COLO.Peer.Host, mark.COLO.State = "host-b", ft.ProtectionProtected
+				mark.Replication.Peer.Host, mark.Replication.State = "host-b", ft.ProtectionProtected
 			}
 			h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &mark}}
 			dir := t.TempDir()
@@ -85,11 +85,11 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 				}
 				g := guard{
 					host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-					ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+					ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
 						if tt.silent {
-							return ft.COLOAnswer{}, errors.New("no leader")
+							return ft.LeaseAnswer{}, errors.New("no leader")
 						}
-						return ft.COLOAnswer{May: tt.may}, nil
+						return ft.LeaseAnswer{May: tt.may}, nil
 					},
 					waits: func(_ context.Context, at ft.HostID, _ string) bool { return tt.waits && at == "host-b" },
 				}
@@ -105,7 +105,7 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 			if tt.starts == 0 {
 				return
 			}
-			if s := h.guest.Pair.COLO.State; s != ft.ProtectionUnprotected {
+			if s := h.guest.Pair.Replication.State; s != ft.ProtectionUnprotected {
 				t.Errorf("it is %v: want unprotected", s)
 			}
 			// If it is shut down later, it stays down, even with a new agent.
@@ -134,22 +134,22 @@ func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &ft.PairMark{
-		Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 2, Autostart: true, Next: "host-c"},
+		Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Autostart: true, Next: "host-c"},
 	}}}
 	obsolete := 0
 	g := guard{
 		host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-		ask: func(_ context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+		ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 			if q.Alone && h.starts == 0 {
 				obsolete = max(obsolete, q.Half.Generation)
 			}
-			return ft.COLOAnswer{May: ft.COLOServe}, nil
+			return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
 	}
 	g.heard(time.Now())
 	g.look(t.Context())
 	const all = 102 // generation 2, and all that a move may have used
-	if h.starts != 1 || obsolete != all || h.guest.Pair.COLO.Generation != all {
-		t.Errorf("started %d times; up to generation %d is obsolete, its metadata say %d: want %d", h.starts, obsolete, h.guest.Pair.COLO.Generation, all)
+	if h.starts != 1 || obsolete != all || h.guest.Pair.Replication.Generation != all {
+		t.Errorf("started %d times; up to generation %d is obsolete, its metadata say %d: want %d", h.starts, obsolete, h.guest.Pair.Replication.Generation, all)
 	}
 }

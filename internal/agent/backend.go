@@ -86,7 +86,7 @@ func (l *lead) status(v ft.View, ledger ft.Ledger) ft.Status {
 	}
 	s.CountOthers(&v)
 	for i := range s.Pairs {
-		if c := v.COLOOf(s.Pairs[i].Name); c != nil {
+		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
 			s.Pairs[i].Protection = &c.Protection
 		}
 	}

@@ -66,7 +66,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, erro
 	}
 	for _, g := range guests {
 		if g.Pair != nil && g.Pair.Mechanism.OneGuest() {
-			c.COLO++
+			c.ProtectedHalves++
 			if g.Pair.Mechanism == ft.MechanismMirror {
 				c.Mirrors++
 				if g.Pair.Role == ft.RolePrimary && g.State.Active() {
@@ -85,7 +85,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, erro
 	if b.voter.Seat() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.askFences(ctx, to) })
 	}
-	c.Probes = b.probeHosts(ctx, to, ft.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), COLO: copies(b.cfg, c.COLO)})
+	c.Probes = b.probeHosts(ctx, to, ft.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), COLO: copies(b.cfg, c.ProtectedHalves)})
 	fences.Wait()
 	return c, nil
 }

@@ -27,9 +27,9 @@ type coloParts struct {
 	// The guard uses halt, goOn and end. read returns what a guest's definition means for a pair.
 	halt, goOn, end func(ctx context.Context, uuid string) error
 	start           func(ctx context.Context, uuid string) error // nil: no guest starts with this host
-	read            func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.COLOGuest, error)
+	read            func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error)
 	// receive makes a guest continue from its copy on this host; nil: not supported.
-	receive func(ctx context.Context, r ft.COLOArrival) (ft.COLOLanding, error)
+	receive func(ctx context.Context, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
 	// storeTPM stores the state of a guest's TPM for its copy on this host, and keepTPMs sends those of this host's guests
 	// until ctx ends; nil: not supported.
 	storeTPM func(ctx context.Context, s ft.TPMState) error
@@ -40,11 +40,11 @@ type coloParts struct {
 	check func(ctx context.Context) error
 	ready func(g *ft.Guest)
 	// sums returns digests of an old image of this host; nil: not supported.
-	sums func(ctx context.Context, r ft.COLOSums) ([]byte, error)
+	sums func(ctx context.Context, r ft.DigestRequest) ([]byte, error)
 	// suspend suspends the mirroring of a guest; nil: not supported.
-	suspend func(ctx context.Context, r ft.COLORequest, s ft.Suspension) error
+	suspend func(ctx context.Context, r ft.SecondaryRef, s ft.Suspension) error
 	// unblock frees a secondary that waits for its lost primary; nil: none ever does.
-	unblock func(r ft.COLORequest)
+	unblock func(r ft.SecondaryRef)
 	// kept are the images that were not deleted with their replicas; nil: none ever are.
 	kept *keptImages
 	// unset ends the pair when its primary's mark is removed; nil: nothing else has to be done.
@@ -53,17 +53,17 @@ type coloParts struct {
 
 // coloSecondaries makes and promotes secondaries (protect.Secondaries).
 type coloSecondaries interface {
-	Build(ctx context.Context, b ft.COLOBuild) (ft.COLOPlace, error)
-	Drop(ctx context.Context, r ft.COLORequest) error
-	Fence(ctx context.Context, r ft.COLORequest) error
-	Promote(ctx context.Context, r ft.COLORequest) error
+	Build(ctx context.Context, b ft.CreateSecondary) (ft.Endpoint, error)
+	Drop(ctx context.Context, r ft.SecondaryRef) error
+	Fence(ctx context.Context, r ft.SecondaryRef) error
+	Promote(ctx context.Context, r ft.SecondaryRef) error
 }
 
 // coloWatch returns the health of the halves (protect.Watch).
 type coloWatch interface {
 	Run(ctx context.Context) error
 	Hold(uuid string) (release func())
-	Health(uuid string) (ft.COLOHealth, bool)
+	Health(uuid string) (ft.ReplicationHealth, bool)
 	Obsolete(uuid string, generation int)
 	Anew(uuid string)
 	Hung() ([]string, error)
@@ -77,7 +77,7 @@ type coloSim interface {
 	Halt(ctx context.Context, uuid string) error
 	GoOn(ctx context.Context, uuid string) error
 	End(ctx context.Context, uuid string) error
-	Read(ctx context.Context, uuid string, kind ft.Mechanism) (ft.COLOGuest, error)
+	Read(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error)
 	Free(func(ctx context.Context, uuid string, mark ft.PairMark) error)
 }
 
@@ -110,7 +110,7 @@ func (h guardedHost) Start(ctx context.Context, uuid string) error {
 }
 func (h guardedHost) Hold(uuid string) func() { return h.guests.colo.watch.Hold(uuid) }
 
-func (h guardedHost) Health(uuid string) (ft.COLOHealth, bool) {
+func (h guardedHost) Health(uuid string) (ft.ReplicationHealth, bool) {
 	return h.guests.colo.watch.Health(uuid)
 }
 
@@ -129,8 +129,8 @@ func (h coloLibvirt) OpenSession(ctx context.Context, uuid string) (protect.Sess
 	return m, nil
 }
 
-func (h coloLibvirt) ReadCOLO(doc string) (protect.Definition, error) {
-	d, err := h.Client.ReadCOLO(doc)
+func (h coloLibvirt) ReadSpec(doc string) (protect.Definition, error) {
+	d, err := h.Client.ReadSpec(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -185,10 +185,10 @@ func (a *Agent) buildCOLO() (err error) {
 	parts := &coloParts{
 		at: address, start: hv.Start,
 		end: func(ctx context.Context, uuid string) error { return protect.Retire(ctx, hv, uuid) },
-		read: func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.COLOGuest, error) {
+		read: func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error) {
 			if kind == ft.MechanismMirror && a.cfg.Protect.TLS {
 				if _, err := protect.Identity(); err != nil {
-					return ft.COLOGuest{}, err
+					return ft.GuestSpec{}, err
 				}
 			}
 			g, err := protect.Read(ctx, hv, uuid, kind)
@@ -250,7 +250,7 @@ func (a *Agent) buildCOLO() (err error) {
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r ft.COLORequest) { watch.Unblock(r, protect.Sever) }
+	parts.watch, parts.unblock = watch, func(r ft.SecondaryRef) { watch.Unblock(r, protect.Sever) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
@@ -295,14 +295,14 @@ func (a *Agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 		return false
 	}
 	g, err := a.peers.Guest(ctx, at, uuid)
-	return err == nil && g.COLO != nil && g.COLO.Protection == ft.ProtectionProtected
+	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
 }
 
 // secondaryWaits reports whether a secondary on another host can take over.
 func (a *Agent) secondaryWaits(ctx context.Context, at ft.HostID, uuid string) bool {
 	g, err := a.peers.Guest(ctx, at, uuid)
-	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.COLO != nil && !g.Pair.COLO.Fenced &&
-		g.COLO != nil && g.COLO.Mode == "secondary"
+	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Replication != nil && !g.Pair.Replication.Outdated &&
+		g.Health != nil && g.Health.Mode == "secondary"
 }
 
 // silentWithin limits how long to wait for a host's kernel to answer.
@@ -355,27 +355,27 @@ func (b *guestAPI) halves(term ft.Term) (coloSecondaries, error) {
 }
 
 // BuildSecondary makes a secondary for the primary's host.
-func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r ft.COLOBuild) (ft.COLOPlace, error) {
+func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
 	h, err := b.halves(r.Order.Term)
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	defer b.reportSoon.kick()
 	return h.Build(ctx, r)
 }
 
 // DropSecondary removes a secondary of this host, for its primary's host.
-func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.secondary(ctx, peer, r, coloSecondaries.Drop)
 }
 
 // FenceSecondary makes sure that a secondary of this host is never promoted.
-func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.secondary(ctx, peer, r, coloSecondaries.Fence)
 }
 
 // secondary carries out a peer's request on a secondary of this host, if the peer is allowed to make it.
-func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r ft.COLORequest, do func(coloSecondaries, context.Context, ft.COLORequest) error) error {
+func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef, do func(coloSecondaries, context.Context, ft.SecondaryRef) error) error {
 	h, err := b.halves(r.Term)
 	if err == nil {
 		err = b.maySay(ctx, peer, r)
@@ -388,7 +388,7 @@ func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r ft.COLOReque
 }
 
 // maySay allows only the leader and the primary's host, as named in the secondary's own metadata.
-func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	if b.leadership().Leader == peer {
 		return nil
 	}
@@ -399,14 +399,14 @@ func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest)
 	if err != nil {
 		return err
 	}
-	if g.Pair == nil || g.Pair.COLO == nil || g.Pair.COLO.Peer.Host != peer {
+	if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Replication.Peer.Host != peer {
 		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s on %s does not belong to a primary on %s", g.Name, b.host, peer)}
 	}
 	return nil
 }
 
 // PromoteSecondary makes a secondary of this host the serving guest, for the leader.
-func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	if r.Promotion != nil {
 		return b.promoteReplicated(ctx, peer, r)
 	}
@@ -430,13 +430,13 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.CO
 
 // stillWanted asks the leader whether the failover for this promotion is still under way. An agent that was suspended
 // for a while finds old requests in its queue: nobody waits for them, and their failovers were given up.
-func (b *guestAPI) stillWanted(ctx context.Context, r ft.COLORequest) error {
+func (b *guestAPI) stillWanted(ctx context.Context, r ft.SecondaryRef) error {
 	until := b.guard.permits()
-	a, err := b.askAbout(ctx, ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.host, Generation: r.Generation})
+	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.host, Generation: r.Generation})
 	switch {
 	case err != nil:
 		return fmt.Errorf("whether %s is to be promoted on %s still: %w", r.Pair, b.host, err)
-	case a.May != ft.COLOServe:
+	case a.May != ft.LeaseGranted:
 		return &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.host, r.Generation)}
 	}
 	protect.Permit(ctx, until)
@@ -444,22 +444,22 @@ func (b *guestAPI) stillWanted(ctx context.Context, r ft.COLORequest) error {
 }
 
 // record asks the leader what the ledger says about the pair of a secondary here.
-func (b *guestAPI) record(ctx context.Context, s ft.COLOHalf) (ft.ServeRecord, error) {
+func (b *guestAPI) record(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
 	a, err := b.askAbout(ctx, s)
 	return a.Record, err
 }
 
 // askAbout asks the leader about a half of this host that does not serve.
-func (b *guestAPI) askAbout(ctx context.Context, s ft.COLOHalf) (ft.COLOAnswer, error) {
+func (b *guestAPI) askAbout(ctx context.Context, s ft.LeaseHolder) (ft.LeaseAnswer, error) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
-	return b.askLeader(quick, ft.COLOAsk{Half: s, Down: true})
+	return b.askLeader(quick, ft.LeaseRequest{Half: s, Down: true})
 }
 
 // ReceiveGuest makes a guest continue from its copy on this host, at the request of the guest's host.
-func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error) {
-	if err := b.forCopy(ctx, peer, r.COLORequest); err != nil {
-		return ft.COLOLanding{}, err
+func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+	if err := b.forCopy(ctx, peer, r.SecondaryRef); err != nil {
+		return ft.SwitchoverTarget{}, err
 	}
 	there, err := b.colo.receive(protect.NeedsPermission(ctx), r)
 	if r.Back != nil && err == nil {
@@ -471,22 +471,22 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.COLOAr
 
 // StoreTPM stores the state of a guest's TPM for its copy on this host, at the request of the guest's host.
 func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) error {
-	if err := b.forCopy(ctx, peer, s.COLORequest); err != nil {
+	if err := b.forCopy(ctx, peer, s.SecondaryRef); err != nil {
 		return err
 	}
 	return b.colo.storeTPM(ctx, s)
 }
 
 // ImageSums returns digests of an old image of this host, at the request of the guest's host.
-func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r ft.COLOSums) ([]byte, error) {
-	if err := b.forCopy(ctx, peer, r.COLORequest); err != nil {
+func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error) {
+	if err := b.forCopy(ctx, peer, r.SecondaryRef); err != nil {
 		return nil, err
 	}
 	return b.colo.sums(ctx, r)
 }
 
 // forCopy checks that a peer may ask for something that concerns a copy of a guest's disks here.
-func (b *guestAPI) forCopy(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) forCopy(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	if b.colo == nil || b.colo.receive == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.host)}
 	}

@@ -54,7 +54,7 @@ func (l *lead) fails(h leader.HalfRequest, err error) {
 }
 
 // abandons reports whether a half may not begin to serve, because its failover is being given up.
-func (l *lead) abandons(w ft.ServeRecord, h ft.COLOHalf) bool {
+func (l *lead) abandons(w ft.ServeRecord, h ft.LeaseHolder) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.newest.Abandons(w, h)
@@ -114,7 +114,7 @@ func (l *lead) unaccepted(what string, h leader.HalfRequest, err error) {
 // failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for guests that run twice.
 func (l *lead) failoverAlarms() []ft.Alarm {
 	var out []ft.Alarm
-	for _, w := range l.voter.Ledger().COLO {
+	for _, w := range l.voter.Ledger().Records {
 		f := w.Failover
 		if why := l.unresolved(w); why != "" {
 			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: w.Pair, Text: why})
@@ -170,7 +170,7 @@ func (l *lead) judge(pair string) (j judged, err error) {
 		Pair: pair, Mode: l.cfg.Failover.Mode, Record: record,
 		To: p.Failover.To, Unsafe: p.Unsafe, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: l.trouble(record),
 	}
-	if c := v.COLOOf(pair); c != nil {
+	if c := v.ProtectedPair(pair); c != nil {
 		j.is.Protection = &c.Protection
 		j.is.Outdated, j.outdated = leader.JudgeOutdated(time.Now(), state, v, pair)
 	}
@@ -290,7 +290,7 @@ func (b leaderAPI) groupQuiet(s *ft.Snapshot, pair string) error {
 	if p == nil || p.Primary == nil {
 		return nil
 	}
-	if other := leader.MemberOnTheWay(s, ledger.Run, ledger.COLO, p.Primary.UUID); other != "" {
+	if other := leader.MemberOnTheWay(s, ledger.Run, ledger.Records, p.Primary.UUID); other != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: fmt.Sprintf("%s of the same group is being moved", other), Hint: "try again when it has arrived"}
 	}
 	return nil
@@ -312,31 +312,31 @@ func (b leaderAPI) quiet(pair string) error {
 
 // MayServe tells a primary whether it may serve, according to the ledger. The answer is written to the ledger before it
 // is sent, so that a failover that was decided on earlier finds it there and does not begin.
-func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a ft.COLOAsk) (ft.COLOAnswer, error) {
+func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.COLOAnswer{}, err
+		return ft.LeaseAnswer{}, err
 	}
 	record := func() ft.ServeRecord { ledger := b.voter.Ledger(); return ledger.ServeRecord(a.Half.Pair) }
 	if a.Alone && a.Down { // it would be started with its host
 		v := l.view()
 		if at := leader.ServedElsewhere(&v, a.Half); at != "" {
 			l.log.Warn().Str("pair", a.Half.Pair).Str("host", string(a.Half.Host)).Str("serves", string(at)).Msg("a guest is not started after the host's boot: it serves on another host")
-			return ft.COLOAnswer{May: ft.COLOWait, Record: record()}, nil
+			return ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil
 		}
 		a.Down = false
 	}
 	if w := record(); l.abandons(w, a.Half) {
-		return ft.COLOAnswer{May: ft.COLOWait, Record: w}, nil
+		return ft.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
 	}
 	e := leader.Asked(record(), a)
 	if e == nil && !a.Down {
-		return ft.COLOAnswer{May: ft.COLOServe, Record: record()}, nil
+		return ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil
 	}
 	w := record()
 	if e != nil && (w.Failing() || w.Stale(a.Half.Host, a.Half.Generation)) {
 		if v := l.view(); leader.KeepsWaiting(w, a, &v) {
-			return ft.COLOAnswer{May: ft.COLOWait, Record: w}, nil
+			return ft.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
 		}
 	}
 	if e != nil {
@@ -346,21 +346,21 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a ft.COLOAsk) (ft.
 	switch {
 	case a.Down:
 	case err == nil:
-		return ft.COLOAnswer{May: ft.COLOServe, Record: w}, nil
+		return ft.LeaseAnswer{May: ft.LeaseGranted, Record: w}, nil
 	case !errors.Is(err, ft.ErrSuperseded):
-		return ft.COLOAnswer{}, unwritten(err, "the primary may serve")
+		return ft.LeaseAnswer{}, unwritten(err, "the primary may serve")
 	}
 	v := l.view()
 	may, ok := leader.Superseded(w, a, &v)
 	if !ok {
-		return ft.COLOAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
+		return ft.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
 	}
-	return ft.COLOAnswer{May: may, Record: w}, nil
+	return ft.LeaseAnswer{May: may, Record: w}, nil
 }
 
 // HaltPrimary halts a primary of this host for a drill, or hands it to its copy, for the leader. A member of a group is
 // paused some time after this has returned, if its application allows it.
-func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	if b.guard == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
 	}
@@ -380,7 +380,7 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.COLOReq
 	if err != nil {
 		return err
 	}
-	if m := g.Pair; m == nil || m.Name != r.Pair || m.Role != ft.RolePrimary || m.COLO == nil || m.COLO.Generation != r.Generation {
+	if m := g.Pair; m == nil || m.Name != r.Pair || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.Generation != r.Generation {
 		return &ft.Refusal{Code: ft.RefusedPrimary, Detail: fmt.Sprintf("%s on %s is not the primary of %s of generation %d", g.Name, b.host, r.Pair, r.Generation)}
 	}
 	if !g.State.Active() {
@@ -393,11 +393,11 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.COLOReq
 }
 
 // askLeader asks the leader whether a primary of this host may serve.
-func (a *Agent) askLeader(ctx context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+func (a *Agent) askLeader(ctx context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 	l := a.leadership()
 	switch l.Leader {
 	case "":
-		return ft.COLOAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+		return ft.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	case a.host:
 		return leaderAPI{a.lead}.MayServe(ctx, a.host, q)
 	}

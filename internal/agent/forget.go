@@ -39,7 +39,7 @@ func (l *lead) mayForget(ledger ft.Ledger, h ft.HostID) error {
 	hv := v.Host(h)
 	open := func(m ft.Move) bool { return m.From == h || m.To == h }
 	starts := func(w ft.ServeRecord) bool { return w.Failing() && w.Failover.To == h } // see leader.State.Unresolved
-	if hv == nil && (ledger.Run == nil || !slices.ContainsFunc(ledger.Run.Plan.Moves, open)) && !slices.ContainsFunc(ledger.COLO, starts) {
+	if hv == nil && (ledger.Run == nil || !slices.ContainsFunc(ledger.Run.Plan.Moves, open)) && !slices.ContainsFunc(ledger.Records, starts) {
 		return noHost(&v, h)
 	}
 	if hv != nil && hv.State != ft.StateDead {

@@ -28,7 +28,7 @@ type guarded interface {
 	End(ctx context.Context, uuid string) error
 	Start(ctx context.Context, uuid string) error
 	Hold(uuid string) (release func())
-	Health(uuid string) (ft.COLOHealth, bool)
+	Health(uuid string) (ft.ReplicationHealth, bool)
 	// Obsolete notes which secondaries of a primary may not be started any more, according to the ledger.
 	Obsolete(uuid string, generation int)
 }
@@ -43,7 +43,7 @@ type guard struct {
 	host       ft.HostID
 	hv         guarded
 	fenceAfter time.Duration
-	ask        func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error)
+	ask        func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error)
 	report     func() // requests a report soon
 	boot       *boot
 	last       lastContact
@@ -115,10 +115,10 @@ func (g *guard) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	switch {
 	case err != nil:
 		return fmt.Errorf("the leader has not confirmed that %s may serve without its secondary: %w", mark.Name, err)
-	case alone && a.May == ft.COLOServe && w.Halted():
+	case alone && a.May == ft.LeaseGranted && w.Halted():
 		// This is not a refusal: the ledger says that the secondary is obsolete.
 		return fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", mark.Name)
-	case w.Halted() || a.May != ft.COLOServe:
+	case w.Halted() || a.May != ft.LeaseGranted:
 		w.Doubt()
 		return &ft.Refusal{Code: ft.RefusedFenced, Detail: fmt.Sprintf("the leader has %s failed over, or is about to", mark.Name)}
 	}
@@ -293,18 +293,18 @@ func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty protect.Duty) {
 		}
 		return
 	}
-	if q.Down && a.May != ft.COLOOver {
+	if q.Down && a.May != ft.LeaseRevoked {
 		if g.boot.due(guest) {
 			g.start(ctx, guest)
 		}
 		return
 	}
 	switch a.May {
-	case ft.COLOServe:
+	case ft.LeaseGranted:
 		g.serve(ctx, guest, q, a.Record)
-	case ft.COLOOver:
+	case ft.LeaseRevoked:
 		g.end(ctx, guest)
-	case ft.COLOWait:
+	case ft.LeaseWait:
 		g.halt(ctx, guest.UUID, guest.Name)
 	}
 }

@@ -37,8 +37,8 @@ func (h *standing) GoOn(context.Context, string) error {
 	return nil
 }
 
-func (h *standing) Health(string) (ft.COLOHealth, bool) {
-	return ft.COLOHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
+func (h *standing) Health(string) (ft.ReplicationHealth, bool) {
+	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
 // A guest was started from its copy, and halted before the leader heard that it runs. It continues while its failover
@@ -46,17 +46,17 @@ func (h *standing) Health(string) (ft.COLOHealth, bool) {
 // that nobody starts the copy.
 func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 	for peer, want := range map[ft.HostID]ft.GuestState{"": ft.GuestRunning, "host-b": ft.GuestPaused} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
-			Generation: 1, State: ft.ProtectionUnprotected, Peer: ft.COLOPeer{Host: peer},
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+			Generation: 1, State: ft.ProtectionUnprotected, Peer: ft.Peer{Host: peer},
 		}}
 		h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 				if q.Alone {
-					return ft.COLOAnswer{}, errors.New("a failover of the pair is under way")
+					return ft.LeaseAnswer{}, errors.New("a failover of the pair is under way")
 				}
-				return ft.COLOAnswer{May: ft.COLOServe}, nil
+				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		for range 4 { // a mirrored guest that is paused for a moment is left alone
@@ -71,24 +71,24 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 // connected is a host whose halted guest has a copy that seems to be well.
 type connected struct{ standing }
 
-func (h *connected) Health(string) (ft.COLOHealth, bool) {
-	return ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionProtected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
+func (h *connected) Health(string) (ft.ReplicationHealth, bool) {
+	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
 // Writes to the copy may have failed while an earlier agent had the guest halted. An agent that has started since does
 // not know, so the guest goes on without that copy. A guest that somebody has suspended stays as it is, with its copy.
 func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 	for _, suspended := range []bool{false, true} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
-			Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"},
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
 		h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}, suspended: suspended}}
 		alone := false
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 				alone = alone || q.Alone
-				return ft.COLOAnswer{May: ft.COLOServe}, nil
+				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		for range 5 {
@@ -98,8 +98,8 @@ func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 		if suspended {
 			state, copied = ft.GuestPaused, ft.ProtectionProtected
 		}
-		if h.guest.State != state || alone == suspended || h.guest.Pair.COLO.State != copied {
-			t.Errorf("suspended %v: it is %v, %v; the leader was told: %v", suspended, h.guest.State, h.guest.Pair.COLO.State, alone)
+		if h.guest.State != state || alone == suspended || h.guest.Pair.Replication.State != copied {
+			t.Errorf("suspended %v: it is %v, %v; the leader was told: %v", suspended, h.guest.State, h.guest.Pair.Replication.State, alone)
 		}
 	}
 }
@@ -110,8 +110,8 @@ type flapping struct {
 	well bool
 }
 
-func (h *flapping) Health(string) (ft.COLOHealth, bool) {
-	is := ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionDegraded, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}
+func (h *flapping) Health(string) (ft.ReplicationHealth, bool) {
+	is := ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}
 	if h.well {
 		is.Protection = ft.ProtectionProtected
 	}
@@ -123,17 +123,17 @@ func (h *flapping) Health(string) (ft.COLOHealth, bool) {
 func TestALostAnswerToAHaltedGuest(t *testing.T) {
 	undone := &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	for answer, want := range map[error]ft.Protection{errors.New("no answer in time"): ft.ProtectionUnprotected, undone: ft.ProtectionProtected} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
-			Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"},
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
 		h := &flapping{standing: standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 				if q.Alone && !h.well {
-					return ft.COLOAnswer{}, answer
+					return ft.LeaseAnswer{}, answer
 				}
-				return ft.COLOAnswer{May: ft.COLOServe}, nil
+				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		g.primary("u-1").Go()
@@ -144,22 +144,22 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 		}
 		h.well = true
 		g.look(t.Context())
-		if h.guest.State != ft.GuestRunning || h.guest.Pair.COLO.State != want {
-			t.Errorf("%v: it is %v, %v; want it to run, %v", answer, h.guest.State, h.guest.Pair.COLO.State, want)
+		if h.guest.State != ft.GuestRunning || h.guest.Pair.Replication.State != want {
+			t.Errorf("%v: it is %v, %v; want it to run, %v", answer, h.guest.State, h.guest.Pair.Replication.State, want)
 		}
 	}
 }
 
 // The leader says that a guest may serve, and begins a drill. The request to halt overtakes the answer.
 func TestALateAnswerDoesNotEndADrill(t *testing.T) {
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
 	g := &guard{host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now()}
-	g.ask = func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+	g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
 		g.primary("u-1").Plan(true)
 		g.primary("u-1").Halt()
 		h.guest.State = ft.GuestPaused
-		return ft.COLOAnswer{May: ft.COLOServe}, nil
+		return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}
 	g.askFor(t.Context(), h.guest, protect.DutyBind)
 	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
@@ -170,20 +170,20 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 // joining is a host whose guest writes to a copy that its metadata do not name.
 type joining struct{ stubborn }
 
-func (h *joining) Health(string) (ft.COLOHealth, bool) {
-	return ft.COLOHealth{Mode: "none", Protection: ft.ProtectionSeeding, For: time.Minute, Joined: 1}, true
+func (h *joining) Health(string) (ft.ReplicationHealth, bool) {
+	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionSeeding, For: time.Minute, Joined: 1}, true
 }
 
 // The copy's host may already start the copy when the guest's own metadata could not be written. If the guest's host is
 // cut off then, the guest is halted like any other.
 func TestAGuestWhoseMetadataDoNotNameItsCopy(t *testing.T) {
 	for _, silence := range []time.Duration{0, time.Minute} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{State: ft.ProtectionSeeding, Next: "host-b"}}
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionSeeding, Next: "host-b"}}
 		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now().Add(-silence),
-			ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
-				return ft.COLOAnswer{}, errors.New("no leader")
+			ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+				return ft.LeaseAnswer{}, errors.New("no leader")
 			},
 		}
 		g.look(t.Context())
@@ -210,12 +210,12 @@ func TestALostAnswerToAnOrder(t *testing.T) {
 				asked := 0
 				g := &guard{
 					host: "host-a", hv: &booted{}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-					ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+					ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
 						asked++
-						return ft.COLOAnswer{May: ft.COLOServe}, tt.answers[asked-1]
+						return ft.LeaseAnswer{May: ft.LeaseGranted}, tt.answers[asked-1]
 					},
 				}
-				mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}
+				mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 				if err := g.freeForOrder(t.Context(), "u-1", mark, true); !errors.Is(err, tt.want) {
 					t.Errorf("after %d questions: %v, want %v", asked, err, tt.want)
 				}
@@ -230,22 +230,22 @@ func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		alone   bool
-		may     ft.COLOMay
+		may     ft.LeaseDecision
 		refused bool
 	}{
-		{"the copy is obsolete", true, ft.COLOServe, false},
-		{"it is failed over", true, ft.COLOWait, true},
-		{"it keeps its copy", false, ft.COLOServe, true},
+		{"the copy is obsolete", true, ft.LeaseGranted, false},
+		{"it is failed over", true, ft.LeaseWait, true},
+		{"it keeps its copy", false, ft.LeaseGranted, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			g := &guard{host: "host-a", halves: map[string]*guardedPrimary{}, log: zerolog.Nop()}
-			g.ask = func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+			g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
 				g.mu.Lock()
 				defer g.mu.Unlock()
 				g.primary("u-1").Halt()
-				return ft.COLOAnswer{May: tt.may}, nil
+				return ft.LeaseAnswer{May: tt.may}, nil
 			}
-			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}
+			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 			err := g.free(t.Context(), "u-1", mark, tt.alone)
 			if no := new(ft.Refusal); err == nil || errors.As(err, &no) != tt.refused || !g.isHalted("u-1") {
 				t.Errorf("%v, halted: %v; want an error, a refusal: %v, and the guest halted", err, g.isHalted("u-1"), tt.refused)
@@ -261,24 +261,24 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 		name   string
 		fenced bool
 		state  ft.GuestState
-		may    ft.COLOMay
+		may    ft.LeaseDecision
 		want   ft.GuestState
 	}{
-		{"it serves elsewhere", true, ft.GuestRunning, ft.COLOOver, ft.GuestShutOff},
-		{"it serves nowhere else", true, ft.GuestRunning, ft.COLOWait, ft.GuestRunning},
-		{"an old copy", true, ft.GuestPaused, ft.COLOOver, ft.GuestPaused},
-		{"the current copy", false, ft.GuestRunning, ft.COLOOver, ft.GuestRunning},
+		{"it serves elsewhere", true, ft.GuestRunning, ft.LeaseRevoked, ft.GuestShutOff},
+		{"it serves nowhere else", true, ft.GuestRunning, ft.LeaseWait, ft.GuestRunning},
+		{"an old copy", true, ft.GuestPaused, ft.LeaseRevoked, ft.GuestPaused},
+		{"the current copy", false, ft.GuestRunning, ft.LeaseRevoked, ft.GuestRunning},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 2, Fenced: tt.fenced}}
+			mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.fenced}}
 			h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
 			g := &guard{
 				host: "host-b", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-				ask: func(_ context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
-					if !q.Down || q.Half != (ft.COLOHalf{Pair: "web", UUID: "u-1", Host: "host-b", Generation: 2}) {
+				ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+					if !q.Down || q.Half != (ft.LeaseHolder{Pair: "web", UUID: "u-1", Host: "host-b", Generation: 2}) {
 						t.Errorf("asked %+v: the ledger must not change", q)
 					}
-					return ft.COLOAnswer{May: tt.may}, nil
+					return ft.LeaseAnswer{May: tt.may}, nil
 				},
 			}
 			g.look(t.Context())
@@ -315,14 +315,14 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &busyHost{paused: map[string]time.Time{}}
 		for n := range 20 {
-			mark := ft.PairMark{Name: fmt.Sprint("web-", n), Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}
+			mark := ft.PairMark{Name: fmt.Sprint("web-", n), Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 			h.guests = append(h.guests, ft.Guest{UUID: fmt.Sprint("u-", n), Name: mark.Name, State: ft.GuestRunning, Pair: &mark})
 		}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(ctx context.Context, _ ft.COLOAsk) (ft.COLOAnswer, error) {
+			ask: func(ctx context.Context, _ ft.LeaseRequest) (ft.LeaseAnswer, error) {
 				<-ctx.Done()
-				return ft.COLOAnswer{}, ctx.Err()
+				return ft.LeaseAnswer{}, ctx.Err()
 			},
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -355,19 +355,19 @@ func TestAPermissionBeginsWithAReport(t *testing.T) {
 
 // The leader says that a primary is obsolete, because it has just been switched over. What is left of it here is the replica.
 func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
-	m := ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"}}
+	m := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"}}
 	half := func(role ft.Role) *ft.PairMark {
-		return &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismMirror, COLO: &m}
+		return &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismMirror, Replication: &m}
 	}
 	h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
 	g := &guard{
 		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
+		ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
 			h.guest.Pair = half(ft.RoleSecondary)
-			return ft.COLOAnswer{May: ft.COLOOver}, nil
+			return ft.LeaseAnswer{May: ft.LeaseRevoked}, nil
 		},
 	}
-	if g.look(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.COLO.Fenced {
-		t.Errorf("%v, %+v: want a replica that is in sync", h.guest.Pair.Role, h.guest.Pair.COLO)
+	if g.look(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {
+		t.Errorf("%v, %+v: want a replica that is in sync", h.guest.Pair.Role, h.guest.Pair.Replication)
 	}
 }

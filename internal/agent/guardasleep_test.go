@@ -22,14 +22,16 @@ func (h *counting) GoOn(context.Context, string) error { h.resumes++; return nil
 // A guest that has suspended itself stays so when the leader is lost and comes back. It is paused if it wakes up meanwhile.
 func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
 	for _, wakes := range []bool{false, true} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
-			Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "host-b"},
+		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
 		h := &counting{}
 		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &mark}, true
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) { return ft.COLOAnswer{May: ft.COLOServe}, nil },
+			ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+			},
 		}
 		g.look(t.Context())
 		want := 0

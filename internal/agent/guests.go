@@ -15,7 +15,7 @@ type guestAPI struct {
 	*cluster
 	hypervisor Hypervisor
 	terms      *livemigrate.TermGate
-	askLeader  func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error)
+	askLeader  func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error)
 	reportSoon signal
 	log        zerolog.Logger
 	// The following are as in Agent.

@@ -50,7 +50,7 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 }
 
 // serve resumes a primary if it is halted, and otherwise leaves it running.
-func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.COLOAsk, record ft.ServeRecord) {
+func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.LeaseRequest, record ft.ServeRecord) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
 	halted, leaves, asleep := w.Halted(), w.Leaves(guest), w.asleep
@@ -86,7 +86,7 @@ func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.COLOAsk, record 
 // started, so the ledger must first say that it may not be. A guest that was just started from its copy has no copy
 // itself, and the ledger waits until it runs.
 func (g *guard) leaveBehind(ctx context.Context, guest ft.Guest) error {
-	if guest.Pair.Mechanism == ft.MechanismMirror && guest.Pair.COLO.Peer.Host != "" {
+	if guest.Pair.Mechanism == ft.MechanismMirror && guest.Pair.Replication.Peer.Host != "" {
 		g.mu.Lock()
 		q := g.primary(guest.UUID).Ask(g.host, guest.UUID, *guest.Pair, protect.DutyAlone)
 		g.mu.Unlock()
@@ -99,12 +99,12 @@ func (g *guard) leaveBehind(ctx context.Context, guest ft.Guest) error {
 		if err != nil {
 			return fmt.Errorf("no answer from the leader: %w", err)
 		}
-		if a.May != ft.COLOServe {
+		if a.May != ft.LeaseGranted {
 			return fmt.Errorf("the leader says: %v", a.May)
 		}
 	}
-	mark, m := *guest.Pair, *guest.Pair.COLO
-	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	mark, m := *guest.Pair, *guest.Pair.Replication
+	m.State, mark.Replication = ft.ProtectionUnprotected, &m
 	if err := g.hv.SetPair(ctx, guest.UUID, &mark); err != nil {
 		g.log.Error().Err(err).Str("guest", guest.Name).Msg("the metadata still say that the pair is protected")
 	}
@@ -123,8 +123,8 @@ func (g *guard) end(ctx context.Context, guest ft.Guest) {
 		g.log.Error().Err(err).Str("guest", guest.Name).Msg("an old primary could not be stopped after a failover: trying again")
 		return
 	}
-	mark, m := *guest.Pair, *guest.Pair.COLO
-	mark.Role, m.State, m.Fenced, mark.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+	mark, m := *guest.Pair, *guest.Pair.Replication
+	mark.Role, m.State, m.Outdated, mark.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 	if err := g.hv.SetPair(quick, guest.UUID, &mark); err != nil {
 		g.log.Error().Err(err).Str("guest", guest.Name).Msg("the metadata still say that it is the primary: trying again")
 		return
@@ -149,8 +149,8 @@ func (g *guard) hasRole(ctx context.Context, listed ft.Guest) bool {
 func (g *guard) endStray(ctx context.Context, guest ft.Guest) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
-	half := ft.COLOHalf{Pair: guest.Pair.Name, UUID: guest.UUID, Host: g.host, Generation: guest.Pair.COLO.Generation}
-	if a, err := g.ask(quick, ft.COLOAsk{Half: half, Down: true}); err == nil && a.May == ft.COLOOver {
+	half := ft.LeaseHolder{Pair: guest.Pair.Name, UUID: guest.UUID, Host: g.host, Generation: guest.Pair.Replication.Generation}
+	if a, err := g.ask(quick, ft.LeaseRequest{Half: half, Down: true}); err == nil && a.May == ft.LeaseRevoked {
 		g.end(ctx, guest)
 	}
 }

@@ -28,8 +28,8 @@ func TestWhereOthersReadMetrics(t *testing.T) {
 }
 
 func TestLags(t *testing.T) {
-	half := func(pair string, how ft.Mechanism, role ft.Role, h *ft.COLOHealth) ft.Guest {
-		return ft.Guest{Pair: &ft.PairMark{Name: pair, Mechanism: how, Role: role}, COLO: h}
+	half := func(pair string, how ft.Mechanism, role ft.Role, h *ft.ReplicationHealth) ft.Guest {
+		return ft.Guest{Pair: &ft.PairMark{Name: pair, Mechanism: how, Role: role}, Health: h}
 	}
 	pair := func(name string, how ft.Mechanism, secondary *ft.Half) ft.Pair {
 		return ft.Pair{Name: name, Mechanism: how, Primary: &ft.Half{Host: "a"}, Secondary: secondary}
@@ -42,17 +42,17 @@ func TestLags(t *testing.T) {
 		}},
 		Hosts: []ft.HostView{
 			{Host: "a", Guests: []ft.Guest{
-				half("colo", ft.MechanismCOLO, ft.RolePrimary, &ft.COLOHealth{Checkpoint: 2 * time.Second}),
-				half("new", ft.MechanismCOLO, ft.RolePrimary, &ft.COLOHealth{}),
-				half("mirror", ft.MechanismMirror, ft.RolePrimary, &ft.COLOHealth{}),
-				half("cut", ft.MechanismMirror, ft.RolePrimary, &ft.COLOHealth{Apart: time.Minute}),
-				half("alone", ft.MechanismMirror, ft.RolePrimary, &ft.COLOHealth{Apart: time.Hour}),
+				half("colo", ft.MechanismCOLO, ft.RolePrimary, &ft.ReplicationHealth{Checkpoint: 2 * time.Second}),
+				half("new", ft.MechanismCOLO, ft.RolePrimary, &ft.ReplicationHealth{}),
+				half("mirror", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{}),
+				half("cut", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{Apart: time.Minute}),
+				half("alone", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{Apart: time.Hour}),
 				half("db", ft.MechanismReplicated, ft.RolePrimary, nil), {},
 			}},
 			// A secondary, and a primary that was replaced, say nothing about the lag.
 			{Host: "b", Guests: []ft.Guest{
-				half("colo", ft.MechanismCOLO, ft.RoleSecondary, &ft.COLOHealth{Checkpoint: time.Hour}),
-				half("mirror", ft.MechanismMirror, ft.RolePrimary, &ft.COLOHealth{Apart: time.Hour}),
+				half("colo", ft.MechanismCOLO, ft.RoleSecondary, &ft.ReplicationHealth{Checkpoint: time.Hour}),
+				half("mirror", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{Apart: time.Hour}),
 			}},
 		},
 	}

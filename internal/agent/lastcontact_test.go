@@ -52,8 +52,8 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 				for time.Since(began) < time.Minute && !reset() {
 					_, g, d, _ := watchdogOf(refuses)
 					g.hv, g.last, g.contact = host, last, time.Time{}
-					g.ask = func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) {
-						return ft.COLOAnswer{}, errors.New("no leader")
+					g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+						return ft.LeaseAnswer{}, errors.New("no leader")
 					}
 					d.open = func() (Watchdog, error) { return dev, dev.Pet(protect.WatchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)

@@ -112,7 +112,7 @@ func (l *lead) Run(ctx context.Context) error {
 // running reports whether something waits for the next report: a plan, a failover, during which the guest is paused, or
 // a host that is being switched off and may be heard again.
 func running(l ft.Ledger) bool {
-	return slices.ContainsFunc(l.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) || l.Run != nil && l.Run.Outcome == ft.RunRunning || slices.ContainsFunc(l.COLO, ft.ServeRecord.Failing)
+	return slices.ContainsFunc(l.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) || l.Run != nil && l.Run.Outcome == ft.RunRunning || slices.ContainsFunc(l.Records, ft.ServeRecord.Failing)
 }
 
 // settings returns the configuration for Step.
@@ -236,7 +236,7 @@ func (l *lead) view() ft.View {
 	in := leader.Inputs{
 		Now: time.Now(), Policy: l.cfg.Policy.Policy, Members: members, Settle: leader.SettleFor, MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
 		Quorum: l.voter.HasQuorum(), Run: ledger.Run, Record: ledger.Record, Controls: ledger.Controls, Rules: l.cfg.Rules, Alarms: slices.Concat(l.gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.keyAlarms()),
-		COLO: ledger.COLO, COLOStrict: l.cfg.COLO.Mode == "strict",
+		Records: ledger.Records, COLOStrict: l.cfg.COLO.Mode == "strict",
 	}
 	in.Policy.COLOBandwidthMiB, in.Policy.BandwidthMiB = int64(l.cfg.COLO.Bandwidth), int64(l.cfg.Migration.Bandwidth)
 	for _, h := range l.gossip.Availabilities() {

@@ -153,11 +153,11 @@ func lags(to map[string]time.Duration, v *ft.View) {
 	for h := range v.Hosts {
 		for _, g := range v.Hosts[h].Guests {
 			switch {
-			case g.Pair == nil || g.COLO == nil || g.Pair.Role != ft.RolePrimary || runs[g.Pair.Name] != v.Hosts[h].Host:
+			case g.Pair == nil || g.Health == nil || g.Pair.Role != ft.RolePrimary || runs[g.Pair.Name] != v.Hosts[h].Host:
 			case g.Pair.Mechanism == ft.MechanismMirror:
-				to[g.Pair.Name] = g.COLO.Apart
-			case g.COLO.Checkpoint > 0: // otherwise no checkpoint was seen
-				to[g.Pair.Name] = g.COLO.Checkpoint
+				to[g.Pair.Name] = g.Health.Apart
+			case g.Health.Checkpoint > 0: // otherwise no checkpoint was seen
+				to[g.Pair.Name] = g.Health.Checkpoint
 			}
 		}
 	}

@@ -78,7 +78,7 @@ func (l *lead) notThere(ctx context.Context, v *ft.View, guest ft.Pair, via, sec
 // planNewProcess plans the migration of an unpaired guest at an operator's request.
 func (l *lead) planNewProcess(ctx context.Context, v *ft.View, r ft.PlanRequest) (ft.Plan, error) {
 	wish := *r.Migrate
-	if v.COLOOf(wish.Guest) != nil {
+	if v.ProtectedPair(wish.Guest) != nil {
 		return ft.Plan{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is the primary of a pair, and these are not migrated", wish.Guest),
 			Hint: "ftctl unprotect " + wish.Guest + " makes it an ordinary guest again",

@@ -76,7 +76,7 @@ func (b leaderAPI) SetPair(ctx context.Context, p ft.PairSet) error {
 		return nil
 	}
 	// The pair was failed over once, and the ledger still names the half that took over then.
-	half := ft.COLOHalf{Pair: p.Name, UUID: primary.UUID, Host: p.Primary.Host}
+	half := ft.LeaseHolder{Pair: p.Name, UUID: primary.UUID, Host: p.Primary.Host}
 	if err := l.write(ctx, ft.Entry{Kind: ft.EntryServe, Half: &half}); err != nil {
 		return unwritten(err, fmt.Sprintf("%s is the primary of %s", p.Primary.Domain, p.Name))
 	}
@@ -154,7 +154,7 @@ func (b leaderAPI) UnsetPair(ctx context.Context, name string) error {
 			if g.Pair == nil || g.Pair.Name != name {
 				continue
 			}
-			if g.Pair.COLO != nil && hv.State == ft.StateDead {
+			if g.Pair.Replication != nil && hv.State == ft.StateDead {
 				over = true // the ledger ends the pair when the host is back
 				continue
 			}
@@ -195,11 +195,11 @@ func (b leaderAPI) UnsetPair(ctx context.Context, name string) error {
 // endCopies makes sure that nobody starts a copy of a guest that is in no pair any more. Its host may have been lost, or
 // the guest was shut off.
 func (l *lead) endCopies(ctx context.Context, v *ft.View, pair string) error {
-	last := ft.COLOHalf{Pair: pair}
+	last := ft.LeaseHolder{Pair: pair}
 	for _, hv := range v.Hosts {
 		for _, g := range hv.Guests {
-			if g.Pair != nil && g.Pair.Name == pair && g.Pair.COLO != nil && g.Pair.COLO.Generation > last.Generation {
-				last.UUID, last.Generation = g.UUID, g.Pair.COLO.Generation
+			if g.Pair != nil && g.Pair.Name == pair && g.Pair.Replication != nil && g.Pair.Replication.Generation > last.Generation {
+				last.UUID, last.Generation = g.UUID, g.Pair.Replication.Generation
 			}
 		}
 	}
@@ -272,7 +272,7 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, mark *ft.Pai
 	for _, g := range guests {
 		if g.Name == domain {
 			defer b.reportSoon.kick()
-			if mark == nil && g.Pair != nil && g.Pair.COLO != nil && g.Pair.Role == ft.RolePrimary && b.colo != nil && b.colo.unset != nil {
+			if mark == nil && g.Pair != nil && g.Pair.Replication != nil && g.Pair.Role == ft.RolePrimary && b.colo != nil && b.colo.unset != nil {
 				return b.colo.unset(ctx, g)
 			}
 			if leader.Overtaken(mark, g.Pair) {

@@ -63,7 +63,7 @@ func (p *peers) abort(ctx context.Context, source ft.HostID, o ft.OrderAbort) (f
 }
 
 // promote tells a host to promote its secondary.
-func (p *peers) promote(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p *peers) promote(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.PromoteSecondary(ctx, at, r)
 	}
@@ -71,7 +71,7 @@ func (p *peers) promote(ctx context.Context, at ft.HostID, r ft.COLORequest) err
 }
 
 // halt tells a host to halt its primary, for a drill.
-func (p *peers) halt(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p *peers) halt(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.HaltPrimary(ctx, at, r)
 	}
@@ -87,7 +87,7 @@ func (p *peers) preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
 }
 
 // receiveGuest makes a guest continue from its copy on another host.
-func (p *peers) receiveGuest(ctx context.Context, at ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error) {
+func (p *peers) receiveGuest(ctx context.Context, at ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
 	return p.To(at).ReceiveGuest(ctx, r)
 }
 
@@ -97,11 +97,11 @@ func (p *peers) storeTPM(ctx context.Context, at ft.HostID, s ft.TPMState) error
 }
 
 // imageSums asks the host of an old image for digests of it.
-func (p *peers) imageSums(ctx context.Context, at ft.HostID, r ft.COLOSums) ([]byte, error) {
+func (p *peers) imageSums(ctx context.Context, at ft.HostID, r ft.DigestRequest) ([]byte, error) {
 	return p.To(at).ImageSums(ctx, r)
 }
 
-func (p *peers) readGuest(ctx context.Context, at ft.HostID, r ft.COLORequest) (ft.COLOGuest, error) {
+func (p *peers) readGuest(ctx context.Context, at ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
 	if at == p.host {
 		return p.guests.ReadGuest(ctx, at, r)
 	}

@@ -44,7 +44,7 @@ func (b leaderAPI) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, erro
 	if err := deleted(&v, r.Unprotect); err != nil {
 		return ft.Plan{}, err
 	}
-	if c := v.COLOOf(r.Unprotect); c != nil && c.Unmarked {
+	if c := v.ProtectedPair(r.Unprotect); c != nil && c.Unmarked {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: c.Protection.Reason, Hint: "then it can be unprotected"}
 	}
 	var plan ft.Plan
@@ -63,7 +63,7 @@ func (b leaderAPI) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, erro
 // deleted returns an error if the guest of a pair was deleted, and only its secondary is left. That may be the last copy of
 // its disks, so ftagent does not delete it.
 func deleted(v *ft.View, pair string) error {
-	c, p := v.COLOOf(pair), ft.PairByName(v.Snapshot.Pairs, pair)
+	c, p := v.ProtectedPair(pair), ft.PairByName(v.Snapshot.Pairs, pair)
 	if c == nil || c.DeletedOn == "" || p == nil || p.Secondary == nil {
 		return nil
 	}

@@ -213,7 +213,7 @@ func TestPromotionsThatNobodyWants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := ft.COLORequest{Term: v.Term, Pair: "vm-6", UUID: uuidOf("vm-6s"), Generation: 1, Promotion: &ft.Promotion{ID: "vm-6/1@0"}}
+		r := ft.SecondaryRef{Term: v.Term, Pair: "vm-6", UUID: uuidOf("vm-6s"), Generation: 1, Promotion: &ft.Promotion{ID: "vm-6/1@0"}}
 		for _, tt := range []struct {
 			as   *node
 			want string

@@ -26,7 +26,7 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 	}); i >= 0 {
 		r.Guest = v.Snapshot.Pairs[i].Name
 	}
-	c := v.COLOOf(r.Guest)
+	c := v.ProtectedPair(r.Guest)
 	unmarked := c != nil && c.Unmarked // somebody has replaced its definition: the pair begins again
 	if c != nil && !unmarked {
 		return l.again(ctx, &v, r)
@@ -75,7 +75,7 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 	}
 	mark := ft.PairMark{
 		Name: name, Role: ft.RolePrimary, Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy,
-		COLO: &ft.COLOMark{Generation: before, State: ft.ProtectionUnprotected, Strict: r.Strict},
+		Replication: &ft.Replication{Generation: before, State: ft.ProtectionUnprotected, Strict: r.Strict},
 	}
 	if err := l.mark(ctx, ft.Half{Domain: g.Name, Host: host}, &mark); err != nil {
 		return is, err
@@ -98,7 +98,7 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryForget, Target: pair})
 	}
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
-		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
+		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
 		err = l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
@@ -130,8 +130,8 @@ func (l *lead) endProtection(ctx context.Context, v *ft.View, pair string) error
 // newestGeneration returns the highest generation in the metadata of a guest on any host.
 func newestGeneration(v *ft.View, uuid string) (newest int) {
 	for _, hv := range v.Hosts {
-		if g := hv.Guest(uuid); g != nil && g.Pair != nil && g.Pair.COLO != nil {
-			newest = max(newest, g.Pair.COLO.Generation)
+		if g := hv.Guest(uuid); g != nil && g.Pair != nil && g.Pair.Replication != nil {
+			newest = max(newest, g.Pair.Replication.Generation)
 		}
 	}
 	return newest
@@ -178,7 +178,7 @@ func (l *lead) viewOfRunning(ctx context.Context, r ft.ProtectRequest) ft.View {
 	late := time.After(shortPause)
 	for {
 		v := l.view()
-		c := v.COLOOf(r.Guest)
+		c := v.ProtectedPair(r.Guest)
 		if (c == nil || !c.Unmarked) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
 				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
@@ -225,13 +225,13 @@ func found(v *ft.View, r ft.ProtectRequest) (ft.HostID, ft.Guest, error) {
 }
 
 // readGuest asks the guest's host what its definition means for a pair of this kind.
-func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.COLOGuest, error) {
+func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.GuestSpec, error) {
 	if no := unableAt(v, host, kind); no != nil {
-		return ft.COLOGuest{}, no
+		return ft.GuestSpec{}, no
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	req := ft.COLORequest{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
+	req := ft.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
 	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key
 		req.Kind = kind
 	}
@@ -246,13 +246,13 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 }
 
 // ReadGuest says what the definition of a guest of this host means for COLO.
-func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r ft.COLORequest) (ft.COLOGuest, error) {
+func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
 	if b.colo == nil {
-		return ft.COLOGuest{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
+		return ft.GuestSpec{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
 	}
 	if c, ok := b.hypervisor.(*virt.Client); ok { // the guest's QEMU need not be the one that this host reports about
 		if no := c.UnableFor(ctx, r.UUID).Refusal(b.host, cmp.Or(r.Kind, ft.MechanismCOLO)); no != nil {
-			return ft.COLOGuest{}, no
+			return ft.GuestSpec{}, no
 		}
 	}
 	return b.colo.read(ctx, r.UUID, r.Kind)

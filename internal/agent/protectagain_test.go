@@ -32,10 +32,10 @@ func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
 		generation := func(n *node) int {
 			guests, err := n.Guests(t.Context())
 			i := slices.IndexFunc(guests, func(g ft.Guest) bool { return g.UUID == uuidOf("web") })
-			if err != nil || i < 0 || guests[i].Pair == nil || guests[i].Pair.COLO == nil {
+			if err != nil || i < 0 || guests[i].Pair == nil || guests[i].Pair.Replication == nil {
 				t.Fatalf("%+v, %v: want a half of web", guests, err)
 			}
-			return guests[i].Pair.COLO.Generation
+			return guests[i].Pair.Replication.Generation
 		}
 		was := generation(old)
 		c.kill(old)

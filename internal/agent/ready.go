@@ -48,7 +48,7 @@ func (h *host) lacks(ctx context.Context, replica ft.Guest, doc string) (string,
 func (h *host) noLink(g ft.Guest) []string {
 	uplinks := slices.Clone(g.Uplinks)
 	if m := g.Pair; len(uplinks) > 0 && m.Mechanism == ft.MechanismCOLO && m.Role == ft.RoleSecondary {
-		uplinks = strings.Fields(m.COLO.Bridge) // it waits on the isolated bridge
+		uplinks = strings.Fields(m.Replication.Bridge) // it waits on the isolated bridge
 	}
 	if uplinks = slices.DeleteFunc(uplinks, func(name string) bool { return hostinfo.HasLink(h.root, name) }); len(uplinks) == 0 {
 		return nil

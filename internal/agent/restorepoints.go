@@ -31,6 +31,6 @@ func (l *lead) withOwned(ctx context.Context, v *ft.View, is ft.FailoverView) ft
 }
 
 // protectNotes says what the protection of a guest changes for its owner.
-func protectNotes(read ft.COLOGuest, host ft.HostID) []string {
+func protectNotes(read ft.GuestSpec, host ft.HostID) []string {
 	return append(read.RestorePoints.LeftOn(host), read.Notes...)
 }

@@ -89,8 +89,8 @@ func (c *cluster) copiesAway(members []ft.Member) ([]ft.HostID, error) {
 	guests, err := c.sole.hypervisor.Guests(ctx)
 	var peers []ft.HostID
 	for _, g := range guests {
-		if g.Pair != nil && g.Pair.COLO != nil && g.Pair.COLO.Peer.Host != "" {
-			peers = append(peers, g.Pair.COLO.Peer.Host)
+		if g.Pair != nil && g.Pair.Replication != nil && g.Pair.Replication.Peer.Host != "" {
+			peers = append(peers, g.Pair.Replication.Peer.Host)
 		}
 	}
 	return c.unheard(peers, members), err

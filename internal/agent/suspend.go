@@ -39,7 +39,7 @@ func (b leaderAPI) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspens
 			return s, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the copy of %s is being made or moved: %v", r.Pair, err)}
 		}
 	}
-	ask := ft.COLOSuspend{Suspension: s, COLORequest: ft.COLORequest{
+	ask := ft.SuspendReplication{Suspension: s, SecondaryRef: ft.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: p.Primary.UUID,
 	}}
 	switch err = l.peers.suspend(ctx, p.Primary.Host, ask); {
@@ -53,7 +53,7 @@ func (b leaderAPI) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspens
 }
 
 // suspend asks the guest's host to suspend, extend or end its mirroring.
-func (p *peers) suspend(ctx context.Context, at ft.HostID, r ft.COLOSuspend) error {
+func (p *peers) suspend(ctx context.Context, at ft.HostID, r ft.SuspendReplication) error {
 	if at == p.host {
 		return p.guests.SuspendGuest(ctx, at, r)
 	}
@@ -61,7 +61,7 @@ func (p *peers) suspend(ctx context.Context, at ft.HostID, r ft.COLOSuspend) err
 }
 
 // SuspendGuest suspends, extends or ends the mirroring of a guest of this host, for the leader.
-func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r ft.COLOSuspend) error {
+func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r ft.SuspendReplication) error {
 	if b.colo == nil || b.colo.suspend == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
 	}
@@ -74,5 +74,5 @@ func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r ft.COLOSu
 	defer b.reportSoon.kick()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), suspendTimeout)
 	defer cancel()
-	return b.colo.suspend(ctx, r.COLORequest, r.Suspension)
+	return b.colo.suspend(ctx, r.SecondaryRef, r.Suspension)
 }

@@ -16,7 +16,7 @@ func revert(t *testing.T, c *cluster) {
 		t.Fatal(err)
 	}
 	c.nodes["f"].Remove(web.UUID)
-	web.Pair, web.COLO = nil, nil
+	web.Pair, web.Health = nil, nil
 	c.nodes["f"].Start(web)
 }
 

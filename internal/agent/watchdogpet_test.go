@@ -28,8 +28,8 @@ func (h *stubborn) Halt(context.Context, string) error {
 	return nil
 }
 
-func (h *stubborn) Health(string) (ft.COLOHealth, bool) {
-	return ft.COLOHealth{Mode: "none", Protection: ft.ProtectionDegraded, For: time.Minute}, true
+func (h *stubborn) Health(string) (ft.ReplicationHealth, bool) {
+	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionDegraded, For: time.Minute}, true
 }
 
 // countingWatchdog is a watchdog that counts how often it is petted.
@@ -50,11 +50,13 @@ func (d *countingWatchdog) Close() error {
 
 // watchdogOf returns a host with a mirrored primary, and its watchdog.
 func watchdogOf(refuses bool) (*stubborn, *guard, *hostWatchdog, *countingWatchdog) {
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 	h := &stubborn{booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}, refuses}
 	g := &guard{
 		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, ft.COLOAsk) (ft.COLOAnswer, error) { return ft.COLOAnswer{May: ft.COLOServe}, nil },
+		ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+		},
 	}
 	dev := &countingWatchdog{}
 	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: protect.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev

@@ -84,14 +84,14 @@ type Backend interface {
 	Release(ctx context.Context, peer ft.HostID, orderID string) error
 	// BuildSecondary receives only requests for orders that peer carries out. The others receive only those that name
 	// peer as the sender.
-	BuildSecondary(ctx context.Context, peer ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error)
-	DropSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error
-	FenceSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error
-	PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error
-	ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error)
+	BuildSecondary(ctx context.Context, peer ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error)
+	DropSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
+	FenceSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
+	PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
+	ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
-	ImageSums(ctx context.Context, peer ft.HostID, r ft.COLOSums) ([]byte, error)
+	ImageSums(ctx context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error)
 	// TakeProbe opens a port for a moment. It receives only requests that name peer as the sender.
 	TakeProbe(ctx context.Context, peer ft.HostID, r ft.ProbeRequest) (ft.ProbeAnswer, error)
 	// StartFailover returns when the failover is in the ledger, not when it has ended.
@@ -100,7 +100,7 @@ type Backend interface {
 	// Suspend returns when libvirt can work on the guest's disks. SuspendGuest receives only requests that name peer as
 	// the sender.
 	Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspension, error)
-	SuspendGuest(ctx context.Context, peer ft.HostID, r ft.COLOSuspend) error
+	SuspendGuest(ctx context.Context, peer ft.HostID, r ft.SuspendReplication) error
 	Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protecting, error)
 	// ProtectAll returns which guests can be protected, and where. It changes nothing.
 	ProtectAll(ctx context.Context, r ft.ProtectAllRequest) (ft.ProtectAll, error)
@@ -122,9 +122,9 @@ type Backend interface {
 	RunFence(ctx context.Context, peer ft.HostID, o ft.FenceOrder) (ft.FenceOutcome, error)
 	// MayServe receives only questions about primaries of peer. HaltPrimary and ReadGuest receive only requests that
 	// name peer as the sender.
-	MayServe(ctx context.Context, peer ft.HostID, a ft.COLOAsk) (ft.COLOAnswer, error)
-	HaltPrimary(ctx context.Context, peer ft.HostID, r ft.COLORequest) error
-	ReadGuest(ctx context.Context, peer ft.HostID, r ft.COLORequest) (ft.COLOGuest, error)
+	MayServe(ctx context.Context, peer ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error)
+	HaltPrimary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
+	ReadGuest(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error)
 	// Guest is called by hosts and operators.
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// Hung returns the protected guests of this host whose QEMU does not answer.

@@ -277,15 +277,15 @@ func (b *backend) Hung(context.Context) ([]string, error) {
 	return []string{"u-1"}, b.got("hung", "", nil)
 }
 
-func (b *backend) BuildSecondary(_ context.Context, peer ft.HostID, r ft.COLOBuild) (ft.COLOPlace, error) {
-	return ft.COLOPlace{Address: "10.0.0.9"}, b.got("build", peer, r)
+func (b *backend) BuildSecondary(_ context.Context, peer ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
+	return ft.Endpoint{Address: "10.0.0.9"}, b.got("build", peer, r)
 }
 
-func (b *backend) DropSecondary(_ context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *backend) DropSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.got("drop", peer, r)
 }
 
-func (b *backend) FenceSecondary(_ context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *backend) FenceSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.got("fence", peer, r)
 }
 
@@ -297,7 +297,7 @@ func (b *backend) Suspend(_ context.Context, r ft.SuspendRequest) (ft.Suspension
 	return ft.Suspension{By: "ann@ws"}, b.got("suspend", "", r)
 }
 
-func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r ft.COLOSuspend) error {
+func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r ft.SuspendReplication) error {
 	return b.got("suspend guest", peer, r)
 }
 
@@ -347,24 +347,24 @@ func (b *backend) RunFence(_ context.Context, peer ft.HostID, o ft.FenceOrder) (
 	return ft.FenceOutcome{Phase: ft.FenceRunning}, b.got("run fence", peer, o)
 }
 
-func (b *backend) MayServe(_ context.Context, peer ft.HostID, a ft.COLOAsk) (ft.COLOAnswer, error) {
-	return ft.COLOAnswer{May: ft.COLOServe}, b.got("may", peer, a)
+func (b *backend) MayServe(_ context.Context, peer ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error) {
+	return ft.LeaseAnswer{May: ft.LeaseGranted}, b.got("may", peer, a)
 }
 
-func (b *backend) HaltPrimary(_ context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *backend) HaltPrimary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.got("halt", peer, r)
 }
 
-func (b *backend) ReadGuest(_ context.Context, peer ft.HostID, r ft.COLORequest) (ft.COLOGuest, error) {
-	return ft.COLOGuest{Name: "web"}, b.got("read", peer, r)
+func (b *backend) ReadGuest(_ context.Context, peer ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
+	return ft.GuestSpec{Name: "web"}, b.got("read", peer, r)
 }
 
-func (b *backend) PromoteSecondary(_ context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *backend) PromoteSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	return b.got("promote", peer, r)
 }
 
-func (b *backend) ReceiveGuest(_ context.Context, peer ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error) {
-	return ft.COLOLanding{Peer: "CN=host-c"}, b.got("receive", peer, r)
+func (b *backend) ReceiveGuest(_ context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+	return ft.SwitchoverTarget{Peer: "CN=host-c"}, b.got("receive", peer, r)
 }
 
 func (b *backend) StoreTPM(_ context.Context, peer ft.HostID, s ft.TPMState) error {
@@ -375,7 +375,7 @@ func (b *backend) Medium(_ context.Context, peer ft.HostID, r ft.MediumRequest) 
 	return ft.MediumPart{Data: []byte("seed")}, b.got("medium", peer, r)
 }
 
-func (b *backend) ImageSums(_ context.Context, peer ft.HostID, r ft.COLOSums) ([]byte, error) {
+func (b *backend) ImageSums(_ context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error) {
 	return []byte("sums"), b.got("sums", peer, r)
 }
 

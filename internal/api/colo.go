@@ -18,7 +18,7 @@ const (
 func (s *Server) coloRoutes() {
 	b := s.o.Backend
 	s.handle("POST /v1/colo/build", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLOBuild](w, r, bodyMax)
+		req, err := decodeKnown[ft.CreateSecondary](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -30,7 +30,7 @@ func (s *Server) coloRoutes() {
 	})
 	for _, path := range []string{receivePath, receiveAttachingPath} {
 		s.handle("POST "+path, func(w http.ResponseWriter, r *http.Request) (any, error) {
-			req, err := decodeKnown[ft.COLOArrival](w, r, bodyMax)
+			req, err := decodeKnown[ft.SwitchoverRequest](w, r, bodyMax)
 			if err != nil {
 				return nil, err
 			}
@@ -61,7 +61,7 @@ func (s *Server) coloRoutes() {
 		return b.Medium(r.Context(), req.By, req)
 	})
 	s.handle("POST /v1/colo/sums", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLOSums](w, r, bodyMax)
+		req, err := decodeKnown[ft.DigestRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -69,13 +69,13 @@ func (s *Server) coloRoutes() {
 			return nil, err
 		}
 		sums, err := b.ImageSums(r.Context(), req.By, req)
-		return ft.COLODigests{Sums: sums}, err
+		return ft.Digests{Sums: sums}, err
 	})
-	for path, do := range map[string]func(context.Context, ft.HostID, ft.COLORequest) error{
+	for path, do := range map[string]func(context.Context, ft.HostID, ft.SecondaryRef) error{
 		"drop": b.DropSecondary, "fence": b.FenceSecondary, "promote": b.PromoteSecondary,
 	} {
 		s.handle("POST /v1/colo/"+path, func(w http.ResponseWriter, r *http.Request) (any, error) {
-			req, err := decodeKnown[ft.COLORequest](w, r, bodyMax)
+			req, err := decodeKnown[ft.SecondaryRef](w, r, bodyMax)
 			if err != nil {
 				return nil, err
 			}
@@ -89,12 +89,12 @@ func (s *Server) coloRoutes() {
 
 // BuildSecondary asks a host for a secondary that waits for its primary. This takes seconds. If no answer comes in
 // time, the next request returns the secondary that was made.
-func (c *Client) BuildSecondary(ctx context.Context, b ft.COLOBuild) (p ft.COLOPlace, err error) {
+func (c *Client) BuildSecondary(ctx context.Context, b ft.CreateSecondary) (p ft.Endpoint, err error) {
 	return p, c.call(ctx, http.MethodPost, "/v1/colo/build", b, &p)
 }
 
 // ReceiveGuest asks the host of a mirrored guest's copy to take over the running guest.
-func (c *Client) ReceiveGuest(ctx context.Context, a ft.COLOArrival) (l ft.COLOLanding, err error) {
+func (c *Client) ReceiveGuest(ctx context.Context, a ft.SwitchoverRequest) (l ft.SwitchoverTarget, err error) {
 	if len(a.Attach) == 0 {
 		return l, c.call(ctx, http.MethodPost, receivePath, a, &l)
 	}
@@ -118,43 +118,43 @@ func (c *Client) Medium(ctx context.Context, r ft.MediumRequest) (part ft.Medium
 }
 
 // ImageSums returns a digest of each block in a part of an old image.
-func (c *Client) ImageSums(ctx context.Context, r ft.COLOSums) ([]byte, error) {
-	var d ft.COLODigests
+func (c *Client) ImageSums(ctx context.Context, r ft.DigestRequest) ([]byte, error) {
+	var d ft.Digests
 	err := c.call(ctx, http.MethodPost, "/v1/colo/sums", r, &d)
 	return d.Sums, err
 }
 
 // DropSecondary makes a host remove one of its secondaries.
-func (c *Client) DropSecondary(ctx context.Context, r ft.COLORequest) error {
+func (c *Client) DropSecondary(ctx context.Context, r ft.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/drop", r, nil)
 }
 
 // FenceSecondary makes sure that a host never promotes one of its secondaries.
-func (c *Client) FenceSecondary(ctx context.Context, r ft.COLORequest) error {
+func (c *Client) FenceSecondary(ctx context.Context, r ft.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/fence", r, nil)
 }
 
 // PromoteSecondary makes a secondary the serving guest. It serves when this returns.
-func (c *Client) PromoteSecondary(ctx context.Context, r ft.COLORequest) error {
+func (c *Client) PromoteSecondary(ctx context.Context, r ft.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/promote", r, nil)
 }
 
 // BuildSecondary asks a host for a secondary that waits for its primary.
-func (p *Peers) BuildSecondary(ctx context.Context, at ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error) {
+func (p *Peers) BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error) {
 	return p.To(at).BuildSecondary(ctx, b)
 }
 
 // DropSecondary makes a host remove one of its secondaries.
-func (p *Peers) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p *Peers) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return p.To(at).DropSecondary(ctx, r)
 }
 
 // FenceSecondary makes sure that a host never promotes one of its secondaries.
-func (p *Peers) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p *Peers) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return p.To(at).FenceSecondary(ctx, r)
 }
 
 // PromoteSecondary makes a secondary of a host the serving guest.
-func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return p.To(at).PromoteSecondary(ctx, r)
 }

@@ -44,7 +44,7 @@ func (s *Server) failoverRoutes() {
 		return b.ProtectAll(r.Context(), req)
 	})
 	s.handle("POST /v1/colo/may", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLOAsk](w, r, bodyMax)
+		req, err := decodeKnown[ft.LeaseRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -54,7 +54,7 @@ func (s *Server) failoverRoutes() {
 		return b.MayServe(r.Context(), req.Half.Host, req)
 	})
 	s.handle("POST /v1/colo/halt", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLORequest](w, r, bodyMax)
+		req, err := decodeKnown[ft.SecondaryRef](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -64,7 +64,7 @@ func (s *Server) failoverRoutes() {
 		return nil, b.HaltPrimary(r.Context(), req.By, req)
 	})
 	s.handle("POST /v1/colo/read", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLORequest](w, r, bodyMax)
+		req, err := decodeKnown[ft.SecondaryRef](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -112,16 +112,16 @@ func (c *Client) ProtectAll(ctx context.Context, r ft.ProtectAllRequest) (all ft
 }
 
 // MayServe asks the leader whether a primary may serve, according to the ledger.
-func (c *Client) MayServe(ctx context.Context, a ft.COLOAsk) (v ft.COLOAnswer, err error) {
+func (c *Client) MayServe(ctx context.Context, a ft.LeaseRequest) (v ft.LeaseAnswer, err error) {
 	return v, c.call(ctx, http.MethodPost, "/v1/colo/may", a, &v)
 }
 
 // HaltPrimary makes a host halt a primary for a drill. It is paused when this returns.
-func (c *Client) HaltPrimary(ctx context.Context, r ft.COLORequest) error {
+func (c *Client) HaltPrimary(ctx context.Context, r ft.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/halt", r, nil)
 }
 
 // ReadGuest asks a host what a guest's definition means for COLO.
-func (c *Client) ReadGuest(ctx context.Context, r ft.COLORequest) (g ft.COLOGuest, err error) {
+func (c *Client) ReadGuest(ctx context.Context, r ft.SecondaryRef) (g ft.GuestSpec, err error) {
 	return g, c.call(ctx, http.MethodPost, "/v1/colo/read", r, &g)
 }

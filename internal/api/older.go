@@ -52,7 +52,7 @@ func (c *Client) Report(ctx context.Context, r ft.Report) error {
 	for i := range r.Guests {
 		if g := &r.Guests[i]; g.Pair != nil && g.Pair.Mechanism == ft.MechanismMirror {
 			g.PairError = "it is the " + g.Pair.Role.String() + " of mirrored pair " + g.Pair.Name + ", which this leader is too old for: upgrade ftagent there"
-			g.Pair, g.COLO = nil, nil
+			g.Pair, g.Health = nil, nil
 		}
 	}
 	return c.call(ctx, http.MethodPost, "/v1/reports", r, nil)

@@ -112,10 +112,10 @@ func TestOlderAgentsAttachNoDisks(t *testing.T) {
 	}))
 	defer old.Close()
 	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
-	if l, err := c.ReceiveGuest(t.Context(), ft.COLOArrival{}); err != nil || l.Peer != "CN=host-a" {
+	if l, err := c.ReceiveGuest(t.Context(), ft.SwitchoverRequest{}); err != nil || l.Peer != "CN=host-a" {
 		t.Errorf("without such disks: %+v, %v", l, err)
 	}
-	_, err := c.ReceiveGuest(t.Context(), ft.COLOArrival{Attach: []string{"<disk/>"}})
+	_, err := c.ReceiveGuest(t.Context(), ft.SwitchoverRequest{Attach: []string{"<disk/>"}})
 	if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "host-a is too old") {
 		t.Errorf("with one: %v, want a refusal with the host's name", err)
 	}

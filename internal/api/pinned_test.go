@@ -96,10 +96,10 @@ var callers = map[string]any{
 		return firstOf(c.Follow(ctx, id))
 	},
 	"POST /v1/colo/receive": func(c *Client, ctx context.Context) error { // the same forms as with disks to attach
-		_, err := c.ReceiveGuest(ctx, ft.COLOArrival{})
+		_, err := c.ReceiveGuest(ctx, ft.SwitchoverRequest{})
 		return err
 	},
-	"POST /v1/colo/sums": func(c *Client, ctx context.Context, r ft.COLOSums) (d ft.COLODigests, err error) {
+	"POST /v1/colo/sums": func(c *Client, ctx context.Context, r ft.DigestRequest) (d ft.Digests, err error) {
 		d.Sums, err = c.ImageSums(ctx, r)
 		return d, err
 	},

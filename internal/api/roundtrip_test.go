@@ -20,13 +20,13 @@ var (
 	order   = ft.Order{ID: ft.OrderID(&ft.Run{Plan: ft.Plan{ID: "p-1"}, Term: 4, Number: 1}, 2, 1), Term: 4, Leader: "host-b", Level: ft.LevelRack, Move: ft.Move{ID: 2, Kind: ft.KindSwap}}
 	abort   = ft.OrderAbort{ID: order.ID, Term: 4, Leader: "host-b"}
 	reserve = ft.ReservationRequest{Order: order, Source: "host-b", Guest: ft.Guest{UUID: "u"}}
-	build   = ft.COLOBuild{
+	build   = ft.CreateSecondary{
 		Order: ft.Order{ID: "p-1#4.1/1.1", Term: 4, Leader: "host-c", Level: ft.LevelRack, Move: ft.Move{Kind: ft.KindProtect}, Pair: ft.Pair{Mechanism: ft.MechanismCOLO, Primary: &ft.Half{Host: "host-b", UUID: "u"}}},
-		Mark:  ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 2}}, Definition: "<domain/>", ImageBytes: 1 << 20,
+		Mark:  ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2}}, Definition: "<domain/>", ImageBytes: 1 << 20,
 	}
 	fenceOrder  = ft.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
-	coloRequest = ft.COLORequest{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
-	coloAsk     = ft.COLOAsk{Half: ft.COLOHalf{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
+	coloRequest = ft.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
+	coloAsk     = ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
 	pairSet     = ft.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
 )
 
@@ -116,9 +116,9 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.Suspend(ctx, ft.SuspendRequest{Pair: "web", ForS: 60, By: "ann@ws"})
 			}},
-		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", ft.COLOSuspend{COLORequest: coloRequest}},
+		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", ft.SuspendReplication{SecondaryRef: coloRequest}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.SuspendGuest(ctx, ft.COLOSuspend{COLORequest: coloRequest})
+				return none{}, c.SuspendGuest(ctx, ft.SuspendReplication{SecondaryRef: coloRequest})
 			}},
 		{name: "failover of", want: call{Name: "failover of", Arg: "web"}, gives: ft.FailoverView{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.FailoverStatus(ctx, "web") }},
@@ -185,7 +185,7 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Reserve(ctx, reserve) }},
 		{name: "release", hosts: true, want: call{"release", "host-b", "p-1#4.1/2.1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Release(ctx, "p-1#4.1/2.1") }},
-		{name: "build", hosts: true, want: call{"build", "host-b", build}, gives: ft.COLOPlace{Address: "10.0.0.9"},
+		{name: "build", hosts: true, want: call{"build", "host-b", build}, gives: ft.Endpoint{Address: "10.0.0.9"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.BuildSecondary(ctx, build) }},
 		{name: "drop", hosts: true, want: call{"drop", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
@@ -199,27 +199,27 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.PromoteSecondary(ctx, coloRequest)
 			}},
-		{name: "receive", hosts: true, want: call{"receive", "host-b", ft.COLOArrival{COLORequest: coloRequest, Sent: true}}, gives: ft.COLOLanding{Peer: "CN=host-c"},
+		{name: "receive", hosts: true, want: call{"receive", "host-b", ft.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true}}, gives: ft.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, ft.COLOArrival{COLORequest: coloRequest, Sent: true})
+				return c.ReceiveGuest(ctx, ft.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true})
 			}},
-		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", ft.COLOArrival{COLORequest: coloRequest, Attach: []string{"<disk/>"}}}, gives: ft.COLOLanding{Peer: "CN=host-c"},
+		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", ft.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}}}, gives: ft.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, ft.COLOArrival{COLORequest: coloRequest, Attach: []string{"<disk/>"}})
+				return c.ReceiveGuest(ctx, ft.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}})
 			}},
-		{name: "tpm", hosts: true, want: call{"tpm", "host-b", ft.TPMState{COLORequest: coloRequest, State: []byte("keys")}},
+		{name: "tpm", hosts: true, want: call{"tpm", "host-b", ft.TPMState{SecondaryRef: coloRequest, State: []byte("keys")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.StoreTPM(ctx, ft.TPMState{COLORequest: coloRequest, State: []byte("keys")})
+				return none{}, c.StoreTPM(ctx, ft.TPMState{SecondaryRef: coloRequest, State: []byte("keys")})
 			}},
-		{name: "sums", hosts: true, want: call{"sums", "host-b", ft.COLOSums{COLORequest: coloRequest, Length: 1}}, gives: []byte("sums"),
+		{name: "sums", hosts: true, want: call{"sums", "host-b", ft.DigestRequest{SecondaryRef: coloRequest, Length: 1}}, gives: []byte("sums"),
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ImageSums(ctx, ft.COLOSums{COLORequest: coloRequest, Length: 1})
+				return c.ImageSums(ctx, ft.DigestRequest{SecondaryRef: coloRequest, Length: 1})
 			}},
 		{name: "medium", hosts: true, want: call{"medium", "host-b", ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4}}, gives: ft.MediumPart{Data: []byte("seed")},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.Medium(ctx, ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4})
 			}},
-		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: ft.COLOAnswer{May: ft.COLOServe},
+		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: ft.LeaseAnswer{May: ft.LeaseGranted},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, coloAsk) }},
 		{name: "halt", hosts: true, want: call{"halt", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
@@ -239,7 +239,7 @@ func calls(by func(says string) string) []struct {
 			}},
 		{name: "run fence", hosts: true, want: call{"run fence", "host-b", fenceOrder}, gives: ft.FenceOutcome{Phase: ft.FenceRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.RunFence(ctx, fenceOrder) }},
-		{name: "read", hosts: true, want: call{"read", "host-b", coloRequest}, gives: ft.COLOGuest{Name: "web"},
+		{name: "read", hosts: true, want: call{"read", "host-b", coloRequest}, gives: ft.GuestSpec{Name: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.ReadGuest(ctx, coloRequest) }},
 		{name: "guest", want: call{Name: "guest", Arg: "u-1"}, gives: ft.Guest{UUID: "u-1", State: ft.GuestRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Guest(ctx, "u-1") }},

@@ -19,7 +19,7 @@ func (s *Server) suspendRoutes() {
 		return b.Suspend(r.Context(), req)
 	})
 	s.handle("POST /v1/colo/suspend", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.COLOSuspend](w, r, bodyMax)
+		req, err := decodeKnown[ft.SuspendReplication](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -37,6 +37,6 @@ func (c *Client) Suspend(ctx context.Context, r ft.SuspendRequest) (s ft.Suspens
 }
 
 // SuspendGuest asks the guest's host to do that.
-func (c *Client) SuspendGuest(ctx context.Context, r ft.COLOSuspend) error {
+func (c *Client) SuspendGuest(ctx context.Context, r ft.SuspendReplication) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/suspend", r, nil)
 }

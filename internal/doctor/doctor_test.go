@@ -84,13 +84,13 @@ func TestFindings(t *testing.T) {
 		},
 		{
 			name: "a host without COLO mirrors", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(1).Unable.COLO, c(1).COLO, c(1).Mirrors = "no replication", 1, 1
+				c(1).Unable.COLO, c(1).ProtectedHalves, c(1).Mirrors = "no replication", 1, 1
 			},
 			want: []string{"note unable"}, text: "host-b cannot run COLO pairs: no replication",
 		},
 		{
 			name: "a replica on too old a libvirt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(1).Unable.Mirror, c(1).COLO, c(1).Mirrors = "too old", 1, 1
+				c(1).Unable.Mirror, c(1).ProtectedHalves, c(1).Mirrors = "too old", 1, 1
 			},
 			want: []string{"warning unable host-b"},
 		},
@@ -100,7 +100,7 @@ func TestFindings(t *testing.T) {
 		},
 		{
 			name: "libvirt-guests and a mirrored guest", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(1).ResumesGuests, c(2).COLO, c(2).Mirrors = "/etc/sysconfig/libvirt-guests", 1, 1
+				c(1).ResumesGuests, c(2).ProtectedHalves, c(2).Mirrors = "/etc/sysconfig/libvirt-guests", 1, 1
 			}, want: []string{"warning libvirt-guests"},
 		},
 		{name: "one host alone", round: one, do: func(*ft.Round, func(int) *ft.Checkup) {}, want: []string{"note configuration host-a"}, text: "ftctl cluster init"},
@@ -400,13 +400,13 @@ func TestFindings(t *testing.T) {
 		{name: "serials for root alone", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(2).Chassis, c(2).ChassisError = "", "for root alone" }, want: []string{"note chassis-unread"}},
 		{
 			name: "no hook", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Hook.Missing, c(1).Hook.Missing, c(1).COLO = true, true, 2
+				c(0).Hook.Missing, c(1).Hook.Missing, c(1).ProtectedHalves = true, true, 2
 			},
 			want: []string{"warning hook host-b", "note hook"}, text: "is not on host-a",
 		},
 		{
 			name: "connections of QEMU cannot be ended", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Sever, c(1).Sever, c(1).COLO = "operation not permitted", "operation not permitted", 1
+				c(0).Sever, c(1).Sever, c(1).ProtectedHalves = "operation not permitted", "operation not permitted", 1
 			},
 			want: []string{"warning sever host-b"}, text: "cannot end connections of QEMU: operation not permitted",
 		},
@@ -419,7 +419,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning workers host-a", "note workers host-c"}, text: "set max_workers = 50",
 		},
 		{
-			name: "AppArmor knows no overlays", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).COLO, c(1).OverlaysDenied = 1, true },
+			name: "AppArmor knows no overlays", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).ProtectedHalves, c(1).OverlaysDenied = 1, true },
 			want: []string{"warning apparmor host-b"}, text: "local/abstractions/libvirt-qemu",
 		},
 		{

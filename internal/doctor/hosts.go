@@ -154,9 +154,9 @@ func hooks(r *round) (all []Finding) {
 	for _, c := range r.found {
 		switch {
 		case !c.Hook.Missing:
-		case c.COLO > 0:
+		case c.ProtectedHalves > 0:
 			f.Severity, f.Host = Warning, c.Host
-			f.What = fmt.Sprintf("libvirt's hook %s is not there; halves of COLO pairs here: %d", c.Hook.Path, c.COLO)
+			f.What = fmt.Sprintf("libvirt's hook %s is not there; halves of COLO pairs here: %d", c.Hook.Path, c.ProtectedHalves)
 			all = append(all, f)
 		default:
 			without, path = append(without, c.Host), c.Hook.Path
@@ -180,7 +180,7 @@ func wellHooks(r *round) string {
 
 func severs(r *round) (all []Finding) {
 	for _, c := range r.found {
-		if c.COLO > 0 && c.Sever != "" {
+		if c.ProtectedHalves > 0 && c.Sever != "" {
 			all = append(all, Finding{
 				"sever", Warning, c.Host, "the agent cannot end connections of QEMU: " + c.Sever,
 				"If a host fails while a COLO pair is copied to it, the guest may hang for a quarter of an hour. A COLO failover may hang for ever.",
@@ -217,7 +217,7 @@ func workers(r *round) (all []Finding) {
 }
 
 func overlays(r *round) (all []Finding) {
-	if !slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.COLO > c.Mirrors }) {
+	if !slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.ProtectedHalves > c.Mirrors }) {
 		return nil
 	}
 	for _, c := range r.found {

@@ -17,7 +17,7 @@ func unables(r *round) (all []Finding) {
 	var idle []ft.Checkup
 	for _, c := range r.found {
 		switch u := c.Unable; {
-		case u.Mirror != "" && c.COLO > 0, u.COLO != "" && c.COLO > c.Mirrors:
+		case u.Mirror != "" && c.ProtectedHalves > 0, u.COLO != "" && c.ProtectedHalves > c.Mirrors:
 			f.Severity, f.Host, f.What = Warning, c.Host, "it has a half of such a pair, but "+u.Text()
 			all = append(all, f)
 		case u != ft.Unable{}:
@@ -35,7 +35,7 @@ func unables(r *round) (all []Finding) {
 // resumers finds the hosts on which libvirt-guests starts guests at boot.
 func resumers(r *round) (all []Finding) {
 	severity := Note
-	if slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.COLO > 0 }) {
+	if slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.ProtectedHalves > 0 }) {
 		severity = Warning
 	}
 	files, hosts := groups(r.found, func(c ft.Checkup) string { return c.ResumesGuests })

@@ -34,12 +34,12 @@ type Checkup struct {
 	Level      Level      `json:"level"`
 	// Settings is a digest of the settings that must be the same on all voters: policy, auto, failover,
 	// fence, rules.
-	Settings    string     `json:"settings"`
-	SharedPaths []string   `json:"shared_paths,omitempty"`
-	Files       []FileFact `json:"files,omitempty"`   // keys and certificates
-	Hook        FileFact   `json:"hook"`              // libvirt's hook script
-	COLO        int        `json:"colo"`              // halves of pairs made by ftctl protect
-	Mirrors     int        `json:"mirrors,omitempty"` // how many of these belong to mirrored guests
+	Settings        string     `json:"settings"`
+	SharedPaths     []string   `json:"shared_paths,omitempty"`
+	Files           []FileFact `json:"files,omitempty"`   // keys and certificates
+	Hook            FileFact   `json:"hook"`              // libvirt's hook script
+	ProtectedHalves int        `json:"colo"`              // halves of pairs made by ftctl protect
+	Mirrors         int        `json:"mirrors,omitempty"` // how many of these belong to mirrored guests
 	// Workers is max_workers of its libvirt, by the configuration; 0: not known.
 	Workers int `json:"workers,omitempty"`
 	// Unable says which kinds of pairs its QEMU or libvirt cannot run.

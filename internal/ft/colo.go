@@ -36,15 +36,15 @@ func (p *Protection) UnmarshalText(b []byte) error {
 // COLOBridge is the isolated bridge for secondaries that ftagent makes itself. Any other belongs to the user.
 const COLOBridge = "br-colo"
 
-// COLOMark is what the metadata of a half of a COLO pair or a mirrored guest contain in addition to pair
+// Replication is what the metadata of a half of a COLO pair or a mirrored guest contain in addition to pair
 // and role (docs/formats.md, "Metadata of a guest"). It records the intent; the actual state is in QEMU.
-type COLOMark struct {
+type Replication struct {
 	// Generation numbers the secondaries of the pair, from 1. It is the suffix of the IDs of a secondary's
 	// QEMU objects, and tells a leftover secondary from the one that protects.
 	Generation int        `json:"generation"`
 	State      Protection `json:"state"`
-	Peer       COLOPeer   `json:"peer"`
-	Ports      COLOPorts  `json:"ports"`
+	Peer       Peer       `json:"peer"`
+	Ports      Ports      `json:"ports"`
 	// Next is the host on which the primary's next secondary is being created, during a move.
 	Next   HostID `json:"next,omitempty"`
 	NetDev string `json:"netdev"` // QEMU's ID of the guest's network backend: hostnet0
@@ -84,14 +84,14 @@ type COLOMark struct {
 	// Strict pauses the guest while memory is copied to a new secondary, so that it is never unprotected.
 	// Otherwise it keeps running.
 	Strict bool `json:"strict,omitempty"`
-	// Fenced is set on a secondary that must never be promoted because another one protects the pair.
-	Fenced bool `json:"fenced,omitempty"`
+	// Outdated is set on a secondary that must never be promoted because another one protects the pair.
+	Outdated bool `json:"fenced,omitempty"`
 	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a copy again.
 	Suspended *Suspension `json:"suspended,omitempty"`
 }
 
 // Copied returns how many of the guest's disks are copied to the other half's host.
-func (m COLOMark) Copied() int {
+func (m Replication) Copied() int {
 	if m.Disks == 0 && len(m.Shared) == 0 {
 		return 1
 	}
@@ -99,7 +99,7 @@ func (m COLOMark) Copied() int {
 }
 
 // SetCopied sets how many of the guest's disks are copied.
-func (m *COLOMark) SetCopied(disks int) {
+func (m *Replication) SetCopied(disks int) {
 	if m.Disks = disks; disks == 1 && len(m.Shared) == 0 {
 		m.Disks = 0
 	}
@@ -107,7 +107,7 @@ func (m *COLOMark) SetCopied(disks int) {
 
 // NotCopied returns which of a mirrored guest's disks were attached after its copy was made, and are not
 // copied yet. all are the disks that it has now.
-func (m COLOMark) NotCopied(all []string) (missing []string) {
+func (m Replication) NotCopied(all []string) (missing []string) {
 	if len(m.Order) == 0 {
 		return nil
 	}
@@ -120,14 +120,14 @@ func (m COLOMark) NotCopied(all []string) (missing []string) {
 	return missing
 }
 
-// COLOPeer is the location of the other half.
-type COLOPeer struct {
+// Peer is the location of the other half.
+type Peer struct {
 	Host    HostID `json:"host"`
 	Address string `json:"address"` // on which its QEMU listens
 }
 
-// COLOPorts are the ports on which a secondary's QEMU listens.
-type COLOPorts struct {
+// Ports are the ports on which a secondary's QEMU listens.
+type Ports struct {
 	Migrate int `json:"migrate"` // checkpoints
 	Mirror  int `json:"mirror"`  // packets to the guest
 	Compare int `json:"compare"` // packets from the guest, to compare
@@ -137,12 +137,12 @@ type COLOPorts struct {
 }
 
 // All returns all ports.
-func (p COLOPorts) All() []int {
+func (p Ports) All() []int {
 	return append([]int{p.Migrate, p.Mirror, p.Compare, p.NBD}, p.More...)
 }
 
 // NIC returns the ports of the n-th network interface, from 0.
-func (p COLOPorts) NIC(n int) (mirror, compare int) {
+func (p Ports) NIC(n int) (mirror, compare int) {
 	if n == 0 {
 		return p.Mirror, p.Compare
 	}
@@ -153,7 +153,7 @@ func (p COLOPorts) NIC(n int) (mirror, compare int) {
 }
 
 // Valid reports whether all ports are set and differ.
-func (p COLOPorts) Valid() bool {
+func (p Ports) Valid() bool {
 	seen := map[int]bool{}
 	for _, n := range p.All() {
 		if n < 1 || n > 65535 || seen[n] {
@@ -164,13 +164,13 @@ func (p COLOPorts) Valid() bool {
 	return true
 }
 
-// COLOGuest is the part of a guest's definition that matters for COLO. Its keys, and those of its disks and
+// GuestSpec is the part of a guest's definition that matters for COLO. Its keys, and those of its disks and
 // interfaces, were released with capitals.
-type COLOGuest struct {
+type GuestSpec struct {
 	UUID  string     `json:"UUID"`
 	Name  string     `json:"Name"`
-	Disks []COLODisk `json:"Disks"` // those that are copied
-	NICs  []COLONIC  `json:"NICs"`
+	Disks []DiskSpec `json:"Disks"` // those that are copied
+	NICs  []NICSpec  `json:"NICs"`
 	// Shared are the disks that are on shared storage. They are not copied.
 	Shared []SharedDisk `json:"Shared,omitempty"`
 	// UEFI says that the guest's firmware stores variables in a file.
@@ -190,8 +190,8 @@ type COLOGuest struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// COLODisk is a disk of a COLO guest.
-type COLODisk struct {
+// DiskSpec is a disk of a COLO guest.
+type DiskSpec struct {
 	Target string `json:"Target"` // vda
 	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
 	Image  string `json:"Image"`  // its path, the same on all hosts
@@ -200,7 +200,7 @@ type COLODisk struct {
 
 // Overlays returns the paths of a secondary's two extra images: one for what its guest has written
 // since the last checkpoint, and one for what the primary has.
-func (k COLODisk) Overlays() (active, hidden string) { return k.Image + ".active", k.Image + ".hidden" }
+func (k DiskSpec) Overlays() (active, hidden string) { return k.Image + ".active", k.Image + ".hidden" }
 
 // SharedDisk is a disk on storage that other hosts use, too.
 type SharedDisk struct {
@@ -211,24 +211,24 @@ type SharedDisk struct {
 	Device   string `json:"device,omitempty"` // QEMU's ID of the device, if the guest runs
 }
 
-// COLONIC is a network interface of a COLO guest.
-type COLONIC struct {
+// NICSpec is a network interface of a COLO guest.
+type NICSpec struct {
 	NetDev string `json:"NetDev"`           // QEMU's ID of its backend: hostnet0
 	Virtio bool   `json:"Virtio"`           // its packets have a virtio header
 	InQEMU bool   `json:"InQEMU,omitempty"` // by its definition, QEMU handles the packets, not vhost
 }
 
-// COLOBuild asks a host to create and start a secondary that waits for its primary. Repeating the
+// CreateSecondary asks a host to create and start a secondary that waits for its primary. Repeating the
 // request for the same generation returns the same answer.
-type COLOBuild struct {
+type CreateSecondary struct {
 	Order      Order    `json:"order"`      // the order that it belongs to, for the term and checks
 	Mark       PairMark `json:"mark"`       // the secondary's; the host fills in the ports
 	Definition string   `json:"definition"` // the primary's libvirt XML
 	ImageBytes uint64   `json:"image_bytes"`
 	// Sizes are the sizes of all disks, in the definition's order, if libvirt knows the disks. An agent of
 	// the released version rejects a request with this field, because it would build a different machine.
-	Sizes []uint64  `json:"sizes,omitempty"`
-	Home  *COLOHome `json:"home,omitempty"` // set and rejected in the same cases as Sizes
+	Sizes []uint64        `json:"sizes,omitempty"`
+	Home  *OriginalDomain `json:"home,omitempty"` // set and rejected in the same cases as Sizes
 	// Peer is the name in the certificate of the primary's QEMU; only that QEMU may write to the copy of a
 	// mirrored guest. Empty: the stream is not encrypted.
 	Peer string `json:"peer,omitempty"`
@@ -242,38 +242,38 @@ type COLOBuild struct {
 	Named bool `json:"named,omitempty"`
 }
 
-// COLOHome is the guest as its user defined it, which a secondary becomes when it is promoted.
-type COLOHome struct {
+// OriginalDomain is the guest as its user defined it, which a secondary becomes when it is promoted.
+type OriginalDomain struct {
 	Definition string `json:"definition"`          // libvirt's XML
 	Transient  bool   `json:"transient,omitempty"` // it has no persistent definition when it is shut off
 	Autostart  bool   `json:"autostart,omitempty"` // libvirt starts it at host boot
 }
 
-// COLOPlace is the address at which a secondary waits.
-type COLOPlace struct {
-	Address string    `json:"address"`
-	Ports   COLOPorts `json:"ports"`
-	Since   int       `json:"since,omitempty"` // as in COLOBuild, if that copy was found
+// Endpoint is the address at which a secondary waits.
+type Endpoint struct {
+	Address string `json:"address"`
+	Ports   Ports  `json:"ports"`
+	Since   int    `json:"since,omitempty"` // as in CreateSecondary, if that copy was found
 	// Old says that the images are from before, and may differ from the guest's disks anywhere.
 	Old bool `json:"old,omitempty"`
 }
 
-// COLOSums asks the host of an old image for a digest of each block in a part of it, to compare it with the
+// DigestRequest asks the host of an old image for a digest of each block in a part of it, to compare it with the
 // guest's disk.
-type COLOSums struct {
-	COLORequest
+type DigestRequest struct {
+	SecondaryRef
 	Disk   int   `json:"disk"`   // in the order of the guest's definition, from 0
 	Offset int64 `json:"offset"` // bytes
 	Length int64 `json:"length"`
 }
 
-// COLODigests is the answer to COLOSums.
-type COLODigests struct {
+// Digests is the answer to DigestRequest.
+type Digests struct {
 	Sums []byte `json:"sums"`
 }
 
-// COLORequest asks a host to end, fence or promote one of its secondaries. It is safe to repeat.
-type COLORequest struct {
+// SecondaryRef asks a host to end, fence or promote one of its secondaries. It is safe to repeat.
+type SecondaryRef struct {
 	Term  Term   `json:"term"`
 	By    HostID `json:"by"` // the host that asks: the primary's, or the leader
 	Order string `json:"order,omitempty"`
@@ -294,33 +294,33 @@ type COLORequest struct {
 // TPMState gives the host of a mirrored guest's copy the state of the guest's TPM, with which the guest
 // would start there.
 type TPMState struct {
-	COLORequest
+	SecondaryRef
 	State []byte `json:"state"`
 }
 
-// COLOArrival asks the host with a mirrored guest's copy to take over the running guest: first for an
+// SwitchoverRequest asks the host with a mirrored guest's copy to take over the running guest: first for an
 // address to send its memory to, then, once the memory has arrived, to resume it. It is safe to
 // repeat.
-type COLOArrival struct {
-	COLORequest
-	Peer  string `json:"peer,omitempty"`  // as COLOBuild.Peer
-	Named bool   `json:"named,omitempty"` // as COLOBuild.Named
+type SwitchoverRequest struct {
+	SecondaryRef
+	Peer  string `json:"peer,omitempty"`  // as CreateSecondary.Peer
+	Named bool   `json:"named,omitempty"` // as CreateSecondary.Named
 	// Sent says that all of its memory was sent, and that it has not run since.
 	Sent bool `json:"sent,omitempty"`
 	// Back is where the disks on the old host can be written; from now on they are the copy. Nil: the
 	// guest does not resume yet.
-	Back *COLOPlace `json:"back,omitempty"`
+	Back *Endpoint `json:"back,omitempty"`
 	// Unlike says that those disks lack some of the guest's writes, so they are not a copy.
-	Unlike bool      `json:"unlike,omitempty"`
-	Home   *COLOHome `json:"home,omitempty"` // the guest as its user defined it
+	Unlike bool            `json:"unlike,omitempty"`
+	Home   *OriginalDomain `json:"home,omitempty"` // the guest as its user defined it
 	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the copy does not have them, and
 	// needs them for the memory. The names of its other disks are among them, for the order.
 	Attach []string `json:"attach,omitempty"`
 }
 
-// COLOLanding is the address at which a host waits for the memory of a mirrored guest.
-type COLOLanding struct {
-	COLOPlace
+// SwitchoverTarget is the address at which a host waits for the memory of a mirrored guest.
+type SwitchoverTarget struct {
+	Endpoint
 	Peer string `json:"peer,omitempty"` // the name in the certificate of that host's QEMU
 	// Named says that this host will ask for the guest's old disks by names that have its UUID.
 	Named bool `json:"named,omitempty"`
@@ -330,10 +330,10 @@ type COLOLanding struct {
 	Outdated bool `json:"outdated,omitempty"`
 }
 
-// COLOHealth is what a host knows about one of its halves of a COLO pair or a mirrored guest, from
+// ReplicationHealth is what a host knows about one of its halves of a COLO pair or a mirrored guest, from
 // QEMU's answers and events.
 // libvirt's lifecycle events are not used, because they change at each checkpoint.
-type COLOHealth struct {
+type ReplicationHealth struct {
 	Mode       string     `json:"mode"` // query-colo-status: none, primary, secondary
 	Protection Protection `json:"protection"`
 	Reason     string     `json:"reason,omitempty"` // one sentence
@@ -363,40 +363,40 @@ type COLOHealth struct {
 }
 
 // Shown returns the guest with its health, and as paused if Stands is set.
-func (h COLOHealth) Shown(g Guest) Guest {
+func (h ReplicationHealth) Shown(g Guest) Guest {
 	h.Stands = h.Stands && g.State != GuestPaused // libvirt can tell, so no agent has halted it
-	g.COLO = &h
+	g.Health = &h
 	if h.Stands && g.State == GuestRunning {
 		g.State = GuestPaused
 	}
 	return g
 }
 
-// COLOStage is the progress of a move of a COLO secondary. The pair is unprotected only in COLOAlone
-// and COLOSeeding.
-type COLOStage uint8
+// SyncStage is the progress of a move of a COLO secondary. The pair is unprotected only in StageStandalone
+// and StageSeeding.
+type SyncStage uint8
 
 // The stages of a COLO move, in this order.
 const (
-	COLOIdle      COLOStage = iota
-	COLOBuilding            // the new secondary is created and started
-	COLOMirroring           // the disk is copied; the old secondary still protects
-	COLOAlone               // COLO with the old secondary has ended
-	COLOSeeding             // memory is copied
-	COLOCleaning            // the new secondary protects; the old one is removed
+	StageIdle       SyncStage = iota
+	StageBuilding             // the new secondary is created and started
+	StageMirroring            // the disk is copied; the old secondary still protects
+	StageStandalone           // COLO with the old secondary has ended
+	StageSeeding              // memory is copied
+	StageCleaning             // the new secondary protects; the old one is removed
 )
 
-var coloStageNames = names{"", "building", "mirroring", "alone", "seeding", "cleaning"}
+var syncStageNames = names{"", "building", "mirroring", "alone", "seeding", "cleaning"}
 
-func (s COLOStage) String() string { return coloStageNames.text(int(s)) }
+func (s SyncStage) String() string { return syncStageNames.text(int(s)) }
 
 // MarshalText returns the same text as String.
-func (s COLOStage) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
+func (s SyncStage) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts the names of the stages.
-func (s *COLOStage) UnmarshalText(b []byte) error {
-	v, err := coloStageNames.parse("stage of a COLO move", b)
-	*s = COLOStage(v)
+func (s *SyncStage) UnmarshalText(b []byte) error {
+	v, err := syncStageNames.parse("stage of a COLO move", b)
+	*s = SyncStage(v)
 	return err
 }
 

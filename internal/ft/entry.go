@@ -88,9 +88,9 @@ type Entry struct {
 	Summary *Compliance  `json:"summary,omitempty"`
 	// UnprotectedMS is how long a COLO move left its pair unprotected, as measured by its host, in
 	// milliseconds; only for results.
-	UnprotectedMS int64     `json:"unprotected_ms,omitempty"`
-	Half          *COLOHalf `json:"half,omitempty"`
-	Failover      *Failover `json:"failover,omitempty"`
+	UnprotectedMS int64        `json:"unprotected_ms,omitempty"`
+	Half          *LeaseHolder `json:"half,omitempty"`
+	Failover      *Failover    `json:"failover,omitempty"`
 	// Seen is the newest stamp of a fenced host at the time when it was off; nil: it may be on.
 	Seen    *Stamp  `json:"seen,omitempty"`
 	Version int     `json:"version,omitempty"` // of Ledger

@@ -20,9 +20,9 @@ type ServeRecord struct {
 	// The generation at which that host took over the running guest from the host of its copy. A primary
 	// up to it on another host is stale, but a copy is not.
 	Served int `json:"served,omitempty"`
-	// Left are the hosts from which the guest was failed over. A primary there is stale whatever its
+	// FormerPrimaries are the hosts from which the guest was failed over. A primary there is stale whatever its
 	// generation, because it may have made secondaries after the one that took over.
-	Left []HostID `json:"left,omitempty"`
+	FormerPrimaries []HostID `json:"left,omitempty"`
 	// Bound is the generation of the secondary to which the primary is bound: the two are in COLO, and the
 	// primary may serve without the secondary only after a new entry. So the secondary can take over as
 	// soon as nobody hears the primary, and no clock is needed to keep both from serving. 0: there is
@@ -129,8 +129,8 @@ func (f Failover) Promotion() *Promotion {
 	return &Promotion{ID: fmt.Sprintf("%s/%d@%d", f.Pair, f.Generation, f.At.UnixMilli()), Lost: f.From, Reason: f.Reason}
 }
 
-// COLOHalf identifies a primary that asks whether it may serve.
-type COLOHalf struct {
+// LeaseHolder identifies a primary that asks whether it may serve.
+type LeaseHolder struct {
 	Pair       string `json:"pair"`
 	UUID       string `json:"uuid"`
 	Host       HostID `json:"host"`
@@ -147,7 +147,7 @@ type COLOHalf struct {
 var ErrSuperseded = errors.New("the ledger has a newer decision about the pair")
 
 // ServeRecord returns the ledger's record of a pair.
-func (l *Ledger) ServeRecord(pair string) ServeRecord { return ServeRecordOf(l.COLO, pair) }
+func (l *Ledger) ServeRecord(pair string) ServeRecord { return ServeRecordOf(l.Records, pair) }
 
 // ServeRecordOf returns the record of a pair, or an empty one if there is none.
 func ServeRecordOf(all []ServeRecord, pair string) ServeRecord {
@@ -170,7 +170,7 @@ func (w ServeRecord) Stale(host HostID, generation int) bool {
 	if f := w.Failover; w.Failing() && f.To == host && f.Generation == generation {
 		return false // it is being promoted
 	}
-	return generation <= max(w.Generation, w.Served) || slices.Contains(w.Left, host)
+	return generation <= max(w.Generation, w.Served) || slices.Contains(w.FormerPrimaries, host)
 }
 
 // Failing reports whether a failover of the pair is under way.
@@ -191,17 +191,17 @@ func (l *Ledger) serving(e Entry) error {
 }
 
 func (l *Ledger) forget(pair string) {
-	l.COLO = slices.DeleteFunc(slices.Clone(l.COLO), func(w ServeRecord) bool { return w.Pair == pair })
+	l.Records = slices.DeleteFunc(slices.Clone(l.Records), func(w ServeRecord) bool { return w.Pair == pair })
 }
 
-func (l *Ledger) setWord(w ServeRecord) {
-	all := slices.Clone(l.COLO)
+func (l *Ledger) setRecord(w ServeRecord) {
+	all := slices.Clone(l.Records)
 	if i, ok := serveRecordIndex(all, w.Pair); ok {
 		all[i] = w
 	} else {
 		all = slices.Insert(all, i, w)
 	}
-	l.COLO = all
+	l.Records = all
 }
 
 // serve lets a primary serve, or records that it runs alone for good.
@@ -228,7 +228,7 @@ func (l *Ledger) serve(e Entry) error {
 	case bound: // everything before this generation is over, fenced or not
 		w.Bound, w.Generation = h.Generation, max(w.Generation, h.Generation-1)
 	}
-	l.setWord(w)
+	l.setRecord(w)
 	return nil
 }
 
@@ -259,7 +259,7 @@ func (l *Ledger) failOver(e Entry) error {
 			f = *now
 			f.Term = e.Term
 			w.Failover = &f
-			l.setWord(w)
+			l.setRecord(w)
 			return nil
 		case w.Failing(), w.Count != f.Count, f.Generation <= w.Generation:
 			return no
@@ -287,9 +287,9 @@ func (l *Ledger) failOver(e Entry) error {
 		if f.Phase == FailoverDone {
 			w.Host = f.To
 			if l.Version >= LedgerNewest && !now.Replicated { // voters of the released version do not know it
-				w.Left = slices.DeleteFunc(slices.Clone(w.Left), func(h HostID) bool { return h == f.To || h == now.From })
+				w.FormerPrimaries = slices.DeleteFunc(slices.Clone(w.FormerPrimaries), func(h HostID) bool { return h == f.To || h == now.From })
 				if now.From != "" && now.From != f.To {
-					w.Left = append(w.Left, now.From)
+					w.FormerPrimaries = append(w.FormerPrimaries, now.From)
 				}
 			}
 			if f.Swapped {
@@ -304,14 +304,14 @@ func (l *Ledger) failOver(e Entry) error {
 			}
 		}
 	}
-	l.setWord(w)
+	l.setRecord(w)
 	l.event(e, ev)
 	return nil
 }
 
-// COLOAsk is a primary's question to the leader: may it serve?
-type COLOAsk struct {
-	Half COLOHalf `json:"half"`
+// LeaseRequest is a primary's question to the leader: may it serve?
+type LeaseRequest struct {
+	Half LeaseHolder `json:"half"`
 	// Alone says that it runs without a secondary. No secondary up to its generation may ever be promoted,
 	// so it need not halt when it loses the leader.
 	Alone bool `json:"alone,omitempty"`
@@ -320,34 +320,34 @@ type COLOAsk struct {
 	Down bool `json:"down,omitempty"`
 }
 
-// COLOMay is the leader's answer to a primary.
-type COLOMay uint8
+// LeaseDecision is the leader's answer to a primary.
+type LeaseDecision uint8
 
 // The answers.
 const (
-	COLOWait  COLOMay = iota // a failover is under way: halt, and ask again
-	COLOServe                // it may serve
-	COLOOver                 // another host serves the pair: end this guest
+	LeaseWait    LeaseDecision = iota // a failover is under way: halt, and ask again
+	LeaseGranted                      // it may serve
+	LeaseRevoked                      // another host serves the pair: end this guest
 )
 
-var coloMayNames = names{"wait", "serve", "over"}
+var leaseDecisionNames = names{"wait", "serve", "over"}
 
-func (m COLOMay) String() string { return coloMayNames.text(int(m)) }
+func (m LeaseDecision) String() string { return leaseDecisionNames.text(int(m)) }
 
 // MarshalText returns the same text as String.
-func (m COLOMay) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
+func (m LeaseDecision) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
 
 // UnmarshalText accepts wait, serve and over.
-func (m *COLOMay) UnmarshalText(b []byte) error {
-	v, err := coloMayNames.parse("answer to a COLO primary", b)
-	*m = COLOMay(v)
+func (m *LeaseDecision) UnmarshalText(b []byte) error {
+	v, err := leaseDecisionNames.parse("answer to a COLO primary", b)
+	*m = LeaseDecision(v)
 	return err
 }
 
-// COLOAnswer is the leader's reply to a COLOAsk.
-type COLOAnswer struct {
-	May    COLOMay     `json:"may"`
-	Record ServeRecord `json:"word"`
+// LeaseAnswer is the leader's reply to a LeaseRequest.
+type LeaseAnswer struct {
+	May    LeaseDecision `json:"may"`
+	Record ServeRecord   `json:"word"`
 }
 
 // FailoverRequest asks the leader to fail a pair over.

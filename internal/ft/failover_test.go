@@ -13,7 +13,7 @@ func said(kind EntryKind, host HostID, generation int, count uint64, phase Failo
 	e := Entry{Kind: kind, Term: 3, Leader: "host-l", Stamped: Stamped{At: time.Unix(1000, 0).UTC()}}
 	switch kind {
 	case EntryServe, EntryAlone:
-		e.Half = &COLOHalf{Pair: "web", UUID: "u", Host: host, Generation: generation}
+		e.Half = &LeaseHolder{Pair: "web", UUID: "u", Host: host, Generation: generation}
 	default:
 		e.Failover = &Failover{Pair: "web", Domain: "web", UUID: "u", From: "host-a", To: host, Generation: generation, Count: count, Phase: phase}
 	}
@@ -109,7 +109,7 @@ func TestAFailedOverPrimaryIsStale(t *testing.T) {
 
 // Only the newest entry determines to which secondary a primary is bound.
 func TestAPrimaryIsBoundAndFreed(t *testing.T) {
-	half := &COLOHalf{Pair: "web", UUID: "u", Host: "host-a", Generation: 3, Bound: true}
+	half := &LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3, Bound: true}
 	for _, tt := range []struct {
 		name   string
 		before []Entry

@@ -37,8 +37,8 @@ type PairMark struct {
 	SeparateBy SeparateBy `json:"separate_by,omitempty"`
 
 	Pinned bool `json:"pinned,omitempty"`
-	// COLO holds the additional data of a half of a COLO pair or a mirrored guest; nil for replicated pairs.
-	COLO *COLOMark `json:"colo,omitempty"`
+	// Replication holds the additional data of a half of a COLO pair or a mirrored guest; nil for replicated pairs.
+	Replication *Replication `json:"colo,omitempty"`
 	// Migration has the pair's own migration options, which override the configuration.
 	Migration *MigrationOptions `json:"migration,omitempty"`
 }
@@ -94,7 +94,7 @@ type Guest struct {
 	// made a mistake.
 	PairNote string `json:"pair_note,omitempty"`
 	// Sources is a digest of the images and volumes that a mirrored guest uses on shared storage. Only its
-	// own host uses it, to compare it with COLOMark.Sources.
+	// own host uses it, to compare it with Replication.Sources.
 	Sources string `json:"-"`
 	// Disks names the disks of a mirrored guest, such as vda. Only its own host uses them, to see whether
 	// one is not copied.
@@ -108,9 +108,9 @@ type Guest struct {
 	Group *GroupMark `json:"group,omitempty"`
 	// GroupError says what is wrong with a malformed group mark.
 	GroupError string `json:"group_error,omitempty"`
-	// COLO is the health of a half of a COLO pair or a mirrored guest; nil for other guests, and until its
+	// Health is the health of a half of a COLO pair or a mirrored guest; nil for other guests, and until its
 	// QEMU was queried.
-	COLO *COLOHealth `json:"colo,omitempty"`
+	Health *ReplicationHealth `json:"colo,omitempty"`
 	// Stopped is why the primary of a mirrored or COLO pair does not run: `shut off`, `destroyed`, `saved`, `paused`, `suspended`
 	// or `crashed`. Left out: it runs, or an agent or a disk error has paused it.
 	Stopped Stop `json:"stopped,omitempty"`

@@ -64,8 +64,8 @@ type PairSettings struct {
 // Settings returns the settings in the metadata of a half.
 func (m PairMark) Settings() PairSettings {
 	s := PairSettings{Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy, Pinned: m.Pinned, Migration: m.Migration}
-	if m.COLO != nil {
-		s.Strict, s.Autostart = m.COLO.Strict, m.COLO.Autostart
+	if m.Replication != nil {
+		s.Strict, s.Autostart = m.Replication.Strict, m.Replication.Autostart
 	}
 	return s
 }
@@ -74,7 +74,7 @@ func (m PairMark) Settings() PairSettings {
 func (s PairSettings) Primary(pair string, generation int) PairMark {
 	return PairMark{
 		Name: pair, Role: RolePrimary, Mechanism: s.Mechanism, Separation: s.Separation, SeparateBy: s.SeparateBy, Pinned: s.Pinned, Migration: s.Migration,
-		COLO: &COLOMark{Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart},
+		Replication: &Replication{Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart},
 	}
 }
 
@@ -89,13 +89,13 @@ type NoteChange struct {
 // must decide alike. A note that was made before the pair ended does not undo that.
 func (l *Ledger) noteGuests(e Entry) {
 	if len(e.Notes) > 0 {
-		l.COLO = slices.Clone(l.COLO)
+		l.Records = slices.Clone(l.Records)
 	}
 	for _, c := range e.Notes {
-		if i, ok := serveRecordIndex(l.COLO, c.Pair); ok && l.COLO[i].UUID == c.UUID {
-			was := l.COLO[i].Guest
+		if i, ok := serveRecordIndex(l.Records, c.Pair); ok && l.Records[i].UUID == c.UUID {
+			was := l.Records[i].Guest
 			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
-			l.COLO[i].Guest = c.Note
+			l.Records[i].Guest = c.Note
 		}
 	}
 	for _, c := range e.Pairs {
@@ -109,6 +109,6 @@ func (l *Ledger) noteGuests(e Entry) {
 func (l *Ledger) endProtection(pair string) {
 	if w := l.ServeRecord(pair); w.Guest.Protected() {
 		w.Guest.Ended = w.Guest.Generation
-		l.setWord(w)
+		l.setRecord(w)
 	}
 }

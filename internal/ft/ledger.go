@@ -17,7 +17,7 @@ type Ledger struct {
 	Controls Controls      `json:"switches,omitzero"`
 	Events   []Event       `json:"events,omitempty"` // oldest first
 	Record   Record        `json:"record,omitzero"`
-	COLO     []ServeRecord `json:"colo,omitempty"` // by pair
+	Records  []ServeRecord `json:"colo,omitempty"` // by pair
 	Notified []Notified    `json:"told,omitempty"` // by target
 	// Version is the newest version whose entries may be written; 0: LedgerReleased.
 	Version int       `json:"version,omitempty"`
@@ -35,7 +35,7 @@ type Ledger struct {
 // Unused reports whether nobody has decided anything that would be missed without this ledger.
 func (l *Ledger) Unused() bool {
 	s := l.Controls
-	return l.Run == nil && len(l.Plans)+len(l.COLO)+len(l.Voters)+len(s.Cordons)+len(s.Drains)+len(s.Forgotten)+len(s.Fenced)+len(s.SwitchOffs) == 0 &&
+	return l.Run == nil && len(l.Plans)+len(l.Records)+len(l.Voters)+len(s.Cordons)+len(s.Drains)+len(s.Forgotten)+len(s.Fenced)+len(s.SwitchOffs) == 0 &&
 		s.Pause == nil && s.Maintenance == nil
 }
 

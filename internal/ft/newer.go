@@ -44,11 +44,13 @@ func (r *CheckResult) UnmarshalJSON(b []byte) error {
 	return word(checkResultNames, b, r, CheckWarning)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as COLOWait.
-func (m *COLOMay) UnmarshalJSON(b []byte) error { return word(coloMayNames, b, m, COLOWait) }
+// UnmarshalJSON reads an unknown word, from a newer version, as LeaseWait.
+func (m *LeaseDecision) UnmarshalJSON(b []byte) error {
+	return word(leaseDecisionNames, b, m, LeaseWait)
+}
 
-// UnmarshalJSON reads an unknown word, from a newer version, as COLOIdle.
-func (s *COLOStage) UnmarshalJSON(b []byte) error { return word(coloStageNames, b, s, COLOIdle) }
+// UnmarshalJSON reads an unknown word, from a newer version, as StageIdle.
+func (s *SyncStage) UnmarshalJSON(b []byte) error { return word(syncStageNames, b, s, StageIdle) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as EventUnset.
 func (k *EventKind) UnmarshalJSON(b []byte) error { return word(eventKindNames, b, k, EventUnset) }

@@ -17,8 +17,8 @@ func TestNewerVersionsAreRead(t *testing.T) {
 	for _, v := range []any{
 		// Between hosts.
 		ft.Report{}, ft.Order{}, ft.OrderStatus{}, ft.OrderAbort{}, ft.ReservationRequest{}, ft.Reservation{}, ft.Refusal{}, []ft.Check{},
-		ft.Guest{}, ft.PairMark{}, ft.COLOBuild{}, ft.COLOPlace{}, ft.COLORequest{}, ft.COLOArrival{}, ft.COLOLanding{}, ft.COLOGuest{},
-		ft.COLOAsk{}, ft.COLOAnswer{}, ft.FenceOrder{}, ft.FenceOutcome{}, ft.ProbeRequest{}, ft.ProbeAnswer{}, ft.Checkup{},
+		ft.Guest{}, ft.PairMark{}, ft.CreateSecondary{}, ft.Endpoint{}, ft.SecondaryRef{}, ft.SwitchoverRequest{}, ft.SwitchoverTarget{}, ft.GuestSpec{},
+		ft.LeaseRequest{}, ft.LeaseAnswer{}, ft.FenceOrder{}, ft.FenceOutcome{}, ft.ProbeRequest{}, ft.ProbeAnswer{}, ft.Checkup{},
 		// On disk.
 		ft.Ledger{},
 		// Answers to ftctl.

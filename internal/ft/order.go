@@ -103,7 +103,7 @@ type OrderStatus struct {
 	// way.
 	Stayed bool `json:"stayed,omitempty"`
 	// The stage of the move of a COLO secondary. In `seeding`, the progress is that of the memory.
-	Stage COLOStage `json:"stage,omitzero"`
+	Stage SyncStage `json:"stage,omitzero"`
 	// MirrorFraction is the part of a COLO pair's disk that has been copied, 0 to 1.
 	MirrorFraction float64 `json:"mirror_fraction,omitempty"`
 	// Unprotected is how long the move left a COLO pair unprotected. In strict mode, the guest was paused

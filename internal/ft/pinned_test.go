@@ -19,12 +19,12 @@ func TestPinned(t *testing.T) {
 		"entry kind": wordsOf[ft.EntryKind](), "event kind": wordsOf[ft.EventKind](), "failover phase": wordsOf[ft.FailoverPhase](),
 		"fault code": wordsOf[ft.FaultCode](), "fence phase": wordsOf[ft.FencePhase](), "guest state": wordsOf[ft.GuestState](),
 		"host state": wordsOf[ft.HostState](), "level": wordsOf[ft.Level](), "lost": wordsOf[ft.Lost](),
-		"maintenance phase": wordsOf[ft.MaintenancePhase](), "may serve": wordsOf[ft.COLOMay](), "mechanism": wordsOf[ft.Mechanism](),
+		"maintenance phase": wordsOf[ft.MaintenancePhase](), "may serve": wordsOf[ft.LeaseDecision](), "mechanism": wordsOf[ft.Mechanism](),
 		"move kind": wordsOf[ft.MoveKind](), "move phase": wordsOf[ft.MovePhase](), "order phase": wordsOf[ft.OrderPhase](),
 		"pair status": wordsOf[ft.PairStatus](), "power": wordsOf[ft.Power](), "problem": wordsOf[ft.ProblemCode](),
 		"prospect": wordsOf[ft.Prospect](), "protection": wordsOf[ft.Protection](), "role": wordsOf[ft.Role](),
 		"rule type": wordsOf[ft.RuleType](), "run outcome": wordsOf[ft.RunOutcome](), "scope": wordsOf[ft.Scope](),
-		"severity": wordsOf[ft.Severity](), "stage": wordsOf[ft.COLOStage](),
+		"severity": wordsOf[ft.Severity](), "stage": wordsOf[ft.SyncStage](),
 	} {
 		for word := range strings.SplitSeq(f.Line(name, strings.Join(today, ",")), ",") {
 			if !slices.Contains(today, word) {

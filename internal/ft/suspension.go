@@ -35,8 +35,8 @@ type SuspendRequest struct {
 	By   string `json:"by,omitempty"`
 }
 
-// COLOSuspend asks the primary's host to do that.
-type COLOSuspend struct {
-	COLORequest
+// SuspendReplication asks the primary's host to do that.
+type SuspendReplication struct {
+	SecondaryRef
 	Suspension Suspension `json:"suspension"`
 }

@@ -13,13 +13,13 @@ type View struct {
 	Unsettled string
 	Hosts     []HostView // in the order of Snapshot.Hosts
 	Alarms    []Alarm
-	COLO      []COLOPair // COLO pairs and mirrored guests, by name
+	Protected []PairView // COLO pairs and mirrored guests, by name
 	// Quorum says whether the leader has a quorum at present.
 	Quorum bool
 }
 
-// COLOPair is the additional information that a view has about a COLO pair or a mirrored guest.
-type COLOPair struct {
+// PairView is the additional information that a view has about a COLO pair or a mirrored guest.
+type PairView struct {
 	Pair       string
 	UUID       string
 	Protection PairProtection
@@ -31,11 +31,11 @@ type COLOPair struct {
 	Unmarked bool
 }
 
-// COLOOf returns the view's information about a COLO pair or a mirrored guest, or nil.
-func (v *View) COLOOf(pair string) *COLOPair {
-	for i := range v.COLO {
-		if v.COLO[i].Pair == pair {
-			return &v.COLO[i]
+// ProtectedPair returns the view's information about a COLO pair or a mirrored guest, or nil.
+func (v *View) ProtectedPair(pair string) *PairView {
+	for i := range v.Protected {
+		if v.Protected[i].Pair == pair {
+			return &v.Protected[i]
 		}
 	}
 	return nil

@@ -86,7 +86,7 @@ var fileRule = regexp.MustCompile(`(?:^|[,\s])("/[^"]*"|/\S*)\s+([a-zA-Z]+)\s*,`
 
 // allow reports whether a rule lets QEMU write to both overlays of an image.
 func (r apparmorRules) allow(image string) bool {
-	active, hidden := ft.COLODisk{Image: image}.Overlays()
+	active, hidden := ft.DiskSpec{Image: image}.Overlays()
 	may := map[string]bool{}
 	for line := range strings.Lines(r.text) {
 		line, _, _ = strings.Cut(line, "#")

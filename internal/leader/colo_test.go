@@ -20,21 +20,21 @@ func (s *scene) colo(h ft.HostID, role ft.Role, generation int, set ...func(*ft.
 }
 
 func coloHalf(g *ft.Guest, role ft.Role, generation int) {
-	g.Pair = &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: generation, State: ft.ProtectionProtected}}
-	g.COLO = &ft.COLOHealth{Mode: role.String(), Protection: ft.ProtectionProtected, For: time.Minute}
+	g.Pair = &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: generation, State: ft.ProtectionProtected}}
+	g.Health = &ft.ReplicationHealth{Mode: role.String(), Protection: ft.ProtectionProtected, For: time.Minute}
 }
 
 func withPeer(h ft.HostID) func(*ft.Guest) {
-	return func(g *ft.Guest) { g.Pair.COLO.Peer.Host = h }
+	return func(g *ft.Guest) { g.Pair.Replication.Peer.Host = h }
 }
 
 func is(p ft.Protection, mode string) func(*ft.Guest) {
-	return func(g *ft.Guest) { g.COLO.Protection, g.COLO.Mode = p, mode }
+	return func(g *ft.Guest) { g.Health.Protection, g.Health.Mode = p, mode }
 }
 
-func fencedHalf(g *ft.Guest)  { g.Pair.COLO.Fenced = true }
+func fencedHalf(g *ft.Guest)  { g.Pair.Replication.Outdated = true }
 func incoming(g *ft.Guest)    { g.State = ft.GuestIncoming }
-func pausedGuest(g *ft.Guest) { g.State, g.COLO = ft.GuestPaused, nil }
+func pausedGuest(g *ft.Guest) { g.State, g.Health = ft.GuestPaused, nil }
 
 // The halves of a COLO pair have the same UUID on several hosts. Only one of these cases is a guest
 // that is really running twice.
@@ -82,19 +82,19 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		{"promoted, and the old primary is back", func(s *scene) {
 			primary(s)
 			s.colo("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
-			s.in.COLO = over
+			s.in.Records = over
 		}, []string{"left-over host-aweb: web on host-a is an old primary of web (generation 3): host-b serves it since; its agent stops it", "web host-b -"}, ft.ProtectionUnprotected},
 		{"promoted, and protected by the next", func(s *scene) {
 			s.colo("host-b", ft.RolePrimary, 4, withPeer("host-c"))
 			s.colo("host-c", ft.RoleSecondary, 4)
-			s.in.COLO = over
+			s.in.Records = over
 		}, []string{"web host-b host-c"}, ft.ProtectionProtected},
 		{"ended, and an old primary is left", func(s *scene) {
-			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil })
+			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 		}, nil, ft.ProtectionUnknown},
 		{"not ended: the ledger has a record of it", func(s *scene) {
-			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil })
-			s.in.COLO = []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 2, Count: 4}}
+			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
+			s.in.Records = []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 2, Count: 4}}
 		}, []string{"web - -"}, ft.ProtectionUnknown},
 		{"promoted, the old primary's host is dead", func(s *scene) {
 			primary(s)
@@ -128,7 +128,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			if err := v.Snapshot.Validate(); err != nil {
 				t.Errorf("snapshot: %v", err)
 			}
-			if c := v.COLOOf("web"); (c == nil) != (tt.want == nil) || c != nil && c.Protection.State != tt.state {
+			if c := v.ProtectedPair("web"); (c == nil) != (tt.want == nil) || c != nil && c.Protection.State != tt.state {
 				t.Errorf("protection %+v, want %v", c, tt.state)
 			}
 		})
@@ -289,7 +289,7 @@ func TestFewPairsAreUnprotectedAtOnce(t *testing.T) {
 	names := []string{"c1", "c2", "c3"}
 	var moves []ft.Move
 	for i, n := range names {
-		w.namedHalf(n, "host-a", ft.RolePrimary, 1, withPeer("host-b"), func(g *ft.Guest) { g.Pair.COLO.Strict = n == "c3" })
+		w.namedHalf(n, "host-a", ft.RolePrimary, 1, withPeer("host-b"), func(g *ft.Guest) { g.Pair.Replication.Strict = n == "c3" })
 		w.namedHalf(n, "host-b", ft.RoleSecondary, 1)
 		moves = append(moves, coloMove(i+1, n, "host-b", "host-c", ft.KindMove))
 	}
@@ -318,7 +318,7 @@ func TestProtectAndUnprotect(t *testing.T) {
 	w.coloHalf("host-c", ft.RoleSecondary, 1)
 	w.want("result 1 done ", "end done")
 
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
 	w.apply(coloMove(1, "web", "host-c", "", ft.KindUnprotect))
 	w.want("intent 1")
 	w.want("order p-1#3.2/1.1")
@@ -327,8 +327,8 @@ func TestProtectAndUnprotect(t *testing.T) {
 	w.hosts["host-c"].drop(uuidOf("web"))
 	w.hosts["host-a"].drop(uuidOf("web"))
 	w.want("result 1 done ", "end done")
-	if len(w.ledger.COLO) > 0 {
-		t.Errorf("the ledger still has a record of a pair that is none: %+v", w.ledger.COLO)
+	if len(w.ledger.Records) > 0 {
+		t.Errorf("the ledger still has a record of a pair that is none: %+v", w.ledger.Records)
 	}
 }
 
@@ -369,10 +369,10 @@ func TestCOLOMovesThatMustNotStart(t *testing.T) {
 // A primary that is shut off is reported as such, not as missing.
 func TestAPairWhoseGuestIsShutOff(t *testing.T) {
 	w := newWorld(t)
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil })
+	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
 	v := w.view()
-	if c := v.COLOOf("web"); c == nil || c.Protection.Reason != "its guest is shut off on host-e" {
+	if c := v.ProtectedPair("web"); c == nil || c.Protection.Reason != "its guest is shut off on host-e" {
 		t.Errorf("%+v: want to hear where it is shut off", c)
 	}
 }
@@ -381,9 +381,9 @@ func TestAPairWhoseGuestIsShutOff(t *testing.T) {
 func TestAPairOfTheReleasedVersion(t *testing.T) {
 	for gib, want := range map[int64]bool{0: false, 3: true} {
 		w := newWorld(t)
-		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.Pair.COLO.DiskGiB = gib })
+		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.Pair.Replication.DiskGiB = gib })
 		v := w.view()
-		if c := v.COLOOf("web"); c == nil || c.Protection.RestartAfter != want {
+		if c := v.ProtectedPair("web"); c == nil || c.Protection.RestartAfter != want {
 			t.Errorf("%+v, want a restart: %v", c, want)
 		}
 	}

@@ -17,18 +17,18 @@ func isCOLO(all []reportedHalf) bool {
 
 // generation returns the generation in a half's mark; 0: no secondary was ever made.
 func (s reportedHalf) generation() int {
-	if c := s.guest.Pair.COLO; c != nil {
+	if c := s.guest.Pair.Replication; c != nil {
 		return c.Generation
 	}
 	return 0
 }
 
-func (s reportedHalf) fenced() bool { c := s.guest.Pair.COLO; return c != nil && c.Fenced }
+func (s reportedHalf) fenced() bool { c := s.guest.Pair.Replication; return c != nil && c.Outdated }
 
 // complete reports whether a half is a mirrored guest's replica that was declared complete, and is not fenced.
 func (s reportedHalf) complete() bool {
 	m := s.guest.Pair
-	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && !m.COLO.Fenced
+	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected && !m.Replication.Outdated
 }
 
 // atRest reports whether a half is a current replica whose process has ended, such as with its host. It has every write that
@@ -37,20 +37,20 @@ func (s reportedHalf) atRest(w ft.ServeRecord) bool {
 	if s.guest.State != ft.GuestShutOff || !s.complete() || s.generation() <= w.Generation {
 		return false
 	}
-	return w.Host == "" || w.Host == s.guest.Pair.COLO.Peer.Host
+	return w.Host == "" || w.Host == s.guest.Pair.Replication.Peer.Host
 }
 
 // apart returns how long a replica has been disconnected from its guest, as far as its host knows.
 func (s reportedHalf) apart() time.Duration {
-	if s.guest.COLO == nil {
+	if s.guest.Health == nil {
 		return 0
 	}
-	return s.guest.COLO.Apart
+	return s.guest.Health.Apart
 }
 
 // inSyncWith reports whether a primary says that it writes to a complete replica on a host.
 func (s reportedHalf) inSyncWith(at ft.HostID) bool {
-	m, h := s.guest.Pair.COLO, s.guest.COLO
+	m, h := s.guest.Pair.Replication, s.guest.Health
 	return m != nil && m.Peer.Host == at && m.State == ft.ProtectionProtected && h != nil && h.Mode == "primary"
 }
 
@@ -66,12 +66,12 @@ type coloMaker struct {
 // pair builds a pair from its halves. It ignores a primary that is out of date by the ledger, and a
 // secondary that is fenced, still waits for its primary, or belongs to an earlier generation. It
 // returns alarms for halves that were left behind.
-func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
+func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	p := ft.Pair{Name: c.name, Mechanism: c.record.Guest.Settings.Mechanism}
 	if len(all) > 0 {
 		p.Mechanism = all[0].guest.Pair.Mechanism
 	}
-	colo := ft.COLOPair{Pair: c.name, UUID: c.record.UUID}
+	colo := ft.PairView{Pair: c.name, UUID: c.record.UUID}
 	primaries, stale := c.primaries(all)
 	p.Conflict, p.SplitBrain = conflict(primaries, nil)
 	for _, s := range all {
@@ -80,10 +80,10 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 			p.SeparateBy = s.guest.Pair.SeparateBy
 		}
 		p.Pinned = p.Pinned || s.guest.Pair.Pinned
-		p.Strict = p.Strict || s.guest.Pair.COLO != nil && s.guest.Pair.COLO.Strict
+		p.Strict = p.Strict || s.guest.Pair.Replication != nil && s.guest.Pair.Replication.Strict
 		if s.guest.State.Active() || p.Demand == (ft.Resources{}) {
 			p.Demand, p.CopyGiB = s.guest.Demand, s.guest.CopyGiB
-			if m := s.guest.Pair.COLO; m != nil {
+			if m := s.guest.Pair.Replication; m != nil {
 				p.CopyGiB = max(p.CopyGiB, m.DiskGiB)
 			}
 		}
@@ -109,12 +109,12 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 	} else if primary != nil && p.Conflict == "" {
 		p.Secondary = c.named(*primary)
 	}
-	if primary != nil && p.Secondary == nil && p.Mechanism == ft.MechanismMirror && primary.guest.Pair.COLO != nil {
-		p.Former = primary.guest.Pair.COLO.Peer.Host
+	if primary != nil && p.Secondary == nil && p.Mechanism == ft.MechanismMirror && primary.guest.Pair.Replication != nil {
+		p.Former = primary.guest.Pair.Replication.Peer.Host
 	}
 	colo.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
-	if primary != nil && primary.guest.Pair.COLO != nil {
-		m := primary.guest.Pair.COLO
+	if primary != nil && primary.guest.Pair.Replication != nil {
+		m := primary.guest.Pair.Replication
 		colo.Protection.RestartAfter, colo.Protection.Shared = m.DiskGiB > 0, len(m.Shared) > 0 && m.Copied() == 0
 	}
 	note := c.record.Guest
@@ -132,7 +132,7 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.COLOPair, []ft.Alarm) {
 		colo.Protection.Reason = fmt.Sprintf("its guest is shut off on %s", at)
 	} else if at := c.deletedOn(secondary); primary == nil && at != "" {
 		colo.Protection.Reason, colo.DeletedOn = fmt.Sprintf("its guest was deleted on %s", at), at
-		if h := secondary.guest.COLO; h != nil && h.Mode == "secondary" || secondary.atRest(c.record) { // it is complete
+		if h := secondary.guest.Health; h != nil && h.Mode == "secondary" || secondary.atRest(c.record) { // it is complete
 			colo.Protection.Reason += fmt.Sprintf(": ftctl failover %s --force starts it from its copy on %s", c.name, secondary.host.Host)
 		}
 	} else if primary == nil && secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMark) != "" {
@@ -152,10 +152,10 @@ func (c coloMaker) unmarked(all []reportedHalf) *reportedHalf {
 
 // suspension returns that of a guest's mirroring, or nil.
 func suspension(primary *reportedHalf) *ft.Suspension {
-	if primary == nil || primary.guest.Pair.COLO == nil {
+	if primary == nil || primary.guest.Pair.Replication == nil {
 		return nil
 	}
-	return primary.guest.Pair.COLO.Suspended
+	return primary.guest.Pair.Replication.Suspended
 }
 
 // shutOff returns the host that has the primary's definition but does not run it, or "".
@@ -170,10 +170,10 @@ func (c coloMaker) shutOff(all []reportedHalf) ft.HostID {
 
 // deletedOn returns the host of a secondary's primary if it is alive and does not have the guest any more, or "".
 func (c coloMaker) deletedOn(secondary *reportedHalf) ft.HostID {
-	if secondary == nil || secondary.guest.Pair.COLO == nil {
+	if secondary == nil || secondary.guest.Pair.Replication == nil {
 		return ""
 	}
-	at := secondary.guest.Pair.COLO.Peer.Host
+	at := secondary.guest.Pair.Replication.Peer.Host
 	i := slices.IndexFunc(c.hosts, func(h ft.HostView) bool { return h.Host == at })
 	if i < 0 || !tells(&c.hosts[i]) || c.hosts[i].Guest(secondary.guest.UUID) != nil {
 		return ""
@@ -251,7 +251,7 @@ func (c coloMaker) secondary(all []reportedHalf, primary *reportedHalf) *reporte
 		return best
 	}
 	// The primary reports that it runs alone, so whatever is left of its secondary does not count.
-	if h := primary.guest.COLO; h != nil && h.Protection == ft.ProtectionUnprotected {
+	if h := primary.guest.Health; h != nil && h.Protection == ft.ProtectionUnprotected {
 		return nil
 	}
 	return best
@@ -260,9 +260,9 @@ func (c coloMaker) secondary(all []reportedHalf, primary *reportedHalf) *reporte
 // before orders two secondaries: first the one that the primary names, then the newest.
 func (c coloMaker) before(a, b, primary *reportedHalf) int {
 	named := func(s *reportedHalf) int {
-		m := (*ft.COLOMark)(nil)
+		m := (*ft.Replication)(nil)
 		if primary != nil {
-			m = primary.guest.Pair.COLO
+			m = primary.guest.Pair.Replication
 		}
 		return one(m == nil || m.Generation != s.generation() || m.Peer.Host != s.host.Host)
 	}
@@ -273,7 +273,7 @@ func (c coloMaker) before(a, b, primary *reportedHalf) int {
 // be silent, or may have reported earlier than the primary. Old or missing information never means
 // that there is none.
 func (c coloMaker) named(primary reportedHalf) *ft.Half {
-	m, h := primary.guest.Pair.COLO, primary.guest.COLO
+	m, h := primary.guest.Pair.Replication, primary.guest.Health
 	if m == nil || m.Peer.Host == "" || m.Generation == 0 || primary.host.State != ft.StateAlive {
 		return nil
 	}
@@ -304,7 +304,7 @@ func (c coloMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 		return out
 	}
 	out.Generation = primary.generation()
-	h, m := primary.guest.COLO, primary.guest.Pair.COLO
+	h, m := primary.guest.Health, primary.guest.Pair.Replication
 	switch {
 	case primary.guest.State == ft.GuestPaused && h == nil:
 		out.State, out.Reason = ft.ProtectionUnprotected, fmt.Sprintf("its guest is paused on %s", primary.host.Host)

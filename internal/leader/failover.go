@@ -60,18 +60,18 @@ func (d *decision) failovers() {
 	d.noteGone()
 	// The view may lack a pair that is being failed over, if this leader has never heard its hosts.
 	promoted := map[string]PromotionAsked{}
-	for _, w := range d.state.Ledger.COLO {
+	for _, w := range d.state.Ledger.Records {
 		if asked, ok := d.state.Promoted[w.Pair]; ok && w.Failing() && asked.Count == w.Failover.Count {
 			promoted[w.Pair] = asked
 		}
 	}
 	d.state.Promoted = promoted
-	for _, w := range d.state.Ledger.COLO {
+	for _, w := range d.state.Ledger.Records {
 		if w.Failing() && !w.Replicated {
 			d.carryFailover(*w.Failover)
 		}
 	}
-	for _, c := range d.view.COLO {
+	for _, c := range d.view.Protected {
 		record := d.state.Ledger.ServeRecord(c.Pair)
 		if !record.Failing() {
 			d.offer(d.judge(c.Pair), record)
@@ -93,7 +93,7 @@ func (d *decision) countSilence() {
 // noteGone records since when the hosts of primaries have reported that these are not running.
 func (d *decision) noteGone() {
 	gone := map[string]time.Time{}
-	for _, c := range d.view.COLO {
+	for _, c := range d.view.Protected {
 		j := evidence{v: d.view, record: d.state.Ledger.ServeRecord(c.Pair), pair: c.Pair}
 		j.look(d.halves(c.Pair))
 		hv := d.view.Host(j.primaryHost)
@@ -169,10 +169,10 @@ func (d *decision) carryFailover(f ft.Failover) {
 // halted or lost its copy there already. It is the primary all the same, and can leave its copy only after the switchover has ended.
 func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 	g := h.Guest(f.UUID)
-	if !h.Known || g == nil || g.Pair == nil || g.Pair.Role != ft.RolePrimary || g.Pair.COLO == nil || g.Pair.COLO.Generation != f.Generation {
+	if !h.Known || g == nil || g.Pair == nil || g.Pair.Role != ft.RolePrimary || g.Pair.Replication == nil || g.Pair.Replication.Generation != f.Generation {
 		return false
 	}
-	waits := g.COLO != nil && (g.COLO.Stands || g.COLO.Protection == ft.ProtectionDegraded && g.COLO.For >= 3*haltEvery)
+	waits := g.Health != nil && (g.Health.Stands || g.Health.Protection == ft.ProtectionDegraded && g.Health.For >= 3*haltEvery)
 	return g.State == ft.GuestRunning || g.Stopped == ft.StopPaused || f.Switch && (!g.State.Active() || waits)
 }
 
@@ -229,7 +229,7 @@ func (d *decision) halted(from *ft.HostView, f ft.Failover) bool {
 	if !from.Known || g == nil || !g.State.Active() {
 		return from.Known
 	}
-	return g.State == ft.GuestPaused && g.COLO != nil && g.COLO.Mode == "none"
+	return g.State == ft.GuestPaused && g.Health != nil && g.Health.Mode == "none"
 }
 
 // Settled reports whether a primary that has asked to leave its secondary need not ask again. If an answer
@@ -247,7 +247,7 @@ func Settled(err error, lost *bool) bool {
 // KeepsWaiting reports whether a primary that asks whether it may serve is paused and stays so. Then the
 // answer needs no entry in the ledger. A paused primary asks every second, for as long as its failover is
 // under way or the host that took over is lost.
-func KeepsWaiting(w ft.ServeRecord, a ft.COLOAsk, v *ft.View) bool {
+func KeepsWaiting(w ft.ServeRecord, a ft.LeaseRequest, v *ft.View) bool {
 	if a.Alone || a.Down || !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return false
 	}
@@ -257,7 +257,7 @@ func KeepsWaiting(w ft.ServeRecord, a ft.COLOAsk, v *ft.View) bool {
 	}
 	g := hv.Guest(a.Half.UUID)
 	may, ok := Superseded(w, a, v)
-	return g != nil && g.State == ft.GuestPaused && ok && may == ft.COLOWait
+	return g != nil && g.State == ft.GuestPaused && ok && may == ft.LeaseWait
 }
 
 // lostFor reports whether a host is dead, and has not been heard by this leader for so long that no
@@ -270,7 +270,7 @@ func (d *decision) lostFor(h ft.HostID) bool {
 }
 
 func (d *decision) request(f ft.Failover, at ft.HostID) *HalfRequest {
-	return &HalfRequest{At: at, Count: f.Count, Request: ft.COLORequest{
+	return &HalfRequest{At: at, Count: f.Count, Request: ft.SecondaryRef{
 		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation, Outdated: f.Outdated,
 	}}
 }

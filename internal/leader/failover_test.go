@@ -30,7 +30,7 @@ func (w *world) dies(h ft.HostID) {
 // bind binds the primary of web to its secondary.
 func (w *world) bind(generation int) {
 	record := w.ledger.ServeRecord("web")
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{
 		Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation, Bound: true, Count: record.Count,
 	}})
 }
@@ -78,7 +78,7 @@ func TestFailoverOfABoundPrimary(t *testing.T) {
 
 	w = webWorld(t, FailoverAuto) // it was freed, so the clocks count
 	w.bind(3)
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	w.dies("host-e")
 	w.want()
 
@@ -112,7 +112,7 @@ func TestNoFailover(t *testing.T) {
 			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 		}, "still waits"},
 		{"the primary went on alone long ago", func(w *world) {
-			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 			w.dies("host-e")
 		}, "is over"},
 		{"no quorum", func(w *world) { w.dies("host-e"); w.quorum = false }, "no quorum"},
@@ -221,7 +221,7 @@ func TestThePrimaryComesBackInTheLastMoment(t *testing.T) {
 	w.after(20 * time.Second)
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	_, actions := Step(w.now, w.state, w.view())
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	for _, a := range actions {
 		if a.Propose != nil && a.Propose.Kind == ft.EntryFailover {
 			if err := w.ledger.Apply(w.term, *a.Propose); err == nil {
@@ -269,12 +269,12 @@ func TestFailoverOfALostGuest(t *testing.T) {
 // So must an operator if the copy was disconnected before the host died.
 func TestFailoverOfAMirror(t *testing.T) {
 	mirror := func(apart time.Duration) func(*ft.Guest) {
-		return func(g *ft.Guest) { g.Pair.Mechanism, g.COLO.Apart = ft.MechanismMirror, apart }
+		return func(g *ft.Guest) { g.Pair.Mechanism, g.Health.Apart = ft.MechanismMirror, apart }
 	}
 	copied := func(w *world, apart time.Duration) {
 		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(apart))
 	}
-	off := func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil }
+	off := func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }
 	for want, change := range map[string]func(w *world){
 		"it runs on host-c": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
@@ -282,7 +282,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 		},
 		"is over, because the primary continued alone": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
-			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
 		"the guest is shut off there:": func(w *world) { w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
 	} {
@@ -351,7 +351,7 @@ func TestTheCopyThatWasWrittenLastTakesOver(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	watched(w)
 	apart := func(d time.Duration) func(*ft.Guest) {
-		return func(g *ft.Guest) { g.Pair.Mechanism, g.COLO.Apart = ft.MechanismMirror, d }
+		return func(g *ft.Guest) { g.Pair.Mechanism, g.Health.Apart = ft.MechanismMirror, d }
 	}
 	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), apart(0))
 	w.want()
@@ -438,7 +438,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
 		w.want()
-		half := ft.COLOHalf{Pair: "web", Host: "host-b"}
+		half := ft.LeaseHolder{Pair: "web", Host: "host-b"}
 		if !w.state.Abandons(w.ledger.ServeRecord("web"), half) {
 			t.Error("host-b may start the guest while the failover is being given up")
 		}
@@ -471,7 +471,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.after(time.Second)
 		w.want("failover-result web host-e -> host-b failed")
 		// The half that comes back first serves, and the other one is then out of date.
-		half := ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}
+		half := ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}
 		w.commit(ft.Entry{Kind: ft.EntryServe, Half: &half})
 		if !w.ledger.ServeRecord("web").Stale("host-b", 3) {
 			t.Error("both may serve")
@@ -485,8 +485,8 @@ func TestFailoverThatFails(t *testing.T) {
 		w.hosts["host-b"].state = ft.StateDead
 		w.hosts["host-b"].mute, w.hosts["host-e"].mute = true, true
 		w.term, w.state = 4, State{}
-		if v := w.view(); len(v.COLO) > 0 {
-			t.Fatalf("the view has %+v", v.COLO)
+		if v := w.view(); len(v.Protected) > 0 {
+			t.Fatalf("the view has %+v", v.Protected)
 		}
 		w.want(begins)
 		w.want("promote web at host-b")
@@ -578,7 +578,7 @@ func TestReprotectionWhereTheDisksAre(t *testing.T) {
 		w.hosts["host-e"].drop(uuidOf("web"))
 		w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 			g.Pair.Mechanism = ft.MechanismMirror
-			g.Pair.COLO.State, g.Pair.COLO.Peer.Host = ft.ProtectionUnprotected, former
+			g.Pair.Replication.State, g.Pair.Replication.Peer.Host = ft.ProtectionUnprotected, former
 		})
 		w.after(time.Minute)
 		if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on "+string(former)) {
@@ -617,7 +617,7 @@ func TestAPausedPrimaryKeepsWaiting(t *testing.T) {
 		{"the other half serves: only a leader with a majority may end it", over, view(ft.GuestPaused, ft.StateAlive), false},
 		{"it may serve", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, view(ft.GuestPaused, ft.StateDead), false},
 	} {
-		q := ft.COLOAsk{Half: ft.COLOHalf{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}}
+		q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}}
 		if got := KeepsWaiting(tt.record, q, &tt.view); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}

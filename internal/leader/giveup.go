@@ -86,7 +86,7 @@ func isBack(hv *ft.HostView, uuid string) bool {
 }
 
 // Abandons reports whether a half may not begin to serve, because its failover is being given up.
-func (s State) Abandons(w ft.ServeRecord, h ft.COLOHalf) bool {
+func (s State) Abandons(w ft.ServeRecord, h ft.LeaseHolder) bool {
 	_, is := s.Abandoned[h.Pair]
 	return is && w.Failing() && w.Failover.To == h.Host
 }

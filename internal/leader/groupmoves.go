@@ -33,7 +33,7 @@ func (d *decision) checkGroup(m ft.Move) (busy bool, why string) {
 	if group == nil {
 		return false, ""
 	}
-	if MemberOnTheWay(s, nil, d.state.Ledger.COLO, uuidOfPair(pair)) != "" {
+	if MemberOnTheWay(s, nil, d.state.Ledger.Records, uuidOfPair(pair)) != "" {
 		return true, ""
 	}
 	for _, o := range d.open { // newer than the ledger's run

@@ -56,13 +56,13 @@ func TestAMemberThatTradesPlacesIsOnTheWay(t *testing.T) {
 		want   string
 	}{
 		{"nothing moves", ft.Ledger{}, "pg-3", ""},
-		{"another one trades places", ft.Ledger{COLO: trades}, "pg-3", "pg-2"},
-		{"the guest itself does", ft.Ledger{COLO: trades}, "pg-2", ""},
+		{"another one trades places", ft.Ledger{Records: trades}, "pg-3", "pg-2"},
+		{"the guest itself does", ft.Ledger{Records: trades}, "pg-2", ""},
 		{"another one migrates", ft.Ledger{Run: run(ft.Move{Domain: "pg-1", From: "host-a", To: "host-d"})}, "pg-3", "pg-1"},
 		{"the copy of another one moves", ft.Ledger{Run: run(ft.Move{Domain: "pg-2", From: "host-e", To: "host-d"})}, "pg-3", ""},
-		{"a guest in no group", ft.Ledger{COLO: trades}, "web", ""},
+		{"a guest in no group", ft.Ledger{Records: trades}, "web", ""},
 	} {
-		if got := MemberOnTheWay(s, tt.ledger.Run, tt.ledger.COLO, "u-"+tt.guest); got != tt.want {
+		if got := MemberOnTheWay(s, tt.ledger.Run, tt.ledger.Records, "u-"+tt.guest); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 // isReplica reports whether a domain only holds the data of a guest that runs elsewhere.
 func isReplica(g *ft.Guest) bool {
-	return ofOneGuest(*g) && g.Pair.Role == ft.RoleSecondary && (g.COLO == nil || !g.COLO.Runs)
+	return ofOneGuest(*g) && g.Pair.Role == ft.RoleSecondary && (g.Health == nil || !g.Health.Runs)
 }
 
 // isHalted reports whether a domain is a paused primary, which continues only if the ledger allows it.

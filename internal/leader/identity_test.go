@@ -12,8 +12,8 @@ import (
 )
 
 func mirrored(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
-func noMark(g *ft.Guest)   { g.Pair, g.COLO = nil, nil }
-func stopped(g *ft.Guest)  { g.State, g.COLO = ft.GuestShutOff, nil }
+func noMark(g *ft.Guest)   { g.Pair, g.Health = nil, nil }
+func stopped(g *ft.Guest)  { g.State, g.Health = ft.GuestShutOff, nil }
 
 // mirrorWorld returns a world in which the mirrored guest web serves on host-e, which has a watchdog, and has its replica on
 // host-b.
@@ -25,7 +25,7 @@ func mirrorWorld(t *testing.T, mode FailoverMode, set ...func(*ft.Guest)) *world
 	watched(w)
 	w.primary(set...)
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored)
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	w.want()
 	return w
 }
@@ -68,7 +68,7 @@ func TestNothingStartsAGuestThatALivingHostRuns(t *testing.T) {
 		"without metadata":            {noMark},
 		"paused, without metadata":    {noMark, pausedGuest},
 		"in another pair":             {func(g *ft.Guest) { g.Pair = &ft.PairMark{Name: "other", Role: ft.RolePrimary} }},
-		"from an old primary's disks": {mirrored, fencedHalf, func(g *ft.Guest) { g.COLO.Runs = true }},
+		"from an old primary's disks": {mirrored, fencedHalf, func(g *ft.Guest) { g.Health.Runs = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := mirrorWorld(t, FailoverAuto)
@@ -78,7 +78,7 @@ func TestNothingStartsAGuestThatALivingHostRuns(t *testing.T) {
 			w.loses()
 			w.want()
 			wantText(t, "Unsafe", w.verdict().Unsafe, "it runs on host-c")
-			if v := w.view(); ServedElsewhere(&v, ft.COLOHalf{Host: "host-e", UUID: uuidOf("web")}) != "host-c" {
+			if v := w.view(); ServedElsewhere(&v, ft.LeaseHolder{Host: "host-e", UUID: uuidOf("web")}) != "host-c" {
 				t.Error("it may start with its host")
 			}
 		})
@@ -94,7 +94,7 @@ func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 	w.primary(noMark)
 	w.want()
-	v, ask := w.view(), ft.COLOAsk{Down: true, Half: ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
+	v, ask := w.view(), ft.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
 	if may, ok := Superseded(w.ledger.ServeRecord("web"), ask, &v); ok {
 		t.Errorf("the replica's host is told: %v", may)
 	}
@@ -115,7 +115,7 @@ func TestAGuestThatRunsTwiceIsAnAlarm(t *testing.T) {
 		{"a guest and its replica", func(*world) {}, ""},
 		{"in no pair", func(w *world) { plain(w, "host-a"); plain(w, "host-c") }, "solo (uuid-solo) runs on host-a and host-c at once"},
 		{"one of them in a pair", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 0, noMark) }, "runs on host-c and host-e"},
-		{"a replica that runs", func(w *world) { w.replica(func(g *ft.Guest) { g.COLO.Runs = true }) }, "runs on host-b and host-e"},
+		{"a replica that runs", func(w *world) { w.replica(func(g *ft.Guest) { g.Health.Runs = true }) }, "runs on host-b and host-e"},
 		{"two primaries, for which the view has an alarm", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 3, mirrored) }, ""},
 		{"a live migration", func(w *world) { plain(w, "host-a"); plain(w, "host-c", incoming) }, ""},
 		{"its source has not reported the end", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-a"].silent = true }, ""},
@@ -136,12 +136,12 @@ func TestAGuestThatRunsTwiceIsAnAlarm(t *testing.T) {
 
 func TestLostMetadataAreRestored(t *testing.T) {
 	alone := is(ft.ProtectionUnprotected, "none")
-	settings := func(g *ft.Guest) { g.Pair.Separation, g.Pair.COLO.Autostart = ft.LevelRack, true }
+	settings := func(g *ft.Guest) { g.Pair.Separation, g.Pair.Replication.Autostart = ft.LevelRack, true }
 	for name, become := range map[string]func(*world){
 		"none":                             func(w *world) { w.primary(noMark) },
 		"none, under a new leader":         func(w *world) { w.primary(noMark); w.term, w.state = 4, State{} },
-		"none, and the ledger has no note": func(w *world) { w.primary(noMark); w.ledger.COLO[0].Guest = ft.GuestNote{} },
-		"those of an older snapshot":       func(w *world) { w.primary(alone, func(g *ft.Guest) { g.Pair.COLO.Generation = 1 }) },
+		"none, and the ledger has no note": func(w *world) { w.primary(noMark); w.ledger.Records[0].Guest = ft.GuestNote{} },
+		"those of an older snapshot":       func(w *world) { w.primary(alone, func(g *ft.Guest) { g.Pair.Replication.Generation = 1 }) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := mirrorWorld(t, FailoverConfirm, settings)
@@ -151,8 +151,8 @@ func TestLostMetadataAreRestored(t *testing.T) {
 			w.want("mark web at host-e")
 			w.after(resendAfter)
 			w.want("mark web at host-e")
-			want := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Separation: ft.LevelRack, COLO: &ft.COLOMark{
-				Generation: 3, State: ft.ProtectionUnprotected, Autostart: true, Peer: ft.COLOPeer{Host: "host-b"},
+			want := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Separation: ft.LevelRack, Replication: &ft.Replication{
+				Generation: 3, State: ft.ProtectionUnprotected, Autostart: true, Peer: ft.Peer{Host: "host-b"},
 			}}
 			if diff := cmp.Diff(want, w.marks[0]); diff != "" || len(w.state.Offers) > 0 {
 				t.Errorf("offers %+v, mark (-want +got):\n%s", w.state.Offers, diff)

@@ -47,7 +47,7 @@ func TestDrillThatMayHaveServed(t *testing.T) {
 		if f.Phase != ft.FailoverFailed || f.Void == asked {
 			t.Errorf("asked %v: %+v: want it failed, and void only if nobody has asked", asked, f)
 		}
-		w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+		w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		if record := w.ledger.ServeRecord("web"); record.Stale("host-b", 3) != asked {
 			t.Errorf("asked %v: the other half is stale: %v: %+v", asked, !asked, record)
 		}
@@ -119,7 +119,7 @@ func TestCopyOfAGuestOnTheLostLeader(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := webWorld(t, FailoverAuto)
 			mirror := func(apart time.Duration) func(*ft.Guest) {
-				return func(g *ft.Guest) { g.Pair.Mechanism, g.COLO.Apart = ft.MechanismMirror, apart }
+				return func(g *ft.Guest) { g.Pair.Mechanism, g.Health.Apart = ft.MechanismMirror, apart }
 			}
 			watched(w)
 			w.dies("host-e")

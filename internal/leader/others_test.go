@@ -56,7 +56,7 @@ func TestALeftOverReplicaIsNoOtherGuest(t *testing.T) {
 	for runs, want := range map[bool]int{false: 0, true: 1} {
 		w := mirrorWorld(t, FailoverAuto)
 		w.primary(runsAlone)
-		w.replica(fencedHalf, func(g *ft.Guest) { g.COLO.Runs = runs })
+		w.replica(fencedHalf, func(g *ft.Guest) { g.Health.Runs = runs })
 		v := w.view()
 		s := fdmatrix.Status(v.Snapshot)
 		s.CountOthers(&v)

@@ -26,13 +26,13 @@ func (d *decision) promotions() {
 		return
 	}
 	asked := map[string]AskedFor{}
-	for _, w := range d.state.Ledger.COLO {
+	for _, w := range d.state.Ledger.Records {
 		if at, ok := d.state.Asked[w.Pair]; ok && w.Replicated && w.Failing() {
 			asked[w.Pair] = at
 		}
 	}
 	d.state.Asked = asked
-	for _, w := range d.state.Ledger.COLO {
+	for _, w := range d.state.Ledger.Records {
 		switch {
 		case !w.Replicated:
 		case w.Failing():
@@ -202,7 +202,7 @@ func (d *decision) backAgain(w ft.ServeRecord) {
 	if p == nil || p.Primary == nil || p.Mechanism.OneGuest() || stateOf(d.view, p.Primary.Host) != ft.StateAlive {
 		return
 	}
-	d.propose(ft.Entry{Kind: ft.EntryServe, Half: &ft.COLOHalf{Pair: w.Pair, UUID: p.Primary.UUID, Host: p.Primary.Host}})
+	d.propose(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: p.Primary.UUID, Host: p.Primary.Host}})
 }
 
 // carryPromotion completes an open failover of a replicated pair. The host runs the promotion once,

@@ -24,10 +24,10 @@ func (s reportedHalf) ready() bool { return s.unready() == "" }
 // checked returns the protection of a pair, given what its primary's host claims. That host knows only that it writes to the
 // secondary.
 func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHalf) ft.PairProtection {
-	if primary == nil || primary.guest.Pair.COLO == nil {
+	if primary == nil || primary.guest.Pair.Replication == nil {
 		return is
 	}
-	m := primary.guest.Pair.COLO
+	m := primary.guest.Pair.Replication
 	if primary.guest.Pair.Mechanism == ft.MechanismMirror && m.State == ft.ProtectionSeeding && m.Next != "" && primary.host.State == ft.StateAlive {
 		is.State, is.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", m.Next)
 	}
@@ -46,7 +46,7 @@ func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHal
 // lostReplica returns what has become of the replica that a mirrored guest still relies on, if the replica's host says that it
 // is lost, or "". The pair keeps its secondary until the guest has left it, so nothing is planned because of this.
 func (c coloMaker) lostReplica(primary reportedHalf) string {
-	at, h := primary.guest.Pair.COLO.Peer.Host, primary.guest.COLO
+	at, h := primary.guest.Pair.Replication.Peer.Host, primary.guest.Health
 	hv := (&ft.View{Hosts: c.hosts}).Host(at)
 	if primary.guest.Pair.Mechanism != ft.MechanismMirror || !tells(hv) || c.record.Failing() {
 		return ""

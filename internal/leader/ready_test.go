@@ -22,7 +22,7 @@ func TestAnUnreadyReplicaDoesNotProtect(t *testing.T) {
 		w.after(time.Hour)
 		w.want() // and it gets no other replica
 		v := w.view()
-		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
+		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
 			t.Errorf("%+v, want it degraded: %s", p, want)
 		}
 		w.replica(set)
@@ -50,7 +50,7 @@ func TestAPrimaryWithoutALinkIsAnAlarm(t *testing.T) {
 	if len(v.Alarms) != 1 || v.Alarms[0].Code != ft.AlarmLink || !strings.Contains(v.Alarms[0].Text, "no link on br0") {
 		t.Errorf("alarms %+v", v.Alarms)
 	}
-	if p := v.COLOOf("web").Protection; p.State != ft.ProtectionProtected {
+	if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionProtected {
 		t.Errorf("%+v: want it protected, so that it can be switched", p)
 	}
 }
@@ -62,10 +62,10 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 		w.primary(runsAlone)
 		w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", To: "host-b", Kind: ft.KindProtect})
 		w.want("intent 1")
-		w.primary(health, seeding, func(g *ft.Guest) { g.Pair.COLO.Next = "host-b" })
+		w.primary(health, seeding, func(g *ft.Guest) { g.Pair.Replication.Next = "host-b" })
 		w.coloHalf("host-b", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, seeding, incoming)
 		v := w.view()
-		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionSeeding || p.Reason != "its replica on host-b is not in sync yet" {
+		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionSeeding || p.Reason != "its replica on host-b is not in sync yet" {
 			t.Errorf("%+v", p)
 		}
 		if s := ft.PairByName(v.Snapshot.Pairs, "web").Secondary; s != nil {
@@ -78,7 +78,7 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 func TestALostReplicaDoesNotProtect(t *testing.T) {
 	for want, lose := range map[string]func(*world){
 		"its replica on host-b is fenced":   func(w *world) { w.replica(fencedHalf) },
-		"its replica on host-b has stopped": func(w *world) { w.replica(func(g *ft.Guest) { g.State, g.COLO = ft.GuestShutOff, nil }) },
+		"its replica on host-b has stopped": func(w *world) { w.replica(func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }) },
 		"its replica on host-b is gone": func(w *world) {
 			h := w.hosts["host-b"]
 			h.guests = slices.DeleteFunc(h.guests, func(g ft.Guest) bool { return g.Name == "web" })
@@ -88,15 +88,15 @@ func TestALostReplicaDoesNotProtect(t *testing.T) {
 		lose(w)
 		w.want() // nothing is planned before the guest has left it
 		v := w.view()
-		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
+		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionDegraded || p.Reason != want || p.Unready != want {
 			t.Errorf("%+v, want it degraded: %s", p, want)
 		}
 		// A report from before the guest was protected says nothing about its replica.
 		w.hosts["host-b"].silent = true
-		w.primary(func(g *ft.Guest) { g.COLO.For = 0 })
+		w.primary(func(g *ft.Guest) { g.Health.For = 0 })
 		w.after(time.Second)
 		v = w.view()
-		if p := v.COLOOf("web").Protection; p.State != ft.ProtectionProtected {
+		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionProtected {
 			t.Errorf("%s, in an old report: %+v", want, p)
 		}
 	}

@@ -49,7 +49,7 @@ func (d *decision) reprotect() {
 // as one more, or it would be tried again without a pause: so it is remembered until it is protected, or suspended again.
 func (d *decision) resumed() map[string]bool {
 	all, known, before := map[string]bool{}, map[string]bool{}, d.state.Resumed
-	for _, c := range d.view.COLO {
+	for _, c := range d.view.Protected {
 		switch p := c.Protection; {
 		case c.Resume:
 			all[c.Pair], known[c.Pair] = true, true
@@ -74,7 +74,7 @@ func (d *decision) unprotected(of map[string]bool) []string {
 		if !pair.Mechanism.OneGuest() || row.Placed != ft.PairUnprotected || pair.Suspended != "" || of != nil && !of[pair.Name] {
 			continue
 		}
-		c := d.view.COLOOf(pair.Name)
+		c := d.view.ProtectedPair(pair.Name)
 		_, restoring := d.state.Marked[pair.Name]
 		w := d.state.Ledger.ServeRecord(pair.Name)
 		if c != nil && c.Protection.Generation > w.Guest.Began && !restoring && !w.Failing() {

@@ -13,7 +13,7 @@ func TestARefusedResyncIsNotRepeatedAtOnce(t *testing.T) {
 	w.hosts["host-e"].drop(uuidOf("web"))
 	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 		g.Pair.Mechanism = ft.MechanismMirror
-		g.Pair.COLO.State, g.Pair.COLO.Peer.Host, g.Pair.COLO.Suspended = ft.ProtectionUnprotected, "host-d", &ft.Suspension{}
+		g.Pair.Replication.State, g.Pair.Replication.Peer.Host, g.Pair.Replication.Suspended = ft.ProtectionUnprotected, "host-d", &ft.Suspension{}
 	})
 	for range 2 {
 		if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {

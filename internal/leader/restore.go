@@ -22,7 +22,7 @@ type Mark struct {
 
 // Overtaken reports whether a request to restore a guest's metadata comes too late: it has them, and an order may be using them.
 func Overtaken(mark, have *ft.PairMark) bool {
-	return mark != nil && mark.COLO != nil && have != nil && have.Role == mark.Role && have.COLO != nil && have.COLO.Generation >= mark.COLO.Generation
+	return mark != nil && mark.Replication != nil && have != nil && have.Role == mark.Role && have.Replication != nil && have.Replication.Generation >= mark.Replication.Generation
 }
 
 // unmarked returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
@@ -33,8 +33,8 @@ func unmarked(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *rep
 		if s.guest.Pair.Role == ft.RolePrimary && !w.Stale(s.host.Host, s.generation()) {
 			return nil
 		}
-		if w.Host == "" && s.guest.Pair.COLO != nil && !s.fenced() {
-			home, uuid = s.guest.Pair.COLO.Peer.Host, s.guest.UUID
+		if w.Host == "" && s.guest.Pair.Replication != nil && !s.fenced() {
+			home, uuid = s.guest.Pair.Replication.Peer.Host, s.guest.UUID
 		}
 	}
 	i := slices.IndexFunc(hosts, func(h ft.HostView) bool { return h.Host == home })
@@ -69,7 +69,7 @@ func (d *decision) noteGuests() {
 	d.state.Marked = marked
 	var changes []ft.NoteChange
 	first := len(d.actions)
-	for _, c := range d.view.COLO {
+	for _, c := range d.view.Protected {
 		w := d.state.Ledger.ServeRecord(c.Pair)
 		guest := d.guestOf(w)
 		if guest == nil || w.Failing() {
@@ -98,7 +98,7 @@ func (d *decision) noteGuests() {
 func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
 	halves := d.halves(w.Pair)
 	for i, s := range halves {
-		if s.guest.Pair.Role == ft.RolePrimary && s.host.Host == w.Host && s.guest.Pair.COLO != nil {
+		if s.guest.Pair.Role == ft.RolePrimary && s.host.Host == w.Host && s.guest.Pair.Replication != nil {
 			return &halves[i]
 		}
 	}
@@ -113,12 +113,12 @@ func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest i
 			newest = max(newest, s.generation())
 		}
 	}
-	m, h := guest.guest.Pair, guest.guest.COLO
+	m, h := guest.guest.Pair, guest.guest.Health
 	if m == nil {
 		return newest, true
 	}
 	alone := m.Mechanism == ft.MechanismMirror && h != nil && h.Mode == "none"
-	moving := m.COLO.Next != "" || openMove(d.run, w.Pair) != nil
+	moving := m.Replication.Next != "" || openMove(d.run, w.Pair) != nil
 	return newest, alone && !moving && tells(guest.host) && guest.generation() < newest
 }
 
@@ -129,8 +129,8 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 		n.Host, n.Stopped, n.Since = guest.host.Host, stop, d.now.Truncate(time.Second)
 	}
 	if m := guest.guest.Pair; m != nil && !lost {
-		n.Generation, n.Settings = max(n.Generation, m.COLO.Generation), m.Settings()
-		n.Restored = n.Restored && m.COLO.State != ft.ProtectionProtected
+		n.Generation, n.Settings = max(n.Generation, m.Replication.Generation), m.Settings()
+		n.Restored = n.Restored && m.Replication.State != ft.ProtectionProtected
 		return n
 	}
 	for _, s := range d.halves(w.Pair) {
@@ -146,7 +146,7 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	at := guest.host.Host
 	if newest > w.Generation {
-		d.propose(ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
+		d.propose(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return
 	}
 	if !w.Guest.Protected() || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {
@@ -158,7 +158,7 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	mark := w.Guest.Settings.Primary(w.Pair, newest)
 	for _, s := range d.halves(w.Pair) {
 		if s.complete() && s.generation() == newest {
-			mark.COLO.Peer.Host = s.host.Host // so that its images are used again, or removed
+			mark.Replication.Peer.Host = s.host.Host // so that its images are used again, or removed
 		}
 	}
 	d.state.Marked[w.Pair] = d.now

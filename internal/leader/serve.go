@@ -5,7 +5,7 @@ import "ftagent/internal/ft"
 // Asked returns the entry that must be committed before a primary is told that it may serve. An
 // earlier failover decision then finds the entry and is stopped. It returns nil if the half is the one
 // being promoted, which may serve, or if it is not running and only needs the answer of Superseded.
-func Asked(w ft.ServeRecord, a ft.COLOAsk) *ft.Entry {
+func Asked(w ft.ServeRecord, a ft.LeaseRequest) *ft.Entry {
 	if a.Down || w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation && !a.Alone {
 		return nil
 	}
@@ -25,24 +25,24 @@ func Asked(w ft.ServeRecord, a ft.COLOAsk) *ft.Entry {
 // for that reason at this very moment. Nor is there one while another host reports the guest as active.
 //
 // A primary that asked to be bound and was rejected may serve as before.
-func Superseded(w ft.ServeRecord, a ft.COLOAsk, v *ft.View) (ft.COLOMay, bool) {
+func Superseded(w ft.ServeRecord, a ft.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
 	if a.Down && w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation {
 		at := v.Host(a.Half.Host)
-		return ft.COLOServe, at != nil && at.State != ft.StateDead && (w.Failover.Switch || rival(v, w, *w.Failover) == "")
+		return ft.LeaseGranted, at != nil && at.State != ft.StateDead && (w.Failover.Switch || rival(v, w, *w.Failover) == "")
 	}
 	if a.Half.Bound && !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
-		return ft.COLOServe, true
+		return ft.LeaseGranted, true
 	}
 	if w.Stale(a.Half.Host, a.Half.Generation) && !w.Failing() && servedBy(v, w.Host, a.Half.UUID) {
-		return ft.COLOOver, true
+		return ft.LeaseRevoked, true
 	}
-	return ft.COLOWait, !a.Alone
+	return ft.LeaseWait, !a.Alone
 }
 
 // ServedElsewhere returns another host that reports the guest of a half as running and not as a
 // secondary, or "". The ledger may know nothing of this: a pair may have been failed over, ended, and
 // made again since.
-func ServedElsewhere(v *ft.View, h ft.COLOHalf) ft.HostID {
+func ServedElsewhere(v *ft.View, h ft.LeaseHolder) ft.HostID {
 	for i := range v.Hosts {
 		hv := &v.Hosts[i]
 		if hv.Host == h.Host {

@@ -20,16 +20,16 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 		record     ft.ServeRecord
 		host       ft.HostID
 		generation int
-		want       ft.COLOMay
+		want       ft.LeaseDecision
 	}{
-		{"its failover is under way", failing, "host-b", 3, ft.COLOServe},
-		{"another secondary's is", failing, "host-c", 3, ft.COLOWait},
-		{"another generation's is", failing, "host-b", 2, ft.COLOWait},
-		{"its failover was given up", failed, "host-b", 3, ft.COLOWait},
-		{"a primary that is over", over, "host-a", 3, ft.COLOOver},
-		{"a primary that is not", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, "host-a", 3, ft.COLOWait},
+		{"its failover is under way", failing, "host-b", 3, ft.LeaseGranted},
+		{"another secondary's is", failing, "host-c", 3, ft.LeaseWait},
+		{"another generation's is", failing, "host-b", 2, ft.LeaseWait},
+		{"its failover was given up", failed, "host-b", 3, ft.LeaseWait},
+		{"a primary that is over", over, "host-a", 3, ft.LeaseRevoked},
+		{"a primary that is not", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, "host-a", 3, ft.LeaseWait},
 	} {
-		q := ft.COLOAsk{Half: ft.COLOHalf{Pair: "web", UUID: "u", Host: tt.host, Generation: tt.generation}, Down: true}
+		q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: tt.host, Generation: tt.generation}, Down: true}
 		if e := Asked(tt.record, q); e != nil {
 			t.Errorf("%s: %v is written", tt.name, e.Kind)
 		}
@@ -39,12 +39,12 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 	}
 	// Its host's agent was restarted, and has not reported yet which guests are running.
 	stale := ft.View{Hosts: []ft.HostView{{Host: "host-b", Known: true, Guests: []ft.Guest{serving}}}}
-	if got, _ := Superseded(over, ft.COLOAsk{Half: ft.COLOHalf{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.COLOOver {
+	if got, _ := Superseded(over, ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
 		t.Error("a primary is ended for one that an old report tells of")
 	}
 	// The leader may be about to give up the failover, because the host is lost.
 	v.Hosts[0].State = ft.StateDead
-	q := ft.COLOAsk{Half: ft.COLOHalf{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
+	q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
 	if got, ok := Superseded(failing, q, &v); ok {
 		t.Errorf("its host counts as lost: %v, want it to ask again", got)
 	}
@@ -53,7 +53,7 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 // A primary is not started when its host boots if its guest is serving on another host, even if the
 // ledger does not know about it.
 func TestServedElsewhere(t *testing.T) {
-	half := ft.COLOHalf{Pair: "web", UUID: "u-1", Host: "host-a", Generation: 1}
+	half := ft.LeaseHolder{Pair: "web", UUID: "u-1", Host: "host-a", Generation: 1}
 	role := func(r ft.Role) *ft.PairMark { return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismCOLO} }
 	for _, tt := range []struct {
 		name  string

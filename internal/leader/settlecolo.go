@@ -75,7 +75,7 @@ func (d *decision) carriedOut(m ft.Move, pair ft.Pair) bool {
 		g := h.Guest(pair.Primary.UUID)
 		return h.Known && (g == nil || g.Pair == nil)
 	}
-	now, colo := d.pairNow(m.Pair), d.view.COLOOf(m.Pair)
+	now, colo := d.pairNow(m.Pair), d.view.ProtectedPair(m.Pair)
 	if now == nil || colo == nil || now.Secondary == nil || now.Secondary.Host != m.To {
 		return false
 	}

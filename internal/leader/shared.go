@@ -14,7 +14,7 @@ func (j *evidence) onShared() string {
 
 // onSharedStorage reports whether a half of a pair has disks that are not copied.
 func onSharedStorage(g *ft.Guest) bool {
-	return g != nil && g.Pair != nil && g.Pair.COLO != nil && len(g.Pair.COLO.Shared) > 0
+	return g != nil && g.Pair != nil && g.Pair.Replication != nil && len(g.Pair.Replication.Shared) > 0
 }
 
 // letGo reports whether a lost host that was asked to start a guest certainly does not write to its disks on

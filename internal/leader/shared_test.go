@@ -32,7 +32,7 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := webWorld(t, FailoverAuto)
 			half := func(g *ft.Guest) {
-				g.Pair.Mechanism, g.Pair.COLO.Shared, g.COLO.Apart = ft.MechanismMirror, tt.shared, tt.apart
+				g.Pair.Mechanism, g.Pair.Replication.Shared, g.Health.Apart = ft.MechanismMirror, tt.shared, tt.apart
 			}
 			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
 			w.want()
@@ -72,7 +72,7 @@ func TestSecondLossOnSharedStorage(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := webWorld(t, FailoverAuto)
-			half := func(g *ft.Guest) { g.Pair.Mechanism, g.Pair.COLO.Shared = ft.MechanismMirror, tt.shared }
+			half := func(g *ft.Guest) { g.Pair.Mechanism, g.Pair.Replication.Shared = ft.MechanismMirror, tt.shared }
 			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
 			w.want()
 			w.dies("host-e")

@@ -182,7 +182,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 // HalfRequest is a request to a host about one of its halves of a pair.
 type HalfRequest struct {
 	At      ft.HostID
-	Request ft.COLORequest
+	Request ft.SecondaryRef
 	Count   uint64 // of the failover
 }
 
@@ -252,7 +252,7 @@ func (d *decision) remember(s State) {
 // busy reports whether there is something that cannot wait for a new plan, which may take seconds to
 // make: actions from this call, or a failover that is under way. One that waits for a dead host may do so for days.
 func (d *decision) busy() bool {
-	return len(d.actions) > 0 || slices.ContainsFunc(d.state.Ledger.COLO, func(w ft.ServeRecord) bool {
+	return len(d.actions) > 0 || slices.ContainsFunc(d.state.Ledger.Records, func(w ft.ServeRecord) bool {
 		return w.Failing() && stateOf(d.view, w.Failover.To) != ft.StateDead
 	})
 }

@@ -136,10 +136,10 @@ func TestAFailoverOutlastsARebootOfItsNewHost(t *testing.T) {
 	w.want("promote web at host-b")
 }
 
-func seeding(g *ft.Guest) { g.Pair.COLO.State = ft.ProtectionSeeding }
+func seeding(g *ft.Guest) { g.Pair.Replication.State = ft.ProtectionSeeding }
 
 func (w *world) alone(generation int) {
-	e := ft.Entry{Kind: ft.EntryAlone, Half: &ft.COLOHalf{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
+	e := ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
 	e.At = w.now
 	w.commit(e)
 }
@@ -151,7 +151,10 @@ func (w *world) outdated() (*ft.OutdatedReplica, ft.Failover) {
 }
 
 func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
-	oldPrimary := func(g *ft.Guest) { stopped(g); g.Pair.COLO.Fenced, g.Pair.COLO.State = true, ft.ProtectionUnprotected }
+	oldPrimary := func(g *ft.Guest) {
+		stopped(g)
+		g.Pair.Replication.Outdated, g.Pair.Replication.State = true, ft.ProtectionUnprotected
+	}
 	for _, tt := range []struct {
 		name           string
 		become         func(*world)

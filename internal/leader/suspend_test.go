@@ -16,7 +16,7 @@ func TestASuspendedGuestGetsItsCopyAfterwards(t *testing.T) {
 	s := &ft.Suspension{Until: w.now.Add(time.Hour), By: "ann@host-a"}
 	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 		g.Pair.Mechanism = ft.MechanismMirror
-		g.Pair.COLO.State, g.Pair.COLO.Peer.Host, g.Pair.COLO.Suspended = ft.ProtectionUnprotected, "host-d", s
+		g.Pair.Replication.State, g.Pair.Replication.Peer.Host, g.Pair.Replication.Suspended = ft.ProtectionUnprotected, "host-d", s
 	})
 	w.after(10 * time.Minute)
 	w.want()
@@ -38,13 +38,13 @@ func TestASuspendedGuestRaisesNoAlarm(t *testing.T) {
 	s := newScene()
 	g := s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b"), is(ft.ProtectionUnprotected, "none"))
 	s.colo("host-b", ft.RoleSecondary, 3)
-	g.Pair.COLO.Suspended = &ft.Suspension{Until: s.in.Now.Add(time.Minute)}
+	g.Pair.Replication.Suspended = &ft.Suspension{Until: s.in.Now.Add(time.Minute)}
 	v := BuildView(s.in)
-	if len(v.Alarms) > 0 || v.COLO[0].Protection.Suspended == nil || v.Snapshot.Pairs[0].Suspended == "" {
-		t.Errorf("%+v, %+v", v.Alarms, v.COLO)
+	if len(v.Alarms) > 0 || v.Protected[0].Protection.Suspended == nil || v.Snapshot.Pairs[0].Suspended == "" {
+		t.Errorf("%+v, %+v", v.Alarms, v.Protected)
 	}
-	g.Pair.COLO.Suspended = &ft.Suspension{}
-	if v := BuildView(s.in); !v.COLO[0].Resume || v.Snapshot.Pairs[0].Suspended != "" {
-		t.Errorf("it is over: %+v", v.COLO)
+	g.Pair.Replication.Suspended = &ft.Suspension{}
+	if v := BuildView(s.in); !v.Protected[0].Resume || v.Snapshot.Pairs[0].Suspended != "" {
+		t.Errorf("it is over: %+v", v.Protected)
 	}
 }

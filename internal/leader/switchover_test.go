@@ -42,8 +42,8 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := beginSwitchover(t)
 			w.coloHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
-				if g.State, g.COLO.Stands = tt.state, tt.halted; tt.apart > 0 {
-					g.COLO.Protection, g.COLO.For = ft.ProtectionDegraded, tt.apart
+				if g.State, g.Health.Stands = tt.state, tt.halted; tt.apart > 0 {
+					g.Health.Protection, g.Health.For = ft.ProtectionDegraded, tt.apart
 				}
 			})
 			w.step()

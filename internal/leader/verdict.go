@@ -84,7 +84,7 @@ func (j *evidence) look(halves []reportedHalf) {
 			}
 		case g.Pair.Role == ft.RoleSecondary:
 			j.others = append(j.others, s)
-			whole := g.State.Active() && g.State != ft.GuestIncoming && g.COLO != nil && g.COLO.Mode == "secondary" && !s.fenced()
+			whole := g.State.Active() && g.State != ft.GuestIncoming && g.Health != nil && g.Health.Mode == "secondary" && !s.fenced()
 			current := whole && s.generation() > j.record.Generation || s.atRest(j.record)
 			if current && (j.secondary == nil || j.newerThan(s, *j.secondary)) {
 				j.secondary = &s
@@ -94,8 +94,8 @@ func (j *evidence) look(halves []reportedHalf) {
 	switch {
 	case j.primary != nil:
 		j.primaryHost = j.primary.host.Host
-	case j.secondary != nil && j.secondary.guest.Pair.COLO != nil:
-		j.primaryHost = j.secondary.guest.Pair.COLO.Peer.Host
+	case j.secondary != nil && j.secondary.guest.Pair.Replication != nil:
+		j.primaryHost = j.secondary.guest.Pair.Replication.Peer.Host
 	default:
 		j.primaryHost = j.record.Host
 	}
@@ -176,7 +176,7 @@ func (j *evidence) failover() ft.Failover {
 	return ft.Failover{
 		Pair: j.pair, Domain: sec.guest.Name, UUID: sec.guest.UUID, From: j.primaryHost, To: sec.host.Host,
 		Generation: sec.generation(), Count: j.record.Count, Shared: onSharedStorage(&sec.guest),
-		Copied: j.mirror() && sec.guest.Pair.COLO.Copied() > 0,
+		Copied: j.mirror() && sec.guest.Pair.Replication.Copied() > 0,
 	}
 }
 
@@ -212,7 +212,7 @@ func (j *evidence) behind() string {
 	}
 	apart := j.secondary.apart()
 	silence, heard := j.unheard()
-	if m := j.secondary.guest.Pair.COLO; m != nil && m.Copied() == 0 || apart <= silence+j.s.Settings.Failover.fenceAfter() {
+	if m := j.secondary.guest.Pair.Replication; m != nil && m.Copied() == 0 || apart <= silence+j.s.Settings.Failover.fenceAfter() {
 		return ""
 	}
 	last := "it is not known when " + string(j.primaryHost) + " was last heard"
@@ -270,10 +270,10 @@ func (j *evidence) notNow() string {
 	if at := j.elsewhere(); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
 	}
-	if sec.guest.COLO == nil || !sec.guest.State.Active() || sec.fenced() { // nothing that the guest writes can arrive there
+	if sec.guest.Health == nil || !sec.guest.State.Active() || sec.fenced() { // nothing that the guest writes can arrive there
 		return ""
 	}
-	switch h := sec.guest.COLO; h.Protection {
+	switch h := sec.guest.Health; h.Protection {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
 		if j.mirror() && j.onlyCopies() {
 			return "" // the connection is left from the switchover
@@ -320,7 +320,7 @@ func (j *evidence) serving(running bool) string {
 	case running:
 		return fmt.Sprintf("its primary runs on %s", j.primaryHost)
 	case j.deleted():
-		if at := ServedElsewhere(j.v, ft.COLOHalf{Host: j.secondary.host.Host, UUID: j.secondary.guest.UUID}); at != "" {
+		if at := ServedElsewhere(j.v, ft.LeaseHolder{Host: j.secondary.host.Host, UUID: j.secondary.guest.UUID}); at != "" {
 			return fmt.Sprintf("it runs on %s", at)
 		}
 	case j.shutOff() != "":
@@ -371,7 +371,7 @@ func (j *evidence) onlyCopies() bool {
 		return false
 	}
 	g := hv.Guest(j.secondary.guest.UUID)
-	return !g.State.Active() || g.COLO != nil && g.COLO.Mode == "secondary"
+	return !g.State.Active() || g.Health != nil && g.Health.Mode == "secondary"
 }
 
 // bound reports whether the primary is bound to this secondary.

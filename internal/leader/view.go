@@ -30,9 +30,9 @@ type Inputs struct {
 	Run            *ft.Run     // from the ledger: its open moves explain guests in transit
 	Record         ft.Record   // from the ledger: it knows pairs that no host reports any more
 	Alarms         []ft.Alarm  // from the membership
-	// COLO are the ledger's records of pairs. COLOStrict is the mode of COLO pairs whose metadata do not
+	// Records are the ledger's records of pairs. COLOStrict is the mode of COLO pairs whose metadata do not
 	// set it.
-	COLO       []ft.ServeRecord
+	Records    []ft.ServeRecord
 	COLOStrict bool
 }
 
@@ -108,7 +108,7 @@ func BuildView(in Inputs) ft.View {
 	if len(silent) == 0 {
 		pairs = withLost(in, pairs, v.Hosts)
 	}
-	v.Snapshot.Pairs, v.COLO = pairs, colo
+	v.Snapshot.Pairs, v.Protected = pairs, colo
 	v.Alarms = append(v.Alarms, alarms...)
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
 		countAsBefore(&v.Snapshot)
@@ -171,7 +171,7 @@ func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
 			continue
 		}
 		p := ft.Pair{Name: x.Pair, Unseen: "no host that this leader has heard has it"}
-		if slices.ContainsFunc(in.COLO, func(w ft.ServeRecord) bool { return w.Pair == x.Pair && !w.Replicated }) {
+		if slices.ContainsFunc(in.Records, func(w ft.ServeRecord) bool { return w.Pair == x.Pair && !w.Replicated }) {
 			p.Mechanism = ft.MechanismCOLO
 		}
 		pairs = append(pairs, p)
@@ -204,7 +204,7 @@ func (in Inputs) forgotten(m ft.Member, r Received) bool {
 	half := func(g ft.Guest) bool {
 		return g.Pair != nil && g.Pair.Mechanism.OneGuest() && g.State.Active()
 	}
-	some := slices.ContainsFunc(in.COLO, func(w ft.ServeRecord) bool { return !w.Replicated }) || slices.ContainsFunc(in.Reports, func(r Received) bool { return slices.ContainsFunc(r.Report.Guests, half) })
+	some := slices.ContainsFunc(in.Records, func(w ft.ServeRecord) bool { return !w.Replicated }) || slices.ContainsFunc(in.Reports, func(r Received) bool { return slices.ContainsFunc(r.Report.Guests, half) })
 	return !some || r.Report.GuestsKnown && !slices.ContainsFunc(r.Report.Guests, half)
 }
 
@@ -286,7 +286,7 @@ const ownDiskText = "the disk of %s on %s accepts no writes (%s): the guest is p
 
 // pairsOf builds the pairs from the halves that the hosts report. A guest reported only by a host that
 // is not alive counts, unless an alive host reports it too.
-func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.COLOPair, []ft.Alarm) {
+func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Alarm) {
 	var names []string
 	var alarms []ft.Alarm
 	missing := "" // why a secondary that is not seen may still exist
@@ -310,8 +310,8 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.COLOPair, []ft.Ala
 			if g.PromotionError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: hosts[i].Host, Pair: g.Pair.Name, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", g.Pair.Name, hosts[i].Host, g.PromotionError)})
 			}
-			if g.COLO != nil && g.COLO.OwnDisk != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: hosts[i].Host, Pair: g.Pair.Name, Text: fmt.Sprintf(ownDiskText, g.Name, hosts[i].Host, g.COLO.OwnDisk, g.Name, g.Pair.Name)})
+			if g.Health != nil && g.Health.OwnDisk != "" {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: hosts[i].Host, Pair: g.Pair.Name, Text: fmt.Sprintf(ownDiskText, g.Name, hosts[i].Host, g.Health.OwnDisk, g.Name, g.Pair.Name)})
 			}
 			n := g.Pair.Name
 			if _, ok := seats[n]; !ok {
@@ -320,25 +320,25 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.COLOPair, []ft.Ala
 			seats[n] = append(seats[n], reportedHalf{&hosts[i], g})
 		}
 	}
-	for _, w := range in.COLO {
+	for _, w := range in.Records {
 		if seats[w.Pair] == nil && w.Guest.Protected() && unmarked(hosts, w, nil) != nil {
 			names = append(names, w.Pair)
 		}
 	}
 	slices.Sort(names)
 	var pairs []ft.Pair
-	var colo []ft.COLOPair
+	var colo []ft.PairView
 	for _, n := range names {
 		var p ft.Pair
 		if isCOLO(seats[n]) {
-			maker := coloMaker{in, hosts, n, ft.ServeRecordOf(in.COLO, n), openMove(in.Run, n)}
+			maker := coloMaker{in, hosts, n, ft.ServeRecordOf(in.Records, n), openMove(in.Run, n)}
 			if maker.ended(seats[n]) {
 				continue
 			}
 			made, of, left := maker.pair(seats[n])
 			p, colo, alarms = made, append(colo, of), append(alarms, left...)
 		} else {
-			own, old := withoutOld(n, seats[n], ft.ServeRecordOf(in.COLO, n))
+			own, old := withoutOld(n, seats[n], ft.ServeRecordOf(in.Records, n))
 			alarms = append(alarms, old...)
 			p = pairOf(n, own, in.Run)
 			if p.Secondary == nil {

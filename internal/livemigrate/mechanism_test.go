@@ -24,7 +24,7 @@ func (s *script) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(
 // coloOrder moves the secondary of web. Its primary is on src, the executor's host.
 func coloOrder(r *rig) ft.Order {
 	const uuid = "uuid-web"
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 1}}
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1}}
 	r.hosts["src"].Start(ft.Guest{UUID: uuid, Name: "web", Demand: demand, State: ft.GuestRunning, Pair: &mark})
 	r.destinations["dst"].o.Observer = room{r.hosts["dst"], ft.Resources{CPU: 2, MemoryMiB: 2000}}
 	o := order()
@@ -54,8 +54,8 @@ func TestAnInjectedWayCarriesCOLOOrders(t *testing.T) {
 	inBubbleWith(t, s, func(t *testing.T, r *rig, o ft.Order) {
 		s.carry = func(_ context.Context, _ ft.Order, tell func(ft.OrderStatus), _ func() *ft.Refusal) error {
 			held = len(r.destinations["dst"].reservations.held) == 1
-			tell(ft.OrderStatus{Stage: ft.COLOMirroring, MirrorFraction: 0.5, Phase: ft.OrderDone})
-			if st := r.status(o.ID); st.Stage != ft.COLOMirroring || st.Phase != ft.OrderMigrating || st.Term != o.Term {
+			tell(ft.OrderStatus{Stage: ft.StageMirroring, MirrorFraction: 0.5, Phase: ft.OrderDone})
+			if st := r.status(o.ID); st.Stage != ft.StageMirroring || st.Phase != ft.OrderMigrating || st.Term != o.Term {
 				t.Errorf("status %+v: want what was told, but for the phase, which is ours", st)
 			}
 			tell(ft.OrderStatus{Unprotected: time.Second})
@@ -104,7 +104,7 @@ func TestCOLORefusals(t *testing.T) {
 func TestWhatAnEarlierSecondaryLeftIsNoClash(t *testing.T) {
 	s := &script{carry: func(context.Context, ft.Order, func(ft.OrderStatus), func() *ft.Refusal) error { return nil }}
 	inBubbleWith(t, s, func(t *testing.T, r *rig, o ft.Order) {
-		r.hosts["dst"].Start(ft.Guest{UUID: "uuid-web", Name: "web", State: ft.GuestShutOff, Pair: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 1}}})
+		r.hosts["dst"].Start(ft.Guest{UUID: "uuid-web", Name: "web", State: ft.GuestShutOff, Pair: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1}}})
 		if st := r.take(t, o); st.Phase != ft.OrderDone {
 			t.Errorf("%+v", st)
 		}

@@ -194,7 +194,7 @@ func TestImagesOfOthersRefuseACopy(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		const image = "/srv/vm/a.qcow2"
 		earlier := guest("vm-1p", "vm-1", ft.RoleSecondary)
-		earlier.State, earlier.Pair.COLO = ft.GuestShutOff, &ft.COLOMark{Generation: 1}
+		earlier.State, earlier.Pair.Replication = ft.GuestShutOff, &ft.Replication{Generation: 1}
 		for _, tt := range []struct {
 			name    string
 			kind    ft.Mechanism

@@ -147,7 +147,7 @@ func (d *Destination) Checks(ctx context.Context, r ft.ReservationRequest) []ft.
 func overlaysOf(disks []ft.DiskNeed) (all []ft.DiskNeed) {
 	for _, d := range disks {
 		if d.Copy && d.Path != "" {
-			active, hidden := ft.COLODisk{Image: d.Path}.Overlays()
+			active, hidden := ft.DiskSpec{Image: d.Path}.Overlays()
 			all = append(all, ft.DiskNeed{Target: d.Target, Path: active}, ft.DiskNeed{Target: d.Target, Path: hidden})
 		}
 	}

@@ -123,7 +123,7 @@ func (b *Reservations) left(now time.Time, order string, free ft.Resources, gues
 // that builds the new one checks more closely.
 func leftBehind(o ft.Order, g ft.Guest) bool {
 	return o.Pair.Mechanism.OneGuest() && o.Pair.Primary != nil && g.UUID == o.Pair.Primary.UUID &&
-		g.Pair != nil && g.Pair.COLO != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Name == o.Move.Pair
+		g.Pair != nil && g.Pair.Replication != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Name == o.Move.Pair
 }
 
 // Release returns a reservation that source has made, and reports whether there was one. It ignores those of other hosts.

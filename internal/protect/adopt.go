@@ -14,17 +14,17 @@ import (
 // unprotected: the guest leaves all its copies, once the leader has ruled out the newest one. Peer and Next still name the hosts of
 // both copies, for the next order to remove them.
 func adopt(ctx context.Context, hv Hypervisor, m Monitor, uuid string, mark ft.PairMark) (ft.PairMark, error) {
-	current, _, err := NewPrimary(m).copies(ctx, mark.COLO.Copied())
+	current, _, err := NewPrimary(m).copies(ctx, mark.Replication.Copied())
 	newest := slices.Max(append(current, 0))
-	if err != nil || newest <= mark.COLO.Generation {
+	if err != nil || newest <= mark.Replication.Generation {
 		return mark, err
 	}
-	named, c := mark, *mark.COLO
+	named, c := mark, *mark.Replication
 	c.Generation, c.State = newest, ft.ProtectionUnprotected
 	if c.Peer.Host == "" { // it is the guest's first copy
 		c.Peer.Host = c.Next
 	}
-	named.COLO = &c
+	named.Replication = &c
 	if err := hv.SetPair(ctx, uuid, &named); err != nil {
 		return mark, err
 	}

@@ -18,7 +18,7 @@ func (t *orderRun) takeAutostart(ctx context.Context) error {
 	if err != nil || !home.Autostart {
 		return err
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.Autostart = true }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.Autostart = true }); err != nil {
 		return err
 	}
 	return hv.SetAutostart(ctx, uuid, false)
@@ -47,10 +47,10 @@ const spent = 100
 // being made may have become complete just before. So its generation counts as used, and the leader records that it is
 // obsolete, too.
 func Restarted(mark ft.PairMark) ft.PairMark {
-	m := *mark.COLO
+	m := *mark.Replication
 	if m.Next != "" {
 		m.Generation += spent
 	}
-	mark.COLO = &m
+	mark.Replication = &m
 	return mark
 }

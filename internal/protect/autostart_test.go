@@ -34,8 +34,8 @@ func TestAutostartIsTakenAndGivenBack(t *testing.T) {
 				if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
-				if p.Autostart || !p.Mark().COLO.Autostart {
-					t.Errorf("in the pair: libvirt starts it %v, mark %+v: want the agent to", p.Autostart, p.Mark().COLO)
+				if p.Autostart || !p.Mark().Replication.Autostart {
+					t.Errorf("in the pair: libvirt starts it %v, mark %+v: want the agent to", p.Autostart, p.Mark().Replication)
 				}
 				if err := end(t, w); err != nil {
 					t.Fatal(err)
@@ -106,8 +106,8 @@ func TestAGuestThatIsOverDoesNotStartWithItsHost(t *testing.T) {
 		if err := x.halves.Promote(t.Context(), request(1)); err != nil {
 			t.Fatal(err)
 		}
-		if x.dom().Autostart || !x.mark().COLO.Autostart {
-			t.Errorf("libvirt starts it with its host: %v, its mark says %v: want the agent to ask first", x.dom().Autostart, x.mark().COLO.Autostart)
+		if x.dom().Autostart || !x.mark().Replication.Autostart {
+			t.Errorf("libvirt starts it with its host: %v, its mark says %v: want the agent to ask first", x.dom().Autostart, x.mark().Replication.Autostart)
 		}
 		for range 2 { // it may be repeated
 			if err := Retire(t.Context(), x, guestUUID); err != nil {

@@ -31,7 +31,7 @@ func lacking(g ft.Guest) []string {
 	if g.Pair.Mechanism != ft.MechanismMirror || g.Pair.Role != ft.RolePrimary {
 		return nil
 	}
-	return g.Pair.COLO.NotCopied(g.Disks)
+	return g.Pair.Replication.NotCopied(g.Disks)
 }
 
 func notCopied(disks []string) string {
@@ -97,7 +97,7 @@ func (w *Watch) calm(ctx context.Context, uuid string, log zerolog.Logger) {
 
 // hasCopy reports whether a guest is mirrored and has a complete copy.
 func hasCopy(m ft.PairMark) bool {
-	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected && m.COLO.Suspended == nil
+	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected && m.Replication.Suspended == nil
 }
 
 // Update tells the host of a guest's copy what has changed in the guest's definition, and takes the next step in copying
@@ -115,7 +115,7 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) {
 		return err
 	}
-	t, err := e.of(ctx, ft.COLORequest{Term: e.o.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.COLO.Generation, To: g.Pair.COLO.Peer.Host})
+	t, err := e.of(ctx, ft.SecondaryRef{Term: e.o.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.Replication.Generation, To: g.Pair.Replication.Peer.Host})
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 		return err
 	}
 	if e.o.Replica != nil {
-		if r, err := e.o.Replica(ctx, g.Pair.COLO.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
+		if r, err := e.o.Replica(ctx, g.Pair.Replication.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
 			e.tells(uuid, "") // its host mends it with the guest's definition, or refuses that
 		}
 	}
@@ -132,7 +132,7 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 		if err := t.closeDetached(ctx); err != nil {
 			return err
 		}
-		if missing := t.mark.COLO.NotCopied(g.Disks); len(missing) > 0 {
+		if missing := t.mark.Replication.NotCopied(g.Disks); len(missing) > 0 {
 			return refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new copy, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
 		}
 		return t.keepUp(ctx)
@@ -155,7 +155,7 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 
 // allMirrored refuses the replica if a disk that it counts was detached, and another one attached under the same name.
 func (t *orderRun) allMirrored(ctx context.Context) error {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	g, err := t.p.q.graph(ctx)
 	if err != nil || !slices.ContainsFunc(g.Nodes, func(n graphNode) bool { return isCopy(n.Name) }) {
 		return err // the guest was restarted, and the watch says so
@@ -175,8 +175,8 @@ func (t *orderRun) allMirrored(ctx context.Context) error {
 
 // newDisks describes the copies of the disks that were attached after the guest's copy was made.
 func (t *orderRun) newDisks() Link {
-	m := t.mark.COLO
-	l := t.copyLink(m.Generation, ft.COLOPlace{Address: m.Peer.Address, Ports: m.Ports})
+	m := t.mark.Replication
+	l := t.copyLink(m.Generation, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
 	if l.First = l.Disks; t.mark.Mechanism == ft.MechanismMirror && m.Generation > 0 {
 		l.First = min(m.Copied(), l.Disks)
 	}
@@ -195,7 +195,7 @@ func (t *orderRun) closeDetached(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for n, target := range t.mark.COLO.Order {
+	for n, target := range t.mark.Replication.Order {
 		quorum := quorumOf(n)
 		used := slices.ContainsFunc(slices.Collect(maps.Values(in)), func(d device) bool { return d.node == quorum })
 		if !slices.Contains(t.detached, target) || !g.has(quorum) || used {
@@ -233,13 +233,13 @@ func (t *orderRun) renumber(ctx context.Context, copies []int) error {
 	if err := t.rearrange(ctx, false); err != nil {
 		return err
 	}
-	for n := range t.mark.COLO.Order { // what is left of them would be in the way of the new ones
+	for n := range t.mark.Replication.Order { // what is left of them would be in the way of the new ones
 		if err := t.p.q.sweep(ctx, quorumOf(n), copiesOf(n)); err != nil {
 			return err
 		}
 	}
 	t.detached = nil
-	return t.write(ctx, func(m *ft.COLOMark) {
+	return t.write(ctx, func(m *ft.Replication) {
 		m.State, m.Order = ft.ProtectionUnprotected, nil
 		for _, k := range t.def.Guest().Disks {
 			m.Order = append(m.Order, k.Target)
@@ -257,7 +257,7 @@ func (t *orderRun) keepUp(ctx context.Context) error {
 
 // tellCopy sends the guest's definition to the host of its copy, if it has changed since that was last done.
 func (t *orderRun) tellCopy(ctx context.Context) error {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	b, err := t.secondary(ctx, m.Generation, ft.ProtectionProtected)
 	if err != nil {
 		return err
@@ -266,7 +266,7 @@ func (t *orderRun) tellCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.COLO.Machine, *b.Home, media)
+	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.Replication.Machine, *b.Home, media)
 	if t.toldOf(t.o.GuestUUID()) == told {
 		return nil
 	}
@@ -284,7 +284,7 @@ func (t *orderRun) copyNew(ctx context.Context, l Link) error {
 	if err := t.p.leaveNew(ctx, l); err != nil { // by an earlier agent, or because it failed
 		return err
 	}
-	if err := t.write(ctx, func(*ft.COLOMark) {}); err != nil { // the order of the disks
+	if err := t.write(ctx, func(*ft.Replication) {}); err != nil { // the order of the disks
 		return err
 	}
 	t.tells(t.o.GuestUUID(), "")
@@ -304,7 +304,7 @@ func (t *orderRun) copyNew(ctx context.Context, l Link) error {
 	if err != nil {
 		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
 	}
-	t.log.Info().Strs("disks", t.mark.COLO.Order[l.First:]).Msg("disks that were attached to the guest are copied")
+	t.log.Info().Strs("disks", t.mark.Replication.Order[l.First:]).Msg("disks that were attached to the guest are copied")
 	return nil
 }
 
@@ -317,7 +317,7 @@ func (t *orderRun) joinNew(ctx context.Context, l Link) error {
 	if err := t.p.Join(soon, l); err != nil {
 		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.SetCopied(l.Disks) }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.SetCopied(l.Disks) }); err != nil {
 		return err
 	}
 	t.log.Info().Msg("the guest's copy has all its disks again")
@@ -344,7 +344,7 @@ func (t *orderRun) encloseNew(ctx context.Context) error {
 }
 
 // releaseNew puts the disks from a number on back where libvirt expects them. The guest must be paused.
-func (p *Primary) releaseNew(ctx context.Context, disks []ft.COLODisk, first int) error {
+func (p *Primary) releaseNew(ctx context.Context, disks []ft.DiskSpec, first int) error {
 	return p.q.inMain(ctx, func() error {
 		all, err := p.q.disksOf(ctx, disks)
 		for n := first; err == nil && n < len(all); n++ {
@@ -407,25 +407,25 @@ func (e *Engine) tells(uuid, what string) {
 }
 
 // adapt gives a complete copy what has changed in its guest's definition, and makes sure that it listens.
-func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition, g ft.Guest) (ft.COLOPlace, error) {
-	hv, have, want := h.o.Hypervisor, *g.Pair.COLO, b.Mark.COLO
+func (h *Secondaries) adapt(ctx context.Context, b ft.CreateSecondary, def Definition, g ft.Guest) (ft.Endpoint, error) {
+	hv, have, want := h.o.Hypervisor, *g.Pair.Replication, b.Mark.Replication
 	if err := h.settle(ctx, g); err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	if err := h.trust(ctx, g, clientOf(b)); err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	doc, err := hv.DomainXML(ctx, g.UUID)
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
-	old, err := hv.ReadCOLO(doc)
+	old, err := hv.ReadSpec(doc)
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	stored, err := old.Home(*promoted(g))
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	home, left := *b.Home, len(def.Guest().Disks)
 	if len(want.Order) > left { // a disk was detached: the process keeps it, and so the others their numbers
@@ -437,24 +437,24 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition,
 	was, err := hv.Media(doc)
 	media, err2 := hv.Media(b.Definition)
 	if err = errors.Join(err, err2); err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	if another || stored != *b.Home || have.Copied() != want.Copied() || !sameImages(old, def) || !slices.Equal(was, media) {
 		mark := *g.Pair
-		mark.COLO = &have
+		mark.Replication = &have
 		have.Machine, have.Order, have.Disks, have.NICs, have.NetDev, have.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
 		next, err := def.Secondary(mark, &home, h.o.Bridge, h.o.Address, have.Ports)
 		if err != nil {
-			return ft.COLOPlace{}, err
+			return ft.Endpoint{}, err
 		}
 		if another {
 			return h.rebuild(ctx, b, old, def, g, doc, next)
 		}
 		if err := hv.Define(ctx, next); err != nil {
-			return ft.COLOPlace{}, err
+			return ft.Endpoint{}, err
 		}
 		if err := hv.SetPair(ctx, g.UUID, &mark); err != nil {
-			return ft.COLOPlace{}, err
+			return ft.Endpoint{}, err
 		}
 		h.dropMedia(ctx, g.UUID, doc, next)
 	}
@@ -471,14 +471,14 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.COLOBuild, def Definition,
 // rebuild restarts the process of a copy with other devices. doc is its new definition. The metadata of the process that
 // runs say what it has, so an agent that is stopped half-way begins again. If the new process cannot start, the old one
 // comes back.
-func (h *Secondaries) rebuild(ctx context.Context, b ft.COLOBuild, old, def Definition, g ft.Guest, before, doc string) (place ft.COLOPlace, err error) {
+func (h *Secondaries) rebuild(ctx context.Context, b ft.CreateSecondary, old, def Definition, g ft.Guest, before, doc string) (place ft.Endpoint, err error) {
 	hv, disks := h.o.Hypervisor, def.Guest().Disks
 	if len(b.Sizes) != len(disks) {
 		return place, refuse(ft.RefusedMechanism, "the request names the sizes of %d disks, its definition has %d", len(b.Sizes), len(disks))
 	}
 	var images []image
 	for i, k := range disks {
-		if i < b.Mark.COLO.Copied() || slices.ContainsFunc(old.Guest().Disks, func(o ft.COLODisk) bool { return o.Image == k.Image }) {
+		if i < b.Mark.Replication.Copied() || slices.ContainsFunc(old.Guest().Disks, func(o ft.DiskSpec) bool { return o.Image == k.Image }) {
 			continue // it is there, perhaps from an earlier attempt
 		}
 		images = append(images, image{k.Image, k.Format, b.Sizes[i], false})

@@ -17,7 +17,7 @@ import (
 )
 
 // added is a disk that is attached to a running guest.
-var added = ft.COLODisk{Target: "vdb", Device: "virtio-disk7", Image: "/images/web-new.qcow2", Format: "qcow2"}
+var added = ft.DiskSpec{Target: "vdb", Device: "virtio-disk7", Image: "/images/web-new.qcow2", Format: "qcow2"}
 
 // withCopy returns a mirrored guest with a copy on x.
 func withCopy(t *testing.T, d qemusim.Definition) *world {
@@ -31,7 +31,7 @@ func withCopy(t *testing.T, d qemusim.Definition) *world {
 }
 
 // updated lets the guest's host keep its copy up to date for a while, and returns the last health.
-func (w *world) updated(t *testing.T, e *Engine) ft.COLOHealth {
+func (w *world) updated(t *testing.T, e *Engine) ft.ReplicationHealth {
 	t.Helper()
 	p := w.hosts["p"]
 	o := WatchOptions{
@@ -82,17 +82,17 @@ func TestADiskIsAttached(t *testing.T) {
 					}
 					w.primary().Before = nil
 					w.wantMirror(t, "x", disks+1, "with the new disk")
-					if m := p.mark().COLO; m.Generation != 1 || m.Copied() != disks+1 {
+					if m := p.mark().Replication; m.Generation != 1 || m.Copied() != disks+1 {
 						t.Errorf("%+v: want the same copy, with one disk more", m)
 					}
 					for _, to := range []ft.HostID{"y", "x"} {
-						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().COLO.Peer.Host, to), false); err != nil {
+						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().Replication.Peer.Host, to), false); err != nil {
 							t.Fatal(err)
 						}
 						w.wantMirror(t, to, disks+1, "moved")
 					}
 					p.End(guestUUID)
-					if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 3}); err != nil {
+					if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 3}); err != nil {
 						t.Fatal(err)
 					}
 					if def := x.dom().Live; x.qemu().Run != "running" || !slices.Contains(def.Disks, added) {
@@ -111,14 +111,14 @@ func (w *world) lies(disks int) string {
 		return "a stale copy could be started: " + s
 	}
 	q, x := w.primary(), w.hosts["x"].dom()
-	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Mark().COLO.State != ft.ProtectionProtected || x.Mark().COLO.Fenced || x.Mark().COLO.Generation <= w.over {
+	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Mark().Replication.State != ft.ProtectionProtected || x.Mark().Replication.Outdated || x.Mark().Replication.Generation <= w.over {
 		return ""
 	}
 	home, err := qemusim.Read(x.Config.Back.Definition)
 	if err != nil {
 		return err.Error()
 	}
-	if slices.ContainsFunc(home.Disks, func(k ft.COLODisk) bool { return k.Target == added.Target }) && !slices.Contains(written(q, disks+1), x.Mark().COLO.Generation) {
+	if slices.ContainsFunc(home.Disks, func(k ft.DiskSpec) bool { return k.Target == added.Target }) && !slices.Contains(written(q, disks+1), x.Mark().Replication.Generation) {
 		return "it would start with a new disk that is not complete"
 	}
 	return ""
@@ -225,7 +225,7 @@ func TestADefinitionChanges(t *testing.T) {
 			t.Errorf("the process of the copy has %+v: want both interfaces", x.dom().Live.NICs)
 		}
 		p.End(guestUUID)
-		if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+		if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if def := x.dom().Live; def.Other != "8 GiB" || len(def.NICs) != 2 {
@@ -310,7 +310,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 func TestAJobFails(t *testing.T) {
 	now := time.Now()
 	v := &Health{}
-	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}})
+	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
 	for device, left := range map[string]bool{"backup-vda-libvirt-1-format": false, "resync1.1": false, (Link{Generation: 1}).vars(): true} {
 		v.bad = ""
@@ -342,7 +342,7 @@ func TestADiskIsDetached(t *testing.T) {
 					switch then {
 					case "it takes over":
 						p.End(guestUUID)
-						if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+						if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 							t.Fatal(err)
 						}
 						if def := x.dom().Live; x.qemu().Run != "running" || len(def.Disks) != 2 {
@@ -373,7 +373,7 @@ func TestADiskIsDetached(t *testing.T) {
 						if then == "it ends" && to != "" {
 							continue
 						}
-						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().COLO.Peer.Host, to), false); err != nil {
+						if _, err := w.carry(t.Context(), t, mirrorOrder(p.mark().Replication.Peer.Host, to), false); err != nil {
 							t.Fatal(err)
 						}
 						if to != "" {
@@ -430,7 +430,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 					}
 					if err != nil && w.hosts["p"].mark() != nil {
 						from := ft.HostID("x")
-						if w.hosts["p"].mark().COLO.State == ft.ProtectionUnprotected && to != "" {
+						if w.hosts["p"].mark().Replication.State == ft.ProtectionUnprotected && to != "" {
 							from = ""
 						}
 						if _, err := w.carry(t.Context(), t, mirrorOrder(from, to), true); err != nil {

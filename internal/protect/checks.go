@@ -26,19 +26,19 @@ func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, st State) (Finding
 		return FindNothing, err
 	}
 	switch {
-	case have.Fenced && !g.State.Active():
+	case have.Outdated && !g.State.Active():
 		return FindOld, nil // even of an earlier pair of this guest, with higher generations
-	case st.Run == "inmigrate" && st.Mode != "secondary" && have.Peer.Host != want.COLO.Peer.Host:
+	case st.Run == "inmigrate" && st.Mode != "secondary" && have.Peer.Host != want.Replication.Peer.Host:
 		return FindOld, nil // it waits for a primary that was failed over in the middle of its move
-	case have.Generation > want.COLO.Generation && neverWhole(g, st):
+	case have.Generation > want.Replication.Generation && neverWhole(g, st):
 		return FindOld, nil // left behind when this host was cut off
-	case have.Generation > want.COLO.Generation:
-		return FindNothing, refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.COLO.Generation)
-	case have.Generation == want.COLO.Generation && have.Fenced:
+	case have.Generation > want.Replication.Generation:
+		return FindNothing, refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
+	case have.Generation == want.Replication.Generation && have.Outdated:
 		return FindNothing, refuse(ft.RefusedFenced, "generation %d of %s on %s is fenced", have.Generation, want.Name, host)
-	case have.Generation == want.COLO.Generation:
+	case have.Generation == want.Replication.Generation:
 		return FindSame, nil
-	case !have.Fenced && st.Mode == "secondary":
+	case !have.Outdated && st.Mode == "secondary":
 		return FindWhole, refuse(ft.RefusedClash, "%s has a secondary of %s that may protect (generation %d): fence it first", host, want.Name, have.Generation)
 	}
 	return FindOld, nil
@@ -50,25 +50,25 @@ func neverWhole(g ft.Guest, st State) bool {
 	if g.State.Active() {
 		return st.Run == "inmigrate" && st.Mode != "secondary"
 	}
-	return g.Pair.Mechanism == ft.MechanismMirror && g.Pair.COLO.State == ft.ProtectionSeeding
+	return g.Pair.Mechanism == ft.MechanismMirror && g.Pair.Replication.State == ft.ProtectionSeeding
 }
 
 // secondaryMark returns the mark of a guest after checking that it is the secondary of this COLO or mirrored pair.
 // Nothing else is ever ended or promoted.
-func secondaryMark(host ft.HostID, pair string, g ft.Guest) (*ft.COLOMark, error) {
+func secondaryMark(host ft.HostID, pair string, g ft.Guest) (*ft.Replication, error) {
 	switch {
-	case g.Pair == nil || g.Pair.COLO == nil || !g.Pair.Mechanism.OneGuest():
+	case g.Pair == nil || g.Pair.Replication == nil || !g.Pair.Mechanism.OneGuest():
 		return nil, refuse(ft.RefusedClash, "%s on %s (%s, %v) is not a half of a COLO pair: it is not touched", g.Name, host, g.UUID, g.State)
 	case g.Pair.Name != pair:
 		return nil, refuse(ft.RefusedClash, "%s on %s is the %v of %s, not of %s: it is not touched", g.Name, host, g.Pair.Role, g.Pair.Name, pair)
 	case g.Pair.Role != ft.RoleSecondary:
 		return nil, refuse(ft.RefusedNotSecondary, "%s on %s is the %v of %s: it is not touched", g.Name, host, g.Pair.Role, pair)
 	}
-	return g.Pair.COLO, nil
+	return g.Pair.Replication, nil
 }
 
 // JudgeDrop checks that a secondary may be removed: it must be of the requested generation or an earlier one.
-func JudgeDrop(host ft.HostID, r ft.COLORequest, g ft.Guest) error {
+func JudgeDrop(host ft.HostID, r ft.SecondaryRef, g ft.Guest) error {
 	have, err := secondaryMark(host, r.Pair, g)
 	if err == nil && have.Generation > r.Generation {
 		return refuse(ft.RefusedClash, "%s on %s is of generation %d, not %d: it is not touched", g.Name, host, have.Generation, r.Generation)
@@ -77,21 +77,21 @@ func JudgeDrop(host ft.HostID, r ft.COLORequest, g ft.Guest) error {
 }
 
 // JudgePromote checks that a guest may be promoted. done means that it already was.
-func JudgePromote(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done bool, err error) {
+func JudgePromote(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
 	if g.Pair != nil && g.Pair.Mechanism == ft.MechanismMirror {
 		return judgeTakeOver(host, r, g, st)
 	}
 	if !g.State.Active() {
 		return false, refuse(ft.RefusedNotHere, "%s does not run on %s: it has no guest to continue", g.Name, host)
 	}
-	if p := g.Pair; p != nil && p.Role == ft.RolePrimary && p.Name == r.Pair && p.COLO != nil && p.COLO.Generation == r.Generation && st.Mode == "none" {
+	if p := g.Pair; p != nil && p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation == r.Generation && st.Mode == "none" {
 		return true, nil // even if it is paused because its agent lost the leader: that is no reason to refuse
 	}
 	have, err := secondaryMark(host, r.Pair, g)
 	switch {
 	case err != nil:
 		return false, err
-	case have.Fenced:
+	case have.Outdated:
 		return false, refuse(ft.RefusedFenced, "%s on %s is fenced: another secondary protects", g.Name, host)
 	case have.Generation != r.Generation:
 		return false, refuse(ft.RefusedFenced, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
@@ -102,9 +102,9 @@ func JudgePromote(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done 
 }
 
 // judgeTakeOver is JudgePromote for the copy of a mirrored guest. It needs no running process: only the disks count.
-func judgeTakeOver(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done bool, err error) {
-	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.COLO != nil && p.COLO.Generation <= r.Generation && st.Run != "inmigrate" {
-		if r.Outdated > 0 && p.COLO.Generation < r.Generation {
+func judgeTakeOver(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
+	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation <= r.Generation && st.Run != "inmigrate" {
+		if r.Outdated > 0 && p.Replication.Generation < r.Generation {
 			return false, judgeOutdated(host, r, g, st)
 		}
 		return g.State.Active(), nil // if shut off: the agent was stopped before it started the guest
@@ -115,7 +115,7 @@ func judgeTakeOver(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done
 		return false, err
 	case r.Outdated > 0:
 		return false, judgeOutdated(host, r, g, st)
-	case have.Fenced:
+	case have.Outdated:
 		return false, refuse(ft.RefusedFenced, "the copy of %s on %s is fenced: another one is current", g.Name, host)
 	case have.Generation != r.Generation:
 		return false, refuse(ft.RefusedFenced, "the copy of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
@@ -126,8 +126,8 @@ func judgeTakeOver(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) (done
 }
 
 // judgeOutdated checks that a guest may be started from disks that lack writes, because an operator has asked for these.
-func judgeOutdated(host ft.HostID, r ft.COLORequest, g ft.Guest, st State) error {
-	switch have := g.Pair.COLO.Generation; {
+func judgeOutdated(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) error {
+	switch have := g.Pair.Replication.Generation; {
 	case have != r.Outdated:
 		return refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
 	case !g.Pair.WasComplete():

@@ -60,11 +60,11 @@ func TestOldImagesAreUsed(t *testing.T) {
 				}
 				x, p := w.hosts["x"], w.hosts["p"]
 				p.End(guestUUID) // its host loses power
-				if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+				if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 					t.Fatal(err)
 				}
-				left, m := *p.mark(), *p.mark().COLO // see the agent's guard
-				left.Role, m.State, m.Fenced, left.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+				left, m := *p.mark(), *p.mark().Replication // see the agent's guard
+				left.Role, m.State, m.Outdated, left.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 				if err := p.SetPair(t.Context(), guestUUID, &left); err != nil {
 					t.Fatal(err)
 				}

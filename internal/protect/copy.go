@@ -23,8 +23,8 @@ func (s State) of(g ft.Guest) State {
 // isWhole reports whether a guest is a complete copy of all disks that was not fenced.
 func isWhole(g ft.Guest) bool {
 	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil &&
-		m.COLO.State == ft.ProtectionProtected && !m.COLO.Fenced
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil &&
+		m.Replication.State == ft.ProtectionProtected && !m.Replication.Outdated
 }
 
 // Offering is how the images of a copy are exported over NBD.
@@ -39,7 +39,7 @@ type Offering struct {
 
 // Offer exports the images of a copy, so that the primary can write to them. The copy's QEMU does not touch them: it waits
 // for a migration. Calling Offer again is harmless.
-func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.COLODisk) error {
+func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) error {
 	if err := s.listen(ctx, o); err != nil {
 		return err
 	}
@@ -103,9 +103,9 @@ type client struct {
 	knows bool   // it asks for the exports by the guest's own names
 }
 
-func clientOf(b ft.COLOBuild) client { return client{b.Peer, b.Named} }
+func clientOf(b ft.CreateSecondary) client { return client{b.Peer, b.Named} }
 
-func (h *Secondaries) offering(uuid string, p ft.COLOPorts, by client, others ...string) Offering {
+func (h *Secondaries) offering(uuid string, p ft.Ports, by client, others ...string) Offering {
 	o := Offering{Names: Names{UUID: uuid, Known: by.knows}, Address: h.o.Address, Port: p.NBD}
 	if by.peer != "" {
 		o.Peers = append([]string{by.peer}, others...)
@@ -115,14 +115,14 @@ func (h *Secondaries) offering(uuid string, p ft.COLOPorts, by client, others ..
 
 // renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
 // has the given disks on shared storage.
-func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (ft.COLOPlace, error) {
+func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (ft.Endpoint, error) {
 	if err := h.trust(ctx, g, by); err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
-	h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Msg("the process of a copy is restarted")
+	h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a copy is restarted")
 	if g.State.Active() {
 		if err := h.o.Hypervisor.Quit(ctx, g.UUID); err != nil {
-			return ft.COLOPlace{}, err
+			return ft.Endpoint{}, err
 		}
 	}
 	if def, err := h.running(ctx, g.UUID); err == nil {
@@ -144,15 +144,15 @@ func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared .
 // because the guest cannot leave the copy quickly while writes wait for it. The same holds if somebody else has started the
 // process again, or has let the guest write in it.
 func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
-	if g.Pair.COLO.Copied() == 0 {
+	if g.Pair.Replication.Copied() == 0 {
 		return nil
 	}
 	why, err := h.doubt(ctx, g)
 	if err != nil || why == "" {
 		return err
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.Fenced, mark.COLO = true, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Outdated, mark.Replication = true, &m
 	if g.State.Active() { // first, because each refusal from now on lets the guest continue on its old host
 		if err := h.o.Hypervisor.Quit(ctx, g.UUID); err != nil {
 			return err
@@ -167,9 +167,9 @@ func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
 }
 
 // resume starts the process of a complete copy, unless it runs, and exports its images.
-func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (ft.COLOPlace, error) {
-	m := g.Pair.COLO
-	place := ft.COLOPlace{Address: h.o.Address, Ports: m.Ports}
+func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (ft.Endpoint, error) {
+	m := g.Pair.Replication
+	place := ft.Endpoint{Address: h.o.Address, Ports: m.Ports}
 	if err := h.o.Hypervisor.StartWaiting(ctx, g.UUID); err != nil {
 		return place, err
 	}
@@ -189,7 +189,7 @@ type found struct {
 }
 
 // in describes them to the primary.
-func (f found) in(p ft.COLOPlace) ft.COLOPlace {
+func (f found) in(p ft.Endpoint) ft.Endpoint {
 	p.Since, p.Old = f.since, f.old
 	return p
 }
@@ -209,8 +209,8 @@ func (h *Secondaries) began(uuid string, generation int) found {
 
 // takeUp makes room for a new secondary where an old one exists. It keeps the images if the primary can bring them up to
 // date, and otherwise removes them.
-func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition, g ft.Guest) (found, error) {
-	m, hv := g.Pair.COLO, h.o.Hypervisor
+func (h *Secondaries) takeUp(ctx context.Context, b ft.CreateSecondary, def Definition, g ft.Guest) (found, error) {
+	m, hv := g.Pair.Replication, h.o.Hypervisor
 	if err := h.mayEnd(ctx, g); err != nil {
 		return found{}, err
 	}
@@ -227,7 +227,7 @@ func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition
 		}
 		kept = kept && there && hasImage(own, d)
 	}
-	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.COLO.Peer.Host
+	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.Replication.Peer.Host
 	if !kept || !known && h.o.Agent == nil {
 		return found{}, h.remove(ctx, g)
 	}
@@ -254,19 +254,19 @@ func (h *Secondaries) takeUp(ctx context.Context, b ft.COLOBuild, def Definition
 
 // whole records that a copy is complete, when its primary says so: from then on it receives each write.
 func (h *Secondaries) whole(ctx context.Context, want ft.PairMark, g ft.Guest) error {
-	if want.Mechanism != ft.MechanismMirror || want.COLO.State != ft.ProtectionProtected || g.Pair.COLO.State == ft.ProtectionProtected {
+	if want.Mechanism != ft.MechanismMirror || want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.State, mark.COLO = ft.ProtectionProtected, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.State, mark.Replication = ft.ProtectionProtected, &m
 	return h.o.Hypervisor.SetPair(ctx, g.UUID, &mark)
 }
 
 // takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
 // can be called again.
-func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest) error {
+func (h *Secondaries) takeOver(ctx context.Context, r ft.SecondaryRef, g ft.Guest) error {
 	hv, began := h.o.Hypervisor, now(ctx)
-	transient, starts, images := false, g.Pair.COLO.Autostart, g.Pair.COLO.Images
+	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {
 		if err := h.keep(ctx, g); err != nil {
 			return err
@@ -275,7 +275,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 		if err != nil {
 			return err
 		}
-		def, err := hv.ReadCOLO(doc)
+		def, err := hv.ReadSpec(doc)
 		if err != nil {
 			return err
 		}
@@ -293,12 +293,12 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 		}
 		h.upgrade(ctx, def)
 		h.logLeftOut(ctx, g, def)
-		if version := g.Pair.COLO.TPM; version != "" {
+		if version := g.Pair.Replication.TPM; version != "" {
 			if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
 				return err
 			}
 		}
-		images = digestsOf(slices.DeleteFunc(slices.Clone(def.Guest().Disks), func(k ft.COLODisk) bool { return !isCopied(*g.Pair.COLO, k) }))
+		images = digestsOf(slices.DeleteFunc(slices.Clone(def.Guest().Disks), func(k ft.DiskSpec) bool { return !isCopied(*g.Pair.Replication, k) }))
 		transient, home.Transient = home.Transient, false
 		starts, home.Autostart = home.Autostart, false
 		if err := hv.GoHome(ctx, g.UUID, home); err != nil {
@@ -306,7 +306,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r ft.COLORequest, g ft.Guest
 		}
 	}
 	mark := promoted(g)
-	mark.COLO.Generation, mark.COLO.Autostart, mark.COLO.Images = r.Generation, starts, images
+	mark.Replication.Generation, mark.Replication.Autostart, mark.Replication.Images = r.Generation, starts, images
 	err := hv.SetPair(ctx, g.UUID, mark)
 	if err == nil {
 		err = hv.Start(ctx, g.UUID)

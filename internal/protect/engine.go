@@ -16,9 +16,9 @@ import (
 
 // Peers sends requests about secondaries to the agents of other hosts.
 type Peers interface {
-	BuildSecondary(ctx context.Context, at ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error)
-	DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error
-	FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error
+	BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error)
+	DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error
+	FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error
 }
 
 // Settings come from the operator's configuration.
@@ -83,7 +83,7 @@ type EngineOptions struct {
 	// Secondaries are those of this host. Receive asks the host of a guest's copy to take over the running guest. If
 	// they are nil, no guest can switch to its copy.
 	Secondaries *Secondaries
-	Receive     func(ctx context.Context, at ft.HostID, a ft.COLOArrival) (ft.COLOLanding, error)
+	Receive     func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
 	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
 	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// MayLeave asks, right before a guest switches to its copy, whether its application allows that. Nil: nobody is asked.
@@ -94,7 +94,7 @@ type EngineOptions struct {
 	// Agent is this agent's side of TLS connections, and Sums asks the host of an old image for its digests. If they are
 	// nil, a disk is copied in full to such an image.
 	Agent *tls.Config
-	Sums  func(ctx context.Context, at ft.HostID, r ft.COLOSums) ([]byte, error)
+	Sums  func(ctx context.Context, at ft.HostID, r ft.DigestRequest) ([]byte, error)
 	Log   zerolog.Logger
 }
 
@@ -190,7 +190,7 @@ type orderRun struct {
 	missed string
 	// failed is the generation of a newer copy for which an event said so.
 	failed int
-	// sources is the COLOMark.Sources of the secondary that this order has made; empty: an earlier agent made it.
+	// sources is the Replication.Sources of the secondary that this order has made; empty: an earlier agent made it.
 	sources string
 }
 
@@ -241,7 +241,7 @@ func (e *Engine) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(
 }
 
 // stage reports how far the order is.
-func (t *orderRun) stage(s ft.COLOStage, detail string) {
+func (t *orderRun) stage(s ft.SyncStage, detail string) {
 	t.status.Stage, t.status.Detail = s, detail
 	t.tell(t.status)
 }
@@ -253,7 +253,7 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if c := g.Pair; !g.State.Active() && t.o.Move.From == "" && (c == nil || c.COLO == nil || c.COLO.Generation == 0 && c.COLO.State == ft.ProtectionUnprotected) {
+	if c := g.Pair; !g.State.Active() && t.o.Move.From == "" && (c == nil || c.Replication == nil || c.Replication.Generation == 0 && c.Replication.State == ft.ProtectionUnprotected) {
 		// The agent was stopped while it restarted the guest. If the guest had a secondary anywhere, starting it would
 		// not be our decision.
 		if err := hv.Start(ctx, uuid); err != nil {
@@ -264,7 +264,7 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if t.def, err = hv.ReadCOLO(doc); err != nil {
+	if t.def, err = hv.ReadSpec(doc); err != nil {
 		return refuse(ft.RefusedMechanism, "%v", err)
 	}
 	t.mark = ft.PairMark{
@@ -275,7 +275,7 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 	m.Strict, m.Sources = t.o.Strict, "" // those of the secondary, not of the guest
 	if g.Pair != nil {
 		t.mark = *g.Pair
-		if c := g.Pair.COLO; c != nil {
+		if c := g.Pair.Replication; c != nil {
 			m.Generation, m.State, m.Peer, m.Ports, m.Next, m.Strict = c.Generation, c.State, c.Peer, c.Ports, c.Next, c.Strict
 			m.DiskGiB, m.VHost, m.Autostart, m.Suspended = c.DiskGiB, c.VHost, c.Autostart, c.Suspended
 			m.Sources, m.Images = c.Sources, c.Images
@@ -288,23 +288,23 @@ func (t *orderRun) read(ctx context.Context) (err error) {
 		for _, k := range t.def.Guest().Disks {
 			m.Order = append(m.Order, k.Target)
 		}
-		if c := t.mark.COLO; c != nil && c.Generation > 0 {
+		if c := t.mark.Replication; c != nil && c.Generation > 0 {
 			t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
 			if len(t.detached) > 0 {
 				m.Order = c.Order // which QEMU has until the disks are numbered anew
 			}
 		}
 	}
-	t.mark.COLO = &m
+	t.mark.Replication = &m
 	return canKeepStep(t.def.Guest(), t.mark.Mechanism)
 }
 
 // write updates the pair's metadata. It is never called while the move leaves the pair unprotected.
-func (t *orderRun) write(ctx context.Context, change func(*ft.COLOMark)) error {
-	mark, m := t.mark, *t.mark.COLO
+func (t *orderRun) write(ctx context.Context, change func(*ft.Replication)) error {
+	mark, m := t.mark, *t.mark.Replication
 	change(&m)
-	m.Images = copiedImages(*t.mark.COLO, m, t.def.Guest().Disks)
-	mark.COLO = &m
+	m.Images = copiedImages(*t.mark.Replication, m, t.def.Guest().Disks)
+	mark.Replication = &m
 	if err := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err != nil {
 		return fmt.Errorf("metadata: %w", err)
 	}
@@ -313,7 +313,7 @@ func (t *orderRun) write(ctx context.Context, change func(*ft.COLOMark)) error {
 }
 
 // link describes a generation as the primary's QEMU knows it. Without a place it can only be removed, not created.
-func (t *orderRun) link(generation int, place ft.COLOPlace) Link {
+func (t *orderRun) link(generation int, place ft.Endpoint) Link {
 	g := t.def.Guest()
 	return Link{
 		UUID: t.o.GuestUUID(), Generation: generation, Address: place.Address, Ports: place.Ports,
@@ -322,8 +322,8 @@ func (t *orderRun) link(generation int, place ft.COLOPlace) Link {
 }
 
 // request identifies a secondary to its host.
-func (t *orderRun) request(generation int) ft.COLORequest {
-	return ft.COLORequest{
+func (t *orderRun) request(generation int) ft.SecondaryRef {
+	return ft.SecondaryRef{
 		Term: t.Engine.o.Term(), By: t.Engine.o.Host, Order: t.o.ID, Pair: t.mark.Name, UUID: t.o.GuestUUID(), Generation: generation,
 	}
 }
@@ -377,8 +377,8 @@ func (t *orderRun) build(ctx context.Context, at ft.HostID, generation int, old 
 	if t.sources, err = t.described(ctx); err != nil {
 		return Link{}, err
 	}
-	b.Mark.COLO.Sources = t.sources
-	began, hurry := now(ctx), !old.protects() && t.mark.COLO.Generation > 0
+	b.Mark.Replication.Sources = t.sources
+	began, hurry := now(ctx), !old.protects() && t.mark.Replication.Generation > 0
 	ctx, cancel := within(ctx, buildWithin)
 	defer cancel()
 	for {
@@ -415,24 +415,24 @@ func (t *orderRun) works(ctx context.Context, at ft.HostID, err error) bool {
 }
 
 // secondary describes the secondary of a generation to the host that makes it or already has it.
-func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Protection) (ft.COLOBuild, error) {
-	mark, m := t.mark, *t.mark.COLO
+func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Protection) (ft.CreateSecondary, error) {
+	mark, m := t.mark, *t.mark.Replication
 	if mark.Mechanism == ft.MechanismMirror {
 		m.Machine = t.def.Machine()
 		if generation != m.Generation {
 			m.SetCopied(len(t.def.Guest().Disks))
 		}
 	}
-	m.Generation, m.State, m.Fenced, m.Ports, m.Next = generation, state, false, ft.COLOPorts{}, ""
+	m.Generation, m.State, m.Outdated, m.Ports, m.Next = generation, state, false, ft.Ports{}, ""
 	m.Suspended, m.Images = nil, nil
-	m.Peer = ft.COLOPeer{Host: t.Engine.o.Host}
-	mark.Role, mark.COLO = ft.RoleSecondary, &m
+	m.Peer = ft.Peer{Host: t.Engine.o.Host}
+	mark.Role, mark.Replication = ft.RoleSecondary, &m
 	b, err := t.machine(ctx)
 	if err == nil && mark.Mechanism == ft.MechanismMirror && t.Engine.o.Identity != nil {
 		b.Peer, err = t.Engine.o.Identity()
 	}
 	if err == nil && !t.def.InArguments() { // else the host may have an agent of the released version, which rejects the key
-		b.Named, err = t.p.knows(ctx, t.link(generation, ft.COLOPlace{}))
+		b.Named, err = t.p.knows(ctx, t.link(generation, ft.Endpoint{}))
 	}
 	b.Order, b.Mark, b.Since = t.o, mark, t.since
 	// The order was accepted when it began. A new leader since then must not leave the guest unprotected.
@@ -441,7 +441,7 @@ func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Prote
 }
 
 // machine describes the guest to a host that makes a secondary of it.
-func (t *orderRun) machine(ctx context.Context) (b ft.COLOBuild, err error) {
+func (t *orderRun) machine(ctx context.Context) (b ft.CreateSecondary, err error) {
 	hv, uuid := t.Engine.o.Hypervisor, t.o.GuestUUID()
 	disks, err := t.p.q.disksOf(ctx, t.def.Guest().Disks)
 	if err != nil {
@@ -462,7 +462,7 @@ func (t *orderRun) machine(ctx context.Context) (b ft.COLOBuild, err error) {
 		return b, err
 	}
 	home, err := hv.Home(ctx, uuid)
-	home.Autostart = home.Autostart || t.mark.COLO.Autostart
+	home.Autostart = home.Autostart || t.mark.Replication.Autostart
 	b.Home = &home
 	return b, err
 }

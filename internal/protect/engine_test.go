@@ -36,7 +36,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 			if w.hosts["x"].dom() != nil || len(w.hosts["x"].Images) > 0 {
 				t.Errorf("the old host keeps %+v, %v", w.hosts["x"].dom(), w.hosts["x"].Images)
 			}
-			if st.Stage != ft.COLOIdle || st.MirrorFraction == 0 {
+			if st.Stage != ft.StageIdle || st.MirrorFraction == 0 {
 				t.Errorf("last status %+v: want the stages over", st)
 			}
 			want := []string{"build y 2", "free", "fence x 1", "drop x 1"} // the fence comes before anything else
@@ -119,8 +119,8 @@ func TestRestartIsAskedFor(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.wantProtectedOn(t, "x")
-		if w.primary() == q || !w.hosts["p"].mark().COLO.VHost {
-			t.Errorf("metadata %+v: want another process, and to know still why", w.hosts["p"].mark().COLO)
+		if w.primary() == q || !w.hosts["p"].mark().Replication.VHost {
+			t.Errorf("metadata %+v: want another process, and to know still why", w.hosts["p"].mark().Replication)
 		}
 		if _, err := w.carry(t.Context(), t, coloOrder("x", ""), false); err != nil {
 			t.Fatal(err)
@@ -196,21 +196,21 @@ func everyCommandMayFail(t *testing.T, d qemusim.Definition) {
 		if p.QEMU.Run != "running" {
 			t.Errorf("%d, %s fails: the guest is %s: %v", n, name, p.QEMU.Run, err)
 		}
-		switch p.Mark().COLO.State {
+		switch p.Mark().Replication.State {
 		case ft.ProtectionProtected:
-			w.wantPair(t, p.Mark().COLO.Peer.Host)
+			w.wantPair(t, p.Mark().Replication.Peer.Host)
 			if name != "object-del" && name != "chardev-remove" && name != "job-dismiss" { // the next move removes it
 				w.wantTidy(t)
 			}
-			if (err == nil) != (p.Mark().COLO.Peer.Host == "y") {
-				t.Errorf("%d, %s fails: protected by %s, error %v", n, name, p.Mark().COLO.Peer.Host, err)
+			if (err == nil) != (p.Mark().Replication.Peer.Host == "y") {
+				t.Errorf("%d, %s fails: protected by %s, error %v", n, name, p.Mark().Replication.Peer.Host, err)
 			}
 		case ft.ProtectionUnprotected:
 			if p.QEMU.Mode != "none" || err == nil {
 				t.Errorf("%d, %s fails: unprotected by its metadata, but %s, %v", n, name, p.QEMU.Mode, err)
 			}
 		default:
-			t.Errorf("%d, %s fails: left %v: %v", n, name, p.Mark().COLO.State, err)
+			t.Errorf("%d, %s fails: left %v: %v", n, name, p.Mark().Replication.State, err)
 		}
 	}
 }
@@ -262,7 +262,7 @@ func moveGoesOn(t *testing.T, d qemusim.Definition) {
 			t.Errorf("%d, stopped before %s, resumed: %v", n, name, err)
 		}
 		w.wantProtectedOn(t, "y")
-		if d := w.hosts["x"].dom(); d != nil && !d.Mark().COLO.Fenced {
+		if d := w.hosts["x"].dom(); d != nil && !d.Mark().Replication.Outdated {
 			t.Errorf("%d, stopped before %s: the old secondary is left, and not fenced", n, name)
 		}
 		kill()
@@ -404,12 +404,12 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 		p := w.hosts["p"]
 		ctx, cancel := context.WithCancel(t.Context())
 		err := w.engine(t, "p").Carry(ctx, coloOrder("x", "y"), false, func(s ft.OrderStatus) {
-			if s.Stage == ft.COLOCleaning {
+			if s.Stage == ft.StageCleaning {
 				cancel()
 			}
 		}, func() *ft.Refusal { return nil })
-		if !errors.Is(err, context.Canceled) || p.mark().COLO.Generation != 1 {
-			t.Fatalf("%v, generation %d: want it broken off before the metadata", err, p.mark().COLO.Generation)
+		if !errors.Is(err, context.Canceled) || p.mark().Replication.Generation != 1 {
+			t.Fatalf("%v, generation %d: want it broken off before the metadata", err, p.mark().Replication.Generation)
 		}
 		if err := Halt(t.Context(), p.qemu()); err != nil {
 			t.Fatal(err)
@@ -417,19 +417,19 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 		if err := GoOn(t.Context(), p, guestUUID); err != nil {
 			t.Fatal(err)
 		}
-		if q := p.qemu(); q.Run != "running" || q.Compared() || p.mark().COLO.Generation != 2 {
-			t.Errorf("%s, packets compared: %v, generation %d: want it to serve, and generation 2 to be over", q.Run, q.Compared(), p.mark().COLO.Generation)
+		if q := p.qemu(); q.Run != "running" || q.Compared() || p.mark().Replication.Generation != 2 {
+			t.Errorf("%s, packets compared: %v, generation %d: want it to serve, and generation 2 to be over", q.Run, q.Compared(), p.mark().Replication.Generation)
 		}
 		aborted := &ft.Refusal{Code: ft.RefusedAborted}
 		err = w.engine(t, "p").Carry(t.Context(), coloOrder("x", "y"), true, func(ft.OrderStatus) {}, func() *ft.Refusal { return aborted })
-		if m := p.mark().COLO; err == nil || m.State != ft.ProtectionUnprotected || m.Generation < 2 {
+		if m := p.mark().Replication; err == nil || m.State != ft.ProtectionUnprotected || m.Generation < 2 {
 			t.Errorf("%v, %v, generation %d: want the leader to know that generation 2 is over", err, m.State, m.Generation)
 		}
 		if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.wantProtectedOn(t, "x")
-		if g := p.mark().COLO.Generation; g < 3 {
+		if g := p.mark().Replication.Generation; g < 3 {
 			t.Errorf("generation %d is used again", g)
 		}
 	})
@@ -442,7 +442,7 @@ func TestStrictStandsForTheCopyOnly(t *testing.T) {
 		for _, fails := range []bool{false, true} {
 			w := protected(t)
 			p := w.hosts["p"].dom()
-			p.Mark().COLO.Strict = true
+			p.Mark().Replication.Strict = true
 			at := map[string]string{}
 			p.QEMU.Before = func(command string) {
 				if at[command] != "" && command == "migrate" {

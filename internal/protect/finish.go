@@ -19,7 +19,7 @@ func (h *Secondaries) Finish(ctx context.Context, uuid string) error {
 	}
 	defer h.leave(uuid)
 	g, err := h.o.Hypervisor.Guest(ctx, uuid)
-	if m := g.Pair; err != nil || m == nil || m.COLO == nil || m.Mechanism != ft.MechanismCOLO || m.Role != ft.RoleSecondary {
+	if m := g.Pair; err != nil || m == nil || m.Replication == nil || m.Mechanism != ft.MechanismCOLO || m.Role != ft.RoleSecondary {
 		return err
 	}
 	if is, err := h.connected(ctx, g); err != nil || !is {
@@ -39,12 +39,12 @@ func (h *Secondaries) connected(ctx context.Context, g ft.Guest) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defined, err := h.o.Hypervisor.ReadCOLO(doc)
+	defined, err := h.o.Hypervisor.ReadSpec(doc)
 	if err != nil {
 		return false, err
 	}
 	// The isolated bridge may have had another name when the secondary was made.
-	return live.Mark().Bridge != defined.Mark().Bridge || live.Mark().Bridge == g.Pair.COLO.Bridge, nil
+	return live.Mark().Bridge != defined.Mark().Bridge || live.Mark().Bridge == g.Pair.Replication.Bridge, nil
 }
 
 // finish has a secondary looked at that is no longer in lock-step.

@@ -22,7 +22,7 @@ func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 				}
 				x := w.hosts["x"]
 				x.Fail[call], x.qemu().Fail[call] = errors.New("libvirtd restarts"), "not now"
-				r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: x.mark().COLO.Generation}
+				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: x.mark().Replication.Generation}
 				if err := x.halves.Promote(t.Context(), r); err == nil {
 					t.Fatal("the promotion was not interrupted")
 				}

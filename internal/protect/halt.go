@@ -89,7 +89,7 @@ func GoOn(ctx context.Context, hv Hypervisor, uuid string) error {
 	if err != nil {
 		return err
 	}
-	if g.Pair == nil || g.Pair.COLO == nil {
+	if g.Pair == nil || g.Pair.Replication == nil {
 		return errors.New("the guest is not a half of a COLO pair")
 	}
 	m, err := hv.OpenSession(ctx, uuid)
@@ -97,12 +97,12 @@ func GoOn(ctx context.Context, hv Hypervisor, uuid string) error {
 		return err
 	}
 	defer m.Close()
-	if c := g.Pair.COLO; g.Pair.Mechanism == ft.MechanismMirror && (c.State == ft.ProtectionProtected || c.State == ft.ProtectionMoving) {
+	if c := g.Pair.Replication; g.Pair.Mechanism == ft.MechanismMirror && (c.State == ft.ProtectionProtected || c.State == ft.ProtectionMoving) {
 		return NewPrimary(m).q.goOn(ctx) // with its copy
 	}
-	l := linkOf(uuid, *g.Pair.COLO)
+	l := linkOf(uuid, *g.Pair.Replication)
 	if g.Pair.Mechanism == ft.MechanismMirror {
-		if mark, err := adopt(ctx, hv, m, uuid, *g.Pair); err != nil || mark.COLO.Generation > l.Generation {
+		if mark, err := adopt(ctx, hv, m, uuid, *g.Pair); err != nil || mark.Replication.Generation > l.Generation {
 			return cmp.Or(err, errNewerCopy)
 		}
 	}
@@ -111,8 +111,8 @@ func GoOn(ctx context.Context, hv Hypervisor, uuid string) error {
 		return err
 	}
 	// It was halted in the middle of a move. The new secondary may have protected the guest, and is obsolete now.
-	mark, c := *g.Pair, *g.Pair.COLO
-	c.Generation, mark.COLO = newest, &c
+	mark, c := *g.Pair, *g.Pair.Replication
+	c.Generation, mark.Replication = newest, &c
 	return hv.SetPair(ctx, uuid, &mark)
 }
 

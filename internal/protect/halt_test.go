@@ -86,8 +86,8 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 		if _, err := w.carry(ctx, t, mirrorOrder("x", "y"), false); err == nil {
 			t.Fatal("the order was not stopped")
 		}
-		if all := written(w.primary(), 1); !slices.Equal(all, []int{1, 2}) || w.hosts["p"].mark().COLO.Generation != 1 {
-			t.Fatalf("it writes to %v, and its metadata say %+v", all, w.hosts["p"].mark().COLO)
+		if all := written(w.primary(), 1); !slices.Equal(all, []int{1, 2}) || w.hosts["p"].mark().Replication.Generation != 1 {
+			t.Fatalf("it writes to %v, and its metadata say %+v", all, w.hosts["p"].mark().Replication)
 		}
 		return w
 	}
@@ -97,13 +97,13 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 		if err := e.Halt(t.Context(), guestUUID); err != nil {
 			t.Fatal(err)
 		}
-		mark, m := *p.mark(), *p.mark().COLO
-		m.State, mark.COLO = ft.ProtectionUnprotected, &m // by whoever has the leader's permission to leave generation 1
+		mark, m := *p.mark(), *p.mark().Replication
+		m.State, mark.Replication = ft.ProtectionUnprotected, &m // by whoever has the leader's permission to leave generation 1
 		if err := p.SetPair(t.Context(), guestUUID, &mark); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.GoOn(t.Context(), guestUUID); !errors.Is(err, errNewerCopy) || w.primary().Run != "paused" || p.mark().COLO.Generation != 2 {
-			t.Errorf("%v, it is %s, and its metadata say %+v: want it halted, and the new copy named", err, w.primary().Run, p.mark().COLO)
+		if err := e.GoOn(t.Context(), guestUUID); !errors.Is(err, errNewerCopy) || w.primary().Run != "paused" || p.mark().Replication.Generation != 2 {
+			t.Errorf("%v, it is %s, and its metadata say %+v: want it halted, and the new copy named", err, w.primary().Run, p.mark().Replication)
 		}
 		if !(&SelfHalt{halted: true}).Leaves(p.guest(t)) {
 			t.Error("the leader is not asked about the new copy")
@@ -115,8 +115,8 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // the next order finds that the mirroring was suspended before
 		w := between(t)
 		p := w.hosts["p"]
-		mark, m := *p.mark(), *p.mark().COLO
-		m.Suspended, mark.COLO = &ft.Suspension{}, &m
+		mark, m := *p.mark(), *p.mark().Replication
+		m.Suspended, mark.Replication = &ft.Suspension{}, &m
 		if err := p.SetPair(t.Context(), guestUUID, &mark); err != nil {
 			t.Fatal(err)
 		}
@@ -152,7 +152,7 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 			Hypervisor: w.hosts["p"], Settings: Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
 			Vouches: func(context.Context, ft.HostID, string) bool { return true },
 			Free: func(_ context.Context, _ string, m ft.PairMark) error {
-				over = m.COLO.Generation
+				over = m.Replication.Generation
 				return nil
 			},
 			Log: zerolog.Nop(),

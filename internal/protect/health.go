@@ -24,7 +24,7 @@ type Health struct {
 	suspended *ft.Suspension // of the mirroring; nil: it was not suspended since the last copy
 
 	since time.Time // when the verdict last changed
-	last  ft.COLOHealth
+	last  ft.ReplicationHealth
 
 	begun      time.Time // when the half was first watched
 	asked      time.Time // when QEMU last answered
@@ -60,14 +60,14 @@ func (v *Health) Marked(m ft.PairMark) {
 	if v.Role != ft.RoleUnset && v.Role != m.Role {
 		v.qemu = State{} // a guest that has just gone on where its copy was looks as if it ran alone
 	}
-	if v.Mirror = m.Mechanism == ft.MechanismMirror; v.Mirror && v.Generation != m.COLO.Generation {
+	if v.Mirror = m.Mechanism == ft.MechanismMirror; v.Mirror && v.Generation != m.Replication.Generation {
 		v.bad, v.own = "", ""
-		if v.early != 0 && v.early == m.COLO.Generation {
+		if v.early != 0 && v.early == m.Replication.Generation {
 			v.bad = missedEarly
 		}
 		v.NoCopy()
 	}
-	v.Role, v.State, v.Generation, v.suspended = m.Role, m.COLO.State, m.COLO.Generation, m.COLO.Suspended
+	v.Role, v.State, v.Generation, v.suspended = m.Role, m.Replication.State, m.Replication.Generation, m.Replication.Suspended
 }
 
 const missedEarly = "a write to the replica has failed at the end of its resync"
@@ -274,8 +274,8 @@ const silentAfter = 5 * time.Second
 
 // Judge returns the current verdict. late is the age at which a checkpoint is overdue, or how long writes of a mirrored
 // guest may wait for its copy (0: no limit).
-func (v *Health) Judge(now time.Time, late time.Duration) ft.COLOHealth {
-	h := ft.COLOHealth{Mode: v.qemu.Mode, Generation: v.qemu.Generation, Joined: v.qemu.Joined, Stands: (v.qemu.Mode == "none" || v.Mirror) && v.qemu.Run == "paused"}
+func (v *Health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
+	h := ft.ReplicationHealth{Mode: v.qemu.Mode, Generation: v.qemu.Generation, Joined: v.qemu.Joined, Stands: (v.qemu.Mode == "none" || v.Mirror) && v.qemu.Run == "paused"}
 	if h.Sent = v.Mirror && v.Role == ft.RolePrimary && v.qemu.Run == "postmigrate"; h.Sent {
 		h.Stands = true
 	}

@@ -25,19 +25,19 @@ type Session interface {
 
 // Definition is a guest's definition. The definition of a secondary is made from its primary's.
 type Definition interface {
-	Guest() ft.COLOGuest
-	Mark() ft.COLOMark
+	Guest() ft.GuestSpec
+	Mark() ft.Replication
 	// Machine is a digest of the running guest's devices, CPUs and memory.
 	Machine() string
 	// InArguments reports whether the disk is given in QEMU's arguments, as in pairs that the released version made.
 	InArguments() bool
 	// Attachable describes the guest's disks on shared storage for StartWaiting; nil if it has none.
 	Attachable() ([]string, error)
-	Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, address string, ports ft.COLOPorts) (string, error)
+	Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, address string, ports ft.Ports) (string, error)
 	// Ordinary is the definition of the guest without a pair, if its disk is given in QEMU's arguments.
 	Ordinary() (string, error)
 	// Home is what a secondary becomes when it is promoted.
-	Home(mark ft.PairMark) (ft.COLOHome, error)
+	Home(mark ft.PairMark) (ft.OriginalDomain, error)
 }
 
 // Hypervisor is the part of this host's libvirt that COLO needs.
@@ -52,8 +52,8 @@ type Hypervisor interface {
 	OpenSession(ctx context.Context, uuid string) (Session, error)
 	// Occupied returns how long QEMU has been carrying out a command that it has not answered; 0: there is none.
 	Occupied(ctx context.Context, uuid string) (time.Duration, error)
-	// ReadCOLO fails with a list of everything that prevents COLO for this guest.
-	ReadCOLO(doc string) (Definition, error)
+	// ReadSpec fails with a list of everything that prevents COLO for this guest.
+	ReadSpec(doc string) (Definition, error)
 	// SetVhost lets the virtio interfaces of a definition use vhost, or makes QEMU handle their packets.
 	SetVhost(doc string, on bool) (string, error)
 	// DomainXML is a guest's definition at its next start, RunningXML the one that it runs with, and PortableXML one
@@ -62,8 +62,8 @@ type Hypervisor interface {
 	RunningXML(ctx context.Context, uuid string) (string, error)
 	PortableXML(ctx context.Context, uuid string) (string, error)
 	// Home returns the guest as its user defined it. GoHome gives a running guest that definition.
-	Home(ctx context.Context, uuid string) (ft.COLOHome, error)
-	GoHome(ctx context.Context, uuid string, h ft.COLOHome) error
+	Home(ctx context.Context, uuid string) (ft.OriginalDomain, error)
+	GoHome(ctx context.Context, uuid string, h ft.OriginalDomain) error
 	Define(ctx context.Context, doc string) error
 	// Retitle gives a running guest the title of a definition.
 	Retitle(ctx context.Context, uuid, doc string) error
@@ -98,8 +98,8 @@ type Hypervisor interface {
 	DisksAsIn(doc, here string) (string, error)
 	// Disks returns the names and images of a definition's disks, other than its Media. WithoutDisks returns a definition without
 	// the disks of these names, unless they are on shared storage, and the disks that it has lost.
-	Disks(doc string) ([]ft.COLODisk, error)
-	WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error)
+	Disks(doc string) ([]ft.DiskSpec, error)
+	WithoutDisks(doc string, targets []string) (without string, gone []ft.DiskSpec, err error)
 	// ReadTPM returns the state of a running guest's TPM, and a stamp. If the state still has the stamp seen, it returns
 	// nil. KeepTPM stores such a state for a takeover, and UseTPM makes the guest start with it.
 	ReadTPM(ctx context.Context, uuid, version, seen string) (state []byte, stamp string, err error)

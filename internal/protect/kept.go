@@ -15,21 +15,21 @@ import (
 // not copied yet. So a primary's metadata list the images that were copied. Any other image is kept, and reported.
 
 // digestOf is what the metadata say for an image. Its path may be long, and have spaces.
-func digestOf(k ft.COLODisk) string {
+func digestOf(k ft.DiskSpec) string {
 	sum := sha256.Sum256([]byte(k.Image))
 	return hex.EncodeToString(sum[:8])
 }
 
-func digestsOf(disks []ft.COLODisk) (all []string) {
+func digestsOf(disks []ft.DiskSpec) (all []string) {
 	for _, k := range disks {
 		all = append(all, digestOf(k))
 	}
 	return all
 }
 
-// copiedImages returns COLOMark.Images for a primary with these disks, whose metadata change from was to is. Images are added
+// copiedImages returns Replication.Images for a primary with these disks, whose metadata change from was to is. Images are added
 // only when a copy of them has become complete, and are forgotten when the guest no longer has them.
-func copiedImages(was, is ft.COLOMark, disks []ft.COLODisk) []string {
+func copiedImages(was, is ft.Replication, disks []ft.DiskSpec) []string {
 	all := digestsOf(disks)
 	if is.State == ft.ProtectionProtected && (is.Generation != was.Generation || is.Copied() > was.Copied() || was.State == ft.ProtectionSeeding && len(was.Images) == 0) {
 		return all[:min(is.Copied(), len(all))]
@@ -39,13 +39,13 @@ func copiedImages(was, is ft.COLOMark, disks []ft.COLODisk) []string {
 
 // ownDisks returns the disks of a secondary or an old primary whose images may be deleted or overwritten, and the other disks of its
 // definitions.
-func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []ft.COLODisk, err error) {
-	hv, m := h.o.Hypervisor, g.Pair.COLO
+func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []ft.DiskSpec, err error) {
+	hv, m := h.o.Hypervisor, g.Pair.Replication
 	doc, err := hv.DomainXML(ctx, g.UUID)
 	if err != nil {
 		return nil, nil, err
 	}
-	next, err := hv.ReadCOLO(doc)
+	next, err := hv.ReadSpec(doc)
 	runs, err2 := h.running(ctx, g.UUID)
 	if err = errors.Join(err, err2); err != nil {
 		return nil, nil, err
@@ -60,7 +60,7 @@ func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []f
 			if noHome == nil || len(m.Images) == 0 && m.Generation > 0 { // or an older agent has protected it
 				ours = isCopied(*m, k)
 			}
-			if ours && !slices.ContainsFunc(own, func(o ft.COLODisk) bool { return o.Target == k.Target }) {
+			if ours && !slices.ContainsFunc(own, func(o ft.DiskSpec) bool { return o.Target == k.Target }) {
 				own = append(own, k)
 			} else {
 				others = append(others, k)
@@ -71,16 +71,16 @@ func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []f
 }
 
 // isCopied reports whether a disk in the definition of a secondary is one of its primary's.
-func isCopied(m ft.COLOMark, k ft.COLODisk) bool {
+func isCopied(m ft.Replication, k ft.DiskSpec) bool {
 	return slices.Contains(m.Order, k.Target) || len(m.Order) == 0 && m.Copied() > 0
 }
 
-func hasImage(disks []ft.COLODisk, k ft.COLODisk) bool {
-	return slices.ContainsFunc(disks, func(o ft.COLODisk) bool { return o.Image == k.Image })
+func hasImage(disks []ft.DiskSpec, k ft.DiskSpec) bool {
+	return slices.ContainsFunc(disks, func(o ft.DiskSpec) bool { return o.Image == k.Image })
 }
 
 // spare reports the images of disks that are not ours, before the definition that names them ends.
-func (h *Secondaries) spare(ctx context.Context, uuid string, disks []ft.COLODisk) error {
+func (h *Secondaries) spare(ctx context.Context, uuid string, disks []ft.DiskSpec) error {
 	hv := h.o.Hypervisor
 	for _, k := range disks {
 		there, err := hv.HasImage(ctx, k.Image)
@@ -117,7 +117,7 @@ func (h *Secondaries) postpone(ctx context.Context, uuid string, generation int)
 	if err != nil || !isReplica(g) {
 		return err
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.Fenced, mark.COLO = true, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Outdated, mark.Replication = true, &m
 	return hv.SetPair(ctx, uuid, &mark)
 }

@@ -16,12 +16,12 @@ import (
 func (w *world) failedOver(t *testing.T, from, to *host) {
 	t.Helper()
 	from.End(guestUUID)
-	r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: to.mark().COLO.Generation}
+	r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: to.mark().Replication.Generation}
 	if err := to.halves.Promote(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
-	left, m := *from.mark(), *from.mark().COLO
-	left.Role, m.State, m.Fenced, left.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+	left, m := *from.mark(), *from.mark().Replication
+	left.Role, m.State, m.Outdated, left.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 	if err := from.SetPair(t.Context(), guestUUID, &left); err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func (w *world) failedOver(t *testing.T, from, to *host) {
 
 // An image that was never mirrored exists only once. Nothing deletes it or makes it a replica, whichever definition names it.
 func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
-	only := ft.COLODisk{Target: "vdx", Device: "virtio-disk9", Image: "/images/only.raw", Format: "raw"}
+	only := ft.DiskSpec{Target: "vdx", Device: "virtio-disk9", Image: "/images/only.raw", Format: "raw"}
 	add := func(h *host) { h.dom().Config.Disks = append(slices.Clone(h.dom().Config.Disks), only) }
 	replace := func(h *host) {
 		c := h.dom().Config
@@ -72,7 +72,7 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 					old.Calls = nil
 					var err error
 					if then == "drop" {
-						err = old.halves.Drop(t.Context(), ft.COLORequest{Pair: "web", UUID: guestUUID, Generation: 1})
+						err = old.halves.Drop(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 1})
 						if old.Images[webImage] {
 							t.Error("the mirrored image is left")
 						}
@@ -109,7 +109,7 @@ func TestMirroredImagesOfAnOldPrimaryAreDeleted(t *testing.T) {
 				old, next = next, old
 			}
 			w.failedOver(t, old, next)
-			if err := old.halves.Drop(t.Context(), ft.COLORequest{Pair: "web", UUID: guestUUID, Generation: 9}); err != nil || len(old.Images) > 0 {
+			if err := old.halves.Drop(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 9}); err != nil || len(old.Images) > 0 {
 				t.Errorf("switched %v: %v, left: %v", switched, err, old.Images)
 			}
 		})

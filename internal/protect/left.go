@@ -52,7 +52,7 @@ func (h *Secondaries) unplug(ctx context.Context, g ft.Guest) error {
 
 // keep redefines a guest that has moved away as a copy. If somebody starts it here, its process only waits.
 func (h *Secondaries) keep(ctx context.Context, g ft.Guest) error {
-	hv, m := h.o.Hypervisor, g.Pair.COLO
+	hv, m := h.o.Hypervisor, g.Pair.Replication
 	if done, err := hv.DefinedAsSecondary(ctx, g.UUID); done || err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (h *Secondaries) keep(ctx context.Context, g ft.Guest) error {
 	if err != nil {
 		return err
 	}
-	def, err := hv.ReadCOLO(doc)
+	def, err := hv.ReadSpec(doc)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (h *Secondaries) keep(ctx context.Context, g ft.Guest) error {
 
 // release takes the disks on shared storage away from a process that its guest has left.
 func (h *Secondaries) release(ctx context.Context, g ft.Guest) error {
-	if !g.State.Active() || len(g.Pair.COLO.Shared) == 0 {
+	if !g.State.Active() || len(g.Pair.Replication.Shared) == 0 {
 		return nil
 	}
 	return h.with(ctx, g.UUID, func(m Monitor) error {

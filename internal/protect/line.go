@@ -85,7 +85,7 @@ func (t *orderRun) goesOn(ctx context.Context, next target, err error) bool {
 	t.log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
 	ctx, cancel := within(ctx, hearsWithin)
 	defer cancel()
-	f, err := t.lookAfter(ctx, next, t.mark.COLO.Generation)
+	f, err := t.lookAfter(ctx, next, t.mark.Replication.Generation)
 	step := Decide(f)
 	return err == nil && f.New == next.generation && (step == StepSeed || step == StepProtect)
 }

@@ -27,15 +27,15 @@ func (bubbleTime) CopyMemory(*qemusim.QEMU) time.Duration { return 10 * time.Sec
 // unprotected for as little time as without the restart.
 func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
 	for _, tt := range []struct {
-		stage       ft.COLOStage
+		stage       ft.SyncStage
 		after, away time.Duration
 	}{
-		{ft.COLOMirroring, 5 * time.Second, 2 * time.Second},  // the disk is still being copied
-		{ft.COLOMirroring, 5 * time.Second, 12 * time.Second}, // the copy is current by then
-		{ft.COLOSeeding, 5 * time.Second, 2 * time.Second},    // memory is still being copied
-		{ft.COLOSeeding, 5 * time.Second, 12 * time.Second},   // QEMU is in COLO by then
-		{ft.COLOSeeding, 10 * time.Second, 2 * time.Second},   // in the first checkpoint
-		{ft.COLOCleaning, 0, 2 * time.Second},
+		{ft.StageMirroring, 5 * time.Second, 2 * time.Second},  // the disk is still being copied
+		{ft.StageMirroring, 5 * time.Second, 12 * time.Second}, // the copy is current by then
+		{ft.StageSeeding, 5 * time.Second, 2 * time.Second},    // memory is still being copied
+		{ft.StageSeeding, 5 * time.Second, 12 * time.Second},   // QEMU is in COLO by then
+		{ft.StageSeeding, 10 * time.Second, 2 * time.Second},   // in the first checkpoint
+		{ft.StageCleaning, 0, 2 * time.Second},
 	} {
 		t.Run(fmt.Sprint(tt.stage, " after ", tt.after, " for ", tt.away), func(t *testing.T) {
 			inEachShape(t, func(t *testing.T, d qemusim.Definition) {

@@ -15,11 +15,11 @@ type Link struct {
 	UUID       string // of the guest; part of the names of its local sockets
 	Generation int
 	Address    string // on which the secondary's QEMU listens
-	Ports      ft.COLOPorts
+	Ports      ft.Ports
 	// Disks is the number of the guest's disks, and NICs are its network interfaces. To remove a link, their number is
 	// enough.
 	Disks int
-	NICs  []ft.COLONIC
+	NICs  []ft.NICSpec
 	// HoldWrites is how long writes wait for a connection that was closed; 0: they do not wait.
 	HoldWrites time.Duration
 	TLS        bool // whether the copy of the disks is encrypted
@@ -29,8 +29,8 @@ type Link struct {
 }
 
 // linkOf returns the link in a guest's metadata. It is enough to remove the link.
-func linkOf(uuid string, m ft.COLOMark) Link {
-	return Link{UUID: uuid, Generation: m.Generation, Disks: max(m.Copied(), len(m.Order)), NICs: make([]ft.COLONIC, max(1, m.NICs))}
+func linkOf(uuid string, m ft.Replication) Link {
+	return Link{UUID: uuid, Generation: m.Generation, Disks: max(m.Copied(), len(m.Order)), NICs: make([]ft.NICSpec, max(1, m.NICs))}
 }
 
 // quorumOf names the quorum of a disk, counted from 0.

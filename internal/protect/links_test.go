@@ -51,14 +51,14 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 			}
 			p, links := w.hosts["p"], storedLinks{}
 			p.agent(t, links)
-			if got := p.mark().COLO.State; got != ft.ProtectionProtected {
+			if got := p.mark().Replication.State; got != ft.ProtectionProtected {
 				t.Fatalf("with its first agent it is %v", got)
 			}
 			if closed {
-				p.qemu().Reconnect(w.hosts["x"].Host, p.mark().COLO.Generation)
+				p.qemu().Reconnect(w.hosts["x"].Host, p.mark().Replication.Generation)
 			}
 			p.agent(t, links)
-			if got := p.mark().COLO.State; got != want {
+			if got := p.mark().Replication.State; got != want {
 				t.Errorf("the connection was closed: %v; the guest is %v, want %v", closed, got, want)
 			}
 		})
@@ -100,7 +100,7 @@ func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
 			}
 			w.hosts["p"].agent(t, links)
 		}
-		if got := w.hosts["p"].mark().COLO.State; got != ft.ProtectionProtected {
+		if got := w.hosts["p"].mark().Replication.State; got != ft.ProtectionProtected {
 			t.Errorf("back on its host, it is %v", got)
 		}
 	})
@@ -142,12 +142,12 @@ func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		libvirt.now.Store(true)
 		w.Lock()
-		p.qemu().Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":"nbd%d","error":"Input/output error"}`, p.mark().COLO.Generation))
+		p.qemu().Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":"nbd%d","error":"Input/output error"}`, p.mark().Replication.Generation))
 		w.Unlock()
 		time.Sleep(5 * time.Second)
 		libvirt.now.Store(false)
 		time.Sleep(10 * time.Second)
-		if got := p.mark().COLO.State; got != ft.ProtectionUnprotected {
+		if got := p.mark().Replication.State; got != ft.ProtectionUnprotected {
 			t.Errorf("the guest is %v", got)
 		}
 		cancel()
@@ -208,7 +208,7 @@ func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
 				Hypervisor: p, Settings: Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 15 * time.Second},
 				Vouches: func(context.Context, ft.HostID, string) bool { return true }, Free: func(context.Context, string, ft.PairMark) error { return nil },
 				Unanswered: func(address string, port int) (bool, error) {
-					if m := p.mark().COLO; address != m.Peer.Address || port != m.Ports.NBD {
+					if m := p.mark().Replication; address != m.Peer.Address || port != m.Ports.NBD {
 						t.Errorf("asked about %s:%d", address, port)
 					}
 					return time.Since(begin) < lasts, nil
@@ -220,8 +220,8 @@ func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
-			if err := watch.Run(ctx); err != nil || p.mark().COLO.State != want {
-				t.Errorf("cut for %v: %v, its metadata say %v, want %v", lasts, err, p.mark().COLO.State, want)
+			if err := watch.Run(ctx); err != nil || p.mark().Replication.State != want {
+				t.Errorf("cut for %v: %v, its metadata say %v, want %v", lasts, err, p.mark().Replication.State, want)
 			}
 		})
 	}

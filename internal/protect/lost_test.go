@@ -24,7 +24,7 @@ func TestNewHostFallsSilent(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protected(t)
 				q := w.primary()
-				w.hosts["p"].mark().COLO.Strict = strict
+				w.hosts["p"].mark().Replication.Strict = strict
 				q.Silent = silent
 				q.Before = func(command string) {
 					if command == "stop" && silent == nil {
@@ -82,7 +82,7 @@ func TestNewHostLost(t *testing.T) {
 		if alone := time.Since(began); alone > 30*time.Second {
 			t.Errorf("it waited for a host that is lost, alone, for %v", alone)
 		}
-		if g := w.hosts["p"].mark().COLO.Generation; g < 3 {
+		if g := w.hosts["p"].mark().Replication.Generation; g < 3 {
 			t.Errorf("generation %d: want a fresh one for the old host", g)
 		}
 	})
@@ -123,7 +123,7 @@ func TestOldSecondaryLostWhileTheNextIsMade(t *testing.T) {
 				t.Errorf("%s: asked %v, want %v first: nobody may promote the lost one any more", name, got, want)
 			}
 			if fails != "" {
-				m := w.hosts["p"].mark().COLO
+				m := w.hosts["p"].mark().Replication
 				if err == nil || m.State != ft.ProtectionUnprotected || q.Run != "running" {
 					t.Errorf("%s: %v; %v, %s", name, err, m.State, q.Run)
 				}
@@ -166,7 +166,7 @@ func TestQEMUWaitsForASilentHost(t *testing.T) {
 				w.wantProtectedOn(t, "x")
 				return
 			}
-			m := w.hosts["p"].mark().COLO
+			m := w.hosts["p"].mark().Replication
 			if got := fmt.Sprint(w.asked); q.Run != "running" || q.Mode != "none" || m.State != ft.ProtectionUnprotected || !strings.Contains(got, "free alone") {
 				t.Errorf("%s %s, %v, asked %s: want it alone, by the leader's word", q.Run, q.Mode, m.State, got)
 			}
@@ -282,7 +282,7 @@ func (w *world) wantCopied(t *testing.T, at ft.HostID, what string) {
 	t.Helper()
 	w.Lock()
 	defer w.Unlock()
-	if goes, copied := w.primary().WritesTo(w.hosts[at].Host, w.hosts[at].mark().COLO.Generation); !goes || !copied {
+	if goes, copied := w.primary().WritesTo(w.hosts[at].Host, w.hosts[at].mark().Replication.Generation); !goes || !copied {
 		t.Errorf("%s: writes go to the copy on %s: %v, copied: %v", what, at, goes, copied)
 	}
 }
@@ -300,8 +300,8 @@ func TestACopyThatIsLeftIsNotAnother(t *testing.T) {
 		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err == nil {
 			t.Fatal("want the order to fail")
 		}
-		if all := written(q, 1); len(all) != 1 || w.hosts["p"].mark().COLO.Next != "" {
-			t.Fatalf("writes go to generations %v, %+v: want one left", all, w.hosts["p"].mark().COLO)
+		if all := written(q, 1); len(all) != 1 || w.hosts["p"].mark().Replication.Next != "" {
+			t.Fatalf("writes go to generations %v, %+v: want one left", all, w.hosts["p"].mark().Replication)
 		}
 		w.told, q.Fail = nil, map[string]string{}
 		if _, err := w.carry(t.Context(), t, mirrorOrder("", "y"), false); err != nil {
@@ -336,7 +336,7 @@ func TestACopyThatDiesBeforeItIsWhole(t *testing.T) {
 			if _, err = w.carry(t.Context(), t, mirrorOrder("", "x"), true); err == nil {
 				break
 			}
-			if d := w.hosts["x"].dom(); d != nil && d.Mark().COLO.State == ft.ProtectionProtected {
+			if d := w.hosts["x"].dom(); d != nil && d.Mark().Replication.State == ft.ProtectionProtected {
 				t.Errorf("after %v the copy counts as complete", err)
 			}
 		}

@@ -23,7 +23,7 @@ func (t *orderRun) leaveLostSecondary(ctx context.Context, next ft.HostID, old *
 
 // ask sends a request to the host of the new secondary, which may take long to answer. Meanwhile it watches the old
 // secondary.
-func (t *orderRun) ask(ctx context.Context, at ft.HostID, b ft.COLOBuild, old *target) (place ft.COLOPlace, err error) {
+func (t *orderRun) ask(ctx context.Context, at ft.HostID, b ft.CreateSecondary, old *target) (place ft.Endpoint, err error) {
 	if !old.protects() {
 		return t.Engine.o.Peers.BuildSecondary(ctx, at, b)
 	}
@@ -65,7 +65,7 @@ func (t *orderRun) goAlone(ctx context.Context, next ft.HostID, old *target, why
 		return false
 	}
 	old.left, t.alone = true, now(ctx)
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = ft.ProtectionSeeding, next }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionSeeding, next }); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}
 	return true
@@ -111,7 +111,7 @@ func answered(err error) bool {
 // abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
 // connections to the next secondary, and then, if the leader confirms it, those to the old one.
 func (t *orderRun) abandon(ctx context.Context, next target, old *target) error {
-	link := t.link(next.generation, ft.COLOPlace{})
+	link := t.link(next.generation, ft.Endpoint{})
 	for try := 1; ; try++ {
 		err := t.p.Abandon(ctx, link)
 		if answered(err) || ctx.Err() != nil {

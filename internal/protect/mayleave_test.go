@@ -29,7 +29,7 @@ func TestSwitchAsksTheApplication(t *testing.T) {
 					}
 					return nil
 				}
-				r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().COLO.Generation, To: "x"}
+				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
 				if err := e.Switch(t.Context(), r); !errors.Is(err, stay) {
 					t.Errorf("%v, want %v", err, stay)
 				}

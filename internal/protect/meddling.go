@@ -126,7 +126,7 @@ func (q qemu) wrote(ctx context.Context) (wrote bool, err error) {
 
 // land is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
 // It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) land(ctx context.Context, disks []ft.COLODisk, l Link, runs, copied bool) (bool, error) {
+func (p *Primary) land(ctx context.Context, disks []ft.DiskSpec, l Link, runs, copied bool) (bool, error) {
 	if runs {
 		enclosed, err := p.Enclosed(ctx, disks)
 		if err != nil {

@@ -42,7 +42,7 @@ func TestAReplicaIsResumed(t *testing.T) {
 						w.wantSwapped(t, "x", "p", len(d.Disks), "switched")
 						return
 					}
-					if m, c := w.hosts["x"].mark().COLO, w.hosts["p"].mark().COLO; o.Run != "running" || m.State != ft.ProtectionUnprotected || !c.Fenced {
+					if m, c := w.hosts["x"].mark().Replication, w.hosts["p"].mark().Replication; o.Run != "running" || m.State != ft.ProtectionUnprotected || !c.Outdated {
 						t.Fatalf("the guest is %s with %+v, its old disks have %+v", o.Run, m, c)
 					}
 					again := mirrorOrder("", "p")
@@ -108,8 +108,8 @@ func TestAReplicaIsStartedByHand(t *testing.T) {
 				if err := x.Start(t.Context(), guestUUID); err != nil {
 					t.Fatal(err)
 				}
-				if no, _ := errors.AsType[*ft.Refusal](ask(t, w)); no == nil || no.Code != ft.RefusedFenced || !x.mark().COLO.Fenced {
-					t.Errorf("got %v, with %+v: want a replica that is outdated", no, x.mark().COLO)
+				if no, _ := errors.AsType[*ft.Refusal](ask(t, w)); no == nil || no.Code != ft.RefusedFenced || !x.mark().Replication.Outdated {
+					t.Errorf("got %v, with %+v: want a replica that is outdated", no, x.mark().Replication)
 				}
 			})
 		})

@@ -24,7 +24,7 @@ func (e *Engine) Medium(ctx context.Context, r ft.MediumRequest) (part ft.Medium
 	if err != nil {
 		return part, err
 	}
-	if m := g.Pair; m == nil || m.COLO == nil || m.COLO.Peer.Host != r.By && m.COLO.Next != r.By {
+	if m := g.Pair; m == nil || m.Replication == nil || m.Replication.Peer.Host != r.By && m.Replication.Next != r.By {
 		return part, &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s on %s has no replica on %s", g.Name, e.o.Host, r.By)}
 	}
 	now, err := mediaIn(ctx, hv, r.UUID, hv.RunningXML)
@@ -168,7 +168,7 @@ func (m mediaOf) fetch(ctx context.Context, r ft.MediumRequest) (content []byte,
 func (h *Secondaries) allMedia(doc string) []ft.Medium {
 	hv := h.o.Hypervisor
 	all, _ := hv.Media(doc) // what cannot be read names none
-	if def, err := hv.ReadCOLO(doc); err == nil && !def.InArguments() {
+	if def, err := hv.ReadSpec(doc); err == nil && !def.InArguments() {
 		if home, err := def.Home(ft.PairMark{}); err == nil {
 			more, _ := hv.Media(home.Definition)
 			all = append(all, more...)

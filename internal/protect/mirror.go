@@ -32,8 +32,8 @@ func (t *orderRun) mirror(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	newest := slices.Max(append(slices.Concat(current, others), t.mark.COLO.Generation))
-	if t.mark.COLO.State == ft.ProtectionUnprotected { // whoever wrote that was stopped before the guest had left them
+	newest := slices.Max(append(slices.Concat(current, others), t.mark.Replication.Generation))
+	if t.mark.Replication.State == ft.ProtectionUnprotected { // whoever wrote that was stopped before the guest had left them
 		current, err = nil, t.leaveCopies(ctx, current)
 	} else {
 		current, err = t.partOld(ctx, current)
@@ -51,7 +51,7 @@ func (t *orderRun) mirror(ctx context.Context) error {
 		current, others = nil, nil
 	}
 	for _, g := range others { // an earlier agent was stopped while it copied
-		if err := t.p.Abandon(ctx, t.copyLink(g, ft.COLOPlace{})); err != nil {
+		if err := t.p.Abandon(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
 			return err
 		}
 		t.drop(ctx, t.making(), g)
@@ -76,14 +76,14 @@ func (t *orderRun) mirror(ctx context.Context) error {
 	old := t.oldCopy(current)
 	// A copy that is newer joined before an agent was stopped, or an order failed.
 	joined := target{host: t.making(), generation: slices.Max(append(current, 0))}
-	joined.link = t.copyLink(joined.generation, ft.COLOPlace{})
-	if joined.generation > t.mark.COLO.Generation && joined.host != t.o.Move.To {
+	joined.link = t.copyLink(joined.generation, ft.Endpoint{})
+	if joined.generation > t.mark.Replication.Generation && joined.host != t.o.Move.To {
 		if old, err = t.leaveJoined(ctx, joined, old); err != nil {
 			return err
 		}
 		joined.generation = 0
 	}
-	if old == nil && t.mark.COLO.Next != "" && newest == t.mark.COLO.Generation {
+	if old == nil && t.mark.Replication.Next != "" && newest == t.mark.Replication.Generation {
 		newest += spent
 		if err := t.leaveUnknown(ctx, newest); err != nil {
 			return err
@@ -99,7 +99,7 @@ func (t *orderRun) mirror(ctx context.Context) error {
 		return nil
 	}
 	next := target{host: t.o.Move.To, generation: newest + 1}
-	if joined.generation > t.mark.COLO.Generation {
+	if joined.generation > t.mark.Replication.Generation {
 		next = joined
 	} else if err := t.copy(ctx, &next, old); err != nil {
 		return t.backFromCopy(ctx, next, old, err)
@@ -111,10 +111,10 @@ func (t *orderRun) mirror(ctx context.Context) error {
 // stopped before it did so. It also removes those that an order left when it went back. Nobody may start either, and
 // their hosts may have removed them.
 func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err error) {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	for _, g := range current {
 		if g > m.Generation && m.Next == "" {
-			if err := t.p.Part(ctx, t.copyLink(g, ft.COLOPlace{})); err != nil {
+			if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
 				return nil, err
 			}
 			continue
@@ -123,7 +123,7 @@ func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err 
 			left = append(left, g)
 			continue
 		}
-		if err := t.p.Part(ctx, t.copyLink(g, ft.COLOPlace{})); err != nil {
+		if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
 			return nil, err
 		}
 		t.drop(ctx, t.o.Move.From, g)
@@ -132,10 +132,10 @@ func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err 
 }
 
 // copyLink describes the copy of a generation as the primary's QEMU knows it.
-func (t *orderRun) copyLink(generation int, place ft.COLOPlace) Link {
+func (t *orderRun) copyLink(generation int, place ft.Endpoint) Link {
 	l := t.link(generation, place)
 	if len(t.detached) > 0 {
-		l.Disks = max(l.Disks, len(t.mark.COLO.Order))
+		l.Disks = max(l.Disks, len(t.mark.Replication.Order))
 	}
 	l.NICs, l.HoldWrites, l.TLS = nil, t.Engine.o.Settings.HoldWrites, t.Engine.o.Identity != nil
 	return l
@@ -143,7 +143,7 @@ func (t *orderRun) copyLink(generation int, place ft.COLOPlace) Link {
 
 // forget ends a copy that the metadata name but QEMU does not write to, because the guest was restarted.
 func (t *orderRun) forget(ctx context.Context) error {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if m.Generation == 0 || m.Peer.Host == "" {
 		return nil
 	}
@@ -162,11 +162,11 @@ func (t *orderRun) forget(ctx context.Context) error {
 
 // oldCopy returns the copy that the metadata name if QEMU writes to it, else nil.
 func (t *orderRun) oldCopy(current []int) *target {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if m.Generation == 0 || !slices.Contains(current, m.Generation) {
 		return nil
 	}
-	return &target{host: m.Peer.Host, generation: m.Generation, link: t.copyLink(m.Generation, ft.COLOPlace{Address: m.Peer.Address, Ports: m.Ports})}
+	return &target{host: m.Peer.Host, generation: m.Generation, link: t.copyLink(m.Generation, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
 // copy makes the new copy, and adds it to the quorums once it is current.
@@ -175,15 +175,15 @@ func (t *orderRun) copy(ctx context.Context, next *target, old *target) error {
 	if old == nil {
 		state = ft.ProtectionSeeding
 	}
-	t.stage(ft.COLOBuilding, fmt.Sprintf("a copy of generation %d is made on %s", next.generation, next.host))
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = state, next.host }); err != nil {
+	t.stage(ft.StageBuilding, fmt.Sprintf("a copy of generation %d is made on %s", next.generation, next.host))
+	if err := t.write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.host }); err != nil {
 		return err
 	}
 	link, err := t.build(ctx, next.host, next.generation, old)
 	if err != nil {
 		return err
 	}
-	next.link = t.copyLink(next.generation, ft.COLOPlace{Address: link.Address, Ports: link.Ports, Since: link.Since})
+	next.link = t.copyLink(next.generation, ft.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
 	if link.Old {
 		t.compare(ctx, next, old)
 	}
@@ -218,9 +218,9 @@ func (t *orderRun) copy(ctx context.Context, next *target, old *target) error {
 
 // replace makes the new copy the pair's current one, and ends the old one.
 func (t *orderRun) replace(ctx context.Context, next target, old *target) error {
-	t.stage(ft.COLOCleaning, "")
+	t.stage(ft.StageCleaning, "")
 	b, err := t.secondary(ctx, next.generation, ft.ProtectionProtected)
-	place := ft.COLOPlace{}
+	place := ft.Endpoint{}
 	if err == nil {
 		err = t.inSync(ctx, next)
 	}
@@ -240,9 +240,9 @@ func (t *orderRun) replace(ctx context.Context, next target, old *target) error 
 		}
 		return t.backFromCopy(ctx, next, old, err)
 	}
-	err = t.write(ctx, func(m *ft.COLOMark) {
+	err = t.write(ctx, func(m *ft.Replication) {
 		m.Generation, m.State, m.Ports, m.Next = next.generation, ft.ProtectionProtected, next.link.Ports, ""
-		m.Peer = ft.COLOPeer{Host: next.host, Address: next.link.Address}
+		m.Peer = ft.Peer{Host: next.host, Address: next.link.Address}
 		m.Suspended, m.Sources = nil, t.sources
 		m.SetCopied(len(t.def.Guest().Disks))
 	})
@@ -276,7 +276,7 @@ func (t *orderRun) inSync(ctx context.Context, next target) error {
 
 // toPeer tells the host of a copy that the copy is complete. The host refuses if it does not have it any more. If it is cut off, the
 // guest's writes wait for it already, and the copy must be disowned before they fail.
-func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b ft.COLOBuild, old *target) (ft.COLOPlace, error) {
+func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b ft.CreateSecondary, old *target) (ft.Endpoint, error) {
 	limit := buildSoon
 	if after := t.Engine.o.Settings.leaveAfter(); after > 0 {
 		limit = min(limit, after)
@@ -294,7 +294,7 @@ func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b ft.COLOBuild, old
 // leaveUnknown leaves the copy that an order was making when the guest's QEMU ended. It may have been declared complete,
 // and lacks what the guest has written since.
 func (t *orderRun) leaveUnknown(ctx context.Context, generation int) error {
-	lost := target{host: t.mark.COLO.Next, generation: generation}
+	lost := target{host: t.mark.Replication.Next, generation: generation}
 	if err := t.disown(ctx, lost); err != nil {
 		return err
 	}
@@ -308,7 +308,7 @@ func (t *orderRun) leaveJoined(ctx context.Context, joined target, old *target) 
 	if err := t.disown(ctx, joined); err != nil {
 		return old, err
 	}
-	over := t.mark.COLO.Generation >= joined.generation
+	over := t.mark.Replication.Generation >= joined.generation
 	if err := t.backFromCopy(ctx, joined, old, nil); err != nil || over {
 		return nil, err
 	}
@@ -323,14 +323,14 @@ func (t *orderRun) disown(ctx context.Context, next target) error {
 	if ctx.Err() != nil || t.fence(soon, next.host, next.generation) == nil {
 		return ctx.Err()
 	}
-	mark, m := t.mark, *t.mark.COLO
+	mark, m := t.mark, *t.mark.Replication
 	m.Generation, m.State, m.Next = next.generation, ft.ProtectionUnprotected, ""
 	m.SetCopied(len(t.def.Guest().Disks))
-	mark.COLO = &m
+	mark.Replication = &m
 	if err := t.Engine.o.Free(ctx, t.o.GuestUUID(), mark, true); err != nil {
 		return fmt.Errorf("the copy on %s may be started, and is written to until it may not: %w", next.host, err)
 	}
-	return t.write(ctx, func(c *ft.COLOMark) { *c = m })
+	return t.write(ctx, func(c *ft.Replication) { *c = m })
 }
 
 // backFromCopy returns the pair to its earlier state. The old copy has received all writes.
@@ -346,14 +346,14 @@ func (t *orderRun) backFromCopy(ctx context.Context, next target, old *target, w
 		}
 	}
 	state := ft.ProtectionProtected
-	if !old.protects() || t.mark.COLO.Generation >= next.generation {
+	if !old.protects() || t.mark.Replication.Generation >= next.generation {
 		state = ft.ProtectionUnprotected
 	}
-	err := t.p.Part(ctx, t.copyLink(next.generation, ft.COLOPlace{}))
+	err := t.p.Part(ctx, t.copyLink(next.generation, ft.Endpoint{}))
 	if state == ft.ProtectionUnprotected && old.protects() { // the old copy was disowned, too
 		err = errors.Join(err, t.p.Part(ctx, old.link))
 	}
-	err = errors.Join(err, t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = state, "" }))
+	err = errors.Join(err, t.write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
 	if err != nil {
 		t.log.Error().Err(err).Msg("way back from a copy: something is left")
 	}
@@ -366,14 +366,14 @@ func (t *orderRun) backFromCopy(ctx context.Context, next target, old *target, w
 
 // endMirrored ends the pair. Its guest continues as an ordinary one.
 func (t *orderRun) endMirrored(ctx context.Context, current []int) error {
-	t.stage(ft.COLOCleaning, "the pair is ended")
+	t.stage(ft.StageCleaning, "the pair is ended")
 	if err := t.leaveCopies(ctx, current); err != nil {
 		return err
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State = ft.ProtectionUnprotected }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.State = ft.ProtectionUnprotected }); err != nil {
 		return err
 	}
-	m := t.mark.COLO
+	m := t.mark.Replication
 	for _, at := range []ft.HostID{m.Peer.Host, m.Next} { // an order may have been stopped between two copies
 		if err := t.fence(ctx, at, m.Generation); err != nil {
 			t.log.Warn().Err(err).Str("host", string(at)).Msg("the copy is not fenced")
@@ -392,13 +392,13 @@ func (t *orderRun) endMirrored(ctx context.Context, current []int) error {
 			return err
 		}
 	}
-	return t.unmark(ctx, t.o.GuestUUID(), *t.mark.COLO)
+	return t.unmark(ctx, t.o.GuestUUID(), *t.mark.Replication)
 }
 
 // copies returns the generations of the copies that receive each write, and of others that have objects in QEMU. The
 // current copy may lack disks that were attached since it was made.
 func (t *orderRun) copies(ctx context.Context) (current, others []int, err error) {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	return t.p.copiesOf(ctx, func(generation int) int {
 		if generation == m.Generation {
 			return m.Copied()

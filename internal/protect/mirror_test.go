@@ -76,8 +76,8 @@ func (w *world) stale(disks int) string {
 		if d == nil || d.QEMU == nil || d.Mark() == nil || d.Mark().Role != ft.RoleSecondary {
 			continue
 		}
-		m := d.Mark().COLO
-		if m.State == ft.ProtectionProtected && !m.Fenced && m.Generation > w.over && !slices.Contains(written(q, disks), m.Generation) {
+		m := d.Mark().Replication
+		if m.State == ft.ProtectionProtected && !m.Outdated && m.Generation > w.over && !slices.Contains(written(q, disks), m.Generation) {
 			return fmt.Sprintf("that of generation %d on %s", m.Generation, at)
 		}
 	}
@@ -91,8 +91,8 @@ func (w *world) wantMirror(t *testing.T, at ft.HostID, disks int, what string) {
 	if d == nil || d.QEMU == nil {
 		t.Fatalf("%s: %s has no copy", what, at)
 	}
-	m, o := w.hosts["p"].mark().COLO, d.Mark().COLO
-	if q.Run != "running" || d.QEMU.Run != "inmigrate" || m.State != ft.ProtectionProtected || o.State != ft.ProtectionProtected || o.Fenced || m.Peer.Host != at || m.Generation != o.Generation {
+	m, o := w.hosts["p"].mark().Replication, d.Mark().Replication
+	if q.Run != "running" || d.QEMU.Run != "inmigrate" || m.State != ft.ProtectionProtected || o.State != ft.ProtectionProtected || o.Outdated || m.Peer.Host != at || m.Generation != o.Generation {
 		t.Errorf("%s: guest %s, %+v; copy %s, %+v: want a pair", what, q.Run, m, d.QEMU.Run, o)
 	}
 	if all := written(q, disks); !slices.Equal(all, []int{m.Generation}) {
@@ -197,7 +197,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 						t.Errorf("%s: %v: the guest is %s; a stale copy could be started: %q", what(), err, q.Run, s)
 					}
 					again := o
-					if m := w.hosts["p"].mark(); m != nil && m.COLO.State == ft.ProtectionUnprotected && o.Move.To != "" {
+					if m := w.hosts["p"].mark(); m != nil && m.Replication.State == ft.ProtectionUnprotected && o.Move.To != "" {
 						again = mirrorOrder("", o.Move.To)
 					}
 					if m := w.hosts["p"].mark(); err != nil && (m != nil || o.Move.To != "") {
@@ -263,7 +263,7 @@ func TestCopyTakesOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		x := w.hosts["x"]
-		r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
+		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
 		if err := x.halves.Promote(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
@@ -293,12 +293,12 @@ func TestNoEmptyCopyIsWhole(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.hosts["x"].End(guestUUID)
-		m := *b.Mark.COLO
-		m.State, b.Mark.COLO = ft.ProtectionProtected, &m
+		m := *b.Mark.Replication
+		m.State, b.Mark.Replication = ft.ProtectionProtected, &m
 		for _, at := range []ft.HostID{"x", "y"} {
 			h := w.hosts[at]
 			_, err := h.halves.Build(t.Context(), b)
-			if no := new(ft.Refusal); !errors.As(err, &no) || h.dom() != nil && h.mark().COLO.State == ft.ProtectionProtected {
+			if no := new(ft.Refusal); !errors.As(err, &no) || h.dom() != nil && h.mark().Replication.State == ft.ProtectionProtected {
 				t.Errorf("%s: %v, %+v: want it refused, and nothing that could be started", at, err, h.dom())
 			}
 		}
@@ -309,7 +309,7 @@ func TestNoEmptyCopyIsWhole(t *testing.T) {
 func TestAnOldCopyIsNotHeard(t *testing.T) {
 	now := time.Now()
 	mark := func(generation int) ft.PairMark {
-		return ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: generation, State: ft.ProtectionProtected}}
+		return ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: generation, State: ft.ProtectionProtected}}
 	}
 	bad := func(node string) ft.QMPEvent {
 		return ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"` + node + `","error":"Input/output error"}`)}
@@ -378,7 +378,7 @@ func TestACopyThatHangsWhenTheNetworkIsBack(t *testing.T) {
 func TestACopyWithManyTroublesIsLeft(t *testing.T) {
 	begin := time.Now()
 	v := Health{}
-	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}})
+	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 	late := Settings{FenceAfter: 10 * time.Second}.leaveAfter()
 	for s := range 10 {
 		now := begin.Add(time.Duration(s) * time.Second)
@@ -397,37 +397,37 @@ func TestACopyWithManyTroublesIsLeft(t *testing.T) {
 // restarted, it reports at once that it runs alone.
 func TestDutiesOfAMirroredGuest(t *testing.T) {
 	// In the first look it is paused for a moment, because its copy is just joining.
-	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
-	long := ft.COLOHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
+	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
 	joins := SelfHalt{}
-	if got := joins.Duty(Sighting{Guest: ft.Guest{State: ft.GuestPaused, COLO: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != DutyNone || joins.Halted() {
+	if got := joins.Duty(Sighting{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != DutyNone || joins.Halted() {
 		t.Errorf("a guest that stands for a moment: duty %d, halted %v: want it let be", got, joins.Halted())
 	}
 	// It got a copy after QEMU was asked. Reporting it as alone would end that copy.
-	old := ft.COLOHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: noCopy}
+	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: noCopy}
 	moved := *mark
-	moved.COLO = &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}
-	if got := (&SelfHalt{}).Duty(Sighting{Guest: ft.Guest{State: ft.GuestRunning, COLO: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != DutyNone {
+	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
+	if got := (&SelfHalt{}).Duty(Sighting{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != DutyNone {
 		t.Errorf("a guest that has a copy just now: duty %d, want none", got)
 	}
 	for _, tt := range []struct {
 		name   string
 		state  ft.GuestState
-		health ft.COLOHealth
+		health ft.ReplicationHealth
 		known  bool
 		want   Duty
 	}{
-		{"its writes are about to fail, and may", ft.GuestRunning, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 11 * time.Second}, true, DutyNone},
-		{"its copy has just joined", ft.GuestPaused, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, DutyNone},
-		{"halted by an earlier agent", ft.GuestPaused, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, DutyAsk},
-		{"well", ft.GuestRunning, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, DutyNone},
-		{"its writes wait for its copy", ft.GuestRunning, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, DutyNone},
-		{"its writes are about to fail", ft.GuestRunning, ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 10 * time.Second}, true, DutyHalt},
-		{"started anew", ft.GuestRunning, ft.COLOHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, DutyAlone},
+		{"its writes are about to fail, and may", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 11 * time.Second}, true, DutyNone},
+		{"its copy has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, DutyNone},
+		{"halted by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, DutyAsk},
+		{"well", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, DutyNone},
+		{"its writes wait for its copy", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, DutyNone},
+		{"its writes are about to fail", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 10 * time.Second}, true, DutyHalt},
+		{"started anew", ft.GuestRunning, ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, DutyAlone},
 	} {
 		var w SelfHalt
-		g := ft.Guest{UUID: "u", State: tt.state, COLO: &tt.health, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 3, State: ft.ProtectionProtected},
+		g := ft.Guest{UUID: "u", State: tt.state, Health: &tt.health, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
 		}}
 		if tt.known {
 			w.Serve(w.Ask("a", "u", *g.Pair, DutyAsk), ft.ServeRecord{Count: 1})
@@ -446,8 +446,8 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 	// It has left its old copy for a new one, and its metadata could not be written. Then its host is cut off.
 	for joined, want := range map[int]Duty{3: DutyNone, 4: DutyHalt} {
 		var w SelfHalt
-		g := ft.Guest{UUID: "u", State: ft.GuestRunning, COLO: &ft.COLOHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute, Joined: joined}, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 3, State: ft.ProtectionProtected},
+		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute, Joined: joined}, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
 		}}
 		w.Serve(w.Ask("a", "u", *g.Pair, DutyAlone), ft.ServeRecord{Count: 2})
 		if got := w.Duty(Sighting{Guest: g, Silence: time.Minute, FenceAfter: 10 * time.Second}); got != want {
@@ -460,7 +460,7 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 // after an error.
 func TestOwnDiskThatFails(t *testing.T) {
 	now := time.Now()
-	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	v := &Health{}
 	v.Marked(mark)
 	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
@@ -494,7 +494,7 @@ func TestOwnDiskThatFails(t *testing.T) {
 	if h := v.Judge(later, 0); h.OwnDisk != "" {
 		t.Errorf("after it went on: %+v", h)
 	}
-	mark.COLO = &ft.COLOMark{Generation: 2, State: ft.ProtectionProtected}
+	mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
 	v.Marked(mark)
 	if h := v.Judge(now, 0); h.OwnDisk != "" {
 		t.Errorf("with a new copy: %+v", h)
@@ -542,8 +542,8 @@ func TestACopyThatItsGuestDoesNotKnow(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := w.hosts["p"]
-			mark, m := *p.mark(), *p.mark().COLO
-			m.Generation, m.State, m.Next, m.Peer, m.Ports, mark.COLO = 0, ft.ProtectionSeeding, "x", ft.COLOPeer{}, ft.COLOPorts{}, &m
+			mark, m := *p.mark(), *p.mark().Replication
+			m.Generation, m.State, m.Next, m.Peer, m.Ports, mark.Replication = 0, ft.ProtectionSeeding, "x", ft.Peer{}, ft.Ports{}, &m
 			p.End(guestUUID)
 			if err := errors.Join(p.SetPair(t.Context(), guestUUID, &mark), p.Start(t.Context(), guestUUID)); err != nil {
 				t.Fatal(err)
@@ -553,8 +553,8 @@ func TestACopyThatItsGuestDoesNotKnow(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.wantMirror(t, "y", 1, "after a crash")
-			if x := w.hosts["x"].dom(); x != nil && !x.Mark().COLO.Fenced && x.Mark().COLO.Generation > w.over {
-				t.Errorf("cut off %v: the copy on x could be started: %+v", cut, x.Mark().COLO)
+			if x := w.hosts["x"].dom(); x != nil && !x.Mark().Replication.Outdated && x.Mark().Replication.Generation > w.over {
+				t.Errorf("cut off %v: the copy on x could be started: %+v", cut, x.Mark().Replication)
 			}
 		})
 	}
@@ -566,7 +566,7 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 	const late = 7 * time.Second
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	mark := func(r ft.Role) *ft.PairMark {
-		return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+		return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	}
 	var v Health
 	var w SelfHalt
@@ -576,7 +576,7 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 	v.Marked(*mark(ft.RolePrimary))
 	for s := range 5 { // for so long QEMU is not asked again
 		h := v.Judge(now.Add(time.Duration(s)*time.Second), late)
-		g := ft.Guest{UUID: "u", State: ft.GuestRunning, COLO: &h, Pair: mark(ft.RolePrimary)}
+		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &h, Pair: mark(ft.RolePrimary)}
 		if d := w.Duty(Sighting{Guest: g, FenceAfter: 10 * time.Second}); d == DutyAlone {
 			t.Fatalf("after %d s it is reported as alone: %+v", s, h)
 		} else if d == DutyAsk {
@@ -635,8 +635,8 @@ func TestAGuestStandsWhileItsCopyLacksAWrite(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		cancel()
 		<-done
-		if p := w.hosts["p"].dom(); asked < 2 || p.QEMU.Run != "running" || p.Mark().COLO.State != ft.ProtectionUnprotected {
-			t.Errorf("asked %d times, then %s, %v: want a guest that serves alone", asked, p.QEMU.Run, p.Mark().COLO.State)
+		if p := w.hosts["p"].dom(); asked < 2 || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected {
+			t.Errorf("asked %d times, then %s, %v: want a guest that serves alone", asked, p.QEMU.Run, p.Mark().Replication.State)
 		}
 	})
 }
@@ -647,7 +647,7 @@ type asksToFence struct {
 	before func(at ft.HostID)
 }
 
-func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	w.before(at)
 	return w.world.FenceSecondary(ctx, at, r)
 }
@@ -662,8 +662,8 @@ func TestTheWatchGoesOnWhileAnOldCopyIsRemoved(t *testing.T) {
 		e, held, asked := w.engine(t, "p"), 0, false
 		e.o.Hold = func(string) func() { held++; return func() { held-- } }
 		e.o.Peers = asksToFence{w, func(at ft.HostID) {
-			if asked = true; at != "x" || held > 0 || w.hosts["p"].mark().COLO.Peer.Host != "y" {
-				t.Errorf("%s is asked, held %d times, with %+v", at, held, w.hosts["p"].mark().COLO)
+			if asked = true; at != "x" || held > 0 || w.hosts["p"].mark().Replication.Peer.Host != "y" {
+				t.Errorf("%s is asked, held %d times, with %+v", at, held, w.hosts["p"].mark().Replication)
 			}
 		}}
 		err := e.Carry(t.Context(), mirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })

@@ -23,7 +23,7 @@ func (o *target) protects() bool { return o != nil && !o.left }
 
 // move moves the pair to its new secondary, from whatever state it is in.
 func (t *orderRun) move(ctx context.Context, resumed bool) error {
-	f, err := look(ctx, t.s, t.mark.COLO.Generation, len(t.def.Guest().Disks))
+	f, err := look(ctx, t.s, t.mark.Replication.Generation, len(t.def.Guest().Disks))
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (t *orderRun) move(ctx context.Context, resumed bool) error {
 	}
 	next := target{host: t.o.Move.To, generation: max(f.Old, f.New) + 1}
 	switch {
-	case step == StepBegin && resumed && t.mark.COLO.Peer.Host == t.o.Move.To && f.State.Mode == "primary":
+	case step == StepBegin && resumed && t.mark.Replication.Peer.Host == t.o.Move.To && f.State.Mode == "primary":
 		// Its secondary is already there: we were stopped after the last step.
 		t.drop(ctx, t.o.Move.From, f.Old-1)
 		return nil
@@ -46,7 +46,7 @@ func (t *orderRun) move(ctx context.Context, resumed bool) error {
 			return err
 		}
 	case step == StepUndo:
-		if err := t.p.Abandon(ctx, t.link(f.New, ft.COLOPlace{})); err != nil {
+		if err := t.p.Abandon(ctx, t.link(f.New, ft.Endpoint{})); err != nil {
 			return err
 		}
 		t.drop(ctx, t.making(), f.New)
@@ -69,7 +69,7 @@ func (t *orderRun) move(ctx context.Context, resumed bool) error {
 // tidy removes what is left of earlier generations.
 func (t *orderRun) tidy(ctx context.Context, f Facts) error {
 	for _, g := range f.Stale {
-		if err := t.p.Forget(ctx, t.link(g, ft.COLOPlace{})); err != nil {
+		if err := t.p.Forget(ctx, t.link(g, ft.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -78,15 +78,15 @@ func (t *orderRun) tidy(ctx context.Context, f Facts) error {
 
 // making returns the host of the secondary that is being made. It may be the old host: a primary that is alone can be
 // seeded there again.
-func (t *orderRun) making() ft.HostID { return cmp.Or(t.mark.COLO.Next, t.o.Move.To) }
+func (t *orderRun) making() ft.HostID { return cmp.Or(t.mark.Replication.Next, t.o.Move.To) }
 
 // old returns the secondary that protects now, or nil.
 func (t *orderRun) old(f Facts) *target {
 	if f.State.Mode != "primary" && f.State.Migrate != "colo" || f.Old == 0 {
 		return nil
 	}
-	m := t.mark.COLO
-	return &target{host: m.Peer.Host, generation: f.Old, link: t.link(f.Old, ft.COLOPlace{Address: m.Peer.Address, Ports: m.Ports})}
+	m := t.mark.Replication
+	return &target{host: m.Peer.Host, generation: f.Old, link: t.link(f.Old, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
 // goOn continues a move in the middle. It asks for the secondary again, and gets the existing one.
@@ -96,7 +96,7 @@ func (t *orderRun) goOn(ctx context.Context, step Step, next target, old *target
 	}
 	if next.link, err = t.build(ctx, next.host, next.generation, old); err != nil && step != StepMirror {
 		// It is not on the host in the order: it was seeded elsewhere, or is lost.
-		next.link = t.link(next.generation, ft.COLOPlace{})
+		next.link = t.link(next.generation, ft.Endpoint{})
 	}
 	switch step {
 	case StepMirror:
@@ -126,21 +126,21 @@ func (t *orderRun) goOn(ctx context.Context, step Step, next target, old *target
 
 // before returns the secondary that the metadata name, or nil if that is next.
 func (t *orderRun) before(next target) *target {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if m.Generation == 0 || m.Generation == next.generation {
 		return nil
 	}
-	return &target{host: m.Peer.Host, generation: m.Generation, link: t.link(m.Generation, ft.COLOPlace{})}
+	return &target{host: m.Peer.Host, generation: m.Generation, link: t.link(m.Generation, ft.Endpoint{})}
 }
 
 // prepareNext makes the new secondary and everything that leads to it, while the old one protects.
 func (t *orderRun) prepareNext(ctx context.Context, next *target, old *target) (err error) {
-	t.stage(ft.COLOBuilding, fmt.Sprintf("a secondary of generation %d is made on %s", next.generation, next.host))
+	t.stage(ft.StageBuilding, fmt.Sprintf("a secondary of generation %d is made on %s", next.generation, next.host))
 	state := ft.ProtectionMoving
 	if old == nil {
 		state = ft.ProtectionSeeding
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = state, next.host }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.host }); err != nil {
 		return err
 	}
 	if next.link, err = t.build(ctx, next.host, next.generation, old); err != nil {
@@ -212,7 +212,7 @@ func (t *orderRun) copyDisk(ctx context.Context, next *target, old *target) erro
 // mirroring reports how much of the disks is done.
 func (t *orderRun) mirroring(p ft.Progress, detail string) {
 	t.status.MirrorFraction, t.status.Progress = p.Fraction(), p
-	t.stage(ft.COLOMirroring, detail)
+	t.stage(ft.StageMirroring, detail)
 }
 
 // backFromMirroring returns the pair to its state before the move.
@@ -228,7 +228,7 @@ func (t *orderRun) backFromMirroring(ctx context.Context, next target, old *targ
 	if !old.protects() {
 		state = ft.ProtectionUnprotected
 	}
-	err = errors.Join(err, t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = state, "" }))
+	err = errors.Join(err, t.write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
 	if err != nil {
 		t.log.Error().Err(err).Msg("way back from a move: something is left")
 	}
@@ -253,7 +253,7 @@ func (t *orderRun) replaceOld(ctx context.Context, next target, old *target) err
 			return t.backFromMirroring(ctx, next, old, err)
 		}
 	}
-	strict := t.mark.COLO.Strict || t.Engine.o.Settings.Strict
+	strict := t.mark.Replication.Strict || t.Engine.o.Settings.Strict
 	var from *Link
 	began := now(ctx)
 	if t.alone.IsZero() {
@@ -261,7 +261,7 @@ func (t *orderRun) replaceOld(ctx context.Context, next target, old *target) err
 	}
 	if protects {
 		from = &old.link
-		t.stage(ft.COLOAlone, "")
+		t.stage(ft.StageStandalone, "")
 		if err := t.leave(ctx, old.link); err != nil {
 			// We do not know whether COLO has ended: check.
 			return t.backFromSeeding(ctx, next, old, err)
@@ -322,7 +322,7 @@ func (t *orderRun) leave(ctx context.Context, l Link) error {
 
 // seed copies the memory, and makes the new secondary protect.
 func (t *orderRun) seed(ctx context.Context, next target) error {
-	t.stage(ft.COLOSeeding, "memory is copied to "+string(next.host))
+	t.stage(ft.StageSeeding, "memory is copied to "+string(next.host))
 	err := t.p.Seed(ctx, next.link, t.Engine.o.Settings.CheckpointDelay, t.Engine.o.Settings.Bandwidth)
 	if err != nil && !t.goesOn(ctx, next, err) {
 		return err
@@ -424,7 +424,7 @@ func (t *orderRun) protect(ctx context.Context, next target) error {
 // sees notes that a write to a copy has failed.
 func (t *orderRun) sees(e ft.QMPEvent) {
 	if e.Event == "QUORUM_REPORT_BAD" {
-		v := Health{Mirror: true, Role: ft.RolePrimary, Generation: t.mark.COLO.Generation}
+		v := Health{Mirror: true, Role: ft.RolePrimary, Generation: t.mark.Replication.Generation}
 		v.Event(time.Time{}, e)
 		t.missed = cmp.Or(t.missed, v.bad)
 		t.failed = max(t.failed, v.early)
@@ -453,16 +453,16 @@ func (t *orderRun) cleanUp(ctx context.Context, next target, old *target) error 
 	}
 	t.log.Info().Dur("unprotected_ms", t.status.Unprotected).Str("host", string(next.host)).Int("generation", next.generation).Msg("the new secondary protects")
 	t.status.Progress = ft.Progress{}
-	t.stage(ft.COLOCleaning, "")
+	t.stage(ft.StageCleaning, "")
 	if old != nil {
 		if err := t.fence(ctx, old.host, old.generation); err != nil {
 			t.log.Warn().Err(err).Str("host", string(old.host)).Int("generation", old.generation).Msg("the old secondary is not fenced: only its generation says that it is over")
 		}
 	}
 	write := func() error {
-		return t.write(ctx, func(m *ft.COLOMark) {
+		return t.write(ctx, func(m *ft.Replication) {
 			m.Generation, m.State, m.Ports, m.Next = next.generation, ft.ProtectionProtected, next.link.Ports, ""
-			m.Peer = ft.COLOPeer{Host: next.host, Address: next.link.Address}
+			m.Peer = ft.Peer{Host: next.host, Address: next.link.Address}
 		})
 	}
 	err := write()
@@ -481,6 +481,6 @@ func (t *orderRun) cleanUp(ctx context.Context, next target, old *target) error 
 			t.log.Warn().Err(err).Msg("objects of the old secondary are left in QEMU")
 		}
 	}
-	t.stage(ft.COLOIdle, "")
+	t.stage(ft.StageIdle, "")
 	return nil
 }

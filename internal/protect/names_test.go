@@ -31,8 +31,8 @@ func TestNobodyWritesToAnotherGuestsCopy(t *testing.T) {
 		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
-		first, x := w.hosts["x"].mark().COLO, w.hosts["x"]
-		if err := x.halves.Drop(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: first.Generation}); err != nil {
+		first, x := w.hosts["x"].mark().Replication, w.hosts["x"]
+		if err := x.halves.Drop(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: first.Generation}); err != nil {
 			t.Fatal(err)
 		}
 		x.halves.used = usedPorts{} // its agent was restarted
@@ -45,7 +45,7 @@ func TestNobodyWritesToAnotherGuestsCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		other := x.Domain("u-2")
-		if got := other.Mark().COLO.Ports; got.NBD != first.Ports.NBD {
+		if got := other.Mark().Replication.Ports; got.NBD != first.Ports.NBD {
 			t.Fatalf("the other copy listens on %d, not on %d", got.NBD, first.Ports.NBD)
 		}
 		if w.primary().Replicated(other.QEMU) { // the world fails the test, too

@@ -10,20 +10,20 @@ func TestWhichOutdatedDisksMayStart(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		role  ft.Role
-		mark  ft.COLOMark
+		mark  ft.Replication
 		state ft.GuestState
 		ok    bool
 	}{
-		{"a replica", ft.RoleSecondary, ft.COLOMark{Generation: 3, State: ft.ProtectionProtected}, ft.GuestPaused, true},
-		{"a fenced replica", ft.RoleSecondary, ft.COLOMark{Generation: 3, State: ft.ProtectionProtected, Fenced: true}, ft.GuestShutOff, true},
-		{"a former primary", ft.RoleSecondary, ft.COLOMark{Generation: 3, State: ft.ProtectionUnprotected, Fenced: true}, ft.GuestShutOff, true},
-		{"one that has not heard of it", ft.RolePrimary, ft.COLOMark{Generation: 3}, ft.GuestShutOff, true},
-		{"one that is halted", ft.RolePrimary, ft.COLOMark{Generation: 3}, ft.GuestPaused, false},
-		{"never complete", ft.RoleSecondary, ft.COLOMark{Generation: 3, State: ft.ProtectionSeeding, Fenced: true}, ft.GuestShutOff, false},
-		{"a resync has begun since", ft.RoleSecondary, ft.COLOMark{Generation: 4, State: ft.ProtectionSeeding}, ft.GuestIncoming, false},
+		{"a replica", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionProtected}, ft.GuestPaused, true},
+		{"a fenced replica", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionProtected, Outdated: true}, ft.GuestShutOff, true},
+		{"a former primary", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionUnprotected, Outdated: true}, ft.GuestShutOff, true},
+		{"one that has not heard of it", ft.RolePrimary, ft.Replication{Generation: 3}, ft.GuestShutOff, true},
+		{"one that is halted", ft.RolePrimary, ft.Replication{Generation: 3}, ft.GuestPaused, false},
+		{"never complete", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionSeeding, Outdated: true}, ft.GuestShutOff, false},
+		{"a resync has begun since", ft.RoleSecondary, ft.Replication{Generation: 4, State: ft.ProtectionSeeding}, ft.GuestIncoming, false},
 	} {
-		g := ft.Guest{Name: "web", State: tt.state, Pair: &ft.PairMark{Name: "web", Role: tt.role, Mechanism: ft.MechanismMirror, COLO: &tt.mark}}
-		done, err := JudgePromote("host-b", ft.COLORequest{Pair: "web", Generation: 103, Outdated: 3}, g, State{})
+		g := ft.Guest{Name: "web", State: tt.state, Pair: &ft.PairMark{Name: "web", Role: tt.role, Mechanism: ft.MechanismMirror, Replication: &tt.mark}}
+		done, err := JudgePromote("host-b", ft.SecondaryRef{Pair: "web", Generation: 103, Outdated: 3}, g, State{})
 		if done || (err == nil) != tt.ok {
 			t.Errorf("%s: done %v, %v; want it allowed: %v", tt.name, done, err, tt.ok)
 		}

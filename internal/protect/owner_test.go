@@ -42,7 +42,7 @@ func TestAPausedGuestStaysPaused(t *testing.T) {
 			return errors.Join(w.suspend(t.Context(), t, time.Hour), w.suspend(t.Context(), t, 0), order("", "x")(t, w))
 		}},
 		{name: "the replica is lost", do: func(t *testing.T, w *world) error {
-			return NewPrimary(w.primary()).GoAlone(t.Context(), linkOf(guestUUID, *w.hosts["p"].mark().COLO), 1)
+			return NewPrimary(w.primary()).GoAlone(t.Context(), linkOf(guestUUID, *w.hosts["p"].mark().Replication), 1)
 		}},
 		{name: "its host loses the leader for a while", do: func(t *testing.T, w *world) error {
 			e := w.engine(t, "p")

@@ -60,7 +60,7 @@ func (p *Primary) chardevs(ctx context.Context, l Link, n int) error {
 }
 
 // objects creates the filters that mirror and compare an interface's packets.
-func (p *Primary) objects(ctx context.Context, l Link, n int, nic ft.COLONIC, compareTimeout time.Duration) error {
+func (p *Primary) objects(ctx context.Context, l Link, n int, nic ft.NICSpec, compareTimeout time.Duration) error {
 	rewriter := nth("rew0", n)
 	promoted, err := p.has(ctx, rewriter)
 	if err != nil {

@@ -21,7 +21,7 @@ func (t *orderRun) pending(ctx context.Context) error {
 		return err
 	}
 	next, err := hv.Disks(home.Definition)
-	if err != nil || !slices.ContainsFunc(next, func(k ft.COLODisk) bool { return !t.runsWith(k) }) {
+	if err != nil || !slices.ContainsFunc(next, func(k ft.DiskSpec) bool { return !t.runsWith(k) }) {
 		return err
 	}
 	// A snapshot or a block job changes both definitions, perhaps since t.def was read.
@@ -53,23 +53,23 @@ func (t *orderRun) pending(ctx context.Context) error {
 }
 
 // runsWith reports whether the guest had a disk with this image when the order began, or has it on shared storage.
-func (t *orderRun) runsWith(k ft.COLODisk) bool {
+func (t *orderRun) runsWith(k ft.DiskSpec) bool {
 	all := t.def.Guest().Disks
 	i := diskNamed(all, k.Target)
-	return i >= 0 && all[i].Image == k.Image || slices.Contains(t.mark.COLO.Shared, k.Target)
+	return i >= 0 && all[i].Image == k.Image || slices.Contains(t.mark.Replication.Shared, k.Target)
 }
 
-func diskNamed(all []ft.COLODisk, target string) int {
-	return slices.IndexFunc(all, func(k ft.COLODisk) bool { return k.Target == target })
+func diskNamed(all []ft.DiskSpec, target string) int {
+	return slices.IndexFunc(all, func(k ft.DiskSpec) bool { return k.Target == target })
 }
 
 // mirroredOnly returns a guest's own definition without the local disks that its replica lacks or has only in part, and these
 // disks. If this host has a file with such a path, it is not the guest's.
-func (h *Secondaries) mirroredOnly(ctx context.Context, g ft.Guest, doc string) (string, []ft.COLODisk, error) {
+func (h *Secondaries) mirroredOnly(ctx context.Context, g ft.Guest, doc string) (string, []ft.DiskSpec, error) {
 	if !isReplica(g) {
 		return doc, nil, nil
 	}
-	hv, m := h.o.Hypervisor, g.Pair.COLO
+	hv, m := h.o.Hypervisor, g.Pair.Replication
 	here, err := hv.RunningXML(ctx, g.UUID)
 	if err != nil {
 		return "", nil, err

@@ -13,7 +13,7 @@ import (
 )
 
 // wantPending checks that the pair is degraded because of a disk's image, and that no switchover loses that image.
-func (r replicated) wantPending(k ft.COLODisk) {
+func (r replicated) wantPending(k ft.DiskSpec) {
 	r.t.Helper()
 	h := r.updated(r.t, r.e)
 	if h.Protection != ft.ProtectionDegraded || !strings.Contains(h.Reason, k.Target) || !strings.Contains(h.Reason, k.Image+", which has no replica until the guest is restarted") {
@@ -70,7 +70,7 @@ func TestAnotherImageForTheNextStart(t *testing.T) {
 		if h := r.updated(r.t, r.e); h.Protection != ft.ProtectionProtected {
 			r.t.Errorf("after a snapshot: %v, %q", h.Protection, h.Reason)
 		}
-		r.p.dom().Config.Disks = []ft.COLODisk{r.p.dom().Live.Disks[0], {Target: was.Target, Device: was.Device, Image: added.Image}}
+		r.p.dom().Config.Disks = []ft.DiskSpec{r.p.dom().Live.Disks[0], {Target: was.Target, Device: was.Device, Image: added.Image}}
 		r.updated(r.t, r.e)
 		if err := r.failOver(); err != nil || r.x.dom().Live.Disks[1] != was {
 			r.t.Errorf("%v, %+v: want the disk that it ran with", err, r.x.dom().Live)

@@ -11,10 +11,10 @@ import (
 )
 
 // Place returns free ports of this host, for a guest with this number of network interfaces.
-func (h *Secondaries) Place(ctx context.Context, nics int) (ft.COLOPlace, error) {
+func (h *Secondaries) Place(ctx context.Context, nics int) (ft.Endpoint, error) {
 	guests, err := h.o.Hypervisor.Guests(ctx)
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	free := h.o.Free
 	if free == nil {
@@ -24,16 +24,16 @@ func (h *Secondaries) Place(ctx context.Context, nics int) (ft.COLOPlace, error)
 	defer h.used.giving.Unlock()
 	ports, err := freePorts(h.used.last(h.o.PortFirst, h.o.PortLast), nics, guests, free)
 	h.used.end(ports) // it takes a moment until somebody listens on them, and the next caller must get others
-	return ft.COLOPlace{Address: h.o.Address, Ports: ports}, err
+	return ft.Endpoint{Address: h.o.Address, Ports: ports}, err
 }
 
 // freePorts picks the first unused ones of these ports: four, and two for each further network interface. No secondary on this
 // host may have them, running or not, and nobody may listen on them.
-func freePorts(ports []int, nics int, guests []ft.Guest, free func(port int) bool) (ft.COLOPorts, error) {
+func freePorts(ports []int, nics int, guests []ft.Guest, free func(port int) bool) (ft.Ports, error) {
 	taken := map[int]bool{}
 	for _, g := range guests {
-		if g.Pair != nil && g.Pair.COLO != nil && g.Pair.Role == ft.RoleSecondary {
-			p := g.Pair.COLO.Ports
+		if g.Pair != nil && g.Pair.Replication != nil && g.Pair.Role == ft.RoleSecondary {
+			p := g.Pair.Replication.Ports
 			for _, n := range p.All() {
 				taken[n] = true
 			}
@@ -47,9 +47,9 @@ func freePorts(ports []int, nics int, guests []ft.Guest, free func(port int) boo
 		}
 	}
 	if len(got) < want {
-		return ft.COLOPorts{}, refuse(ft.RefusedRoom, "fewer than %d free ports from %d to %d: widen colo.ports", want, slices.Min(ports), slices.Max(ports))
+		return ft.Ports{}, refuse(ft.RefusedRoom, "fewer than %d free ports from %d to %d: widen colo.ports", want, slices.Min(ports), slices.Max(ports))
 	}
-	return ft.COLOPorts{Migrate: got[0], Mirror: got[1], Compare: got[2], NBD: got[3], More: got[4:len(got):len(got)]}, nil
+	return ft.Ports{Migrate: got[0], Mirror: got[1], Compare: got[2], NBD: got[3], More: got[4:len(got):len(got)]}, nil
 }
 
 // canListen returns a function that reports whether a port of this address is free now.
@@ -72,7 +72,7 @@ type usedPorts struct {
 	all    []int
 }
 
-func (u *usedPorts) end(p ft.COLOPorts) {
+func (u *usedPorts) end(p ft.Ports) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	ended := p.All()

@@ -14,8 +14,8 @@ import (
 
 func link(generation int) Link {
 	return Link{
-		UUID: "u-1", Generation: generation, Address: "10.0.0.2", Disks: 1, NICs: []ft.COLONIC{{NetDev: "hostnet0", Virtio: true}},
-		Ports: ft.COLOPorts{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
+		UUID: "u-1", Generation: generation, Address: "10.0.0.2", Disks: 1, NICs: []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}},
+		Ports: ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
 	}
 }
 

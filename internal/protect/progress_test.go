@@ -14,7 +14,7 @@ func TestTheCopyOfTheDisksIsProgress(t *testing.T) {
 		w := newWorld(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
 		var most ft.Progress
 		tell := func(s ft.OrderStatus) {
-			if s.Stage == ft.COLOMirroring && s.Progress.Fraction() > most.Fraction() {
+			if s.Stage == ft.StageMirroring && s.Progress.Fraction() > most.Fraction() {
 				most = s.Progress
 			}
 		}

@@ -80,7 +80,7 @@ const virtioDisk = "/virtio-backend"
 func deviceOf(qdev string) string { return path.Base(strings.TrimSuffix(qdev, virtioDisk)) }
 
 // disksOf returns the devices of a guest's disks, in the same order.
-func (q qemu) disksOf(ctx context.Context, disks []ft.COLODisk) ([]device, error) {
+func (q qemu) disksOf(ctx context.Context, disks []ft.DiskSpec) ([]device, error) {
 	found, err := q.devices(ctx)
 	if err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (q qemu) fills(ctx context.Context, disks []int) error {
 }
 
 // Enclosed reports whether each disk of a guest is on its own quorum.
-func (p *Primary) Enclosed(ctx context.Context, disks []ft.COLODisk) (bool, error) {
+func (p *Primary) Enclosed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	all, err := p.q.disksOf(ctx, disks)
 	if err != nil {
 		return false, err
@@ -278,7 +278,7 @@ func (p *Primary) Enclosed(ctx context.Context, disks []ft.COLODisk) (bool, erro
 }
 
 // Raise makes the quorums that Enclose needs, which shortens the guest's pause. The guest may run.
-func (p *Primary) Raise(ctx context.Context, disks []ft.COLODisk) error {
+func (p *Primary) Raise(ctx context.Context, disks []ft.DiskSpec) error {
 	all, err := p.q.disksOf(ctx, disks)
 	for i, d := range all {
 		if err == nil && d.node != quorumOf(i) {
@@ -289,12 +289,12 @@ func (p *Primary) Raise(ctx context.Context, disks []ft.COLODisk) error {
 }
 
 // Enclose puts each disk of a guest on its own quorum. The guest must be paused.
-func (p *Primary) Enclose(ctx context.Context, disks []ft.COLODisk) error {
+func (p *Primary) Enclose(ctx context.Context, disks []ft.DiskSpec) error {
 	return p.encloseAnd(ctx, disks, func(graph) error { return nil })
 }
 
 // encloseAnd is Enclose, and then does something with the copies of the disks, which are in the main thread.
-func (p *Primary) encloseAnd(ctx context.Context, disks []ft.COLODisk, do func(graph) error) error {
+func (p *Primary) encloseAnd(ctx context.Context, disks []ft.DiskSpec, do func(graph) error) error {
 	all, err := p.q.disksOf(ctx, disks)
 	if err != nil {
 		return err
@@ -340,7 +340,7 @@ func (p *Primary) encloseAnd(ctx context.Context, disks []ft.COLODisk, do func(g
 
 // Release puts each disk back where libvirt expects it, which makes the guest an ordinary one again. The guest must be
 // paused, its quorums must have no copies left, and its disks must be Written.
-func (p *Primary) Release(ctx context.Context, disks []ft.COLODisk) error {
+func (p *Primary) Release(ctx context.Context, disks []ft.DiskSpec) error {
 	err := p.q.inMain(ctx, func() error {
 		all, err := p.q.disksOf(ctx, disks)
 		if err != nil {
@@ -405,7 +405,7 @@ func (q qemu) release(ctx context.Context, disk int, d device) error {
 }
 
 // Written reports whether a promoted secondary has written its overlays back into its images.
-func (p *Primary) Written(ctx context.Context, disks []ft.COLODisk) (bool, error) {
+func (p *Primary) Written(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	g, err := p.q.graph(ctx)
 	for i := range disks {
 		if g.has(replicationOf(i)) && g.image(i) == "" {

@@ -10,12 +10,12 @@ import (
 
 // Read returns what COLO needs to know about a guest that runs here. It changes nothing. A *ft.Refusal lists everything
 // that prevents protection of this guest.
-func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g ft.COLOGuest, err error) {
+func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g ft.GuestSpec, err error) {
 	doc, err := hv.RunningXML(ctx, uuid)
 	if err != nil {
 		return g, err
 	}
-	def, err := hv.ReadCOLO(doc)
+	def, err := hv.ReadSpec(doc)
 	if err != nil {
 		return g, refuse(ft.RefusedMechanism, "%v", err)
 	}
@@ -47,7 +47,7 @@ func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g
 }
 
 // fits refuses a guest that gets no new pair of this kind.
-func fits(g ft.COLOGuest, kind ft.Mechanism) error {
+func fits(g ft.GuestSpec, kind ft.Mechanism) error {
 	if why := g.Unfit.Why(kind); why != "" {
 		return refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
 	}
@@ -61,7 +61,7 @@ func isUnknownCommand(err error) bool {
 }
 
 // canKeepStep refuses COLO for a guest that cannot run on two hosts at once.
-func canKeepStep(g ft.COLOGuest, kind ft.Mechanism) error {
+func canKeepStep(g ft.GuestSpec, kind ft.Mechanism) error {
 	if g.NoLockStep == "" || kind == ft.MechanismMirror {
 		return nil
 	}

@@ -132,7 +132,7 @@ func (h *Secondaries) list(ctx context.Context) error {
 // isReplica reports whether a guest is the secondary of a mirrored guest, in sync or not.
 func isReplica(g ft.Guest) bool {
 	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil
 }
 
 // check checks one replica, and notes the result. An error may pass, such as when libvirtd restarts.
@@ -163,7 +163,7 @@ func (h *Secondaries) unready(ctx context.Context, uuid string) (string, error) 
 		return "", nil
 	case err != nil:
 		return "", err
-	case isReplica(g) && g.Pair.COLO.Fenced:
+	case isReplica(g) && g.Pair.Replication.Outdated:
 		return h.Unready(uuid), nil // perhaps that is why
 	case !isWhole(g):
 		return "", nil
@@ -195,7 +195,7 @@ func (h *Secondaries) lacks(ctx context.Context, g ft.Guest) (string, error) {
 	if is, err := hv.DefinedAsSecondary(ctx, g.UUID); err != nil || !is {
 		return h.undefined(ctx, g, err)
 	}
-	def, err := hv.ReadCOLO(stored.Definition)
+	def, err := hv.ReadSpec(stored.Definition)
 	if err != nil {
 		return "", err
 	}
@@ -294,8 +294,8 @@ func (h *Secondaries) audit(ctx context.Context, g ft.Guest) error {
 	if err != nil || why == "" {
 		return ctx.Err()
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.Fenced, m.State, mark.COLO = true, ft.ProtectionSeeding, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Outdated, m.State, mark.Replication = true, ft.ProtectionSeeding, &m
 	if err := h.o.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
 		return err
 	}

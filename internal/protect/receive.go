@@ -12,7 +12,7 @@ import (
 
 // Receive handles a request to take over a guest. After a refusal only the complete copy is left here, nothing of the
 // guest's memory.
-func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.COLOLanding, err error) {
+func (h *Secondaries) Receive(ctx context.Context, a ft.SwitchoverRequest) (there ft.SwitchoverTarget, err error) {
 	there.Named = true
 	if h.o.Identity != nil {
 		if there.Peer, err = h.o.Identity(); err != nil {
@@ -31,10 +31,10 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.C
 			return err
 		}
 		if there.Runs {
-			there.Outdated = g.Pair.COLO.State == ft.ProtectionUnprotected
+			there.Outdated = g.Pair.Replication.State == ft.ProtectionUnprotected
 			return h.complete(ctx, a, g, st)
 		}
-		there.COLOPlace = ft.COLOPlace{Address: h.o.Address, Ports: g.Pair.COLO.Ports}
+		there.Endpoint = ft.Endpoint{Address: h.o.Address, Ports: g.Pair.Replication.Ports}
 		switch {
 		case a.Back != nil:
 			there.Outdated, err = h.arrive(ctx, a, g, st.Running)
@@ -49,8 +49,8 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.COLOArrival) (there ft.C
 
 // judgeArrival checks that a guest may continue from this copy. runs means that it has become the primary here, so it may
 // have run, whatever has happened to it since.
-func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs bool, err error) {
-	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.COLO != nil && m.COLO.Generation == a.Generation {
+func judgeArrival(host ft.HostID, a ft.SwitchoverRequest, g ft.Guest, st State) (runs bool, err error) {
+	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.Replication != nil && m.Replication.Generation == a.Generation {
 		return true, nil
 	}
 	have, err := secondaryMark(host, a.Pair, g)
@@ -67,7 +67,7 @@ func judgeArrival(host ft.HostID, a ft.COLOArrival, g ft.Guest, st State) (runs 
 
 // await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
 // shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
-func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
+func (h *Secondaries) await(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, st State) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (h *Secondaries) await(ctx context.Context, a ft.COLOArrival, g ft.Guest, s
 }
 
 // invite gives the copy's process what it needs for the guest's memory, and makes it listen.
-func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, def Definition) error {
+func (h *Secondaries) invite(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, def Definition) error {
 	creds, authz := "", ""
 	if a.Peer != "" {
 		creds, authz = serverCredentials, serverPeer
@@ -120,7 +120,7 @@ func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 		if err := q.do(ctx, "migrate-set-parameters", args{"tls-creds": creds, "tls-authz": authz}); err != nil {
 			return err
 		}
-		return q.once(ctx, "migrate-incoming", args{"uri": incomingAt(h.o.Address, g.Pair.COLO.Ports)})
+		return q.once(ctx, "migrate-incoming", args{"uri": incomingAt(h.o.Address, g.Pair.Replication.Ports)})
 	})
 }
 
@@ -128,7 +128,7 @@ func (h *Secondaries) invite(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 //
 // It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
 // old host learns that its memory is of no use any more.
-func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, runs bool) (outdated bool, err error) {
+func (h *Secondaries) arrive(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
 	if err := h.wanted(ctx, a); err != nil {
 		return false, err
 	}
@@ -173,21 +173,21 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.COLOArrival, g ft.Guest, 
 }
 
 // wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
-func (h *Secondaries) wanted(ctx context.Context, a ft.COLOArrival) error {
+func (h *Secondaries) wanted(ctx context.Context, a ft.SwitchoverRequest) error {
 	if h.o.Wanted == nil {
 		return nil
 	}
-	return h.o.Wanted(ctx, a.COLORequest)
+	return h.o.Wanted(ctx, a.SecondaryRef)
 }
 
 // makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
-func (h *Secondaries) makePrimary(ctx context.Context, a ft.COLOArrival, g ft.Guest, copied bool) (err error) {
+func (h *Secondaries) makePrimary(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
 	mark, home := promoted(g), *a.Home
-	m := mark.COLO
+	m := mark.Replication
 	if m.Autostart = home.Autostart; copied {
-		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.COLOPeer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
+		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.Peer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
 	} else if !a.Unlike { // a suspension that is over: the leader has the replica resynced, in any mode
-		m.Peer, m.Suspended = ft.COLOPeer{Host: a.By}, &ft.Suspension{}
+		m.Peer, m.Suspended = ft.Peer{Host: a.By}, &ft.Suspension{}
 	}
 	if home, err = h.bootable(ctx, a.UUID, home); err != nil {
 		return err
@@ -205,7 +205,7 @@ func (h *Secondaries) makePrimary(ctx context.Context, a ft.COLOArrival, g ft.Gu
 }
 
 // turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
-func (h *Secondaries) turnAway(ctx context.Context, a ft.COLOArrival, g ft.Guest, why error) error {
+func (h *Secondaries) turnAway(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, why error) error {
 	err := h.o.Hypervisor.SetPair(ctx, a.UUID, g.Pair)
 	if err == nil {
 		err = h.keep(ctx, g)
@@ -221,7 +221,7 @@ func (h *Secondaries) turnAway(ctx context.Context, a ft.COLOArrival, g ft.Guest
 
 // complete resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
 // it as paused since its process was started. One that it shows as running has run, and was halted by the guard.
-func (h *Secondaries) complete(ctx context.Context, a ft.COLOArrival, g ft.Guest, st State) error {
+func (h *Secondaries) complete(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, st State) error {
 	if st.Run != "paused" || g.State != ft.GuestPaused {
 		return nil
 	}
@@ -241,7 +241,7 @@ func (h *Secondaries) complete(ctx context.Context, a ft.COLOArrival, g ft.Guest
 }
 
 // Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its copy.
-func (p *Primary) Arrive(ctx context.Context, disks []ft.COLODisk, l Link, copied bool) error {
+func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l Link, copied bool) error {
 	if err := p.q.may(ctx, "nbd-server-stop", nil); err != nil {
 		return err
 	}

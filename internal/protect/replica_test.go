@@ -63,8 +63,8 @@ func (r replicated) update() {
 	}
 }
 
-func (r replicated) request() ft.COLORequest {
-	return ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: r.x.mark().COLO.Generation, To: "x"}
+func (r replicated) request() ft.SecondaryRef {
+	return ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: r.x.mark().Replication.Generation, To: "x"}
 }
 
 func (r replicated) failOver() error {
@@ -110,7 +110,7 @@ func TestAReplicaWhoseDefinitionNamesTheGuestsOverlay(t *testing.T) {
 	asReleased := func(r replicated) {
 		r.p.Snapshot(guestUUID, ".night")
 		d := r.x.dom().Config
-		d.Disks, d.Back = r.p.dom().Config.Disks, &ft.COLOHome{Definition: r.p.dom().Config.Doc()}
+		d.Disks, d.Back = r.p.dom().Config.Disks, &ft.OriginalDomain{Definition: r.p.dom().Config.Doc()}
 	}
 	onReplicated(t, mirrorShapes["one disk"], nil, func(r replicated) {
 		asReleased(r)
@@ -310,7 +310,7 @@ func TestAReplicaThatHasLostItsImage(t *testing.T) {
 				if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), guestUUID)); !ok || no.Code != ft.RefusedFenced {
 					r.t.Errorf("update: %v, want the guest to leave the replica", no)
 				}
-				if m := r.x.mark().COLO; !m.Fenced || m.State == ft.ProtectionProtected {
+				if m := r.x.mark().Replication; !m.Outdated || m.State == ft.ProtectionProtected {
 					r.t.Errorf("%+v: a resync would rely on the file", m)
 				}
 			})

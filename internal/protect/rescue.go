@@ -48,7 +48,7 @@ func (w *Watch) refused(uuid string, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if no, h := new(ft.Refusal), w.halves[uuid]; h != nil && errors.As(err, &no) && no.Code == ft.RefusedFenced {
-		h.fenced, h.fencedOf = no.Detail, h.mark.COLO.Generation
+		h.fenced, h.fencedOf = no.Detail, h.mark.Replication.Generation
 	}
 }
 
@@ -61,7 +61,7 @@ func (w *Watch) vouched(ctx context.Context, uuid string, v *Health) bool {
 	w.mu.Lock()
 	var peer ft.HostID
 	if h := w.halves[uuid]; h != nil {
-		peer = h.mark.COLO.Peer.Host
+		peer = h.mark.Replication.Peer.Host
 	}
 	w.mu.Unlock()
 	ctx, cancel := within(ctx, vouchWithin)
@@ -88,7 +88,7 @@ func (w *Watch) same(ctx context.Context, uuid string) (mark ft.PairMark, is boo
 	ctx, cancel := within(ctx, askWithin)
 	defer cancel()
 	g, err := w.o.Hypervisor.Guest(ctx, uuid)
-	if err != nil || g.Pair == nil || g.Pair.COLO == nil {
+	if err != nil || g.Pair == nil || g.Pair.Replication == nil {
 		return ft.PairMark{}, false, err
 	}
 	w.mu.Lock()
@@ -97,9 +97,9 @@ func (w *Watch) same(ctx context.Context, uuid string) (mark ft.PairMark, is boo
 	if h == nil {
 		return *g.Pair, false, nil
 	}
-	was := h.mark.COLO.Generation
+	was := h.mark.Replication.Generation
 	h.mark, h.old, h.lacks = *g.Pair, outdated(g), lacking(g)
-	return h.mark, was == h.mark.COLO.Generation, nil
+	return h.mark, was == h.mark.Replication.Generation, nil
 }
 
 // pause pauses a mirrored guest when its copy lacks a write, until nobody can start the copy any more.
@@ -152,7 +152,7 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, v *Health, w
 	log.Error().Str("why", why).Msg("the secondary is lost: the primary continues alone")
 	ctx, cancel := within(ctx, cleanupWithin)
 	defer cancel()
-	p, m := NewPrimary(s), *mark.COLO
+	p, m := NewPrimary(s), *mark.Replication
 	l := linkOf(uuid, m)
 	f, err := look(ctx, s, m.Generation, l.Disks) // a failed move may have left another one
 	if err == nil {
@@ -168,7 +168,7 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, v *Health, w
 	if v.outdated+v.fenced != "" && m.Suspended == nil {
 		m.Suspended = &ft.Suspension{} // it is over: the leader makes another secondary, in any mode
 	}
-	mark.COLO = &m
+	mark.Replication = &m
 	if err := w.o.Hypervisor.SetPair(ctx, uuid, &mark); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}

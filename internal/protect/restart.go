@@ -16,7 +16,7 @@ const shutDownWithin = 30 * time.Second
 
 // settle waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
 func (t *orderRun) settle(ctx context.Context) error {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if t.def.InArguments() || m.Generation == 0 || m.Peer.Host != "" {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (t *orderRun) settle(ctx context.Context) error {
 		if written {
 			break
 		}
-		t.stage(ft.COLOCleaning, "what the guest wrote before its failover is put into its image")
+		t.stage(ft.StageCleaning, "what the guest wrote before its failover is put into its image")
 		if why := t.stopped(); why != nil {
 			return why
 		}
@@ -77,8 +77,8 @@ func (t *orderRun) becomePrimary(ctx context.Context) error {
 
 // keepInQEMU makes later processes of the guest handle packets in QEMU, like the running one, which it got by a
 // migration. The guest gets its own definition back when the pair ends.
-func (t *orderRun) keepInQEMU(ctx context.Context, g ft.COLOGuest) error {
-	if !slices.ContainsFunc(g.NICs, func(n ft.COLONIC) bool { return n.InQEMU }) {
+func (t *orderRun) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
+	if !slices.ContainsFunc(g.NICs, func(n ft.NICSpec) bool { return n.InQEMU }) {
 		return nil
 	}
 	hv := t.Engine.o.Hypervisor
@@ -86,14 +86,14 @@ func (t *orderRun) keepInQEMU(ctx context.Context, g ft.COLOGuest) error {
 	if err != nil || home.Transient {
 		return err
 	}
-	def, err := hv.ReadCOLO(home.Definition)
+	def, err := hv.ReadSpec(home.Definition)
 	if err != nil {
 		return nil //nolint:nilerr // COLO cannot handle its next definition; that matters only after a restart
 	}
-	if !slices.ContainsFunc(def.Guest().NICs, func(n ft.COLONIC) bool { return n.Virtio && !n.InQEMU }) {
+	if !slices.ContainsFunc(def.Guest().NICs, func(n ft.NICSpec) bool { return n.Virtio && !n.InQEMU }) {
 		return nil
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.VHost = true }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
 		return err
 	}
 	if home, err = hv.Home(ctx, g.UUID); err != nil { // with the mark that was just written
@@ -158,7 +158,7 @@ func (t *orderRun) rearrange(ctx context.Context, enclose bool) error {
 }
 
 // standing changes the guest's disks while the guest is paused.
-func (t *orderRun) standing(ctx context.Context, runs bool, do func(context.Context, []ft.COLODisk) error) error {
+func (t *orderRun) standing(ctx context.Context, runs bool, do func(context.Context, []ft.DiskSpec) error) error {
 	if runs {
 		defer func(p *Primary) { t.p = p }(t.p)
 		t.p = t.p.foreseeing(ctx)
@@ -177,7 +177,7 @@ func (t *orderRun) standing(ctx context.Context, runs bool, do func(context.Cont
 
 // Bypassed returns why packets of a guest bypass QEMU and so cannot be compared, or an empty string. It finds out by
 // adding a filter that does nothing.
-func (p *Primary) Bypassed(ctx context.Context, nics []ft.COLONIC) (why string, err error) {
+func (p *Primary) Bypassed(ctx context.Context, nics []ft.NICSpec) (why string, err error) {
 	const id = "ftagent-probe"
 	if err := p.q.may(ctx, "object-del", args{"id": id}); err != nil { // left by an agent that was stopped
 		return "", err
@@ -201,7 +201,7 @@ func (p *Primary) Bypassed(ctx context.Context, nics []ft.COLONIC) (why string, 
 }
 
 // restart restarts the guest with its packets handled by QEMU.
-func (t *orderRun) restart(ctx context.Context, g ft.COLOGuest) error {
+func (t *orderRun) restart(ctx context.Context, g ft.GuestSpec) error {
 	hv := t.Engine.o.Hypervisor
 	home, err := hv.Home(ctx, g.UUID)
 	if err != nil {
@@ -214,8 +214,8 @@ func (t *orderRun) restart(ctx context.Context, g ft.COLOGuest) error {
 	if err != nil {
 		return err
 	}
-	t.stage(ft.COLOBuilding, g.Name+" is restarted with its packets in QEMU")
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.VHost = true }); err != nil {
+	t.stage(ft.StageBuilding, g.Name+" is restarted with its packets in QEMU")
+	if err := t.write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
 		return err
 	}
 	if err := t.shutDown(ctx, g.UUID); err != nil {

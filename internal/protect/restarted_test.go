@@ -26,13 +26,13 @@ func TestARestartedGuestCountsEveryCopy(t *testing.T) {
 		w.primary().Before = nil
 		counted := 0
 		w.told = func() error {
-			counted = Restarted(*w.hosts["p"].mark()).COLO.Generation
+			counted = Restarted(*w.hosts["p"].mark()).Replication.Generation
 			return nil
 		}
 		if _, err := w.carry(t.Context(), t, mirrorOrder("x", "y"), true); err != nil {
 			t.Fatal(err)
 		}
-		if copied := w.hosts["y"].mark().COLO.Generation; counted < copied {
+		if copied := w.hosts["y"].mark().Replication.Generation; counted < copied {
 			t.Errorf("the copy is of generation %d, and the guest counts %d", copied, counted)
 		}
 	})

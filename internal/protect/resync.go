@@ -190,11 +190,11 @@ func (p *Primary) sendLast(ctx context.Context, l Link) error {
 
 // kept returns the generation of an earlier copy on the new host that can be brought up to date, or 0.
 func (t *orderRun) kept(ctx context.Context) (int, error) {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if m.Generation == 0 || m.Peer.Host != t.o.Move.To {
 		return 0, nil
 	}
-	_, known, err := t.p.changed(ctx, t.copyLink(m.Generation, ft.COLOPlace{}))
+	_, known, err := t.p.changed(ctx, t.copyLink(m.Generation, ft.Endpoint{}))
 	if err != nil || !known {
 		return 0, err
 	}

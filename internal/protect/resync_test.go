@@ -16,11 +16,11 @@ func (w *world) loseCopy(t *testing.T) {
 	t.Helper()
 	w.hosts["x"].End(guestUUID)
 	mark := *w.hosts["p"].mark()
-	m := *mark.COLO
+	m := *mark.Replication
 	if err := NewPrimary(w.primary()).GoAlone(t.Context(), linkOf(guestUUID, m), m.Generation); err != nil {
 		t.Fatal(err)
 	}
-	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	m.State, mark.Replication = ft.ProtectionUnprotected, &m
 	if err := w.hosts["p"].SetPair(t.Context(), guestUUID, &mark); err != nil {
 		t.Fatal(err)
 	}
@@ -55,11 +55,11 @@ func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
 	}{{"it is named", 2, true}, {"it is given up, and made again", 0, false}} {
 		var v Health
 		var at time.Time
-		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionSeeding}}
+		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionSeeding}}
 		v.Marked(mark)
 		v.Event(at, ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
 		v.Poll(at, State{Mode: "none", Generation: 1, Joined: tt.joined})
-		mark.COLO = &ft.COLOMark{Generation: 2, State: ft.ProtectionProtected}
+		mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
 		v.Marked(mark)
 		v.Poll(at, State{Mode: "primary", Generation: 2, Joined: 2})
 		if why := v.Lost(at, 0); (why != "") != tt.lost {
@@ -81,7 +81,7 @@ func TestACopyIsBroughtUpToDate(t *testing.T) {
 						t.Fatalf("%s: %v", what, err)
 					}
 					w.wantMirror(t, at, disks, what)
-					if _, copied := w.primary().WritesTo(w.hosts[at].Host, w.hosts["p"].mark().COLO.Generation); !copied {
+					if _, copied := w.primary().WritesTo(w.hosts[at].Host, w.hosts["p"].mark().Replication.Generation); !copied {
 						t.Errorf("%s: the copy lacks something", what)
 					}
 					if w.sends("blockdev-mirror") != whole || w.sends("blockdev-backup") == whole {

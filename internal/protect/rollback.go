@@ -70,17 +70,17 @@ func (t *orderRun) clear(ctx context.Context, generations ...int) error {
 	ctx, cancel := within(ctx, cleanupWithin)
 	defer cancel()
 	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.link(g, ft.COLOPlace{})); !answered(err) {
+		if err := t.p.Yank(ctx, t.link(g, ft.Endpoint{})); !answered(err) {
 			return err
 		}
 	}
-	return t.p.Reset(ctx, t.link(0, ft.COLOPlace{}), generations...)
+	return t.p.Reset(ctx, t.link(0, ft.Endpoint{}), generations...)
 }
 
 // reseed gives a primary that is alone a new secondary: first on the requested host, then on the old one. The old
 // secondary is kept until no other place is left.
 func (t *orderRun) reseed(ctx context.Context, next target, why error) error {
-	oldHost, oldGeneration := t.mark.COLO.Peer.Host, t.mark.COLO.Generation
+	oldHost, oldGeneration := t.mark.Replication.Peer.Host, t.mark.Replication.Generation
 	old := t.before(next)
 	for try := 1; try <= seedings; try++ {
 		if stop := t.stopped(); stop != nil {
@@ -118,7 +118,7 @@ func (t *orderRun) reseed(ctx context.Context, next target, why error) error {
 	}
 	// One of these generations may have protected the guest, and have been left behind. This tells the leader not to
 	// promote any of them, and makes sure that none is used again.
-	err := t.write(ctx, func(m *ft.COLOMark) {
+	err := t.write(ctx, func(m *ft.Replication) {
 		m.State, m.Next, m.Generation = ft.ProtectionUnprotected, "", max(m.Generation, next.generation)
 	})
 	return errors.Join(refuse(ft.RefusedMigration, "unprotected: the guest serves alone: %v", why), err)
@@ -140,24 +140,24 @@ func (t *orderRun) ends(ctx context.Context, next target, old *target, why error
 
 // end ends the pair. Its guest continues as an ordinary one.
 func (t *orderRun) end(ctx context.Context) error {
-	f, err := look(ctx, t.s, t.mark.COLO.Generation, len(t.def.Guest().Disks))
+	f, err := look(ctx, t.s, t.mark.Replication.Generation, len(t.def.Guest().Disks))
 	if err != nil {
 		return err
 	}
-	t.stage(ft.COLOCleaning, "the pair is ended")
+	t.stage(ft.StageCleaning, "the pair is ended")
 	if f.State.Mode == "primary" || f.State.Migrate == "colo" {
 		if err := t.Engine.o.Free(ctx, t.o.GuestUUID(), t.mark, false); err != nil {
 			return err
 		}
-		if err := t.leave(ctx, t.link(f.Old, ft.COLOPlace{})); err != nil {
+		if err := t.leave(ctx, t.link(f.Old, ft.Endpoint{})); err != nil {
 			return err
 		}
 	}
 	if err := t.clear(ctx, f.Old, f.New); err != nil {
 		return err
 	}
-	peer := t.mark.COLO.Peer.Host
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State = ft.ProtectionUnprotected }); err != nil {
+	peer := t.mark.Replication.Peer.Host
+	if err := t.write(ctx, func(m *ft.Replication) { m.State = ft.ProtectionUnprotected }); err != nil {
 		return err
 	}
 	if err := t.fence(ctx, peer, f.Old); err != nil {
@@ -169,23 +169,23 @@ func (t *orderRun) end(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.unmark(ctx, t.o.GuestUUID(), *t.mark.COLO)
+	return t.unmark(ctx, t.o.GuestUUID(), *t.mark.Replication)
 }
 
 // End ends the pair of a primary without an order, when a user removes its mark.
 func (e *Engine) End(ctx context.Context, g ft.Guest) error {
 	if !g.State.Active() {
-		return e.unmark(ctx, g.UUID, *g.Pair.COLO)
+		return e.unmark(ctx, g.UUID, *g.Pair.Replication)
 	}
 	o := ft.Order{
-		ID: "unset", Move: ft.Move{Pair: g.Pair.Name, Domain: g.Name, From: g.Pair.COLO.Peer.Host},
+		ID: "unset", Move: ft.Move{Pair: g.Pair.Name, Domain: g.Name, From: g.Pair.Replication.Peer.Host},
 		Pair: ft.Pair{Name: g.Pair.Name, Mechanism: g.Pair.Mechanism, Primary: &ft.Half{Domain: g.Name, Host: e.o.Host, UUID: g.UUID}},
 	}
 	return e.Carry(ctx, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 }
 
 // unmark removes a primary's mark, after restoring the guest's settings that the pair had changed.
-func (e *Engine) unmark(ctx context.Context, uuid string, m ft.COLOMark) error {
+func (e *Engine) unmark(ctx context.Context, uuid string, m ft.Replication) error {
 	hv := e.o.Hypervisor
 	if err := e.ordinary(ctx, uuid); err != nil {
 		return err
@@ -211,7 +211,7 @@ func (e *Engine) ordinary(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
-	def, err := hv.ReadCOLO(doc)
+	def, err := hv.ReadSpec(doc)
 	if err != nil || !def.InArguments() {
 		return nil //nolint:nilerr // what cannot be protected has no such disk
 	}

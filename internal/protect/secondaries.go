@@ -31,9 +31,9 @@ type SecondariesOptions struct {
 	// Room refuses an order that has no room on this host for the secondary that is about to be made. Nil: there always is.
 	Room func(ctx context.Context, o ft.Order) error
 	// Wanted asks the leader whether a guest should still continue from its copy here. Nil means yes.
-	Wanted func(ctx context.Context, r ft.COLORequest) error
+	Wanted func(ctx context.Context, r ft.SecondaryRef) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
-	Record func(ctx context.Context, s ft.COLOHalf) (ft.ServeRecord, error)
+	Record func(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error)
 	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
 	Medium func(ctx context.Context, at ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
@@ -126,11 +126,11 @@ func (h *Secondaries) with(ctx context.Context, uuid string, do func(Monitor) er
 // Build makes and starts a secondary that waits for its primary. If called again for the same generation, it returns
 // the existing one. It first removes what is left of an earlier generation. A request that declares a copy complete
 // only updates the existing copy, and never makes a new one.
-func (h *Secondaries) Build(ctx context.Context, b ft.COLOBuild) (place ft.COLOPlace, err error) {
-	if b.Mark.COLO == nil || b.Mark.COLO.Generation < 1 || b.Mark.Role != ft.RoleSecondary || b.ImageBytes == 0 && len(b.Sizes)+len(b.Shared) == 0 {
+func (h *Secondaries) Build(ctx context.Context, b ft.CreateSecondary) (place ft.Endpoint, err error) {
+	if b.Mark.Replication == nil || b.Mark.Replication.Generation < 1 || b.Mark.Role != ft.RoleSecondary || b.ImageBytes == 0 && len(b.Sizes)+len(b.Shared) == 0 {
 		return place, refuse(ft.RefusedNotSecondary, "the request describes no secondary of %s", b.Mark.Name)
 	}
-	def, err := h.o.Hypervisor.ReadCOLO(b.Definition)
+	def, err := h.o.Hypervisor.ReadSpec(b.Definition)
 	if err != nil {
 		return place, refuse(ft.RefusedMechanism, "%v", err)
 	}
@@ -152,14 +152,14 @@ func (h *Secondaries) Build(ctx context.Context, b ft.COLOBuild) (place ft.COLOP
 			return err
 		}
 		if what == FindSame && g.State.Active() {
-			if place, err = h.open(ctx, uuid, b, *g.Pair.COLO, st, found{}); err == nil {
-				place = h.began(uuid, g.Pair.COLO.Generation).in(place)
+			if place, err = h.open(ctx, uuid, b, *g.Pair.Replication, st, found{}); err == nil {
+				place = h.began(uuid, g.Pair.Replication.Generation).in(place)
 				return h.whole(ctx, b.Mark, g)
 			}
 			h.o.Log.Warn().Err(err).Str("guest", g.Name).Msg("secondary does not listen: it is made again")
 		}
-		if b.Mark.Mechanism == ft.MechanismMirror && b.Mark.COLO.State == ft.ProtectionProtected { // it would be empty
-			return refuse(ft.RefusedNotHere, "%s has no copy of %s of generation %d that could be whole", h.o.Host, b.Mark.Name, b.Mark.COLO.Generation)
+		if b.Mark.Mechanism == ft.MechanismMirror && b.Mark.Replication.State == ft.ProtectionProtected { // it would be empty
+			return refuse(ft.RefusedNotHere, "%s has no copy of %s of generation %d that could be whole", h.o.Host, b.Mark.Name, b.Mark.Replication.Generation)
 		}
 		// One that runs already uses its room. On the way back to the old host, an order has reserved none.
 		if h.o.Room != nil && !g.State.Active() && b.Order.Move.To == h.o.Host {
@@ -206,14 +206,14 @@ func (h *Secondaries) ruledOut(ctx context.Context, g ft.Guest) bool {
 	if h.o.Record == nil {
 		return false
 	}
-	have := g.Pair.COLO.Generation
-	w, err := h.o.Record(ctx, ft.COLOHalf{Pair: g.Pair.Name, UUID: g.UUID, Host: h.o.Host, Generation: have})
+	have := g.Pair.Replication.Generation
+	w, err := h.o.Record(ctx, ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: h.o.Host, Generation: have})
 	return err == nil && w.UUID == g.UUID && have <= w.Generation
 }
 
 // open makes a secondary listen, if it does not yet.
-func (h *Secondaries) open(ctx context.Context, uuid string, b ft.COLOBuild, m ft.COLOMark, st State, kept found) (ft.COLOPlace, error) {
-	place := ft.COLOPlace{Address: h.o.Address, Ports: m.Ports}
+func (h *Secondaries) open(ctx context.Context, uuid string, b ft.CreateSecondary, m ft.Replication, st State, kept found) (ft.Endpoint, error) {
+	place := ft.Endpoint{Address: h.o.Address, Ports: m.Ports}
 	if st.Mode == "secondary" || st.Migrate != "" && st.Migrate != "none" {
 		return place, nil
 	}
@@ -255,7 +255,7 @@ type image struct {
 
 // imagesOf lists the images of a guest: one for each disk, and its overlays. sizes may be missing if they do not
 // matter.
-func imagesOf(g ft.COLOGuest, sizes []uint64) (all []image) {
+func imagesOf(g ft.GuestSpec, sizes []uint64) (all []image) {
 	for i, k := range g.Disks {
 		var bytes uint64
 		if i < len(sizes) {
@@ -271,7 +271,7 @@ func imagesOf(g ft.COLOGuest, sizes []uint64) (all []image) {
 // recognised by the definition.
 //
 // kept are the images that exist already.
-func (h *Secondaries) make(ctx context.Context, b ft.COLOBuild, def Definition, kept found) (place ft.COLOPlace, err error) {
+func (h *Secondaries) make(ctx context.Context, b ft.CreateSecondary, def Definition, kept found) (place ft.Endpoint, err error) {
 	hv, g := h.o.Hypervisor, def.Guest()
 	sizes := b.Sizes
 	if def.InArguments() {
@@ -291,7 +291,7 @@ func (h *Secondaries) make(ctx context.Context, b ft.COLOBuild, def Definition, 
 	if kept != (found{}) {
 		ours, images = images, nil
 	}
-	m := *b.Mark.COLO
+	m := *b.Mark.Replication
 	h.postponed.Delete(g.UUID)
 	made, defined, err := h.claim(ctx, images, func(ctx context.Context) error { return h.define(ctx, b, def, &m) })
 	if err == nil && len(ours) > 0 {
@@ -349,14 +349,14 @@ func (h *Secondaries) claim(ctx context.Context, images []image, define func(con
 }
 
 // define defines a secondary with free ports.
-func (h *Secondaries) define(ctx context.Context, b ft.COLOBuild, def Definition, m *ft.COLOMark) error {
+func (h *Secondaries) define(ctx context.Context, b ft.CreateSecondary, def Definition, m *ft.Replication) error {
 	place, err := h.Place(ctx, len(def.Guest().NICs))
 	if err != nil {
 		return err
 	}
 	m.Ports = place.Ports
 	mark := b.Mark
-	mark.COLO = m
+	mark.Replication = m
 	if mark.Mechanism == ft.MechanismCOLO && h.o.Isolate != nil {
 		if err := h.o.Isolate(true); err != nil {
 			return err
@@ -393,7 +393,7 @@ func (h *Secondaries) remove(ctx context.Context, g ft.Guest) error {
 		}
 		return err
 	}
-	return h.discard(ctx, g.UUID, imagesOf(ft.COLOGuest{Disks: own}, nil))
+	return h.discard(ctx, g.UUID, imagesOf(ft.GuestSpec{Disks: own}, nil))
 }
 
 // discard ends a secondary and deletes these images and its definition.
@@ -434,7 +434,7 @@ func (h *Secondaries) tidy(ctx context.Context) {
 }
 
 // over locks a secondary that is obsolete and does work on it. A missing secondary is not an error.
-func (h *Secondaries) over(ctx context.Context, r ft.COLORequest, work func(context.Context, ft.Guest) error) error {
+func (h *Secondaries) over(ctx context.Context, r ft.SecondaryRef, work func(context.Context, ft.Guest) error) error {
 	return h.hold(ctx, r.UUID, func(ctx context.Context) error {
 		g, err := h.o.Hypervisor.Guest(ctx, r.UUID)
 		if err != nil {
@@ -452,7 +452,7 @@ func (h *Secondaries) over(ctx context.Context, r ft.COLORequest, work func(cont
 
 // Drop ends a secondary of this generation or an earlier one, and deletes what belongs to it. A missing secondary is
 // not an error.
-func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
+func (h *Secondaries) Drop(ctx context.Context, r ft.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
 		if h.postponed.CompareAndDelete(r.UUID, r.Generation) && !g.State.Active() {
 			return nil // the failed order cleans up, and the next one needs the images
@@ -460,8 +460,8 @@ func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 		if err := h.mayEnd(ctx, g); err != nil {
 			return err
 		}
-		h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Msg("secondary is ended")
-		defer h.used.end(g.Pair.COLO.Ports)
+		h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("secondary is ended")
+		defer h.used.end(g.Pair.Replication.Ports)
 		was, err := h.o.Hypervisor.DomainXML(ctx, r.UUID)
 		if err == nil {
 			err = h.remove(ctx, g)
@@ -474,13 +474,13 @@ func (h *Secondaries) Drop(ctx context.Context, r ft.COLORequest) error {
 }
 
 // Fence makes sure that a secondary is never promoted. A missing secondary is not an error.
-func (h *Secondaries) Fence(ctx context.Context, r ft.COLORequest) error {
+func (h *Secondaries) Fence(ctx context.Context, r ft.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
-		if g.Pair.COLO.Fenced {
+		if g.Pair.Replication.Outdated {
 			return nil
 		}
-		mark, m := *g.Pair, *g.Pair.COLO
-		m.Fenced, mark.COLO = true, &m
+		mark, m := *g.Pair, *g.Pair.Replication
+		m.Outdated, mark.Replication = true, &m
 		return h.o.Hypervisor.SetPair(ctx, r.UUID, &mark)
 	})
 }
@@ -490,7 +490,7 @@ func (h *Secondaries) Fence(ctx context.Context, r ft.COLORequest) error {
 //
 // Its network moves to the real bridge before the guest continues, or its first answers would be lost. Definition and
 // metadata are updated afterwards, because clients do not wait for them.
-func (h *Secondaries) Promote(ctx context.Context, r ft.COLORequest) error {
+func (h *Secondaries) Promote(ctx context.Context, r ft.SecondaryRef) error {
 	if err := permitted(ctx); err != nil {
 		return err
 	}
@@ -529,7 +529,7 @@ func (h *Secondaries) Promote(ctx context.Context, r ft.COLORequest) error {
 
 // promote promotes a COLO secondary, from whatever state an earlier attempt has left.
 func (h *Secondaries) promote(ctx context.Context, g ft.Guest, q Monitor, began time.Time) error {
-	nics := max(1, g.Pair.COLO.NICs)
+	nics := max(1, g.Pair.Replication.NICs)
 	s := NewSecondary(q)
 	if err := s.Detach(ctx, nics); err != nil {
 		return err
@@ -544,9 +544,9 @@ func (h *Secondaries) promote(ctx context.Context, g ft.Guest, q Monitor, began 
 	if err := s.Promote(ctx, nics); err != nil {
 		return err
 	}
-	h.o.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.COLO.Generation).Dur("took_ms", now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
+	h.o.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
 	mark := promoted(g)
-	mark.COLO.Autostart, home.Autostart = home.Autostart, false
+	mark.Replication.Autostart, home.Autostart = home.Autostart, false
 	err = errors.Join(h.o.Hypervisor.GoHome(ctx, g.UUID, home), h.o.Hypervisor.SetPair(ctx, g.UUID, mark))
 	h.o.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
 	if err == nil {
@@ -561,14 +561,14 @@ func (h *Secondaries) running(ctx context.Context, uuid string) (Definition, err
 	if err != nil {
 		return nil, err
 	}
-	return h.o.Hypervisor.ReadCOLO(doc)
+	return h.o.Hypervisor.ReadSpec(doc)
 }
 
 // home returns what a secondary becomes when it is promoted.
-func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.COLOHome, error) {
+func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.OriginalDomain, error) {
 	def, err := h.running(ctx, g.UUID)
 	if err != nil {
-		return ft.COLOHome{}, err
+		return ft.OriginalDomain{}, err
 	}
 	home, err := h.storedHome(ctx, g, def)
 	if err == nil || def.InArguments() {
@@ -578,12 +578,12 @@ func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.COLOHome, error)
 		return home, errors.Join(err, err2)
 	}
 	home, err = h.o.Hypervisor.Home(ctx, g.UUID) // an interrupted promotion has restored it already
-	home.Autostart = g.Pair.COLO.Autostart
+	home.Autostart = g.Pair.Replication.Autostart
 	return home, err
 }
 
 // storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
-func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (ft.COLOHome, error) {
+func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (ft.OriginalDomain, error) {
 	home, err := def.Home(*promoted(g))
 	if err == nil {
 		home.Definition, _, err = h.mirroredOnly(ctx, g, home.Definition)
@@ -596,9 +596,9 @@ func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition
 
 // promoted returns the metadata of a secondary that has become the primary.
 func promoted(g ft.Guest) *ft.PairMark {
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.State, m.Peer, m.Ports, m.Autostart = ft.ProtectionUnprotected, ft.COLOPeer{}, ft.COLOPorts{}, false
-	m.Machine, m.Fenced = "", false
-	mark.Role, mark.COLO = ft.RolePrimary, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.State, m.Peer, m.Ports, m.Autostart = ft.ProtectionUnprotected, ft.Peer{}, ft.Ports{}, false
+	m.Machine, m.Outdated = "", false
+	mark.Role, mark.Replication = ft.RolePrimary, &m
 	return &mark
 }

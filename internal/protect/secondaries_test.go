@@ -21,11 +21,11 @@ import (
 // one is a guest with a disk and a network interface.
 var one = shapes["a disk and a network interface"]
 
-func buildRequest(d qemusim.Definition, generation int) ft.COLOBuild {
+func buildRequest(d qemusim.Definition, generation int) ft.CreateSecondary {
 	m := d.Mark()
-	m.Generation, m.State, m.Peer = generation, ft.ProtectionSeeding, ft.COLOPeer{Host: "p"}
-	b := ft.COLOBuild{
-		Mark:       ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &m},
+	m.Generation, m.State, m.Peer = generation, ft.ProtectionSeeding, ft.Peer{Host: "p"}
+	b := ft.CreateSecondary{
+		Mark:       ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &m},
 		Definition: d.Doc(),
 	}
 	if d.Arguments {
@@ -35,12 +35,12 @@ func buildRequest(d qemusim.Definition, generation int) ft.COLOBuild {
 	for range d.Disks {
 		b.Sizes = append(b.Sizes, 1<<20)
 	}
-	b.Home = &ft.COLOHome{Definition: d.Doc(), Autostart: true}
+	b.Home = &ft.OriginalDomain{Definition: d.Doc(), Autostart: true}
 	return b
 }
 
-func request(generation int) ft.COLORequest {
-	return ft.COLORequest{Term: 3, By: "p", Pair: "web", UUID: guestUUID, Generation: generation}
+func request(generation int) ft.SecondaryRef {
+	return ft.SecondaryRef{Term: 3, By: "p", Pair: "web", UUID: guestUUID, Generation: generation}
 }
 
 func TestBuildIsTheSameAgain(t *testing.T) {
@@ -51,7 +51,7 @@ func TestBuildIsTheSameAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := ft.COLOPlace{Address: "10.0.0.2", Ports: ft.COLOPorts{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}}
+		want := ft.Endpoint{Address: "10.0.0.2", Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}}
 		if len(d.NICs) > 1 {
 			want.Ports.More = []int{49304, 49305}
 		}
@@ -186,7 +186,7 @@ func TestBridgeIsThereWhileItIsNeeded(t *testing.T) {
 		t.Fatalf("protected again: %v, the bridge exists: %v", err, there)
 	}
 	w.hosts["p"].End(guestUUID)
-	if err := x.halves.Promote(t.Context(), request(x.mark().COLO.Generation)); err != nil || there {
+	if err := x.halves.Promote(t.Context(), request(x.mark().Replication.Generation)); err != nil || there {
 		t.Errorf("promoted: %v, the bridge exists: %v", err, there)
 	}
 
@@ -231,8 +231,8 @@ func TestTwoImagesOfOneName(t *testing.T) {
 
 // Only a secondary that is certainly obsolete is removed.
 func TestWhatIsNotTouched(t *testing.T) {
-	mark := func(role ft.Role, pair string, m *ft.COLOMark) *ft.PairMark {
-		p := &ft.PairMark{Name: pair, Role: role, Mechanism: ft.MechanismCOLO, COLO: m}
+	mark := func(role ft.Role, pair string, m *ft.Replication) *ft.PairMark {
+		p := &ft.PairMark{Name: pair, Role: role, Mechanism: ft.MechanismCOLO, Replication: m}
 		if m == nil {
 			p.Mechanism = ft.MechanismReplicated
 		}
@@ -248,21 +248,21 @@ func TestWhatIsNotTouched(t *testing.T) {
 	}{
 		{"a guest in no pair", nil, "none", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
 		{"a replicated secondary", mark(ft.RoleSecondary, "web", nil), "none", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
-		{"a primary", mark(ft.RolePrimary, "web", &ft.COLOMark{Generation: 2}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ft.RefusedNotSecondary},
-		{"one that was promoted, and halted since", mark(ft.RolePrimary, "web", &ft.COLOMark{Generation: 3}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ""},
-		{"a secondary of another pair", mark(ft.RoleSecondary, "db", &ft.COLOMark{Generation: 2}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
-		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedFenced},
-		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedFenced},
-		{"one that is fenced", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 3, Fenced: true}), "secondary", ft.RefusedFenced, "", ft.RefusedFenced},
-		{"an older one that is fenced", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 2, Fenced: true}), "secondary", "", "", ft.RefusedFenced},
-		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 2}), "none", "", "", ft.RefusedFenced},
-		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 4, Peer: ft.COLOPeer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedFenced},
-		{"one that was never in COLO", mark(ft.RoleSecondary, "web", &ft.COLOMark{Generation: 3}), "none", "", "", ft.RefusedNotSecondary},
+		{"a primary", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 2}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ft.RefusedNotSecondary},
+		{"one that was promoted, and halted since", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 3}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ""},
+		{"a secondary of another pair", mark(ft.RoleSecondary, "db", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
+		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedFenced},
+		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedFenced},
+		{"one that is fenced", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedFenced, "", ft.RefusedFenced},
+		{"an older one that is fenced", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedFenced},
+		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "none", "", "", ft.RefusedFenced},
+		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4, Peer: ft.Peer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedFenced},
+		{"one that was never in COLO", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3}), "none", "", "", ft.RefusedNotSecondary},
 	} {
 		place := func() (*host, *qemusim.QEMU) {
 			x := newWorld(t, one).hosts["x"]
 			d := one
-			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &ft.COLOHome{Definition: one.Doc()}
+			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &ft.OriginalDomain{Definition: one.Doc()}
 			q := x.Run(d).QEMU
 			q.Mode = tt.mode
 			return x, q
@@ -302,11 +302,11 @@ func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 	}{{2, nil, true}, {1, nil, false}, {2, errors.New("no leader"), false}} {
 		x := newWorld(t, one).hosts["x"]
 		d := one
-		d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 2, Peer: ft.COLOPeer{Host: "y"}}}
-		d.Back = &ft.COLOHome{Definition: one.Doc()}
+		d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2, Peer: ft.Peer{Host: "y"}}}
+		d.Back = &ft.OriginalDomain{Definition: one.Doc()}
 		x.Run(d).QEMU.Mode = "secondary"
-		x.halves.o.Record = func(_ context.Context, s ft.COLOHalf) (ft.ServeRecord, error) {
-			if want := (ft.COLOHalf{Pair: "web", UUID: guestUUID, Host: "x", Generation: 2}); s != want {
+		x.halves.o.Record = func(_ context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
+			if want := (ft.LeaseHolder{Pair: "web", UUID: guestUUID, Host: "x", Generation: 2}); s != want {
 				t.Errorf("asked about %+v, want %+v", s, want)
 			}
 			return ft.ServeRecord{Pair: "web", UUID: guestUUID, Host: "p", Generation: tt.ruledOut}, tt.err
@@ -315,7 +315,7 @@ func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 		if !tt.made {
 			wantCode(t, err, ft.RefusedClash)
 		}
-		if got := x.mark().COLO.Generation; (got == 3) != tt.made {
+		if got := x.mark().Replication.Generation; (got == 3) != tt.made {
 			t.Errorf("ruled out up to %d (%v): generation %d is there, %v", tt.ruledOut, tt.err, got, err)
 		}
 	}
@@ -375,10 +375,10 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 			t.Errorf("%d: network interface %d is on %s, and at its next start on %s: want %s", n, i, dom.Live.NICs[i].Bridge, dom.Config.NICs[i].Bridge, nic.Bridge)
 		}
 	}
-	if dom.Config.Waits || dom.Config.Back != nil || dom.Autostart || !d.Arguments && !m.COLO.Autostart {
-		t.Errorf("%d: at its next start it is %+v, autostart %v, %v: want what the user has defined, started by the agent", n, dom.Config, dom.Autostart, m.COLO.Autostart)
+	if dom.Config.Waits || dom.Config.Back != nil || dom.Autostart || !d.Arguments && !m.Replication.Autostart {
+		t.Errorf("%d: at its next start it is %+v, autostart %v, %v: want what the user has defined, started by the agent", n, dom.Config, dom.Autostart, m.Replication.Autostart)
 	}
-	if m.Role != ft.RolePrimary || m.COLO.State != ft.ProtectionUnprotected || m.COLO.Peer.Host != "" {
+	if m.Role != ft.RolePrimary || m.Replication.State != ft.ProtectionUnprotected || m.Replication.Peer.Host != "" {
 		t.Errorf("%d: metadata %+v", n, m)
 	}
 
@@ -439,7 +439,7 @@ func TestNoTwoSecondariesHaveOnePort(t *testing.T) {
 		x := w.hosts["x"]
 		x.Answers = func(context.Context) error { time.Sleep(time.Millisecond); return nil }
 		var wg sync.WaitGroup
-		places := make([]ft.COLOPlace, 3)
+		places := make([]ft.Endpoint, 3)
 		for i := range places {
 			name := fmt.Sprintf("g%d", i)
 			b := buildRequest(qemusim.Ordinary("u-"+name, name, 1, 1), 1)
@@ -465,10 +465,10 @@ func TestNoTwoSecondariesHaveOnePort(t *testing.T) {
 }
 
 func TestPorts(t *testing.T) {
-	used := ft.Guest{Pair: &ft.PairMark{Role: ft.RoleSecondary, COLO: &ft.COLOMark{Ports: ft.COLOPorts{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49304}}}}
+	used := ft.Guest{Pair: &ft.PairMark{Role: ft.RoleSecondary, Replication: &ft.Replication{Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49304}}}}
 	var ended usedPorts
 	got, err := freePorts(ended.last(49300, 49309), 1, []ft.Guest{used, {}}, func(n int) bool { return n != 49305 })
-	want := ft.COLOPorts{Migrate: 49303, Mirror: 49306, Compare: 49307, NBD: 49308}
+	want := ft.Ports{Migrate: 49303, Mirror: 49306, Compare: 49307, NBD: 49308}
 	if diff := cmp.Diff(got, want, cmpopts.EquateEmpty()); err != nil || diff != "" {
 		t.Errorf("%v (-got +want):\n%s", err, diff)
 	}
@@ -479,8 +479,8 @@ func TestPorts(t *testing.T) {
 // The primary of an ended copy may look for it again, and must not find another guest's.
 func TestPortsOfEndedCopiesAreUsedLast(t *testing.T) {
 	var ended usedPorts
-	ended.end(ft.COLOPorts{Migrate: 49302, Mirror: 49303, Compare: 49304, NBD: 49305})
-	ended.end(ft.COLOPorts{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49399})
+	ended.end(ft.Ports{Migrate: 49302, Mirror: 49303, Compare: 49304, NBD: 49305})
+	ended.end(ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49399})
 	if got, want := ended.last(49300, 49307), []int{49306, 49307, 49303, 49304, 49305, 49300, 49301, 49302}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
@@ -490,15 +490,15 @@ func TestPortsOfEndedCopiesAreUsedLast(t *testing.T) {
 func TestWhatAnEndedPairLeftIsRemoved(t *testing.T) {
 	x := newWorld(t, one).hosts["x"]
 	d := one
-	d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 9, Fenced: true}}
-	d.Back = &ft.COLOHome{Definition: one.Doc()}
+	d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 9, Outdated: true}}
+	d.Back = &ft.OriginalDomain{Definition: one.Doc()}
 	x.Run(d)
 	x.End(guestUUID)
 	if _, err := x.halves.Build(t.Context(), buildRequest(one, 1)); err != nil || x.qemu() == nil {
 		t.Errorf("%v, %+v", err, x.dom())
 	}
 	x.End(guestUUID)
-	x.mark().COLO.Generation = 9
+	x.mark().Replication.Generation = 9
 	_, err := x.halves.Build(t.Context(), buildRequest(one, 1))
 	wantCode(t, err, ft.RefusedClash) // nobody has fenced that one
 }
@@ -513,7 +513,7 @@ func TestWhatWasNeverFinishedIsInNobodysWay(t *testing.T) {
 	if _, err := x.halves.Build(t.Context(), buildRequest(one, 2)); err != nil {
 		t.Fatal(err)
 	}
-	if g := x.mark().COLO.Generation; g != 2 {
+	if g := x.mark().Replication.Generation; g != 2 {
 		t.Errorf("the secondary is of generation %d, want 2", g)
 	}
 	x.qemu().Mode = "secondary"

@@ -27,9 +27,9 @@ type Names struct {
 type Waiting struct {
 	Names
 	Address string // of this host
-	Ports   ft.COLOPorts
-	Disks   []ft.COLODisk
-	NICs    []ft.COLONIC
+	Ports   ft.Ports
+	Disks   []ft.DiskSpec
+	NICs    []ft.NICSpec
 	// InArguments means that replication and filters are given in QEMU's arguments.
 	InArguments bool
 }
@@ -75,7 +75,7 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 }
 
 // incomingAt returns the URI on which a secondary waits for memory.
-func incomingAt(address string, p ft.COLOPorts) string {
+func incomingAt(address string, p ft.Ports) string {
 	return fmt.Sprintf("tcp:%s:%d", bracketed(address), p.Migrate)
 }
 
@@ -101,7 +101,7 @@ func (s *Secondary) export(ctx context.Context, names Names, export, node string
 }
 
 // replicate puts each disk on a quorum above a replication node for its image, and returns the nodes of the images.
-func (s *Secondary) replicate(ctx context.Context, disks []ft.COLODisk, all []device) (nodes []string, err error) {
+func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []device) (nodes []string, err error) {
 	for n, d := range all {
 		if err := s.q.standOn(ctx, d, n); err != nil {
 			return nil, fmt.Errorf("disk %s: %w", disks[n].Target, err)
@@ -126,7 +126,7 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.COLODisk, all []de
 }
 
 // filters creates the filters that receive the packets mirrored by the primary, and send the guest's answers back.
-func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.COLONIC) error {
+func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpec) error {
 	mirror, compare := w.Ports.NIC(n)
 	for _, c := range []struct {
 		id   string

@@ -55,21 +55,21 @@ type Sighting struct {
 // made.
 func Guarded(g ft.Guest) bool {
 	m := g.Pair
-	return m != nil && m.Mechanism.OneGuest() && m.Role == ft.RolePrimary && m.COLO != nil && m.COLO.Generation > 0
+	return m != nil && m.Mechanism.OneGuest() && m.Role == ft.RolePrimary && m.Replication != nil && m.Replication.Generation > 0
 }
 
 // Joined reports whether a mirrored guest writes to a copy that its metadata do not name yet, because they could not be
 // written. That copy's host may start it.
-func Joined(g ft.Guest, h ft.COLOHealth) bool {
+func Joined(g ft.Guest, h ft.ReplicationHealth) bool {
 	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.COLO != nil && h.Joined > m.COLO.Generation
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.Replication != nil && h.Joined > m.Replication.Generation
 }
 
 // Stray reports whether a mirrored guest runs from disks that are no longer its own. After a failover its old host keeps
 // them, and somebody may start the guest there.
 func Stray(g ft.Guest) bool {
 	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.Fenced && g.State == ft.GuestRunning
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil && m.Replication.Outdated && g.State == ft.GuestRunning
 }
 
 // settled is how long a mirrored guest's state must be stable before we first judge it. The guest is paused for a
@@ -82,19 +82,19 @@ const standsLooks = 4
 
 // Duty returns what to do about a guarded primary.
 func (w *SelfHalt) Duty(s Sighting) Duty {
-	h, cut := s.Guest.COLO, s.Silence >= s.FenceAfter
-	if h != nil && h.Generation != 0 && h.Generation != s.Guest.Pair.COLO.Generation && s.Guest.State.Active() && !cut {
+	h, cut := s.Guest.Health, s.Silence >= s.FenceAfter
+	if h != nil && h.Generation != 0 && h.Generation != s.Guest.Pair.Replication.Generation && s.Guest.State.Active() && !cut {
 		return DutyNone // QEMU's answer is about an earlier copy; the next one comes in a moment
 	}
 	mirror := s.Guest.Pair.Mechanism == ft.MechanismMirror
 	outOfCOLO := h != nil && (h.Mode == "none" || mirror)
-	made := s.Guest.Pair.COLO.Generation
+	made := s.Guest.Pair.Replication.Generation
 	if h != nil {
 		made = max(made, h.Joined)
 	}
 	lone := w.alone >= made && !s.Carried && outOfCOLO
 	// A mirrored guest that was restarted writes without its copy, whatever its mark says.
-	runsAlone := outOfCOLO && h.Protection == ft.ProtectionUnprotected && (mirror || s.Guest.Pair.COLO.State == ft.ProtectionUnprotected)
+	runsAlone := outOfCOLO && h.Protection == ft.ProtectionUnprotected && (mirror || s.Guest.Pair.Replication.State == ft.ProtectionUnprotected)
 	if !w.seen && s.Guest.State.Active() {
 		if (h == nil || h.Mode == "" || mirror && h.For < settled) && !cut {
 			return DutyNone // QEMU has not said yet whether it is paused, and libvirt cannot tell
@@ -122,27 +122,27 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 	}
 	// Writes that have waited too long for the copy fail, and the guest continues without it. By then the leader must
 	// have allowed that, or the guest must be halted.
-	waits := mirror && h != nil && h.Mode == "primary" && w.alone < s.Guest.Pair.COLO.Generation && s.Guest.Pair.COLO.State != ft.ProtectionUnprotected && h.Apart >= s.FenceAfter
+	waits := mirror && h != nil && h.Mode == "primary" && w.alone < s.Guest.Pair.Replication.Generation && s.Guest.Pair.Replication.State != ft.ProtectionUnprotected && h.Apart >= s.FenceAfter
 	switch {
 	case !cut && (!w.known || w.halted && !w.planned):
 		return DutyAsk
 	case w.halted || (cut || waits) && !lone:
 		return DutyHalt
-	case !cut && !w.halted && w.alone < s.Guest.Pair.COLO.Generation && s.Guest.State == ft.GuestRunning && runsAlone:
+	case !cut && !w.halted && w.alone < s.Guest.Pair.Replication.Generation && s.Guest.State == ft.GuestRunning && runsAlone:
 		return DutyAlone
-	case !cut && !w.halted && !s.Carried && !mirror && h != nil && h.Mode == "primary" && h.Protection == ft.ProtectionProtected && w.bound != s.Guest.Pair.COLO.Generation:
+	case !cut && !w.halted && !s.Carried && !mirror && h != nil && h.Mode == "primary" && h.Protection == ft.ProtectionProtected && w.bound != s.Guest.Pair.Replication.Generation:
 		return DutyBind
 	}
 	return DutyNone
 }
 
 // Ask returns the question to the leader that belongs to a duty, for a primary of this host.
-func (w *SelfHalt) Ask(host ft.HostID, uuid string, mark ft.PairMark, d Duty) ft.COLOAsk {
-	half := ft.COLOHalf{Pair: mark.Name, UUID: uuid, Host: host, Generation: mark.COLO.Generation}
+func (w *SelfHalt) Ask(host ft.HostID, uuid string, mark ft.PairMark, d Duty) ft.LeaseRequest {
+	half := ft.LeaseHolder{Pair: mark.Name, UUID: uuid, Host: host, Generation: mark.Replication.Generation}
 	if d == DutyBind {
 		half.Bound, half.Count = true, w.count
 	}
-	return ft.COLOAsk{Half: half, Alone: d == DutyAlone, Down: d == DutyDown}
+	return ft.LeaseRequest{Half: half, Alone: d == DutyAlone, Down: d == DutyDown}
 }
 
 // Seen reports whether this agent has looked at the guest. Before that, we do not know whether the guest must be
@@ -162,8 +162,8 @@ func (w *SelfHalt) Parts() { w.parting = true }
 // Leaves reports whether a halted guest that may serve leaves its secondary for good. Only a mirrored guest can keep it, if the
 // copy certainly has all writes and can be started.
 func (w *SelfHalt) Leaves(g ft.Guest) bool {
-	return g.Pair.Mechanism == ft.MechanismCOLO || w.Found() || w.parting || g.COLO == nil || g.COLO.Protection != ft.ProtectionProtected ||
-		g.Pair.COLO.State == ft.ProtectionUnprotected
+	return g.Pair.Mechanism == ft.MechanismCOLO || w.Found() || w.parting || g.Health == nil || g.Health.Protection != ft.ProtectionProtected ||
+		g.Pair.Replication.State == ft.ProtectionUnprotected
 }
 
 // Halt notes that the guest must be halted until the leader says otherwise. first is true if it was not halted before.
@@ -190,7 +190,7 @@ func (w *SelfHalt) Go() { w.seen, w.known, w.halted = true, true, false }
 func (w *SelfHalt) Doubt() { w.known = false }
 
 // Serve notes that the leader has answered this question, and that the guest may serve.
-func (w *SelfHalt) Serve(q ft.COLOAsk, record ft.ServeRecord) {
+func (w *SelfHalt) Serve(q ft.LeaseRequest, record ft.ServeRecord) {
 	w.known, w.halted, w.found, w.planned, w.parting = true, false, false, false, false
 	if record.Count >= w.count { // answers may arrive out of order
 		w.count, w.bound = record.Count, record.Bound

@@ -11,8 +11,8 @@ import (
 // generation.
 func TestAPrimaryIsBound(t *testing.T) {
 	guest := func(generation int, p ft.Protection, mode string) ft.Guest {
-		return ft.Guest{UUID: "u", State: ft.GuestRunning, COLO: &ft.COLOHealth{Protection: p, Mode: mode}, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: generation, State: p},
+		return ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &ft.ReplicationHealth{Protection: p, Mode: mode}, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: generation, State: p},
 		}}
 	}
 	in := guest(3, ft.ProtectionProtected, "primary")
@@ -69,15 +69,15 @@ func TestAPrimaryIsBound(t *testing.T) {
 // leader allows it. A guest that does not run asks whether it is obsolete. If somebody starts it, it must ask again
 // whether it may serve.
 func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
-	guest := func(st ft.GuestState, h *ft.COLOHealth) ft.Guest {
-		return ft.Guest{UUID: "u", State: st, COLO: h, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 3, State: ft.ProtectionMoving},
+	guest := func(st ft.GuestState, h *ft.ReplicationHealth) ft.Guest {
+		return ft.Guest{UUID: "u", State: st, Health: h, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionMoving},
 		}}
 	}
 	look := func(w *SelfHalt, g ft.Guest, silence time.Duration) Duty {
 		return w.Duty(Sighting{Guest: g, Silence: silence, FenceAfter: 10 * time.Second})
 	}
-	none, in := &ft.COLOHealth{Mode: "none"}, &ft.COLOHealth{Mode: "primary"}
+	none, in := &ft.ReplicationHealth{Mode: "none"}, &ft.ReplicationHealth{Mode: "primary"}
 	for _, tt := range []struct {
 		name   string
 		guest  ft.Guest
@@ -88,7 +88,7 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 		{"at a checkpoint", guest(ft.GuestPaused, in), DutyAsk, false},
 		{"QEMU has not answered yet", guest(ft.GuestPaused, nil), DutyNone, false},
 		{"nor where libvirt says that it runs", guest(ft.GuestRunning, nil), DutyNone, false},
-		{"it is being asked", guest(ft.GuestRunning, &ft.COLOHealth{}), DutyNone, false},
+		{"it is being asked", guest(ft.GuestRunning, &ft.ReplicationHealth{}), DutyNone, false},
 		{"it runs", guest(ft.GuestRunning, none), DutyAsk, false},
 	} {
 		var w SelfHalt
@@ -128,7 +128,7 @@ func TestAHaltedGuestIsSeenToStand(t *testing.T) {
 	} {
 		v := &Health{Role: ft.RolePrimary}
 		v.Poll(start, tt.qemu)
-		if got := v.Judge(start, time.Second).Shown(ft.Guest{State: ft.GuestRunning}); got.State != tt.want || got.COLO == nil {
+		if got := v.Judge(start, time.Second).Shown(ft.Guest{State: ft.GuestRunning}); got.State != tt.want || got.Health == nil {
 			t.Errorf("%+v: %v, want %v", tt.qemu, got.State, tt.want)
 		}
 	}

@@ -50,7 +50,7 @@ func (p *Primary) hail(ctx context.Context, l Link) error {
 }
 
 // identified returns the disks on shared storage with their identities on this host.
-func identified(ctx context.Context, hv Hypervisor, g ft.COLOGuest) ([]ft.SharedDisk, error) {
+func identified(ctx context.Context, hv Hypervisor, g ft.GuestSpec) ([]ft.SharedDisk, error) {
 	all := slices.Clone(g.Shared)
 	for i := range all {
 		d := &all[i]
@@ -65,17 +65,17 @@ func identified(ctx context.Context, hv Hypervisor, g ft.COLOGuest) ([]ft.Shared
 	return all, nil
 }
 
-// described returns the COLOMark.Sources of a secondary whose definition was just taken from the running guest. It is
+// described returns the Replication.Sources of a secondary whose definition was just taken from the running guest. It is
 // empty if they have changed since the order began: then the watch finds the secondary outdated, and it is made again.
 func (t *orderRun) described(ctx context.Context) (string, error) {
-	if len(t.mark.COLO.Shared) == 0 {
+	if len(t.mark.Replication.Shared) == 0 {
 		return "", nil
 	}
 	doc, err := t.Engine.o.Hypervisor.RunningXML(ctx, t.o.GuestUUID())
 	if err != nil {
 		return "", err
 	}
-	def, err := t.Engine.o.Hypervisor.ReadCOLO(doc)
+	def, err := t.Engine.o.Hypervisor.ReadSpec(doc)
 	if err != nil || def.Mark().Sources != t.def.Mark().Sources {
 		return "", err
 	}
@@ -85,7 +85,7 @@ func (t *orderRun) described(ctx context.Context) (string, error) {
 // outdated returns why the secondary of a guest must not take over: libvirt has put a disk on shared storage elsewhere,
 // and the secondary would start from the old image, below the new one. Empty: it may.
 func outdated(g ft.Guest) string {
-	m := g.Pair.COLO
+	m := g.Pair.Replication
 	if g.Pair.Role != ft.RolePrimary || len(m.Shared) == 0 || g.Sources == m.Sources {
 		return ""
 	}
@@ -93,7 +93,7 @@ func outdated(g ft.Guest) string {
 }
 
 // sees refuses a secondary whose primary has disks on shared storage that this host does not see.
-func (h *Secondaries) sees(ctx context.Context, b ft.COLOBuild) error {
+func (h *Secondaries) sees(ctx context.Context, b ft.CreateSecondary) error {
 	for _, d := range b.Shared {
 		if d.Path == "" {
 			continue

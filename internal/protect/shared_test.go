@@ -69,15 +69,15 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				w.wantShared(t, "y", local)
 
 				p.End(guestUUID)
-				if err := y.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 2}); err != nil {
+				if err := y.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 2}); err != nil {
 					t.Fatal(err)
 				}
 				if def := *y.dom().Live; y.qemu().Run != "running" || len(def.Shared) != 2 || len(def.Disks) != local {
 					t.Errorf("it is %s with %+v, %+v: want the guest with all its disks", y.qemu().Run, def.Disks, def.Shared)
 				}
 
-				old, m := *p.mark(), *p.mark().COLO // as the guard leaves a primary that was replaced
-				old.Role, m.State, m.Fenced, old.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+				old, m := *p.mark(), *p.mark().Replication // as the guard leaves a primary that was replaced
+				old.Role, m.State, m.Outdated, old.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 				if err := p.SetPair(t.Context(), guestUUID, &old); err != nil {
 					t.Fatal(err)
 				}
@@ -135,7 +135,7 @@ func (w *world) wantShared(t *testing.T, at ft.HostID, local int) {
 	if s == nil || s.QEMU == nil {
 		t.Fatalf("%s has no secondary", at)
 	}
-	m, o := w.hosts["p"].mark().COLO, s.Mark().COLO
+	m, o := w.hosts["p"].mark().Replication, s.Mark().Replication
 	if q.Run != "running" || !isWhole(w.hosts[at].guest(t)) || m.Peer.Host != at || m.Generation != o.Generation || len(s.Live.Shared) > 0 || len(s.Live.Disks) != local {
 		t.Errorf("guest %s, %+v; secondary %+v, %+v", q.Run, m, o, s.Live)
 	}
@@ -208,7 +208,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 
 				p.puts(night)
 				w.look(t)
-				m := p.mark().COLO
+				m := p.mark().Replication
 				if all, _, err := NewPrimary(mustSession(t, p)).copies(t.Context(), local); err != nil || len(all) > 0 || m.State != ft.ProtectionUnprotected {
 					t.Fatalf("%v, connected to %v, %+v: want the secondary left", err, all, m)
 				}
@@ -224,7 +224,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 					t.Error("its other disks are copied in full, not what has changed")
 				}
 				p.End(guestUUID)
-				if err := x.halves.Promote(t.Context(), ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().COLO.Generation}); err != nil {
+				if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}); err != nil {
 					t.Fatal(err)
 				}
 				if is := x.dom().Live.Shared; len(is) != 2 || is[0].Path != night {
@@ -277,11 +277,11 @@ func TestSnapshotWhileASecondaryIsMade(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.primary().Before = nil
-		if is := p.dom().Live.Shared[0].Path; is != lunImage || p.mark().COLO.State != ft.ProtectionProtected {
-			t.Fatalf("the guest uses %s, %+v", is, p.mark().COLO)
+		if is := p.dom().Live.Shared[0].Path; is != lunImage || p.mark().Replication.State != ft.ProtectionProtected {
+			t.Fatalf("the guest uses %s, %+v", is, p.mark().Replication)
 		}
 		w.look(t)
-		if m := p.mark().COLO; m.State != ft.ProtectionUnprotected {
+		if m := p.mark().Replication; m.State != ft.ProtectionUnprotected {
 			t.Errorf("%+v: want the secondary left, which would start from %s", m, night)
 		}
 	})
@@ -300,7 +300,7 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 				t.Fatal(err)
 			}
 			all, _, err := NewPrimary(mustSession(t, w.hosts["p"])).copies(t.Context(), 0)
-			if m := w.hosts["p"].mark().COLO; err != nil || len(all) > 0 || w.over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.primary().Run != "running" {
+			if m := w.hosts["p"].mark().Replication; err != nil || len(all) > 0 || w.over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.primary().Run != "running" {
 				t.Errorf("%v, connected to %v, over up to %d, %+v: want the secondary left", err, all, w.over, m)
 			}
 		}

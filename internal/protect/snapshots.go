@@ -26,7 +26,7 @@ type Snapshotter interface {
 }
 
 // ReadOwned adds to the result of Read what the guest's owner has made or has running, and what protection changes for them.
-func ReadOwned(ctx context.Context, hv Hypervisor, g ft.COLOGuest, kind ft.Mechanism) (_ ft.COLOGuest, err error) {
+func ReadOwned(ctx context.Context, hv Hypervisor, g ft.GuestSpec, kind ft.Mechanism) (_ ft.GuestSpec, err error) {
 	if g.RestorePoints, err = hv.RestorePoints(ctx, g.UUID); err != nil {
 		return g, err
 	}
@@ -41,7 +41,7 @@ func ReadOwned(ctx context.Context, hv Hypervisor, g ft.COLOGuest, kind ft.Mecha
 	if g.Notes, err = mediaNotes(ctx, hv, g.UUID, kind); err != nil {
 		return g, err
 	}
-	if kind != ft.MechanismMirror || !slices.ContainsFunc(g.Disks, func(k ft.COLODisk) bool { return k.Format == "qcow2" }) {
+	if kind != ft.MechanismMirror || !slices.ContainsFunc(g.Disks, func(k ft.DiskSpec) bool { return k.Format == "qcow2" }) {
 		return g, nil
 	}
 	can, err := hv.SnapshotsBelowQuorum(ctx)
@@ -112,7 +112,7 @@ func Unused(ctx context.Context, hv Hypervisor, image string) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if def, err := hv.ReadCOLO(doc); err == nil && slices.ContainsFunc(def.Guest().Disks, func(k ft.COLODisk) bool { return k.Image == image }) {
+		if def, err := hv.ReadSpec(doc); err == nil && slices.ContainsFunc(def.Guest().Disks, func(k ft.DiskSpec) bool { return k.Image == image }) {
 			return false, nil
 		}
 	}

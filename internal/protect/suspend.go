@@ -21,7 +21,7 @@ import (
 
 // Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
 // then makes a new copy. A refusal means that nothing has changed.
-func (e *Engine) Suspend(ctx context.Context, r ft.COLORequest, s ft.Suspension) error {
+func (e *Engine) Suspend(ctx context.Context, r ft.SecondaryRef, s ft.Suspension) error {
 	if !e.take(r.UUID) {
 		return refuse(ft.RefusedBusy, "the copy of %s is being made or moved: try again when that has ended", r.Pair)
 	}
@@ -32,7 +32,7 @@ func (e *Engine) Suspend(ctx context.Context, r ft.COLORequest, s ft.Suspension)
 		return err
 	}
 	defer func() { t.s.Close() }()
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if t.mark.Mechanism != ft.MechanismMirror || t.mark.Role != ft.RolePrimary {
 		return refuse(ft.RefusedMechanism, "%s is not a mirrored guest on %s", r.Pair, e.o.Host)
 	}
@@ -47,7 +47,7 @@ func (e *Engine) Suspend(ctx context.Context, r ft.COLORequest, s ft.Suspension)
 	case m.Suspended == nil && s.Over(now(ctx)):
 		return nil
 	case s.Over(now(ctx)) || !mirrored:
-		return t.write(ctx, func(m *ft.COLOMark) { m.Suspended = &s })
+		return t.write(ctx, func(m *ft.Replication) { m.Suspended = &s })
 	}
 	return t.suspend(ctx, s)
 }
@@ -60,18 +60,18 @@ func (t *orderRun) suspend(ctx context.Context, s ft.Suspension) error {
 	if err != nil {
 		return err
 	}
-	generation, copies := t.mark.COLO.Generation, append(current, others...)
+	generation, copies := t.mark.Replication.Generation, append(current, others...)
 	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
 		return refuse(ft.RefusedBusy, "the copy of %s is being moved: try again when that has ended", t.mark.Name)
 	}
 	// If this ends half-way, the watch leaves the copy (Health.apart).
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.Suspended = &s }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.Suspended = &s }); err != nil {
 		return err
 	}
 	if err := t.leaveCopies(ctx, copies); err != nil {
 		return err
 	}
-	if err := t.write(ctx, func(m *ft.COLOMark) { m.State, m.Next = ft.ProtectionUnprotected, "" }); err != nil {
+	if err := t.write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionUnprotected, "" }); err != nil {
 		return err
 	}
 	return t.rearrange(ctx, false)
@@ -89,7 +89,7 @@ func (t *orderRun) leaveCopies(ctx context.Context, current []int) (err error) {
 		return err
 	}
 	for _, g := range current {
-		if err := t.p.Part(ctx, t.copyLink(g, ft.COLOPlace{})); err != nil {
+		if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -98,7 +98,7 @@ func (t *orderRun) leaveCopies(ctx context.Context, current []int) (err error) {
 
 // unsuspend prepares a guest whose mirroring was suspended for its next copy. It returns the copies that are current.
 func (t *orderRun) unsuspend(ctx context.Context, current []int) ([]int, error) {
-	s := t.mark.COLO.Suspended
+	s := t.mark.Replication.Suspended
 	switch {
 	case s == nil || t.o.Move.To == "":
 		return current, nil
@@ -113,17 +113,17 @@ func (t *orderRun) unsuspend(ctx context.Context, current []int) ([]int, error) 
 
 // enclose and release are those of the Primary. If the mirroring is suspended, what has changed since is known
 // afterwards, too.
-func (t *orderRun) enclose(ctx context.Context, disks []ft.COLODisk) error {
+func (t *orderRun) enclose(ctx context.Context, disks []ft.DiskSpec) error {
 	err := t.p.Enclose(ctx, disks)
-	if err == nil && t.mark.COLO.Suspended != nil {
-		err = t.p.NoteAbove(ctx, disks, t.copyLink(t.mark.COLO.Generation, ft.COLOPlace{}))
+	if err == nil && t.mark.Replication.Suspended != nil {
+		err = t.p.NoteAbove(ctx, disks, t.copyLink(t.mark.Replication.Generation, ft.Endpoint{}))
 	}
 	return err
 }
 
-func (t *orderRun) release(ctx context.Context, disks []ft.COLODisk) error {
-	if t.mark.COLO.Suspended != nil {
-		if err := t.p.NoteBelow(ctx, disks, t.copyLink(t.mark.COLO.Generation, ft.COLOPlace{})); err != nil {
+func (t *orderRun) release(ctx context.Context, disks []ft.DiskSpec) error {
+	if t.mark.Replication.Suspended != nil {
+		if err := t.p.NoteBelow(ctx, disks, t.copyLink(t.mark.Replication.Generation, ft.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -131,7 +131,7 @@ func (t *orderRun) release(ctx context.Context, disks []ft.COLODisk) error {
 }
 
 // onQuorum reports whether a disk of the guest uses a quorum.
-func (p *Primary) onQuorum(ctx context.Context, disks []ft.COLODisk) (bool, error) {
+func (p *Primary) onQuorum(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	all, err := p.q.disksOf(ctx, disks)
 	for _, d := range all {
 		if _, is := diskOf(d.node); is {
@@ -148,7 +148,7 @@ func (l Link) noteBelow(node string, bytes uint64) string {
 
 // NoteBelow makes QEMU record the changes since the copy of a link joined on libvirt's nodes, too. The guest must be
 // paused.
-func (p *Primary) NoteBelow(ctx context.Context, disks []ft.COLODisk, l Link) error {
+func (p *Primary) NoteBelow(ctx context.Context, disks []ft.DiskSpec, l Link) error {
 	all, err := p.q.disksOf(ctx, disks)
 	if err != nil {
 		return err
@@ -168,7 +168,7 @@ func (p *Primary) NoteBelow(ctx context.Context, disks []ft.COLODisk, l Link) er
 }
 
 // NoteAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
-func (p *Primary) NoteAbove(ctx context.Context, disks []ft.COLODisk, l Link) error {
+func (p *Primary) NoteAbove(ctx context.Context, disks []ft.DiskSpec, l Link) error {
 	all, err := p.q.disksOf(ctx, disks)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func (w *world) suspend(ctx context.Context, t *testing.T, d time.Duration) erro
 	if d > 0 {
 		s.Until = time.Now().Add(d)
 	}
-	return w.engine(t, "p").Suspend(ctx, ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}, s)
+	return w.engine(t, "p").Suspend(ctx, ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}, s)
 }
 
 // While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the copy gets what has
@@ -79,7 +79,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 						t.Fatal(err)
 					}
 					w.wantMirror(t, "x", disks, "afterwards")
-					if w.hosts["p"].mark().COLO.Suspended != nil {
+					if w.hosts["p"].mark().Replication.Suspended != nil {
 						t.Error("the metadata still say that the mirroring is suspended")
 					}
 					// QEMU 7.2 sends the changes of a guest with an I/O thread only while that is paused, and these are too many.
@@ -169,17 +169,17 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 func TestASuspensionThatWasInterrupted(t *testing.T) {
 	now := time.Now()
 	v := &Health{}
-	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	v.Marked(mark)
 	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
 	if why := v.Lost(now, 0); why != "" {
 		t.Errorf("its copy is well, and is left: %s", why)
 	}
-	mark.COLO.Suspended = &ft.Suspension{Until: now.Add(time.Hour), By: "ann@p"}
+	mark.Replication.Suspended = &ft.Suspension{Until: now.Add(time.Hour), By: "ann@p"}
 	if v.Marked(mark); v.Lost(now, 0) == "" {
 		t.Error("the copy is kept: the leader may have said that it is obsolete")
 	}
-	mark.COLO.State = ft.ProtectionUnprotected
+	mark.Replication.State = ft.ProtectionUnprotected
 	v.Marked(mark)
 	v.Poll(now, State{Run: "running", Running: true, Mode: "none"})
 	if h := v.Judge(now, 0); h.Protection != ft.ProtectionUnprotected || !strings.Contains(h.Reason, "by ann@p") {
@@ -210,7 +210,7 @@ func TestNoSuspensionInTheMiddle(t *testing.T) {
 		if !e.take(guestUUID) {
 			t.Fatal("nothing works on the guest")
 		}
-		refused(e.Suspend(t.Context(), ft.COLORequest{Pair: "web", UUID: guestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
+		refused(e.Suspend(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
 		w.freed = errors.New("no leader")
 		if err := w.suspend(t.Context(), t, time.Hour); !errors.Is(err, w.freed) || !slices.Equal(written(q, 1), []int{1}) {
 			t.Errorf("%v, copies %v: want the copy kept until the leader says that nobody starts it", err, written(q, 1))

@@ -18,7 +18,7 @@ import (
 
 // Switch moves a mirrored guest of this host to the host of its copy. A refusal means that it still serves here as
 // before. After any other error, call Switch again: it finds out how far it got.
-func (e *Engine) Switch(ctx context.Context, r ft.COLORequest) error {
+func (e *Engine) Switch(ctx context.Context, r ft.SecondaryRef) error {
 	if e.o.Secondaries == nil {
 		return refuse(ft.RefusedMechanism, "%s can have no copy of a guest's disks: see colo.address", e.o.Host)
 	}
@@ -47,29 +47,29 @@ func (e *Engine) Renew(ctx context.Context, uuid string) error {
 		return err
 	}
 	m := g.Pair
-	if m == nil || m.Mechanism != ft.MechanismMirror || m.Role != ft.RolePrimary || m.COLO == nil || m.COLO.State != ft.ProtectionProtected {
+	if m == nil || m.Mechanism != ft.MechanismMirror || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.State != ft.ProtectionProtected {
 		return errors.New("the guest has no copy")
 	}
-	t, err := e.of(ctx, ft.COLORequest{Term: e.o.Term(), Pair: m.Name, UUID: uuid, Generation: m.COLO.Generation, To: m.COLO.Peer.Host})
+	t, err := e.of(ctx, ft.SecondaryRef{Term: e.o.Term(), Pair: m.Name, UUID: uuid, Generation: m.Replication.Generation, To: m.Replication.Peer.Host})
 	if err != nil {
 		return err
 	}
 	defer func() { t.s.Close() }()
 	e.tells(uuid, "") // so that Update asks again if the answer is lost
-	l, err := t.build(ctx, m.COLO.Peer.Host, m.COLO.Generation, nil)
+	l, err := t.build(ctx, m.Replication.Peer.Host, m.Replication.Generation, nil)
 	if err == nil { // its host may have lost power before the last one was on disk
-		if err := t.sendTPM(ctx, m.COLO.Peer.Host, m.COLO.Generation); err != nil {
+		if err := t.sendTPM(ctx, m.Replication.Peer.Host, m.Replication.Generation); err != nil {
 			t.log.Warn().Err(err).Msg("the copy's host may have an old state of the guest's TPM")
 		}
 	}
 	if err == nil && l.Disks == 0 {
-		err = t.p.meet(ctx, t.copyLink(l.Generation, ft.COLOPlace{Address: l.Address, Ports: l.Ports}))
+		err = t.p.meet(ctx, t.copyLink(l.Generation, ft.Endpoint{Address: l.Address, Ports: l.Ports}))
 	}
 	return err
 }
 
 // of opens a mirrored guest of this host.
-func (e *Engine) of(ctx context.Context, r ft.COLORequest) (*orderRun, error) {
+func (e *Engine) of(ctx context.Context, r ft.SecondaryRef) (*orderRun, error) {
 	t := &orderRun{
 		Engine: e, tell: func(ft.OrderStatus) {}, stopped: func() *ft.Refusal { return nil }, halted: func() bool { return e.o.Halted(r.UUID) },
 		o: ft.Order{ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.o.Host, To: r.To}, Pair: ft.Pair{
@@ -93,7 +93,7 @@ func (e *Engine) of(ctx context.Context, r ft.COLORequest) (*orderRun, error) {
 // attachable returns the guest's disks on shared storage, which the process of its copy needs for its memory. A guest without any
 // other is live-migrated by ftctl instead.
 func (t *orderRun) attachable(to ft.HostID) ([]string, error) {
-	if m := t.mark.COLO; len(m.Shared) > 0 && m.Copied() == 0 {
+	if m := t.mark.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
 		guest := t.def.Guest().Name
 		return nil, refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
 			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.mark.Name, t.Engine.o.Host, guest, to)
@@ -103,7 +103,7 @@ func (t *orderRun) attachable(to ft.HostID) ([]string, error) {
 
 // trade swaps the guest and its copy, from whatever state they are in.
 func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
-	m := t.mark.COLO
+	m := t.mark.Replication
 	if t.mark.Mechanism != ft.MechanismMirror || m.State != ft.ProtectionProtected || m.Peer.Host != to {
 		return refuse(ft.RefusedMechanism, "%s has no current copy on %s", t.mark.Name, to)
 	}
@@ -125,7 +125,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if err != nil {
 		return err
 	}
-	a := ft.COLOArrival{COLORequest: t.request(m.Generation), Sent: st.Run == "postmigrate"}
+	a := ft.SwitchoverRequest{SecondaryRef: t.request(m.Generation), Sent: st.Run == "postmigrate"}
 	if sending(st.Migrate) { // started by an agent that was then stopped
 		if err := t.p.StopSending(ctx); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	}
 	home.Autostart = home.Autostart || m.Autostart
 	a.Home = &home
-	back := ft.COLOPlace{Address: t.Engine.o.Secondaries.o.Address, Ports: m.Ports}
+	back := ft.Endpoint{Address: t.Engine.o.Secondaries.o.Address, Ports: m.Ports}
 	if t.mark.Role == ft.RolePrimary {
 		if back, err = t.Engine.o.Secondaries.Place(ctx, len(t.def.Guest().NICs)); err != nil {
 			return err
@@ -172,7 +172,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if a.Unlike, err = t.p.writesFailed(ctx, t.def.Guest().Disks); err != nil {
 		return err
 	}
-	if a.Named, err = t.p.knows(ctx, t.copyLink(m.Generation, ft.COLOPlace{})); err != nil {
+	if a.Named, err = t.p.knows(ctx, t.copyLink(m.Generation, ft.Endpoint{})); err != nil {
 		return err
 	}
 	if err := t.whole(); err != nil && !a.Sent { // the guest may not leave such a copy before the switch has ended
@@ -185,7 +185,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if err != nil || there.Runs && t.mark.Role == ft.RolePrimary {
 		return err // the leader allowed it to continue there, and also ends this half
 	}
-	l, by := t.copyLink(m.Generation, there.COLOPlace), client{there.Peer, there.Named}
+	l, by := t.copyLink(m.Generation, there.Endpoint), client{there.Peer, there.Named}
 	if t.mark.Role == ft.RoleSecondary { // handed over: the guest may run there, and only retake brings it back
 		if !a.Sent {
 			return t.retake(ctx, a, refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.mark.Name, t.Engine.o.Host))
@@ -211,7 +211,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 
 // announce tells the other host that the guest is coming. If that host restarts the copy's process, it may not answer in time. It is asked
 // again for as long as the guest's writes wait.
-func (t *orderRun) announce(ctx context.Context, a ft.COLOArrival) (ft.COLOLanding, error) {
+func (t *orderRun) announce(ctx context.Context, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
 	for began := now(ctx); ; {
 		there, err := t.receive(ctx, t.o.Move.To, a)
 		f, ok := errors.AsType[*ft.Fault](err)
@@ -261,7 +261,7 @@ const (
 )
 
 // sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
-func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by client) error {
+func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.Endpoint, by client) error {
 	disks := t.def.Guest().Disks
 	current, others, err := t.p.copies(ctx, len(disks))
 	if err != nil {
@@ -308,7 +308,7 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.COLOPlace, by
 
 // stay keeps the guest and its copy here after its memory could not be sent. The QEMU at the other end has exited
 // because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
-func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error {
+func (t *orderRun) stay(ctx context.Context, a ft.SwitchoverRequest, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -333,19 +333,19 @@ func (t *orderRun) stay(ctx context.Context, a ft.COLOArrival, why error) error 
 	if err2 != nil {
 		return undecided(why, err2)
 	}
-	t.keepVariables(ctx, t.copyLink(a.Generation, ft.COLOPlace{Address: t.mark.COLO.Peer.Address, Ports: t.mark.COLO.Ports}))
+	t.keepVariables(ctx, t.copyLink(a.Generation, ft.Endpoint{Address: t.mark.Replication.Peer.Address, Ports: t.mark.Replication.Ports}))
 	return asRefusal(why)
 }
 
 // follow makes the guest continue on the other host, which already has its memory. From the first step this half is a
 // copy. Both halves are complete, and only the ledger says which one may start.
-func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft.COLOPlace, by client) error {
+func (t *orderRun) follow(ctx context.Context, a ft.SwitchoverRequest, l Link, back ft.Endpoint, by client) error {
 	began := now(ctx)
 	if t.mark.Role == ft.RolePrimary {
-		mark, m := t.mark, *t.mark.COLO
-		m.Peer, m.Ports = ft.COLOPeer{Host: t.o.Move.To, Address: l.Address}, back.Ports
-		m.Fenced, m.Machine = a.Unlike, t.def.Machine()
-		mark.Role, mark.COLO = ft.RoleSecondary, &m
+		mark, m := t.mark, *t.mark.Replication
+		m.Peer, m.Ports = ft.Peer{Host: t.o.Move.To, Address: l.Address}, back.Ports
+		m.Outdated, m.Machine = a.Unlike, t.def.Machine()
+		mark.Role, mark.Replication = ft.RoleSecondary, &m
 		if err := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err != nil {
 			return err
 		}
@@ -365,7 +365,7 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 	for a.Sent, a.Back = true, &back; ; {
 		there, err := t.receive(ctx, t.o.Move.To, a)
 		if err == nil && there.Outdated {
-			err = t.write(ctx, func(m *ft.COLOMark) { m.Fenced = true })
+			err = t.write(ctx, func(m *ft.Replication) { m.Outdated = true })
 		}
 		if no := new(ft.Refusal); errors.As(err, &no) {
 			return t.retake(ctx, a, no)
@@ -397,7 +397,7 @@ func (t *orderRun) follow(ctx context.Context, a ft.COLOArrival, l Link, back ft
 
 // retake resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its copy
 // back, it stays paused until the leader says that nobody starts that copy.
-func (t *orderRun) retake(ctx context.Context, a ft.COLOArrival, why error) error {
+func (t *orderRun) retake(ctx context.Context, a ft.SwitchoverRequest, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
@@ -412,19 +412,19 @@ func (t *orderRun) retake(ctx context.Context, a ft.COLOArrival, why error) erro
 	case mayRun && err != nil && !refusedThere(err): // what it writes there arrives on the disks here
 		return undecided(why, err)
 	}
-	l := t.copyLink(a.Generation, there.COLOPlace)
+	l := t.copyLink(a.Generation, there.Endpoint)
 	if err2 := t.p.Retake(ctx, t.def.Guest().Disks); err2 != nil {
 		return undecided(why, err, err2)
 	}
 	if err == nil {
 		err = t.p.Attach(ctx, l)
 	}
-	mark, m := t.mark, *t.mark.COLO
-	m.Peer, m.Ports, m.Fenced = ft.COLOPeer{Host: t.o.Move.To, Address: l.Address}, l.Ports, false
+	mark, m := t.mark, *t.mark.Replication
+	m.Peer, m.Ports, m.Outdated = ft.Peer{Host: t.o.Move.To, Address: l.Address}, l.Ports, false
 	if err != nil {
 		m.State = ft.ProtectionUnprotected
 	}
-	mark.Role, mark.COLO = ft.RolePrimary, &m
+	mark.Role, mark.Replication = ft.RolePrimary, &m
 	if err2 := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err2 != nil {
 		return undecided(why, err, err2)
 	}

@@ -47,14 +47,14 @@ func TestSwitchIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
 				}
 				ctx, kill := context.WithCancel(t.Context())
 				defer kill()
-				r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().COLO.Generation, To: "x"}
+				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
 				first := w.engine(t, "p")
 				receive := first.o.Receive
-				first.o.Receive = func(ctx context.Context, at ft.HostID, a ft.COLOArrival) (ft.COLOLanding, error) {
+				first.o.Receive = func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
 					there, err := receive(ctx, at, a)
 					if a.Back != nil { // the guest runs there; this agent ends before it hears that
 						kill()
-						return ft.COLOLanding{}, ctx.Err()
+						return ft.SwitchoverTarget{}, ctx.Err()
 					}
 					return there, err
 				}

@@ -19,7 +19,7 @@ import (
 func (w *world) swap(ctx context.Context, t *testing.T, from, to ft.HostID) error {
 	t.Helper()
 	m := w.hosts[from].mark()
-	return w.engine(t, from).Switch(ctx, ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: m.COLO.Generation, To: to})
+	return w.engine(t, from).Switch(ctx, ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: m.Replication.Generation, To: to})
 }
 
 // wantSwapped checks that the guest runs on one host, and that each write goes to the disks on the other.
@@ -30,14 +30,14 @@ func (w *world) wantSwapped(t *testing.T, at, copied ft.HostID, disks int, what 
 	if q == nil || o == nil || m == nil || c == nil {
 		t.Fatalf("%s: a half is missing: %v, %v", what, m, c)
 	}
-	if q.Run != "running" || o.Run == "running" || o.Run == "paused" || m.Role != ft.RolePrimary || c.Role != ft.RoleSecondary || m.COLO.Generation != c.COLO.Generation ||
-		m.COLO.State != ft.ProtectionProtected || c.COLO.State != ft.ProtectionProtected || m.COLO.Peer.Host != copied || c.COLO.Peer.Host != at {
-		t.Errorf("%s: %s has the guest %s, %+v %+v; %s its copy %s, %+v %+v", what, at, q.Run, m, m.COLO, copied, o.Run, c, c.COLO)
+	if q.Run != "running" || o.Run == "running" || o.Run == "paused" || m.Role != ft.RolePrimary || c.Role != ft.RoleSecondary || m.Replication.Generation != c.Replication.Generation ||
+		m.Replication.State != ft.ProtectionProtected || c.Replication.State != ft.ProtectionProtected || m.Replication.Peer.Host != copied || c.Replication.Peer.Host != at {
+		t.Errorf("%s: %s has the guest %s, %+v %+v; %s its copy %s, %+v %+v", what, at, q.Run, m, m.Replication, copied, o.Run, c, c.Replication)
 	}
 	if !q.Writes(lun) && len(w.hosts[at].dom().Live.Shared) > 0 || o.Run == "postmigrate" && o.Writes(lun) {
 		t.Errorf("%s: the disk on shared storage: written on %s: %v, on %s: %v", what, at, q.Writes(lun), copied, o.Writes(lun))
 	}
-	if all := written(q, disks); !slices.Equal(all, []int{m.COLO.Generation}) || !q.Replicated(o) {
+	if all := written(q, disks); !slices.Equal(all, []int{m.Replication.Generation}) || !q.Replicated(o) {
 		t.Errorf("%s: writes go to generations %v, to the copy on %s: %v", what, all, copied, q.Replicated(o))
 	}
 }
@@ -56,7 +56,7 @@ func TestSwitch(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.wantSwapped(t, "x", "p", disks, "there")
-				l := Link{Generation: w.hosts["x"].mark().COLO.Generation, Disks: disks}
+				l := Link{Generation: w.hosts["x"].mark().Replication.Generation, Disks: disks}
 				if _, known, err := NewPrimary(w.hosts["x"].qemu()).changed(t.Context(), l); err != nil || !known {
 					t.Errorf("what changes there is not noted: %v", err)
 				}
@@ -73,7 +73,7 @@ func TestSwitch(t *testing.T) {
 				}
 				w.wantSwapped(t, "x", "p", disks, "there again")
 				w.hosts["x"].End(guestUUID) // its host loses power
-				r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().COLO.Generation}
+				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
 				if err := w.hosts["p"].halves.Promote(t.Context(), r); err != nil || w.primary().Run != "running" {
 					t.Fatalf("the disks that it had left do not start it: %v, %s", err, w.primary().Run)
 				}
@@ -99,10 +99,10 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 			t.Fatal(err)
 		}
 		q, m := w.hosts["x"].qemu(), w.hosts["x"].mark()
-		if q.Run != "running" || m.Role != ft.RolePrimary || m.COLO.State != ft.ProtectionUnprotected || len(written(q, len(d.Disks))) > 0 {
-			t.Errorf("the guest is %s, %+v %+v, with copies %v: want it alone", q.Run, m, m.COLO, written(q, len(d.Disks)))
+		if q.Run != "running" || m.Role != ft.RolePrimary || m.Replication.State != ft.ProtectionUnprotected || len(written(q, len(d.Disks))) > 0 {
+			t.Errorf("the guest is %s, %+v %+v, with copies %v: want it alone", q.Run, m, m.Replication, written(q, len(d.Disks)))
 		}
-		r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().COLO.Generation}
+		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
 		if err := w.hosts["p"].halves.Promote(t.Context(), r); err == nil {
 			t.Error("the disks that have failed start the guest")
 		}
@@ -205,7 +205,7 @@ func TestAHostFailsDuringASwitch(t *testing.T) {
 					w.wantSwapped(t, "x", "p", len(d.Disks), fmt.Sprintf("%s QEMU, from command %d on", name, n))
 				case !errors.As(err, &no):
 					t.Errorf("%s QEMU, from command %d on: asked again and again: %v", name, n, err)
-				case m.Role != ft.RolePrimary || m.COLO.State == ft.ProtectionProtected && w.primary().Run != "running":
+				case m.Role != ft.RolePrimary || m.Replication.State == ft.ProtectionProtected && w.primary().Run != "running":
 					t.Errorf("%s QEMU, from command %d on: %v: the guest is %s here, as a %v", name, n, err, w.primary().Run, m.Role)
 				}
 			})
@@ -269,7 +269,7 @@ func TestACopyWhoseProcessHasEnded(t *testing.T) {
 					}
 				}
 				w.look(t)
-				if m := w.hosts["p"].mark().COLO; !w.hosts["x"].mark().COLO.Fenced || m.State != ft.ProtectionUnprotected || m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.primary().Run != "running" {
+				if m := w.hosts["p"].mark().Replication; !w.hosts["x"].mark().Replication.Outdated || m.State != ft.ProtectionUnprotected || m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.primary().Run != "running" {
 					t.Fatalf("%+v, the guest is %s: want it alone, and the leader to bring the copy up to date", m, w.primary().Run)
 				}
 				w.primary().Said = nil
@@ -313,7 +313,7 @@ func TestWhenACopyIsAskedFor(t *testing.T) {
 	at := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
 	fresh := func() *Health {
 		v := &Health{}
-		v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}})
+		v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 		v.Poll(at(0), State{Run: "running", Running: true, Mode: "primary"})
 		v.Closed(at(0), true)
 		return v

@@ -22,7 +22,7 @@ const (
 
 // sendTPM sends the state of the guest's TPM to the host of a copy.
 func (t *orderRun) sendTPM(ctx context.Context, at ft.HostID, generation int) error {
-	version := t.mark.COLO.TPM
+	version := t.mark.Replication.TPM
 	if version == "" {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (t *orderRun) sendTPM(ctx context.Context, at ft.HostID, generation int) er
 	defer cancel()
 	state, _, err := t.Engine.o.Hypervisor.ReadTPM(ctx, t.o.GuestUUID(), version, "")
 	if err == nil {
-		err = t.Engine.o.StoreTPM(ctx, at, ft.TPMState{COLORequest: t.request(generation), State: state})
+		err = t.Engine.o.StoreTPM(ctx, at, ft.TPMState{SecondaryRef: t.request(generation), State: state})
 	}
 	if err != nil {
 		return fmt.Errorf("the state of the guest's TPM: %w", err)
@@ -61,15 +61,15 @@ func (e *Engine) KeepTPMs(ctx context.Context) error {
 		}
 		for _, g := range guests {
 			m := g.Pair
-			if m == nil || m.Role != ft.RolePrimary || m.COLO == nil || m.COLO.TPM == "" || m.COLO.Peer.Host == "" || !g.State.Active() ||
-				m.COLO.State != ft.ProtectionProtected && m.COLO.State != ft.ProtectionMoving {
+			if m == nil || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.TPM == "" || m.Replication.Peer.Host == "" || !g.State.Active() ||
+				m.Replication.State != ft.ProtectionProtected && m.Replication.State != ft.ProtectionMoving {
 				delete(sent, g.UUID)
 				continue
 			}
 			was := sent[g.UUID]
 			is, err := e.keepTPM(ctx, g, was)
 			if is.failed = err != nil; is.failed && !was.failed {
-				e.o.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(m.COLO.Peer.Host)).Msg("the state of the guest's TPM is not sent to its copy: tried again")
+				e.o.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(m.Replication.Peer.Host)).Msg("the state of the guest's TPM is not sent to its copy: tried again")
 			}
 			sent[g.UUID] = is
 		}
@@ -81,7 +81,7 @@ func (e *Engine) KeepTPMs(ctx context.Context) error {
 func (e *Engine) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM, error) {
 	ctx, cancel := within(ctx, tpmWithin)
 	defer cancel()
-	m := g.Pair.COLO
+	m := g.Pair.Replication
 	if was.at != m.Peer.Host || was.generation != m.Generation {
 		was = sentTPM{failed: was.failed}
 	}
@@ -94,7 +94,7 @@ func (e *Engine) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM,
 		return is, nil
 	}
 	err = e.o.StoreTPM(ctx, is.at, ft.TPMState{
-		COLORequest: ft.COLORequest{Term: e.o.Term(), By: e.o.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
+		SecondaryRef: ft.SecondaryRef{Term: e.o.Term(), By: e.o.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
 	})
 	if err != nil {
 		return was, err

@@ -94,7 +94,7 @@ func TestTheTPMComesAlong(t *testing.T) {
 
 		w.hosts["x"].End(guestUUID) // its host loses power
 		p := w.hosts["p"]
-		r := ft.COLORequest{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().COLO.Generation}
+		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}
 		p.Fail["define"] = errors.New("no, for once") // after the state was put in place
 		if err := p.halves.Promote(t.Context(), r); err == nil {
 			t.Fatal("it was promoted without a definition")

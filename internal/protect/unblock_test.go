@@ -9,21 +9,21 @@ import (
 
 // Only the secondary that is to be promoted loses its connections.
 func TestUnblock(t *testing.T) {
-	ports := ft.COLOPorts{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}
+	ports := ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}
 	for name, tt := range map[string]struct {
-		change func(*ft.PairMark, *ft.COLORequest)
+		change func(*ft.PairMark, *ft.SecondaryRef)
 		want   []int
 	}{
-		"the secondary":      {func(*ft.PairMark, *ft.COLORequest) {}, ports.All()},
-		"an unknown guest":   {func(_ *ft.PairMark, r *ft.COLORequest) { r.UUID = "other" }, nil},
-		"another pair":       {func(m *ft.PairMark, _ *ft.COLORequest) { m.Name = "db" }, nil},
-		"another generation": {func(m *ft.PairMark, _ *ft.COLORequest) { m.COLO.Generation++ }, nil},
-		"a fenced one":       {func(m *ft.PairMark, _ *ft.COLORequest) { m.COLO.Fenced = true }, nil},
-		"a primary":          {func(m *ft.PairMark, _ *ft.COLORequest) { m.Role = ft.RolePrimary }, nil},
-		"a copy of disks":    {func(m *ft.PairMark, _ *ft.COLORequest) { m.Mechanism = ft.MechanismMirror }, nil},
+		"the secondary":      {func(*ft.PairMark, *ft.SecondaryRef) {}, ports.All()},
+		"an unknown guest":   {func(_ *ft.PairMark, r *ft.SecondaryRef) { r.UUID = "other" }, nil},
+		"another pair":       {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Name = "db" }, nil},
+		"another generation": {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Replication.Generation++ }, nil},
+		"a fenced one":       {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Replication.Outdated = true }, nil},
+		"a primary":          {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Role = ft.RolePrimary }, nil},
+		"a copy of disks":    {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Mechanism = ft.MechanismMirror }, nil},
 	} {
-		m := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 4, Ports: ports}}
-		r := ft.COLORequest{Pair: "web", UUID: "uuid", Generation: 4}
+		m := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 4, Ports: ports}}
+		r := ft.SecondaryRef{Pair: "web", UUID: "uuid", Generation: 4}
 		tt.change(&m, &r)
 		w := &Watch{halves: map[string]*half{"uuid": {mark: m}}}
 		var got []int

@@ -105,8 +105,8 @@ func (e *Engine) relieved(ctx context.Context, uuid string) (s Session, mirrored
 		return nil, false, err
 	}
 	var all []target
-	if g.Pair != nil && g.Pair.COLO != nil {
-		m := g.Pair.COLO
+	if g.Pair != nil && g.Pair.Replication != nil {
+		m := g.Pair.Replication
 		all = append(all, target{host: m.Peer.Host, link: Link{Address: m.Peer.Address, Ports: m.Ports}})
 	}
 	e.mu.Lock()

@@ -112,7 +112,7 @@ func TestWritesThatFailUnheard(t *testing.T) {
 			p.restart(12 * time.Second)
 			time.Sleep(5 * time.Second)
 			stop()
-			if got := p.mark().COLO.State; got != want {
+			if got := p.mark().Replication.State; got != want {
 				t.Errorf("cut off for %v: its metadata say %v, want %v", cut, got, want)
 			}
 		})
@@ -145,7 +145,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 			})
 			time.Sleep(15 * time.Second)
 			stop()
-			if got := w.hosts["p"].mark().COLO.State; got != tt.want {
+			if got := w.hosts["p"].mark().Replication.State; got != tt.want {
 				t.Errorf("%v: its metadata say %v, want %v", tt.err, got, tt.want)
 			}
 		})
@@ -177,7 +177,7 @@ func TestACopyThatIsObsoleteIsLeftLater(t *testing.T) {
 		})
 		time.Sleep(3 * time.Minute)
 		stop()
-		if got := w.hosts["p"].mark().COLO.State; got != ft.ProtectionUnprotected {
+		if got := w.hosts["p"].mark().Replication.State; got != ft.ProtectionUnprotected {
 			t.Errorf("its metadata say %v, and no leader would start the copy", got)
 		}
 	})
@@ -192,8 +192,8 @@ func TestACopyThatWasGivenUpIsLeftLater(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := w.hosts["p"]
-		mark, m := *p.mark(), *p.mark().COLO
-		m.State, mark.COLO = ft.ProtectionUnprotected, &m
+		mark, m := *p.mark(), *p.mark().Replication
+		m.State, mark.Replication = ft.ProtectionUnprotected, &m
 		if err := p.SetPair(t.Context(), guestUUID, &mark); err != nil {
 			t.Fatal(err)
 		}

@@ -13,16 +13,16 @@ import (
 
 // place makes a request for a mirrored guest's replica name the images and media that this host has, or will have. have is
 // the replica that is here already, if any.
-func (h *Secondaries) place(ctx context.Context, b *ft.COLOBuild, uuid string, have ft.Guest) (Definition, error) {
+func (h *Secondaries) place(ctx context.Context, b *ft.CreateSecondary, uuid string, have ft.Guest) (Definition, error) {
 	hv := h.o.Hypervisor
 	doc, err := hv.PlaceDisks(ctx, b.Definition)
 	if err == nil && isReplica(have) {
-		doc, err = h.inPlace(ctx, doc, have, have.Pair.COLO.Generation == b.Mark.COLO.Generation)
+		doc, err = h.inPlace(ctx, doc, have, have.Pair.Replication.Generation == b.Mark.Replication.Generation)
 	}
 	if err != nil {
 		return nil, err
 	}
-	media := mediaOf{h: h, from: b.Mark.COLO.Peer.Host, uuid: uuid, here: map[string]string{}}
+	media := mediaOf{h: h, from: b.Mark.Replication.Peer.Host, uuid: uuid, here: map[string]string{}}
 	if b.Definition, err = media.forProcess(ctx, b.Definition, doc); err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (h *Secondaries) place(ctx context.Context, b *ft.COLOBuild, uuid string, h
 			return nil, err
 		}
 	}
-	return hv.ReadCOLO(b.Definition)
+	return hv.ReadSpec(b.Definition)
 }
 
 // inPlace returns a guest's definition with the images of its replica here. Only a new generation follows the guest's disks to
@@ -50,13 +50,13 @@ func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, sa
 	if err != nil || same {
 		return stays, err
 	}
-	theirs, err := hv.ReadCOLO(doc)
-	ours, err2 := hv.ReadCOLO(stays)
+	theirs, err := hv.ReadSpec(doc)
+	ours, err2 := hv.ReadSpec(stays)
 	if err = errors.Join(err, err2); err != nil || sameImages(theirs, ours) {
 		return stays, err
 	}
 	_, others, err := h.ownDisks(ctx, have)
-	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.COLODisk) bool { return hasImage(others, k) && !hasImage(theirs.Guest().Disks, k) }) {
+	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.DiskSpec) bool { return hasImage(others, k) && !hasImage(theirs.Guest().Disks, k) }) {
 		return doc, err // its owner has given the disk another image, which is no replica
 	}
 	for i, k := range theirs.Guest().Disks {
@@ -75,10 +75,10 @@ func sameImages(a, b Definition) bool {
 	return slices.EqualFunc(a.Guest().Disks, b.Guest().Disks, sameImage)
 }
 
-func sameImage(a, b ft.COLODisk) bool { return a.Image == b.Image && a.Format == b.Format }
+func sameImage(a, b ft.DiskSpec) bool { return a.Image == b.Image && a.Format == b.Format }
 
 // bootable returns a guest's own definition as it must be to start on this host, from the images of its secondary.
-func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.COLOHome) (ft.COLOHome, error) {
+func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.OriginalDomain) (ft.OriginalDomain, error) {
 	hv := h.o.Hypervisor
 	here, err := hv.RunningXML(ctx, uuid)
 	if err == nil {
@@ -113,7 +113,7 @@ func (h *Secondaries) needsRestart(ctx context.Context, def Definition) (bool, e
 	if err = errors.Join(err, err2); err != nil || !slices.Equal(has, wants) {
 		return true, err
 	}
-	return slices.ContainsFunc(def.Guest().Disks, func(k ft.COLODisk) bool {
+	return slices.ContainsFunc(def.Guest().Disks, func(k ft.DiskSpec) bool {
 		if k.Format != "qcow2" {
 			return false
 		}
@@ -124,7 +124,7 @@ func (h *Secondaries) needsRestart(ctx context.Context, def Definition) (bool, e
 
 // sized refuses a copy whose images are not as large as the guest's disks. LVM rounds the size of a volume up to whole
 // extents, and QEMU cannot keep disks of different sizes identical.
-func (q qemu) sized(ctx context.Context, g ft.COLOGuest, sizes []uint64) error {
+func (q qemu) sized(ctx context.Context, g ft.GuestSpec, sizes []uint64) error {
 	all, err := q.disksOf(ctx, g.Disks)
 	for i, d := range all {
 		if i < len(sizes) && d.bytes != sizes[i] {

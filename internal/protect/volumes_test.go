@@ -34,7 +34,7 @@ func TestCopiesOfVolumes(t *testing.T) {
 					}
 				}
 				disk(x, tt.want)
-				r := ft.COLORequest{Term: 3, Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}
+				r := ft.SecondaryRef{Term: 3, Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}
 				if err := w.engine(t, "p").Switch(t.Context(), r); err != nil {
 					t.Fatal(err)
 				}

@@ -23,7 +23,7 @@ func (t *orderRun) booted(ctx context.Context) error {
 		if err != nil || late == "" {
 			return err
 		}
-		t.stage(ft.COLOMirroring, "the guest boots: "+late+" has no driver yet")
+		t.stage(ft.StageMirroring, "the guest boots: "+late+" has no driver yet")
 		if why := t.stopped(); why != nil {
 			return why
 		}

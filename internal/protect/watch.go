@@ -66,7 +66,7 @@ type Watch struct {
 
 type half struct {
 	stop   func() // ends the watching, and waits for that
-	health ft.COLOHealth
+	health ft.ReplicationHealth
 	mark   ft.PairMark
 	old    string   // why its secondary is outdated
 	lost   string   // why it must leave its secondary, for the order that works on it
@@ -121,12 +121,12 @@ func (w *Watch) Hold(uuid string) (release func()) {
 }
 
 // Health returns the health of one of this host's halves, and false if it is not watched.
-func (w *Watch) Health(uuid string) (ft.COLOHealth, bool) {
+func (w *Watch) Health(uuid string) (ft.ReplicationHealth, bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.halves[uuid]
 	if h == nil {
-		return ft.COLOHealth{}, false
+		return ft.ReplicationHealth{}, false
 	}
 	return h.health, true
 }
@@ -206,7 +206,7 @@ func (w *Watch) find(ctx context.Context) {
 	}
 	here := map[string]bool{}
 	for _, g := range guests {
-		if g.Pair == nil || g.Pair.COLO == nil || !g.State.Active() {
+		if g.Pair == nil || g.Pair.Replication == nil || !g.State.Active() {
 			continue
 		}
 		here[g.UUID] = true
@@ -347,10 +347,10 @@ func (w *Watch) note(ctx context.Context, uuid string, v *Health) {
 	if h != nil {
 		v.Marked(h.mark)
 		v.outdated, v.behind, v.fenced = h.old, h.lags(), ""
-		if h.fencedOf == h.mark.COLO.Generation {
+		if h.fencedOf == h.mark.Replication.Generation {
 			v.fenced = h.fenced
 		}
-		if w.over[uuid] >= h.mark.COLO.Generation && h.mark.Role == ft.RolePrimary && h.mark.COLO.State == ft.ProtectionProtected {
+		if w.over[uuid] >= h.mark.Replication.Generation && h.mark.Role == ft.RolePrimary && h.mark.Replication.State == ft.ProtectionProtected {
 			v.Obsolete()
 		}
 		if v.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
@@ -378,22 +378,22 @@ func (w *Watch) ask(ctx context.Context, uuid string, m Monitor) (State, error) 
 	}
 	if mark.Role == ft.RolePrimary {
 		idle := !w.holds(uuid)
-		current, _, err := NewPrimary(m).copies(ctx, mark.COLO.Copied())
+		current, _, err := NewPrimary(m).copies(ctx, mark.Replication.Copied())
 		if err != nil {
 			return st, err
 		}
 		st.Joined = slices.Max(append(current, 0))
-		if len(current) > 0 && st.Joined != mark.COLO.Generation { // an order has just given it another one, or was stopped
+		if len(current) > 0 && st.Joined != mark.Replication.Generation { // an order has just given it another one, or was stopped
 			newest, _, err := w.same(ctx, uuid)
-			if newest.COLO != nil && idle {
+			if newest.Replication != nil && idle {
 				newest, err = adopt(ctx, w.o.Hypervisor, m, uuid, newest)
 			}
-			if err != nil || newest.COLO == nil {
+			if err != nil || newest.Replication == nil {
 				return st, err
 			}
 			mark = &newest
 		}
-		if st.Generation = mark.COLO.Generation; slices.Contains(current, st.Generation) {
+		if st.Generation = mark.Replication.Generation; slices.Contains(current, st.Generation) {
 			st.Mode = "primary"
 		} else if st.Generation == 0 {
 			st.Generation = noCopy
@@ -421,7 +421,7 @@ func (w *Watch) listen(ctx context.Context, uuid string, v *Health) {
 	if mark == nil {
 		return
 	}
-	mirror, m := mark.Mechanism == ft.MechanismMirror, mark.COLO
+	mirror, m := mark.Mechanism == ft.MechanismMirror, mark.Replication
 	v.Silence(now(ctx), m.Peer.Host != "" && (mirror || mark.Role == ft.RoleSecondary) && w.o.Silent(ctx, m.Peer.Host))
 	if !mirror || m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
 		v.NoCopy()

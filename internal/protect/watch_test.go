@@ -145,12 +145,12 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := rescueWorld(t, nil)
 		p := w.hosts["p"].dom()
-		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().COLO.State != ft.ProtectionUnprotected {
-			t.Errorf("%s, %s, %v: want a guest that serves alone", p.QEMU.Mode, p.QEMU.Run, p.Mark().COLO.State)
+		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected {
+			t.Errorf("%s, %s, %v: want a guest that serves alone", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State)
 		}
 		wantGenerations(t, p.QEMU, 1, 1)
-		if p.Mark().COLO.Generation != 1 || p.Mark().COLO.Peer.Host != "x" {
-			t.Errorf("metadata %+v: want to know still whom it has left", p.Mark().COLO)
+		if p.Mark().Replication.Generation != 1 || p.Mark().Replication.Peer.Host != "x" {
+			t.Errorf("metadata %+v: want to know still whom it has left", p.Mark().Replication)
 		}
 		// Then it is protected again.
 		if _, err := w.carry(t.Context(), t, coloOrder("x", "y"), false); err != nil {
@@ -189,8 +189,8 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 			}
 		})
 		p := w.hosts["p"].dom()
-		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().COLO.State != ft.ProtectionUnprotected || len(asked) != 1 {
-			t.Errorf("%s, %s, %v, asked %v: want a guest that serves alone, by the leader's word", p.QEMU.Mode, p.QEMU.Run, p.Mark().COLO.State, asked)
+		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
+			t.Errorf("%s, %s, %v, asked %v: want a guest that serves alone, by the leader's word", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State, asked)
 		}
 		if h, _ := seen.Health(guestUUID); !strings.HasPrefix(h.Reason, "it runs alone: the guest was reset") {
 			t.Errorf("%+v: want to know why", h)
@@ -230,7 +230,7 @@ func TestAPrimaryIsNotTornFromItsSecondary(t *testing.T) {
 func TestAMoveIsOneWhileAnOrderHasTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protected(t)
-		w.hosts["p"].mark().COLO.State = ft.ProtectionMoving
+		w.hosts["p"].mark().Replication.State = ft.ProtectionMoving
 		watch, err := NewWatch(WatchOptions{
 			Hypervisor: w.hosts["p"], Settings: Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
 			Vouches: func(context.Context, ft.HostID, string) bool { return false },
@@ -270,7 +270,7 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 			Hypervisor: p, Settings: Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
 			Vouches: func(context.Context, ft.HostID, string) bool { return true },
 			Free: func(_ context.Context, _ string, m ft.PairMark) error {
-				t.Errorf("it is to leave generation %d, of which nothing was heard", m.COLO.Generation)
+				t.Errorf("it is to leave generation %d, of which nothing was heard", m.Replication.Generation)
 				return nil
 			}, Log: zerolog.Nop(),
 		})
@@ -289,16 +289,16 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 			synctest.Wait()
 		}
 		broken()
-		mark, m := *p.mark(), *p.mark().COLO
-		m.Generation, mark.COLO = 2, &m
+		mark, m := *p.mark(), *p.mark().Replication
+		m.Generation, mark.Replication = 2, &m
 		if err := p.SetPair(ctx, guestUUID, &mark); err != nil {
 			t.Fatal(err)
 		}
 		release()
 		broken()
 		time.Sleep(2 * time.Second)
-		if q := w.primary(); q.Mode != "primary" || p.mark().COLO.Generation != 2 {
-			t.Errorf("mode %s, generation %d: it was torn from its new secondary", q.Mode, p.mark().COLO.Generation)
+		if q := w.primary(); q.Mode != "primary" || p.mark().Replication.Generation != 2 {
+			t.Errorf("mode %s, generation %d: it was torn from its new secondary", q.Mode, p.mark().Replication.Generation)
 		}
 		cancel()
 		<-done
@@ -308,7 +308,7 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 // A guest is protected again right after the end of its pair, before the watch has seen that end. The ledger counts the new
 // pair's secondaries from the beginning, and has ruled out those of the old one.
 func TestANewPairIsNotTakenForTheOldOne(t *testing.T) {
-	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected}}
+	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	for _, anew := range []bool{false, true} {
 		w, v := &Watch{halves: map[string]*half{guestUUID: {mark: mark}}, over: map[string]int{}}, &Health{}
 		w.o.OnChange = func() {}

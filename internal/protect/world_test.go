@@ -51,7 +51,7 @@ type world struct {
 	// late is how many answers about secondaries that were made come too late.
 	late int
 	// slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
-	slow func(ft.COLOArrival) bool
+	slow func(ft.SwitchoverRequest) bool
 	over int    // the leader said that no copy up to this generation may be started
 	lost string // what the watch reports about the primary's secondary
 	// silent hosts answer nobody; severed lists hosts whose connections were severed.
@@ -79,7 +79,7 @@ func (h *host) OpenSession(ctx context.Context, uuid string) (Session, error) {
 	return s, nil
 }
 
-func (h *host) ReadCOLO(doc string) (Definition, error) { return qemusim.Read(doc) }
+func (h *host) ReadSpec(doc string) (Definition, error) { return qemusim.Read(doc) }
 
 // dom is the guest on this host, or nil; qemu is its QEMU.
 func (h *host) dom() *qemusim.Domain { return h.Domain(guestUUID) }
@@ -142,28 +142,28 @@ func (w *world) reach(at ft.HostID, what string, generation int) (*Secondaries, 
 	return w.hosts[at].halves, nil
 }
 
-func (w *world) BuildSecondary(ctx context.Context, at ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error) {
-	h, err := w.reach(at, "build", b.Mark.COLO.Generation)
+func (w *world) BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error) {
+	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
 	if err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
 	if b, err = sent(b); err != nil {
-		return ft.COLOPlace{}, err
+		return ft.Endpoint{}, err
 	}
-	if w.told != nil && b.Mark.COLO.State == ft.ProtectionProtected {
+	if w.told != nil && b.Mark.Replication.State == ft.ProtectionProtected {
 		if err := w.told(); err != nil {
-			return ft.COLOPlace{}, err
+			return ft.Endpoint{}, err
 		}
 	}
 	if w.first == at && b.Sizes != nil {
-		return ft.COLOPlace{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`}
+		return ft.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`}
 	}
-	b.Named = b.Named && !w.hosts[at].older && !w.hosts[b.Mark.COLO.Peer.Host].older
+	b.Named = b.Named && !w.hosts[at].older && !w.hosts[b.Mark.Replication.Peer.Host].older
 	place, err := h.Build(ctx, b)
 	if w.late > 0 && err == nil {
 		w.late--
 		time.Sleep(10 * time.Second)
-		return ft.COLOPlace{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+		return ft.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 	}
 	return place, err
 }
@@ -177,7 +177,7 @@ func sent[T any](request T) (as T, err error) {
 	return as, err
 }
 
-func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	h, err := w.reach(at, "drop", r.Generation)
 	if err != nil {
 		return err
@@ -185,7 +185,7 @@ func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLOReques
 	return h.Drop(ctx, r)
 }
 
-func (w *world) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (w *world) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	h, err := w.reach(at, "fence", r.Generation)
 	if err != nil {
 		return err
@@ -205,25 +205,25 @@ func (w *world) engine(t *testing.T, at ft.HostID) *Engine {
 				w.asked[len(w.asked)-1] = "free alone"
 			}
 			if alone && w.freed == nil {
-				w.over = max(w.over, m.COLO.Generation)
+				w.over = max(w.over, m.Replication.Generation)
 			}
 			return w.freed
 		},
 		Identity:    func() (string, error) { return "CN=" + string(at), nil },
 		Secondaries: w.hosts[at].halves,
-		Receive: func(ctx context.Context, at ft.HostID, a ft.COLOArrival) (ft.COLOLanding, error) {
+		Receive: func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
 			h, err := w.reach(at, "receive", a.Generation)
 			if err != nil {
-				return ft.COLOLanding{}, err
+				return ft.SwitchoverTarget{}, err
 			}
 			if a, err = sent(a); err != nil {
-				return ft.COLOLanding{}, err
+				return ft.SwitchoverTarget{}, err
 			}
 			a.Named = a.Named && !w.hosts[at].older && !w.hosts[a.By].older
 			there, err := h.Receive(ctx, a)
 			if w.slow != nil && w.slow(a) {
 				time.Sleep(10 * time.Second)
-				return ft.COLOLanding{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+				return ft.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 			}
 			there.Named = there.Named && !w.hosts[at].older
 			return there, err
@@ -321,9 +321,9 @@ func (w *world) wantPair(t *testing.T, at ft.HostID) {
 	if s == nil || s.QEMU == nil || s.Mark() == nil {
 		t.Fatalf("%s has no secondary", at)
 	}
-	q, m, o := w.primary(), w.hosts["p"].mark().COLO, s.Mark().COLO
-	if q.Run != "running" || q.Mode != "primary" || s.QEMU.Mode != "secondary" || q.With != s.QEMU || m.Generation != o.Generation || o.Fenced {
-		t.Errorf("primary %s %s generation %d, secondary on %s %s generation %d fenced %v: want a pair", q.Run, q.Mode, m.Generation, at, s.QEMU.Mode, o.Generation, o.Fenced)
+	q, m, o := w.primary(), w.hosts["p"].mark().Replication, s.Mark().Replication
+	if q.Run != "running" || q.Mode != "primary" || s.QEMU.Mode != "secondary" || q.With != s.QEMU || m.Generation != o.Generation || o.Outdated {
+		t.Errorf("primary %s %s generation %d, secondary on %s %s generation %d fenced %v: want a pair", q.Run, q.Mode, m.Generation, at, s.QEMU.Mode, o.Generation, o.Outdated)
 	}
 	if m.State != ft.ProtectionProtected || m.Peer.Host != at {
 		t.Errorf("metadata: %v with %s, want protected with %s", m.State, m.Peer.Host, at)
@@ -337,7 +337,7 @@ func (w *world) wantPair(t *testing.T, at ft.HostID) {
 func (w *world) wantTidy(t *testing.T) {
 	t.Helper()
 	d := w.hosts["p"].dom().Definition().Guest()
-	wantGenerations(t, w.primary(), len(d.Disks), len(d.NICs), w.hosts["p"].mark().COLO.Generation)
+	wantGenerations(t, w.primary(), len(d.Disks), len(d.NICs), w.hosts["p"].mark().Replication.Generation)
 }
 
 // things are the objects in a QEMU that belong to pairs.
@@ -364,7 +364,7 @@ func wantGenerations(t *testing.T, q *qemusim.QEMU, disks, nics int, generations
 	t.Helper()
 	var want things
 	for _, g := range generations {
-		l := Link{Generation: g, Disks: disks, NICs: make([]ft.COLONIC, nics)}
+		l := Link{Generation: g, Disks: disks, NICs: make([]ft.NICSpec, nics)}
 		want.Objects = append(append(want.Objects, l.filters()...), l.id("iot"))
 		for n := range nics {
 			want.Objects = append(want.Objects, nth(l.id("comp"), n))

@@ -30,7 +30,7 @@ func (p *Primary) StopSending(ctx context.Context) error {
 }
 
 // writesFailed reports whether the guest has seen a failed write. Its disks and their copies may then differ.
-func (p *Primary) writesFailed(ctx context.Context, disks []ft.COLODisk) (bool, error) {
+func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	var all []struct {
 		QDev  string `json:"qdev"`
 		Stats struct {
@@ -39,7 +39,7 @@ func (p *Primary) writesFailed(ctx context.Context, disks []ft.COLODisk) (bool, 
 	}
 	err := p.q.m.QMP(ctx, "query-blockstats", nil, &all)
 	for _, b := range all {
-		if b.Stats.Failed > 0 && slices.ContainsFunc(disks, func(d ft.COLODisk) bool { return d.Device == deviceOf(b.QDev) }) {
+		if b.Stats.Failed > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == deviceOf(b.QDev) }) {
 			return true, err
 		}
 	}
@@ -48,7 +48,7 @@ func (p *Primary) writesFailed(ctx context.Context, disks []ft.COLODisk) (bool, 
 
 // Yield detaches the disks from a guest that has left, so that another QEMU can write to them. It returns the nodes of their
 // images and of the firmware's variables. The guest waits meanwhile, so what does not prevent that stays: see leftBehind.
-func (p *Primary) Yield(ctx context.Context, disks []ft.COLODisk) (images []string, variables string, err error) {
+func (p *Primary) Yield(ctx context.Context, disks []ft.DiskSpec) (images []string, variables string, err error) {
 	all, err := p.q.disksOf(ctx, disks)
 	if err != nil {
 		return nil, "", err
@@ -81,7 +81,7 @@ func (p *Primary) Yield(ctx context.Context, disks []ft.COLODisk) (images []stri
 }
 
 // leftBehind returns the nodes that Yield does not need to delete.
-func leftBehind(disks []ft.COLODisk, l Link) (nodes []string) {
+func leftBehind(disks []ft.DiskSpec, l Link) (nodes []string) {
 	for n := range disks {
 		nodes = append(nodes, copiesOf(n), l.node(n))
 	}
@@ -89,7 +89,7 @@ func leftBehind(disks []ft.COLODisk, l Link) (nodes []string) {
 }
 
 // Retake undoes Yield.
-func (p *Primary) Retake(ctx context.Context, disks []ft.COLODisk) error {
+func (p *Primary) Retake(ctx context.Context, disks []ft.DiskSpec) error {
 	if err := p.q.may(ctx, "nbd-server-stop", nil); err != nil {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 
 // Attachable returns the guest's disks for StartWaiting; none if it has none on shared storage. Of the others only the names and the
 // places in the list count: libvirt boots from the first disk unless the definition says otherwise.
-func (g *COLODefinition) Attachable() (all []string, err error) {
+func (g *Definition) Attachable() (all []string, err error) {
 	if len(g.guest.Shared) == 0 {
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func (g *COLODefinition) Attachable() (all []string, err error) {
 
 // labelsOf returns the security labels of a disk if they are the same for all hosts, or else nil. Block devices have an owner on each host.
 // Disks that are marked <shareable/> do not count, because libvirt spares them.
-func (g *COLODefinition) labelsOf(x *libvirtxml.DomainDisk) *[]libvirtxml.DomainDeviceSecLabel {
+func (g *Definition) labelsOf(x *libvirtxml.DomainDisk) *[]libvirtxml.DomainDeviceSecLabel {
 	switch {
 	case !g.isShared(x) || x.Source == nil || x.Shareable != nil || strings.HasPrefix(g.storage.file(x), "/dev/"):
 	case x.Source.File != nil:
@@ -65,7 +65,7 @@ func (g *COLODefinition) labelsOf(x *libvirtxml.DomainDisk) *[]libvirtxml.Domain
 
 // relabelled returns the security models that label a file of the running guest, which has these labels of its own. AppArmor does not
 // change files.
-func (g *COLODefinition) relabelled(own []libvirtxml.DomainDeviceSecLabel) (models []string) {
+func (g *Definition) relabelled(own []libvirtxml.DomainDeviceSecLabel) (models []string) {
 	for _, l := range g.d.SecLabel {
 		spared := slices.ContainsFunc(own, func(o libvirtxml.DomainDeviceSecLabel) bool { return o.Model == l.Model && o.Relabel == "no" })
 		if (l.Model == "dac" || l.Model == "selinux") && l.Relabel == "yes" && !spared {
@@ -76,7 +76,7 @@ func (g *COLODefinition) relabelled(own []libvirtxml.DomainDeviceSecLabel) (mode
 }
 
 // spared returns a file's own labels with those added that keep libvirt from changing it.
-func (g *COLODefinition) spared(own []libvirtxml.DomainDeviceSecLabel) []libvirtxml.DomainDeviceSecLabel {
+func (g *Definition) spared(own []libvirtxml.DomainDeviceSecLabel) []libvirtxml.DomainDeviceSecLabel {
 	for _, model := range g.relabelled(own) {
 		own = slices.DeleteFunc(own, func(l libvirtxml.DomainDeviceSecLabel) bool { return l.Model == model })
 		own = append(own, libvirtxml.DomainDeviceSecLabel{Model: model, Relabel: "no"})

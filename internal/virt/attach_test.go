@@ -102,7 +102,7 @@ func TestSharedDisksKeepTheirPlaces(t *testing.T) {
 	if want := []string{"vdc", "vda", "vdb"}; !slices.Equal(got, want) || !strings.Contains(doc, "copy.qcow2") {
 		t.Errorf("%v, want %v, with the copy's image:\n%s", got, want, doc)
 	}
-	if g, err = ReadCOLO(guestWith(t, nil, localDisk)); err != nil {
+	if g, err = ReadSpec(guestWith(t, nil, localDisk)); err != nil {
 		t.Fatal(err)
 	}
 	if disks, err := g.Attachable(); err != nil || len(disks) > 0 {

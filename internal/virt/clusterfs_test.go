@@ -42,7 +42,7 @@ func TestADiskOnNFS(t *testing.T) {
 			if g, err := c.Guest(t.Context(), uuidN(1)); err != nil || g.CopyGiB != 0 || g.Demand.DiskGiB != 0 {
 				t.Errorf("%+v, %v: want nothing to copy", g, err)
 			}
-			if g, err := c.ReadCOLO(doc); err != nil || len(g.Guest().Shared) != 1 {
+			if g, err := c.ReadSpec(doc); err != nil || len(g.Guest().Shared) != 1 {
 				t.Errorf("%+v, %v: want it shared", g, err)
 			}
 		}

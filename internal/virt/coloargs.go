@@ -21,11 +21,11 @@ const (
 	coloSlot    = "0x1e" // on the root bus, after the slots that libvirt assigns
 )
 
-func (g *COLODefinition) primaryArgs() []string {
+func (g *Definition) primaryArgs() []string {
 	return append([]string{"-blockdev", g.image()}, g.quorumArgs(coloImage)...)
 }
 
-func (g *COLODefinition) secondaryArgs(address string, p ft.COLOPorts) []string {
+func (g *Definition) secondaryArgs(address string, p ft.Ports) []string {
 	active, hidden := g.guest.Disks[0].Overlays()
 	args := []string{
 		"-blockdev", g.image(),
@@ -52,7 +52,7 @@ func (g *COLODefinition) secondaryArgs(address string, p ft.COLOPorts) []string 
 
 // Ordinary returns the definition of a guest without a pair, whose disk is in the arguments: as an ordinary disk at the same
 // address. libvirt chooses again who handles the packets of its interfaces.
-func (g *COLODefinition) Ordinary() (string, error) {
+func (g *Definition) Ordinary() (string, error) {
 	d, devices, k := g.d, *g.d.Devices, g.guest.Disks[0]
 	zero, slot := uint(0), uint(0x1e) // coloSlot
 	disk := libvirtxml.DomainDisk{
@@ -87,7 +87,7 @@ type blockFile struct {
 	Filename string `json:"filename"`
 }
 
-func (g *COLODefinition) image() string {
+func (g *Definition) image() string {
 	k := g.guest.Disks[0]
 	b, err := json.Marshal(blockNode{Driver: k.Format, NodeName: coloImage, File: blockFile{Driver: "file", Filename: k.Image}})
 	if err != nil {
@@ -96,7 +96,7 @@ func (g *COLODefinition) image() string {
 	return string(b)
 }
 
-func (g *COLODefinition) quorumArgs(child string) []string {
+func (g *Definition) quorumArgs(child string) []string {
 	bus := "pci.0"
 	if g.d.OS != nil && g.d.OS.Type != nil && strings.Contains(g.d.OS.Type.Machine, "q35") {
 		bus = "pcie.0"
@@ -109,7 +109,7 @@ func (g *COLODefinition) quorumArgs(child string) []string {
 
 // takeArguments removes our arguments from the command line, and leaves those of others. If they define a disk, it is
 // the guest's only one.
-func (g *COLODefinition) takeArguments() error {
+func (g *Definition) takeArguments() error {
 	if g.d.QEMUCommandline == nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (g *COLODefinition) takeArguments() error {
 		if err := json.Unmarshal([]byte(value), &n); err != nil {
 			return fmt.Errorf("its argument -blockdev %s: %w", value, err)
 		}
-		g.guest.Disks = []ft.COLODisk{{Device: coloDevice, Image: n.File.Filename, Format: n.Driver}}
+		g.guest.Disks = []ft.DiskSpec{{Device: coloDevice, Image: n.File.Filename, Format: n.Driver}}
 		g.inArguments = true
 	}
 	g.d.QEMUCommandline = &c

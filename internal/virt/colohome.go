@@ -24,7 +24,7 @@ type homeXML struct {
 	Definition string   `xml:",chardata"`
 }
 
-func formatHome(h ft.COLOHome) (string, error) {
+func formatHome(h ft.OriginalDomain) (string, error) {
 	b, err := xml.Marshal(homeXML{Transient: h.Transient, Autostart: h.Autostart, Definition: withoutPasswords(h.Definition)})
 	return string(b), err
 }
@@ -75,7 +75,7 @@ func withoutWaiting(doc string) (string, error) {
 	if !strings.Contains(doc, homeSpace) {
 		return doc, nil
 	}
-	var g COLODefinition
+	var g Definition
 	if err := g.d.Unmarshal(doc); err != nil {
 		return "", fmt.Errorf("domain xml: %w", err)
 	}
@@ -92,7 +92,7 @@ func withoutWaiting(doc string) (string, error) {
 }
 
 // readHome reads the element from a domain's metadata; nil if there is none.
-func readHome(m *libvirtxml.DomainMetadata) (*ft.COLOHome, error) {
+func readHome(m *libvirtxml.DomainMetadata) (*ft.OriginalDomain, error) {
 	if m == nil || !strings.Contains(m.XML, homeSpace) {
 		return nil, nil
 	}
@@ -105,5 +105,5 @@ func readHome(m *libvirtxml.DomainMetadata) (*ft.COLOHome, error) {
 	if all.Home == nil {
 		return nil, nil
 	}
-	return &ft.COLOHome{Definition: all.Home.Definition, Transient: all.Home.Transient, Autostart: all.Home.Autostart}, nil
+	return &ft.OriginalDomain{Definition: all.Home.Definition, Transient: all.Home.Transient, Autostart: all.Home.Autostart}, nil
 }

@@ -16,7 +16,7 @@ func TestHomeKeepsNoPassword(t *testing.T) {
 		end   = `<listen type='address' address='127.0.0.1'/></graphics>`
 	)
 	doc := "<domain><devices>" + vnc + end + spice + "</devices></domain>"
-	text, err := formatHome(ft.COLOHome{Definition: doc})
+	text, err := formatHome(ft.OriginalDomain{Definition: doc})
 	if err != nil || strings.Contains(text, "/b") {
 		t.Fatalf("kept in the metadata, %v: %s", err, text)
 	}
@@ -61,7 +61,7 @@ func TestGoHomeWritesOnlyAGroupThatIsThere(t *testing.T) {
 					}
 					return reply{}
 				})
-				if err := start(t, d).GoHome(t.Context(), uuidN(1), ft.COLOHome{Definition: tt.home}); err != nil {
+				if err := start(t, d).GoHome(t.Context(), uuidN(1), ft.OriginalDomain{Definition: tt.home}); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait() // the fake may still be working
@@ -76,13 +76,13 @@ func TestGoHomeWritesOnlyAGroupThatIsThere(t *testing.T) {
 // A transient guest that has come to a secondary's process is not that secondary, although libvirt has no other definition of it.
 func TestATransientGuestThatHasMoved(t *testing.T) {
 	own := guestWith(t, nil, localDisk)
-	g, err := ReadCOLO(own)
+	g, err := ReadSpec(own)
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := g.Mark()
 	m.Generation = 1
-	doc, err := g.Secondary(ft.PairMark{Name: "web", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, COLO: &m}, &ft.COLOHome{Definition: own}, "br-colo", "10.0.0.2", testPorts)
+	doc, err := g.Secondary(ft.PairMark{Name: "web", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, Replication: &m}, &ft.OriginalDomain{Definition: own}, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}

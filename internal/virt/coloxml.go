@@ -23,13 +23,13 @@ const (
 	coloRewriter = "rew0"
 )
 
-// COLODefinition is a guest's definition with what COLO needs to know. The definition of a secondary is made from that
+// Definition is a guest's definition with what COLO needs to know. The definition of a secondary is made from that
 // of its primary.
-type COLODefinition struct {
-	guest       ft.COLOGuest
-	d           libvirtxml.Domain // without our arguments
-	home        *ft.COLOHome      // for a secondary
-	mark        *ft.COLOMark      // nil: its pair was not made yet
+type Definition struct {
+	guest       ft.GuestSpec
+	d           libvirtxml.Domain  // without our arguments
+	home        *ft.OriginalDomain // for a secondary
+	mark        *ft.Replication    // nil: its pair was not made yet
 	storage     sharing
 	sources     string
 	machine     string
@@ -39,14 +39,14 @@ type COLODefinition struct {
 }
 
 // Guest returns what COLO needs to know about the guest.
-func (g *COLODefinition) Guest() ft.COLOGuest { return g.guest }
+func (g *Definition) Guest() ft.GuestSpec { return g.guest }
 
-// ReadCOLO parses the definition of an ordinary guest, or of a COLO half. The error lists everything that COLO does not
+// ReadSpec parses the definition of an ordinary guest, or of a COLO half. The error lists everything that COLO does not
 // support in this guest.
-func ReadCOLO(doc string) (*COLODefinition, error) { return readDefinition(doc, sharing{}) }
+func ReadSpec(doc string) (*Definition, error) { return readDefinition(doc, sharing{}) }
 
-func readDefinition(doc string, s sharing) (*COLODefinition, error) {
-	g := &COLODefinition{storage: s, doc: doc}
+func readDefinition(doc string, s sharing) (*Definition, error) {
+	g := &Definition{storage: s, doc: doc}
 	if err := g.d.Unmarshal(doc); err != nil {
 		return nil, fmt.Errorf("domain xml: %w", err)
 	}
@@ -87,7 +87,7 @@ func readDefinition(doc string, s sharing) (*COLODefinition, error) {
 }
 
 // readDisks reads the guest's disks. Drives and read-only disks stay in the definition, but are not mirrored: see media.go.
-func (g *COLODefinition) readDisks() (errs []error) {
+func (g *Definition) readDisks() (errs []error) {
 	all := g.d.Devices.Disks
 	disks := make([]libvirtxml.DomainDisk, 0, len(all))
 	for i := range all {
@@ -108,7 +108,7 @@ func (g *COLODefinition) readDisks() (errs []error) {
 			}
 			continue
 		}
-		k := ft.COLODisk{Format: formatOf(x)}
+		k := ft.DiskSpec{Format: formatOf(x)}
 		if x.Target != nil {
 			k.Target = x.Target.Dev
 		}
@@ -133,7 +133,7 @@ func (g *COLODefinition) readDisks() (errs []error) {
 }
 
 // refusedDisk lists what COLO does not support in a disk.
-func (g *COLODefinition) refusedDisk(x *libvirtxml.DomainDisk, k ft.COLODisk) (why []string) {
+func (g *Definition) refusedDisk(x *libvirtxml.DomainDisk, k ft.DiskSpec) (why []string) {
 	for _, no := range []struct {
 		there bool
 		what  string
@@ -156,7 +156,7 @@ func (g *COLODefinition) refusedDisk(x *libvirtxml.DomainDisk, k ft.COLODisk) (w
 }
 
 // threads lists the disks that use an I/O thread.
-func (g *COLODefinition) threads() (errs []error) {
+func (g *Definition) threads() (errs []error) {
 	for i := range g.d.Devices.Disks {
 		if x := &g.d.Devices.Disks[i]; x.Target != nil && g.hasIOThread(x) {
 			errs = append(errs, fmt.Errorf("its disk %s has an I/O thread, in which QEMU cannot replicate it: take out <driver iothread=…>", x.Target.Dev))
@@ -173,7 +173,7 @@ func busOf(x *libvirtxml.DomainDisk) string {
 }
 
 // hasIOThread reports whether a disk, or its controller, uses an I/O thread.
-func (g *COLODefinition) hasIOThread(x *libvirtxml.DomainDisk) bool {
+func (g *Definition) hasIOThread(x *libvirtxml.DomainDisk) bool {
 	if x.Driver != nil && (x.Driver.IOThread != nil || x.Driver.IOThreads != nil) {
 		return true
 	}
@@ -182,7 +182,7 @@ func (g *COLODefinition) hasIOThread(x *libvirtxml.DomainDisk) bool {
 }
 
 // scsiController returns the controller of a disk on a SCSI bus, or nil.
-func (g *COLODefinition) scsiController(x *libvirtxml.DomainDisk) *libvirtxml.DomainController {
+func (g *Definition) scsiController(x *libvirtxml.DomainDisk) *libvirtxml.DomainController {
 	if busOf(x) != "scsi" || x.Address == nil || x.Address.Drive == nil || x.Address.Drive.Controller == nil {
 		return nil
 	}
@@ -195,14 +195,14 @@ func (g *COLODefinition) scsiController(x *libvirtxml.DomainDisk) *libvirtxml.Do
 }
 
 // hasThreads reports whether the queues of a disk's SCSI controller are in several I/O threads.
-func (g *COLODefinition) hasThreads(x *libvirtxml.DomainDisk) bool {
+func (g *Definition) hasThreads(x *libvirtxml.DomainDisk) bool {
 	c := g.scsiController(x)
 	return c != nil && c.Driver != nil && c.Driver.IOThreads != nil
 }
 
 // readInterfaces reads the guest's network interfaces. Each must be a tap device on a bridge, named directly or through
 // a libvirt network.
-func (g *COLODefinition) readInterfaces() (errs []error) {
+func (g *Definition) readInterfaces() (errs []error) {
 	all := slices.Clone(g.d.Devices.Interfaces)
 	g.d.Devices.Interfaces = all
 	if len(all) == 0 {
@@ -217,7 +217,7 @@ func (g *COLODefinition) readInterfaces() (errs []error) {
 		if x.Source == nil || x.Source.Bridge == nil && x.Source.Network == nil {
 			errs = append(errs, errors.New(name+" is neither on a bridge nor on a libvirt network"))
 		}
-		n := ft.COLONIC{NetDev: fmt.Sprintf("hostnet%d", i), Virtio: x.Model != nil && strings.HasPrefix(x.Model.Type, "virtio")}
+		n := ft.NICSpec{NetDev: fmt.Sprintf("hostnet%d", i), Virtio: x.Model != nil && strings.HasPrefix(x.Model.Type, "virtio")}
 		if x.Alias != nil {
 			n.NetDev = "host" + x.Alias.Name
 		}
@@ -234,7 +234,7 @@ func (g *COLODefinition) readInterfaces() (errs []error) {
 // Secondary returns the definition of the secondary. Its network is on an isolated bridge, and its QEMU waits for an
 // incoming migration. home is the definition that it gets when it is promoted; nil for a pair whose disk is in the
 // arguments. The secondary of a mirrored guest keeps its network.
-func (g *COLODefinition) Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, address string, ports ft.COLOPorts) (string, error) {
+func (g *Definition) Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, address string, ports ft.Ports) (string, error) {
 	if !ports.Valid() || net.ParseIP(address) == nil || isolated == "" {
 		return "", fmt.Errorf("secondary of %s: address %q, ports %+v, bridge %q: want an IP address, four ports and a bridge", g.d.Name, address, ports, isolated)
 	}
@@ -284,18 +284,18 @@ func withDiscard(disks []libvirtxml.DomainDisk) []libvirtxml.DomainDisk {
 }
 
 // Home returns the definition that a secondary gets when it is promoted.
-func (g *COLODefinition) Home(mark ft.PairMark) (ft.COLOHome, error) {
+func (g *Definition) Home(mark ft.PairMark) (ft.OriginalDomain, error) {
 	if g.home != nil {
 		return *g.home, nil
 	}
 	if !g.inArguments {
-		return ft.COLOHome{}, fmt.Errorf("the definition of %s does not say what it was as a primary", g.d.Name)
+		return ft.OriginalDomain{}, fmt.Errorf("the definition of %s does not say what it was as a primary", g.d.Name)
 	}
-	doc, err := g.define(mark, nil, mark.COLO.Bridge, g.primaryArgs())
-	return ft.COLOHome{Definition: doc}, err
+	doc, err := g.define(mark, nil, mark.Replication.Bridge, g.primaryArgs())
+	return ft.OriginalDomain{Definition: doc}, err
 }
 
-func (g *COLODefinition) define(mark ft.PairMark, home *ft.COLOHome, bridge string, arguments []string) (string, error) {
+func (g *Definition) define(mark ft.PairMark, home *ft.OriginalDomain, bridge string, arguments []string) (string, error) {
 	d := g.d
 	devices := *d.Devices
 	devices.Interfaces = slices.Clone(devices.Interfaces)
@@ -369,8 +369,8 @@ func without(m *libvirtxml.DomainMetadata, spaces ...string) (string, error) {
 
 // Mark returns the part of the COLO mark that follows from the guest's definition, and is the same in both halves. The
 // rest depends on the pair.
-func (g *COLODefinition) Mark() ft.COLOMark {
-	m := ft.COLOMark{Disk: coloQuorum, Local: coloImage}
+func (g *Definition) Mark() ft.Replication {
+	m := ft.Replication{Disk: coloQuorum, Local: coloImage}
 	if len(g.guest.NICs) > 0 {
 		m.NetDev = g.guest.NICs[0].NetDev
 		if x := g.d.Devices.Interfaces[0].Source; x != nil && x.Bridge != nil {
@@ -378,7 +378,7 @@ func (g *COLODefinition) Mark() ft.COLOMark {
 		}
 	}
 	m.Shared, m.Sources = g.shared(), g.sources
-	m.TPM, _ = tpmOf(g.d.Devices.TPMs) // ReadCOLO has refused the others
+	m.TPM, _ = tpmOf(g.d.Devices.TPMs) // ReadSpec has refused the others
 	if n := len(g.guest.Disks); n > 1 || len(m.Shared) > 0 {
 		m.Disks = n
 	}
@@ -389,4 +389,4 @@ func (g *COLODefinition) Mark() ft.COLOMark {
 }
 
 // InArguments reports whether the guest's disk is defined in QEMU's arguments, where libvirt does not see it.
-func (g *COLODefinition) InArguments() bool { return g.inArguments }
+func (g *Definition) InArguments() bool { return g.inArguments }

@@ -9,7 +9,7 @@ import (
 )
 
 // refused lists what a guest must not have if it is to continue on another host.
-func (g *COLODefinition) refused() []error {
+func (g *Definition) refused() []error {
 	dev := g.d.Devices
 	errs := has("host devices", dev.Hostdevs, hostDevice)
 	errs = append(errs, has("shared file systems", dev.Filesystems, func(x *libvirtxml.DomainFilesystem) string {
@@ -27,7 +27,7 @@ func (g *COLODefinition) refused() []error {
 }
 
 // refusedInLockStep lists what else a guest must not have if it runs on two hosts at the same time.
-func (g *COLODefinition) refusedInLockStep() (errs []error) {
+func (g *Definition) refusedInLockStep() (errs []error) {
 	for _, name := range g.shared() {
 		errs = append(errs, fmt.Errorf("its disk %s is on shared storage", name))
 	}

@@ -15,9 +15,9 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-var testMark = ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{Generation: 2, Peer: ft.COLOPeer{Host: "h2", Address: "10.0.0.2"}}}
+var testMark = ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2, Peer: ft.Peer{Host: "h2", Address: "10.0.0.2"}}}
 
-var testPorts = ft.COLOPorts{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003}
+var testPorts = ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003}
 
 func testdata(t *testing.T, name string) string {
 	t.Helper()
@@ -28,9 +28,9 @@ func testdata(t *testing.T, name string) string {
 	return string(b)
 }
 
-func readCOLO(t *testing.T, doc string) *COLODefinition {
+func readCOLO(t *testing.T, doc string) *Definition {
 	t.Helper()
-	g, err := ReadCOLO(doc)
+	g, err := ReadSpec(doc)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,13 +54,13 @@ var operatorsArguments = []string{"-global", "isa-debugcon.iobase=0x402"}
 
 func TestCOLOReadsARunningGuest(t *testing.T) {
 	g := readCOLO(t, testdata(t, "running.xml"))
-	want := ft.COLOGuest{
+	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
-		Disks: []ft.COLODisk{
+		Disks: []ft.DiskSpec{
 			{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"},
 			{Target: "sdb", Device: "scsi0-0-0-1", Image: "/dev/vg/web-data", Format: "raw"},
 		},
-		NICs:       []ft.COLONIC{{NetDev: "hostnet0", Virtio: true}, {NetDev: "hostnet1"}},
+		NICs:       []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}, {NetDev: "hostnet1"}},
 		NoLockStep: "its disk sdb is a block device, and the secondary needs files next to its image",
 	}
 	if diff := cmp.Diff(g.Guest(), want); diff != "" {
@@ -76,7 +76,7 @@ func TestSecondaryIsTheGuestsOwn(t *testing.T) {
 	g := readCOLO(t, testdata(t, "running.xml"))
 	mark := testMark
 	mark.Role = ft.RoleSecondary
-	home := ft.COLOHome{Definition: testdata(t, "ordinary.xml"), Autostart: true}
+	home := ft.OriginalDomain{Definition: testdata(t, "ordinary.xml"), Autostart: true}
 	doc, err := g.Secondary(mark, &home, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
@@ -118,18 +118,18 @@ func TestSecondaryIsTheGuestsOwn(t *testing.T) {
 func TestPairsOfTheFirstVersion(t *testing.T) {
 	first := testdata(t, "colo-first-primary.xml")
 	g := readCOLO(t, first)
-	want := ft.COLOGuest{
+	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
-		Disks: []ft.COLODisk{{Device: "vd0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
-		NICs:  []ft.COLONIC{{NetDev: "hostnet0", Virtio: true, InQEMU: true}},
+		Disks: []ft.DiskSpec{{Device: "vd0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
+		NICs:  []ft.NICSpec{{NetDev: "hostnet0", Virtio: true, InQEMU: true}},
 	}
 	if diff := cmp.Diff(g.Guest(), want); diff != "" || !g.InArguments() {
 		t.Errorf("read (-got +want), in arguments: %v:\n%s", g.InArguments(), diff)
 	}
 	mark := testMark
-	m := *mark.COLO
+	m := *mark.Replication
 	m.Bridge, m.NetDev, m.Disk, m.Local = "br0", "hostnet0", "colo-disk0", "parent0"
-	mark.Role, mark.COLO = ft.RoleSecondary, &m
+	mark.Role, mark.Replication = ft.RoleSecondary, &m
 	doc, err := g.Secondary(mark, nil, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
@@ -156,10 +156,10 @@ func TestOrdinaryGuestOfTheFirstVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := readCOLO(t, doc)
-	want := ft.COLOGuest{
+	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
-		Disks: []ft.COLODisk{{Target: "vda", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
-		NICs:  []ft.COLONIC{{NetDev: "hostnet0", Virtio: true}},
+		Disks: []ft.DiskSpec{{Target: "vda", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
+		NICs:  []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}},
 	}
 	if diff := cmp.Diff(g.Guest(), want); diff != "" || g.InArguments() || strings.Contains(doc, "-blockdev") {
 		t.Errorf("in arguments: %v (-got +want):\n%s\n%s", g.InArguments(), diff, doc)
@@ -204,7 +204,7 @@ func TestNoCOLOForAGuest(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			doc := "<domain type='kvm'><name>vm</name><uuid>0cc175b9-c0f1-46a8-81c3-99e269772662</uuid><devices>" + tt.devices + "</devices></domain>"
-			def, err := ReadCOLO(doc)
+			def, err := ReadSpec(doc)
 			if err == nil && def.Guest().NoLockStep != "" {
 				err = errors.New(def.Guest().NoLockStep)
 			}
@@ -221,7 +221,7 @@ func TestSecondaryNeedsAnAddressAndPorts(t *testing.T) {
 	twice.NBD = twice.Mirror
 	for _, bad := range []struct {
 		bridge, address string
-		ports           ft.COLOPorts
+		ports           ft.Ports
 	}{{"br-colo", "host-b", testPorts}, {"br-colo", "10.0.0.2,id=x", testPorts}, {"br-colo", "10.0.0.2", twice}, {"", "10.0.0.2", testPorts}} {
 		if _, err := g.Secondary(testMark, nil, bad.bridge, bad.address, bad.ports); err == nil {
 			t.Errorf("%+v: want an error", bad)
@@ -238,7 +238,7 @@ func TestACopyTakesNoRoomForZeros(t *testing.T) {
 	} {
 		g := readCOLO(t, guestWith(t, nil, strings.Replace(localDisk, "<driver name='qemu' type='qcow2'/>", driver, 1)))
 		m := g.Mark()
-		mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &m}
+		mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &m}
 		doc, err := g.Secondary(mark, nil, "br-colo", "10.0.0.2", testPorts)
 		if err != nil || !strings.Contains(doc, want) {
 			t.Errorf("%s: %v, want %s:\n%s", driver, err, want, doc)

@@ -67,7 +67,7 @@ func conformCOLO(t *testing.T, p place) {
 	if text, err := c.RunningXML(ctx, uuid); err != nil || !strings.Contains(text, "br-colo") {
 		t.Errorf("xml, %v: want the new bridge", err)
 	}
-	for _, want := range []ft.COLOHome{{Definition: elsewhere, Autostart: true}, {Definition: elsewhere, Transient: true}, {Definition: doc}} {
+	for _, want := range []ft.OriginalDomain{{Definition: elsewhere, Autostart: true}, {Definition: elsewhere, Transient: true}, {Definition: doc}} {
 		twice("go home", func() error { return c.GoHome(ctx, uuid, want) })
 		if h, err := c.Home(ctx, uuid); err != nil || h.Autostart != want.Autostart || h.Transient != want.Transient || strings.Contains(h.Definition, "br-colo") != (want.Definition == elsewhere) {
 			t.Errorf("home %+v, %v: want %+v", h, err, want)
@@ -104,8 +104,8 @@ func conformSharedDisk(t *testing.T, c *Client, uuid, image string) {
 		}
 	}
 	must(c.CreateImage(ctx, image, "qcow2", 5<<20))
-	mark := ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vda"}, Disk: coloQuorum, Local: coloImage}
-	must(c.SetPair(ctx, uuid, &ft.PairMark{Name: "virt-test-colo", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &mark}))
+	mark := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vda"}, Disk: coloQuorum, Local: coloImage}
+	must(c.SetPair(ctx, uuid, &ft.PairMark{Name: "virt-test-colo", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &mark}))
 	must(c.StartWaiting(ctx, uuid, `<disk type='file'><driver type='qcow2'/><source file='`+image+`'/><target dev='vda' bus='virtio'/></disk>`))
 	if c.Disown(ctx, uuid) == nil {
 		t.Error("a disk that the guest uses is disowned")

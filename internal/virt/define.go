@@ -62,7 +62,7 @@ func (c *Client) xml(ctx context.Context, uuid string, flags libvirt.DomainXMLFl
 }
 
 // Home returns how the user defined a guest (virDomainIsPersistent, virDomainGetAutostart).
-func (c *Client) Home(ctx context.Context, uuid string) (h ft.COLOHome, err error) {
+func (c *Client) Home(ctx context.Context, uuid string) (h ft.OriginalDomain, err error) {
 	err = c.on(ctx, uuid, "definition of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
 		persistent, err := lv.DomainIsPersistent(dom)
 		if err != nil {
@@ -89,7 +89,7 @@ func (c *Client) Home(ctx context.Context, uuid string) (h ft.COLOHome, err erro
 
 // GoHome restores what the user defined: the guest's definition, whether it keeps one when it is shut off, and whether
 // libvirt starts it.
-func (c *Client) GoHome(ctx context.Context, uuid string, h ft.COLOHome) error {
+func (c *Client) GoHome(ctx context.Context, uuid string, h ft.OriginalDomain) error {
 	if err := c.Retitle(ctx, uuid, h.Definition); err != nil {
 		return err
 	}
@@ -142,7 +142,7 @@ func (c *Client) Start(ctx context.Context, uuid string) error { return c.start(
 
 // StartWaiting starts a guest whose QEMU waits for a migration (VIR_DOMAIN_START_PAUSED). libvirt sees it as paused by
 // a user. Without the flag it would be "starting up", and a restart of libvirtd would end it. A saved state of an earlier
-// guest is not used (VIR_DOMAIN_START_FORCE_BOOT). The process also gets the disks of COLODefinition.Attachable that are given.
+// guest is not used (VIR_DOMAIN_START_FORCE_BOOT). The process also gets the disks of Definition.Attachable that are given.
 func (c *Client) StartWaiting(ctx context.Context, uuid string, disks ...string) error {
 	if len(disks) > 0 {
 		return c.startWith(ctx, uuid, disks)

@@ -10,10 +10,10 @@ import (
 )
 
 // Disks returns the names and images of the disks in a definition, other than its Media.
-func (c *Client) Disks(doc string) (all []ft.COLODisk, err error) {
+func (c *Client) Disks(doc string) (all []ft.DiskSpec, err error) {
 	_, err = c.eachDisk(doc, func(s sharing, x *libvirtxml.DomainDisk) (bool, error) {
 		if x.Target != nil && !isMedium(x) {
-			all = append(all, ft.COLODisk{Target: x.Target.Dev, Image: s.file(x)})
+			all = append(all, ft.DiskSpec{Target: x.Target.Dev, Image: s.file(x)})
 		}
 		return false, nil
 	})
@@ -21,7 +21,7 @@ func (c *Client) Disks(doc string) (all []ft.COLODisk, err error) {
 }
 
 // WithoutDisks returns a definition without the disks of these names, and the disks that it has lost. Those on shared storage stay.
-func (c *Client) WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error) {
+func (c *Client) WithoutDisks(doc string, targets []string) (without string, gone []ft.DiskSpec, err error) {
 	if len(targets) == 0 {
 		return doc, nil, nil
 	}
@@ -30,14 +30,14 @@ func (c *Client) WithoutDisks(doc string, targets []string) (without string, gon
 		return "", nil, err
 	}
 	c.mu.Lock()
-	g := COLODefinition{storage: c.pools}
+	g := Definition{storage: c.pools}
 	c.mu.Unlock()
 	g.storage.onCluster = func(file string) bool { return c.onClusterFS(context.Background(), file) }
 	d.Devices.Disks = slices.DeleteFunc(d.Devices.Disks, func(x libvirtxml.DomainDisk) bool {
 		if x.Target == nil || !slices.Contains(targets, x.Target.Dev) || g.isShared(&x) {
 			return false
 		}
-		gone = append(gone, ft.COLODisk{Target: x.Target.Dev, Image: g.storage.file(&x)})
+		gone = append(gone, ft.DiskSpec{Target: x.Target.Dev, Image: g.storage.file(&x)})
 		return true
 	})
 	if len(gone) == 0 {

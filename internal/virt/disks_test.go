@@ -14,7 +14,7 @@ func TestWithoutDisks(t *testing.T) {
 <disk type='file' device='cdrom'><source file='/images/seed.iso'/><target dev='hdc' bus='ide'/><readonly/></disk>`
 	c := new(Client)
 	doc, gone, err := c.WithoutDisks(guestWith(t, nil, localDisk+more), []string{"vdx", "vdy"})
-	if diff := cmp.Diff(gone, []ft.COLODisk{{Target: "vdx", Image: "/images/x4.raw"}}); err != nil || diff != "" {
+	if diff := cmp.Diff(gone, []ft.DiskSpec{{Target: "vdx", Image: "/images/x4.raw"}}); err != nil || diff != "" {
 		t.Errorf("%v, gone (-got +want):\n%s", err, diff)
 	}
 	if left, err := c.Disks(doc); err != nil || len(left) != 2 || left[0].Target != "vda" || left[1].Target != "vdy" {

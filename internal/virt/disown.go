@@ -29,7 +29,7 @@ func (c *Client) Disown(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
-	g, err := c.ReadCOLO(doc)
+	g, err := c.ReadSpec(doc)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (c *Client) Disown(ctx context.Context, uuid string) error {
 }
 
 // owned returns the disks on shared storage whose files libvirt changes when this process ends.
-func (g *COLODefinition) owned() []libvirtxml.DomainDisk {
+func (g *Definition) owned() []libvirtxml.DomainDisk {
 	return slices.DeleteFunc(slices.Clone(g.all), func(x libvirtxml.DomainDisk) bool {
 		labels := g.labelsOf(&x)
 		return labels == nil || len(g.relabelled(*labels)) == 0
@@ -108,7 +108,7 @@ func unlessRefused(err error) error {
 }
 
 // overlays describes a snapshot of some disks, with the overlays in a directory.
-func (g *COLODefinition) overlays(of []libvirtxml.DomainDisk, dir string) (string, error) {
+func (g *Definition) overlays(of []libvirtxml.DomainDisk, dir string) (string, error) {
 	var all libvirtxml.DomainSnapshotDisks
 	for _, x := range g.all {
 		k := libvirtxml.DomainSnapshotDisk{Name: x.Target.Dev, Snapshot: "no"}

@@ -116,8 +116,8 @@ func parseDomain(doc string) (domain, error) {
 		}
 		d.markErr = err
 	}
-	if p := d.mark.pair; p != nil && p.COLO != nil {
-		d.sources = sourcesOf(x.Devices.Disks, p.COLO.Shared)
+	if p := d.mark.pair; p != nil && p.Replication != nil {
+		d.sources = sourcesOf(x.Devices.Disks, p.Replication.Shared)
 	}
 	return d, nil
 }

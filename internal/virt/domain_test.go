@@ -48,8 +48,8 @@ func TestParseDomain(t *testing.T) {
 				`attribute "mechanism": "magic" is not a valid mechanism: want replicated, colo, mirror; ` +
 				`attribute "name": missing`},
 		{file: "colo.xml", want: domain{uuid: "8277e091-0d74-4c9b-9fd6-ea3b9c1b2a3c", name: "ftvm", cpu: 1, memoryMiB: 96,
-			mark: mark{pair: &ft.PairMark{Name: "ftvm", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{
-				Generation: 3, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "h2", Address: "10.78.0.12"}, Ports: ft.COLOPorts{Migrate: 9000, Mirror: 9001},
+			mark: mark{pair: &ft.PairMark{Name: "ftvm", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{
+				Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"}, Ports: ft.Ports{Migrate: 9000, Mirror: 9001},
 			}}}}},
 	}
 	for _, tt := range tests {

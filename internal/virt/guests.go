@@ -201,7 +201,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		Demand: ft.Resources{CPU: d.cpu, MemoryMiB: d.memoryMiB, NICMbps: d.nicMbps},
 		Pair:   d.mark.pair, Group: d.group, Sources: d.sources,
 	}
-	half := d.mark.pair != nil && d.mark.pair.COLO != nil
+	half := d.mark.pair != nil && d.mark.pair.Replication != nil
 	if half {
 		g.Uplinks, g.Loaded = d.uplinks, d.loaded
 	}
@@ -237,8 +237,8 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	g.CopyGiB = clamp(ceilDiv(local, 1<<30))
 	g.Demand.DiskGiB = g.CopyGiB // a shared disk takes no room on the next host
 	if half {                    // libvirt does not know its disk
-		g.Demand.DiskGiB += d.mark.pair.COLO.DiskGiB
-		g.CopyGiB += d.mark.pair.COLO.DiskGiB
+		g.Demand.DiskGiB += d.mark.pair.Replication.DiskGiB
+		g.CopyGiB += d.mark.pair.Replication.DiskGiB
 	}
 	return g
 }
@@ -252,7 +252,7 @@ func coloState(reason int32, m *ft.PairMark) ft.GuestState {
 	case libvirt.DomainPausedStartingUp:
 		return ft.GuestIncoming
 	case libvirt.DomainPausedUser:
-		whole := m.Mechanism == ft.MechanismMirror && m.COLO.State == ft.ProtectionProtected
+		whole := m.Mechanism == ft.MechanismMirror && m.Replication.State == ft.ProtectionProtected
 		if m.Role == ft.RoleSecondary && !whole { // it was started in this state: see StartWaiting
 			return ft.GuestIncoming
 		}

@@ -27,7 +27,7 @@ func TestStateOfACOLOHalf(t *testing.T) {
 		{ft.RolePrimary, libvirt.DomainPausedUnknown, ft.GuestRunning},
 		{ft.RolePrimary, libvirt.DomainPausedUser, ft.GuestPaused},
 	} {
-		half := domain{name: "web", mark: mark{pair: &ft.PairMark{Name: "web", Role: tt.role, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{DiskGiB: 3}}}}
+		half := domain{name: "web", mark: mark{pair: &ft.PairMark{Name: "web", Role: tt.role, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{DiskGiB: 3}}}}
 		s := seen{dom: libvirt.Domain{ID: 1}, state: int32(libvirt.DomainPaused), reason: int32(tt.reason)}
 		g := c.guest(t.Context(), s, &cached{dom: half})
 		if g.State != tt.want {

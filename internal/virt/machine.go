@@ -75,19 +75,19 @@ func machineOf(doc string, shared []string) (string, error) {
 }
 
 // Machine returns a digest that changes when a running guest gets or loses a device, CPUs or memory.
-func (g *COLODefinition) Machine() string { return g.machine }
+func (g *Definition) Machine() string { return g.machine }
 
 // order puts the disks into the order of their quorums in QEMU. libvirt sorts a disk that was attached later among the
 // others.
-func (g *COLODefinition) order() {
+func (g *Definition) order() {
 	if g.mark == nil || len(g.mark.Order) == 0 {
 		return
 	}
-	place := func(k ft.COLODisk) int {
+	place := func(k ft.DiskSpec) int {
 		if i := slices.Index(g.mark.Order, k.Target); i >= 0 {
 			return i
 		}
 		return len(g.mark.Order)
 	}
-	slices.SortStableFunc(g.guest.Disks, func(a, b ft.COLODisk) int { return cmp.Compare(place(a), place(b)) })
+	slices.SortStableFunc(g.guest.Disks, func(a, b ft.DiskSpec) int { return cmp.Compare(place(a), place(b)) })
 }

@@ -33,9 +33,9 @@ func TestMachine(t *testing.T) {
 // A disk that was attached later comes last, wherever libvirt has it: the others keep their quorums.
 func TestOrderOfDisks(t *testing.T) {
 	mark := testMark
-	m := *testMark.COLO
+	m := *testMark.Replication
 	mark.Mechanism, m.Disk, m.Order, m.Machine = ft.MechanismMirror, coloQuorum, []string{"sdb", "vda"}, "0123"
-	mark.COLO = &m
+	mark.Replication = &m
 	element, err := formatMark(mark, newerXML{})
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +46,7 @@ func TestOrderOfDisks(t *testing.T) {
 		t.Errorf("%+v: want sdb, then vda", disks)
 	}
 	d, err := parseDomain(doc)
-	if err != nil || d.mark.pair.COLO.Machine != "0123" {
+	if err != nil || d.mark.pair.Replication.Machine != "0123" {
 		t.Errorf("%+v, %v", d.mark.pair, err)
 	}
 }

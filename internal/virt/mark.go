@@ -145,7 +145,7 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 		return mark{}, joinLine(errs)
 	}
 	if c.seen {
-		p.COLO = &c.mark
+		p.Replication = &c.mark
 	}
 	return mark{&p, uuid, c.newer}, nil
 }
@@ -217,10 +217,10 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Elements []elementXML `xml:",any"`
 	}{
 		Name: p.Name, Role: p.Role.String(), Mechanism: p.Mechanism.String(), Separation: p.Separation.String(), SeparateBy: p.SeparateBy.String(), Pinned: p.Pinned,
-		coloXML: inside(p.COLO), Elements: newer.Elements,
+		coloXML: inside(p.Replication), Elements: newer.Elements,
 	}
-	if c := p.COLO; c != nil {
-		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Fenced
+	if c := p.Replication; c != nil {
+		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
 		x.Order, x.Machine, x.TPM = strings.Join(c.Order, " "), c.Machine, c.TPM
 		x.Images = strings.Join(c.Images, " ")
@@ -251,7 +251,7 @@ func checkMark(p ft.PairMark) error {
 	if err := new(ft.Mechanism).UnmarshalText([]byte(p.Mechanism.String())); err != nil {
 		errs = append(errs, err)
 	}
-	if p.COLO != nil && !p.Mechanism.OneGuest() {
+	if p.Replication != nil && !p.Mechanism.OneGuest() {
 		errs = append(errs, fmt.Errorf("a pair of mechanism %v has no state of COLO", p.Mechanism))
 	}
 	if p.Separation != ft.LevelUnset {

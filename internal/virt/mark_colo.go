@@ -14,7 +14,7 @@ import (
 
 // colo collects the additional data in the pair element of a COLO half while it is read.
 type colo struct {
-	mark  ft.COLOMark
+	mark  ft.Replication
 	seen  bool
 	newer newerXML
 }
@@ -46,7 +46,7 @@ func (c *colo) setAttr(name, value string) (known bool, err error) {
 	case "tpm":
 		c.mark.TPM = value
 	case "fenced":
-		c.mark.Fenced, err = strconv.ParseBool(value)
+		c.mark.Outdated, err = strconv.ParseBool(value)
 	default:
 		return false, nil
 	}
@@ -102,8 +102,8 @@ type portsXML struct {
 	More string `xml:"more,attr,omitempty"`
 }
 
-func (x portsXML) ports() (ft.COLOPorts, error) {
-	p := ft.COLOPorts{Migrate: x.Migrate, Mirror: x.Mirror, Compare: x.Compare, NBD: x.NBD}
+func (x portsXML) ports() (ft.Ports, error) {
+	p := ft.Ports{Migrate: x.Migrate, Mirror: x.Mirror, Compare: x.Compare, NBD: x.NBD}
 	for _, text := range strings.Fields(x.More) {
 		var n int
 		if err := number(text, &n); err != nil {
@@ -165,7 +165,7 @@ func (c *colo) element(d *xml.Decoder, e xml.StartElement) error {
 		if err := d.DecodeElement(&x, &e); err != nil {
 			return err
 		}
-		m.Peer = ft.COLOPeer(x)
+		m.Peer = ft.Peer(x)
 		return ft.CheckName(string(x.Host))
 	case "ports":
 		var x portsXML
@@ -201,7 +201,7 @@ func (c *colo) element(d *xml.Decoder, e xml.StartElement) error {
 }
 
 // inside returns the elements for the mark of a COLO half, without unknown values.
-func inside(m *ft.COLOMark) (x coloXML) {
+func inside(m *ft.Replication) (x coloXML) {
 	if m == nil {
 		return x
 	}

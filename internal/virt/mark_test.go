@@ -33,21 +33,21 @@ func TestParseMark(t *testing.T) {
 		{name: "all", in: open + `name="vm-1" role="secondary" mechanism="replicated" separation="datacenter" pinned="false"/>`,
 			want: &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelDatacenter}},
 		{name: "colo", in: open + `name="vm-1" role="primary" mechanism="colo" state="moving"/>`,
-			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{State: ft.ProtectionMoving}}},
+			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{State: ft.ProtectionMoving}}},
 		{name: "colo, all", in: open + `name="web" role="secondary" mechanism="colo" generation="3" state="protected" next="host-c" strict="true" fenced="true">
 			<ft:peer host="h2" address="10.78.0.12"/> <ft:ports migrate="9000" mirror="9001" compare="9002" nbd="9003"/>
 			<ft:net netdev="hostnet0" bridge="br0"/><ft:disk top="colo-disk0" local="parent0" gib="3"/></ft:pair>`,
-			want: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{
-				Generation: 3, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "h2", Address: "10.78.0.12"},
-				Ports:  ft.COLOPorts{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
-				NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Fenced: true,
+			want: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{
+				Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"},
+				Ports:  ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
+				NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Outdated: true,
 			}}},
 		{name: "mirror, suspended", in: open + `name="web" role="primary" mechanism="mirror" generation="3"><ft:suspended until="2026-12-21T22:00:00Z" by="ann@host-a"/></ft:pair>`,
-			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{
+			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 				Generation: 3, Suspended: &ft.Suspension{Until: time.Date(2026, 12, 21, 22, 0, 0, 0, time.UTC), By: "ann@host-a"},
 			}}},
 		{name: "mirror, no longer suspended", in: open + `name="web" role="primary" mechanism="mirror"><ft:suspended/></ft:pair>`,
-			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Suspended: &ft.Suspension{}}}},
+			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Suspended: &ft.Suspension{}}}},
 		{name: "colo, odd peer", in: open + `name="web" role="primary" mechanism="colo"><ft:peer host="a b"/></ft:pair>`, err: `element "peer": `},
 		{name: "colo, odd port", in: open + `name="web" role="primary" mechanism="colo"><ft:ports nbd="x"/></ft:pair>`, err: `element "ports": `},
 		{name: "colo, odd generation", in: open + `name="web" role="primary" mechanism="colo" generation="-1"/>`, err: `attribute "generation": "-1": want a number`},
@@ -150,7 +150,7 @@ func TestACloneIsInNoPair(t *testing.T) {
 		{ft.MechanismMirror, clone, false, true},
 		{ft.MechanismCOLO, original, true, false}, // as agents of the released version write it
 	} {
-		p := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: tt.mechanism, COLO: &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Disk: "d", Order: []string{"vda"}}}
+		p := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: tt.mechanism, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected, Disk: "d", Order: []string{"vda"}}}
 		element, err := formatMarkOf(original, p, newerXML{})
 		if err != nil || strings.Contains(element, original) != tt.of {
 			t.Fatalf("%s, %v: want the guest's uuid in it: %t", element, err, tt.of)
@@ -192,9 +192,9 @@ func FuzzMarkRoundTrip(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string, role, mechanism, separation byte, pinned bool, bandwidth, perGiB int64) {
 		p := ft.PairMark{Name: name, Role: ft.Role(role), Mechanism: ft.Mechanism(mechanism), Separation: ft.Level(separation), Pinned: pinned}
 		if p.Mechanism == ft.MechanismCOLO {
-			p.COLO = &ft.COLOMark{Generation: int(role) * 7, State: ft.ProtectionDegraded, Peer: ft.COLOPeer{Host: "h2", Address: "::1"}, NetDev: "hostnet0", Bridge: "b<r", Disk: "d", Local: "l", Fenced: pinned}
+			p.Replication = &ft.Replication{Generation: int(role) * 7, State: ft.ProtectionDegraded, Peer: ft.Peer{Host: "h2", Address: "::1"}, NetDev: "hostnet0", Bridge: "b<r", Disk: "d", Local: "l", Outdated: pinned}
 			if pinned {
-				p.COLO.Suspended = &ft.Suspension{Until: time.Unix(perGiB&0xffffffff, 0).UTC(), By: "a<b"}
+				p.Replication.Suspended = &ft.Suspension{Until: time.Unix(perGiB&0xffffffff, 0).UTC(), By: "a<b"}
 			}
 		}
 		if bandwidth >= 0 {

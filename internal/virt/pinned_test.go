@@ -51,7 +51,9 @@ func TestPinned(t *testing.T) {
 		}, parseGroup)
 
 	checkElement(t, f, "home", `{"definition":"<domain type='kvm'>\n<name>web</name></domain>","transient":true,"autostart":true}`,
-		formatHome, func(element string) (*ft.COLOHome, error) { return readHome(&libvirtxml.DomainMetadata{XML: element}) })
+		formatHome, func(element string) (*ft.OriginalDomain, error) {
+			return readHome(&libvirtxml.DomainMetadata{XML: element})
+		})
 
 	checkElement(t, f, "drivers", `["vhost","-","qemu"]`, func(names []string) (string, error) {
 		d := libvirtxml.Domain{Devices: &libvirtxml.DomainDeviceList{Interfaces: make([]libvirtxml.DomainInterface, len(names))}}

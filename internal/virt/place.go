@@ -100,10 +100,10 @@ func sharedIn(d *libvirtxml.Domain) (shared []string, secondary bool) {
 		return nil, false
 	}
 	m, err := parseMark(d.Metadata.XML)
-	if err != nil || m.pair == nil || m.pair.COLO == nil {
+	if err != nil || m.pair == nil || m.pair.Replication == nil {
 		return nil, false
 	}
-	return m.pair.COLO.Shared, m.pair.Role == ft.RoleSecondary
+	return m.pair.Replication.Shared, m.pair.Role == ft.RoleSecondary
 }
 
 // useImage gives a disk the image of another one, without a backing chain. It reports whether that has changed anything.

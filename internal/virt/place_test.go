@@ -15,8 +15,8 @@ func TestDisksAsIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.pools = someStorage
-	mark, m := testMark, *testMark.COLO
-	m.Shared, mark.COLO = []string{"vdb"}, &m
+	mark, m := testMark, *testMark.Replication
+	m.Shared, mark.Replication = []string{"vdb"}, &m
 	home := guestWith(t, &mark, localDisk+volume+cephDisk)
 	same, err := c.DisksAsIn(home, guestWith(t, nil, volume+localDisk))
 	if err != nil || same != home {

@@ -9,8 +9,8 @@ import (
 )
 
 func replicaMark() *ft.PairMark {
-	mark, m := testMark, *testMark.COLO
-	m.Shared, mark.COLO, mark.Role, mark.Mechanism = []string{"vdc"}, &m, ft.RoleSecondary, ft.MechanismMirror
+	mark, m := testMark, *testMark.Replication
+	m.Shared, mark.Replication, mark.Role, mark.Mechanism = []string{"vdc"}, &m, ft.RoleSecondary, ft.MechanismMirror
 	return &mark
 }
 
@@ -47,13 +47,13 @@ func TestADefinitionDescribesTheReplica(t *testing.T) {
 }
 
 func TestAReplicaSaysWhatItIs(t *testing.T) {
-	g, err := ReadCOLO(guestWith(t, nil, localDisk))
+	g, err := ReadSpec(guestWith(t, nil, localDisk))
 	if err != nil {
 		t.Fatal(err)
 	}
 	mark := replicaMark()
-	doc, err := g.Secondary(*mark, &ft.COLOHome{}, "br-colo", "10.0.0.2", ft.COLOPorts{Migrate: 1, Mirror: 2, Compare: 3, NBD: 4})
-	if want := "<title>ftagent: replica of web, which runs on " + string(mark.COLO.Peer.Host); err != nil || !strings.Contains(doc, want) {
+	doc, err := g.Secondary(*mark, &ft.OriginalDomain{}, "br-colo", "10.0.0.2", ft.Ports{Migrate: 1, Mirror: 2, Compare: 3, NBD: 4})
+	if want := "<title>ftagent: replica of web, which runs on " + string(mark.Replication.Peer.Host); err != nil || !strings.Contains(doc, want) {
 		t.Errorf("%v: want %s:\n%s", err, want, doc)
 	}
 }

@@ -71,5 +71,5 @@ type replaced struct {
 
 // losesCOLO reports whether the new mark would lose where the other half of a COLO pair is.
 func losesCOLO(old, p *ft.PairMark) bool {
-	return old != nil && old.COLO != nil && old.COLO.State != ft.ProtectionUnprotected && (p == nil || p.COLO == nil)
+	return old != nil && old.Replication != nil && old.Replication.State != ft.ProtectionUnprotected && (p == nil || p.Replication == nil)
 }

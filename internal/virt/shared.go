@@ -19,8 +19,8 @@ import (
 // A mirrored guest may have disks on storage that other hosts use, too. They are not copied. Which ones these are is
 // decided when the pair is made, and recorded in its mark.
 
-// ReadCOLO is the function of that name, with what is known about this host's storage.
-func (c *Client) ReadCOLO(doc string) (*COLODefinition, error) {
+// ReadSpec is the function of that name, with what is known about this host's storage.
+func (c *Client) ReadSpec(doc string) (*Definition, error) {
 	c.mu.Lock()
 	s := c.pools
 	c.mu.Unlock()
@@ -56,7 +56,7 @@ func (c *Client) Identity(ctx context.Context, file string) (string, error) {
 }
 
 // isShared reports whether a disk is on storage that other hosts use, too.
-func (g *COLODefinition) isShared(x *libvirtxml.DomainDisk) bool {
+func (g *Definition) isShared(x *libvirtxml.DomainDisk) bool {
 	d, ok := readDisk(x)
 	if g.mark != nil {
 		return slices.Contains(g.mark.Shared, d.target)
@@ -79,15 +79,15 @@ func isRemote(n *libvirtxml.DomainDiskSourceNetwork) bool {
 }
 
 // decided returns the mark of a guest if it says which disks are shared; nil: its pair was not made yet.
-func decided(uuid string, m *libvirtxml.DomainMetadata) *ft.COLOMark {
+func decided(uuid string, m *libvirtxml.DomainMetadata) *ft.Replication {
 	if m == nil {
 		return nil
 	}
 	mark, err := parseMark(m.XML)
-	if err != nil || mark.pair == nil || mark.pair.COLO == nil || !mark.isOf(uuid) {
+	if err != nil || mark.pair == nil || mark.pair.Replication == nil || !mark.isOf(uuid) {
 		return nil
 	}
-	c := mark.pair.COLO
+	c := mark.pair.Replication
 	// A guest that is protected again has a generation before the engine has written which disks are shared.
 	if len(c.Shared) == 0 && (c.Generation == 0 || c.Disk == "") && (c.State == ft.ProtectionUnprotected || c.State == ft.ProtectionUnknown) {
 		return nil
@@ -97,7 +97,7 @@ func decided(uuid string, m *libvirtxml.DomainMetadata) *ft.COLOMark {
 
 // readShared takes a disk on shared storage out of the definition: the process that waits on the other host must not
 // open it. The guest's own definition, which it gets when it is started there, keeps it.
-func (g *COLODefinition) readShared(x *libvirtxml.DomainDisk) (why []string) {
+func (g *Definition) readShared(x *libvirtxml.DomainDisk) (why []string) {
 	d, _ := readDisk(x)
 	g.guest.Shared = append(g.guest.Shared, ft.SharedDisk{Target: d.target, Path: g.storage.file(x), Device: aliasOf(x.Alias)})
 	if x.Device == "lun" {
@@ -160,7 +160,7 @@ func sourceOf(x *libvirtxml.DomainDisk) []string {
 }
 
 // shared names the guest's disks on shared storage. A secondary's definition does not have them, but its mark does.
-func (g *COLODefinition) shared() (names []string) {
+func (g *Definition) shared() (names []string) {
 	if g.mark != nil {
 		return g.mark.Shared
 	}

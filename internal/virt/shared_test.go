@@ -47,7 +47,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantDisks := []ft.COLODisk{
+	wantDisks := []ft.DiskSpec{
 		{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"},
 		{Target: "vdd", Device: "virtio-disk3", Image: "/dev/vg0/web-data", Format: "raw"},
 	}
@@ -62,8 +62,8 @@ func TestDisksOnSharedStorage(t *testing.T) {
 	}
 	m := g.Mark()
 	m.Generation, m.State = 1, ft.ProtectionProtected
-	mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &m}
-	doc, err = g.Secondary(mark, &ft.COLOHome{Definition: doc}, "br-colo", "10.0.0.2", testPorts)
+	mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &m}
+	doc, err = g.Secondary(mark, &ft.OriginalDomain{Definition: doc}, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,8 +85,8 @@ func TestDisksOnSharedStorage(t *testing.T) {
 // The digest of the sources on shared storage changes when libvirt puts a disk elsewhere, and with nothing else. It is the
 // same for a guest that runs and for the definition from which its secondary is made, and is kept in the mark.
 func TestSourcesOnSharedStorage(t *testing.T) {
-	m := ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vdb", "vdc", "vdd"}, Sources: "17ab"}
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &m}
+	m := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Shared: []string{"vdb", "vdc", "vdd"}, Sources: "17ab"}
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &m}
 	sources := func(disks string) string {
 		t.Helper()
 		doc := guestWith(t, &mark, disks)
@@ -94,12 +94,12 @@ func TestSourcesOnSharedStorage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g, err := ReadCOLO(doc)
+		g, err := ReadSpec(doc)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := g.Mark().Sources; got != d.sources || got == "" || d.mark.pair.COLO.Sources != "17ab" {
-			t.Errorf("running %q, for a secondary %q, in the mark %q: want the same twice, and 17ab", d.sources, got, d.mark.pair.COLO.Sources)
+		if got := g.Mark().Sources; got != d.sources || got == "" || d.mark.pair.Replication.Sources != "17ab" {
+			t.Errorf("running %q, for a secondary %q, in the mark %q: want the same twice, and 17ab", d.sources, got, d.mark.pair.Replication.Sources)
 		}
 		return d.sources
 	}
@@ -130,17 +130,17 @@ func TestSourcesOnSharedStorage(t *testing.T) {
 
 // A guest may have no other disks. Its secondary then has none at all.
 func TestAllDisksOnSharedStorage(t *testing.T) {
-	g, err := ReadCOLO(guestWith(t, nil, cephDisk))
+	g, err := ReadSpec(guestWith(t, nil, cephDisk))
 	if err != nil {
 		t.Fatal(err)
 	}
 	m := g.Mark()
 	m.State = ft.ProtectionSeeding
-	doc, err := g.Secondary(ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &m}, nil, "br-colo", "10.0.0.2", testPorts)
+	doc, err := g.Secondary(ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &m}, nil, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if g, err = ReadCOLO(doc); err != nil || g.Mark().Copied() != 0 || strings.Contains(doc, "rbd") {
+	if g, err = ReadSpec(doc); err != nil || g.Mark().Copied() != 0 || strings.Contains(doc, "rbd") {
 		t.Errorf("%v, %+v: want a secondary without disks", err, g)
 	}
 }
@@ -194,20 +194,20 @@ func TestRefusedByName(t *testing.T) {
 		"an encrypted TPM":                              {localDisk + `<tpm model='tpm-crb'><backend type='emulator' version='2.0'><encryption secret='6dd3e4a5-1d76-44ce-961f-f119f5aad935'/></backend></tpm>`, "encrypted with a secret"},
 		"a TPM somewhere":                               {localDisk + `<tpm model='tpm-crb'><backend type='emulator' version='2.0'><source type='dir' path='/srv/tpm'/></backend></tpm>`, "not in libvirt's own directory"},
 	} {
-		if _, err := ReadCOLO(guestWith(t, nil, tt.devices)); err == nil || !strings.Contains(err.Error(), tt.want) {
+		if _, err := ReadSpec(guestWith(t, nil, tt.devices)); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %v, want %q", name, err, tt.want)
 		}
 	}
-	def, err := ReadCOLO(guestWith(t, nil, scsi+`<controller type='scsi' index='1' model='virtio-scsi'><driver iothread='1'/></controller>`))
+	def, err := ReadSpec(guestWith(t, nil, scsi+`<controller type='scsi' index='1' model='virtio-scsi'><driver iothread='1'/></controller>`))
 	if err != nil || !strings.Contains(def.Guest().NoLockStep, "disk vda has an I/O thread") {
 		t.Fatalf("one I/O thread: %v, want it refused for COLO only", err)
 	}
-	chip, err := ReadCOLO(guestWith(t, nil, localDisk+`<tpm model='tpm-crb'><backend type='emulator' version='2.0'/></tpm>`))
+	chip, err := ReadSpec(guestWith(t, nil, localDisk+`<tpm model='tpm-crb'><backend type='emulator' version='2.0'/></tpm>`))
 	if err != nil || chip.Mark().TPM != "2.0" || !strings.Contains(chip.Guest().NoLockStep, "it has a TPM") {
 		t.Fatalf("a TPM: %v, want it refused for COLO only", err)
 	}
 	for range 2 { // the copy's process exports the disk, and cannot do so from an I/O thread
-		waits, err := def.Secondary(ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}, nil, "br", "10.0.0.2", testPorts)
+		waits, err := def.Secondary(ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}, nil, "br", "10.0.0.2", testPorts)
 		if err != nil || strings.Contains(waits, "iothread=") {
 			t.Errorf("%v: %s", err, waits)
 		}
@@ -219,7 +219,7 @@ func TestRefusedByName(t *testing.T) {
 
 // The disks of a guest that is protected again are looked at again: its new mark has a generation, and names none of them.
 func TestSharedDisksOfAGuestThatIsProtectedAgain(t *testing.T) {
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 3, State: ft.ProtectionUnprotected}}
+	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionUnprotected}}
 	g, err := readDefinition(guestWith(t, &mark, localDisk+cephDisk), someStorage)
 	if err != nil {
 		t.Fatal(err)

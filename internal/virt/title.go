@@ -19,7 +19,7 @@ func titleOf(guest string, mark ft.PairMark) string {
 	if mark.Mechanism == ft.MechanismMirror {
 		what = "replica"
 	}
-	return fmt.Sprintf("%s%s of %s, which runs on %s; do not resume, start or edit it", titlePrefix, what, guest, mark.COLO.Peer.Host)
+	return fmt.Sprintf("%s%s of %s, which runs on %s; do not resume, start or edit it", titlePrefix, what, guest, mark.Replication.Peer.Host)
 }
 
 // ownersTitle returns a title unless it is that of a secondary.

@@ -28,7 +28,7 @@ type unfitXML struct {
 	} `xml:"devices>interface"`
 }
 
-// unfit returns why a guest gets no new pair. Unlike the errors of ReadCOLO, this does not concern a pair that exists. root
+// unfit returns why a guest gets no new pair. Unlike the errors of ReadSpec, this does not concern a pair that exists. root
 // is this host's file system.
 //
 // The waiting process of a mirrored guest's replica has the guest's interfaces, so none may take anything from the guest.

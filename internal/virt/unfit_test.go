@@ -50,7 +50,7 @@ func TestGuestsThatGetNoNewPair(t *testing.T) {
 			if why := got.Why(ft.MechanismCOLO); (why != "") != tt.colo {
 				t.Errorf("COLO: %q", why)
 			}
-			def, err := ReadCOLO(doc)
+			def, err := ReadSpec(doc)
 			if err != nil {
 				t.Fatalf("a pair that it has already could not be failed over: %v", err)
 			}

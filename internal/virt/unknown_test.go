@@ -16,10 +16,10 @@ var newerGuest = strings.Replace(definitionWith("<varstore path='/vars/web.json'
 	<gadget model='new'/><n:thing/>`), "<domain ", "<domain xmlns:n='urn:new' ", 1)
 
 func TestWhatLibvirtxmlDoesNotKnowIsKept(t *testing.T) {
-	mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{Generation: 1}}
+	mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 	for name, change := range map[string]func() (string, error){
 		"the replica": func() (string, error) {
-			def, err := ReadCOLO(newerGuest)
+			def, err := ReadSpec(newerGuest)
 			if err != nil {
 				return "", err
 			}

@@ -23,7 +23,7 @@ type coloMove struct {
 
 // coloFault is a row of docs/reliability.md: a fault in one stage of a move.
 type coloFault struct {
-	stage ft.COLOStage
+	stage ft.SyncStage
 	what  string
 	do    func(t *testing.T, m *coloMove)
 	// lost says that connections may break, because the primary had already left the half that takes over.
@@ -32,9 +32,9 @@ type coloFault struct {
 
 // In stage A the old secondary protects the guest, in stage B nothing does, in stage C the new one does.
 const (
-	stageA = ft.COLOMirroring
-	stageB = ft.COLOSeeding
-	stageC = ft.COLOCleaning
+	stageA = ft.StageMirroring
+	stageB = ft.StageSeeding
+	stageC = ft.StageCleaning
 )
 
 var coloFaults = []coloFault{
@@ -168,7 +168,7 @@ func TestCOLOFaults(t *testing.T) {
 	p.settled(t)
 	p.protect(t, "host-c")
 	for _, f := range coloFaults {
-		t.Run(fmt.Sprintf("%s/%s", map[ft.COLOStage]string{stageA: "A", stageB: "B", stageC: "C"}[f.stage], f.what), func(t *testing.T) { f.test(t, p) })
+		t.Run(fmt.Sprintf("%s/%s", map[ft.SyncStage]string{stageA: "A", stageB: "B", stageC: "C"}[f.stage], f.what), func(t *testing.T) { f.test(t, p) })
 	}
 }
 
@@ -264,24 +264,24 @@ func (p *coloPair) someone(t *testing.T) {
 }
 
 // reach waits for a stage of the move; false if that stage has already passed.
-func (m *coloMove) reach(t *testing.T, stage ft.COLOStage) bool {
+func (m *coloMove) reach(t *testing.T, stage ft.SyncStage) bool {
 	t.Helper()
-	var seen []ft.COLOStage
+	var seen []ft.SyncStage
 	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 		rv := m.run(t)
 		if rv.Run.Outcome != ft.RunRunning {
-			seen = append(seen, ft.COLOCleaning)
+			seen = append(seen, ft.StageCleaning)
 		}
 		for _, o := range rv.Orders {
 			seen = append(seen, o.Stage)
 			if o.Phase.Ended() {
-				seen = append(seen, ft.COLOCleaning)
+				seen = append(seen, ft.StageCleaning)
 			}
 		}
-		if slices.ContainsFunc(seen, func(s ft.COLOStage) bool { return s >= stage }) {
+		if slices.ContainsFunc(seen, func(s ft.SyncStage) bool { return s >= stage }) {
 			now := seen[len(seen)-1]
 			t.Logf("stage %v", now)
-			return stage == stageC || now < ft.COLOAlone && stage == stageA || now < stageC && stage == stageB
+			return stage == stageC || now < ft.StageStandalone && stage == stageA || now < stageC && stage == stageB
 		}
 	}
 	t.Fatalf("stage %v was not seen: %v", stage, seen)

@@ -53,7 +53,7 @@ func BenchmarkFio(b *testing.B) {
 		err = all[0].serve(ctx, "libvirt-1-format")
 	}
 	if err == nil {
-		err = protect.NewSecondary(all[1]).Offer(ctx, protect.Offering{Address: "127.0.0.1", Port: port}, []ft.COLODisk{disk})
+		err = protect.NewSecondary(all[1]).Offer(ctx, protect.Offering{Address: "127.0.0.1", Port: port}, []ft.DiskSpec{disk})
 	}
 	p := pair{writer: w, here: all[2], away: all[3]}
 	if err == nil {

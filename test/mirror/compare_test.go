@@ -42,7 +42,7 @@ func TestAnOldImage(t *testing.T) {
 			ports[i], err = freePort(ctx)
 		}
 	}
-	disks, here := []ft.COLODisk{disk}, protect.Exports{Address: "127.0.0.1"}
+	disks, here := []ft.DiskSpec{disk}, protect.Exports{Address: "127.0.0.1"}
 	if err == nil {
 		err = protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: here.Address, Port: ports[1]}, disks)
 	}
@@ -53,7 +53,7 @@ func TestAnOldImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := protect.Link{Generation: 2, Address: here.Address, Ports: ft.COLOPorts{NBD: ports[1]}, Disks: 1, HoldWrites: time.Second}
+	l := protect.Link{Generation: 2, Address: here.Address, Ports: ft.Ports{NBD: ports[1]}, Disks: 1, HoldWrites: time.Second}
 	told := 0
 	different, err := primary.Compare(ctx, &l, protect.Comparison{
 		Here: here, Port: ports[0], Part: 8 << 20,

@@ -76,7 +76,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 		t.Fatalf("the writes did not wait for the copy: %v", err)
 	default:
 	}
-	link := protect.Link{Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: p.port}, Disks: 1}
+	link := protect.Link{Address: "127.0.0.1", Ports: ft.Ports{NBD: p.port}, Disks: 1}
 	if err := protect.NewPrimary(p.here).GoAlone(ctx, link, 1); err != nil {
 		t.Error(err)
 	}

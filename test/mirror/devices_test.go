@@ -58,7 +58,7 @@ func (p *pair) thereAndBack(ctx context.Context, t *testing.T, image string, gen
 		return err
 	}
 	defer p.away.kill()
-	primary, disks := protect.NewPrimary(p.here), []ft.COLODisk{disk}
+	primary, disks := protect.NewPrimary(p.here), []ft.DiskSpec{disk}
 	for _, step := range []func() error{
 		func() error { return primary.Enclose(ctx, disks) },
 		func() error { return p.here.QMP(ctx, "cont", nil, nil) }, // the firmware uses the disk

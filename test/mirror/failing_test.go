@@ -93,7 +93,7 @@ func outdated(ctx context.Context, t *testing.T, kill bool) *failing {
 		err = f.protect(ctx, 1)
 	}
 	f.primary = protect.NewPrimary(f.here)
-	f.link = protect.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
+	f.link = protect.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
 	if err == nil {
 		err = f.primary.Part(ctx, f.link.Earlier())
 	}
@@ -273,7 +273,7 @@ func (f *failing) again(ctx context.Context) (err error) {
 	if !f.kill {
 		err = f.room(unix.RLIM_INFINITY)
 	} else if f.away, err = startWithVariables(ctx, f.t, f.away.image); err == nil {
-		err = protect.NewSecondary(f.away).Offer(ctx, protect.Offering{Address: f.link.Address, Port: f.port}, []ft.COLODisk{disk})
+		err = protect.NewSecondary(f.away).Offer(ctx, protect.Offering{Address: f.link.Address, Port: f.port}, []ft.DiskSpec{disk})
 	}
 	l := f.link
 	l.Generation, l.Since, f.span = 3, max(l.Since, 1), 256

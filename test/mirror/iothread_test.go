@@ -49,7 +49,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		}
 		all = append(all, q)
 	}
-	here, primary, disks := all[0], protect.NewPrimary(all[0]), []ft.COLODisk{disk}
+	here, primary, disks := all[0], protect.NewPrimary(all[0]), []ft.DiskSpec{disk}
 	stage, want := 0, map[int]byte{}
 	writes := func() error { // by the device; QEMU prints the result where nobody reads it
 		stage++

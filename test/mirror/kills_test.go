@@ -84,8 +84,8 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	if err != nil {
 		return err
 	}
-	disks := []ft.COLODisk{disk}
-	link := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: len(disks), HoldWrites: cmp.Or(p.holds, 20*time.Second)}
+	disks := []ft.DiskSpec{disk}
+	link := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: len(disks), HoldWrites: cmp.Or(p.holds, 20*time.Second)}
 	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: link.Address, Port: port}, disks); err != nil {
 		return err
 	}

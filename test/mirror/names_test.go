@@ -21,7 +21,7 @@ import (
 func TestThePortOfAnotherGuest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	w, folder, disks := &writer{rnd: rand.New(rand.NewPCG(6, 1))}, t.TempDir(), []ft.COLODisk{disk}
+	w, folder, disks := &writer{rnd: rand.New(rand.NewPCG(6, 1))}, t.TempDir(), []ft.DiskSpec{disk}
 	images := []string{filepath.Join(folder, "a"), filepath.Join(folder, "b"), filepath.Join(folder, "c")}
 	var all []*qemu
 	for _, image := range images {
@@ -41,7 +41,7 @@ func TestThePortOfAnotherGuest(t *testing.T) {
 	}
 	here, primary := all[0], protect.NewPrimary(all[0])
 	p := pair{writer: w, here: here}
-	l := protect.Link{UUID: "u-1", Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 5 * time.Second}
+	l := protect.Link{UUID: "u-1", Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: 5 * time.Second}
 	for i, step := range []func() error{
 		func() error { return offer(all[1], "u-1") },
 		func() error { return primary.Enclose(ctx, disks) },

@@ -42,8 +42,8 @@ func TestACopyInQcow2(t *testing.T) {
 	if err = errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	primary, disks := protect.NewPrimary(p.here), []ft.COLODisk{disk}
-	l := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second}
+	primary, disks := protect.NewPrimary(p.here), []ft.DiskSpec{disk}
+	l := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second}
 	begin := func() error {
 		if p.away, err = start(ctx, t, images[1]); err != nil {
 			return err

@@ -21,7 +21,7 @@ import (
 )
 
 // disk is the disk of each QEMU, named as in a guest's definition.
-var disk = ft.COLODisk{Target: "vda", Device: "virtio-disk0"}
+var disk = ft.DiskSpec{Target: "vda", Device: "virtio-disk0"}
 
 // qemu is a QEMU process that has a disk but no guest, and its monitor.
 type qemu struct {

@@ -60,7 +60,7 @@ func TestACopyThatWasAway(t *testing.T) {
 func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (protect.Link, error) {
 	primary, image := protect.NewPrimary(p.here), p.away.image
 	port, err := freePort(ctx)
-	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: p.holds, Since: generation - 1}
+	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: p.holds, Since: generation - 1}
 	if err != nil {
 		return l, err
 	}
@@ -80,7 +80,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 	if p.away, err = start(ctx, t, image); err != nil {
 		return l, err
 	}
-	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, []ft.COLODisk{disk}); err != nil {
+	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, []ft.DiskSpec{disk}); err != nil {
 		return l, err
 	}
 	p.span = 256

@@ -67,12 +67,12 @@ func (p *pair) writesTo(ctx context.Context, node string) error {
 
 // backsUp does what a backup tool and the product do together.
 func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error {
-	primary, disks, image := protect.NewPrimary(p.here), []ft.COLODisk{disk}, p.away.image
+	primary, disks, image := protect.NewPrimary(p.here), []ft.DiskSpec{disk}, p.away.image
 	port, err := freePort(ctx)
 	if err != nil {
 		return err
 	}
-	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.COLOPorts{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second, Since: generation - 1}
+	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second, Since: generation - 1}
 	old := l.Earlier()
 	for n, step := range []func() error{
 		func() error { return p.snapshot(ctx, filepath.Join(t.TempDir(), "overlay")) },

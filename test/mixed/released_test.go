@@ -185,9 +185,9 @@ func TestReleasedMarks(t *testing.T) {
 		{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelDatacenter, Pinned: true, Migration: &ft.Tuning{
 			BandwidthMiB: new(int64(200)), DowntimeMax: new(500 * time.Millisecond), AutoConverge: new(false), PostCopy: new(true), TimeoutPerGiB: new(30 * time.Second),
 		}},
-		{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.COLOMark{
-			Generation: 3, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: "h2", Address: "10.78.0.12"},
-			Ports:  ft.COLOPorts{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
+		{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, COLO: &ft.Replication{
+			Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"},
+			Ports:  ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
 			NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Fenced: true,
 		}},
 	} {

@@ -123,7 +123,7 @@ func (s *Sim) checkServing(g *guest) {
 }
 
 // checkAsked is called when a leader is about to request a promotion.
-func (s *Sim) checkAsked(l *lead, r ft.COLORequest, at ft.HostID) {
+func (s *Sim) checkAsked(l *lead, r ft.SecondaryRef, at ft.HostID) {
 	w := s.truth.ledger.ServeRecord(r.Pair)
 	if f := w.Failover; f == nil || f.To != at || f.Generation != r.Generation {
 		s.fail(checkWritten, "%s asks %s to promote generation %d of %s: the ledger has no such failover", l.a.name, at, r.Generation, r.Pair)
@@ -132,11 +132,11 @@ func (s *Sim) checkAsked(l *lead, r ft.COLORequest, at ft.HostID) {
 
 // checkPromoted is called when a secondary is about to serve.
 func (s *Sim) checkPromoted(x *half) {
-	pair, g := x.mark().Name, x.mark().COLO.Generation
+	pair, g := x.mark().Name, x.mark().Replication.Generation
 	w := s.truth.ledger.ServeRecord(pair)
 	f := w.Failover
 	switch {
-	case x.mark().COLO.Fenced:
+	case x.mark().Replication.Outdated:
 		s.fail(checkStale, "%s promotes generation %d of %s, which is fenced", x.at.name, g, pair)
 	case x.life != x.d.g.colo.life && !x.mirrored(): // for a mirrored one, checkData checks the disks instead
 		s.fail(checkStale, "%s promotes generation %d of %s, left behind %d failovers ago", x.at.name, g, pair, x.d.g.colo.life-x.life)
@@ -157,7 +157,7 @@ func (s *Sim) checkEnd(x *half) {
 	switch {
 	case q == nil:
 	case x.mark().Role == ft.RoleSecondary:
-		if p := q.With; q.Whole() && s.halfOf(p).mark().COLO.Generation == x.mark().COLO.Generation {
+		if p := q.With; q.Whole() && s.halfOf(p).mark().Replication.Generation == x.mark().Replication.Generation {
 			s.fail(checkKept, "the secondary of %s on %s is removed, which protects it", x.mark().Name, x.at.name)
 		}
 	default:
@@ -183,11 +183,11 @@ func (s *Sim) checkProtects(t *trip) {
 		next = s.halfOf(x.qemu().With)
 	}
 	// A copy that was given up is made again.
-	if next == nil || next.mark().COLO.Generation <= g.protected && !x.mirrored() {
+	if next == nil || next.mark().Replication.Generation <= g.protected && !x.mirrored() {
 
 		return
 	}
-	g.protected = next.mark().COLO.Generation
+	g.protected = next.mark().Replication.Generation
 	s.fig.count("(COLO secondaries seeded)")
 	begun := t.c.begun
 	if ot := s.truth.orders[o.ID]; ot != nil {
@@ -217,13 +217,13 @@ func (s *Sim) served(g *guest) bool {
 func (s *Sim) hopeless(g *guest) bool {
 	w := s.truth.ledger.ServeRecord(g.colo.pair)
 	for _, x := range s.halves(g) {
-		c := x.mark().COLO
+		c := x.mark().Replication
 		switch {
 		case x.mirrored() && x.at.up && x.at.agent != nil && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return false // somebody can start it
 		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():
 		case x.mirrored() && x.data.lacks:
-		case x.mode() == "secondary" && !c.Fenced && c.Generation > w.Generation && (x.mirrored() || x.life == g.colo.life):
+		case x.mode() == "secondary" && !c.Outdated && c.Generation > w.Generation && (x.mirrored() || x.life == g.colo.life):
 			return false
 		case x.mark().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
 			return false
@@ -255,13 +255,13 @@ func (s *Sim) checkPromise(l *lead) {
 		if g.colo == nil {
 			continue
 		}
-		c, w := v.COLOOf(g.colo.pair), s.truth.ledger.ServeRecord(g.colo.pair)
+		c, w := v.ProtectedPair(g.colo.pair), s.truth.ledger.ServeRecord(g.colo.pair)
 		if c == nil || c.Protection.State != ft.ProtectionProtected {
 			continue
 		}
 		if !slices.ContainsFunc(s.halves(g), func(x *half) bool {
 			m := x.mark()
-			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.COLO.Fenced && m.COLO.Generation > w.Generation && !(x.mirrored() && x.data.lacks)
+			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.Replication.Outdated && m.Replication.Generation > w.Generation && !(x.mirrored() && x.data.lacks)
 		}) {
 			s.fail(checkPromised, "%s counts as protected, and nothing could take over after generation %d: %s", g.name, w.Generation, s.whereHalves(g))
 		}
@@ -271,7 +271,7 @@ func (s *Sim) checkPromise(l *lead) {
 // whereHalves describes what exists of a guest.
 func (s *Sim) whereHalves(g *guest) (text string) {
 	for _, x := range s.halves(g) {
-		c := x.mark().COLO
+		c := x.mark().Replication
 		text += fmt.Sprintf("%s: %v %v %s, generation %d, %v; ", x.at.name, x.mark().Role, x.d.state, x.mode(), c.Generation, c.State)
 	}
 	return text
@@ -290,7 +290,7 @@ func (b Mutants) duty(w *protect.SelfHalt, s protect.Sighting) protect.Duty {
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
-func (b Mutants) promoter(a *agent, r ft.COLORequest) *protect.Secondaries {
+func (b Mutants) promoter(a *agent, r ft.SecondaryRef) *protect.Secondaries {
 	if !b.Generation {
 		return a.halves
 	}
@@ -305,8 +305,8 @@ type forgetful struct {
 func (f forgetful) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	g, err := f.libvirt.Guest(ctx, uuid)
 	if err == nil && g.Pair.Role == ft.RoleSecondary {
-		mark, m := *g.Pair, *g.Pair.COLO
-		m.Fenced, m.Generation, mark.COLO = false, f.generation, &m
+		mark, m := *g.Pair, *g.Pair.Replication
+		m.Outdated, m.Generation, mark.Replication = false, f.generation, &m
 		g.Pair = &mark
 	}
 	return g, err

@@ -28,7 +28,7 @@ func (s *Sim) open() (why []string) {
 	for _, j := range s.jobs {
 		add("%s migrates still", j.g.name)
 	}
-	for _, w := range s.truth.ledger.COLO {
+	for _, w := range s.truth.ledger.Records {
 		if w.Failing() {
 			add("the failover of %s to %s has not ended", w.Pair, w.Failover.To)
 		}

@@ -64,7 +64,7 @@ func (x *half) mode() string {
 		return x.qemu().Mode
 	case x.mark().Role == ft.RolePrimary && x.copyOf() != nil:
 		return "primary"
-	case x.mark().Role == ft.RoleSecondary && x.mark().COLO.State == ft.ProtectionProtected && !x.mark().COLO.Fenced && x.qemu().Run != "running":
+	case x.mark().Role == ft.RoleSecondary && x.mark().Replication.State == ft.ProtectionProtected && !x.mark().Replication.Outdated && x.qemu().Run != "running":
 		return "secondary"
 	}
 	return "none"
@@ -75,7 +75,7 @@ func (x *half) mark() *ft.PairMark {
 	if m := x.dom.Mark(); m != nil || x.role == ft.RoleUnset {
 		return m
 	}
-	return &ft.PairMark{Name: x.d.g.colo.pair, Role: x.role, Mechanism: ft.MechanismMirror, COLO: &ft.COLOMark{State: ft.ProtectionUnprotected}}
+	return &ft.PairMark{Name: x.d.g.colo.pair, Role: x.role, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionUnprotected}}
 }
 
 func (x *half) hangs() bool { return x.qemu() != nil && x.qemu().Deaf() }
@@ -266,15 +266,15 @@ func (m maker) halves(at ft.HostID) *protect.Secondaries {
 	return a.newHalves(libvirt{a.kvm, a})
 }
 
-func (m maker) BuildSecondary(ctx context.Context, at ft.HostID, b ft.COLOBuild) (ft.COLOPlace, error) {
+func (m maker) BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error) {
 	return m.halves(at).Build(ctx, b)
 }
 
-func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return m.halves(at).Drop(ctx, r)
 }
 
-func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return m.halves(at).Fence(ctx, r)
 }
 

@@ -63,8 +63,8 @@ func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
 	h, err := protect.NewSecondaries(protect.SecondariesOptions{
 		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: coloBridge, PortFirst: 49300, PortLast: 49399,
 		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
-		Record: func(ctx context.Context, h ft.COLOHalf) (ft.ServeRecord, error) {
-			r, err := a.ask(ctx, ft.COLOAsk{Half: h, Down: true})
+		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
+			r, err := a.ask(ctx, ft.LeaseRequest{Half: h, Down: true})
 			return r.Record, err
 		},
 	})
@@ -182,7 +182,7 @@ func (a *agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 		return false
 	}
 	g, err := request(ctx, a.s.host(at), "vouches", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
-	return err == nil && g.COLO != nil && g.COLO.Protection == ft.ProtectionProtected
+	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
 }
 
 // silent reports whether a host answers nobody: membership has lost it, and its kernel does not answer (agent.silent).
@@ -217,9 +217,9 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	switch {
 	case err != nil:
 		return err
-	case alone && r.May == ft.COLOServe && w.Halted():
+	case alone && r.May == ft.LeaseGranted && w.Halted():
 		return errors.New("it may leave its secondary, but was paused before the leader answered")
-	case w.Halted() || r.May != ft.COLOServe:
+	case w.Halted() || r.May != ft.LeaseGranted:
 		w.Doubt()
 		return refusal(ft.RefusedFenced, "it is failed over, or about to be")
 	}
@@ -242,12 +242,12 @@ func (a *agent) freeForOrder(ctx context.Context, uuid string, mark ft.PairMark,
 }
 
 // ask sends a question to the leader, which answers from the ledger.
-func (a *agent) ask(ctx context.Context, q ft.COLOAsk) (ft.COLOAnswer, error) {
+func (a *agent) ask(ctx context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
 	l := a.leadership()
 	if l.Leader == "" {
-		return ft.COLOAnswer{}, errNotLeader
+		return ft.LeaseAnswer{}, errNotLeader
 	}
-	return request(ctx, a.s.host(l.Leader), "may it serve", leader.GuardTimeout, func(b *agent, reply func(ft.COLOAnswer, error)) { b.mayServe(q, reply) })
+	return request(ctx, a.s.host(l.Leader), "may it serve", leader.GuardTimeout, func(b *agent, reply func(ft.LeaseAnswer, error)) { b.mayServe(q, reply) })
 }
 
 // within is context.WithTimeout for a thread.
@@ -365,7 +365,7 @@ func (a *agent) haltGuest(ctx context.Context, g ft.Guest) bool {
 }
 
 // askFor sends a question to the leader, and acts on the answer.
-func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.COLOAsk) {
+func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.LeaseRequest) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	w := a.primary(g.UUID)
 	drills := w.Drills()
@@ -374,12 +374,12 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.COLOAsk) {
 		err = errors.New("a drill has begun since the question")
 	}
 	switch {
-	case err != nil && a.primary(g.UUID).Halted(), err == nil && !q.Down && r.May == ft.COLOWait:
+	case err != nil && a.primary(g.UUID).Halted(), err == nil && !q.Down && r.May == ft.LeaseWait:
 		a.haltGuest(ctx, g)
-	case err == nil && q.Down && r.May != ft.COLOOver && a.due(g):
+	case err == nil && q.Down && r.May != ft.LeaseRevoked && a.due(g):
 		a.startWithHost(ctx, g)
-	case err != nil, q.Down && r.May != ft.COLOOver:
-	case r.May == ft.COLOOver:
+	case err != nil, q.Down && r.May != ft.LeaseRevoked:
+	case r.May == ft.LeaseRevoked:
 		a.over(ctx, g)
 	default:
 		a.serve(ctx, g, q, r.Record)
@@ -387,7 +387,7 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.COLOAsk) {
 }
 
 // serve lets a primary run. If it is halted, serve resumes it.
-func (a *agent) serve(ctx context.Context, g ft.Guest, q ft.COLOAsk, record ft.ServeRecord) {
+func (a *agent) serve(ctx context.Context, g ft.Guest, q ft.LeaseRequest, record ft.ServeRecord) {
 	w := a.primary(g.UUID)
 	if w.Halted() && g.State.Active() {
 		quick, cancel := within(ctx, leader.GoOnTimeout)
@@ -424,8 +424,8 @@ func (a *agent) serve(ctx context.Context, g ft.Guest, q ft.COLOAsk, record ft.S
 func (a *agent) endStray(ctx context.Context, g ft.Guest) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	defer cancel()
-	half := ft.COLOHalf{Pair: g.Pair.Name, UUID: g.UUID, Host: a.name, Generation: g.Pair.COLO.Generation}
-	if r, err := a.ask(quick, ft.COLOAsk{Half: half, Down: true}); err == nil && r.May == ft.COLOOver {
+	half := ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: a.name, Generation: g.Pair.Replication.Generation}
+	if r, err := a.ask(quick, ft.LeaseRequest{Half: half, Down: true}); err == nil && r.May == ft.LeaseRevoked {
 		a.over(ctx, g)
 	}
 }
@@ -438,8 +438,8 @@ func (a *agent) over(ctx context.Context, g ft.Guest) {
 	if err := protect.Retire(ctx, libvirt{a.kvm, a}, g.UUID); err != nil {
 		return
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	mark.Role, m.State, m.Fenced, mark.COLO = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	mark.Role, m.State, m.Outdated, mark.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 	if err := a.kvm.SetPair(ctx, g.UUID, &mark); err != nil {
 		return
 	}

@@ -15,15 +15,15 @@ type secondaries struct{ a *agent }
 const peerTimeout = 3 * time.Minute
 
 // BuildSecondary asks for a secondary to be made.
-func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.COLOBuild) (ft.COLOPlace, error) {
+func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
 	var c *carried // nil: it is for no order, or for one that has ended
 	if t := p.a.trips[r.Order.GuestUUID()]; t != nil {
 		c = t.c
 	}
-	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(ft.COLOPlace, error)) {
+	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(ft.Endpoint, error)) {
 		b.sees(r.Order.Term)
 		if err := b.fence.Admit(r.Order.Term); err != nil {
-			reply(ft.COLOPlace{}, err)
+			reply(ft.Endpoint{}, err)
 			return
 		}
 		b.building[r.Order.GuestUUID()] = c
@@ -35,16 +35,16 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.COLO
 }
 
 // DropSecondary asks for a secondary to be ended.
-func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return p.ask(ctx, at, "drop", r, (*protect.Secondaries).Drop)
 }
 
 // FenceSecondary asks for a secondary never to be promoted.
-func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r ft.COLORequest) error {
+func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
 	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Fence)
 }
 
-func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.COLORequest, do func(*protect.Secondaries, context.Context, ft.COLORequest) error) error {
+func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.SecondaryRef, do func(*protect.Secondaries, context.Context, ft.SecondaryRef) error) error {
 	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
 		if err := b.fence.Admit(r.Term); err != nil {
@@ -64,7 +64,7 @@ func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.CO
 }
 
 // maySay allows requests from the host of a secondary's primary and from the leader (agent.maySay).
-func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest) error {
+func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
 	if b.leadership().Leader == peer {
 		return nil
 	}
@@ -74,14 +74,14 @@ func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.COLORequest) er
 		return nil
 	case err != nil:
 		return err
-	case g.Pair == nil || g.Pair.COLO == nil || g.Pair.COLO.Peer.Host != peer:
+	case g.Pair == nil || g.Pair.Replication == nil || g.Pair.Replication.Peer.Host != peer:
 		return &ft.Fault{Code: ft.FaultForbidden, Text: "it belongs to another primary"}
 	}
 	return nil
 }
 
 // obeys refuses a request that does not come from the leader of the newest term.
-func (b *agent) obeys(peer *host, r ft.COLORequest) error {
+func (b *agent) obeys(peer *host, r ft.SecondaryRef) error {
 	b.sees(r.Term)
 	err := b.fence.Admit(r.Term)
 	if err == nil && b.leadership().Leader != peer.name {
@@ -91,7 +91,7 @@ func (b *agent) obeys(peer *host, r ft.COLORequest) error {
 }
 
 // promote makes a secondary the guest that serves. It is completed even if the caller no longer waits.
-func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+func (b *agent) promote(peer *host, r ft.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
@@ -110,13 +110,13 @@ func (b *agent) promote(peer *host, r ft.COLORequest, reply func(struct{}, error
 }
 
 // stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
-func (b *agent) stillWanted(ctx context.Context, r ft.COLORequest) error {
+func (b *agent) stillWanted(ctx context.Context, r ft.SecondaryRef) error {
 	until := protect.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
-	w, err := b.ask(ctx, ft.COLOAsk{Half: ft.COLOHalf{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
+	w, err := b.ask(ctx, ft.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
 	switch {
 	case err != nil:
 		return err
-	case w.May != ft.COLOServe && !b.s.o.Mutants.Promotion:
+	case w.May != ft.LeaseGranted && !b.s.o.Mutants.Promotion:
 		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
 	}
 	protect.Permit(ctx, b.s.o.Mutants.permission(until))
@@ -130,7 +130,7 @@ func (s *Sim) lives(x *half) int {
 }
 
 // haltFor halts a primary for a drill, or hands it to its copy (agent.guestAPI.HaltPrimary).
-func (b *agent) haltFor(peer *host, r ft.COLORequest, reply func(struct{}, error)) {
+func (b *agent) haltFor(peer *host, r ft.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
@@ -144,7 +144,7 @@ func (b *agent) haltFor(peer *host, r ft.COLORequest, reply func(struct{}, error
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:
-		case !protect.Guarded(g) || g.Pair.COLO.Generation != r.Generation:
+		case !protect.Guarded(g) || g.Pair.Replication.Generation != r.Generation:
 			err = refusal(ft.RefusedPrimary, "no such primary")
 		case g.State.Active():
 			b.primary(r.UUID).Plan(true)

@@ -130,8 +130,8 @@ func (l libvirt) OpenSession(ctx context.Context, uuid string) (protect.Session,
 	return m, nil
 }
 
-// ReadCOLO reads a definition.
-func (libvirt) ReadCOLO(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
+// ReadSpec reads a definition.
+func (libvirt) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
 
 // StartWaiting starts a secondary, which then begins to use resources.
 func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string) error {

@@ -14,7 +14,7 @@ type trip struct {
 	c     *carried
 	a     *agent
 	on    bool // the order is working on its guest
-	stage ft.COLOStage
+	stage ft.SyncStage
 }
 
 // carries reports whether the order is working on its guest now.
@@ -58,7 +58,7 @@ func (t *trip) tell(st ft.OrderStatus) {
 		return
 	}
 	t.stage = st.Stage
-	if st.Stage == ft.COLOCleaning {
+	if st.Stage == ft.StageCleaning {
 		t.a.s.checkProtects(t)
 	}
 	t.a.s.strikeLater(t, st.Stage)
@@ -83,7 +83,7 @@ func (t *trip) end(err error) {
 		t.c.fail(err)
 		return
 	}
-	t.c.update(func(s *ft.OrderStatus) { s.Phase, s.Detail, s.Stage = ft.OrderDone, "", ft.COLOIdle })
+	t.c.update(func(s *ft.OrderStatus) { s.Phase, s.Detail, s.Stage = ft.OrderDone, "", ft.StageIdle })
 }
 
 // resumeCOLO continues an order that an earlier agent left open.

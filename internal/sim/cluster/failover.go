@@ -42,7 +42,7 @@ func (l *lead) promote(h leader.HalfRequest) {
 
 // restore asks a host to write the metadata of a guest that has lost them (agent.lead.restore).
 func (l *lead) restore(m leader.Mark) {
-	l.a.s.trace.add("%s: %s on %s gets its metadata again, generation %d", l.a.name, m.Mark.Name, m.Guest.Host, m.Mark.COLO.Generation)
+	l.a.s.trace.add("%s: %s on %s gets its metadata again, generation %d", l.a.name, m.Mark.Name, m.Guest.Host, m.Mark.Replication.Generation)
 	callLong(l.a, l.a.s.host(m.Guest.Host), "mark", haltTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.run(context.Background(), "mark", func(ctx context.Context) {
 			g, err := b.kvm.Guest(ctx, m.Guest.UUID)
@@ -84,30 +84,30 @@ func (l *lead) halt(h leader.HalfRequest) {
 }
 
 // mayServe answers a primary from the ledger (agent.backend.MayServe).
-func (b *agent) mayServe(ask ft.COLOAsk, reply func(ft.COLOAnswer, error)) {
+func (b *agent) mayServe(ask ft.LeaseRequest, reply func(ft.LeaseAnswer, error)) {
 	l := b.lead
 	if l == nil || !l.leading() || !b.voter.leads {
-		reply(ft.COLOAnswer{}, errNotLeader)
+		reply(ft.LeaseAnswer{}, errNotLeader)
 		return
 	}
 	record := func() ft.ServeRecord { return b.voter.ledger.ServeRecord(ask.Half.Pair) }
 	superseded := func() {
 		v, _ := l.view()
 		if may, ok := leader.Superseded(record(), ask, &v); ok {
-			reply(ft.COLOAnswer{May: may, Record: record()}, nil)
+			reply(ft.LeaseAnswer{May: may, Record: record()}, nil)
 			return
 		}
-		reply(ft.COLOAnswer{}, errors.New("a failover is under way"))
+		reply(ft.LeaseAnswer{}, errors.New("a failover is under way"))
 	}
 	if ask.Alone && ask.Down { // it is about to be started with its host
 		if v, _ := l.view(); leader.ServedElsewhere(&v, ask.Half) != "" {
-			reply(ft.COLOAnswer{May: ft.COLOWait, Record: record()}, nil)
+			reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 			return
 		}
 		ask.Down = false
 	}
 	if l.newest.Abandons(record(), ask.Half) {
-		reply(ft.COLOAnswer{May: ft.COLOWait, Record: record()}, nil)
+		reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 		return
 	}
 	e := leader.Asked(record(), ask)
@@ -116,11 +116,11 @@ func (b *agent) mayServe(ask ft.COLOAsk, reply func(ft.COLOAnswer, error)) {
 		superseded()
 		return
 	case e == nil:
-		reply(ft.COLOAnswer{May: ft.COLOServe, Record: record()}, nil)
+		reply(ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
 		return
 	}
 	if v, _ := l.view(); leader.KeepsWaiting(record(), ask, &v) {
-		reply(ft.COLOAnswer{May: ft.COLOWait, Record: record()}, nil)
+		reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 		return
 	}
 	e.Term, e.Leader, e.At = l.term, b.name, b.clock()
@@ -128,11 +128,11 @@ func (b *agent) mayServe(ask ft.COLOAsk, reply func(ft.COLOAnswer, error)) {
 		l.wake()
 		switch {
 		case err == nil:
-			reply(ft.COLOAnswer{May: ft.COLOServe, Record: record()}, nil)
+			reply(ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
 		case errors.Is(err, ft.ErrSuperseded):
 			superseded()
 		default:
-			reply(ft.COLOAnswer{}, err)
+			reply(ft.LeaseAnswer{}, err)
 		}
 	})
 }
@@ -150,7 +150,7 @@ func (p *operator) failOver(l *lead, pair string, force bool) bool {
 	s := p.s
 	is, v, record := l.judge(pair)
 	f := is.Failover
-	if record.Failing() || v.COLOOf(pair) == nil || is.Unsafe != "" || !force && (is.Insist != "" || s.shape.settings.Failover.Mode == leader.FailoverOff) {
+	if record.Failing() || v.ProtectedPair(pair) == nil || is.Unsafe != "" || !force && (is.Insist != "" || s.shape.settings.Failover.Mode == leader.FailoverOff) {
 		return false
 	}
 	if from := s.host(f.From); is.Insist != "" && f.Shared && (from.up || from.agent != nil) {
@@ -178,7 +178,7 @@ func (p *operator) drill(l *lead, g *guest) bool {
 // planned begins the drill of a COLO pair, or the switchover of a mirrored one, if the pair is of this kind and protected.
 func (p *operator) planned(l *lead, name string, kind ft.Mechanism) bool {
 	is, v, record := l.judge(name)
-	f, c, pair := is.Failover, v.COLOOf(name), ft.PairByName(v.Snapshot.Pairs, name)
+	f, c, pair := is.Failover, v.ProtectedPair(name), ft.PairByName(v.Snapshot.Pairs, name)
 	if record.Failing() || c == nil || pair == nil || pair.Mechanism != kind || v.Unsettled != "" || !is.Alive || f.To == "" ||
 		c.Protection.State != ft.ProtectionProtected || f.Generation != c.Protection.Generation || l.moving(name) {
 		return false
@@ -210,7 +210,7 @@ func (l *lead) moving(pair string) bool {
 // tend makes the operator look after a COLO or mirrored pair: usually a failover that is offered, now and then a drill.
 func (p *operator) tend(l *lead) {
 	s := p.s
-	pairs := l.a.voter.ledger.COLO
+	pairs := l.a.voter.ledger.Records
 	if len(pairs) == 0 {
 		return
 	}
@@ -262,8 +262,8 @@ func (p *operator) forsake(l *lead, h ft.HostID) {
 // there is something to wait for.
 func (p *operator) rescue(l *lead) bool {
 	s := p.s
-	wait := slices.ContainsFunc(l.a.voter.ledger.COLO, ft.ServeRecord.Failing) || s.backsUp()
-	for _, w := range l.a.voter.ledger.COLO {
+	wait := slices.ContainsFunc(l.a.voter.ledger.Records, ft.ServeRecord.Failing) || s.backsUp()
+	for _, w := range l.a.voter.ledger.Records {
 		if l.newest.Unresolved[w.Pair] != "" && w.Failing() && s.host(w.Failover.To).gone {
 			p.forsake(l, w.Failover.To)
 		}

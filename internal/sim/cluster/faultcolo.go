@@ -193,12 +193,12 @@ func cutTwice(s *Sim) bool {
 }
 
 // strikeLater may cause a fault in this stage of a move.
-func (s *Sim) strikeLater(t *trip, st ft.COLOStage) {
+func (s *Sim) strikeLater(t *trip, st ft.SyncStage) {
 	if s.calm || !s.chance(s.faults.midMove) {
 		return
 	}
 	within := 1500 * time.Millisecond
-	if st == ft.COLOAlone || st == ft.COLOCleaning {
+	if st == ft.StageStandalone || st == ft.StageCleaning {
 		within = 60 * time.Millisecond
 	}
 	s.after(time.Duration(s.rng.Int64N(int64(within))), "fault in mid-move", func() {
@@ -210,7 +210,7 @@ func (s *Sim) strikeLater(t *trip, st ft.COLOStage) {
 
 // strike causes a fault that affects a move in progress.
 func (s *Sim) strike(t *trip, x *half) {
-	p, m := x.at, x.mark().COLO
+	p, m := x.at, x.mark().Replication
 	var old, to *host
 	if m.Peer.Host != "" {
 		old = s.host(m.Peer.Host)

@@ -30,7 +30,7 @@ type handover struct {
 }
 
 // beginHandover starts a switchover, or returns why the last one failed.
-func (a *agent) beginHandover(r ft.COLORequest) error {
+func (a *agent) beginHandover(r ft.SecondaryRef) error {
 	was := a.handovers[r.UUID]
 	switch {
 	case was.no != nil && a.s.now-was.at <= refusalFor:
@@ -76,17 +76,17 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 }
 
 // receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
-func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.COLOArrival) (ft.COLOLanding, error) {
-	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(ft.COLOLanding, error)) {
+func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(ft.SwitchoverTarget, error)) {
 		b.sees(r.Term)
 		if err := b.fence.Admit(r.Term); err != nil {
-			reply(ft.COLOLanding{}, err)
+			reply(ft.SwitchoverTarget{}, err)
 			return
 		}
 		b.run(context.Background(), "receive", func(ctx context.Context) {
 			threadOf(ctx).guest = b.s.guest(r.UUID)
-			if err := b.maySay(ctx, a.name, r.COLORequest); err != nil {
-				reply(ft.COLOLanding{}, err)
+			if err := b.maySay(ctx, a.name, r.SecondaryRef); err != nil {
+				reply(ft.SwitchoverTarget{}, err)
 				return
 			}
 			there, err := b.halves.Receive(protect.NeedsPermission(ctx), r)
@@ -99,9 +99,9 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.COLOArrival) (ft
 	})
 	switch {
 	case errors.Is(err, errTimeout):
-		return ft.COLOLanding{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
+		return ft.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
 	case err != nil:
-		return ft.COLOLanding{}, err // an error is the whole answer
+		return ft.SwitchoverTarget{}, err // an error is the whole answer
 	}
 	return there, nil
 }
@@ -130,7 +130,7 @@ func (s *Sim) checkArrived(x *half) {
 	switch {
 	case m.Role != ft.RolePrimary:
 		s.fail(checkServe, "%s runs on %s as a copy, which nobody would halt", x.d.g.name, x.at.name)
-	case w.Stale(x.at.name, m.COLO.Generation):
+	case w.Stale(x.at.name, m.Replication.Generation):
 		s.fail(checkStale, "%s continues on %s: the ledger names %s", x.d.g.name, x.at.name, w.Host)
 	}
 	if from := s.halfOf(x.qemu().Source()); from != nil && from.life != x.d.g.colo.life || x.qemu().Source().Run == "running" && !x.qemu().Source().Ended() {

@@ -114,7 +114,7 @@ func (l *lead) inputs() leader.Inputs {
 	in := leader.Inputs{
 		Now: a.clock(), Policy: a.s.policy, Members: a.members(), Settle: leader.SettleFor, MaxAge: leader.MissedReports * a.s.shape.interval,
 		Quorum: a.voter.leads, Run: a.voter.ledger.Clone().Run, Controls: a.voter.ledger.Controls, Leadership: ft.Leadership{Leader: a.name, Term: l.term},
-		COLO: a.voter.ledger.COLO, Record: a.voter.ledger.Record,
+		Records: a.voter.ledger.Records, Record: a.voter.ledger.Record,
 	}
 	in.MembersSince = l.noteMembers(in.Members)
 	for _, h := range a.s.hosts {
@@ -159,7 +159,7 @@ func (l *lead) step() {
 	v := l.a.voter
 	running := v.ledger.Run != nil && v.ledger.Run.Outcome == ft.RunRunning
 	waits := slices.ContainsFunc(v.ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) ||
-		slices.ContainsFunc(v.ledger.COLO, ft.ServeRecord.Failing)
+		slices.ContainsFunc(v.ledger.Records, ft.ServeRecord.Failing)
 	if !running && !waits && !l.urgent && v.commit == l.looked && s.now-l.at < leader.LookEvery {
 		return
 	}
@@ -169,7 +169,7 @@ func (l *lead) step() {
 	state.Refused, state.Failures = maps.Clone(l.refused), maps.Clone(l.failures)
 	view, in := l.view()
 	next, actions := s.o.Mutants.step(l, in, state, view)
-	for _, w := range v.ledger.COLO {
+	for _, w := range v.ledger.Records {
 		if w.Failing() && l.newest.Abandoned[w.Pair].IsZero() && !next.Abandoned[w.Pair].IsZero() {
 			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
 		}

@@ -68,21 +68,21 @@ func (x *half) mirrored() bool {
 
 // isCopy reports whether a half is a complete copy. libvirt shows its process as paused.
 func isCopy(m *ft.PairMark) bool {
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.COLO != nil && m.COLO.State == ft.ProtectionProtected
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected
 }
 
 // writesTo reports whether the guest's writes go to another half or wait for it.
 func (x *half) writesTo(o *half) (goes, copied bool) {
-	if x.qemu() == nil || o.mark() == nil || o.mark().COLO == nil {
+	if x.qemu() == nil || o.mark() == nil || o.mark().Replication == nil {
 		return false, false
 	}
-	return x.qemu().WritesTo(o.at.kvm, o.mark().COLO.Generation)
+	return x.qemu().WritesTo(o.at.kvm, o.mark().Replication.Generation)
 }
 
 // copyOf returns the newest copy that a mirrored guest writes to, or nil.
 func (x *half) copyOf() (newest *half) {
 	for _, o := range x.s.halves(x.d.g) {
-		if goes, _ := x.writesTo(o); o != x && goes && (newest == nil || o.mark().COLO.Generation > newest.mark().COLO.Generation) {
+		if goes, _ := x.writesTo(o); o != x && goes && (newest == nil || o.mark().Replication.Generation > newest.mark().Replication.Generation) {
 			newest = o
 		}
 	}
@@ -115,7 +115,7 @@ func (x *half) write() {
 		}
 		goes, copied := x.writesTo(o)
 		if goes {
-			o.data.copy, o.data.from = o.mark().COLO.Generation, q
+			o.data.copy, o.data.from = o.mark().Replication.Generation, q
 		} else if o.data.copy > 0 && q != nil {
 			goes, copied = q.WritesTo(o.at.kvm, o.data.copy)
 		}
@@ -168,7 +168,7 @@ func (x *half) begins() {
 // more: its process has ended, it is fenced, or the ledger says that it is over.
 func (x *half) checkLeft(o *half, excused bool) {
 	m, w := o.mark(), x.s.truth.ledger.ServeRecord(x.d.g.colo.pair)
-	if !o.data.lacks && !excused && o.qemu() != nil && isCopy(m) && !m.COLO.Fenced && m.COLO.Generation > w.Generation {
+	if !o.data.lacks && !excused && o.qemu() != nil && isCopy(m) && !m.Replication.Outdated && m.Replication.Generation > w.Generation {
 		x.s.fail(checkLeft, "%s writes on %s without its copy on %s: %s", x.d.g.name, x.at.name, o.at.name, x.s.whereHalves(x.d.g))
 	}
 }
@@ -200,7 +200,7 @@ func (x *half) awaits(o *half) {
 		return
 	case !closed:
 		if o.data.parted != 0 {
-			q.Reconnect(o.at.kvm, o.mark().COLO.Generation)
+			q.Reconnect(o.at.kvm, o.mark().Replication.Generation)
 		}
 		o.data.parted, o.data.waits, o.data.over = 0, false, false
 		return
@@ -223,7 +223,7 @@ func (x *half) awaits(o *half) {
 
 // fails makes the writes to a copy fail that have waited for it.
 func (x *half) fails(o *half) {
-	s, q, g := x.s, x.qemu(), o.mark().COLO.Generation
+	s, q, g := x.s, x.qemu(), o.mark().Replication.Generation
 	s.trace.add("%s: writes to the copy of %s on %s fail", x.at.name, x.d.g.name, o.at.name)
 	s.fig.count("(writes to a copy failed)")
 	o.data.misses = true
@@ -241,7 +241,7 @@ func (a *agent) unanswered(address string, port int) (bool, error) {
 		}
 		for _, o := range a.s.halves(d.g) {
 			cut := o.data.waits && a.s.now-o.data.parted > 2*time.Second && !a.s.net.link(a.host, o.at)
-			if cut && o.at.kvm.Address == address && o.mark().COLO.Ports.NBD == port {
+			if cut && o.at.kvm.Address == address && o.mark().Replication.Ports.NBD == port {
 				return true, nil
 			}
 		}
@@ -272,7 +272,7 @@ func (s *Sim) checkData(x *half) {
 
 // Start starts a guest. If a leader requested it, a mirrored guest starts from its copy.
 func (l libvirt) Start(ctx context.Context, uuid string) error {
-	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.mark().Role == ft.RolePrimary && x.mark().COLO.Generation > 0 {
+	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.mark().Role == ft.RolePrimary && x.mark().Replication.Generation > 0 {
 		if l.a.s.now < l.a.noStart {
 			return errors.New("cannot allocate memory")
 		}
@@ -311,13 +311,13 @@ func (p *operator) start(l *lead, g *guest) bool {
 
 // due reports whether a guest must be started with this host (agent.boot).
 func (h *host) due(g ft.Guest) bool {
-	return h.starts && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.COLO != nil && g.Pair.COLO.Autostart && !g.State.Active()
+	return h.starts && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Autostart && !g.State.Active()
 }
 
 // startWithHost starts a primary whose host has booted (agent.guard.start).
 func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 	mark := protect.Restarted(*g.Pair)
-	m := *mark.COLO
+	m := *mark.Replication
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
 		return
 	}
@@ -326,10 +326,10 @@ func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	r, err := a.ask(quick, q)
 	cancel()
-	if err != nil && m.Generation > 0 || err == nil && r.May != ft.COLOServe {
+	if err != nil && m.Generation > 0 || err == nil && r.May != ft.LeaseGranted {
 		return
 	}
-	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	m.State, mark.Replication = ft.ProtectionUnprotected, &m
 	err = a.kvm.SetPair(ctx, g.UUID, &mark)
 	if err == nil {
 		err = a.kvm.Start(ctx, g.UUID)
@@ -347,25 +347,25 @@ func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 // waits reports whether a secondary on another host can take over (agent.secondaryWaits).
 func (a *agent) waits(ctx context.Context, at ft.HostID, uuid string) bool {
 	g, err := request(ctx, a.s.host(at), "waits", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
-	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.COLO != nil && !g.Pair.COLO.Fenced &&
-		g.COLO != nil && g.COLO.Mode == "secondary"
+	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Replication != nil && !g.Pair.Replication.Outdated &&
+		g.Health != nil && g.Health.Mode == "secondary"
 }
 
 // leaveBehind records that a primary continues without its secondary (agent.guard.leaveBehind).
 func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
-	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.COLO.Peer.Host != "" {
+	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.Replication.Peer.Host != "" {
 		r, err := a.ask(ctx, a.primary(g.UUID).Ask(a.name, g.UUID, *g.Pair, protect.DutyAlone))
 		if !leader.Settled(err, new(bool)) {
 			a.primary(g.UUID).Parts()
 		}
-		if err == nil && r.May != ft.COLOServe {
+		if err == nil && r.May != ft.LeaseGranted {
 			err = errors.New("the leader says: " + r.May.String())
 		}
 		if err != nil {
 			return err
 		}
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.State, mark.COLO = ft.ProtectionUnprotected, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.State, mark.Replication = ft.ProtectionUnprotected, &m
 	return a.kvm.SetPair(ctx, g.UUID, &mark)
 }

@@ -219,11 +219,11 @@ func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.Sta
 		}
 	}
 	if b.Heir {
-		st.Ledger.COLO = slices.Clone(st.Ledger.COLO)
-		for i, w := range st.Ledger.COLO {
+		st.Ledger.Records = slices.Clone(st.Ledger.Records)
+		for i, w := range st.Ledger.Records {
 			if f := w.Failover; f != nil {
-				st.Ledger.COLO[i].Failover = new(*f)
-				st.Ledger.COLO[i].Failover.Copied = false
+				st.Ledger.Records[i].Failover = new(*f)
+				st.Ledger.Records[i].Failover.Copied = false
 			}
 		}
 	}
@@ -250,16 +250,16 @@ func (b Mutants) undone(was, next leader.State) leader.State {
 
 // switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it
 // as soon as the other host has answered, whatever that says.
-func (b Mutants) switches(a *agent) func(context.Context, ft.COLORequest) error {
+func (b Mutants) switches(a *agent) func(context.Context, ft.SecondaryRef) error {
 	if !b.Stay {
 		return a.engine.Switch
 	}
-	return func(ctx context.Context, r ft.COLORequest) error {
+	return func(ctx context.Context, r ft.SecondaryRef) error {
 		err := a.engine.Switch(ctx, r)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if _, no := a.receive(ctx, r.To, ft.COLOArrival{COLORequest: ft.COLORequest{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
+		if _, no := a.receive(ctx, r.To, ft.SwitchoverRequest{SecondaryRef: ft.SecondaryRef{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
 			return err
 		}
 		if x := a.half(r.UUID); x != nil && x.qemu() != nil && x.qemu().Run == "postmigrate" {
@@ -283,12 +283,12 @@ func ungenerated(v ft.View, l ft.Ledger) ft.View {
 	for i := range v.Hosts {
 		guests := slices.Clone(v.Hosts[i].Guests)
 		for k, g := range guests {
-			if g.Pair == nil || g.Pair.COLO == nil || g.Pair.Role != ft.RoleSecondary {
+			if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Role != ft.RoleSecondary {
 				continue
 			}
-			m, c := *g.Pair, *g.Pair.COLO
-			c.Fenced, c.Generation = false, max(c.Generation, l.ServeRecord(m.Name).Generation+1)
-			m.COLO, guests[k].Pair = &c, &m
+			m, c := *g.Pair, *g.Pair.Replication
+			c.Outdated, c.Generation = false, max(c.Generation, l.ServeRecord(m.Name).Generation+1)
+			m.Replication, guests[k].Pair = &c, &m
 		}
 		v.Hosts[i].Guests = guests
 	}
@@ -301,9 +301,9 @@ func unshared(v ft.View) ft.View {
 	for i := range v.Hosts {
 		guests := slices.Clone(v.Hosts[i].Guests)
 		for k, g := range guests {
-			if g.Pair != nil && g.Pair.COLO != nil {
-				m, c := *g.Pair, *g.Pair.COLO
-				c.Shared, m.COLO, guests[k].Pair = nil, &c, &m
+			if g.Pair != nil && g.Pair.Replication != nil {
+				m, c := *g.Pair, *g.Pair.Replication
+				c.Shared, m.Replication, guests[k].Pair = nil, &c, &m
 			}
 		}
 		v.Hosts[i].Guests = guests
@@ -316,7 +316,7 @@ func promotionFirst(v ft.View, acts []leader.Action) (out []leader.Action) {
 	for _, a := range acts {
 		if e := a.Propose; e != nil && e.Kind == ft.EntryFailover {
 			f := e.Failover
-			out = append(out, leader.Action{Promote: &leader.HalfRequest{At: f.To, Request: ft.COLORequest{
+			out = append(out, leader.Action{Promote: &leader.HalfRequest{At: f.To, Request: ft.SecondaryRef{
 				Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation,
 			}}})
 		}

@@ -186,7 +186,7 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 				s.fig.count(countTwice)
 				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
 			}
-		case other && (m == nil || m.Role == ft.RolePrimary && m.COLO.Generation == 0):
+		case other && (m == nil || m.Role == ft.RolePrimary && m.Replication.Generation == 0):
 			s.trace.add("%s: operator removes %s", x.at.name, g.name)
 			s.fig.count("operator: virsh undefine")
 			for _, k := range x.dom.Definition().Disks {
@@ -194,7 +194,7 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			}
 			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
 			wait = true
-		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, x.mark().COLO.Generation):
+		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, x.mark().Replication.Generation):
 			if !q.ByOwner {
 				s.fig.count("(guests that a switchover has left paused)")
 			}

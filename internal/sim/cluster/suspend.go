@@ -75,7 +75,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 	if d > 0 {
 		is.Until = l.a.clock().Add(d)
 	}
-	r := ft.COLORequest{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair.Name, UUID: g.uuid}
+	r := ft.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair.Name, UUID: g.uuid}
 	s.trace.add("%s: operator suspends the mirroring of %s on %s for %v", l.a.name, g.name, pair.Primary.Host, d)
 	callLong(l.a, s.host(pair.Primary.Host), "suspend", callTimeout, func(b *agent, reply func(*half, error)) {
 		if err := b.obeys(l.a.host, r); err != nil {

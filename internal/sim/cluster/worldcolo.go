@@ -89,7 +89,7 @@ func (s *Sim) fillCOLO(name string, full int64, where func(*host) bool, beside f
 	if peer == nil {
 		m := def.Mark()
 		m.Generation, m.State, m.Strict = 1, ft.ProtectionUnprotected, strict
-		def.Pair = &ft.PairMark{Name: name, Role: ft.RolePrimary, Mechanism: kind, COLO: &m}
+		def.Pair = &ft.PairMark{Name: name, Role: ft.RolePrimary, Mechanism: kind, Replication: &m}
 	}
 	at.kvm.Run(def).Autostart = kind == ft.MechanismMirror
 	if peer != nil {

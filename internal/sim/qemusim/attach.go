@@ -78,7 +78,7 @@ func (d *Domain) restore() {
 // plugShared attaches a disk on shared storage, if its device is known.
 func (q *QEMU) plugShared(k ft.SharedDisk) {
 	if k.Device != "" {
-		q.plug(ft.COLODisk{Target: k.Target, Device: k.Device, Image: k.Path, Format: "raw"})
+		q.plug(ft.DiskSpec{Target: k.Target, Device: k.Device, Image: k.Path, Format: "raw"})
 		q.devices[len(q.devices)-1].shared = true
 	}
 }

@@ -99,7 +99,7 @@ func (q *QEMU) disks(d Definition) {
 }
 
 // disk adds a disk with the nodes that libvirt makes for it.
-func (q *QEMU) disk(n int, k ft.COLODisk) {
+func (q *QEMU) disk(n int, k ft.DiskSpec) {
 	add := func(name, driver string, edges ...edge) {
 		q.nodes[name] = &node{name: name, driver: driver, own: true, edges: edges, next: 1, needs: 1, bytes: diskBytes}
 	}
@@ -111,7 +111,7 @@ func (q *QEMU) disk(n int, k ft.COLODisk) {
 }
 
 // plug attaches another disk.
-func (q *QEMU) plug(k ft.COLODisk) { q.disk(len(q.devices)+10, k) }
+func (q *QEMU) plug(k ft.DiskSpec) { q.disk(len(q.devices)+10, k) }
 
 // stored reports whether data written to a node is kept.
 func (q *QEMU) stored(name string) bool {

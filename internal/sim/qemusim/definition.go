@@ -11,28 +11,28 @@ import (
 // Definition takes the place of libvirt's XML of a guest. Its document is JSON (colo.Definition).
 type Definition struct {
 	UUID, Name string
-	Disks      []ft.COLODisk
+	Disks      []ft.DiskSpec
 	NICs       []NIC
 	// Arguments means that the disk is given in QEMU's arguments, as the first version did.
-	Arguments bool            `json:",omitempty"`
-	Shared    []ft.SharedDisk `json:",omitempty"`
-	Files     bool            `json:",omitempty"` // these are files, which libvirt labels
-	Threads   bool            `json:",omitempty"` // its disks use an I/O thread
-	Pinned    bool            `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
-	UEFI      bool            `json:",omitempty"` // its firmware stores variables
-	TPM       string          `json:",omitempty"` // the version of its TPM
-	Waits     bool            `json:",omitempty"` // its QEMU is started with -incoming
-	Ports     ft.COLOPorts    // on which QEMU listens because of its arguments
-	Pair      *ft.PairMark    `json:",omitempty"` // its metadata
-	Back      *ft.COLOHome    `json:",omitempty"` // of a secondary: what it becomes when promoted
-	Media     []ft.Medium     `json:",omitempty"`
-	Chain     bool            `json:",omitempty"` // it names a backing chain for its disks
-	Other     string          `json:",omitempty"` // anything else that a user has defined
+	Arguments bool               `json:",omitempty"`
+	Shared    []ft.SharedDisk    `json:",omitempty"`
+	Files     bool               `json:",omitempty"` // these are files, which libvirt labels
+	Threads   bool               `json:",omitempty"` // its disks use an I/O thread
+	Pinned    bool               `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
+	UEFI      bool               `json:",omitempty"` // its firmware stores variables
+	TPM       string             `json:",omitempty"` // the version of its TPM
+	Waits     bool               `json:",omitempty"` // its QEMU is started with -incoming
+	Ports     ft.Ports           // on which QEMU listens because of its arguments
+	Pair      *ft.PairMark       `json:",omitempty"` // its metadata
+	Back      *ft.OriginalDomain `json:",omitempty"` // of a secondary: what it becomes when promoted
+	Media     []ft.Medium        `json:",omitempty"`
+	Chain     bool               `json:",omitempty"` // it names a backing chain for its disks
+	Other     string             `json:",omitempty"` // anything else that a user has defined
 }
 
 // NIC is a network interface.
 type NIC struct {
-	ft.COLONIC
+	ft.NICSpec
 	Bridge string
 	VHost  bool // its packets bypass QEMU
 }
@@ -42,14 +42,14 @@ func Ordinary(uuid, name string, disks, nics int) Definition {
 	d := Definition{UUID: uuid, Name: name}
 	for i := range disks {
 		letter := string(rune('a' + i))
-		k := ft.COLODisk{Target: "vd" + letter, Device: "virtio-disk" + string(rune('0'+i)), Image: "/images/" + name + ".qcow2", Format: "qcow2"}
+		k := ft.DiskSpec{Target: "vd" + letter, Device: "virtio-disk" + string(rune('0'+i)), Image: "/images/" + name + ".qcow2", Format: "qcow2"}
 		if i > 0 {
 			k.Target, k.Device, k.Image = "sd"+letter, "scsi0-0-0-"+string(rune('0'+i)), "/images/"+name+"-"+letter+".qcow2"
 		}
 		d.Disks = append(d.Disks, k)
 	}
 	for i := range nics {
-		d.NICs = append(d.NICs, NIC{COLONIC: ft.COLONIC{NetDev: "hostnet" + string(rune('0'+i)), Virtio: true}, Bridge: "br" + string(rune('0'+i))})
+		d.NICs = append(d.NICs, NIC{NICSpec: ft.NICSpec{NetDev: "hostnet" + string(rune('0'+i)), Virtio: true}, Bridge: "br" + string(rune('0'+i))})
 	}
 	return d
 }
@@ -57,7 +57,7 @@ func Ordinary(uuid, name string, disks, nics int) Definition {
 // InTheOldWay returns the guest as the first version defined a primary.
 func (d Definition) InTheOldWay() Definition {
 	d.Arguments = true
-	d.Disks = []ft.COLODisk{{Device: "vd0", Image: d.Disks[0].Image, Format: d.Disks[0].Format}}
+	d.Disks = []ft.DiskSpec{{Device: "vd0", Image: d.Disks[0].Image, Format: d.Disks[0].Format}}
 	return d
 }
 
@@ -77,27 +77,27 @@ func Read(doc string) (d Definition, err error) {
 }
 
 // Guest returns what COLO needs to know about the guest.
-func (d Definition) Guest() ft.COLOGuest {
-	g := ft.COLOGuest{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
+func (d Definition) Guest() ft.GuestSpec {
+	g := ft.GuestSpec{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
 	for _, n := range d.NICs {
-		g.NICs = append(g.NICs, n.COLONIC)
+		g.NICs = append(g.NICs, n.NICSpec)
 	}
 	return g
 }
 
-// ordered returns the disks in the order of their quorums (ft.COLOMark.Order).
-func (d Definition) ordered() []ft.COLODisk {
-	if d.Pair == nil || d.Pair.COLO == nil || len(d.Pair.COLO.Order) == 0 {
+// ordered returns the disks in the order of their quorums (ft.Replication.Order).
+func (d Definition) ordered() []ft.DiskSpec {
+	if d.Pair == nil || d.Pair.Replication == nil || len(d.Pair.Replication.Order) == 0 {
 		return d.Disks
 	}
-	all, order := slices.Clone(d.Disks), d.Pair.COLO.Order
-	place := func(k ft.COLODisk) int {
+	all, order := slices.Clone(d.Disks), d.Pair.Replication.Order
+	place := func(k ft.DiskSpec) int {
 		if i := slices.Index(order, k.Target); i >= 0 {
 			return i
 		}
 		return len(order)
 	}
-	slices.SortStableFunc(all, func(a, b ft.COLODisk) int { return place(a) - place(b) })
+	slices.SortStableFunc(all, func(a, b ft.DiskSpec) int { return place(a) - place(b) })
 	return all
 }
 
@@ -113,14 +113,14 @@ func (d Definition) Machine() (all string) {
 }
 
 // Mark returns what the metadata of both halves have in common.
-func (d Definition) Mark() ft.COLOMark {
-	m := ft.COLOMark{NetDev: d.NICs[0].NetDev, Bridge: d.NICs[0].Bridge, Disk: "colo-disk0", Local: "parent0"}
+func (d Definition) Mark() ft.Replication {
+	m := ft.Replication{NetDev: d.NICs[0].NetDev, Bridge: d.NICs[0].Bridge, Disk: "colo-disk0", Local: "parent0"}
 	for _, k := range d.Shared {
 		m.Shared = append(m.Shared, k.Target)
 	}
 	m.Sources, m.TPM = d.sources(), d.TPM
 	if d.Waits && d.Pair != nil {
-		m.Shared = d.Pair.COLO.Shared
+		m.Shared = d.Pair.Replication.Shared
 	}
 	if n := len(d.Disks); n > 1 || len(m.Shared) > 0 {
 		m.Disks = n
@@ -148,7 +148,7 @@ func (d Definition) Ordinary() (string, error) {
 }
 
 // Secondary returns the definition of the half that waits.
-func (d Definition) Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, _ string, ports ft.COLOPorts) (string, error) {
+func (d Definition) Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, _ string, ports ft.Ports) (string, error) {
 	if mark.Mechanism == ft.MechanismMirror {
 		d.Waits, d.Pair, d.Back, d.Shared, d.Pinned, d.Chain = true, &mark, home, nil, false, false
 		return d.Doc(), nil
@@ -159,16 +159,16 @@ func (d Definition) Secondary(mark ft.PairMark, home *ft.COLOHome, isolated, _ s
 }
 
 // Home returns what a secondary becomes when it is promoted.
-func (d Definition) Home(mark ft.PairMark) (ft.COLOHome, error) {
+func (d Definition) Home(mark ft.PairMark) (ft.OriginalDomain, error) {
 	if d.Back != nil {
 		return *d.Back, nil
 	}
 	if !d.Arguments {
-		return ft.COLOHome{}, errors.New("the definition does not say what it was as a primary")
+		return ft.OriginalDomain{}, errors.New("the definition does not say what it was as a primary")
 	}
-	d = d.onBridge(mark.COLO.Bridge)
-	d.Waits, d.Pair, d.Ports = false, &mark, ft.COLOPorts{}
-	return ft.COLOHome{Definition: d.Doc()}, nil
+	d = d.onBridge(mark.Replication.Bridge)
+	d.Waits, d.Pair, d.Ports = false, &mark, ft.Ports{}
+	return ft.OriginalDomain{Definition: d.Doc()}, nil
 }
 
 func (d Definition) onBridge(bridge string) Definition {

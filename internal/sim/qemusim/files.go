@@ -59,7 +59,7 @@ func (h *Host) UpgradeImage(_ context.Context, image string) error {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	for _, d := range h.domains {
-		if h.Version2[image] && d.QEMU != nil && slices.ContainsFunc(d.Live.Disks, func(k ft.COLODisk) bool { return k.Image == image }) {
+		if h.Version2[image] && d.QEMU != nil && slices.ContainsFunc(d.Live.Disks, func(k ft.DiskSpec) bool { return k.Image == image }) {
 			d.QEMU.wrong("the header of " + image + " is written while QEMU has it open")
 		}
 	}

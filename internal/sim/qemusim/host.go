@@ -13,7 +13,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Host simulates libvirt on one host. It implements colo.Hypervisor except for OpenSession and ReadCOLO, which return
+// Host simulates libvirt on one host. It implements colo.Hypervisor except for OpenSession and ReadSpec, which return
 // interfaces of package colo. Its fields may be changed while the world is locked.
 type Host struct {
 	Name    ft.HostID
@@ -78,7 +78,7 @@ func (h *Host) Run(d Definition) *Domain {
 }
 
 // Attach gives a running guest another disk, in the place where libvirt sorts it.
-func (h *Host) Attach(uuid string, k ft.COLODisk, place int) {
+func (h *Host) Attach(uuid string, k ft.DiskSpec, place int) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	d := h.domains[uuid]
@@ -94,10 +94,10 @@ func (h *Host) Detach(uuid, target string) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	d := h.domains[uuid]
-	i := slices.IndexFunc(d.Live.Disks, func(k ft.COLODisk) bool { return k.Target == target })
+	i := slices.IndexFunc(d.Live.Disks, func(k ft.DiskSpec) bool { return k.Target == target })
 	id := d.Live.Disks[i].Device
 	for _, def := range []*Definition{d.Config, d.Live} {
-		def.Disks = slices.DeleteFunc(slices.Clone(def.Disks), func(k ft.COLODisk) bool { return k.Target == target })
+		def.Disks = slices.DeleteFunc(slices.Clone(def.Disks), func(k ft.DiskSpec) bool { return k.Target == target })
 	}
 	d.QEMU.devices = slices.DeleteFunc(d.QEMU.devices, func(d *device) bool { return d.id == id })
 }
@@ -225,10 +225,10 @@ func (d *Domain) guest() ft.Guest {
 	for _, k := range def.Disks {
 		g.Disks = append(g.Disks, k.Target)
 	}
-	half := def.Pair != nil && def.Pair.COLO != nil
+	half := def.Pair != nil && def.Pair.Replication != nil
 	switch {
 	case d.QEMU == nil:
-	case d.QEMU.Run == "inmigrate" && half && def.Pair.Mechanism == ft.MechanismMirror && def.Pair.COLO.State == ft.ProtectionProtected:
+	case d.QEMU.Run == "inmigrate" && half && def.Pair.Mechanism == ft.MechanismMirror && def.Pair.Replication.State == ft.ProtectionProtected:
 		g.State = ft.GuestPaused
 	case d.QEMU.Run == "inmigrate":
 		g.State = ft.GuestIncoming
@@ -301,9 +301,9 @@ func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 		}
 		if p != nil { // copy it, because the caller may change it later
 			mark := *p
-			if p.COLO != nil {
-				m := *p.COLO
-				mark.COLO = &m
+			if p.Replication != nil {
+				m := *p.Replication
+				mark.Replication = &m
 			}
 			p = &mark
 		}
@@ -373,13 +373,13 @@ func (h *Host) PortableXML(ctx context.Context, uuid string) (string, error) {
 }
 
 // Home returns the guest as its user defined it.
-func (h *Host) Home(ctx context.Context, uuid string) (home ft.COLOHome, err error) {
+func (h *Host) Home(ctx context.Context, uuid string) (home ft.OriginalDomain, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
 		if d.Config == nil {
-			home = ft.COLOHome{Definition: d.Live.Doc(), Transient: true}
+			home = ft.OriginalDomain{Definition: d.Live.Doc(), Transient: true}
 			return nil
 		}
-		home = ft.COLOHome{Definition: d.Config.Doc(), Autostart: d.Autostart}
+		home = ft.OriginalDomain{Definition: d.Config.Doc(), Autostart: d.Autostart}
 		return nil
 	})
 	return home, err
@@ -392,7 +392,7 @@ func (h *Host) DefinedAsSecondary(ctx context.Context, uuid string) (is bool, er
 }
 
 // GoHome gives a guest that definition.
-func (h *Host) GoHome(ctx context.Context, uuid string, home ft.COLOHome) error {
+func (h *Host) GoHome(ctx context.Context, uuid string, home ft.OriginalDomain) error {
 	if home.Transient {
 		return h.Undefine(ctx, uuid)
 	}

@@ -67,18 +67,18 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 }
 
 // Disks returns the local disks of a definition.
-func (*Host) Disks(doc string) ([]ft.COLODisk, error) {
+func (*Host) Disks(doc string) ([]ft.DiskSpec, error) {
 	d, err := Read(doc)
 	return d.Disks, err
 }
 
 // WithoutDisks returns a definition without these local disks, and the disks that it has lost.
-func (*Host) WithoutDisks(doc string, targets []string) (without string, gone []ft.COLODisk, err error) {
+func (*Host) WithoutDisks(doc string, targets []string) (without string, gone []ft.DiskSpec, err error) {
 	if len(targets) == 0 {
 		return doc, nil, nil
 	}
 	d, err := Read(doc)
-	var kept []ft.COLODisk
+	var kept []ft.DiskSpec
 	for _, k := range d.Disks {
 		if slices.Contains(targets, k.Target) {
 			gone = append(gone, k)

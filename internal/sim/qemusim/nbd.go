@@ -138,7 +138,7 @@ func (n *node) leadsTo(h *Host, generation int) bool {
 // fenced reports whether the secondary of this QEMU is never started.
 func (q *QEMU) fenced() bool {
 	m := q.host.domains[q.uuid].Mark()
-	return m != nil && m.COLO != nil && m.COLO.Fenced
+	return m != nil && m.Replication != nil && m.Replication.Outdated
 }
 
 // reached returns the QEMU that receives the writes to an nbd node. If that QEMU was restarted, the node

@@ -47,7 +47,7 @@ func (h *Host) Pair(g ft.Guest, at *Host) {
 		role     ft.Role
 	}{{h, at, ft.RolePrimary}, {at, h, ft.RoleSecondary}} {
 		mark := ft.PairMark{Name: g.Name, Role: half.role, Mechanism: kind}
-		mark.COLO = &ft.COLOMark{Generation: 1, State: ft.ProtectionProtected, Peer: ft.COLOPeer{Host: half.peer.name}}
+		mark.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: half.peer.name}}
 		own := g
 		own.Pair = &mark
 		half.on.guests[g.UUID] = &guest{Guest: own, colo: coloHalf{mode: half.role.String(), changed: time.Now()}}
@@ -94,7 +94,7 @@ func (c *Cluster) Serving(uuid string) []ft.HostID {
 func (h *Host) partner(g *guest) *guest {
 	for _, o := range h.c.hosts {
 		p := o.guests[g.UUID]
-		if o == h || p == nil || o.unlinked || h.unlinked || p.Pair == nil || p.Pair.COLO == nil || p.Pair.COLO.Generation != g.Pair.COLO.Generation {
+		if o == h || p == nil || o.unlinked || h.unlinked || p.Pair == nil || p.Pair.Replication == nil || p.Pair.Replication.Generation != g.Pair.Replication.Generation {
 			continue
 		}
 		if g.colo.mode == "primary" && p.colo.mode == "secondary" || g.colo.mode == "secondary" && p.colo.mode == "primary" && p.State == ft.GuestRunning {
@@ -113,7 +113,7 @@ func (c COLO) Run(ctx context.Context) error {
 			if c.leave(ctx, uuid, mark) != nil {
 				continue // it stays paused until it is allowed to
 			}
-			mark.COLO.State = ft.ProtectionUnprotected
+			mark.Replication.State = ft.ProtectionUnprotected
 			_ = c.set(uuid, func(g *guest) { g.Pair, g.colo.mode = &mark, "none" }) // an error means that it has gone meanwhile
 		}
 		select {
@@ -131,8 +131,8 @@ func (c COLO) lost() map[string]ft.PairMark {
 	out := map[string]ft.PairMark{}
 	for uuid, g := range c.h.guests {
 		if g.Pair != nil && g.colo.mode == "primary" && g.State == ft.GuestRunning && c.h.partner(g) == nil && !c.h.unlinked {
-			mark, m := *g.Pair, *g.Pair.COLO
-			mark.COLO = &m
+			mark, m := *g.Pair, *g.Pair.Replication
+			mark.Replication = &m
 			out[uuid] = mark
 		}
 	}
@@ -156,7 +156,7 @@ func (c COLO) Hold(string) func() { return func() {} }
 // told returns a guest as libvirt would: a paused half of a COLO pair looks like one that makes a checkpoint.
 func (g *guest) told() ft.Guest {
 	out := g.Guest
-	if out.State == ft.GuestPaused && out.Pair != nil && out.Pair.COLO != nil {
+	if out.State == ft.GuestPaused && out.Pair != nil && out.Pair.Replication != nil {
 		out.State = ft.GuestRunning
 	}
 	return out
@@ -172,17 +172,17 @@ func (c COLO) Obsolete(string, int) {}
 func (c COLO) Anew(string) {}
 
 // Health returns the state of a half.
-func (c COLO) Health(uuid string) (ft.COLOHealth, bool) {
+func (c COLO) Health(uuid string) (ft.ReplicationHealth, bool) {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	g := c.h.guests[uuid]
-	if g == nil || g.Pair == nil || g.Pair.COLO == nil || !g.State.Active() {
-		return ft.COLOHealth{}, false
+	if g == nil || g.Pair == nil || g.Pair.Replication == nil || !g.State.Active() {
+		return ft.ReplicationHealth{}, false
 	}
 	if g.colo.mode == "" {
 		g.colo.mode = "none"
 	}
-	out := ft.COLOHealth{Mode: g.colo.mode, Stands: g.colo.mode == "none" && g.State == ft.GuestPaused}
+	out := ft.ReplicationHealth{Mode: g.colo.mode, Stands: g.colo.mode == "none" && g.State == ft.GuestPaused}
 	switch lost := g.colo.mode != "none" && c.h.partner(g) == nil; {
 	case lost:
 		out.Protection, out.Reason = ft.ProtectionDegraded, "no checkpoint is made"
@@ -201,21 +201,21 @@ func (c COLO) Health(uuid string) (ft.COLOHealth, bool) {
 }
 
 // Build is never called: in this model the primary's host makes the secondary.
-func (c COLO) Build(context.Context, ft.COLOBuild) (ft.COLOPlace, error) {
-	return ft.COLOPlace{}, errors.New("a simulated secondary is made by its primary")
+func (c COLO) Build(context.Context, ft.CreateSecondary) (ft.Endpoint, error) {
+	return ft.Endpoint{}, errors.New("a simulated secondary is made by its primary")
 }
 
 // half returns a secondary with that generation or an earlier one. The lock is held.
-func (c COLO) half(r ft.COLORequest) *guest {
+func (c COLO) half(r ft.SecondaryRef) *guest {
 	g := c.h.guests[r.UUID]
-	if g == nil || g.Pair == nil || g.Pair.COLO == nil || g.Pair.Role != ft.RoleSecondary || g.Pair.COLO.Generation > r.Generation {
+	if g == nil || g.Pair == nil || g.Pair.Replication == nil || g.Pair.Role != ft.RoleSecondary || g.Pair.Replication.Generation > r.Generation {
 		return nil
 	}
 	return g
 }
 
 // Drop removes a secondary.
-func (c COLO) Drop(_ context.Context, r ft.COLORequest) error {
+func (c COLO) Drop(_ context.Context, r ft.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	if c.half(r) != nil {
@@ -226,22 +226,22 @@ func (c COLO) Drop(_ context.Context, r ft.COLORequest) error {
 }
 
 // Fence makes sure that a secondary is never promoted.
-func (c COLO) Fence(_ context.Context, r ft.COLORequest) error {
+func (c COLO) Fence(_ context.Context, r ft.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	if g := c.half(r); g != nil {
-		mark, m := *g.Pair, *g.Pair.COLO
-		m.Fenced, mark.COLO = true, &m
+		mark, m := *g.Pair, *g.Pair.Replication
+		m.Outdated, mark.Replication = true, &m
 		g.Pair = &mark
 	}
 	return nil
 }
 
 // Promote makes a secondary the serving guest.
-func (c COLO) Promote(_ context.Context, r ft.COLORequest) error {
+func (c COLO) Promote(_ context.Context, r ft.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
-	if g := c.h.guests[r.UUID]; g != nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.COLO != nil && g.Pair.COLO.Generation == r.Generation {
+	if g := c.h.guests[r.UUID]; g != nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Generation == r.Generation {
 		if g.State == ft.GuestShutOff {
 			return c.h.startPromoted(g)
 		}
@@ -251,15 +251,15 @@ func (c COLO) Promote(_ context.Context, r ft.COLORequest) error {
 	switch {
 	case g == nil:
 		return &ft.Refusal{Code: ft.RefusedNotHere, Detail: "no such secondary"}
-	case r.Outdated == g.Pair.COLO.Generation && g.Pair.WasComplete():
-	case g.Pair.COLO.Fenced || g.Pair.COLO.Generation != r.Generation:
+	case r.Outdated == g.Pair.Replication.Generation && g.Pair.WasComplete():
+	case g.Pair.Replication.Outdated || g.Pair.Replication.Generation != r.Generation:
 		return &ft.Refusal{Code: ft.RefusedFenced, Detail: "it is fenced"}
 	case g.colo.mode != "secondary":
 		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: "it was never in COLO"}
 	}
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.State, m.Peer, m.Generation, m.Fenced = ft.ProtectionUnprotected, ft.COLOPeer{}, r.Generation, false
-	mark.Role, mark.COLO = ft.RolePrimary, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.State, m.Peer, m.Generation, m.Outdated = ft.ProtectionUnprotected, ft.Peer{}, r.Generation, false
+	mark.Role, mark.Replication = ft.RolePrimary, &m
 	g.Pair, g.State, g.colo.mode = &mark, ft.GuestShutOff, "none"
 	return c.h.startPromoted(g)
 }
@@ -312,17 +312,17 @@ func (c COLO) Vhost(uuid string) error {
 }
 
 // Read returns what a guest's definition means for COLO. In memory every disk is supported.
-func (c COLO) Read(_ context.Context, uuid string, kind ft.Mechanism) (ft.COLOGuest, error) {
+func (c COLO) Read(_ context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error) {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	g := c.h.guests[uuid]
 	if g == nil {
-		return ft.COLOGuest{}, fmt.Errorf("%s on %s: %w", uuid, c.h.name, ErrNoGuest)
+		return ft.GuestSpec{}, fmt.Errorf("%s on %s: %w", uuid, c.h.name, ErrNoGuest)
 	}
 	if why := ft.COLOFlaw(c.h.needs[uuid].Versions.QEMU); why != "" && kind != ft.MechanismMirror {
-		return ft.COLOGuest{}, &ft.Refusal{Code: ft.RefusedVersion, Detail: why}
+		return ft.GuestSpec{}, &ft.Refusal{Code: ft.RefusedVersion, Detail: why}
 	}
-	read := ft.COLOGuest{UUID: uuid, Name: g.Name}
+	read := ft.GuestSpec{UUID: uuid, Name: g.Name}
 	if g.vhost {
 		read.Restart, read.Why = true, "its packets go by vhost"
 	}
@@ -342,7 +342,7 @@ func (c COLO) Carry(ctx context.Context, o ft.Order, _ bool, tell func(ft.OrderS
 	if err != nil {
 		return err
 	}
-	tell(ft.OrderStatus{Stage: ft.COLOMirroring, Detail: "the disk is copied"})
+	tell(ft.OrderStatus{Stage: ft.StageMirroring, Detail: "the disk is copied"})
 	takes := time.Duration(float64(o.Pair.GuestMiB()) / float64(c.h.c.speed) * float64(time.Second))
 	tick := time.NewTicker(max(time.Millisecond, takes/copySteps))
 	defer tick.Stop()
@@ -392,7 +392,7 @@ func (c COLO) begin(uuid string, o ft.Order) (generation int, err error) {
 	defer c.h.c.mu.Unlock()
 	g, dest := c.h.guests[uuid], c.h.c.hosts[o.Move.To]
 	switch {
-	case g == nil || g.Pair == nil || g.Pair.COLO == nil || g.State != ft.GuestRunning:
+	case g == nil || g.Pair == nil || g.Pair.Replication == nil || g.State != ft.GuestRunning:
 		return 0, &ft.Refusal{Code: ft.RefusedNotHere, Detail: "its primary does not run here"}
 	case dest == nil || dest.frozen || dest.unlinked || c.h.unlinked:
 		return 0, &ft.Refusal{Code: ft.RefusedUnreachable, Detail: string(o.Move.To) + " does not answer"}
@@ -400,11 +400,11 @@ func (c COLO) begin(uuid string, o ft.Order) (generation int, err error) {
 		return 0, &ft.Refusal{Code: ft.RefusedRestart, Detail: "its packets go by vhost"}
 	}
 	g.vhost = false
-	generation = g.Pair.COLO.Generation + 1
+	generation = g.Pair.Replication.Generation + 1
 	mark := *g.Pair
-	m := *g.Pair.COLO
+	m := *g.Pair.Replication
 	mark.Role = ft.RoleSecondary
-	m.Generation, m.State, m.Peer, mark.COLO = generation, ft.ProtectionSeeding, ft.COLOPeer{Host: c.h.name}, &m
+	m.Generation, m.State, m.Peer, mark.Replication = generation, ft.ProtectionSeeding, ft.Peer{Host: c.h.name}, &m
 	waiting := g.Guest
 	waiting.Pair, waiting.State = &mark, ft.GuestIncoming
 	dest.guests[uuid] = &guest{Guest: waiting, colo: coloHalf{mode: "none"}}
@@ -416,7 +416,7 @@ func (c COLO) abandon(uuid string, o ft.Order, generation int) {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	dest := c.h.c.hosts[o.Move.To]
-	if g := dest.guests[uuid]; g != nil && g.Pair.COLO.Generation == generation && g.Pair.Role == ft.RoleSecondary {
+	if g := dest.guests[uuid]; g != nil && g.Pair.Replication.Generation == generation && g.Pair.Role == ft.RoleSecondary {
 		delete(dest.guests, uuid)
 	}
 }
@@ -431,8 +431,8 @@ func (c COLO) handOver(uuid string, o ft.Order, generation int) error {
 	}
 	s := dest.guests[uuid]
 	s.State, s.colo.mode = ft.GuestRunning, "secondary"
-	mark, m := *g.Pair, *g.Pair.COLO
-	m.Generation, m.State, m.Peer, mark.COLO = generation, ft.ProtectionProtected, ft.COLOPeer{Host: dest.name}, &m
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Generation, m.State, m.Peer, mark.Replication = generation, ft.ProtectionProtected, ft.Peer{Host: dest.name}, &m
 	g.Pair, g.colo.mode = &mark, "primary"
 	if old := c.h.c.hosts[o.Move.From]; old != nil {
 		delete(old.guests, uuid)
