@@ -14,8 +14,8 @@ export FTLAB_SYSTEM := $(SYSTEM)
 export FTMACHINES_SYSTEM := $(SYSTEM)
 endif
 .DEFAULT_GOAL := help
-# $(call any,TestA TestB) is a regular expression for exactly these tests.
-any = ^($(subst $() ,|,$(strip $1)))$$
+# $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
+marked = $(shell test/marked $1 $2)
 
 .PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
@@ -78,20 +78,8 @@ sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1
 	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 30m -seeds $(SEEDS) -from $(FROM) -table
 
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
-RACELESS := $(addprefix ./internal/,atomicfile config doctor fdmatrix ft sim/cluster hostinfo leader planner) ./packaging/...
-RACE_SLOW := $(call any,\
-	TestADiskIsAttachedAndSomethingFails TestADiskIsDetachedAndSomethingFails TestAHostFailsDuringASwitch \
-	TestAMoveGoesOnAfterARestart TestASwitchMayFailAnywhere TestEveryCommandOfAMoveMayFail TestNoStaleCopyCanBeStarted \
-	TestSuspendMayFailAnywhere TestTheFirstAndTheLastOrderGoOn \
-	TestAGuestOfAHostThatHasLostItsData TestALostHostMayHaveTheLastWrites TestASecondCertificateEndsTheFirst \
-	TestATakeoverThatDoesNotStart TestAVoterThatWasNeverThere TestAnOldCopyComesBackToAnOrdinaryGuest \
-	TestAnOldVoterIsRecoveredLater TestAutomaticMode TestCancelHasNothingFollow TestForgetHosts TestHalfDetachedHosts \
-	TestLeaderDiesInMidRun TestMostVotersHaveLostTheLedger TestNoHostForACopy TestNobodyGoesBackToTheOldLedger \
-	TestPartitions TestPauseOutlivesItsLeader TestPeopleAreToldOnce TestPostgreSQLIsPromoted \
-	TestTheFirstHostIsDamagedAndCutOff TestTheLeaderCannotSwitchAHostOff TestTheLeaderKeepsTheVoters \
-	TestTheLeaderSwitchesALostHostOff TestTheListedVotersAreRetired TestTheWatchdogMindsNoStopOfTheAgent \
-	TestTwoBeginANewLedger \
-	TestDamagedPages TestFewLookForALostHost TestLogStoreIsAMap TestMuchTroubleIsToldInShort TestNewLeaderIsKnown)
+RACELESS := $(addprefix ./internal/,atomicfile config doctor enum fdmatrix ft hostinfo leader ledger planner sim/cluster snapshot text wire) ./packaging/...
+RACE_SLOW = $(call marked,long,./internal)
 # These packages compute for minutes, in virtual time.
 VIRTUAL := ./internal/agent ./internal/protect ./test/scale
 # The arithmetic of TLS handshakes shares no memory, and takes a third of the time if the race detector watches it.
@@ -105,11 +93,11 @@ race-real:
 
 race-virtual:
 	$(RACE_TEST) -cpu 1 $(VIRTUAL) # a second processor would mostly wait for the first
-	$(RACE_TEST) -run 'TestSideBySide|TestWalksShareNothing' ./internal/planner # the rest uses no goroutines
+	$(RACE_TEST) -run '$(call marked,goroutines,./internal/planner)' ./internal/planner # the rest uses no goroutines
 
 unraced:
 	$(GO) test -timeout 40m $(RACELESS)
-	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $(addprefix ./internal/,agent protect consensus ctl gossip)
+	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $$(test/marked -packages long ./internal | grep -vxF "$$(printf '%s\n' $(RACELESS))")
 
 demo: ## run the patent's example with six agents on this machine, without root or libvirt; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
@@ -131,8 +119,7 @@ lab: build ## start six libvirt hosts in namespaces and leave them running (root
 	@for i in $$(seq 60); do bin/ftctl --socket /run/ftlab/run/host-a/ftagent.sock status >/dev/null 2>&1 && break; sleep 0.5; done
 	@test/lab/lab guide
 
-# lab-test leaves these out to save time, such as the table of docs/reliability.md and random faults.
-LAB_LONG := ^(TestBackupsAcrossASwitch|TestSnapshotsSurviveTheirReplica|TestDestinationRefusesTheGuest|TestSwitchWithASharedDisk|TestTimeout|TestOptimalRotates|TestWrongGossipKey|TestFrozenDestinationIsRefused|TestWatchdog|TestHostsThatCannotMirror|TestWholeFleet|TestMirrorOnAFullDisk|TestMirrorChanges|TestMirrorTPM|TestUpgradeOfProtectedGuests|TestMaintenanceOfACOLOPair|TestTheLeadersDiskIsFull|TestMirrorDevices|TestMirrorPauses|TestMirrorDeleted|TestReplicaIsChecked|TestAnOutdatedReplicaIsTheLastResort|TestMirrorTransient|TestMirrorOnTheLeader|TestMirrorAndBackups|TestMirrorAfterAFence|TestMirrorAcrossACut|TestMirrorOnSharedStorage|TestSwitchOnSharedStorage|TestMirrorWithoutALeader|TestVirshOnAReplica|TestLeases|TestFailures|TestChaos|TestDoctor|TestStall|TestPostCopyInTheEnd|TestCOLODevices|TestCOLOPauses|TestCOLOSecondaryHangs|TestCOLOGuestReboots|TestCOLOTwentyMoves|TestCOLOFaults|TestCOLOPairOfTheReleasedVersion)$$
+lab = $(call marked,$1,./test/lab)
 
 # The summary at the end has the logs of the tests that failed. With RERUN=1 each of up to two such tests runs once more,
 # and the summary names it: an emulated guest hangs now and then.
@@ -140,7 +127,7 @@ LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped
 
 lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, skip those that take minutes (root)
 	@test/lab/setup
-	$(LAB_GO_TEST) -timeout 30m -run '$(RUN)' $(if $(RUN),,-skip '$(LAB_LONG)|^(TestOldAndNewHosts|TestPostCopyIsResumed)$$')
+	$(LAB_GO_TEST) -timeout 30m -run '$(RUN)' $(if $(RUN),,-skip '$(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)')
 
 kills: ## kill the QEMU that serves a mirrored disk 200 times under load, and check that the copy has every acknowledged write
 	@test/lab/setup
@@ -152,14 +139,14 @@ takeover: build ## compare the disks after a takeover, for every shape of guest,
 	FTLAB_TAKEOVER='$(ROWS)' $(GO) test -tags lab -v -count=1 -timeout 90m -run '^TestTakeover$$' ./test/lab
 
 lab-systems: build ## run three lab tests on hosts with Debian 13, and one on a cluster in the middle of its upgrade (root)
-	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='^(TestSwapExample|TestCOLOMovesAndFailsOver|TestTakeover)$$'
-	$(MAKE) --no-print-directory lab-test SYSTEM=own,own,own,debian13 RUN='^TestOldAndNewHosts$$'
+	$(MAKE) --no-print-directory lab-test SYSTEM=debian13 RUN='$(call lab,debian13)'
+	$(MAKE) --no-print-directory lab-test SYSTEM=own,own,own,debian13 RUN='$(call lab,only-mixed)'
 
 lab-test-long: build ## run the lab tests that take minutes: the table of failures, COLO faults, a minute of chaos, newer hosts (root, 45 minutes)
 	@test/lab/setup
-	$(GO) test -tags lab -v -count=1 -timeout 90m -run '$(LAB_LONG)' ./test/lab
-	$(MAKE) --no-print-directory lab-test SYSTEM=debian13-backports RUN='^(TestSwapExample|TestCOLOMovesAndFailsOver)$$'
-	$(MAKE) --no-print-directory lab-test SYSTEM=debian13-backports RUN='^TestPostCopyIsResumed$$'
+	$(GO) test -tags lab -v -count=1 -timeout 90m -run '$(call lab,long)' ./test/lab
+	$(MAKE) --no-print-directory lab-test SYSTEM=debian13-backports RUN='$(call lab,backports)'
+	$(MAKE) --no-print-directory lab-test SYSTEM=debian13-backports RUN='$(call lab,only-backports)'
 
 chaos: build ## cause random faults while guests move: make chaos [MINUTES=10] [SEED=1] (root)
 	@test/lab/setup

@@ -20,7 +20,7 @@ import (
 	"ftagent/internal/agent"
 	"ftagent/internal/build"
 	"ftagent/internal/config"
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/virt"
 )
 
@@ -241,7 +241,7 @@ func hypervisorOf(c *config.Config, log zerolog.Logger) (agent.Hypervisor, error
 type jsonWriter struct{ to io.Writer }
 
 func (w jsonWriter) Write(line []byte) (int, error) {
-	if _, err := io.WriteString(w.to, ft.Visible(string(line))); err != nil {
+	if _, err := io.WriteString(w.to, text.Visible(string(line))); err != nil {
 		return 0, err
 	}
 	return len(line), nil

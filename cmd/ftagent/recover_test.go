@@ -13,17 +13,18 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // voter is an agent that answers only what ftagent recover asks.
 type voter struct {
 	api.Backend
-	is        ft.Recovery
+	is        wire.Recovery
 	recovered atomic.Int32
 }
 
-func (v *voter) Recovery(context.Context) (ft.Recovery, error) { return v.is, nil }
-func (v *voter) Recover(context.Context) error                 { v.recovered.Add(1); return nil }
+func (v *voter) Recovery(context.Context) (wire.Recovery, error) { return v.is, nil }
+func (v *voter) Recover(context.Context) error                   { v.recovered.Add(1); return nil }
 
 type voterKey struct{}
 

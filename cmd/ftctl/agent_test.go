@@ -18,7 +18,10 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/snapshot"
+	"ftagent/internal/wire"
 )
 
 // agentKey is the key for a script's agent.
@@ -44,8 +47,8 @@ type agent struct {
 
 	mu       sync.Mutex
 	snapshot ft.Snapshot
-	ledger   ft.Ledger
-	audit    []ft.AuditRecord
+	ledger   ledger.Ledger
+	audit    []wire.AuditRecord
 	requests []string // the random ids of requests: records have their numbers instead
 	asked    map[string][]string
 	followed chan struct{} // closed by the first Follow
@@ -104,7 +107,7 @@ func startAgent(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	f, err := os.Open(ts.MkAbs(args[len(args)-1]))
 	ts.Check(err)
-	a.snapshot, err = ft.DecodeSnapshot(f)
+	a.snapshot, err = snapshot.Decode(f)
 	ts.Check(err)
 	ts.Check(f.Close())
 	a.serve(ts)
@@ -174,8 +177,8 @@ func (a *agent) note(kind, format string, args ...any) {
 	a.asked[kind] = append(a.asked[kind], fmt.Sprintf(format, args...))
 }
 
-func (a *agent) Version(context.Context) ft.VersionInfo {
-	return ft.VersionInfo{Version: "1.0.0", Host: "host-a", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", Driver: "rpc", Leadership: ft.Leadership{Leader: "host-a", Term: 4}}
+func (a *agent) Version(context.Context) wire.VersionInfo {
+	return wire.VersionInfo{Version: "1.0.0", Host: "host-a", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", Driver: "rpc", Leadership: ft.Leadership{Leader: "host-a", Term: 4}}
 }
 
 func (a *agent) Status(context.Context) (ft.Status, error) {
@@ -214,7 +217,7 @@ func (a *agent) now() ft.Snapshot {
 	return s
 }
 
-func (a *agent) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (a *agent) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.hold != "" {
@@ -232,7 +235,7 @@ func (a *agent) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
 	if err != nil || len(p.Moves) == 0 || a.ledger.Stored(p.ID) != nil {
 		return p, err
 	}
-	return p, a.write(ft.Entry{Kind: ft.EntryPlan, Stamped: ft.Stamped{By: who(r.By) + "@host-a"}, Plan: &ft.StoredPlan{Plan: p, Drain: r.Drain}})
+	return p, a.write(ledger.Entry{Kind: ledger.EntryPlan, Stamped: ft.Stamped{By: who(r.By) + "@host-a"}, Plan: &ft.StoredPlan{Plan: p, Drain: r.Drain}})
 }
 
 // leaves answers which guests make way for maintenance: none, because the disks of all primaries are on their hosts.
@@ -247,7 +250,7 @@ func (a *agent) leaves(hosts []ft.HostID) (ft.Plan, error) {
 	return planner.Leave(a.now(), hosts, all)
 }
 
-func (a *agent) Apply(_ context.Context, id string, r ft.ApplyRequest) error {
+func (a *agent) Apply(_ context.Context, id string, r wire.ApplyRequest) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	by := who(r.By)
@@ -262,21 +265,21 @@ func (a *agent) Apply(_ context.Context, id string, r ft.ApplyRequest) error {
 	if p == nil {
 		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no plan %q is kept", id)}
 	}
-	return a.write(ft.Entry{Kind: ft.EntryRun, Run: &ft.Run{Plan: p.Plan, By: by + "@host-a", Drain: p.Drain}})
+	return a.write(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Plan: p.Plan, By: by + "@host-a", Drain: p.Drain}})
 }
 
-func (a *agent) Run(_ context.Context, id string) (ft.RunView, error) {
+func (a *agent) Run(_ context.Context, id string) (wire.RunView, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.view(id)
 }
 
-func (a *agent) view(id string) (ft.RunView, error) {
+func (a *agent) view(id string) (wire.RunView, error) {
 	r := a.ledger.Run
 	if r == nil || id != "current" && id != r.Plan.ID {
-		return ft.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "no plan has been carried out yet"}
+		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "no plan has been carried out yet"}
 	}
-	v := ft.RunView{Run: *a.ledger.Clone().Run, Orders: []ft.OrderStatus{}}
+	v := wire.RunView{Run: *a.ledger.Clone().Run, Orders: []ft.OrderStatus{}}
 	for _, m := range v.Run.Moves {
 		if m.Phase == ft.MoveIntent {
 			v.Orders = append(v.Orders, ft.OrderStatus{ID: ft.OrderID(r, m.Move, m.Attempt), Phase: ft.OrderMigrating,
@@ -286,8 +289,8 @@ func (a *agent) view(id string) (ft.RunView, error) {
 	return v, nil
 }
 
-func (a *agent) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, error] {
-	return func(yield func(ft.RunView, error) bool) {
+func (a *agent) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
 		for n := 1; ctx.Err() == nil; n++ {
 			a.mu.Lock()
 			v, err := a.view(id)
@@ -329,9 +332,9 @@ func (a *agent) step() error {
 		if m.Phase.Ended() {
 			continue
 		}
-		e := ft.Entry{Kind: ft.EntryIntent, Of: r.Name(), Move: m.Move, Attempt: 1}
+		e := ledger.Entry{Kind: ledger.EntryIntent, Of: r.Name(), Move: m.Move, Attempt: 1}
 		if m.Phase == ft.MoveIntent {
-			e.Kind, e.Phase = ft.EntryResult, ft.MoveDone
+			e.Kind, e.Phase = ledger.EntryResult, ft.MoveDone
 			if why, ok := a.fail[m.Move]; ok {
 				e.Phase = ft.MoveFailed
 				e.Code, e.Detail, _ = strings.Cut(why, ":")
@@ -341,7 +344,7 @@ func (a *agent) step() error {
 		}
 		return a.write(e)
 	}
-	return a.write(ft.Entry{Kind: ft.EntryEnd, Of: r.Name(), Outcome: outcome})
+	return a.write(ledger.Entry{Kind: ledger.EntryEnd, Of: r.Name(), Outcome: outcome})
 }
 
 func (a *agent) arrive(m ft.Move) {
@@ -356,7 +359,7 @@ func (a *agent) arrive(m ft.Move) {
 	}
 }
 
-func (a *agent) SetPair(_ context.Context, p ft.PairSet) error {
+func (a *agent) SetPair(_ context.Context, p wire.PairSet) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("set", "%s=%s/%s+%s/%s", p.Name, p.Primary.Host, p.Primary.Domain, p.Secondary.Host, p.Secondary.Domain)
@@ -364,7 +367,7 @@ func (a *agent) SetPair(_ context.Context, p ft.PairSet) error {
 }
 
 // Preflight has no objections, except for host-f.
-func (a *agent) Preflight(_ context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+func (a *agent) Preflight(_ context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	f := ft.Preflight{Version: 1, Pair: r.Pair, Domain: r.Pair + "s", From: "host-b", To: r.To, Checks: []ft.Check{
 		{Code: "secondary", Host: "host-b", Text: r.Pair + "s runs here and is the secondary of " + r.Pair},
 		{Code: ft.RefusedCPU, Result: ft.CheckWarning, Host: r.To, Text: "the guest's CPU cannot be compared: host-passthrough"},

@@ -7,7 +7,9 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // host returns a host of the snapshot.
@@ -30,22 +32,22 @@ func (a *agent) pair(name string) *ft.Pair {
 }
 
 // Protect makes a guest of the script, guest=NAME@HOST or guest=NAME@HOST+restart, the primary of a pair.
-func (a *agent) Protect(_ context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
+func (a *agent) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.pair(r.Guest); p != nil {
-		return ft.Protecting{Pair: p.Name, Host: p.Primary.Host, Secondary: p.Secondary}, nil
+		return wire.Protecting{Pair: p.Name, Host: p.Primary.Host, Secondary: p.Secondary}, nil
 	}
 	i := slices.IndexFunc(a.guests, func(g string) bool { return strings.HasPrefix(g, r.Guest+"@") })
 	if i < 0 {
-		return ft.Protecting{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no guest %q is seen on a host", r.Guest), Hint: "see virsh list on its host"}
+		return wire.Protecting{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no guest %q is seen on a host", r.Guest), Hint: "see virsh list on its host"}
 	}
 	where, restart, _ := strings.Cut(strings.TrimPrefix(a.guests[i], r.Guest+"@"), "+")
 	kind := ft.MechanismCOLO
 	if r.Kind.OneGuest() {
 		kind = r.Kind
 	}
-	is := ft.Protecting{Pair: r.Guest, Host: ft.HostID(where), Kind: kind, Restart: restart != ""}
+	is := wire.Protecting{Pair: r.Guest, Host: ft.HostID(where), Kind: kind, Restart: restart != ""}
 	if r.Check {
 		return is, nil
 	}
@@ -57,10 +59,10 @@ func (a *agent) Protect(_ context.Context, r ft.ProtectRequest) (ft.Protecting, 
 }
 
 // ProtectAll plans a mirrored copy for each guest=NAME@HOST of the script.
-func (a *agent) ProtectAll(context.Context, ft.ProtectAllRequest) (ft.ProtectAll, error) {
+func (a *agent) ProtectAll(context.Context, wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	is := ft.ProtectAll{Version: ft.ProtectAllVersion, Guests: []ft.Protectable{}, Limits: a.snapshot.Policy.Limits}
+	is := wire.ProtectAll{Version: wire.ProtectAllVersion, Guests: []wire.Protectable{}, Limits: a.snapshot.Policy.Limits}
 	var all []ft.Pair
 	for _, g := range a.guests {
 		name, host, _ := strings.Cut(g, "@")
@@ -70,8 +72,8 @@ func (a *agent) ProtectAll(context.Context, ft.ProtectAllRequest) (ft.ProtectAll
 	places, err := planner.SecondaryHosts(a.snapshot, nil, all)
 	for _, p := range all {
 		to := a.host(places[p.Name].Host)
-		is.Guests = append(is.Guests, ft.Protectable{
-			Guest: p.Name, Host: p.Primary.Host, Domain: a.host(p.Primary.Host).Domain(ft.LevelRack), Kind: p.Mechanism, State: ft.ProspectCan,
+		is.Guests = append(is.Guests, wire.Protectable{
+			Guest: p.Name, Host: p.Primary.Host, Domain: a.host(p.Primary.Host).Domain(ft.LevelRack), Kind: p.Mechanism, State: wire.ProspectCan,
 			To: to.Name, ToDomain: to.Domain(ft.LevelRack), MemoryMiB: p.Demand.MemoryMiB, DiskGiB: p.Demand.DiskGiB,
 		})
 	}
@@ -79,17 +81,17 @@ func (a *agent) ProtectAll(context.Context, ft.ProtectAllRequest) (ft.ProtectAll
 }
 
 // TestNotify reaches nobody but the pager.
-func (a *agent) TestNotify(context.Context, ft.NotifyTest) ([]ft.NotifyResult, error) {
-	return []ft.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "404 Not Found"}}, nil
+func (a *agent) TestNotify(context.Context, wire.NotifyTest) ([]wire.NotifyResult, error) {
+	return []wire.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "404 Not Found"}}, nil
 }
 
 // FailoverStatus advances a failover that has begun by one step per call.
-func (a *agent) FailoverStatus(_ context.Context, pair string) (ft.FailoverView, error) {
+func (a *agent) FailoverStatus(_ context.Context, pair string) (wire.FailoverView, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	p := a.pair(pair)
 	if p == nil {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", pair), Hint: "ftctl pairs lists them"}
+		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", pair), Hint: "ftctl pairs lists them"}
 	}
 	if w := a.ledger.ServeRecord(pair); w.Failing() {
 		f := *w.Failover
@@ -99,15 +101,15 @@ func (a *agent) FailoverStatus(_ context.Context, pair string) (ft.FailoverView,
 		} else {
 			p.Primary, p.Secondary = p.Secondary, nil
 		}
-		if err := a.write(ft.Entry{Kind: ft.EntryFailoverResult, Failover: &f}); err != nil {
-			return ft.FailoverView{}, err
+		if err := a.write(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f}); err != nil {
+			return wire.FailoverView{}, err
 		}
 	}
 	return a.stands(*p), nil
 }
 
-func (a *agent) stands(p ft.Pair) ft.FailoverView {
-	v := ft.FailoverView{Pair: p.Name, Mode: "confirm", Record: a.ledger.ServeRecord(p.Name), Alive: a.host(p.Primary.Host).State == ft.StateAlive, Look: a.look}
+func (a *agent) stands(p ft.Pair) wire.FailoverView {
+	v := wire.FailoverView{Pair: p.Name, Mode: "confirm", Record: a.ledger.ServeRecord(p.Name), Alive: a.host(p.Primary.Host).State == ft.StateAlive, Look: a.look}
 	if p.Secondary != nil {
 		v.To = p.Secondary.Host
 	}
@@ -115,16 +117,16 @@ func (a *agent) stands(p ft.Pair) ft.FailoverView {
 }
 
 // StartFailover refuses like a leader, with shorter texts.
-func (a *agent) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (a *agent) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("failover", "%s by %s force=%v drill=%v", r.Pair, who(r.By), r.Force, r.Drill)
 	p := a.pair(r.Pair)
 	if p == nil {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", r.Pair), Hint: "ftctl pairs lists them"}
+		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", r.Pair), Hint: "ftctl pairs lists them"}
 	}
 	v := a.stands(*p)
-	refused := func(format string, args ...any) (ft.FailoverView, error) {
+	refused := func(format string, args ...any) (wire.FailoverView, error) {
 		return v, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf(format, args...), Hint: "ftctl status"}
 	}
 	switch {
@@ -138,6 +140,6 @@ func (a *agent) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.Failo
 		return refused("%s is not failed over: %s", p.Name, a.insist)
 	}
 	f := ft.Failover{Pair: p.Name, Domain: p.Primary.Domain, UUID: "u-" + p.Name, From: p.Primary.Host, To: p.Secondary.Host, Generation: 1, Planned: r.Drill}
-	err := a.write(ft.Entry{Kind: ft.EntryFailover, Failover: &f, Stamped: ft.Stamped{By: who(r.By) + "@host-a", Reason: r.Reason}})
+	err := a.write(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, Stamped: ft.Stamped{By: who(r.By) + "@host-a", Reason: r.Reason}})
 	return a.stands(*p), err
 }

@@ -5,16 +5,17 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Checkups returns a round through the hosts of the snapshot. Everything is fine except for what sick says.
-func (a *agent) Checkups(ctx context.Context) (ft.Round, error) {
+func (a *agent) Checkups(ctx context.Context) (wire.Round, error) {
 	status, err := a.Status(ctx)
 	if err != nil {
-		return ft.Round{}, err
+		return wire.Round{}, err
 	}
 	at := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	r := ft.Round{Version: 1, By: "host-a", At: at, Status: &status}
+	r := wire.Round{Version: 1, By: "host-a", At: at, Status: &status}
 	if a.noLeader {
 		r.Status, r.StatusError = nil, "no leader is known"
 	}
@@ -23,21 +24,21 @@ func (a *agent) Checkups(ctx context.Context) (ft.Round, error) {
 		all = append(all, h.Name)
 	}
 	for _, h := range a.snapshot.Hosts {
-		c := &ft.Checkup{
+		c := &wire.Checkup{
 			Host: h.Name, Version: "1.0.0", Driver: "rpc", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", Labels: h.Labels, Level: status.Level,
 			Voters: []ft.HostID{"host-a", "host-c", "host-e"}, Sees: all, TLS: true, Settings: "5f00",
-			Files: []ft.FileFact{
+			Files: []wire.FileFact{
 				{Kind: "cert", Path: "/etc/ftagent/host.pem", NotAfter: at.AddDate(1, 0, 0)},
 				{Kind: "gossip", Path: "/etc/ftagent/gossip.key", Mode: 0o640},
 			},
-			Hook: ft.FileFact{Kind: "hook", Path: "/etc/libvirt/hooks/qemu.d/50-ftagent"},
+			Hook: wire.FileFact{Kind: "hook", Path: "/etc/libvirt/hooks/qemu.d/50-ftagent"},
 		}
 		for _, to := range all {
 			if to != h.Name {
-				c.Probes = append(c.Probes, ft.Probe{To: to, Libvirt: &ft.Reach{Address: string(to) + ":16514", Proven: true}, Memory: &ft.Reach{Address: string(to) + ":49215"}})
+				c.Probes = append(c.Probes, wire.Probe{To: to, Libvirt: &wire.Reach{Address: string(to) + ":16514", Proven: true}, Memory: &wire.Reach{Address: string(to) + ":49215"}})
 			}
 		}
-		r.Hosts = append(r.Hosts, ft.RoundAnswer{Host: h.Name, State: h.State, Checkup: c, Clock: new(time.Millisecond), Within: time.Millisecond})
+		r.Hosts = append(r.Hosts, wire.RoundAnswer{Host: h.Name, State: h.State, Checkup: c, Clock: new(time.Millisecond), Within: time.Millisecond})
 	}
 	if a.sick != "" {
 		r.Hosts[1].Checkup.Files[0].NotAfter = at.AddDate(0, 0, 12)

@@ -6,19 +6,21 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Fencing has a management board for each host that has a label, and a second one for host-b; host-a leads. Each query
 // of a running fence ends it.
-func (a *agent) Fencing(_ context.Context, h ft.HostID) (ft.FenceView, error) {
+func (a *agent) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	i := slices.IndexFunc(a.snapshot.Hosts, func(o ft.Host) bool { return o.Name == h })
 	if i < 0 {
-		return ft.FenceView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q is not a host", h), Hint: "ftctl hosts lists them"}
+		return wire.FenceView{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%q is not a host", h), Hint: "ftctl hosts lists them"}
 	}
 	host := &a.snapshot.Hosts[i]
-	v := ft.FenceView{Host: h, State: host.State, By: "host-a", Devices: []ft.FenceDevice{}}
+	v := wire.FenceView{Host: h, State: host.State, By: "host-a", Devices: []ft.FenceDevice{}}
 	if host.Labels != (ft.Labels{}) {
 		v.Devices = append(v.Devices, ft.FenceDevice{Agent: "fence_ipmilan"})
 	}
@@ -41,7 +43,7 @@ func (a *agent) Fencing(_ context.Context, h ft.HostID) (ft.FenceView, error) {
 	return v, nil
 }
 
-func (a *agent) Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, error) {
+func (a *agent) Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error) {
 	v, err := a.Fencing(ctx, r.Host)
 	if err != nil {
 		return v, err
@@ -59,7 +61,7 @@ func (a *agent) Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, err
 	defer a.mu.Unlock()
 	a.note("fence", "%s by %s", r.Host, who(r.By))
 	by := ft.Stamped{By: who(r.By) + "@host-a", Reason: r.Reason}
-	if err := a.write(ft.Entry{Kind: ft.EntryFence, Target: string(r.Host), Stamped: by}); err != nil {
+	if err := a.write(ledger.Entry{Kind: ledger.EntryFence, Target: string(r.Host), Stamped: by}); err != nil {
 		return v, err
 	}
 	for i := range a.snapshot.Hosts {
@@ -68,5 +70,5 @@ func (a *agent) Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, err
 		}
 	}
 	v.Phase = ft.FenceRunning
-	return v, a.write(ft.Entry{Kind: ft.EntryFenceResult, Target: string(r.Host), Detail: "fence_ipmilan", Seen: &ft.Stamp{}, Stamped: by})
+	return v, a.write(ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(r.Host), Detail: "fence_ipmilan", Seen: &ft.Stamp{}, Stamped: by})
 }

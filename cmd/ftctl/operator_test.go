@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // monday is the time of everything in a script.
@@ -27,45 +29,45 @@ func who(by string) string {
 }
 
 // write changes the script's ledger as a leader does.
-func (a *agent) write(e ft.Entry) error {
+func (a *agent) write(e ledger.Entry) error {
 	e.Term, e.Leader, e.At = 4, "host-a", monday
 	return a.ledger.Apply(4, e)
 }
 
-func (a *agent) Operate(_ context.Context, o ft.Operation) (ft.Operated, error) {
+func (a *agent) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("operate", "%v %s", o.Do, o.Target)
 	if a.deaf != "" {
-		return ft.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: a.deaf, Undone: strings.Contains(a.deaf, "no leader")}
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: a.deaf, Undone: strings.Contains(a.deaf, "no leader")}
 	}
 	before := fmt.Sprintf("%+v", a.ledger.Controls)
-	e := ft.Entry{Kind: o.Do, Target: o.Target, Abort: o.Abort, Maintenance: o.Maintenance, Stamped: ft.Stamped{By: who(o.By) + "@host-a", Reason: o.Reason}}
+	e := ledger.Entry{Kind: o.Do, Target: o.Target, Abort: o.Abort, Maintenance: o.Maintenance, Stamped: ft.Stamped{By: who(o.By) + "@host-a", Reason: o.Reason}}
 	if o.ForS > 0 {
 		e.Until = monday.Add(time.Duration(o.ForS) * time.Second)
 	}
 	if strings.HasSuffix(o.Do.String(), "cordon") || strings.HasSuffix(o.Do.String(), "drain") {
 		if _, err := planner.Select(a.snapshot, o.Target); err != nil {
-			return ft.Operated{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%v: %v", o.Do, err)}
+			return wire.Operated{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("%v: %v", o.Do, err)}
 		}
 	}
-	if o.Do == ft.EntryForgetHost {
+	if o.Do == ledger.EntryForgetHost {
 		i := slices.IndexFunc(a.snapshot.Hosts, func(h ft.Host) bool { return string(h.Name) == o.Target })
 		if i < 0 || a.snapshot.Hosts[i].State != ft.StateDead {
-			return ft.Operated{}, &ft.Fault{Code: ft.FaultRefused, Text: o.Target + " is alive: only a host that is dead can be forgotten", Hint: "ftctl cordon"}
+			return wire.Operated{}, &ft.Fault{Code: ft.FaultRefused, Text: o.Target + " is alive: only a host that is dead can be forgotten", Hint: "ftctl cordon"}
 		}
 	}
 	run := a.ledger.Run
-	if o.Do == ft.EntryCancel {
+	if o.Do == ledger.EntryCancel {
 		if run == nil || run.Outcome != ft.RunRunning {
-			return ft.Operated{Text: "no plan is being carried out (already)"}, nil
+			return wire.Operated{Text: "no plan is being carried out (already)"}, nil
 		}
 		e.Of = run.Name()
 	}
 	if err := a.write(e); err != nil {
-		return ft.Operated{}, err
+		return wire.Operated{}, err
 	}
-	is := ft.Operated{Target: o.Target, Changed: o.Do == ft.EntryCancel || fmt.Sprintf("%+v", a.ledger.Controls) != before}
+	is := wire.Operated{Target: o.Target, Changed: o.Do == ledger.EntryCancel || fmt.Sprintf("%+v", a.ledger.Controls) != before}
 	is.Text = strings.TrimSpace(fmt.Sprintf("%v %s", o.Do, o.Target))
 	if !is.Changed {
 		is.Text += " (already)"
@@ -95,10 +97,10 @@ func (a *agent) Plan(_ context.Context, id string) (ft.Plan, error) {
 	return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no plan %q is kept", id), Hint: "ftctl plan list shows those that are"}
 }
 
-func (a *agent) Plans(context.Context) (ft.PlanList, error) {
+func (a *agent) Plans(context.Context) (wire.PlanList, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	l := ft.PlanList{Stored: a.ledger.Plans, History: a.ledger.History}
+	l := wire.PlanList{Stored: a.ledger.Plans, History: a.ledger.History}
 	if a.ledger.Run != nil {
 		sum := a.ledger.Run.Summary()
 		l.Run = &sum
@@ -107,7 +109,7 @@ func (a *agent) Plans(context.Context) (ft.PlanList, error) {
 }
 
 // record stores the audit records from the server.
-func (a *agent) record(r ft.AuditRecord, _ bool) {
+func (a *agent) record(r wire.AuditRecord, _ bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	name, rest, _ := strings.Cut(r.Who, "@")
@@ -119,19 +121,19 @@ func (a *agent) record(r ft.AuditRecord, _ bool) {
 	a.audit = append(a.audit, r)
 }
 
-func (a *agent) Audit(context.Context, time.Duration) (ft.Audit, error) {
+func (a *agent) Audit(context.Context, time.Duration) (wire.Audit, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return ft.Audit{Records: slices.Clone(a.audit)}, nil
+	return wire.Audit{Records: slices.Clone(a.audit)}, nil
 }
 
-func (a *agent) AuditRound(ctx context.Context, since time.Duration) (ft.Audit, error) {
+func (a *agent) AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error) {
 	is, err := a.Audit(ctx, since)
-	is.Missing = []ft.AuditHost{{Host: "host-f", Error: "it is away"}}
+	is.Missing = []wire.AuditHost{{Host: "host-f", Error: "it is away"}}
 	return is, err
 }
 
-func (a *agent) Events(_ context.Context, f ft.EventFilter) iter.Seq2[ft.Event, error] {
+func (a *agent) Events(_ context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(yield func(ft.Event, error) bool) {
 		a.mu.Lock()
 		all := slices.Clone(a.ledger.Events)
@@ -144,53 +146,53 @@ func (a *agent) Events(_ context.Context, f ft.EventFilter) iter.Seq2[ft.Event, 
 	}
 }
 
-func (a *agent) History(context.Context) (ft.History, error) {
+func (a *agent) History(context.Context) (wire.History, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	h := ft.History{Now: monday.Add(24 * time.Hour), Record: a.ledger.Record, Runs: a.ledger.History}
+	h := wire.History{Now: monday.Add(24 * time.Hour), Record: a.ledger.Record, Runs: a.ledger.History}
 	if a.ledger.Run != nil {
 		h.Runs = append(h.Runs, a.ledger.Run.Summary())
 	}
 	return h, nil
 }
 
-func (a *agent) Leader(context.Context) (ft.LeaderInfo, error) {
-	return ft.LeaderInfo{Leadership: ft.Leadership{Leader: "host-a", Term: 4}, Voters: []ft.HostID{"host-a", "host-c", "host-e"}}, nil
+func (a *agent) Leader(context.Context) (wire.LeaderInfo, error) {
+	return wire.LeaderInfo{Leadership: ft.Leadership{Leader: "host-a", Term: 4}, Voters: []ft.HostID{"host-a", "host-c", "host-e"}}, nil
 }
 
-func (a *agent) Voters(context.Context) (ft.Voters, error) {
-	is := ft.Voters{Version: 1, Leader: "host-a", Term: 4, Needed: 2, Settled: true}
+func (a *agent) Voters(context.Context) (wire.Voters, error) {
+	is := wire.Voters{Version: 1, Leader: "host-a", Term: 4, Needed: 2, Settled: true}
 	if len(a.snapshot.Hosts) == 3 { // a small cluster that chooses its voters
 		is.Auto = true
 		for _, h := range a.snapshot.Hosts {
-			is.Voters = append(is.Voters, ft.Voter{Host: h.Name, Domain: h.Domain(ft.LevelRack), Votes: true, Wanted: true, Leads: h.Name == is.Leader})
+			is.Voters = append(is.Voters, wire.Voter{Host: h.Name, Domain: h.Domain(ft.LevelRack), Votes: true, Wanted: true, Leads: h.Name == is.Leader})
 		}
 		return is, nil
 	}
 	for _, h := range []ft.HostID{"host-a", "host-c", "host-e"} {
-		is.Voters = append(is.Voters, ft.Voter{Host: h, Domain: "fd1", Votes: true, Wanted: true, Leads: h == "host-a"})
+		is.Voters = append(is.Voters, wire.Voter{Host: h, Domain: "fd1", Votes: true, Wanted: true, Leads: h == "host-a"})
 	}
 	return is, nil
 }
 
-func (a *agent) ChangeVoters(ctx context.Context, c ft.VotersChange) (ft.Voters, error) {
+func (a *agent) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	is, err := a.Voters(ctx)
-	is.Voters = slices.DeleteFunc(is.Voters, func(v ft.Voter) bool { return slices.Contains(c.Remove, v.Host) })
+	is.Voters = slices.DeleteFunc(is.Voters, func(v wire.Voter) bool { return slices.Contains(c.Remove, v.Host) })
 	for _, h := range c.Add {
-		is.Voters = append(is.Voters, ft.Voter{Host: h, Domain: "fd2", Votes: true, Wanted: true})
+		is.Voters = append(is.Voters, wire.Voter{Host: h, Domain: "fd2", Votes: true, Wanted: true})
 	}
 	return is, err
 }
 
-func (a *agent) Recovery(context.Context) (ft.Recovery, error) { return ft.Recovery{}, nil }
+func (a *agent) Recovery(context.Context) (wire.Recovery, error) { return wire.Recovery{}, nil }
 
 func (a *agent) Recover(context.Context) error { return nil }
 
-func (a *agent) TakeSeat(context.Context, ft.HostID, ft.SeatOrder) (ft.SeatAnswer, error) {
-	return ft.SeatAnswer{}, nil
+func (a *agent) TakeSeat(context.Context, ft.HostID, wire.SeatOrder) (wire.SeatAnswer, error) {
+	return wire.SeatAnswer{}, nil
 }
 
-func (a *agent) Transfer(_ context.Context, r ft.TransferRequest) (ft.LeaderInfo, error) {
+func (a *agent) Transfer(_ context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
 	l, err := a.Leader(context.Background())
 	if r.To == "" {
 		r.To = "host-c"
@@ -204,7 +206,7 @@ func (a *agent) Transfer(_ context.Context, r ft.TransferRequest) (ft.LeaderInfo
 
 // upgrades adds a maintenance to the ledger: rack fd1 is done, and host-c of fd2 is being upgraded.
 func (a *agent) upgrades() error {
-	return a.write(ft.Entry{Kind: ft.EntryMaintain, Stamped: ft.Stamped{By: "ann@host-a"}, Maintenance: &ft.Maintenance{
+	return a.write(ledger.Entry{Kind: ledger.EntryMaintain, Stamped: ft.Stamped{By: "ann@host-a"}, Maintenance: &ft.Maintenance{
 		Count: 1, Each: "./upgrade.sh", On: "ops, process 4711", Batches: [][]ft.HostID{{"host-a", "host-b"}, {"host-c", "host-d"}}, Done: 1, Phase: ft.MaintenanceWorking,
 		Worked: []ft.HostID{"host-d"},
 	}})
@@ -212,13 +214,13 @@ func (a *agent) upgrades() error {
 
 // past adds a history to the ledger: vm-1 loses its secondary for an hour, and gets it back.
 func (a *agent) past() error {
-	for i, e := range []ft.Entry{
+	for i, e := range []ledger.Entry{
 		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairCompliant}, {Pair: "vm-2", Status: ft.PairNonCompliant}, {Pair: "vm-3", Status: ft.PairCompliant}},
 			Summary: &ft.Compliance{Pairs: 3, Compliant: 2, NonCompliant: 1}},
 		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairUnprotected, Reason: "its secondary does not run"}}, Summary: &ft.Compliance{Pairs: 3, Compliant: 1, NonCompliant: 1, Unprotected: 1}},
 		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairCompliant}}, Summary: &ft.Compliance{Pairs: 3, Compliant: 2, NonCompliant: 1}},
 	} {
-		e.Kind, e.Term, e.Leader, e.At = ft.EntryObserved, 4, "host-a", monday.Add(time.Duration(i-2)*time.Hour)
+		e.Kind, e.Term, e.Leader, e.At = ledger.EntryObserved, 4, "host-a", monday.Add(time.Duration(i-2)*time.Hour)
 		if err := a.ledger.Apply(4, e); err != nil {
 			return err
 		}

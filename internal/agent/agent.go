@@ -27,6 +27,7 @@ import (
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/metrics"
 	"ftagent/internal/promote"
+	"ftagent/internal/wire"
 )
 
 // Hypervisor is the host's libvirt, or a substitute for it.
@@ -246,7 +247,7 @@ func (a *Agent) buildHost() (err error) {
 	a.peers.executor = a.executor
 	a.destination, err = livemigrate.NewDestination(livemigrate.DestinationOptions{
 		Host: a.host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
-		Reservation: ft.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
+		Reservation: wire.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
 		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"),
 	})
 	if a.o.Net == nil && a.o.Hypervisor.Driver() != "sim" && !a.witness() { // there is a real network to probe

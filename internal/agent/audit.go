@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/audit"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // buildAudit opens the log of the changes that this agent is asked to make.
@@ -21,20 +22,20 @@ func (a *Agent) buildAudit() (err error) {
 
 // record logs a request. If that fails, the request is carried out anyway: a full disk must not stop anybody from
 // repairing the cluster.
-func (a *Agent) record(r ft.AuditRecord, vain bool) {
+func (a *Agent) record(r wire.AuditRecord, vain bool) {
 	if err := a.audit.Add(r, vain); err != nil {
 		a.log.Error().Err(err).Str("by", r.Who).Str("what", r.What).Str("reason", r.Reason).Str("outcome", r.Outcome).Msg("a request is missing in the audit")
 	}
 }
 
 // Audit returns the changes that this agent was asked to make.
-func (b *hostAPI) Audit(_ context.Context, since time.Duration) (ft.Audit, error) {
+func (b *hostAPI) Audit(_ context.Context, since time.Duration) (wire.Audit, error) {
 	all, more, err := b.audit.Read(time.Now(), since)
-	return ft.Audit{Records: append([]ft.AuditRecord{}, all...), More: more}, err
+	return wire.Audit{Records: append([]wire.AuditRecord{}, all...), More: more}, err
 }
 
 // AuditRound asks all hosts, with or without a leader.
-func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (ft.Audit, error) {
+func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	is, err := b.Audit(ctx, since)
@@ -46,7 +47,7 @@ func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (ft.Audit
 		if m.Host == b.host || m.Left {
 			return
 		}
-		theirs, err := ft.Audit{}, error(&ft.Fault{Code: ft.FaultUnavailable, Text: "it is away"})
+		theirs, err := wire.Audit{}, error(&ft.Fault{Code: ft.FaultUnavailable, Text: "it is away"})
 		if m.State != ft.StateDead {
 			theirs, err = b.peers.To(m.Host).Audit(ctx, since)
 		}
@@ -54,15 +55,15 @@ func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (ft.Audit
 		defer mu.Unlock()
 		switch {
 		case api.IsTooOld(err):
-			is.Missing = append(is.Missing, ft.AuditHost{Host: m.Host, Error: "its agent is too old: upgrade it"})
+			is.Missing = append(is.Missing, wire.AuditHost{Host: m.Host, Error: "its agent is too old: upgrade it"})
 		case err != nil:
-			is.Missing = append(is.Missing, ft.AuditHost{Host: m.Host, Error: err.Error()})
+			is.Missing = append(is.Missing, wire.AuditHost{Host: m.Host, Error: err.Error()})
 		}
 		is.Records, is.More = append(is.Records, theirs.Records...), is.More || theirs.More
 	})
-	slices.SortFunc(is.Missing, func(x, y ft.AuditHost) int { return strings.Compare(string(x.Host), string(y.Host)) })
+	slices.SortFunc(is.Missing, func(x, y wire.AuditHost) int { return strings.Compare(string(x.Host), string(y.Host)) })
 	var more bool
-	is.Records, more = ft.MergeAudit(is.Records)
+	is.Records, more = wire.MergeAudit(is.Records)
 	is.More = is.More || more
 	return is, nil
 }

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Any agent reports who asked which host for what, each request once. For a lost host the leader has the records.
@@ -15,8 +16,8 @@ func TestAuditOfAllHosts(t *testing.T) {
 		c.up()
 		lead := c.leader("b")
 		other := c.other(lead)
-		c.operate(other.letter, ft.Operation{Do: ft.EntryPause, Reason: "new switches"})
-		c.operate(lead.letter, ft.Operation{Do: ft.EntryResume})
+		c.operate(other.letter, wire.Operation{Do: ledger.EntryPause, Reason: "new switches"})
+		c.operate(lead.letter, wire.Operation{Do: ledger.EntryResume})
 		asks := func(missing int) {
 			t.Helper()
 			c.within(time.Minute, "the audit", func() error {

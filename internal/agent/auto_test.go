@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 const automatic = `
@@ -17,6 +19,8 @@ after = "1m"
 `
 
 // The automatic mode repairs only what has been wrong for a while.
+//
+//test:long
 func TestAutomaticMode(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = automatic
@@ -58,7 +62,7 @@ func TestAutomaticModeHolds(t *testing.T) {
 		if s := c.settled("b", 4); !held(s) || s.Run != nil {
 			t.Errorf("five minutes later: auto %+v, run %+v", s.Auto, s.Run)
 		}
-		is, err := c.nodes["b"].client.Operate(t.Context(), ft.Operation{Do: ft.EntryResume, By: "ann"})
+		is, err := c.nodes["b"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryResume, By: "ann"})
 		if err != nil || !is.Changed || !text.MatchString(strings.TrimPrefix(is.Text, "resumed, though ")) {
 			t.Errorf("resume: %+v, %v", is, err)
 		}

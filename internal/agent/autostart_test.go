@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/wire"
 )
 
 // booted is a host that has just booted, with one COLO primary.
@@ -85,11 +86,11 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 				}
 				g := guard{
 					host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-					ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						if tt.silent {
-							return ft.LeaseAnswer{}, errors.New("no leader")
+							return wire.LeaseAnswer{}, errors.New("no leader")
 						}
-						return ft.LeaseAnswer{May: tt.may}, nil
+						return wire.LeaseAnswer{May: tt.may}, nil
 					},
 					waits: func(_ context.Context, at ft.HostID, _ string) bool { return tt.waits && at == "host-b" },
 				}
@@ -139,11 +140,11 @@ func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
 	obsolete := 0
 	g := guard{
 		host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-		ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+		ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			if q.Alone && h.starts == 0 {
 				obsolete = max(obsolete, q.Half.Generation)
 			}
-			return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
 	}
 	g.heard(time.Now())

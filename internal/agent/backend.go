@@ -10,7 +10,9 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 // backend answers the API (api.Backend).
@@ -48,8 +50,8 @@ func (b leaderAPI) leading() (*lead, error) {
 }
 
 // Version describes this agent.
-func (b *hostAPI) Version(ctx context.Context) ft.VersionInfo {
-	v := ft.VersionInfo{Version: b.version, Host: b.host, Driver: b.hypervisor.Driver(), Leadership: b.leadership(), Cluster: b.identity.get(), Ledger: b.ledgerOf()}
+func (b *hostAPI) Version(ctx context.Context) wire.VersionInfo {
+	v := wire.VersionInfo{Version: b.version, Host: b.host, Driver: b.hypervisor.Driver(), Leadership: b.leadership(), Cluster: b.identity.get(), Ledger: b.ledgerOf()}
 	if f, err := b.hypervisor.Facts(ctx); err != nil {
 		v.Hypervisor = err.Error()
 	} else {
@@ -68,7 +70,7 @@ func (b leaderAPI) Status(context.Context) (ft.Status, error) {
 }
 
 // status evaluates a view. People, checks and metrics all use its result.
-func (l *lead) status(v ft.View, ledger ft.Ledger) ft.Status {
+func (l *lead) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	s := fdmatrix.Status(v.Snapshot)
 	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
@@ -112,10 +114,10 @@ func (b leaderAPI) Snapshot(context.Context) (ft.Snapshot, error) {
 }
 
 // Run returns the run of a plan; the id "current" means the current one.
-func (b leaderAPI) Run(_ context.Context, id string) (ft.RunView, error) {
+func (b leaderAPI) Run(_ context.Context, id string) (wire.RunView, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.RunView{}, err
+		return wire.RunView{}, err
 	}
 	run := b.voter.Ledger().Run
 	if run == nil || id != "current" && run.Plan.ID != id {
@@ -123,14 +125,14 @@ func (b leaderAPI) Run(_ context.Context, id string) (ft.RunView, error) {
 		if id == "current" {
 			text = "no plan has been applied yet"
 		}
-		return ft.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
+		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
 	}
 	return l.runView(run), nil
 }
 
 // runView adds the progress of the open moves, as their source hosts report it.
-func (l *lead) runView(run *ft.Run) ft.RunView {
-	rv := ft.RunView{Run: *run, Orders: []ft.OrderStatus{}}
+func (l *lead) runView(run *ft.Run) wire.RunView {
+	rv := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
 	v := l.view()
 	rv.Held, rv.MendedUntil = l.holds(&v), leader.MendedUntil(run, l.settings(), v.Snapshot, time.Now())
 	for i, m := range run.Plan.Moves {
@@ -144,11 +146,11 @@ func (l *lead) runView(run *ft.Run) ft.RunView {
 }
 
 // Follow yields the run at each change until it has ended.
-func (b leaderAPI) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, error] {
-	return func(yield func(ft.RunView, error) bool) {
+func (b leaderAPI) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
 		l, err := b.leading()
 		if err != nil {
-			yield(ft.RunView{}, err)
+			yield(wire.RunView{}, err)
 			return
 		}
 		changed, done := l.watch()
@@ -190,12 +192,12 @@ func (b moveAPI) TakeOrder(ctx context.Context, _ ft.HostID, o ft.Order) (ft.Ord
 }
 
 // AbortOrder aborts an order of this host for the leader.
-func (b moveAPI) AbortOrder(ctx context.Context, _ ft.HostID, o ft.OrderAbort) (ft.OrderStatus, error) {
+func (b moveAPI) AbortOrder(ctx context.Context, _ ft.HostID, o wire.OrderAbort) (ft.OrderStatus, error) {
 	return b.executor.Abort(ctx, o)
 }
 
 // Reserve reserves room for a guest that will move here.
-func (b moveAPI) Reserve(ctx context.Context, _ ft.HostID, r ft.ReservationRequest) (ft.Reservation, error) {
+func (b moveAPI) Reserve(ctx context.Context, _ ft.HostID, r wire.ReservationRequest) (wire.Reservation, error) {
 	return b.destination.Reserve(ctx, r)
 }
 

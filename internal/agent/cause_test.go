@@ -6,13 +6,14 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // ftctl waits or gives up by the cause of a fault, whatever its text.
 func TestFaultsNameTheirCause(t *testing.T) {
 	unsettled := &ft.View{Unsettled: "no report from host-a"}
 	drill := func(v *ft.View, to ft.HostID, state ft.Protection, generation int) error {
-		is := ft.FailoverView{Protection: &ft.PairProtection{State: state, Generation: generation}}
+		is := wire.FailoverView{Protection: &ft.PairProtection{State: state, Generation: generation}}
 		_, err := drilled(v, ft.Failover{To: to, Generation: 1}, leader.Verdict{Alive: true}, is)
 		return err
 	}

@@ -20,6 +20,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/protect"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // hookPath is where the packages install libvirt's hook.
@@ -29,9 +31,9 @@ const hookPath = "/etc/libvirt/hooks/qemu.d/50-ftagent"
 const credentialsEnv = "CREDENTIALS_DIRECTORY"
 
 // Checkup checks this host, and the connections from it to each host in to.
-func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, error) {
+func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, error) {
 	at := b.place.get()
-	c := ft.Checkup{
+	c := wire.Checkup{
 		Host: b.host, Version: b.version, Driver: b.hypervisor.Driver(), CPU: hostinfo.CPUModel(b.info.root), Labels: at.labels,
 		Voters: b.voters(), Votes: len(b.voter.Voters()) > 0, Leadership: b.leadership(), Cluster: b.identity.get(), TLS: b.cfg.TLS.On(), Level: b.cfg.Policy.Separation, Settings: digest(b.cfg),
 		SharedPaths: b.cfg.Libvirt.SharedPaths, Files: b.ownFiles(),
@@ -85,7 +87,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, erro
 	if b.voter.Seat() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.askFences(ctx, to) })
 	}
-	c.Probes = b.probeHosts(ctx, to, ft.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), COLO: copies(b.cfg, c.ProtectedHalves)})
+	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), COLO: copies(b.cfg, c.ProtectedHalves)})
 	fences.Wait()
 	return c, nil
 }
@@ -131,7 +133,7 @@ func credentials() fs.FS {
 const qemuCert = protect.CertificatesDir + "/client-cert.pem"
 
 // ownFiles checks the keys and certificates of the configuration, and QEMU's, if there are any.
-func (b *hostAPI) ownFiles() (all []ft.FileFact) {
+func (b *hostAPI) ownFiles() (all []wire.FileFact) {
 	root, c := b.info.root, b.cfg
 	for _, f := range []struct{ kind, path string }{
 		{"ca", c.TLS.CA}, {"cert", c.TLS.Cert}, {"key", c.TLS.Key}, {"gossip", c.Gossip.KeyFile},
@@ -163,8 +165,8 @@ func (b *keysAPI) shownNow() (map[string][]byte, error) {
 }
 
 // fileFact checks a file. It also parses certificates.
-func fileFact(root fs.FS, kind, path string) ft.FileFact {
-	f := ft.FileFact{Kind: kind, Path: path}
+func fileFact(root fs.FS, kind, path string) wire.FileFact {
+	f := wire.FileFact{Kind: kind, Path: path}
 	name := strings.TrimPrefix(path, "/")
 	st, err := fs.Stat(root, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -176,7 +178,7 @@ func fileFact(root fs.FS, kind, path string) ft.FileFact {
 		data, err = fs.ReadFile(root, name)
 	}
 	if err == nil {
-		data, err = ft.PlainText(data)
+		data, err = text.PlainText(data)
 	}
 	if err == nil && (kind == "ca" || kind == "cert" || kind == "qemu") {
 		f.NotBefore, f.NotAfter, err = validity(data)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // A host that is its own only voter leads no other host, however high its term: it is another cluster, and both sides
@@ -25,7 +27,7 @@ func TestALeaderOfAnotherClusterIsNotFollowed(t *testing.T) {
 		c.start("f")
 		for { // each start is an election
 			time.Sleep(15 * time.Second)
-			c.operate("f", ft.Operation{Do: ft.EntryCordon, Target: "host-f", Reason: "so that its ledger is not given up"})
+			c.operate("f", wire.Operation{Do: ledger.EntryCordon, Target: "host-f", Reason: "so that its ledger is not given up"})
 			if own, err := f.client.Status(t.Context()); err != nil {
 				t.Fatal(err)
 			} else if own.Term > others.Term+2 {
@@ -155,6 +157,8 @@ func TestAHostOfAnotherClusterFollowsNobody(t *testing.T) {
 }
 
 // All hosts that are named as voters in the configuration were retired long ago. A host that joins follows the leader.
+//
+//test:long
 func TestTheListedVotersAreRetired(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.firstHost()

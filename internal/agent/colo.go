@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
+	"ftagent/internal/wire"
 )
 
 // coloParts is what this host does for COLO pairs; nil if its hypervisor does not support them.
@@ -29,22 +30,22 @@ type coloParts struct {
 	start           func(ctx context.Context, uuid string) error // nil: no guest starts with this host
 	read            func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error)
 	// receive makes a guest continue from its copy on this host; nil: not supported.
-	receive func(ctx context.Context, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
+	receive func(ctx context.Context, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	// storeTPM stores the state of a guest's TPM for its copy on this host, and keepTPMs sends those of this host's guests
 	// until ctx ends; nil: not supported.
-	storeTPM func(ctx context.Context, s ft.TPMState) error
+	storeTPM func(ctx context.Context, s wire.TPMState) error
 	keepTPMs func(ctx context.Context) error
 	// medium answers about a read-only image of a guest of this host; nil: not supported.
-	medium func(ctx context.Context, r ft.MediumRequest) (ft.MediumPart, error)
+	medium func(ctx context.Context, r wire.MediumRequest) (wire.MediumPart, error)
 	// check checks the replicas of this host until ctx ends, and ready adds what it has found to a guest; nil: nothing does.
 	check func(ctx context.Context) error
 	ready func(g *ft.Guest)
 	// sums returns digests of an old image of this host; nil: not supported.
-	sums func(ctx context.Context, r ft.DigestRequest) ([]byte, error)
+	sums func(ctx context.Context, r wire.DigestRequest) ([]byte, error)
 	// suspend suspends the mirroring of a guest; nil: not supported.
-	suspend func(ctx context.Context, r ft.SecondaryRef, s ft.Suspension) error
+	suspend func(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error
 	// unblock frees a secondary that waits for its lost primary; nil: none ever does.
-	unblock func(r ft.SecondaryRef)
+	unblock func(r wire.SecondaryRef)
 	// kept are the images that were not deleted with their replicas; nil: none ever are.
 	kept *keptImages
 	// unset ends the pair when its primary's mark is removed; nil: nothing else has to be done.
@@ -53,10 +54,10 @@ type coloParts struct {
 
 // coloSecondaries makes and promotes secondaries (protect.Secondaries).
 type coloSecondaries interface {
-	Build(ctx context.Context, b ft.CreateSecondary) (ft.Endpoint, error)
-	Drop(ctx context.Context, r ft.SecondaryRef) error
-	Fence(ctx context.Context, r ft.SecondaryRef) error
-	Promote(ctx context.Context, r ft.SecondaryRef) error
+	Build(ctx context.Context, b wire.CreateSecondary) (wire.Endpoint, error)
+	Drop(ctx context.Context, r wire.SecondaryRef) error
+	Fence(ctx context.Context, r wire.SecondaryRef) error
+	Promote(ctx context.Context, r wire.SecondaryRef) error
 }
 
 // coloWatch returns the health of the halves (protect.Watch).
@@ -250,7 +251,7 @@ func (a *Agent) buildCOLO() (err error) {
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r ft.SecondaryRef) { watch.Unblock(r, protect.Sever) }
+	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, protect.Sever) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
@@ -355,27 +356,27 @@ func (b *guestAPI) halves(term ft.Term) (coloSecondaries, error) {
 }
 
 // BuildSecondary makes a secondary for the primary's host.
-func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
+func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
 	h, err := b.halves(r.Order.Term)
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	defer b.reportSoon.kick()
 	return h.Build(ctx, r)
 }
 
 // DropSecondary removes a secondary of this host, for its primary's host.
-func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.secondary(ctx, peer, r, coloSecondaries.Drop)
 }
 
 // FenceSecondary makes sure that a secondary of this host is never promoted.
-func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.secondary(ctx, peer, r, coloSecondaries.Fence)
 }
 
 // secondary carries out a peer's request on a secondary of this host, if the peer is allowed to make it.
-func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef, do func(coloSecondaries, context.Context, ft.SecondaryRef) error) error {
+func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef, do func(coloSecondaries, context.Context, wire.SecondaryRef) error) error {
 	h, err := b.halves(r.Term)
 	if err == nil {
 		err = b.maySay(ctx, peer, r)
@@ -388,7 +389,7 @@ func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r ft.Secondary
 }
 
 // maySay allows only the leader and the primary's host, as named in the secondary's own metadata.
-func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.leadership().Leader == peer {
 		return nil
 	}
@@ -406,7 +407,7 @@ func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef
 }
 
 // PromoteSecondary makes a secondary of this host the serving guest, for the leader.
-func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if r.Promotion != nil {
 		return b.promoteReplicated(ctx, peer, r)
 	}
@@ -430,7 +431,7 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.Se
 
 // stillWanted asks the leader whether the failover for this promotion is still under way. An agent that was suspended
 // for a while finds old requests in its queue: nobody waits for them, and their failovers were given up.
-func (b *guestAPI) stillWanted(ctx context.Context, r ft.SecondaryRef) error {
+func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 	until := b.guard.permits()
 	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.host, Generation: r.Generation})
 	switch {
@@ -450,16 +451,16 @@ func (b *guestAPI) record(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord
 }
 
 // askAbout asks the leader about a half of this host that does not serve.
-func (b *guestAPI) askAbout(ctx context.Context, s ft.LeaseHolder) (ft.LeaseAnswer, error) {
+func (b *guestAPI) askAbout(ctx context.Context, s ft.LeaseHolder) (wire.LeaseAnswer, error) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
-	return b.askLeader(quick, ft.LeaseRequest{Half: s, Down: true})
+	return b.askLeader(quick, wire.LeaseRequest{Half: s, Down: true})
 }
 
 // ReceiveGuest makes a guest continue from its copy on this host, at the request of the guest's host.
-func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	if err := b.forCopy(ctx, peer, r.SecondaryRef); err != nil {
-		return ft.SwitchoverTarget{}, err
+		return wire.SwitchoverTarget{}, err
 	}
 	there, err := b.colo.receive(protect.NeedsPermission(ctx), r)
 	if r.Back != nil && err == nil {
@@ -470,7 +471,7 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.Switch
 }
 
 // StoreTPM stores the state of a guest's TPM for its copy on this host, at the request of the guest's host.
-func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) error {
+func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error {
 	if err := b.forCopy(ctx, peer, s.SecondaryRef); err != nil {
 		return err
 	}
@@ -478,7 +479,7 @@ func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) 
 }
 
 // ImageSums returns digests of an old image of this host, at the request of the guest's host.
-func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error) {
+func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error) {
 	if err := b.forCopy(ctx, peer, r.SecondaryRef); err != nil {
 		return nil, err
 	}
@@ -486,7 +487,7 @@ func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r ft.DigestReq
 }
 
 // forCopy checks that a peer may ask for something that concerns a copy of a guest's disks here.
-func (b *guestAPI) forCopy(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) forCopy(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.colo == nil || b.colo.receive == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.host)}
 	}

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // inForce returns the controls to show to people, without a pause that has ended; nil if none is set.
@@ -42,30 +44,30 @@ func wholeTarget(s ft.Snapshot, target string) (string, error) {
 }
 
 // kindOf returns the controls that an operation changes, and the word for one that is set.
-func kindOf(s ft.Controls, do ft.EntryKind) (list []ft.Control, word string) {
-	if do == ft.EntryDrain || do == ft.EntryUndrain {
+func kindOf(s ft.Controls, do ledger.EntryKind) (list []ft.Control, word string) {
+	if do == ledger.EntryDrain || do == ledger.EntryUndrain {
 		return s.Drains, "draining"
 	}
 	return s.Cordons, "cordoned"
 }
 
-func (l *lead) setControl(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (l *lead) setControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	v := l.view()
 	target, err := wholeTarget(v.Snapshot, o.Target)
-	if err == nil && o.Do == ft.EntryCordon && strings.Contains(target, "=") {
+	if err == nil && o.Do == ledger.EntryCordon && strings.Contains(target, "=") {
 		err = fmt.Errorf("%q is not a host: cordon hosts one by one, or drain the fault domain", o.Target)
 	}
 	if err != nil {
-		return ft.Operated{}, input("%v: %v", o.Do, err)
+		return wire.Operated{}, input("%v: %v", o.Do, err)
 	}
 	list, word := kindOf(l.voter.Ledger().Controls, o.Do)
 	if i := slices.IndexFunc(list, func(s ft.Control) bool { return s.Target == target }); i >= 0 {
-		return ft.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, word, since(list[i].Stamped))}, nil
+		return wire.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, word, since(list[i].Stamped))}, nil
 	}
-	if err := l.write(ctx, ft.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
-		return ft.Operated{}, unwritten(err, target+" is "+word)
+	if err := l.write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
+		return wire.Operated{}, unwritten(err, target+" is "+word)
 	}
-	return ft.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, word)}, nil
+	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, word)}, nil
 }
 
 // since says who has set something, when and why.
@@ -81,24 +83,24 @@ func since(s ft.Stamped) string {
 }
 
 // endControl ends a control. For a drain it also cancels the run. The leader then makes a new plan for the other drains.
-func (l *lead) endControl(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (l *lead) endControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	v := l.view()
 	list, word := kindOf(l.voter.Ledger().Controls, o.Do)
 	target, err := setTarget(list, v.Snapshot, o.Target)
 	if err != nil {
-		return ft.Operated{}, input("%v: %v", o.Do, err)
+		return wire.Operated{}, input("%v: %v", o.Do, err)
 	}
-	is := ft.Operated{Target: target, Text: fmt.Sprintf("%s is not %s (already)", target, word)}
+	is := wire.Operated{Target: target, Text: fmt.Sprintf("%s is not %s (already)", target, word)}
 	if slices.ContainsFunc(list, func(s ft.Control) bool { return s.Target == target }) {
-		if err := l.write(ctx, ft.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
-			return ft.Operated{}, unwritten(err, target+" is "+word)
+		if err := l.write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
+			return wire.Operated{}, unwritten(err, target+" is "+word)
 		}
 		is.Changed, is.Text = true, fmt.Sprintf("%s is not %s any more", target, word)
 	}
-	if by := coveredBy(list, v.Snapshot, target); by != "" && o.Do == ft.EntryUndrain {
+	if by := coveredBy(list, v.Snapshot, target); by != "" && o.Do == ledger.EntryUndrain {
 		is.Text = fmt.Sprintf("%s is still draining, as part of %s: ftctl drain --abort %s", target, by, by)
 	}
-	if o.Do == ft.EntryUncordon {
+	if o.Do == ledger.EntryUncordon {
 		if hv := l.cordonedByConfig(ft.HostID(target)); hv {
 			is.Note = target + " is still cordoned by host.cordoned in its ftagent.toml"
 		}

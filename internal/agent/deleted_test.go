@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A guest that is deleted without ftctl unprotect leaves its copy behind. Nobody starts it unasked, and unprotect says how
@@ -25,7 +26,7 @@ func TestADeletedGuestLeavesItsCopy(t *testing.T) {
 		if at := c.sim.Serving(uuidOf("web")); len(at) > 0 {
 			t.Errorf("the deleted guest serves on %v", at)
 		}
-		_, err := c.nodes["a"].client.Propose(t.Context(), ft.PlanRequest{Unprotect: "web"})
+		_, err := c.nodes["a"].client.Propose(t.Context(), wire.PlanRequest{Unprotect: "web"})
 		wantFault(t, "unprotect", err, ft.FaultInput, "its copy is left on host-b")
 		if f := new(ft.Fault); !errors.As(err, &f) || !strings.Contains(f.Hint, "type on host-b: virsh destroy web; virsh undefine web") {
 			t.Errorf("%+v: want it to say how to delete the copy", f)
@@ -46,9 +47,9 @@ func TestADeletedGuestStartsFromItsCopy(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		time.Sleep(time.Minute)
-		_, err := c.nodes["a"].client.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web"})
+		_, err := c.nodes["a"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web"})
 		wantFault(t, "without --force", err, ft.FaultRefused, "it was deleted on host-f; its copy on host-b has everything that it wrote until")
-		if _, err := c.nodes["a"].client.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Force: true}); err != nil {
+		if _, err := c.nodes["a"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/promote"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -43,16 +44,16 @@ type hostAPI struct {
 }
 
 // Checkups asks every member, with or without a leader.
-func (b *hostAPI) Checkups(ctx context.Context) (ft.Round, error) {
+func (b *hostAPI) Checkups(ctx context.Context) (wire.Round, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	r := ft.Round{Version: 1, By: b.host, At: time.Now()}
+	r := wire.Round{Version: 1, By: b.host, At: time.Now()}
 	var alive []ft.HostID
 	for _, m := range b.gossip.Members() {
 		if m.Left {
 			continue // it has left the cluster
 		}
-		r.Hosts = append(r.Hosts, ft.RoundAnswer{Host: m.Host, State: m.State})
+		r.Hosts = append(r.Hosts, wire.RoundAnswer{Host: m.Host, State: m.State})
 		if m.State != ft.StateDead {
 			alive = append(alive, m.Host)
 		}
@@ -65,7 +66,7 @@ func (b *hostAPI) Checkups(ctx context.Context) (ft.Round, error) {
 			r.Status = &s
 		}
 	})
-	askEach(r.Hosts, func(h *ft.RoundAnswer) {
+	askEach(r.Hosts, func(h *wire.RoundAnswer) {
 		if h.State == ft.StateDead {
 			h.Error = "it is not asked"
 			return
@@ -91,8 +92,8 @@ func askEach[T any](hosts []T, ask func(*T)) {
 }
 
 // examine asks one host.
-func (b *hostAPI) examine(ctx context.Context, h *ft.RoundAnswer, to []ft.HostID) {
-	var c ft.Checkup
+func (b *hostAPI) examine(ctx context.Context, h *wire.RoundAnswer, to []ft.HostID) {
+	var c wire.Checkup
 	var err error
 	if h.Host == b.host {
 		c, err = b.Checkup(ctx, to)

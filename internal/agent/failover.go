@@ -9,6 +9,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -150,7 +152,7 @@ func (l *lead) failoverAlarms() []ft.Alarm {
 type judged struct {
 	view     ft.View
 	verdict  leader.Verdict
-	is       ft.FailoverView
+	is       wire.FailoverView
 	outdated ft.Failover // to is.Outdated
 }
 
@@ -166,7 +168,7 @@ func (l *lead) judge(pair string) (j judged, err error) {
 	l.mu.Unlock()
 	state.Ledger, state.Settings = l.voter.Ledger(), l.settings()
 	p, record := leader.Judge(time.Now(), state, v, pair), state.Ledger.ServeRecord(pair)
-	j.verdict, j.is = p, ft.FailoverView{
+	j.verdict, j.is = p, wire.FailoverView{
 		Pair: pair, Mode: l.cfg.Failover.Mode, Record: record,
 		To: p.Failover.To, Unsafe: p.Unsafe, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: l.trouble(record),
 	}
@@ -178,10 +180,10 @@ func (l *lead) judge(pair string) (j judged, err error) {
 }
 
 // FailoverStatus reports whether a COLO pair can be failed over, and how far a failover is.
-func (b leaderAPI) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
+func (b leaderAPI) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.FailoverView{}, err
+		return wire.FailoverView{}, err
 	}
 	j, err := l.judge(pair)
 	if err != nil {
@@ -191,10 +193,10 @@ func (b leaderAPI) FailoverStatus(ctx context.Context, pair string) (ft.Failover
 }
 
 // StartFailover begins a failover at an operator's request. Unsafe ones are refused, even if the operator insists.
-func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (b leaderAPI) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.FailoverView{}, err
+		return wire.FailoverView{}, err
 	}
 	j, err := l.judge(r.Pair)
 	is, p, v := j.is, j.verdict, j.view
@@ -230,9 +232,9 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 		f.Detail = is.Outdated.Loses
 		r.Reason = strings.TrimPrefix(r.Reason+"; "+f.Detail, "; ")
 	}
-	e := ft.Entry{Kind: ft.EntryFailover, Stamped: ft.Stamped{By: r.By, Reason: r.Reason}, Failover: &f}
+	e := ledger.Entry{Kind: ledger.EntryFailover, Stamped: ft.Stamped{By: r.By, Reason: r.Reason}, Failover: &f}
 	if err := l.write(ctx, e); err != nil {
-		if errors.Is(err, ft.ErrSuperseded) {
+		if errors.Is(err, ledger.ErrSuperseded) {
 			return is, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: err.Error(), Hint: "see ftctl status"}
 		}
 		return is, unwritten(err, "the failover has begun")
@@ -243,7 +245,7 @@ func (b leaderAPI) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.
 
 // drilled returns the failover of a protected pair: its primary is halted first, or is handed to its copy while it
 // runs.
-func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is ft.FailoverView) (ft.Failover, error) {
+func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is wire.FailoverView) (ft.Failover, error) {
 	f.Planned = true
 	what := "drill"
 	if f.Switch {
@@ -312,31 +314,31 @@ func (b leaderAPI) quiet(pair string) error {
 
 // MayServe tells a primary whether it may serve, according to the ledger. The answer is written to the ledger before it
 // is sent, so that a failover that was decided on earlier finds it there and does not begin.
-func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error) {
+func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.LeaseAnswer{}, err
+		return wire.LeaseAnswer{}, err
 	}
 	record := func() ft.ServeRecord { ledger := b.voter.Ledger(); return ledger.ServeRecord(a.Half.Pair) }
 	if a.Alone && a.Down { // it would be started with its host
 		v := l.view()
 		if at := leader.ServedElsewhere(&v, a.Half); at != "" {
 			l.log.Warn().Str("pair", a.Half.Pair).Str("host", string(a.Half.Host)).Str("serves", string(at)).Msg("a guest is not started after the host's boot: it serves on another host")
-			return ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil
+			return wire.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil
 		}
 		a.Down = false
 	}
 	if w := record(); l.abandons(w, a.Half) {
-		return ft.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
+		return wire.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
 	}
 	e := leader.Asked(record(), a)
 	if e == nil && !a.Down {
-		return ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil
+		return wire.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil
 	}
 	w := record()
 	if e != nil && (w.Failing() || w.Stale(a.Half.Host, a.Half.Generation)) {
 		if v := l.view(); leader.KeepsWaiting(w, a, &v) {
-			return ft.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
+			return wire.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
 		}
 	}
 	if e != nil {
@@ -346,21 +348,21 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a ft.LeaseRequest)
 	switch {
 	case a.Down:
 	case err == nil:
-		return ft.LeaseAnswer{May: ft.LeaseGranted, Record: w}, nil
-	case !errors.Is(err, ft.ErrSuperseded):
-		return ft.LeaseAnswer{}, unwritten(err, "the primary may serve")
+		return wire.LeaseAnswer{May: ft.LeaseGranted, Record: w}, nil
+	case !errors.Is(err, ledger.ErrSuperseded):
+		return wire.LeaseAnswer{}, unwritten(err, "the primary may serve")
 	}
 	v := l.view()
 	may, ok := leader.Superseded(w, a, &v)
 	if !ok {
-		return ft.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
 	}
-	return ft.LeaseAnswer{May: may, Record: w}, nil
+	return wire.LeaseAnswer{May: may, Record: w}, nil
 }
 
 // HaltPrimary halts a primary of this host for a drill, or hands it to its copy, for the leader. A member of a group is
 // paused some time after this has returned, if its application allows it.
-func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.guard == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
 	}
@@ -393,11 +395,11 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r ft.Seconda
 }
 
 // askLeader asks the leader whether a primary of this host may serve.
-func (a *Agent) askLeader(ctx context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	l := a.leadership()
 	switch l.Leader {
 	case "":
-		return ft.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	case a.host:
 		return leaderAPI{a.lead}.MayServe(ctx, a.host, q)
 	}

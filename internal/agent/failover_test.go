@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // withWeb runs six machines with a COLO pair web, its primary on host-f and its secondary on host-b, and checks all the
@@ -62,7 +64,7 @@ func withWebAs(t *testing.T, kind ft.Mechanism, more string, f func(t *testing.T
 func (c *cluster) confirms(at string) {
 	c.t.Helper()
 	c.within(time.Minute, "web may be started from its copy", func() error {
-		_, err := c.nodes[at].client.StartFailover(c.t.Context(), ft.FailoverRequest{Pair: "web", By: "ann"})
+		_, err := c.nodes[at].client.StartFailover(c.t.Context(), wire.FailoverRequest{Pair: "web", By: "ann"})
 		return err
 	})
 }
@@ -234,7 +236,7 @@ func TestALeaderWithoutWatchdogWaitsForThatOfAHostItNeverHeard(t *testing.T) {
 		f.Freeze(true)              // its agent cannot pause the guest
 		f.Unlink(true)
 		c.isolate(f, true)
-		if _, err := c.nodes["a"].client.Transfer(t.Context(), ft.TransferRequest{By: "ann"}); err != nil {
+		if _, err := c.nodes["a"].client.Transfer(t.Context(), wire.TransferRequest{By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(45*time.Second, "web serves on host-b", func() error { return c.serves("b") })
@@ -246,6 +248,8 @@ func TestALeaderWithoutWatchdogWaitsForThatOfAHostItNeverHeard(t *testing.T) {
 
 // The guest does not start on its new host, and everybody is told why. It starts once that is repaired, or continues on its
 // old host if that returns first.
+//
+//test:long
 func TestATakeoverThatDoesNotStart(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
@@ -291,6 +295,8 @@ func TestATakeoverThatDoesNotStart(t *testing.T) {
 
 // The new host of a guest is lost before anybody hears whether the guest has started there. The old host is back, and keeps the guest
 // paused until an operator gives up what it may have written on the new one.
+//
+//test:long
 func TestALostHostMayHaveTheLastWrites(t *testing.T) {
 	withWatchdogs(t, func(t *testing.T, c *cluster, _ *fakeWatchdog) {
 		f, b, cl := c.nodes["f"], c.nodes["b"], c.nodes["a"].client
@@ -316,7 +322,7 @@ func TestALostHostMayHaveTheLastWrites(t *testing.T) {
 		if err != nil || !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Pair == "web" && strings.Contains(a.Text, "type ftctl forget host-b") }) {
 			t.Errorf("%v: %+v, want to be told what to do", err, s.Alarms)
 		}
-		if _, err := cl.Operate(t.Context(), ft.Operation{Do: ft.EntryForgetHost, Target: "host-b", By: "ann"}); err != nil {
+		if _, err := cl.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: "host-b", By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(time.Minute, "web goes on", func() error { return c.serves("f") })
@@ -349,7 +355,7 @@ func TestAHaltedPrimaryOutlivesItsAgent(t *testing.T) {
 func TestFailoverByAnOperator(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
 		cl := c.nodes["a"].client
-		_, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Force: true})
+		_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true})
 		var no *ft.Fault
 		if !errors.As(err, &no) || no.Code != ft.FaultRefused || !strings.Contains(no.Text, "its primary runs") && !strings.Contains(no.Text, "still makes checkpoints") {
 			t.Fatalf("%v: want it refused while its primary serves", err)
@@ -366,7 +372,7 @@ func TestFailoverByAnOperator(t *testing.T) {
 		if err := c.serves("b"); err == nil {
 			t.Fatal("promoted without an operator's word")
 		}
-		if _, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", By: "ann"}); err != nil {
+		if _, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
@@ -426,7 +432,7 @@ func TestNoHaltWhenCertificatesHaveEnded(t *testing.T) {
 func TestDrillOfAPair(t *testing.T) {
 	withWeb(t, "auto", func(t *testing.T, c *cluster) {
 		cl := c.nodes["a"].client
-		if _, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Drill: true, By: "ann"}); err != nil {
+		if _, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Drill: true, By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		// The guest is paused meanwhile, so the leader must react to each report and not wait for its next regular
@@ -434,7 +440,7 @@ func TestDrillOfAPair(t *testing.T) {
 		took := c.within(4*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 		t.Logf("web serves on host-b %v later", took)
 		c.again("a", "b")
-		_, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "vm-1", Drill: true})
+		_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "vm-1", Drill: true})
 		if err == nil || !strings.Contains(err.Error(), "replicated") {
 			t.Errorf("%v: want a drill of a replicated pair refused", err)
 		}

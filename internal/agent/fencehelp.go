@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -28,9 +29,9 @@ type fenceHelp struct {
 }
 
 type fenceJob struct {
-	order  ft.FenceOrder
+	order  wire.FenceOrder
 	asked  time.Time
-	is     ft.FenceOutcome
+	is     wire.FenceOutcome
 	cancel context.CancelFunc // nil: it has not begun
 }
 
@@ -74,9 +75,9 @@ func (f *fenceHelp) Run(ctx context.Context) error {
 
 func (f *fenceHelp) carry(ctx context.Context, j *fenceJob) {
 	by, err := f.powerOff(ctx, j.order.Host)
-	is := ft.FenceOutcome{Phase: ft.FenceOff, Detail: by}
+	is := wire.FenceOutcome{Phase: ft.FenceOff, Detail: by}
 	if err != nil {
-		is = ft.FenceOutcome{Phase: ft.FenceFailed, Detail: strings.ReplaceAll(err.Error(), "\n", "; ")}
+		is = wire.FenceOutcome{Phase: ft.FenceFailed, Detail: strings.ReplaceAll(err.Error(), "\n", "; ")}
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +85,7 @@ func (f *fenceHelp) carry(ctx context.Context, j *fenceJob) {
 }
 
 // ask begins a fence, or returns its progress.
-func (f *fenceHelp) ask(o ft.FenceOrder) ft.FenceOutcome {
+func (f *fenceHelp) ask(o wire.FenceOrder) wire.FenceOutcome {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	j := f.jobs[o.Host]
@@ -92,7 +93,7 @@ func (f *fenceHelp) ask(o ft.FenceOrder) ft.FenceOutcome {
 		if j != nil && j.cancel != nil {
 			j.cancel()
 		}
-		j = &fenceJob{order: o, is: ft.FenceOutcome{Phase: ft.FenceRunning}}
+		j = &fenceJob{order: o, is: wire.FenceOutcome{Phase: ft.FenceRunning}}
 		f.jobs[o.Host] = j
 		f.kicks.kick()
 	}
@@ -101,15 +102,15 @@ func (f *fenceHelp) ask(o ft.FenceOrder) ft.FenceOutcome {
 }
 
 // RunFence switches a host off for the leader, or returns the progress of that.
-func (b voterAPI) RunFence(_ context.Context, peer ft.HostID, o ft.FenceOrder) (ft.FenceOutcome, error) {
+func (b voterAPI) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error) {
 	if err := b.terms.Admit(o.Term); err != nil {
-		return ft.FenceOutcome{}, err
+		return wire.FenceOutcome{}, err
 	}
 	if err := b.onlyLeader(peer, "has hosts switched off"); err != nil {
-		return ft.FenceOutcome{}, err
+		return wire.FenceOutcome{}, err
 	}
 	if o.Host == b.host || len(b.devices(o.Host)) == 0 {
-		return ft.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.host, o.Host)}
+		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.host, o.Host)}
 	}
 	return b.help.ask(o), nil
 }
@@ -136,7 +137,7 @@ func (l *lead) off(ctx context.Context, h ft.HostID) (by string, err error) {
 // offBy tells another voter to switch a host off.
 func (l *lead) offBy(ctx context.Context, v, h ft.HostID) (by string, err error) {
 	l.mu.Lock()
-	o := ft.FenceOrder{ID: fmt.Sprintf("%d/%d", l.term, time.Now().UnixNano()), Host: h, Term: l.term, By: l.host}
+	o := wire.FenceOrder{ID: fmt.Sprintf("%d/%d", l.term, time.Now().UnixNano()), Host: h, Term: l.term, By: l.host}
 	l.mu.Unlock()
 	tick := time.NewTicker(helpAsk)
 	defer tick.Stop()

@@ -12,6 +12,8 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/fence"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // fenceTestTimeout limits the question whether a host is on. It is shorter than the API's own timeout for a request.
@@ -19,7 +21,7 @@ const fenceTestTimeout = 20 * time.Second
 
 // fencing is a fence that this leader carries out or has carried out.
 type fencing struct {
-	request ft.FenceRequest
+	request wire.FenceRequest
 	attempt int // of the automatic fence; 0: an operator asked for it
 	phase   ft.FencePhase
 	detail  string
@@ -65,31 +67,31 @@ func (f fenceDevices) askPower(ctx context.Context, h ft.HostID, within time.Dur
 const fenceFactTimeout = 8 * time.Second
 
 // askFences asks the fence devices of some hosts.
-func (f fenceDevices) askFences(ctx context.Context, hosts []ft.HostID) []ft.FenceFact {
+func (f fenceDevices) askFences(ctx context.Context, hosts []ft.HostID) []wire.FenceFact {
 	if len(f.cfg.Fence) == 0 {
 		return nil
 	}
-	all := make([]ft.FenceFact, len(hosts))
+	all := make([]wire.FenceFact, len(hosts))
 	var asked sync.WaitGroup
 	for i, h := range hosts {
-		asked.Go(func() { all[i] = ft.FenceFact{Host: h, Devices: f.askPower(ctx, h, fenceFactTimeout)} })
+		asked.Go(func() { all[i] = wire.FenceFact{Host: h, Devices: f.askPower(ctx, h, fenceFactTimeout)} })
 	}
 	asked.Wait()
 	return all
 }
 
 // Fencing describes the fence devices of a host and its last fence.
-func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (ft.FenceView, error) {
+func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.FenceView{}, err
+		return wire.FenceView{}, err
 	}
 	v := l.view()
 	hv := v.Host(h)
 	if hv == nil {
-		return ft.FenceView{}, noHost(&v, h)
+		return wire.FenceView{}, noHost(&v, h)
 	}
-	is := ft.FenceView{Host: h, State: hv.State, By: b.host, Devices: []ft.FenceDevice{}}
+	is := wire.FenceView{Host: h, State: hv.State, By: b.host, Devices: []ft.FenceDevice{}}
 	for _, d := range b.devices(h) {
 		is.Devices = append(is.Devices, ft.FenceDevice{Agent: d.Agent})
 	}
@@ -127,7 +129,7 @@ func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (ft.FenceView, error)
 }
 
 // Fence begins to switch a host off, or asks its devices whether it is on.
-func (b leaderAPI) Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, error) {
+func (b leaderAPI) Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error) {
 	is, err := b.Fencing(ctx, r.Host)
 	if err != nil {
 		return is, err
@@ -146,7 +148,7 @@ func (b leaderAPI) Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, 
 	if err != nil {
 		return is, err
 	}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryFence, Target: string(r.Host), Stamped: ft.Stamped{By: r.By, Reason: r.Reason}}); err != nil {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryFence, Target: string(r.Host), Stamped: ft.Stamped{By: r.By, Reason: r.Reason}}); err != nil {
 		return is, unwritten(err, string(r.Host)+" is being switched off")
 	}
 	l.log.Warn().Str("host", string(r.Host)).Str("by", r.By).Str("reason", r.Reason).Msg("host is being switched off")
@@ -190,7 +192,7 @@ func (l *lead) dropFences() {
 // switchHostOff carries out one fence and writes the result to the ledger.
 func (l *lead) switchHostOff(ctx context.Context, f *fencing) {
 	h := f.request.Host
-	e := ft.Entry{Kind: ft.EntryFenceResult, Target: string(h), Attempt: f.attempt, Stamped: ft.Stamped{By: f.request.By, Reason: f.request.Reason}}
+	e := ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h), Attempt: f.attempt, Stamped: ft.Stamped{By: f.request.By, Reason: f.request.Reason}}
 	by, err := l.off(ctx, h)
 	phase := ft.FenceOff
 	if e.Detail = by; err != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // withFences runs withWeb's machines. Each has a fence device: a file that says whether the machine is on.
@@ -36,7 +37,7 @@ func fenceFile(t *testing.T, how string) (device, dir string) {
 }
 
 // fenced waits until a fence has ended.
-func (c *cluster) fenced(at string, h ft.HostID) (is ft.FenceView) {
+func (c *cluster) fenced(at string, h ft.HostID) (is wire.FenceView) {
 	c.t.Helper()
 	c.within(time.Minute, "the fence of "+string(h)+" has ended", func() (err error) {
 		is, err = c.nodes[at].client.Fencing(c.t.Context(), h)
@@ -59,7 +60,7 @@ func TestAFencedHostIsOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.log.at(1, "host is being switched off", f.Crash)
-		is, err := cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f", Reason: "it hangs", By: "ann"})
+		is, err := cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f", Reason: "it hangs", By: "ann"})
 		if err != nil || is.Phase != ft.FenceRunning || !slices.Contains(is.Guests, ft.FencedGuest{Name: "web", Pair: "web", Role: ft.RolePrimary}) {
 			t.Fatalf("%v: %+v, want it to run, and who is there", err, is)
 		}
@@ -82,7 +83,7 @@ func TestAFencedHostIsOff(t *testing.T) {
 func TestAHostThatIsHeardIsNotOff(t *testing.T) {
 	withFences(t, "", func(t *testing.T, c *cluster) {
 		cl := c.nodes["b"].client
-		if _, err := cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f", By: "ann"}); err != nil {
+		if _, err := cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f", By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		if is := c.fenced("b", "host-f"); is.Phase != ft.FenceFailed || is.State != ft.StateAlive || !strings.Contains(is.Detail, "it was heard since") {
@@ -90,7 +91,7 @@ func TestAHostThatIsHeardIsNotOff(t *testing.T) {
 		}
 		c.settledWith("b", func(s ft.Status) bool { return s.Controls == nil })
 		var last ft.Event
-		for e, err := range cl.Events(t.Context(), ft.EventFilter{Kinds: []ft.EventKind{ft.EventOperator}}) {
+		for e, err := range cl.Events(t.Context(), wire.EventFilter{Kinds: []ft.EventKind{ft.EventOperator}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -109,12 +110,12 @@ func TestFencesThatAreRefusedOrFail(t *testing.T) {
 	withFences(t, "deaf", func(t *testing.T, c *cluster) {
 		cl := c.nodes["b"].client
 		fence := func(h ft.HostID) error {
-			_, err := cl.Fence(t.Context(), ft.FenceRequest{Host: h})
+			_, err := cl.Fence(t.Context(), wire.FenceRequest{Host: h})
 			return err
 		}
 		wantFault(t, "fence what is none", fence("host-x"), ft.FaultInput, `"host-x" is not a host`)
 		wantFault(t, "fence the leader", fence(c.leader("b").name), ft.FaultRefused, "it is the leader")
-		is, err := cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f", Test: true})
+		is, err := cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f", Test: true})
 		if err != nil || len(is.Devices) != 1 || is.Devices[0].Power != ft.PowerOn || is.Phase != ft.FenceNone {
 			t.Errorf("%v: %+v, want host-f on by its device", err, is)
 		}
@@ -151,7 +152,7 @@ func TestAnotherVoterSwitchesAHostOff(t *testing.T) {
 			c.handOver("b")
 		}
 		c.log.at(1, "host is being switched off", func() { c.isolate(c.nodes["f"], true) })
-		if _, err := c.nodes["b"].client.Fence(t.Context(), ft.FenceRequest{Host: "host-f", By: "ann"}); err != nil {
+		if _, err := c.nodes["b"].client.Fence(t.Context(), wire.FenceRequest{Host: "host-f", By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		if is := c.fenced("b", "host-f"); is.Phase != ft.FenceOff || !strings.HasSuffix(is.Detail, "fence_file, asked by host-e,") {

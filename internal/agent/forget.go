@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // forgetAfter is how long this leader must have had a quorum without hearing a host before the host can be forgotten;
@@ -17,24 +19,24 @@ const forgetAfter = time.Minute
 
 // forget accepts an operator's statement that a host is gone for good. The leader stops waiting for what only that host
 // could tell.
-func (l *lead) forget(ctx context.Context, o ft.Operation) (ft.Operated, error) {
-	ledger, h := l.voter.Ledger(), ft.HostID(o.Target)
-	if i := slices.IndexFunc(ledger.Controls.Forgotten, func(s ft.Control) bool { return s.Target == o.Target }); i >= 0 {
-		return ft.Operated{Target: o.Target, Text: fmt.Sprintf("%s is forgotten already%s", h, since(ledger.Controls.Forgotten[i].Stamped))}, nil
+func (l *lead) forget(ctx context.Context, o wire.Operation) (wire.Operated, error) {
+	committed, h := l.voter.Ledger(), ft.HostID(o.Target)
+	if i := slices.IndexFunc(committed.Controls.Forgotten, func(s ft.Control) bool { return s.Target == o.Target }); i >= 0 {
+		return wire.Operated{Target: o.Target, Text: fmt.Sprintf("%s is forgotten already%s", h, since(committed.Controls.Forgotten[i].Stamped))}, nil
 	}
-	if err := l.mayForget(ledger, h); err != nil {
-		return ft.Operated{}, err
+	if err := l.mayForget(committed, h); err != nil {
+		return wire.Operated{}, err
 	}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryForgetHost, Target: o.Target, Stamped: stamp(o)}); err != nil {
-		return ft.Operated{}, unwritten(err, o.Target+" is forgotten")
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryForgetHost, Target: o.Target, Stamped: stamp(o)}); err != nil {
+		return wire.Operated{}, unwritten(err, o.Target+" is forgotten")
 	}
-	is := ft.Operated{Changed: true, Target: o.Target, Text: fmt.Sprintf("%s is forgotten: nothing waits for it any more", h)}
+	is := wire.Operated{Changed: true, Target: o.Target, Text: fmt.Sprintf("%s is forgotten: nothing waits for it any more", h)}
 	is.Note = strings.Join(append(l.waitingFor(l.voter.Ledger(), h), l.votes(h)...), "\n")
 	return is, nil
 }
 
 // mayForget returns an error if the host may still be there.
-func (l *lead) mayForget(ledger ft.Ledger, h ft.HostID) error {
+func (l *lead) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 	v := l.view()
 	hv := v.Host(h)
 	open := func(m ft.Move) bool { return m.From == h || m.To == h }
@@ -61,7 +63,7 @@ func (l *lead) mayForget(ledger ft.Ledger, h ft.HostID) error {
 }
 
 // waitingFor lists the host's moves that are still open, and who waits for them.
-func (l *lead) waitingFor(ledger ft.Ledger, h ft.HostID) (lines []string) {
+func (l *lead) waitingFor(ledger ledger.Ledger, h ft.HostID) (lines []string) {
 	run := ledger.Run
 	if run == nil || run.Outcome != ft.RunRunning {
 		return nil

@@ -8,10 +8,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Both hosts of a move are cut off during the move. The plan stays open, and every later one is refused, until an
 // operator forgets both hosts. Then they come back, and every guest is where it was.
+//
+//test:long
 func TestForgetHosts(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.voters = "afe"
@@ -20,7 +24,7 @@ func TestForgetHosts(t *testing.T) {
 		p := swapPlan(c, "f")
 		m, i := c.moveOf(p, "vm-1s") // host-b -> host-c
 		forget := func(h ft.HostID) error {
-			_, err := c.nodes["f"].client.Operate(t.Context(), ft.Operation{Do: ft.EntryForgetHost, Target: string(h), Reason: "burnt"})
+			_, err := c.nodes["f"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: string(h), Reason: "burnt"})
 			return err
 		}
 		wantFault(t, "forget a host that is alive", forget(m.From), ft.FaultRefused, "host-b is alive: only a host that is dead can be forgotten")
@@ -43,12 +47,12 @@ func TestForgetHosts(t *testing.T) {
 				return a.Code == ft.AlarmStuck && a.Pair == m.Pair && strings.Contains(a.Text, "ftctl forget HOST")
 			})
 		})
-		is := c.twice("f", ft.Operation{Do: ft.EntryForgetHost, Target: string(m.From), Reason: "burnt"}, "host-b is forgotten")
+		is := c.twice("f", wire.Operation{Do: ledger.EntryForgetHost, Target: string(m.From), Reason: "burnt"}, "host-b is forgotten")
 		if want := fmt.Sprintf("move %d, %v, still waits for host-c: ftctl forget host-c, if it is gone for good, too\n", m.ID, m); !strings.HasPrefix(is.Note, want) {
 			t.Errorf("note %q, want %q", is.Note, want)
 		}
 		time.Sleep(time.Minute)
-		c.twice("f", ft.Operation{Do: ft.EntryForgetHost, Target: string(m.To)}, "host-c is forgotten")
+		c.twice("f", wire.Operation{Do: ledger.EntryForgetHost, Target: string(m.To)}, "host-c is forgotten")
 		rv = c.ended("f", time.Minute)
 		if got := rv.Run.Moves[i]; got.Phase != ft.MoveFailed || got.Code != "host-forgotten" {
 			t.Errorf("%v: %+v, want given up", m, got)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // A full disk is reported: by the host itself if there is no leader, otherwise in an alarm.
@@ -59,7 +61,7 @@ func TestTheLeadersDiskIsFull(t *testing.T) {
 		if len(s.Alarms) != 1 || s.Alarms[0].Code != ft.AlarmDisk || s.Alarms[0].Host != old.name {
 			t.Errorf("alarms are %+v, want one of the full disk of %s", s.Alarms, old.name)
 		}
-		c.operate("b", ft.Operation{Do: ft.EntryCordon, Target: "host-b", Reason: "there is a majority"})
+		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-b", Reason: "there is a majority"})
 		full.Store(nil)
 		c.settledWith("b", func(s ft.Status) bool { return len(s.Alarms) == 0 })
 		c.kill(c.leader("b")) // now its vote is needed

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // SetGroup makes guests a group, or changes one. Each member carries the whole mark, and the newest mark counts. So a
@@ -222,5 +223,5 @@ func (b *guestAPI) setGuestGroup(ctx context.Context, uuid string, m *ft.GroupMa
 // movesGroups reports whether every voter can store a plan that moves members of groups.
 func (l *lead) movesGroups() bool {
 	run := &ft.Run{Plan: ft.Plan{Moves: []ft.Move{{Unpaired: true}}}}
-	return l.mayWrite(ft.Entry{Kind: ft.EntryRun, Run: run}) == nil
+	return l.mayWrite(ledger.Entry{Kind: ledger.EntryRun, Run: run}) == nil
 }

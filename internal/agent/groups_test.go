@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // groupMark returns the group's mark of a guest from the host where it runs.
@@ -114,7 +115,7 @@ func TestRebalanceMendsAGroup(t *testing.T) {
 		}
 		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
 		time.Sleep(2 * time.Minute) // until the voters' ledgers are raised
-		plan, err := at.Propose(t.Context(), ft.PlanRequest{})
+		plan, err := at.Propose(t.Context(), wire.PlanRequest{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,7 +123,7 @@ func TestRebalanceMendsAGroup(t *testing.T) {
 		for _, m := range plan.Moves {
 			if m.Group == "db" {
 				members++
-				if f, err := at.Preflight(t.Context(), ft.PreflightRequest{Pair: m.Pair, To: m.To}); err != nil || f.Fails() {
+				if f, err := at.Preflight(t.Context(), wire.PreflightRequest{Pair: m.Pair, To: m.To}); err != nil || f.Fails() {
 					t.Errorf("preflight of %v: %v, %+v", m, err, f)
 				}
 			}
@@ -130,7 +131,7 @@ func TestRebalanceMendsAGroup(t *testing.T) {
 		if members != 2 {
 			t.Fatalf("the plan moves %d members, want 2: %+v", members, plan.Moves)
 		}
-		if err := at.Apply(t.Context(), plan.ID, ft.ApplyRequest{By: "test"}); err != nil {
+		if err := at.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"}); err != nil {
 			t.Fatal(err)
 		}
 		c.settledWith("b", func(s ft.Status) bool {

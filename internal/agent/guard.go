@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
+	"ftagent/internal/wire"
 )
 
 // guarded is the part of this host's hypervisor that the guard needs.
@@ -43,7 +44,7 @@ type guard struct {
 	host       ft.HostID
 	hv         guarded
 	fenceAfter time.Duration
-	ask        func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error)
+	ask        func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	report     func() // requests a report soon
 	boot       *boot
 	last       lastContact

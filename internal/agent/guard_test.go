@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // standing is a host whose mirrored guest is paused: by an agent, or by somebody else.
@@ -52,11 +53,11 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 		h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				if q.Alone {
-					return ft.LeaseAnswer{}, errors.New("a failover of the pair is under way")
+					return wire.LeaseAnswer{}, errors.New("a failover of the pair is under way")
 				}
-				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		for range 4 { // a mirrored guest that is paused for a moment is left alone
@@ -86,9 +87,9 @@ func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 		alone := false
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				alone = alone || q.Alone
-				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		for range 5 {
@@ -129,11 +130,11 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 		h := &flapping{standing: standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				if q.Alone && !h.well {
-					return ft.LeaseAnswer{}, answer
+					return wire.LeaseAnswer{}, answer
 				}
-				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		g.primary("u-1").Go()
@@ -155,11 +156,11 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
 	g := &guard{host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now()}
-	g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+	g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		g.primary("u-1").Plan(true)
 		g.primary("u-1").Halt()
 		h.guest.State = ft.GuestPaused
-		return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}
 	g.askFor(t.Context(), h.guest, protect.DutyBind)
 	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
@@ -182,8 +183,8 @@ func TestAGuestWhoseMetadataDoNotNameItsCopy(t *testing.T) {
 		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now().Add(-silence),
-			ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
-				return ft.LeaseAnswer{}, errors.New("no leader")
+			ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				return wire.LeaseAnswer{}, errors.New("no leader")
 			},
 		}
 		g.look(t.Context())
@@ -210,9 +211,9 @@ func TestALostAnswerToAnOrder(t *testing.T) {
 				asked := 0
 				g := &guard{
 					host: "host-a", hv: &booted{}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-					ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						asked++
-						return ft.LeaseAnswer{May: ft.LeaseGranted}, tt.answers[asked-1]
+						return wire.LeaseAnswer{May: ft.LeaseGranted}, tt.answers[asked-1]
 					},
 				}
 				mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
@@ -239,11 +240,11 @@ func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			g := &guard{host: "host-a", halves: map[string]*guardedPrimary{}, log: zerolog.Nop()}
-			g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				g.mu.Lock()
 				defer g.mu.Unlock()
 				g.primary("u-1").Halt()
-				return ft.LeaseAnswer{May: tt.may}, nil
+				return wire.LeaseAnswer{May: tt.may}, nil
 			}
 			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 			err := g.free(t.Context(), "u-1", mark, tt.alone)
@@ -274,11 +275,11 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 			h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
 			g := &guard{
 				host: "host-b", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-				ask: func(_ context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+				ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 					if !q.Down || q.Half != (ft.LeaseHolder{Pair: "web", UUID: "u-1", Host: "host-b", Generation: 2}) {
 						t.Errorf("asked %+v: the ledger must not change", q)
 					}
-					return ft.LeaseAnswer{May: tt.may}, nil
+					return wire.LeaseAnswer{May: tt.may}, nil
 				},
 			}
 			g.look(t.Context())
@@ -320,9 +321,9 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 		}
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(ctx context.Context, _ ft.LeaseRequest) (ft.LeaseAnswer, error) {
+			ask: func(ctx context.Context, _ wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				<-ctx.Done()
-				return ft.LeaseAnswer{}, ctx.Err()
+				return wire.LeaseAnswer{}, ctx.Err()
 			},
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -362,9 +363,9 @@ func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
 	h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
 	g := &guard{
 		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
+		ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			h.guest.Pair = half(ft.RoleSecondary)
-			return ft.LeaseAnswer{May: ft.LeaseRevoked}, nil
+			return wire.LeaseAnswer{May: ft.LeaseRevoked}, nil
 		},
 	}
 	if g.look(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // counting is a host that counts how often its guest is paused or resumed.
@@ -29,8 +30,8 @@ func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
 		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &mark}, true
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
-				return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+			ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
 		g.look(t.Context())

@@ -5,9 +5,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/promote"
+	"ftagent/internal/wire"
 )
 
 // guestAPI is what other hosts, and the leader, do with the guests of this host.
@@ -15,7 +15,7 @@ type guestAPI struct {
 	*cluster
 	hypervisor Hypervisor
 	terms      *livemigrate.TermGate
-	askLeader  func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error)
+	askLeader  func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	reportSoon signal
 	log        zerolog.Logger
 	// The following are as in Agent.

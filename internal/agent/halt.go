@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // halt pauses a primary. It is called again and again while the primary must be paused, in case something has resumed
@@ -50,7 +51,7 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 }
 
 // serve resumes a primary if it is halted, and otherwise leaves it running.
-func (g *guard) serve(ctx context.Context, guest ft.Guest, q ft.LeaseRequest, record ft.ServeRecord) {
+func (g *guard) serve(ctx context.Context, guest ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
 	halted, leaves, asleep := w.Halted(), w.Leaves(guest), w.asleep
@@ -150,7 +151,7 @@ func (g *guard) endStray(ctx context.Context, guest ft.Guest) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	half := ft.LeaseHolder{Pair: guest.Pair.Name, UUID: guest.UUID, Host: g.host, Generation: guest.Pair.Replication.Generation}
-	if a, err := g.ask(quick, ft.LeaseRequest{Half: half, Down: true}); err == nil && a.May == ft.LeaseRevoked {
+	if a, err := g.ask(quick, wire.LeaseRequest{Half: half, Down: true}); err == nil && a.May == ft.LeaseRevoked {
 		g.end(ctx, guest)
 	}
 }

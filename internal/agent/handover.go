@@ -8,18 +8,19 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/promote"
+	"ftagent/internal/wire"
 )
 
 // handovers hands mirrored guests of this host to their copies, on the leader's order, and halts COLO primaries that are
 // members of groups. The leader repeats the order: while a handover is under way, a repetition does nothing, and the reason
 // for a failed one is returned once.
 type handovers struct {
-	toCopy     func(ctx context.Context, r ft.SecondaryRef) error // colo.Engine.Switch; nil: no guest here can have a copy
+	toCopy     func(ctx context.Context, r wire.SecondaryRef) error // colo.Engine.Switch; nil: no guest here can have a copy
 	hypervisor Hypervisor
 	leave      *promote.Leave
 	guard      *guard
 
-	asked chan ft.SecondaryRef
+	asked chan wire.SecondaryRef
 	mu    sync.Mutex
 	under map[string]bool
 	no    map[string]handoverRefusal
@@ -36,7 +37,7 @@ type handoverRefusal struct {
 const refusalFor = 15 * time.Second
 
 func newHandovers(h Hypervisor, leave *promote.Leave, g *guard) *handovers {
-	return &handovers{hypervisor: h, leave: leave, guard: g, asked: make(chan ft.SecondaryRef), under: map[string]bool{}, no: map[string]handoverRefusal{}}
+	return &handovers{hypervisor: h, leave: leave, guard: g, asked: make(chan wire.SecondaryRef), under: map[string]bool{}, no: map[string]handoverRefusal{}}
 }
 
 // Run carries out the handovers until ctx ends. QEMU continues after that, and the leader orders it again from the next
@@ -55,7 +56,7 @@ func (h *handovers) Run(ctx context.Context) error {
 }
 
 // begin starts a handover, or returns the reason why the last one failed.
-func (h *handovers) begin(ctx context.Context, r ft.SecondaryRef) error {
+func (h *handovers) begin(ctx context.Context, r wire.SecondaryRef) error {
 	h.mu.Lock()
 	no, under := h.no[r.UUID].why, h.under[r.UUID]
 	if time.Since(h.no[r.UUID].at) > refusalFor {
@@ -91,7 +92,7 @@ func (h *handovers) mayLeave(ctx context.Context, uuid string, to ft.HostID) err
 }
 
 // halt pauses a COLO primary, so that its secondary can take over.
-func (h *handovers) halt(ctx context.Context, r ft.SecondaryRef) error {
+func (h *handovers) halt(ctx context.Context, r wire.SecondaryRef) error {
 	g, err := h.hypervisor.Guest(ctx, r.UUID)
 	if err != nil || g.Pair == nil || g.Pair.Replication == nil {
 		return err
@@ -103,14 +104,14 @@ func (h *handovers) halt(ctx context.Context, r ft.SecondaryRef) error {
 }
 
 // hand hands a mirrored guest to its copy.
-func (h *handovers) hand(ctx context.Context, r ft.SecondaryRef) error {
+func (h *handovers) hand(ctx context.Context, r wire.SecondaryRef) error {
 	h.guard.hands(r.UUID) // by the leader's order it may run until it has been handed over
 	inner, done := h.guard.carries(ctx, r.UUID)
 	defer done()
 	return h.toCopy(inner, r)
 }
 
-func (h *handovers) carry(ctx context.Context, r ft.SecondaryRef) {
+func (h *handovers) carry(ctx context.Context, r wire.SecondaryRef) {
 	do := h.hand
 	if r.To == "" {
 		do = h.halt

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A repeated order may cross the answer that ends a switch. Its refusal is not the answer to a later switch.
@@ -13,9 +14,9 @@ func TestAnOldRefusalIsNotRepeated(t *testing.T) {
 	for age, refused := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		synctest.Test(t, func(t *testing.T) {
 			h := newHandovers(nil, nil, nil)
-			h.asked = make(chan ft.SecondaryRef, 1)
+			h.asked = make(chan wire.SecondaryRef, 1)
 			h.no["web"] = handoverRefusal{ft.BusyWith("web", "a backup"), time.Now().Add(-age)}
-			if err := h.begin(t.Context(), ft.SecondaryRef{UUID: "web"}); err != nil != refused || len(h.asked) == 0 != refused {
+			if err := h.begin(t.Context(), wire.SecondaryRef{UUID: "web"}); err != nil != refused || len(h.asked) == 0 != refused {
 				t.Errorf("after %v: %v, begun: %d; want it refused: %v", age, err, len(h.asked), refused)
 			}
 		})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A COLO guest is not switched while its application says that it leads, and the reason is in the answer.
@@ -27,7 +28,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 		}
 		c.settledWith("a", func(s ft.Status) bool { return len(s.Groups) == 1 })
 		change := func(want ft.FailoverPhase) (f *ft.Failover) {
-			if _, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Switch: true, By: "ann"}); err != nil {
+			if _, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Switch: true, By: "ann"}); err != nil {
 				t.Fatal(err)
 			}
 			c.within(20*time.Second, "the end of the switch", func() error {

@@ -7,11 +7,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Events yields the ledger's events. A reader whose position is beyond the end has read a ledger that was lost since:
 // it gets all events.
-func (b leaderAPI) Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Event, error] {
+func (b leaderAPI) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(yield func(ft.Event, error) bool) {
 		l, err := b.leading()
 		if err != nil {
@@ -48,12 +49,12 @@ func (b leaderAPI) Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Ev
 }
 
 // History returns the log of what was done, and the runs.
-func (b leaderAPI) History(context.Context) (ft.History, error) {
+func (b leaderAPI) History(context.Context) (wire.History, error) {
 	if _, err := b.leading(); err != nil {
-		return ft.History{}, err
+		return wire.History{}, err
 	}
 	ledger := b.voter.Ledger()
-	h := ft.History{Now: time.Now(), Record: ledger.Record, Runs: append([]ft.RunSummary{}, ledger.History...)}
+	h := wire.History{Now: time.Now(), Record: ledger.Record, Runs: append([]ft.RunSummary{}, ledger.History...)}
 	if ledger.Run != nil {
 		h.Runs = append(h.Runs, ledger.Run.Summary())
 	}
@@ -61,48 +62,48 @@ func (b leaderAPI) History(context.Context) (ft.History, error) {
 }
 
 // Leader returns who leads and who could.
-func (b leaderAPI) Leader(context.Context) (ft.LeaderInfo, error) {
+func (b leaderAPI) Leader(context.Context) (wire.LeaderInfo, error) {
 	if _, err := b.leading(); err != nil {
-		return ft.LeaderInfo{}, err
+		return wire.LeaderInfo{}, err
 	}
-	return ft.LeaderInfo{Leadership: b.leadership(), Voters: b.voter.Voters()}, nil
+	return wire.LeaderInfo{Leadership: b.leadership(), Voters: b.voter.Voters()}, nil
 }
 
 // transferTimeout limits the wait for the new leader. raft takes some tenths of a second.
 const transferTimeout = 10 * time.Second
 
 // Transfer hands leadership over and waits until another host leads. A running plan continues under the new leader.
-func (b leaderAPI) Transfer(ctx context.Context, r ft.TransferRequest) (ft.LeaderInfo, error) {
+func (b leaderAPI) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.LeaderInfo{}, err
+		return wire.LeaderInfo{}, err
 	}
 	voters := b.voter.Voters()
 	switch m, known := b.Member(r.To); {
 	case r.To == b.host:
 		return b.Leader(ctx)
 	case r.To != "" && !slices.Contains(voters, r.To):
-		return ft.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + listOf(voters)}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + listOf(voters)}
 	case len(voters) == 1:
-		return ft.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
 	case r.To != "" && (!known || m.State != ft.StateAlive || m.Left):
-		return ft.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive: it cannot lead", Hint: "see ftctl hosts"}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive: it cannot lead", Hint: "see ftctl hosts"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	changed, done := l.watch()
 	defer done()
 	if err := b.voter.Transfer(ctx, r.To); err != nil {
-		return ft.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "who leads: ftctl leader"}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "who leads: ftctl leader"}
 	}
 	l.log.Info().Str("to", string(r.To)).Str("by", r.By).Msg("leadership is handed over")
 	for {
 		if now := b.voter.Leadership(); now.Leader != "" && now.Leader != b.host {
-			return ft.LeaderInfo{Leadership: now, Voters: voters}, nil
+			return wire.LeaderInfo{Leadership: now, Voters: voters}, nil
 		}
 		select {
 		case <-ctx.Done():
-			return ft.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "leadership was handed over, but no new leader is known yet", Hint: "who leads: ftctl leader"}
+			return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "leadership was handed over, but no new leader is known yet", Hint: "who leads: ftctl leader"}
 		case <-changed:
 		}
 	}

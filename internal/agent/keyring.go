@@ -7,18 +7,19 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // ring returns the gossip keys that are in use here.
-func (b *keysAPI) ring() ft.Keyring {
+func (b *keysAPI) ring() wire.Keyring {
 	if b.store == nil {
-		return ft.Keyring{Keys: b.gossipKeys}
+		return wire.Keyring{Keys: b.gossipKeys}
 	}
 	return b.store.Ring(b.gossipKeys)
 }
 
 // takeRing starts to use newer gossip keys.
-func (b *keysAPI) takeRing(k ft.Keyring) error {
+func (b *keysAPI) takeRing(k wire.Keyring) error {
 	news, err := b.store.TakeRing(k, b.gossipKeys)
 	if err != nil || !news {
 		return err
@@ -28,25 +29,25 @@ func (b *keysAPI) takeRing(k ft.Keyring) error {
 }
 
 // ChangeKeyring begins a change of the gossip key, or continues one that has begun.
-func (b *keysAPI) ChangeKeyring(ctx context.Context, r ft.KeyringRequest) (ft.KeyringChange, error) {
+func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error) {
 	if !b.lead.leading() {
-		return ft.KeyringChange{}, errNotLeading
+		return wire.KeyringChange{}, errNotLeading
 	}
 	if b.store == nil || len(b.gossipKeys) == 0 {
-		return ft.KeyringChange{}, errNoKeys
+		return wire.KeyringChange{}, errNoKeys
 	}
-	if b.ring().Step == ft.KeySettled {
+	if b.ring().Step == wire.KeySettled {
 		if err := b.allKnowKeys(ctx); err != nil {
-			return ft.KeyringChange{}, err
+			return wire.KeyringChange{}, err
 		}
 		key := make([]byte, 32)
 		_, _ = rand.Read(key) // never fails
 		if err := b.takeRing(b.ring().Add(key)); err != nil {
-			return ft.KeyringChange{}, err
+			return wire.KeyringChange{}, err
 		}
 	}
 	waits := b.changeKey(ctx, r.Without)
-	return ft.KeyringChange{Step: b.ring().Step, Waits: waits}, nil
+	return wire.KeyringChange{Step: b.ring().Step, Waits: waits}, nil
 }
 
 // allKnowKeys returns an error if an agent is too old for the change: it would lose contact.
@@ -72,20 +73,20 @@ func (b *keysAPI) allKnowKeys(ctx context.Context) error {
 
 // changeKey takes the steps of a change. Each step begins when all hosts have taken the one before. It returns the
 // hosts for which it waits.
-func (b *keysAPI) changeKey(ctx context.Context, without []ft.HostID) []ft.KeyAnswer {
+func (b *keysAPI) changeKey(ctx context.Context, without []ft.HostID) []wire.KeyAnswer {
 	b.changing.Lock()
 	defer b.changing.Unlock()
 	for {
 		is := b.ring()
-		waits := slices.DeleteFunc(b.spread(ctx).Hosts, func(h ft.KeyAnswer) bool { return slices.Contains(without, h.Host) })
+		waits := slices.DeleteFunc(b.spread(ctx).Hosts, func(h wire.KeyAnswer) bool { return slices.Contains(without, h.Host) })
 		if now := b.ring(); now.Newer(is) {
 			continue // another host has begun a change at the same time, and that one wins
 		}
-		if is.Step == ft.KeySettled {
+		if is.Step == wire.KeySettled {
 			waits = nil // hosts that lack the new key still have one from which they can follow
 		}
 		b.waits.Store(&waits)
-		if len(waits) > 0 || is.Step == ft.KeySettled {
+		if len(waits) > 0 || is.Step == wire.KeySettled {
 			return waits
 		}
 		if err := b.takeRing(is.Next()); err != nil {
@@ -98,7 +99,7 @@ func (b *keysAPI) changeKey(ctx context.Context, without []ft.HostID) []ft.KeyAn
 // keyAlarms names the hosts that still need the old gossip key.
 func (b *keysAPI) keyAlarms() (all []ft.Alarm) {
 	waits := b.waits.Load()
-	if waits == nil || b.ring().Step == ft.KeySettled {
+	if waits == nil || b.ring().Step == wire.KeySettled {
 		return nil
 	}
 	for _, h := range *waits {

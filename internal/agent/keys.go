@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // keysAPI keeps this host's certificates and the cluster's gossip keys, and shares them with the other hosts.
@@ -35,8 +36,8 @@ type keysAPI struct {
 	lead  *lead
 	root  fs.FS // of this host's files
 
-	changing sync.Mutex                     // held while the gossip key changes
-	waits    atomic.Pointer[[]ft.KeyAnswer] // the hosts that still need the old gossip key
+	changing sync.Mutex                       // held while the gossip key changes
+	waits    atomic.Pointer[[]wire.KeyAnswer] // the hosts that still need the old gossip key
 }
 
 // HasIdentity reports whether a host has a certificate with its key, in its files or in its data directory.
@@ -90,9 +91,9 @@ func (b *keysAPI) credentials() (c api.Credentials, err error) {
 var errNoKeys = &ft.Fault{Code: ft.FaultRefused, Text: "this host has no certificates: [tls] is not set", Hint: "ftctl cluster init creates them"}
 
 // Keys returns this host's certificate, with a request for the next one.
-func (b *keysAPI) Keys(context.Context) (ft.HostKeys, error) {
+func (b *keysAPI) Keys(context.Context) (wire.HostKeys, error) {
 	if b.store == nil {
-		return ft.HostKeys{}, errNoKeys
+		return wire.HostKeys{}, errNoKeys
 	}
 	k, err := b.store.Ask()
 	k.Behind = b.behind()
@@ -123,17 +124,17 @@ func (b *keysAPI) behind() string {
 }
 
 // KeyRound asks all members that can be reached.
-func (b *keysAPI) KeyRound(ctx context.Context) (ft.KeyRound, error) {
+func (b *keysAPI) KeyRound(ctx context.Context) (wire.KeyRound, error) {
 	if b.store == nil {
-		return ft.KeyRound{}, errNoKeys
+		return wire.KeyRound{}, errNoKeys
 	}
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	r := ft.KeyRound{Trust: b.store.Trust()}
+	r := wire.KeyRound{Trust: b.store.Trust()}
 	for _, m := range b.gossip.Members() {
-		r.Hosts = append(r.Hosts, ft.KeyAnswer{Host: m.Host, State: m.State})
+		r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: m.Host, State: m.State})
 	}
-	askEach(r.Hosts, func(h *ft.KeyAnswer) {
+	askEach(r.Hosts, func(h *wire.KeyAnswer) {
 		if h.State == ft.StateDead {
 			h.Error = "it is away"
 			return
@@ -148,7 +149,7 @@ func (b *keysAPI) KeyRound(ctx context.Context) (ft.KeyRound, error) {
 	return r, nil
 }
 
-func (b *keysAPI) keysOf(ctx context.Context, h ft.HostID) (ft.HostKeys, error) {
+func (b *keysAPI) keysOf(ctx context.Context, h ft.HostID) (wire.HostKeys, error) {
 	if h == b.host {
 		return b.Keys(ctx)
 	}
@@ -156,7 +157,7 @@ func (b *keysAPI) keysOf(ctx context.Context, h ft.HostID) (ft.HostKeys, error) 
 }
 
 // TakeCertificate starts to use a new certificate, or forwards it to the host that it is for.
-func (b *keysAPI) TakeCertificate(ctx context.Context, c ft.HostCertificate) error {
+func (b *keysAPI) TakeCertificate(ctx context.Context, c wire.HostCertificate) error {
 	if c.Host != b.host {
 		if _, ok := b.Member(c.Host); !ok {
 			return input("certificate: %q is not a host", c.Host)

@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 // authority issues the hosts' certificates as ftctl does.
@@ -48,13 +49,13 @@ func (c *cluster) authority() *pki.CA {
 }
 
 // keys asks one host for the certificates of all hosts.
-func (c *cluster) keys(at string) map[ft.HostID]ft.HostKeys {
+func (c *cluster) keys(at string) map[ft.HostID]wire.HostKeys {
 	c.t.Helper()
 	r, err := c.nodes[at].client.KeyRound(c.t.Context())
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	all := map[ft.HostID]ft.HostKeys{}
+	all := map[ft.HostID]wire.HostKeys{}
 	for _, h := range r.Hosts {
 		if h.Keys == nil {
 			c.t.Fatalf("%s: %s", h.Host, h.Error)
@@ -64,7 +65,7 @@ func (c *cluster) keys(at string) map[ft.HostID]ft.HostKeys {
 	return all
 }
 
-func serial(t *testing.T, k ft.HostKeys) string {
+func serial(t *testing.T, k wire.HostKeys) string {
 	t.Helper()
 	is, err := pki.ParseCertificate(k.Certificate)
 	if err != nil {
@@ -84,7 +85,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := c.nodes["b"].client.GiveCertificate(t.Context(), ft.HostCertificate{Host: h, Certificate: cert.Cert}); err != nil {
+			if err := c.nodes["b"].client.GiveCertificate(t.Context(), wire.HostCertificate{Host: h, Certificate: cert.Cert}); err != nil {
 				t.Fatalf("%s: %v", h, err)
 			}
 		}
@@ -133,7 +134,7 @@ func TestWithdrawnCertificate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !slices.ContainsFunc(missing.Hosts, func(k ft.KeyAnswer) bool { return k.Host == away.name }) {
+		if !slices.ContainsFunc(missing.Hosts, func(k wire.KeyAnswer) bool { return k.Host == away.name }) {
 			t.Errorf("not reached: %+v, want host-d among them", missing.Hosts)
 		}
 		c.run(away)
@@ -165,9 +166,9 @@ func TestTheGossipKeyChanges(t *testing.T) {
 		c.authority()
 		c.up()
 		time.Sleep(10 * time.Second) // each host has noted the addresses of the others
-		change := func(step ft.KeyStep, without []ft.HostID, waits ...ft.HostID) {
+		change := func(step wire.KeyStep, without []ft.HostID, waits ...ft.HostID) {
 			t.Helper()
-			is, err := c.nodes["b"].client.ChangeKeyring(t.Context(), ft.KeyringRequest{Without: without})
+			is, err := c.nodes["b"].client.ChangeKeyring(t.Context(), wire.KeyringRequest{Without: without})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -179,12 +180,12 @@ func TestTheGossipKeyChanges(t *testing.T) {
 				t.Fatalf("step %v, waits for %+v: want %v and %v", is.Step, is.Waits, step, waits)
 			}
 		}
-		change(ft.KeySettled, nil)
+		change(wire.KeySettled, nil)
 		c.settled("b", len(everyone))
 
 		away := c.nodes["f"]
 		c.stop(away)
-		change(ft.KeyAdded, nil, "host-f")
+		change(wire.KeyAdded, nil, "host-f")
 		if s, err := c.nodes["b"].client.Status(t.Context()); err != nil || !slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmKey && a.Host == "host-f" }) {
 			t.Errorf("%v, alarms %+v: want host-f named", err, s.Alarms)
 		}
@@ -198,8 +199,8 @@ func TestTheGossipKeyChanges(t *testing.T) {
 		})
 
 		c.stop(away)
-		change(ft.KeyAdded, nil, "host-f")
-		change(ft.KeySettled, []ft.HostID{"host-f"})
+		change(wire.KeyAdded, nil, "host-f")
+		change(wire.KeySettled, []ft.HostID{"host-f"})
 		c.run(away)
 		c.within(time.Minute, "host-f is back", func() error {
 			s, err := c.nodes["b"].client.Status(t.Context())
@@ -238,7 +239,7 @@ func TestTheAuthorityChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		cl := c.nodes["b"].client
-		give := func(s ft.SignedTrust, err error) {
+		give := func(s wire.SignedTrust, err error) {
 			t.Helper()
 			if err != nil {
 				t.Fatal(err)
@@ -254,7 +255,7 @@ func TestTheAuthorityChanges(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := cl.GiveCertificate(t.Context(), ft.HostCertificate{Host: h, Certificate: cert.Cert}); err != nil {
+			if err := cl.GiveCertificate(t.Context(), wire.HostCertificate{Host: h, Certificate: cert.Cert}); err != nil {
 				t.Fatal(err)
 			}
 			c.keys("d") // every host answers every other one, with either certificate
@@ -295,7 +296,7 @@ func TestFilesOfQEMUThatAreBehind(t *testing.T) {
 		}
 		next, err := ca.Renew(c.keys("a")[n.name], pki.Trust{})
 		if err == nil {
-			err = n.client.GiveCertificate(t.Context(), ft.HostCertificate{Host: n.name, Certificate: next.Cert})
+			err = n.client.GiveCertificate(t.Context(), wire.HostCertificate{Host: n.name, Certificate: next.Cert})
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -311,6 +312,8 @@ func TestFilesOfQEMUThatAreBehind(t *testing.T) {
 }
 
 // A host is given a second certificate by hand. When it uses it, the first one is worthless for whoever has a copy.
+//
+//test:long
 func TestASecondCertificateEndsTheFirst(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		ca := c.authority()
@@ -360,7 +363,7 @@ func TestASecondCertificateEndsTheFirst(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				i := slices.IndexFunc(r.Hosts, func(h ft.KeyAnswer) bool { return h.Host == "host-f" })
+				i := slices.IndexFunc(r.Hosts, func(h wire.KeyAnswer) bool { return h.Host == "host-f" })
 				if i < 0 || r.Hosts[i].Keys != nil || !strings.Contains(r.Hosts[i].Error, "replaced by a new one") {
 					return fmt.Errorf("%+v", r.Hosts)
 				}

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // resetting is a watchdog that goes on when its agent has crashed.
@@ -52,8 +52,8 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 				for time.Since(began) < time.Minute && !reset() {
 					_, g, d, _ := watchdogOf(refuses)
 					g.hv, g.last, g.contact = host, last, time.Time{}
-					g.ask = func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
-						return ft.LeaseAnswer{}, errors.New("no leader")
+					g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+						return wire.LeaseAnswer{}, errors.New("no leader")
 					}
 					d.open = func() (Watchdog, error) { return dev, dev.Pet(protect.WatchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/metrics"
 	"ftagent/internal/protect"
 )
@@ -111,7 +112,7 @@ func (l *lead) Run(ctx context.Context) error {
 
 // running reports whether something waits for the next report: a plan, a failover, during which the guest is paused, or
 // a host that is being switched off and may be heard again.
-func running(l ft.Ledger) bool {
+func running(l ledger.Ledger) bool {
 	return slices.ContainsFunc(l.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) || l.Run != nil && l.Run.Outcome == ft.RunRunning || slices.ContainsFunc(l.Records, ft.ServeRecord.Failing)
 }
 
@@ -332,36 +333,36 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 	return next
 }
 
-func (l *lead) propose(ctx context.Context, e ft.Entry) error {
+func (l *lead) propose(ctx context.Context, e ledger.Entry) error {
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
 	return l.voter.Propose(ctx, e)
 }
 
-func (l *lead) logEntry(e ft.Entry) {
+func (l *lead) logEntry(e ledger.Entry) {
 	ev := l.log.Info().Str("run", e.Of).Uint64("term", uint64(e.Term))
 	switch e.Kind {
-	case ft.EntryIntent:
+	case ledger.EntryIntent:
 		ev.Int("move", e.Move).Msg("move starts")
-	case ft.EntryResult:
+	case ledger.EntryResult:
 		ev.Int("move", e.Move).Stringer("phase", e.Phase).Str("code", e.Code).Str("detail", e.Detail).Msg("move ended")
-	case ft.EntryEnd:
+	case ledger.EntryEnd:
 		ev.Stringer("outcome", e.Outcome).Msg("plan ended")
-	case ft.EntryRun:
+	case ledger.EntryRun:
 		ev.Str("plan", e.Run.Plan.ID).Str("follows", e.Run.Follows).Int("round", e.Run.Round).Int("moves", len(e.Run.Plan.Moves)).Msg("plan starts")
-	case ft.EntryResume:
+	case ledger.EntryResume:
 		ev.Msg("pause is over")
-	case ft.EntryObserved:
+	case ledger.EntryObserved:
 		l.log.Debug().Int("pairs", len(e.Pairs)).Msg("statuses noted")
-	case ft.EntryFailover, ft.EntryFailoverResult, ft.EntryOffer:
+	case ledger.EntryFailover, ledger.EntryFailoverResult, ledger.EntryOffer:
 		l.log.Warn().Str("pair", e.Failover.Pair).Str("from", string(e.Failover.From)).Str("to", string(e.Failover.To)).
 			Stringer("phase", e.Failover.Phase).Str("detail", e.Failover.Detail).Stringer("entry", e.Kind).Msg("failover")
-	case ft.EntryHostBack:
+	case ledger.EntryHostBack:
 		ev.Str("host", e.Target).Str("detail", e.Detail).Msg("a host that was forgotten or switched off is back")
-	case ft.EntryFence, ft.EntryFenceResult:
+	case ledger.EntryFence, ledger.EntryFenceResult:
 		l.log.Warn().Str("host", e.Target).Int("attempt", e.Attempt).Str("reason", e.Reason).Str("detail", e.Detail).Bool("given_up", e.Abort).Msg("the leader switches off a host automatically")
-	case ft.EntryServe, ft.EntryAlone, ft.EntryForget, ft.EntryForgetHost, ft.EntryLedger, ft.EntryMaintain, ft.EntryNotified, ft.EntryVoters:
-	case ft.EntryUnset, ft.EntryCancel, ft.EntryPlan, ft.EntryPause, ft.EntryCordon, ft.EntryUncordon, ft.EntryDrain, ft.EntryUndrain:
+	case ledger.EntryServe, ledger.EntryAlone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryLedger, ledger.EntryMaintain, ledger.EntryNotified, ledger.EntryVoters:
+	case ledger.EntryUnset, ledger.EntryCancel, ledger.EntryPlan, ledger.EntryPause, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain, ledger.EntryUndrain:
 	}
 }
 

@@ -11,9 +11,12 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The leader dies at several moments of a run. Another one continues, and does nothing twice (guarantees 4, 5 and 8).
+//
+//test:long
 func TestLeaderDiesInMidRun(t *testing.T) {
 	for _, ms := range []time.Duration{0, 1000, 2950, 3100} { // a migration takes 3 s
 		after := ms * time.Millisecond
@@ -82,7 +85,7 @@ func (c *cluster) carriedOn(p ft.Plan, old *node) {
 
 // explained checks the end of a run during which a host died: each move is done and its guest is there, or it says why
 // not.
-func (c *cluster) explained(rv ft.RunView, dead *node) {
+func (c *cluster) explained(rv wire.RunView, dead *node) {
 	c.t.Helper()
 	for i, r := range rv.Run.Moves {
 		m := rv.Run.Plan.Moves[i]
@@ -106,7 +109,7 @@ func (c *cluster) explained(rv ft.RunView, dead *node) {
 }
 
 // touches reports whether a move needs a host, itself or through a move that it waits for.
-func (c *cluster) touches(rv ft.RunView, m ft.Move, h ft.HostID) bool {
+func (c *cluster) touches(rv wire.RunView, m ft.Move, h ft.HostID) bool {
 	var primary ft.HostID
 	for _, p := range rv.Run.Pairs {
 		if p.Name == m.Pair {
@@ -175,7 +178,7 @@ func TestLeaderCutOff(t *testing.T) {
 			if !errors.As(err, &no) || no.Code != ft.RefusedStaleTerm {
 				t.Errorf("order of term %d at %s: %v, want a refusal %s", o.Term, m.From, err, ft.RefusedStaleTerm)
 			}
-			_, err = c.pretend(c.machineOf(m.From), c.machineOf(m.To)).Reserve(t.Context(), ft.ReservationRequest{Order: o, Source: m.From, Guest: guest(m.Pair, ft.RoleSecondary)})
+			_, err = c.pretend(c.machineOf(m.From), c.machineOf(m.To)).Reserve(t.Context(), wire.ReservationRequest{Order: o, Source: m.From, Guest: guest(m.Pair, ft.RoleSecondary)})
 			if !errors.As(err, &no) || no.Code != ft.RefusedStaleTerm {
 				t.Errorf("reservation of term %d at %s: %v, want a refusal %s", o.Term, m.To, err, ft.RefusedStaleTerm)
 			}
@@ -255,7 +258,7 @@ func TestMinoritySide(t *testing.T) {
 		for _, letter := range small {
 			_, err := c.nodes[string(letter)].client.Status(t.Context())
 			wantFault(t, "status at host-"+string(letter), err, ft.FaultUnavailable, "no leader is known")
-			_, err = c.nodes[string(letter)].client.Propose(t.Context(), ft.PlanRequest{})
+			_, err = c.nodes[string(letter)].client.Propose(t.Context(), wire.PlanRequest{})
 			wantFault(t, "plan at host-"+string(letter), err, ft.FaultUnavailable, "no leader is known")
 		}
 		c.net.Heal()
@@ -291,18 +294,18 @@ func TestNoPlanWhileUnsettled(t *testing.T) {
 		c.nodes["f"].Freeze(true)
 		c.run(c.nodes["f"]) // its guests are not known since it started
 		c.settledWith(at.letter, func(s ft.Status) bool { return !s.Settled })
-		_, err := at.client.Propose(t.Context(), ft.PlanRequest{})
+		_, err := at.client.Propose(t.Context(), wire.PlanRequest{})
 		wantFault(t, "propose", err, ft.FaultRefused, "not settled")
-		wantFault(t, "apply", at.client.Apply(t.Context(), p.ID, ft.ApplyRequest{By: "test"}), ft.FaultRefused, "not settled")
+		wantFault(t, "apply", at.client.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "not settled")
 
 		c.settledWith(at.letter, func(s ft.Status) bool {
 			return s.Settled && slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmHypervisor && a.Host == "host-f" })
 		})
-		plan, err := at.client.Propose(t.Context(), ft.PlanRequest{})
+		plan, err := at.client.Propose(t.Context(), wire.PlanRequest{})
 		if err != nil || len(plan.Moves) == 0 || slices.ContainsFunc(plan.Moves, func(m ft.Move) bool { return m.To == "host-f" }) {
 			t.Fatalf("with a host without libvirt: %v, moves %v", err, plan.Moves)
 		}
-		if err := at.client.Apply(t.Context(), plan.ID, ft.ApplyRequest{By: "test"}); err != nil {
+		if err := at.client.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"}); err != nil {
 			t.Fatal(err)
 		}
 		c.settledWith(at.letter, func(s ft.Status) bool {
@@ -345,7 +348,7 @@ func TestFirstQuestionFindsASettledView(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.start(everyone)
 		time.Sleep(time.Minute) // fake time
-		if _, err := c.nodes["b"].client.Propose(t.Context(), ft.PlanRequest{}); err != nil {
+		if _, err := c.nodes["b"].client.Propose(t.Context(), wire.PlanRequest{}); err != nil {
 			t.Errorf("the first plan: %v", err)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // leavingAsked is how many hosts may refuse a guest before it counts as one that cannot leave.
@@ -14,7 +15,7 @@ const leavingAsked = 3
 
 // planLeaving plans the migration of guests that no other plan moves away from hosts. If one of the two hosts of a move
 // objects to it, another destination is tried.
-func (l *lead) planLeaving(ctx context.Context, v *ft.View, r ft.PlanRequest) (ft.Plan, error) {
+func (l *lead) planLeaving(ctx context.Context, v *ft.View, r wire.PlanRequest) (ft.Plan, error) {
 	for _, h := range r.Leave.Hosts {
 		if v.Host(h) == nil {
 			return ft.Plan{}, noHost(v, h)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // With a request for maintenance, guests on shared storage leave their host by live migration: those in no pair, and the
@@ -34,7 +35,7 @@ func TestGuestsMakeWayForMaintenance(t *testing.T) {
 		}
 		c.up()
 		ask := c.nodes["b"].client
-		wish := ft.PlanRequest{Leave: &ft.LeaveWish{Hosts: []ft.HostID{"host-a"}, Check: true}}
+		wish := wire.PlanRequest{Leave: &wire.LeaveWish{Hosts: []ft.HostID{"host-a"}, Check: true}}
 		plan, err := ask.Propose(t.Context(), wish)
 		if err != nil {
 			t.Fatal(err)

@@ -8,10 +8,11 @@ import (
 
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // write writes an operator's request to the ledger, with the time and our term.
-func (l *lead) write(ctx context.Context, e ft.Entry) error {
+func (l *lead) write(ctx context.Context, e ledger.Entry) error {
 	l.mu.Lock()
 	e.Term = l.term
 	l.mu.Unlock()
@@ -41,7 +42,7 @@ func unwritten(err error, what string) error {
 			Code: ft.FaultUnavailable, Text: fmt.Sprintf("there is no majority of voters: it is not known whether %s", what),
 			Hint: "when there is a leader again, see ftctl status",
 		}
-	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, ft.ErrStaleTerm):
+	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, ledger.ErrStaleTerm):
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "this host does not lead any more: nothing was changed", Hint: "try again", Undone: true}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("the ledger did not answer in time: it is not known whether %s", what), Hint: "see ftctl status"}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 )
 
 // alignAgain is the minimum time between two entries that align the ledgers. By then every voter has reported its new
@@ -26,7 +27,7 @@ type ledgers struct {
 	ahead   ft.HostID   // a voter that has the data which this leader lacks for that reason
 }
 
-func (l *lead) ledgers(own ft.Ledger) (is ledgers) {
+func (l *lead) ledgers(own ledger.Ledger) (is ledgers) {
 	voters := l.voter.Voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,7 +70,7 @@ func (l *lead) align(ctx context.Context, term ft.Term) {
 	if own.Version >= ft.LedgerNewest && own.Cluster != "" && !is.behind {
 		return
 	}
-	e := ft.Entry{Term: term, Leader: l.host, Version: ft.LedgerNewest, Target: string(l.birth())}
+	e := ledger.Entry{Term: term, Leader: l.host, Version: ft.LedgerNewest, Target: string(l.birth())}
 	e.At = time.Now().Truncate(time.Millisecond)
 	if err := l.voter.Align(ctx, e); err != nil {
 		l.log.Warn().Err(err).Msg("ledger not raised")
@@ -83,21 +84,21 @@ func (l *lead) align(ctx context.Context, term ft.Term) {
 // mayWrite returns an error unless every voter will apply an entry in the same way. A voter that is not heard could
 // apply it when the ledger got its version. Whatever has begun according to the ledger may end, even if a voter has
 // gone back to an older agent since.
-func (l *lead) mayWrite(e ft.Entry) error {
+func (l *lead) mayWrite(e ledger.Entry) error {
 	if e.Needs() <= ft.LedgerReleased {
 		return nil
 	}
-	ledger := l.voter.Ledger()
-	if e.Kind == ft.EntryFenceResult || e.Failover != nil && ledger.ServeRecord(e.Failover.Pair).Failing() {
+	committed := l.voter.Ledger()
+	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
 		return nil
 	}
-	is := l.ledgers(ledger)
+	is := l.ledgers(committed)
 	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", Undone: true}
 	switch {
 	case len(is.older) > 0:
 		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"
 		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", listOf(is.older))
-	case ledger.Version >= e.Needs():
+	case committed.Version >= e.Needs():
 		return nil
 	case len(is.unheard) > 0:
 		no.Hint = fmt.Sprintf("try again when it is back, or after it has been away for %v", unheardFor)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // While a voter has an agent of the released version, the leader writes nothing that this agent could not store, and
@@ -32,14 +33,14 @@ func TestAnOlderVoterHoldsTheLedgerBack(t *testing.T) {
 		if err != nil || !named {
 			t.Errorf("%v: %+v, want an alarm that names %s", err, s.Alarms, old.name)
 		}
-		_, err = cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f", By: "ann"})
+		_, err = cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f", By: "ann"})
 		wantFault(t, "fence with an older voter", err, ft.FaultRefused, "the agent of a voter is too old to store this in the ledger: "+string(old.name))
 
 		c.isolate(old, false)
 		old.epoch++
 		c.run(old)
 		c.within(time.Minute, "host-f can be fenced", func() error {
-			_, err := cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f", By: "ann"})
+			_, err := cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f", By: "ann"})
 			return err
 		})
 		c.settledWith("b", func(s ft.Status) bool {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/metrics"
 	"ftagent/internal/pki"
 	"ftagent/internal/planner"
@@ -164,8 +165,8 @@ func lags(to map[string]time.Duration, v *ft.View) {
 }
 
 // count counts a move whose end has just been written to the ledger. run is the state before that.
-func (l *lead) count(e ft.Entry, run *ft.Run) {
-	if e.Kind != ft.EntryResult || !e.Phase.Ended() || run == nil {
+func (l *lead) count(e ledger.Entry, run *ft.Run) {
+	if e.Kind != ledger.EntryResult || !e.Phase.Ended() || run == nil {
 		return
 	}
 	for _, m := range run.Moves {

@@ -22,6 +22,7 @@ import (
 
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // series holds the values of a scrape by name and labels: ftagent_pairs{mechanism="colo",status="compliant"}.
@@ -203,7 +204,7 @@ func TestMovesAreCounted(t *testing.T) {
 			t.Fatalf("before any plan: %v", got)
 		}
 		plan := swapPlan(c, "b")
-		if err := leads.client.Apply(t.Context(), plan.ID, ft.ApplyRequest{}); err != nil {
+		if err := leads.client.Apply(t.Context(), plan.ID, wire.ApplyRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		if got := c.scrape(leads); got["ftagent_plan_running"] != 1 {
@@ -229,7 +230,7 @@ func TestDiscovery(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.own = map[string]string{"a": "[metrics]\nbind = \"0.0.0.0:7950\"\n", "b": "[metrics]\nbind = \"127.0.0.1:7950\"\n"}
 		c.up()
-		var v ft.VersionInfo
+		var v wire.VersionInfo
 		c.within(time.Minute, "the id of the cluster", func() (err error) {
 			if v, err = c.nodes["b"].client.Version(t.Context()); err == nil && v.Cluster == "" {
 				err = errors.New("it is not known")

@@ -7,12 +7,13 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // offer returns the host to which an unpaired guest can be migrated before it is protected; empty if there is none,
 // with the reason.
 func (l *lead) offer(ctx context.Context, v *ft.View, guest ft.Pair) (to ft.HostID, why string) {
-	p, err := l.newProcess(ctx, v, guest, ft.MigrateWish{Guest: guest.Name})
+	p, err := l.newProcess(ctx, v, guest, wire.MigrateWish{Guest: guest.Name})
 	if err != nil {
 		return "", err.Error()
 	}
@@ -34,7 +35,7 @@ func asMoved(p ft.Pair) ft.Pair {
 }
 
 // newProcess finds a way to migrate a guest to which neither host objects.
-func (l *lead) newProcess(ctx context.Context, v *ft.View, guest ft.Pair, wish ft.MigrateWish) (planner.NewProcess, error) {
+func (l *lead) newProcess(ctx context.Context, v *ft.View, guest ft.Pair, wish wire.MigrateWish) (planner.NewProcess, error) {
 	if v.Unsettled != "" {
 		return planner.NewProcess{}, errors.New("the view is not settled: " + v.Unsettled)
 	}
@@ -76,7 +77,7 @@ func (l *lead) notThere(ctx context.Context, v *ft.View, guest ft.Pair, via, sec
 }
 
 // planNewProcess plans the migration of an unpaired guest at an operator's request.
-func (l *lead) planNewProcess(ctx context.Context, v *ft.View, r ft.PlanRequest) (ft.Plan, error) {
+func (l *lead) planNewProcess(ctx context.Context, v *ft.View, r wire.PlanRequest) (ft.Plan, error) {
 	wish := *r.Migrate
 	if v.ProtectedPair(wish.Guest) != nil {
 		return ft.Plan{}, &ft.Fault{
@@ -84,7 +85,7 @@ func (l *lead) planNewProcess(ctx context.Context, v *ft.View, r ft.PlanRequest)
 			Hint: "ftctl unprotect " + wish.Guest + " makes it an ordinary guest again",
 		}
 	}
-	host, g, err := found(v, ft.ProtectRequest{Guest: wish.Guest})
+	host, g, err := found(v, wire.ProtectRequest{Guest: wish.Guest})
 	if err != nil {
 		return ft.Plan{}, err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
 // withVhost runs six machines with an unpaired guest shop on host-f that uses vhost networking.
@@ -41,7 +42,7 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 		t.Run(fmt.Sprint("and back: ", back), func(t *testing.T) {
 			withVhost(t, func(t *testing.T, c *cluster) {
 				ask := c.nodes["a"].client
-				is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Check: true})
+				is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
 				if err != nil || !is.Restart || is.Migrate == "" || is.Migrate == "host-f" || is.Stays != "" {
 					t.Fatalf("%+v, %v: want a host that it can be migrated to", is, err)
 				}
@@ -49,7 +50,7 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 				if err := c.nodes["f"].SetAutostart(t.Context(), uuidOf("shop"), true); err != nil {
 					t.Fatal(err)
 				}
-				plan, err := ask.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "shop", Host: is.Migrate, Back: back}})
+				plan, err := ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "shop", Host: is.Migrate, Back: back}})
 				if err != nil || len(plan.Moves) != 1+one(back) {
 					t.Fatalf("plan %+v, %v", plan.Moves, err)
 				}
@@ -66,17 +67,17 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 					t.Errorf("shop no longer starts with its host")
 				}
 				c.within(time.Minute, "shop can be protected as it runs", func() error {
-					is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Check: true})
+					is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
 					if err == nil && (is.Restart || is.Host != now) {
 						err = fmt.Errorf("%+v", is)
 					}
 					return err
 				})
-				if _, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop"}); err != nil {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop"}); err != nil {
 					t.Fatal(err)
 				}
 				c.within(time.Minute, "shop gets a secondary", func() error {
-					plan, err = ask.Propose(t.Context(), ft.PlanRequest{Protect: &ft.ProtectWish{Pair: "shop"}})
+					plan, err = ask.Propose(t.Context(), wire.PlanRequest{Protect: &wire.ProtectWish{Pair: "shop"}})
 					if err == nil && len(plan.Moves) == 0 {
 						err = errors.New("no plan")
 					}
@@ -86,13 +87,13 @@ func TestAGuestWithVhostIsMigratedAndProtected(t *testing.T) {
 				if rv := c.ended("a", 5*time.Minute); rv.Run.Outcome != ft.RunDone {
 					t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 				}
-				if _, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Separation: ft.LevelHost}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Separation: ft.LevelHost}); err == nil || !strings.Contains(err.Error(), "keeps its separation") {
 					t.Errorf("%v: want another separation refused", err)
 				}
-				if _, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop"}); err != nil {
+				if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop"}); err != nil {
 					t.Errorf("protect again: %v", err)
 				}
-				_, err = ask.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "shop", Host: "host-c"}})
+				_, err = ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "shop", Host: "host-c"}})
 				if err == nil || !strings.Contains(err.Error(), "primary") {
 					t.Errorf("%v: want no migration of a primary", err)
 				}
@@ -115,7 +116,7 @@ func TestNoAutostartForAGuestThatDidNotMove(t *testing.T) {
 func TestAGuestWithVhostStaysWhereItsMigrationFails(t *testing.T) {
 	withVhost(t, func(t *testing.T, c *cluster) {
 		ask := c.nodes["a"].client
-		plan, err := ask.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "shop", Host: "host-c"}})
+		plan, err := ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "shop", Host: "host-c"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -125,11 +126,11 @@ func TestAGuestWithVhostStaysWhereItsMigrationFails(t *testing.T) {
 			t.Errorf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 		}
 		c.shopAt("host-f")
-		is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Check: true})
+		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
 		if err != nil || !is.Restart || is.Host != "host-f" {
 			t.Errorf("%+v, %v: want it as it was", is, err)
 		}
-		if _, err := ask.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "shop", Host: "host-f"}}); err == nil || !strings.Contains(err.Error(), "it runs there") {
+		if _, err := ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "shop", Host: "host-f"}}); err == nil || !strings.Contains(err.Error(), "it runs there") {
 			t.Errorf("%v: want no migration to where it is", err)
 		}
 	})

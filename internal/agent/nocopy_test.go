@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // If no host can take the copy of a guest, protect says why before it changes anything. One host that can is enough.
+//
+//test:long
 func TestNoHostForACopy(t *testing.T) {
 	machine := ft.HostOffer{MachineError: "no such machine"}
 	old := ft.HostOffer{Versions: ft.Versions{Libvirt: 11003000, QEMU: 10000002}}
@@ -51,7 +54,7 @@ func TestNoHostForACopy(t *testing.T) {
 					tt.kind = ft.MechanismCOLO
 				}
 				for _, check := range []bool{true, false} {
-					_, err := c.nodes["a"].client.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Kind: tt.kind, To: tt.to, Check: check})
+					_, err := c.nodes["a"].client.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: tt.kind, To: tt.to, Check: check})
 					if (err != nil) != (len(tt.want) > 0) {
 						t.Fatalf("check %v: %v", check, err)
 					}
@@ -82,11 +85,11 @@ func TestNoMigrationToAQEMUWithoutCOLO(t *testing.T) {
 			c.nodes[at].SetOffer(ft.HostOffer{Versions: ft.Versions{Libvirt: 11003000, QEMU: 10000002}})
 		}
 		ask := c.nodes["a"].client
-		is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Check: true})
+		is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true})
 		if err != nil || is.Migrate != "host-d" && is.Migrate != "host-e" {
 			t.Errorf("%+v, %v: want host-d or host-e offered", is, err)
 		}
-		_, err = ask.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "shop", Host: "host-c"}})
+		_, err = ask.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "shop", Host: "host-c"}})
 		if err == nil || !strings.Contains(err.Error(), "QEMU 10.0.2 cannot run a COLO pair") || !strings.Contains(err.Error(), "nothing was changed") {
 			t.Errorf("%v: want the migration refused", err)
 		}

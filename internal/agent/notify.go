@@ -13,7 +13,9 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/notify"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -87,17 +89,17 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 			r.labelled = nil
 			continue
 		}
-		ledger := n.told(c.Name)
-		m, told := r.news(wrong, ledger, time.Now())
+		committed := n.told(c.Name)
+		m, told := r.news(wrong, committed, time.Now())
 		if len(m.Began)+len(m.Over) > 0 {
 			m.By, m.Cluster = n.lead.host, string(n.lead.voter.Ledger().Cluster)
-			if err := r.deliver(m, ledger, func(m notify.Message) error { return n.send(ctx, target(c), m) }); err != nil {
+			if err := r.deliver(m, committed, func(m notify.Message) error { return n.send(ctx, target(c), m) }); err != nil {
 				n.log.Warn().Err(err).Str("notify", c.Name).Str("title", m.Title).Dur("again_in", wait).Msg("the notification was not sent")
 				next, wait = wait, min(2*wait, notifyAgainMax)
 				continue
 			}
 			wait = notifyAgain
-			r.sent(told, ledger, time.Now())
+			r.sent(told, committed, time.Now())
 			if r.unwritten != nil { // otherwise nothing is new to Alertmanager
 				n.log.Info().Str("notify", c.Name).Str("title", m.Title).Msg("notification sent")
 			}
@@ -105,7 +107,7 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		if r.unwritten == nil {
 			continue
 		}
-		if err := n.lead.write(ctx, ft.Entry{Kind: ft.EntryNotified, Notified: &ft.Notified{Target: c.Name, Keys: r.unwritten.keys}}); err == nil {
+		if err := n.lead.write(ctx, ledger.Entry{Kind: ledger.EntryNotified, Notified: &ft.Notified{Target: c.Name, Keys: r.unwritten.keys}}); err == nil {
 			r.unwritten = nil
 		} else if !r.unwritten.warned {
 			r.unwritten.warned = true
@@ -236,7 +238,7 @@ func (r *receiver) news(now []ft.Condition, ledger []string, at time.Time) (m no
 }
 
 // TestNotify sends a test message to all configured targets, or to one of them.
-func (b leaderAPI) TestNotify(ctx context.Context, r ft.NotifyTest) (out []ft.NotifyResult, err error) {
+func (b leaderAPI) TestNotify(ctx context.Context, r wire.NotifyTest) (out []wire.NotifyResult, err error) {
 	if _, err := b.leading(); err != nil {
 		return nil, err
 	}
@@ -247,7 +249,7 @@ func (b leaderAPI) TestNotify(ctx context.Context, r ft.NotifyTest) (out []ft.No
 		if r.Name != "" && r.Name != c.Name {
 			continue
 		}
-		result := ft.NotifyResult{Name: c.Name}
+		result := wire.NotifyResult{Name: c.Name}
 		if err := notify.Send(ctx, target(c), m); err != nil {
 			result.Error = err.Error()
 		}

@@ -15,9 +15,12 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/notify"
+	"ftagent/internal/wire"
 )
 
 // A pager is notified of each problem once when it begins and once when it is over, even if the leader changes.
+//
+//test:long
 func TestPeopleAreToldOnce(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		folder := t.TempDir()
@@ -92,11 +95,11 @@ func TestPeopleAreToldOnce(t *testing.T) {
 		c.isolate(d, false)
 		c.start("d")
 		want("it is back", "began host/host-d/dead", "over host/host-d/dead")
-		all, err := c.nodes["b"].client.TestNotify(t.Context(), ft.NotifyTest{Name: "pager", By: "ann"})
+		all, err := c.nodes["b"].client.TestNotify(t.Context(), wire.NotifyTest{Name: "pager", By: "ann"})
 		if err != nil || len(all) != 1 || all[0].Error != "" {
 			t.Errorf("a test: %+v, %v", all, err)
 		}
-		if _, err := c.nodes["b"].client.TestNotify(t.Context(), ft.NotifyTest{Name: "nobody"}); err == nil {
+		if _, err := c.nodes["b"].client.TestNotify(t.Context(), wire.NotifyTest{Name: "nobody"}); err == nil {
 			t.Error("a test for nobody")
 		}
 	})
@@ -148,7 +151,7 @@ func TestUntrustedWebhookIsTriedAgain(t *testing.T) {
 		if text := c.log.String(); strings.Contains(text, "hunter2") || !strings.Contains(text, refused) {
 			t.Error("the log has the path of the webhook, or not its host")
 		}
-		all, err := c.nodes["b"].client.TestNotify(t.Context(), ft.NotifyTest{Name: "chat", By: "ann"})
+		all, err := c.nodes["b"].client.TestNotify(t.Context(), wire.NotifyTest{Name: "chat", By: "ann"})
 		if err != nil || len(all) != 1 || !strings.Contains(all[0].Error, "x509: certificate signed by unknown authority") {
 			t.Errorf("a test: %+v, %v", all, err)
 		}

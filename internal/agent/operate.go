@@ -10,6 +10,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // pauseMax limits a pause that ends by itself. For a longer one, use a pause without an end.
@@ -17,30 +19,30 @@ const pauseMax = 365 * 24 * time.Hour
 
 // Operate carries out an operator's request. Where possible it uses only the ledger: an operator must be able to pause
 // things even if the view is not settled.
-func (b leaderAPI) Operate(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (b leaderAPI) Operate(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Operated{}, err
+		return wire.Operated{}, err
 	}
-	var is ft.Operated
+	var is wire.Operated
 	switch o.Do {
-	case ft.EntryPause:
+	case ledger.EntryPause:
 		is, err = l.pause(ctx, o)
-	case ft.EntryResume:
+	case ledger.EntryResume:
 		is, err = l.resume(ctx, o)
-	case ft.EntryCordon, ft.EntryDrain:
+	case ledger.EntryCordon, ledger.EntryDrain:
 		is, err = l.setControl(ctx, o)
-	case ft.EntryUncordon, ft.EntryUndrain:
+	case ledger.EntryUncordon, ledger.EntryUndrain:
 		is, err = l.endControl(ctx, o)
-	case ft.EntryCancel:
+	case ledger.EntryCancel:
 		is, err = l.cancel(ctx, o, "")
-	case ft.EntryForgetHost:
+	case ledger.EntryForgetHost:
 		is, err = l.forget(ctx, o)
-	case ft.EntryMaintain:
+	case ledger.EntryMaintain:
 		is, err = l.maintain(ctx, o)
-	case ft.EntryUnset, ft.EntryRun, ft.EntryIntent, ft.EntryResult, ft.EntryEnd, ft.EntryPlan, ft.EntryObserved,
-		ft.EntryServe, ft.EntryAlone, ft.EntryOffer, ft.EntryFailover, ft.EntryFailoverResult, ft.EntryForget, ft.EntryHostBack,
-		ft.EntryFence, ft.EntryFenceResult, ft.EntryLedger, ft.EntryNotified, ft.EntryVoters:
+	case ledger.EntryUnset, ledger.EntryRun, ledger.EntryIntent, ledger.EntryResult, ledger.EntryEnd, ledger.EntryPlan, ledger.EntryObserved,
+		ledger.EntryServe, ledger.EntryAlone, ledger.EntryOffer, ledger.EntryFailover, ledger.EntryFailoverResult, ledger.EntryForget, ledger.EntryHostBack,
+		ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryNotified, ledger.EntryVoters:
 		err = input("%q is not a valid operation: want pause, resume, cordon, uncordon, drain, undrain, cancel, forget-host or maintain", o.Do)
 	}
 	if err == nil {
@@ -49,27 +51,27 @@ func (b leaderAPI) Operate(ctx context.Context, o ft.Operation) (ft.Operated, er
 	return is, err
 }
 
-func stamp(o ft.Operation) ft.Stamped { return ft.Stamped{By: o.By, Reason: o.Reason} }
+func stamp(o wire.Operation) ft.Stamped { return ft.Stamped{By: o.By, Reason: o.Reason} }
 
-func (l *lead) pause(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (l *lead) pause(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	now := time.Now()
 	if o.ForS < 0 || o.ForS > int64(pauseMax/time.Second) {
-		return ft.Operated{}, input("pause for %d s: want more than 0 and at most %v; without a time the pause lasts until somebody resumes", o.ForS, pauseMax)
+		return wire.Operated{}, input("pause for %d s: want more than 0 and at most %v; without a time the pause lasts until somebody resumes", o.ForS, pauseMax)
 	}
-	ledger := l.voter.Ledger()
-	if why := paused(ledger, now); why != "" && o.ForS == 0 && o.Reason == "" {
-		return ft.Operated{Text: why + " (already)"}, nil
+	committed := l.voter.Ledger()
+	if why := paused(committed, now); why != "" && o.ForS == 0 && o.Reason == "" {
+		return wire.Operated{Text: why + " (already)"}, nil
 	}
-	e := ft.Entry{Kind: ft.EntryPause, Stamped: stamp(o)}
+	e := ledger.Entry{Kind: ledger.EntryPause, Stamped: stamp(o)}
 	if o.ForS > 0 {
 		e.Until = now.Truncate(time.Second).Add(time.Duration(o.ForS) * time.Second)
 	}
 	if err := l.write(ctx, e); err != nil {
-		return ft.Operated{}, unwritten(err, "the cluster is paused")
+		return wire.Operated{}, unwritten(err, "the cluster is paused")
 	}
-	is := ft.Operated{Changed: true, Text: (&ft.Pause{Stamped: e.Stamped, Until: e.Until}).String()}
+	is := wire.Operated{Changed: true, Text: (&ft.Pause{Stamped: e.Stamped, Until: e.Until}).String()}
 	var notes []string
-	if run := ledger.Run; run != nil && run.Outcome == ft.RunRunning {
+	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
 		notes = append(notes, fmt.Sprintf("plan %s starts no more moves until then; %s", run.Plan.ID, underWay(run, "to the end")))
 	}
 	if l.settings().Failover.Mode == leader.FailoverAuto {
@@ -91,55 +93,55 @@ func underWay(run *ft.Run, until string) string {
 	}
 }
 
-func (l *lead) resume(ctx context.Context, o ft.Operation) (ft.Operated, error) {
-	ledger := l.voter.Ledger()
+func (l *lead) resume(ctx context.Context, o wire.Operation) (wire.Operated, error) {
+	committed := l.voter.Ledger()
 	brake := l.confirm()
-	if ledger.Controls.Pause == nil && brake != "" {
-		return ft.Operated{Changed: true, Text: "resumed, though " + brake}, nil
+	if committed.Controls.Pause == nil && brake != "" {
+		return wire.Operated{Changed: true, Text: "resumed, though " + brake}, nil
 	}
-	if ledger.Controls.Pause == nil {
-		return ft.Operated{Text: "not paused (already)"}, nil
+	if committed.Controls.Pause == nil {
+		return wire.Operated{Text: "not paused (already)"}, nil
 	}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryResume, Stamped: stamp(o)}); err != nil {
-		return ft.Operated{}, unwritten(err, "the cluster is resumed")
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryResume, Stamped: stamp(o)}); err != nil {
+		return wire.Operated{}, unwritten(err, "the cluster is resumed")
 	}
-	is := ft.Operated{Changed: true, Text: "resumed"}
-	if run := ledger.Run; run != nil && run.Outcome == ft.RunRunning {
+	is := wire.Operated{Changed: true, Text: "resumed"}
+	if run := committed.Run; run != nil && run.Outcome == ft.RunRunning {
 		is.Note = fmt.Sprintf("plan %s continues", run.Plan.ID)
 	}
 	return is, nil
 }
 
 // maintain records the progress of a maintenance, for its operator.
-func (l *lead) maintain(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (l *lead) maintain(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	m := o.Maintenance
 	if m == nil {
-		return ft.Operated{}, input("maintain: the progress is missing")
+		return wire.Operated{}, input("maintain: the progress is missing")
 	}
 	if err := m.Check(); err != nil {
-		return ft.Operated{}, input("maintain: %v", err)
+		return wire.Operated{}, input("maintain: %v", err)
 	}
 	was := l.voter.Ledger().Controls.Maintenance
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryMaintain, Maintenance: m, Stamped: stamp(o)}); err != nil {
-		if errors.Is(err, ft.ErrMaintenance) {
-			return ft.Operated{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: err.Error() + ": see ftctl maintain status"}
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: m, Stamped: stamp(o)}); err != nil {
+		if errors.Is(err, ledger.ErrMaintenance) {
+			return wire.Operated{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: err.Error() + ": see ftctl maintain status"}
 		}
-		return ft.Operated{}, unwritten(err, "the maintenance is so far")
+		return wire.Operated{}, unwritten(err, "the maintenance is so far")
 	}
-	return ft.Operated{Changed: was == nil || was.Count != m.Count, Text: m.String()}, nil // false: a sign of life
+	return wire.Operated{Changed: was == nil || was.Count != m.Count, Text: m.String()}, nil // false: a sign of life
 }
 
 // cancel ends a plan. undrain is the drain whose end is the reason; empty: an operator cancels the plan itself.
-func (l *lead) cancel(ctx context.Context, o ft.Operation, undrain string) (ft.Operated, error) {
-	ledger := l.voter.Ledger()
-	run := ledger.Run
+func (l *lead) cancel(ctx context.Context, o wire.Operation, undrain string) (wire.Operated, error) {
+	committed := l.voter.Ledger()
+	run := committed.Run
 	if follows := leader.MayFollow(run, l.settings(), time.Now()); follows && (o.Target == "" || o.Target == run.Plan.ID) {
 		return l.endPlan(ctx, o, run, undrain)
 	}
 	if run == nil || run.Outcome != ft.RunRunning || o.Target != "" && o.Target != run.Plan.ID {
-		return notRunning(ledger, o.Target)
+		return notRunning(committed, o.Target)
 	}
-	is := ft.Operated{Target: run.Plan.ID, Text: fmt.Sprintf("plan %s is cancelled: %d of %d moves done, no more are started", run.Plan.ID, run.Summary().Done, len(run.Moves))}
+	is := wire.Operated{Target: run.Plan.ID, Text: fmt.Sprintf("plan %s is cancelled: %d of %d moves done, no more are started", run.Plan.ID, run.Summary().Done, len(run.Moves))}
 	is.Note = underWay(run, "to the end; --abort-running aborts it")
 	if o.Abort || run.Cancel != nil && run.Cancel.Abort {
 		is.Note = "running migrations are aborted; their guests stay where they are"
@@ -148,33 +150,33 @@ func (l *lead) cancel(ctx context.Context, o ft.Operation, undrain string) (ft.O
 		is.Text += " (already" + byWhom(c.By) + ")"
 		return is, nil
 	}
-	err := l.write(ctx, ft.Entry{Kind: ft.EntryCancel, Of: run.Name(), Abort: o.Abort, Target: undrain, Stamped: stamp(o)})
+	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Abort: o.Abort, Target: undrain, Stamped: stamp(o)})
 	if now := l.voter.Ledger().Run; err != nil && now != nil && now.Name() == run.Name() && now.Outcome != ft.RunRunning {
 		return notRunning(l.voter.Ledger(), run.Plan.ID) // it has ended meanwhile
 	}
 	if err != nil {
-		return ft.Operated{}, unwritten(err, "the plan is cancelled")
+		return wire.Operated{}, unwritten(err, "the plan is cancelled")
 	}
 	is.Changed = true
 	return is, nil
 }
 
 // endPlan makes sure that no other plan follows one that has ended incomplete.
-func (l *lead) endPlan(ctx context.Context, o ft.Operation, run *ft.Run, undrain string) (ft.Operated, error) {
-	err := l.write(ctx, ft.Entry{Kind: ft.EntryCancel, Of: run.Name(), Target: undrain, Stamped: stamp(o)})
+func (l *lead) endPlan(ctx context.Context, o wire.Operation, run *ft.Run, undrain string) (wire.Operated, error) {
+	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Target: undrain, Stamped: stamp(o)})
 	if now := l.voter.Ledger().Run; err != nil && now != nil && now.Name() != run.Name() {
 		o.Target = ""
 		return l.cancel(ctx, o, undrain) // the plan that follows has begun meanwhile
 	}
 	if err != nil {
-		return ft.Operated{}, unwritten(err, "the plan is cancelled")
+		return wire.Operated{}, unwritten(err, "the plan is cancelled")
 	}
-	return ft.Operated{Changed: true, Target: run.Plan.ID, Text: fmt.Sprintf("plan %s has already ended: no follow-up plan is made", run.Plan.ID)}, nil
+	return wire.Operated{Changed: true, Target: run.Plan.ID, Text: fmt.Sprintf("plan %s has already ended: no follow-up plan is made", run.Plan.ID)}, nil
 }
 
 // notRunning answers a request to cancel a plan that does not run: it succeeds, unless there was never such a plan.
-func notRunning(ledger ft.Ledger, id string) (ft.Operated, error) {
-	is := ft.Operated{Target: id, Text: "no plan is being carried out (already)"}
+func notRunning(ledger ledger.Ledger, id string) (wire.Operated, error) {
+	is := wire.Operated{Target: id, Text: "no plan is being carried out (already)"}
 	run := ledger.Run
 	switch {
 	case id == "":
@@ -183,7 +185,7 @@ func notRunning(ledger ft.Ledger, id string) (ft.Operated, error) {
 	case ledger.Stored(id) != nil, slices.ContainsFunc(ledger.History, func(s ft.RunSummary) bool { return s.Plan == id }):
 		is.Text = fmt.Sprintf("plan %s is not being carried out (already)", id)
 	default:
-		return ft.Operated{}, unknownPlan(id)
+		return wire.Operated{}, unknownPlan(id)
 	}
 	return is, nil
 }

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
 // operate sends an operator's request to a machine's agent.
-func (c *cluster) operate(at string, o ft.Operation) ft.Operated {
+func (c *cluster) operate(at string, o wire.Operation) wire.Operated {
 	c.t.Helper()
 	o.By = "ann@host-b"
 	is, err := c.nodes[at].client.Operate(c.t.Context(), o)
@@ -25,7 +27,7 @@ func (c *cluster) operate(at string, o ft.Operation) ft.Operated {
 }
 
 // twice sends the request two times. The second time nothing is left to change.
-func (c *cluster) twice(at string, o ft.Operation, text string) ft.Operated {
+func (c *cluster) twice(at string, o wire.Operation, text string) wire.Operated {
 	c.t.Helper()
 	is := c.operate(at, o)
 	if !is.Changed || !strings.Contains(is.Text, text) {
@@ -64,7 +66,7 @@ func (c *cluster) migrating() {
 func (c *cluster) handOver(at string) (old, now *node) {
 	c.t.Helper()
 	old = c.leader(at)
-	info, err := c.nodes[at].client.Transfer(c.t.Context(), ft.TransferRequest{By: "ann@host-b"})
+	info, err := c.nodes[at].client.Transfer(c.t.Context(), wire.TransferRequest{By: "ann@host-b"})
 	if err != nil || info.Leader == old.name {
 		c.t.Fatalf("transfer from %s: %+v, %v", old.name, info, err)
 	}
@@ -73,11 +75,13 @@ func (c *cluster) handOver(at string) (old, now *node) {
 }
 
 // A pause stops a running plan, even if the leader changes, and ends by itself.
+//
+//test:long
 func TestPauseOutlivesItsLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		p := c.oneByOne()
 		began := time.Now()
-		is := c.twice("b", ft.Operation{Do: ft.EntryPause, ForS: 300, Reason: "new switches"}, "paused by ann@host-b until ")
+		is := c.twice("b", wire.Operation{Do: ledger.EntryPause, ForS: 300, Reason: "new switches"}, "paused by ann@host-b until ")
 		if !strings.Contains(is.Note, "plan "+p.ID+" starts no more moves") {
 			t.Errorf("note %q, want what becomes of the plan", is.Note)
 		}
@@ -98,7 +102,7 @@ func TestPauseOutlivesItsLeader(t *testing.T) {
 		}
 		other := swapPlan(c, "b")
 		if other.ID != p.ID {
-			wantFault(t, "apply while one runs", c.nodes["b"].client.Apply(t.Context(), other.ID, ft.ApplyRequest{}), ft.FaultRefused, "plan "+p.ID)
+			wantFault(t, "apply while one runs", c.nodes["b"].client.Apply(t.Context(), other.ID, wire.ApplyRequest{}), ft.FaultRefused, "plan "+p.ID)
 		}
 		c.ended("b", 5*time.Minute)
 		if took := time.Since(began); took < 5*time.Minute {
@@ -133,7 +137,7 @@ func TestAPauseTellsThatFailoversWait(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {
 				c.policy += "[failover]\nmode = \"" + tt.mode + "\"\n"
 				c.up()
-				if is := c.operate("b", ft.Operation{Do: ft.EntryPause}); is.Note != tt.want {
+				if is := c.operate("b", wire.Operation{Do: ledger.EntryPause}); is.Note != tt.want {
 					t.Errorf("note %q, want %q", is.Note, tt.want)
 				}
 			})
@@ -147,17 +151,17 @@ func TestPausedIsRefused(t *testing.T) {
 		c.up()
 		at := c.nodes["b"].client
 		p := swapPlan(c, "b")
-		c.twice("b", ft.Operation{Do: ft.EntryPause, Reason: "audit"}, "paused by ann@host-b: audit")
-		wantFault(t, "apply", at.Apply(t.Context(), p.ID, ft.ApplyRequest{}), ft.FaultRefused, "paused by ann@host-b: audit")
-		if is := c.operate("b", ft.Operation{Do: ft.EntryPause, ForS: 60}); !is.Changed || !strings.Contains(is.Text, "until") {
+		c.twice("b", wire.Operation{Do: ledger.EntryPause, Reason: "audit"}, "paused by ann@host-b: audit")
+		wantFault(t, "apply", at.Apply(t.Context(), p.ID, wire.ApplyRequest{}), ft.FaultRefused, "paused by ann@host-b: audit")
+		if is := c.operate("b", wire.Operation{Do: ledger.EntryPause, ForS: 60}); !is.Changed || !strings.Contains(is.Text, "until") {
 			t.Errorf("another pause: %+v, want it to replace the first", is)
 		}
-		c.twice("b", ft.Operation{Do: ft.EntryResume}, "resumed")
+		c.twice("b", wire.Operation{Do: ledger.EntryResume}, "resumed")
 		c.apply("b", p)
 		c.ended("b", time.Minute)
-		_, err := at.Operate(t.Context(), ft.Operation{Do: ft.EntryPause, ForS: -1})
+		_, err := at.Operate(t.Context(), wire.Operation{Do: ledger.EntryPause, ForS: -1})
 		wantFault(t, "a pause of less than nothing", err, ft.FaultInput, "want more than 0")
-		_, err = at.Operate(t.Context(), ft.Operation{Do: ft.EntryRun})
+		_, err = at.Operate(t.Context(), wire.Operation{Do: ledger.EntryRun})
 		wantFault(t, "no operation", err, ft.FaultInput, "want pause, resume")
 	})
 }
@@ -193,9 +197,9 @@ func TestStalePlanNamesEveryChange(t *testing.T) {
 		p := swapPlan(c, "b")
 		one, two := p.Moves[0], p.Moves[2]
 		c.carry(one.Domain, one.From, one.To)
-		c.operate("b", ft.Operation{Do: ft.EntryCordon, Target: string(two.To)})
+		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: string(two.To)})
 		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 4 })
-		err := c.nodes["b"].client.Apply(t.Context(), p.ID, ft.ApplyRequest{})
+		err := c.nodes["b"].client.Apply(t.Context(), p.ID, wire.ApplyRequest{})
 		wantFault(t, "apply", err, ft.FaultRefused, fmt.Sprintf("%s is on %s, not on %s as planned", one.Domain, one.To, one.From))
 		wantFault(t, "apply", err, ft.FaultRefused, fmt.Sprintf("%s is cordoned", two.To))
 		if n := len(c.sim.Moves()); n != 0 {
@@ -208,7 +212,7 @@ func TestStalePlanNamesEveryChange(t *testing.T) {
 func TestCordon(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
-		c.twice("b", ft.Operation{Do: ft.EntryCordon, Target: "host-c", Reason: "bad fan"}, "host-c is cordoned")
+		c.twice("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-c", Reason: "bad fan"}, "host-c is cordoned")
 		if p := swapPlan(c, "b"); slices.ContainsFunc(p.Moves, func(m ft.Move) bool { return m.To == "host-c" }) {
 			t.Errorf("a plan moves to the cordoned host: %v", p.Moves)
 		}
@@ -218,13 +222,13 @@ func TestCordon(t *testing.T) {
 		if !s.Hosts[i].Cordoned || s.Controls == nil || len(s.Controls.Cordons) != 1 || s.Controls.Cordons[0].Reason != "bad fan" {
 			t.Errorf("under another leader: cordoned %v, switches %+v", s.Hosts[i].Cordoned, s.Controls)
 		}
-		c.twice("b", ft.Operation{Do: ft.EntryUncordon, Target: "host-c"}, "not cordoned any more")
+		c.twice("b", wire.Operation{Do: ledger.EntryUncordon, Target: "host-c"}, "not cordoned any more")
 		if p := swapPlan(c, "b"); !slices.ContainsFunc(p.Moves, func(m ft.Move) bool { return m.To == "host-c" }) {
 			t.Errorf("no plan moves to the host: %v", p.Moves)
 		}
-		_, err := c.nodes["b"].client.Operate(t.Context(), ft.Operation{Do: ft.EntryCordon, Target: "host-x"})
+		_, err := c.nodes["b"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryCordon, Target: "host-x"})
 		wantFault(t, "an unknown host", err, ft.FaultInput, `"host-x" is not a host`)
-		_, err = c.nodes["b"].client.Operate(t.Context(), ft.Operation{Do: ft.EntryCordon, Target: "rack=fd2"})
+		_, err = c.nodes["b"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryCordon, Target: "rack=fd2"})
 		wantFault(t, "a rack", err, ft.FaultInput, "cordon hosts one by one")
 	})
 }
@@ -236,17 +240,17 @@ func TestDrainAndAbort(t *testing.T) {
 		c.up()
 		c.guard()
 		auto := ft.ApproachAuto
-		p, err := c.nodes["b"].client.Propose(t.Context(), ft.PlanRequest{Approach: &auto, Drain: []string{"rack=fd3"}})
+		p, err := c.nodes["b"].client.Propose(t.Context(), wire.PlanRequest{Approach: &auto, Drain: []string{"rack=fd3"}})
 		if err != nil || len(p.Moves) < 2 || len(p.Staying) != 2 {
 			t.Fatalf("plan %+v, %v", p, err)
 		}
-		c.twice("b", ft.Operation{Do: ft.EntryDrain, Target: "rack=fd3", Reason: "ups"}, "rack=fd3 is draining")
+		c.twice("b", wire.Operation{Do: ledger.EntryDrain, Target: "rack=fd3", Reason: "ups"}, "rack=fd3 is draining")
 		c.apply("b", p)
 		c.migrating()
-		if is := c.operate("b", ft.Operation{Do: ft.EntryUndrain, Target: "host-e"}); is.Text != "host-e is still draining, as part of rack=fd3: ftctl drain --abort rack=fd3" {
+		if is := c.operate("b", wire.Operation{Do: ledger.EntryUndrain, Target: "host-e"}); is.Text != "host-e is still draining, as part of rack=fd3: ftctl drain --abort rack=fd3" {
 			t.Errorf("one host of the drain: %+v", is)
 		}
-		is := c.twice("b", ft.Operation{Do: ft.EntryUndrain, Target: "rack=fd3"}, "rack=fd3 is not draining any more")
+		is := c.twice("b", wire.Operation{Do: ledger.EntryUndrain, Target: "rack=fd3"}, "rack=fd3 is not draining any more")
 		if !strings.Contains(is.Note, "plan "+p.ID+" is cancelled") {
 			t.Errorf("note %q, want that the plan is cancelled", is.Note)
 		}
@@ -264,9 +268,9 @@ func TestDrainAndAbort(t *testing.T) {
 func TestDrainEmptiesAHost(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
-		c.operate("b", ft.Operation{Do: ft.EntryDrain, Target: "host-e"})
+		c.operate("b", wire.Operation{Do: ledger.EntryDrain, Target: "host-e"})
 		auto := ft.ApproachAuto
-		p, err := c.nodes["b"].client.Propose(t.Context(), ft.PlanRequest{Approach: &auto, Drain: []string{"host-e"}})
+		p, err := c.nodes["b"].client.Propose(t.Context(), wire.PlanRequest{Approach: &auto, Drain: []string{"host-e"}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -285,7 +289,7 @@ func TestDrainEmptiesAHost(t *testing.T) {
 func TestCancelUnderAnotherLeader(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		p := c.oneByOne()
-		c.twice("b", ft.Operation{Do: ft.EntryCancel, Reason: "wrong plan"}, "plan "+p.ID+" is cancelled")
+		c.twice("b", wire.Operation{Do: ledger.EntryCancel, Reason: "wrong plan"}, "plan "+p.ID+" is cancelled")
 		c.handOver("b")
 		rv := c.ended("b", time.Minute)
 		if rv.Run.Outcome != ft.RunCancelled {
@@ -303,15 +307,17 @@ func TestCancelUnderAnotherLeader(t *testing.T) {
 		if done == 0 || done == len(p.Moves) || done != len(c.sim.Moves()) {
 			t.Errorf("%d of %d moves done, %d made: want those that ran", done, len(p.Moves), len(c.sim.Moves()))
 		}
-		if is := c.operate("b", ft.Operation{Do: ft.EntryCancel, Target: p.ID}); is.Changed || !strings.Contains(is.Text, "has already ended: cancelled") {
+		if is := c.operate("b", wire.Operation{Do: ledger.EntryCancel, Target: p.ID}); is.Changed || !strings.Contains(is.Text, "has already ended: cancelled") {
 			t.Errorf("cancel of what has ended: %+v", is)
 		}
-		_, err := c.nodes["b"].client.Operate(t.Context(), ft.Operation{Do: ft.EntryCancel, Target: "p-nobody"})
+		_, err := c.nodes["b"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryCancel, Target: "p-nobody"})
 		wantFault(t, "cancel what nobody knows", err, ft.FaultInput, `no plan "p-nobody" is kept`)
 	})
 }
 
 // A plan that ends incomplete is followed by another one, unless an operator forbids it.
+//
+//test:long
 func TestCancelHasNothingFollow(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = "[policy]\nattempts = 1\nreplan = 2\n[policy.limits]\ncluster = 1"
@@ -321,7 +327,7 @@ func TestCancelHasNothingFollow(t *testing.T) {
 		c.machineOf(m.To).Next(virtsim.Script{Break: errBroken})
 		c.apply("b", p)
 		c.settledWith("b", func(s ft.Status) bool { return s.Run.Outcome == ft.RunPartly })
-		c.twice("b", ft.Operation{Do: ft.EntryCancel, Reason: "not today"}, "no follow-up plan is made")
+		c.twice("b", wire.Operation{Do: ledger.EntryCancel, Reason: "not today"}, "no follow-up plan is made")
 		time.Sleep(2 * time.Minute) // fake time
 		if s := c.settled("b", 6); s.Run.Plan != p.ID || s.Run.Outcome != ft.RunPartly {
 			t.Errorf("run %+v, want the cancelled one to be the last", s.Run)
@@ -333,7 +339,7 @@ func TestCancelHasNothingFollow(t *testing.T) {
 func TestCancelAbortsMigrations(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		p := c.oneByOne()
-		is := c.operate("b", ft.Operation{Do: ft.EntryCancel, Abort: true})
+		is := c.operate("b", wire.Operation{Do: ledger.EntryCancel, Abort: true})
 		if !is.Changed || !strings.Contains(is.Note, "aborted") {
 			t.Errorf("%+v, want that migrations are aborted", is)
 		}
@@ -352,15 +358,15 @@ func TestOperatorsAreHeardUnsettled(t *testing.T) {
 		silent := c.other(lead, c.nodes["a"], c.nodes["c"], c.nodes["e"], c.nodes["b"])
 		c.kill(silent)
 		c.settledWith("b", func(s ft.Status) bool { return !s.Settled })
-		c.twice("b", ft.Operation{Do: ft.EntryPause}, "paused by ann@host-b")
-		c.twice("b", ft.Operation{Do: ft.EntryCordon, Target: "host-c"}, "host-c is cordoned")
-		c.twice("b", ft.Operation{Do: ft.EntryResume}, "resumed")
+		c.twice("b", wire.Operation{Do: ledger.EntryPause}, "paused by ann@host-b")
+		c.twice("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-c"}, "host-c is cordoned")
+		c.twice("b", wire.Operation{Do: ledger.EntryResume}, "resumed")
 
 		before := time.Now()
 		c.isolate(lead, true)
 		at := lead.client
 		c.within(10*time.Second, "the leader alone knows that it is", func() error {
-			_, err := at.Operate(t.Context(), ft.Operation{Do: ft.EntryPause, Reason: "alone"})
+			_, err := at.Operate(t.Context(), wire.Operation{Do: ledger.EntryPause, Reason: "alone"})
 			var f *ft.Fault
 			if !errors.As(err, &f) || f.Code != ft.FaultUnavailable {
 				return fmt.Errorf("pause at a leader without a majority: %w", err)
@@ -378,14 +384,14 @@ func TestOperatorsAreHeardUnsettled(t *testing.T) {
 func TestEventsAcrossLeaders(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
-		c.operate("b", ft.Operation{Do: ft.EntryCordon, Target: "host-c", Reason: "fan"})
+		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-c", Reason: "fan"})
 		var got []ft.Event
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		ended := make(chan error, 1)
 		seen := make(chan ft.Event, 100)
 		go func() {
-			for e, err := range c.nodes["b"].client.Events(ctx, ft.EventFilter{Follow: true, Kinds: []ft.EventKind{ft.EventOperator, ft.EventLeader}}) {
+			for e, err := range c.nodes["b"].client.Events(ctx, wire.EventFilter{Follow: true, Kinds: []ft.EventKind{ft.EventOperator, ft.EventLeader}}) {
 				if err != nil {
 					ended <- err
 					return
@@ -394,7 +400,7 @@ func TestEventsAcrossLeaders(t *testing.T) {
 			}
 			ended <- nil
 		}()
-		c.operate("b", ft.Operation{Do: ft.EntryUncordon, Target: "host-c"})
+		c.operate("b", wire.Operation{Do: ledger.EntryUncordon, Target: "host-c"})
 		old, now := c.handOver("b")
 		wantFault(t, "the stream of the old leader", <-ended, ft.FaultUnavailable, "")
 		close(seen)
@@ -410,16 +416,16 @@ func TestEventsAcrossLeaders(t *testing.T) {
 		if got[1].By != "ann@host-b" || got[1].Reason != "fan" || got[0].By != "" {
 			t.Errorf("events %+v, want who and why of the cordon alone", got)
 		}
-		c.operate("b", ft.Operation{Do: ft.EntryPause})
+		c.operate("b", wire.Operation{Do: ledger.EntryPause})
 		last := got[len(got)-1].Seq
-		for e, err := range c.nodes["b"].client.Events(ctx, ft.EventFilter{After: last, Kinds: []ft.EventKind{ft.EventOperator}}) {
+		for e, err := range c.nodes["b"].client.Events(ctx, wire.EventFilter{After: last, Kinds: []ft.EventKind{ft.EventOperator}}) {
 			if err != nil || e.Seq <= last || !strings.HasPrefix(e.Text, "paused by ann@host-b") {
 				t.Errorf("%s gives %+v, %v; want the pause alone", now.name, e, err)
 			}
 			last = e.Seq
 		}
 		n := 0
-		for _, err := range c.nodes["b"].client.Events(ctx, ft.EventFilter{After: last + 1000}) {
+		for _, err := range c.nodes["b"].client.Events(ctx, wire.EventFilter{After: last + 1000}) {
 			if n++; err != nil {
 				t.Fatal(err)
 			}
@@ -434,14 +440,14 @@ func TestTransferIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		at := c.nodes["b"].client
-		_, err := at.Transfer(t.Context(), ft.TransferRequest{To: "host-b"})
+		_, err := at.Transfer(t.Context(), wire.TransferRequest{To: "host-b"})
 		wantFault(t, "to a host that does not vote", err, ft.FaultInput, "host-b does not vote")
 		lead := c.leader("b")
-		if info, err := at.Transfer(t.Context(), ft.TransferRequest{To: lead.name}); err != nil || info.Leader != lead.name {
+		if info, err := at.Transfer(t.Context(), wire.TransferRequest{To: lead.name}); err != nil || info.Leader != lead.name {
 			t.Errorf("to the leader itself: %+v, %v", info, err)
 		}
 		to := c.other(lead, c.nodes["b"], c.nodes["d"], c.nodes["f"])
-		info, err := at.Transfer(t.Context(), ft.TransferRequest{To: to.name})
+		info, err := at.Transfer(t.Context(), wire.TransferRequest{To: to.name})
 		if err != nil || info.Leader != to.name {
 			t.Errorf("to %s: %+v, %v", to.name, info, err)
 		}
@@ -450,7 +456,7 @@ func TestTransferIsRefused(t *testing.T) {
 		c.settledWith("b", func(s ft.Status) bool {
 			return slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == lead.name && h.State == ft.StateDead })
 		})
-		_, err = at.Transfer(t.Context(), ft.TransferRequest{To: lead.name})
+		_, err = at.Transfer(t.Context(), wire.TransferRequest{To: lead.name})
 		wantFault(t, "to a dead host", err, ft.FaultRefused, "is not alive")
 		if info, err := at.Leader(t.Context()); err != nil || info.Leader != to.name || len(info.Voters) != 3 {
 			t.Errorf("leader %+v, %v; want %s", info, err, to.name)
@@ -465,18 +471,18 @@ func TestTheOtherDrainGoesOn(t *testing.T) {
 		c.up()
 		c.guard()
 		for _, h := range []string{"host-b", "host-e"} {
-			c.operate("b", ft.Operation{Do: ft.EntryDrain, Target: h})
+			c.operate("b", wire.Operation{Do: ledger.EntryDrain, Target: h})
 		}
-		p, err := c.nodes["b"].client.Propose(t.Context(), ft.PlanRequest{Drain: []string{"host-b", "host-e"}, DrainOnly: true})
+		p, err := c.nodes["b"].client.Propose(t.Context(), wire.PlanRequest{Drain: []string{"host-b", "host-e"}, DrainOnly: true})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c.apply("b", p)
 		c.migrating()
-		if is := c.operate("b", ft.Operation{Do: ft.EntryUndrain, Target: "host-a"}); is.Text != "host-a is not draining (already)" {
+		if is := c.operate("b", wire.Operation{Do: ledger.EntryUndrain, Target: "host-a"}); is.Text != "host-a is not draining (already)" {
 			t.Errorf("%+v", is)
 		}
-		is := c.operate("b", ft.Operation{Do: ft.EntryUndrain, Target: "host-b"})
+		is := c.operate("b", wire.Operation{Do: ledger.EntryUndrain, Target: "host-b"})
 		if !strings.HasSuffix(is.Note, "the other drains go on with a new plan") {
 			t.Errorf("note %q", is.Note)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The guest runs on without its replica, and then its host dies.
@@ -18,20 +19,20 @@ func TestAnOutdatedReplicaStartsOnlyByRequest(t *testing.T) {
 		replica.Unlink(true)
 		c.within(5*time.Minute, "web goes on alone", func() error { return c.protection("a", ft.ProtectionUnprotected) })
 		time.Sleep(10 * time.Second)
-		last := ft.FailoverRequest{Pair: "web", Outdated: true, Force: true}
+		last := wire.FailoverRequest{Pair: "web", Outdated: true, Force: true}
 		_, err := ask.StartFailover(t.Context(), last)
 		wantFault(t, "while it runs", err, ft.FaultRefused, "its primary runs on host-f")
 
 		c.kill(c.nodes["f"])
 		c.nodes["f"].Crash()
 		c.within(3*time.Minute, "the refusal names the last resort", func() error {
-			_, err := ask.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Force: true})
+			_, err := ask.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true})
 			if f := new(ft.Fault); !errors.As(err, &f) || !strings.Contains(f.Hint, "--outdated starts it; the replica on host-b is outdated: it lacks at least all writes since") {
 				return fmt.Errorf("no hint: %w", err)
 			}
 			return nil
 		})
-		_, err = ask.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Outdated: true})
+		_, err = ask.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Outdated: true})
 		wantFault(t, "without force", err, ft.FaultRefused, "nobody knows that host-f is off")
 		if _, err := ask.StartFailover(t.Context(), last); err != nil {
 			t.Fatal(err)

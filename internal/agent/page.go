@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/page"
+	"ftagent/internal/wire"
 )
 
 // servePage serves the web page until ctx ends. Guests do not need it, so its errors stop nothing else.
@@ -97,26 +98,26 @@ func (s pageSource) Status(ctx context.Context) (ft.Status, error) {
 	return is, err
 }
 
-func (s pageSource) History(ctx context.Context) (ft.History, error) {
+func (s pageSource) History(ctx context.Context) (wire.History, error) {
 	from, err := s.leader()
 	if err != nil {
-		return ft.History{}, err
+		return wire.History{}, err
 	}
 	return from.History(ctx)
 }
 
-func (s pageSource) Plans(ctx context.Context) (ft.PlanList, error) {
+func (s pageSource) Plans(ctx context.Context) (wire.PlanList, error) {
 	from, err := s.leader()
 	if err != nil {
-		return ft.PlanList{}, err
+		return wire.PlanList{}, err
 	}
 	return from.Plans(ctx)
 }
 
-func (s pageSource) Run(ctx context.Context, plan string) (ft.RunView, error) {
+func (s pageSource) Run(ctx context.Context, plan string) (wire.RunView, error) {
 	from, err := s.leader()
 	if err != nil {
-		return ft.RunView{}, err
+		return wire.RunView{}, err
 	}
 	return from.Run(ctx, plan)
 }

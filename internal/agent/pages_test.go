@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Plans know how much memory a host has in huge pages, but not their sizes. A host without the guest's size refuses it, and
@@ -13,7 +14,7 @@ func TestAHostHasPagesOfAnotherSize(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = "" // with follow-up plans, as by default
 		c.up()
-		plan, err := c.nodes["b"].client.Propose(t.Context(), ft.PlanRequest{})
+		plan, err := c.nodes["b"].client.Propose(t.Context(), wire.PlanRequest{})
 		if err != nil || len(plan.Moves) == 0 {
 			t.Fatalf("%+v, %v", plan.Moves, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A guest whose name cannot be that of a pair is protected, too. Its pair has a similar name.
@@ -17,18 +18,18 @@ func TestAGuestWithSpacesInItsName(t *testing.T) {
 		c.start(everyone)
 		c.settled("a", 6)
 		ask := c.nodes["f"].client
-		all, err := ask.ProtectAll(t.Context(), ft.ProtectAllRequest{Kind: ft.MechanismCOLO})
-		if err != nil || len(all.Guests) != 1 || all.Guests[0].State != ft.ProspectCan || all.Guests[0].To == "" {
+		all, err := ask.ProtectAll(t.Context(), wire.ProtectAllRequest{Kind: ft.MechanismCOLO})
+		if err != nil || len(all.Guests) != 1 || all.Guests[0].State != wire.ProspectCan || all.Guests[0].To == "" {
 			t.Fatalf("%+v, %v: want a place for it", all.Guests, err)
 		}
 		for _, check := range []bool{true, false} {
-			if is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: name, Kind: ft.MechanismCOLO, Check: check}); err != nil || is.Pair != pair {
+			if is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: name, Kind: ft.MechanismCOLO, Check: check}); err != nil || is.Pair != pair {
 				t.Fatalf("%+v, %v: want the pair %s", is, err, pair)
 			}
 		}
 		var plan ft.Plan
 		c.within(time.Minute, "there is a plan", func() error {
-			plan, err = ask.Propose(t.Context(), ft.PlanRequest{Protect: &ft.ProtectWish{Pair: pair}})
+			plan, err = ask.Propose(t.Context(), wire.PlanRequest{Protect: &wire.ProtectWish{Pair: pair}})
 			return err
 		})
 		c.apply("a", plan)
@@ -36,7 +37,7 @@ func TestAGuestWithSpacesInItsName(t *testing.T) {
 			t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 		}
 		c.within(time.Minute, "it has a secondary, asked by the guest's name", func() error {
-			is, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: name, Check: true})
+			is, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: name, Check: true})
 			if err == nil && (is.Secondary == nil || is.Pair != pair) {
 				err = ft.CheckName("")
 			}

@@ -9,6 +9,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // markTimeout limits writing one guest's metadata.
@@ -22,7 +24,7 @@ func input(format string, a ...any) error {
 }
 
 // SetPair makes two guests a pair. If the second one cannot be marked, the first gets its old mark back.
-func (b leaderAPI) SetPair(ctx context.Context, p ft.PairSet) error {
+func (b leaderAPI) SetPair(ctx context.Context, p wire.PairSet) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
@@ -40,8 +42,8 @@ func (b leaderAPI) SetPair(ctx context.Context, p ft.PairSet) error {
 		return input("both halves are on %s: the halves of a pair run on two hosts", p.Primary.Host)
 	}
 	v := l.view()
-	ledger := b.voter.Ledger()
-	record := ledger.ServeRecord(p.Name)
+	committed := b.voter.Ledger()
+	record := committed.ServeRecord(p.Name)
 	if record.Failing() {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("a failover of %s to %s is under way", p.Name, record.Failover.To), Hint: "see ftctl events --kind failover"}
 	}
@@ -77,7 +79,7 @@ func (b leaderAPI) SetPair(ctx context.Context, p ft.PairSet) error {
 	}
 	// The pair was failed over once, and the ledger still names the half that took over then.
 	half := ft.LeaseHolder{Pair: p.Name, UUID: primary.UUID, Host: p.Primary.Host}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryServe, Half: &half}); err != nil {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryServe, Half: &half}); err != nil {
 		return unwritten(err, fmt.Sprintf("%s is the primary of %s", p.Primary.Domain, p.Name))
 	}
 	return nil
@@ -85,7 +87,7 @@ func (b leaderAPI) SetPair(ctx context.Context, p ft.PairSet) error {
 
 // awaitPair waits until both hosts have reported their half of a new pair. Otherwise an UnsetPair right after it could find
 // only one half, and leave the other one marked.
-func (l *lead) awaitPair(ctx context.Context, p ft.PairSet) {
+func (l *lead) awaitPair(ctx context.Context, p wire.PairSet) {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
 	for v := l.view(); !isHalf(&v, p.Name, p.Primary, ft.RolePrimary) || !isHalf(&v, p.Name, p.Secondary, ft.RoleSecondary); v = l.view() {
@@ -203,8 +205,8 @@ func (l *lead) endCopies(ctx context.Context, v *ft.View, pair string) error {
 			}
 		}
 	}
-	ledger := l.voter.Ledger()
-	if last.Generation <= ledger.ServeRecord(pair).Generation {
+	committed := l.voter.Ledger()
+	if last.Generation <= committed.ServeRecord(pair).Generation {
 		return nil
 	}
 	for _, hv := range v.Hosts { // the guest itself, which may have lost its mark already
@@ -215,7 +217,7 @@ func (l *lead) endCopies(ctx context.Context, v *ft.View, pair string) error {
 	if last.Host == "" {
 		return nil
 	}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &last}); err != nil {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryAlone, Half: &last}); err != nil {
 		return unwritten(err, "the copies of "+pair+" are obsolete")
 	}
 	return nil
@@ -241,7 +243,7 @@ func (l *lead) strike(ctx context.Context, pair string) error {
 			clean = 0
 		} else if recorded {
 			clean = 0
-			if err := l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
+			if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
 				return unwritten(err, pair+" is no pair any more")
 			}
 		} else {

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // markOf returns the mark of a guest from the hypervisor where it runs.
@@ -26,8 +27,8 @@ func (c *cluster) single(at, domain string) {
 	c.nodes[at].Start(ft.Guest{UUID: uuidOf(domain), Name: domain, Demand: ft.Resources{CPU: 1, MemoryMiB: 512}})
 }
 
-func dbPair(primary, secondary ft.Half) ft.PairSet {
-	return ft.PairSet{Name: "db", Primary: primary, Secondary: secondary}
+func dbPair(primary, secondary ft.Half) wire.PairSet {
+	return wire.PairSet{Name: "db", Primary: primary, Secondary: secondary}
 }
 
 func TestPairSetAndUnset(t *testing.T) {
@@ -126,7 +127,7 @@ func TestPairSetHalfWay(t *testing.T) {
 		}
 		// If it fails for an existing pair, the old marks stay.
 		old := c.markOf("b", "vm-2p")
-		again := ft.PairSet{Name: "vm-2", Pinned: true, Primary: ft.Half{Domain: "vm-2p", Host: "host-b"}, Secondary: ft.Half{Domain: "vm-2s", Host: "host-d"}}
+		again := wire.PairSet{Name: "vm-2", Pinned: true, Primary: ft.Half{Domain: "vm-2p", Host: "host-b"}, Secondary: ft.Half{Domain: "vm-2s", Host: "host-d"}}
 		if err := at.SetPair(t.Context(), again); err == nil {
 			t.Error("a pair with a frozen host was set")
 		}
@@ -157,7 +158,7 @@ func TestPairSetOfAHalfThatHasMoved(t *testing.T) {
 			return err
 		})
 		time.Sleep(10 * time.Second)
-		set := ft.PairSet{Name: "vm-1", Pinned: true, Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
+		set := wire.PairSet{Name: "vm-1", Pinned: true, Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
 		if err := at.SetPair(t.Context(), set); err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +177,7 @@ func TestPairSetRefused(t *testing.T) {
 		at := c.other(c.leader("b")).client
 		for _, tt := range []struct {
 			name string
-			set  ft.PairSet
+			set  wire.PairSet
 			want string
 		}{
 			{"primary of another pair", dbPair(ft.Half{Domain: "vm-1p", Host: "host-a"}, s), "guest vm-1p on host-a is the primary of pair vm-1"},
@@ -184,8 +185,8 @@ func TestPairSetRefused(t *testing.T) {
 			{"unknown host", dbPair(p, ft.Half{Domain: "db-2", Host: "host-z"}), `"host-z" is not a host`},
 			{"unknown guest", dbPair(ft.Half{Domain: "db-9", Host: "host-a"}, s), `no guest "db-9" on host-a`},
 			{"both on one host", dbPair(p, ft.Half{Domain: "vm-1p", Host: "host-a"}), "both halves are on host-a"},
-			{"a name that others have", ft.PairSet{Name: "vm-1", Primary: p, Secondary: s}, "guest vm-1p on host-a is the primary of pair vm-1 already: ftctl pair unset vm-1 first"},
-			{"no name", ft.PairSet{Name: "d b", Primary: p, Secondary: s}, "is not a name"},
+			{"a name that others have", wire.PairSet{Name: "vm-1", Primary: p, Secondary: s}, "guest vm-1p on host-a is the primary of pair vm-1 already: ftctl pair unset vm-1 first"},
+			{"no name", wire.PairSet{Name: "d b", Primary: p, Secondary: s}, "is not a name"},
 		} {
 			wantFault(t, tt.name, at.SetPair(t.Context(), tt.set), ft.FaultInput, tt.want)
 		}

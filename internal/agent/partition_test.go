@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/memnet"
+	"ftagent/internal/wire"
 )
 
 // five are the machines of the partitions; all of them vote. Without host-f, vm-1 and vm-5 remain of Fig. 3's
@@ -30,6 +31,8 @@ func splits() []string {
 
 // Every partition of five hosts happens during a plan, and is then healed. The run ends, each guest is on exactly one
 // host at every moment, and no move is made twice.
+//
+//test:long
 func TestPartitions(t *testing.T) {
 	all := splits()
 	if len(all) != 15 {
@@ -55,6 +58,8 @@ func TestPartitions(t *testing.T) {
 
 // A host is partly cut off: it hears others but is not heard, or the other way round, or it cannot reach one of the
 // other hosts.
+//
+//test:long
 func TestHalfDetachedHosts(t *testing.T) {
 	one := func(from, to string) func(*cluster) {
 		return func(c *cluster) { c.oneWay(from, to, true) }
@@ -128,7 +133,7 @@ func (c *cluster) disturbed(what string, after time.Duration, cut func()) {
 		begun[letter] = n.Starts()
 	}
 	unguard := c.guard()
-	p, err := c.nodes["b"].client.Propose(c.t.Context(), ft.PlanRequest{})
+	p, err := c.nodes["b"].client.Propose(c.t.Context(), wire.PlanRequest{})
 	if err != nil {
 		c.t.Fatalf("%s: propose: %v", what, err)
 	}
@@ -182,9 +187,9 @@ func (c *cluster) disturbed(what string, after time.Duration, cut func()) {
 }
 
 // first returns the end of the run of a plan, not that of one that follows it.
-func (c *cluster) first(p ft.Plan) ft.RunView {
+func (c *cluster) first(p ft.Plan) wire.RunView {
 	c.t.Helper()
-	var rv ft.RunView
+	var rv wire.RunView
 	c.within(3*time.Minute, "the end of the run", func() (err error) {
 		now, err := c.nodes["b"].client.Run(c.t.Context(), "current")
 		if err == nil && now.Run.Plan.ID == p.ID {

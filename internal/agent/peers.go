@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 // peers talks to the agents of other hosts. Requests to this host's own agent take no detour over the network.
@@ -55,7 +56,7 @@ func (p *peers) order(ctx context.Context, o ft.Order) (ft.OrderStatus, error) {
 }
 
 // abort aborts an order on its source host. It is safe to repeat.
-func (p *peers) abort(ctx context.Context, source ft.HostID, o ft.OrderAbort) (ft.OrderStatus, error) {
+func (p *peers) abort(ctx context.Context, source ft.HostID, o wire.OrderAbort) (ft.OrderStatus, error) {
 	if source == p.host {
 		return p.executor.Abort(ctx, o)
 	}
@@ -63,7 +64,7 @@ func (p *peers) abort(ctx context.Context, source ft.HostID, o ft.OrderAbort) (f
 }
 
 // promote tells a host to promote its secondary.
-func (p *peers) promote(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (p *peers) promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.PromoteSecondary(ctx, at, r)
 	}
@@ -71,7 +72,7 @@ func (p *peers) promote(ctx context.Context, at ft.HostID, r ft.SecondaryRef) er
 }
 
 // halt tells a host to halt its primary, for a drill.
-func (p *peers) halt(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (p *peers) halt(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.HaltPrimary(ctx, at, r)
 	}
@@ -87,21 +88,21 @@ func (p *peers) preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
 }
 
 // receiveGuest makes a guest continue from its copy on another host.
-func (p *peers) receiveGuest(ctx context.Context, at ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+func (p *peers) receiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	return p.To(at).ReceiveGuest(ctx, r)
 }
 
 // storeTPM gives the host of a guest's copy the state of the guest's TPM.
-func (p *peers) storeTPM(ctx context.Context, at ft.HostID, s ft.TPMState) error {
+func (p *peers) storeTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error {
 	return p.To(at).StoreTPM(ctx, s)
 }
 
 // imageSums asks the host of an old image for digests of it.
-func (p *peers) imageSums(ctx context.Context, at ft.HostID, r ft.DigestRequest) ([]byte, error) {
+func (p *peers) imageSums(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error) {
 	return p.To(at).ImageSums(ctx, r)
 }
 
-func (p *peers) readGuest(ctx context.Context, at ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
+func (p *peers) readGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
 	if at == p.host {
 		return p.guests.ReadGuest(ctx, at, r)
 	}

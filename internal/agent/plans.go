@@ -9,12 +9,14 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // Propose makes a plan from the view. A plan with moves is stored in the ledger, so that it can be applied under any
 // leader.
-func (b leaderAPI) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (b leaderAPI) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	l, err := b.leading()
 	if err != nil {
 		return ft.Plan{}, err
@@ -86,9 +88,9 @@ func settled(v *ft.View) error {
 }
 
 // keep stores a plan, unless it is stored already. Its id is derived from its content.
-func (l *lead) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r ft.PlanRequest) error {
-	ledger := l.voter.Ledger()
-	if len(plan.Moves) == 0 || ledger.Stored(plan.ID) != nil {
+func (l *lead) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r wire.PlanRequest) error {
+	committed := l.voter.Ledger()
+	if len(plan.Moves) == 0 || committed.Stored(plan.ID) != nil {
 		return nil
 	}
 	moved := map[string]bool{}
@@ -96,7 +98,7 @@ func (l *lead) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r ft.Pla
 		moved[m.Pair] = true
 	}
 	pairs = slices.DeleteFunc(slices.Clone(pairs), func(q ft.Pair) bool { return !moved[q.Name] })
-	err := l.write(ctx, ft.Entry{Kind: ft.EntryPlan, Stamped: ft.Stamped{By: r.By}, Plan: &ft.StoredPlan{Plan: plan, Pairs: pairs, Drain: r.Drain}})
+	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryPlan, Stamped: ft.Stamped{By: r.By}, Plan: &ft.StoredPlan{Plan: plan, Pairs: pairs, Drain: r.Drain}})
 	if err != nil {
 		return unwritten(err, "the plan can be applied")
 	}
@@ -104,12 +106,12 @@ func (l *lead) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r ft.Pla
 }
 
 // Plans lists the plans that may be applied and those that were.
-func (b leaderAPI) Plans(context.Context) (ft.PlanList, error) {
+func (b leaderAPI) Plans(context.Context) (wire.PlanList, error) {
 	if _, err := b.leading(); err != nil {
-		return ft.PlanList{}, err
+		return wire.PlanList{}, err
 	}
 	ledger := b.voter.Ledger()
-	list := ft.PlanList{Stored: append([]ft.StoredPlan{}, ledger.Plans...), History: ledger.History}
+	list := wire.PlanList{Stored: append([]ft.StoredPlan{}, ledger.Plans...), History: ledger.History}
 	if ledger.Run != nil {
 		sum := ledger.Run.Summary()
 		list.Run = &sum
@@ -137,22 +139,22 @@ func unknownPlan(id string) error {
 }
 
 // Apply starts to carry out a stored plan.
-func (b leaderAPI) Apply(ctx context.Context, id string, r ft.ApplyRequest) error {
+func (b leaderAPI) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
-	ledger := b.voter.Ledger()
-	p := ledger.Stored(id)
+	committed := b.voter.Ledger()
+	p := committed.Stored(id)
 	if p == nil {
 		return unknownPlan(id)
 	}
-	if err := l.mayStart(ledger, *p); err != nil {
+	if err := l.mayStart(committed, *p); err != nil {
 		return err
 	}
 	run := &ft.Run{Plan: p.Plan, Pairs: p.Pairs, By: r.By, Drain: p.Drain}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryRun, Stamped: ft.Stamped{By: r.By}, Run: run}); err != nil {
-		if errors.Is(err, ft.ErrBusy) {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryRun, Stamped: ft.Stamped{By: r.By}, Run: run}); err != nil {
+		if errors.Is(err, ledger.ErrBusy) {
 			return busy(l.voter.Ledger().Run)
 		}
 		return unwritten(err, "the plan starts")
@@ -162,7 +164,7 @@ func (b leaderAPI) Apply(ctx context.Context, id string, r ft.ApplyRequest) erro
 }
 
 // mayStart returns an error if the plan must not start now.
-func (l *lead) mayStart(ledger ft.Ledger, p ft.StoredPlan) error {
+func (l *lead) mayStart(ledger ledger.Ledger, p ft.StoredPlan) error {
 	if run := ledger.Run; run != nil && run.Outcome == ft.RunRunning {
 		return busy(run)
 	}
@@ -175,7 +177,7 @@ func (l *lead) mayStart(ledger ft.Ledger, p ft.StoredPlan) error {
 
 func busy(run *ft.Run) error {
 	if run == nil {
-		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ft.ErrBusy.Error(), Hint: "ftctl plan show"}
+		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error(), Hint: "ftctl plan show"}
 	}
 	s := run.Summary()
 	text := fmt.Sprintf("plan %s%s is being carried out already: %d of %d moves done", s.Plan, byWhom(s.By), s.Done, s.Moves)
@@ -190,7 +192,7 @@ func byWhom(by string) string {
 }
 
 // paused returns who has paused all moves, and until when; empty if nobody has.
-func paused(l ft.Ledger, now time.Time) string {
+func paused(l ledger.Ledger, now time.Time) string {
 	if p := l.Controls.Pause; p != nil && !p.Over(now) {
 		return p.String()
 	}

@@ -165,6 +165,8 @@ func (p *postgres) killedUnderWrites(after int) (rows []string) {
 
 // The promotion program from the packages makes a real standby the primary. Every row that the old primary has
 // acknowledged is there, and the new one accepts writes, although its configuration asks for a synchronous standby.
+//
+//test:long
 func TestPostgreSQLIsPromoted(t *testing.T) {
 	script, err := os.ReadFile("../../packaging/promote/promote-postgresql")
 	if err != nil {

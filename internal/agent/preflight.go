@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Preflight asks the source and the destination for objections to moving the secondary of a pair. Nothing is moved or
 // reserved.
-func (b leaderAPI) Preflight(ctx context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+func (b leaderAPI) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	l, err := b.leading()
 	if err != nil {
 		return ft.Preflight{}, err
@@ -63,6 +64,6 @@ func (b moveAPI) CheckOrder(ctx context.Context, _ ft.HostID, o ft.Order) ([]ft.
 }
 
 // CheckArrival checks whether a guest could move here.
-func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r ft.ReservationRequest) ([]ft.Check, error) {
+func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.ReservationRequest) ([]ft.Check, error) {
 	return b.destination.Checks(ctx, r), nil
 }

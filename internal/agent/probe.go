@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 )
 
 // queries picks secondaries of this host for probes to ask about. No two of them have the same needs.
-func (b *hostAPI) queries(ctx context.Context, guests []ft.Guest) (all []ft.GuestQuery) {
+func (b *hostAPI) queries(ctx context.Context, guests []ft.Guest) (all []wire.GuestQuery) {
 	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
 	defer cancel()
 	kinds := map[string]bool{}
@@ -37,14 +38,14 @@ func (b *hostAPI) queries(ctx context.Context, guests []ft.Guest) (all []ft.Gues
 			continue
 		}
 		kinds[kind] = true
-		all = append(all, ft.GuestQuery{Domain: g.Name, Needs: n})
+		all = append(all, wire.GuestQuery{Domain: g.Name, Needs: n})
 	}
 	return all
 }
 
 // probeHosts probes the connections to some hosts, all at the same time.
-func (b *hostAPI) probeHosts(ctx context.Context, to []ft.HostID, ask ft.ProbeRequest) []ft.Probe {
-	all := make([]ft.Probe, len(to))
+func (b *hostAPI) probeHosts(ctx context.Context, to []ft.HostID, ask wire.ProbeRequest) []wire.Probe {
+	all := make([]wire.Probe, len(to))
 	var out sync.WaitGroup
 	for i, h := range to {
 		all[i].To = h
@@ -58,7 +59,7 @@ func (b *hostAPI) probeHosts(ctx context.Context, to []ft.HostID, ask ft.ProbeRe
 	return all
 }
 
-func (b *hostAPI) probeHost(ctx context.Context, v *ft.Probe, ask ft.ProbeRequest) {
+func (b *hostAPI) probeHost(ctx context.Context, v *wire.Probe, ask wire.ProbeRequest) {
 	is, err := b.peers.To(v.To).Probe(ctx, ask)
 	if err != nil {
 		v.Agent = err.Error()
@@ -79,8 +80,8 @@ func (b *hostAPI) probeHost(ctx context.Context, v *ft.Probe, ask ft.ProbeReques
 
 // tryPort connects to the port that the probed host has opened, and expects the token: the name may resolve to another
 // host.
-func tryPort(ctx context.Context, d ft.ProbePort) *ft.Reach {
-	r := &ft.Reach{Address: d.Address, Error: d.Error}
+func tryPort(ctx context.Context, d wire.ProbePort) *wire.Reach {
+	r := &wire.Reach{Address: d.Address, Error: d.Error}
 	if r.Error != "" {
 		return r
 	}
@@ -104,13 +105,13 @@ func tryPort(ctx context.Context, d ft.ProbePort) *ft.Reach {
 }
 
 // TakeProbe says what a migration to this host would find.
-func (b *hostAPI) TakeProbe(ctx context.Context, _ ft.HostID, r ft.ProbeRequest) (ft.ProbeAnswer, error) {
-	is := ft.ProbeAnswer{MigrationURI: b.cfg.MigrationURI()}
+func (b *hostAPI) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error) {
+	is := wire.ProbeAnswer{MigrationURI: b.cfg.MigrationURI()}
 	if len(r.Guests) > queriesMax {
 		return is, input("visit: %d guests: want at most %d", len(r.Guests), queriesMax)
 	}
 	for _, g := range r.Guests {
-		is.Guests = append(is.Guests, ft.GuestProbe{Domain: g.Domain, Checks: b.judgeProbe(ctx, g.Needs)})
+		is.Guests = append(is.Guests, wire.GuestProbe{Domain: g.Domain, Checks: b.judgeProbe(ctx, g.Needs)})
 	}
 	if b.probePorts != nil { // last, because the ports stay open only for a moment
 		is.Memory = b.probePorts.open(b.probePorts.memory)

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/config"
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -70,14 +70,14 @@ func memoryHost(c *config.Config) string {
 }
 
 // open opens a port, and returns its address and the token that it will send.
-func (d *probePorts) open(at portRange) *ft.ProbePort {
+func (d *probePorts) open(at portRange) *wire.ProbePort {
 	if at.host == "" {
-		return &ft.ProbePort{Error: "no secondary can be made there: set colo.address, because the API's address is a name"}
+		return &wire.ProbePort{Error: "no secondary can be made there: set colo.address, because the API's address is a name"}
 	}
 	select {
 	case <-d.free:
 	default:
-		return &ft.ProbePort{Error: "too many hosts ask at once: try again"}
+		return &wire.ProbePort{Error: "too many hosts ask at once: try again"}
 	}
 	for port := at.last; port >= at.first; port-- { // from the top, because QEMU starts at the bottom
 		ln, err := net.Listen("tcp", net.JoinHostPort(at.bind(), strconv.Itoa(port)))
@@ -86,10 +86,10 @@ func (d *probePorts) open(at portRange) *ft.ProbePort {
 		}
 		o := probePort{ln, rand.Text()}
 		d.opened <- o // has room for every port
-		return &ft.ProbePort{Address: net.JoinHostPort(at.host, strconv.Itoa(port)), Token: o.token}
+		return &wire.ProbePort{Address: net.JoinHostPort(at.host, strconv.Itoa(port)), Token: o.token}
 	}
 	d.free <- struct{}{}
-	return &ft.ProbePort{Address: at.host, Error: fmt.Sprintf("none of the ports %d to %d can be opened there", at.first, at.last)}
+	return &wire.ProbePort{Address: at.host, Error: fmt.Sprintf("none of the ports %d to %d can be opened there", at.first, at.last)}
 }
 
 // Run serves the ports until ctx ends, and then closes them.

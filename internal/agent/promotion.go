@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/promote"
+	"ftagent/internal/wire"
 )
 
 // This file is only about replicated pairs. For mirrored guests and COLO pairs, see failover.go.
@@ -48,7 +49,7 @@ func (b *guestAPI) withPromotions(guests []ft.Guest) []ft.Guest {
 
 // promoteReplicated runs a replicated pair's own promotion program, once for each failover. It does not wait for the
 // end: the result is in the report, or in the answer when the leader asks again.
-func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if err := b.terms.Admit(r.Term); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // withPromotion runs six machines with fence devices, and with this promotion program for all replicated pairs. The
@@ -80,12 +81,12 @@ func TestAReplicatedPairIsPromoted(t *testing.T) {
 			}
 			return errors.Join(err, fmt.Errorf("alarms %+v", s.Alarms))
 		})
-		_, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "vm-6"})
+		_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "vm-6"})
 		wantFault(t, "failover before host-f is known to be off", err, ft.FaultRefused, "nobody knows that it is off")
 		if n := len(ran("vm-6")) + len(ran("vm-4")); n > 0 {
 			t.Fatalf("%d promotions have run", n)
 		}
-		if _, err := cl.Fence(t.Context(), ft.FenceRequest{Host: "host-f"}); err != nil {
+		if _, err := cl.Fence(t.Context(), wire.FenceRequest{Host: "host-f"}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(time.Minute, "vm-6 is promoted", func() error { return c.primaryOf("b", "vm-6", "e") })
@@ -103,7 +104,7 @@ func TestAReplicatedPairIsPromoted(t *testing.T) {
 			t.Errorf("%v: it was told\n%swant\n%s", err, told, want)
 		}
 		var events []string
-		for e, err := range cl.Events(t.Context(), ft.EventFilter{Kinds: []ft.EventKind{ft.EventFailover}}) {
+		for e, err := range cl.Events(t.Context(), wire.EventFilter{Kinds: []ft.EventKind{ft.EventFailover}}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -124,7 +125,7 @@ func TestAPromotionThatFails(t *testing.T) {
 		cl := c.nodes["b"].client
 		time.Sleep(10 * time.Second)         // until the leader has noted where it runs
 		c.nodes["f"].Remove(uuidOf("vm-6p")) // its guest has ended, but the host still runs
-		view := func() ft.FailoverView {
+		view := func() wire.FailoverView {
 			v, err := cl.FailoverStatus(t.Context(), "vm-6")
 			if err != nil {
 				t.Fatal(err)
@@ -141,12 +142,12 @@ func TestAPromotionThatFails(t *testing.T) {
 		if ran, err := os.ReadFile(filepath.Join(dir, "ran")); err != nil || len(ran) != 1 {
 			t.Errorf("it has run %d times: %v", len(ran), err)
 		}
-		_, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "vm-6"})
+		_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "vm-6"})
 		wantFault(t, "failover again", err, ft.FaultRefused, "exit status 3: it has not caught up yet")
 		if err := os.WriteFile(filepath.Join(dir, "ready"), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := cl.StartFailover(t.Context(), ft.FailoverRequest{Pair: "vm-6", Force: true}); err != nil {
+		if _, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "vm-6", Force: true}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(time.Minute, "vm-6 is promoted", func() error { return c.primaryOf("b", "vm-6", "e") })
@@ -176,7 +177,7 @@ func TestRolesChangeThereAndBack(t *testing.T) {
 		})
 		set := func(primary, secondary ft.Half) {
 			t.Helper()
-			if err := cl.SetPair(t.Context(), ft.PairSet{Name: "vm-6", Primary: primary, Secondary: secondary}); err != nil {
+			if err := cl.SetPair(t.Context(), wire.PairSet{Name: "vm-6", Primary: primary, Secondary: secondary}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -213,7 +214,7 @@ func TestPromotionsThatNobodyWants(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r := ft.SecondaryRef{Term: v.Term, Pair: "vm-6", UUID: uuidOf("vm-6s"), Generation: 1, Promotion: &ft.Promotion{ID: "vm-6/1@0"}}
+		r := wire.SecondaryRef{Term: v.Term, Pair: "vm-6", UUID: uuidOf("vm-6s"), Generation: 1, Promotion: &ft.Promotion{ID: "vm-6/1@0"}}
 		for _, tt := range []struct {
 			as   *node
 			want string

@@ -10,15 +10,17 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/virt"
+	"ftagent/internal/wire"
 )
 
 // Protect makes a running guest the primary of a pair without a secondary; a plan then makes the secondary. If the
 // guest is a primary already, it returns the state of the pair.
-func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
+func (b leaderAPI) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Protecting{}, err
+		return wire.Protecting{}, err
 	}
 	v := l.viewOfRunning(ctx, r)
 	if i := slices.IndexFunc(v.Snapshot.Pairs, func(p ft.Pair) bool {
@@ -33,21 +35,21 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 	}
 	host, g, err := found(&v, r)
 	if err != nil {
-		return ft.Protecting{}, err
+		return wire.Protecting{}, err
 	}
 	name := ft.PairName(g.Name)
 	if name == "" {
-		return ft.Protecting{}, input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
+		return wire.Protecting{}, input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
 	}
 	if p := ft.PairByName(v.Snapshot.Pairs, name); p != nil && !unmarked {
 		if name != g.Name {
-			return ft.Protecting{}, input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
+			return wire.Protecting{}, input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
 		}
-		return ft.Protecting{}, input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
+		return wire.Protecting{}, input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
 	}
 	if r.Kind == ft.MechanismReplicated {
 		if err := r.Kind.UnmarshalText([]byte(b.cfg.Protect.Kind)); err != nil {
-			return ft.Protecting{}, err
+			return wire.Protecting{}, err
 		}
 	}
 	pair := asPair(host, g, r.Separation, r.SeparateBy)
@@ -56,13 +58,13 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 	if err == nil || r.Kind == ft.MechanismCOLO && errors.As(err, &no) && no.Code == ft.RefusedVersion {
 		pair.Mechanism = r.Kind
 		if no := l.noCopy(ctx, &v, pair, r.To); no != nil { // it names the versions of both hosts
-			return ft.Protecting{}, no
+			return wire.Protecting{}, no
 		}
 	}
 	if err != nil {
-		return ft.Protecting{}, err
+		return wire.Protecting{}, err
 	}
-	is := ft.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
+	is := wire.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
 	if r.Check {
 		if is.Restart {
 			is.Migrate, is.Stays = l.offer(ctx, &v, pair)
@@ -88,20 +90,20 @@ func (b leaderAPI) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protect
 // may still have a secondary of the same guest: beginAgain returns its generation, makes it obsolete, and the new pair
 // counts on from there.
 func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest) (before int, err error) {
-	ledger, pair := l.voter.Ledger(), ft.PairName(g.Name)
-	w := ledger.ServeRecord(pair)
+	committed, pair := l.voter.Ledger(), ft.PairName(g.Name)
+	w := committed.ServeRecord(pair)
 	if w.UUID == g.UUID && !w.Replicated {
 		before = max(w.Generation, w.Served, w.Guest.Generation)
 	}
 	before = max(before, newestGeneration(v, g.UUID))
 	if w.Count > 0 {
-		err = l.write(ctx, ft.Entry{Kind: ft.EntryForget, Target: pair})
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
 	}
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
-		err = l.write(ctx, ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
-		err = l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
 	}
 	return before, err
 }
@@ -114,14 +116,14 @@ func (l *lead) restore(ctx context.Context, m leader.Mark) {
 
 // endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
 func (l *lead) endProtection(ctx context.Context, v *ft.View, pair string) error {
-	ledger := l.voter.Ledger()
-	w := ledger.ServeRecord(pair)
+	committed := l.voter.Ledger()
+	w := committed.ServeRecord(pair)
 	if w.Count == 0 || w.Replicated {
 		return nil
 	}
 	note := w.Guest
 	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
 		return unwritten(err, pair+" is no longer to be protected")
 	}
 	return nil
@@ -138,15 +140,15 @@ func newestGeneration(v *ft.View, uuid string) (newest int) {
 }
 
 // again answers for a guest that is already the primary of a COLO pair.
-func (l *lead) again(ctx context.Context, v *ft.View, r ft.ProtectRequest) (ft.Protecting, error) {
+func (l *lead) again(ctx context.Context, v *ft.View, r wire.ProtectRequest) (wire.Protecting, error) {
 	for _, p := range v.Snapshot.Pairs {
 		if p.Name != r.Guest {
 			continue
 		}
 		if p.Conflict != "" || p.Primary == nil {
-			return ft.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of pair %s is unknown, or the pair is in conflict: %s", p.Name, p.Conflict), Hint: "see ftctl status"}
+			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of pair %s is unknown, or the pair is in conflict: %s", p.Name, p.Conflict), Hint: "see ftctl status"}
 		}
-		is := ft.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
+		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
 			return is, input("%s is a %v pair: end that first with ftctl unprotect %s", p.Name, p.Mechanism, p.Name)
 		}
@@ -164,7 +166,7 @@ func (l *lead) again(ctx context.Context, v *ft.View, r ft.ProtectRequest) (ft.P
 		}
 		return is, err
 	}
-	return ft.Protecting{}, noPair(v, r.Guest)
+	return wire.Protecting{}, noPair(v, r.Guest)
 }
 
 // shortPause is how long Protect waits for a paused guest. The end of a pair, a snapshot, or a backup pauses it for some
@@ -172,7 +174,7 @@ func (l *lead) again(ctx context.Context, v *ft.View, r ft.ProtectRequest) (ft.P
 const shortPause = 3 * time.Second
 
 // viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back, it first waits for that to pass.
-func (l *lead) viewOfRunning(ctx context.Context, r ft.ProtectRequest) ft.View {
+func (l *lead) viewOfRunning(ctx context.Context, r wire.ProtectRequest) ft.View {
 	changed, done := l.watch()
 	defer done()
 	late := time.After(shortPause)
@@ -197,7 +199,7 @@ func (l *lead) viewOfRunning(ctx context.Context, r ft.ProtectRequest) ft.View {
 }
 
 // found returns the only running guest with that name that is in no pair.
-func found(v *ft.View, r ft.ProtectRequest) (ft.HostID, ft.Guest, error) {
+func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 	var at ft.HostID
 	var guest ft.Guest
 	for _, hv := range v.Hosts {
@@ -231,7 +233,7 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	req := ft.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
+	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
 	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key
 		req.Kind = kind
 	}
@@ -246,7 +248,7 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 }
 
 // ReadGuest says what the definition of a guest of this host means for COLO.
-func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
+func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
 	if b.colo == nil {
 		return ft.GuestSpec{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
 	}

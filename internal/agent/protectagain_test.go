@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The host of a copy is lost, and the pair is ended. The guest can be protected again, and the copy that comes back with
@@ -14,7 +15,7 @@ import (
 func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
 		ask, old := c.nodes["f"].client, c.nodes["b"]
-		carry := func(r ft.PlanRequest) ft.Move {
+		carry := func(r wire.PlanRequest) ft.Move {
 			t.Helper()
 			var plan ft.Plan
 			c.within(time.Minute, "there is a plan", func() (err error) {
@@ -43,10 +44,10 @@ func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
 		c.within(5*time.Minute, "web goes on alone", func() error { return c.protection("f", ft.ProtectionUnprotected) })
 		c.within(time.Minute, "the pair is ended", func() error { return ask.UnsetPair(t.Context(), "web") })
 		c.within(time.Minute, "web can be protected", func() error {
-			_, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO})
 			return err
 		})
-		next := c.machineOf(carry(ft.PlanRequest{Protect: &ft.ProtectWish{Pair: "web"}}).To)
+		next := c.machineOf(carry(wire.PlanRequest{Protect: &wire.ProtectWish{Pair: "web"}}).To)
 		if is := generation(next); is <= was {
 			t.Errorf("the new copy has generation %d, the lost one %d", is, was)
 		}
@@ -65,6 +66,8 @@ func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
 }
 
 // The same, but the copy's host comes back before the guest is protected again. What is left there hinders nothing.
+//
+//test:long
 func TestAnOldCopyComesBackToAnOrdinaryGuest(t *testing.T) {
 	for name, crashed := range map[string]bool{"it was cut off": false, "it crashed": true} {
 		t.Run(name, func(t *testing.T) {
@@ -83,7 +86,7 @@ func TestAnOldCopyComesBackToAnOrdinaryGuest(t *testing.T) {
 				c.settled("f", 6)
 				time.Sleep(time.Minute)
 				c.within(time.Minute, "web can be protected", func() error {
-					_, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror})
+					_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror})
 					return err
 				})
 			})

@@ -8,22 +8,23 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // ProtectAll returns the guests that have no copy on another host, and where each would get one. It does not check
 // their definitions: their hosts do that when Protect is called.
-func (b leaderAPI) ProtectAll(_ context.Context, r ft.ProtectAllRequest) (ft.ProtectAll, error) {
+func (b leaderAPI) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.ProtectAll{}, err
+		return wire.ProtectAll{}, err
 	}
 	v := l.view()
 	if err := settled(&v); err != nil {
-		return ft.ProtectAll{}, err
+		return wire.ProtectAll{}, err
 	}
 	if r.Kind == ft.MechanismReplicated {
 		if err := r.Kind.UnmarshalText([]byte(b.cfg.Protect.Kind)); err != nil {
-			return ft.ProtectAll{}, err
+			return wire.ProtectAll{}, err
 		}
 	}
 	x := unpaired{v: &v, r: r, named: map[string][]ft.HostID{}}
@@ -40,7 +41,7 @@ func (b leaderAPI) ProtectAll(_ context.Context, r ft.ProtectAllRequest) (ft.Pro
 	}
 	if r.Target != "" {
 		if hosts, err = planner.Select(v.Snapshot, r.Target); err != nil {
-			return ft.ProtectAll{}, input("%v", err)
+			return wire.ProtectAll{}, input("%v", err)
 		}
 	}
 	for _, h := range hosts {
@@ -52,9 +53,9 @@ func (b leaderAPI) ProtectAll(_ context.Context, r ft.ProtectAllRequest) (ft.Pro
 // unpaired collects the guests without a copy on another host.
 type unpaired struct {
 	v     *ft.View
-	r     ft.ProtectAllRequest
+	r     wire.ProtectAllRequest
 	named map[string][]ft.HostID // the hosts with an active guest, by the name that its pair would have
-	all   []ft.Protectable
+	all   []wire.Protectable
 	pairs []string  // the pairs that exist
 	toBe  []ft.Pair // the pairs that would be made
 }
@@ -63,10 +64,10 @@ type unpaired struct {
 func (x *unpaired) host(h int) {
 	host := &x.v.Snapshot.Hosts[h]
 	wanted := func(name string) bool { return x.r.Guest == "" || x.r.Guest == name }
-	add := func(p ft.Protectable) {
+	add := func(p wire.Protectable) {
 		p.Host, p.Domain = host.Name, host.Domain(x.v.Snapshot.Policy.Separation)
-		if p.Why != "" && p.State != ft.ProspectOff || slices.Contains(x.r.Without, p.Guest) {
-			p.State = ft.ProspectCannot
+		if p.Why != "" && p.State != wire.ProspectOff || slices.Contains(x.r.Without, p.Guest) {
+			p.State = wire.ProspectCannot
 		}
 		x.all = append(x.all, p)
 	}
@@ -75,7 +76,7 @@ func (x *unpaired) host(h int) {
 		if !p.Mechanism.OneGuest() || p.Primary == nil || p.Primary.Host != host.Name || p.Secondary != nil || p.Conflict != "" || p.Unseen != "" || !wanted(p.Name) {
 			continue
 		}
-		add(ft.Protectable{Guest: p.Name, Kind: p.Mechanism, MemoryMiB: p.GuestMiB(), DiskGiB: p.CopyGiB, Paired: true})
+		add(wire.Protectable{Guest: p.Name, Kind: p.Mechanism, MemoryMiB: p.GuestMiB(), DiskGiB: p.CopyGiB, Paired: true})
 		if !slices.Contains(x.r.Without, p.Name) {
 			x.pairs = append(x.pairs, p.Name)
 		}
@@ -84,9 +85,9 @@ func (x *unpaired) host(h int) {
 		if g.Pair != nil || !wanted(g.Name) || !g.State.Active() && len(x.named[ft.PairName(g.Name)]) > 0 { // an old definition that was left behind
 			continue
 		}
-		p := ft.Protectable{Guest: g.Name, Kind: x.r.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
+		p := wire.Protectable{Guest: g.Name, Kind: x.r.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
 		if p.Why, p.Remedy = x.whyNot(host, &g); !g.State.Active() {
-			p.State = ft.ProspectOff
+			p.State = wire.ProspectOff
 		}
 		add(p)
 		if p.Why == "" && !slices.Contains(x.r.Without, g.Name) {
@@ -117,7 +118,7 @@ func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 }
 
 // toBe returns an unpaired guest as the pair that it would become.
-func toBe(host ft.HostID, g ft.Guest, r ft.ProtectAllRequest) ft.Pair {
+func toBe(host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
 	p := asPair(host, g, r.Separation, r.SeparateBy)
 	if p.Mechanism = r.Kind; r.Kind == ft.MechanismCOLO {
 		p.Demand, p.CacheMiB = g.Demand.OfSecondary(), g.Demand.MemoryMiB
@@ -126,10 +127,10 @@ func toBe(host ft.HostID, g ft.Guest, r ft.ProtectAllRequest) ft.Pair {
 }
 
 // seated returns the answer: each guest with its place.
-func (x *unpaired) seated() (ft.ProtectAll, error) {
+func (x *unpaired) seated() (wire.ProtectAll, error) {
 	seats, err := planner.SecondaryHosts(x.v.Snapshot, x.pairs, x.toBe)
 	if err != nil {
-		return ft.ProtectAll{}, err
+		return wire.ProtectAll{}, err
 	}
 	domains := make(map[ft.HostID]ft.Domain, len(x.v.Snapshot.Hosts))
 	for _, h := range x.v.Snapshot.Hosts {
@@ -137,17 +138,17 @@ func (x *unpaired) seated() (ft.ProtectAll, error) {
 	}
 	for i := range x.all {
 		g := &x.all[i]
-		if g.State != ft.ProspectCan {
+		if g.State != wire.ProspectCan {
 			continue
 		}
 		s := seats[ft.PairName(g.Guest)]
 		g.To, g.ToDomain, g.Why, g.Common = s.Host, domains[s.Host], s.Why, s.Common
 		if s.Host == "" {
-			g.State = ft.ProspectCannot
+			g.State = wire.ProspectCannot
 		}
 	}
-	slices.SortFunc(x.all, func(a, b ft.Protectable) int {
+	slices.SortFunc(x.all, func(a, b wire.Protectable) int {
 		return cmp.Or(cmp.Compare(a.Guest, b.Guest), cmp.Compare(a.Host, b.Host))
 	})
-	return ft.ProtectAll{Version: ft.ProtectAllVersion, Guests: append([]ft.Protectable{}, x.all...), Limits: x.v.Snapshot.Policy.Limits}, nil
+	return wire.ProtectAll{Version: wire.ProtectAllVersion, Guests: append([]wire.Protectable{}, x.all...), Limits: x.v.Snapshot.Policy.Limits}, nil
 }

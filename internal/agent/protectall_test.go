@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // All unpaired guests are listed, with a place for each one that can have a copy. They are then protected together.
@@ -24,35 +25,35 @@ func TestAllGuestsGetACopy(t *testing.T) {
 		c.start(everyone)
 		c.settled("a", 6)
 		ask := c.nodes["f"].client
-		all, err := ask.ProtectAll(t.Context(), ft.ProtectAllRequest{Kind: ft.MechanismCOLO})
+		all, err := ask.ProtectAll(t.Context(), wire.ProtectAllRequest{Kind: ft.MechanismCOLO})
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		var wishes []ft.ProtectWish
+		var wishes []wire.ProtectWish
 		for _, g := range all.Guests {
 			got = append(got, fmt.Sprintf("%s on %s %v", g.Guest, g.Host, g.State))
-			if g.State != ft.ProspectCan {
+			if g.State != wire.ProspectCan {
 				continue
 			}
 			if g.Domain == g.ToDomain || g.To == "" {
 				t.Errorf("%s on %s (%s) gets %q (%s): want another rack", g.Guest, g.Host, g.Domain, g.To, g.ToDomain)
 			}
-			if _, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: g.Guest, Host: g.Host, Kind: g.Kind}); err != nil {
+			if _, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: g.Guest, Host: g.Host, Kind: g.Kind}); err != nil {
 				t.Fatal(err)
 			}
-			wishes = append(wishes, ft.ProtectWish{Pair: g.Guest, Host: g.To})
+			wishes = append(wishes, wire.ProtectWish{Pair: g.Guest, Host: g.To})
 		}
 		if want := []string{"mail on host-f can", "shop on host-a can", "twin on host-b cannot", "twin on host-d cannot"}; !slices.Equal(got, want) {
 			t.Fatalf("%q, want %q", got, want)
 		}
 		var plan ft.Plan
 		c.within(time.Minute, "there is a plan for both", func() error {
-			plan, err = ask.Propose(t.Context(), ft.PlanRequest{ProtectAll: wishes})
+			plan, err = ask.Propose(t.Context(), wire.PlanRequest{ProtectAll: wishes})
 			return err
 		})
 		for i, m := range plan.Moves {
-			if w := wishes[slices.IndexFunc(wishes, func(w ft.ProtectWish) bool { return w.Pair == m.Pair })]; m.To != w.Host {
+			if w := wishes[slices.IndexFunc(wishes, func(w wire.ProtectWish) bool { return w.Pair == m.Pair })]; m.To != w.Host {
 				t.Errorf("move %d takes %s to %s, not to %s as was said", i, m.Pair, m.To, w.Host)
 			}
 		}
@@ -61,13 +62,13 @@ func TestAllGuestsGetACopy(t *testing.T) {
 			t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
 		}
 		c.within(time.Minute, "nothing is left but the twins", func() error {
-			all, err := ask.ProtectAll(t.Context(), ft.ProtectAllRequest{})
+			all, err := ask.ProtectAll(t.Context(), wire.ProtectAllRequest{})
 			if err == nil && len(all.Guests) != 2 {
 				err = fmt.Errorf("%+v", all.Guests)
 			}
 			return err
 		})
-		only, err := ask.ProtectAll(t.Context(), ft.ProtectAllRequest{Target: "host-d"})
+		only, err := ask.ProtectAll(t.Context(), wire.ProtectAllRequest{Target: "host-d"})
 		if err != nil || len(only.Guests) != 1 || only.Guests[0].Host != "host-d" {
 			t.Errorf("%+v, %v: want the guest of host-d alone", only.Guests, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Without --kind, a guest gets the kind of pair in protect.kind. A configuration without that key is of the released version,
@@ -18,7 +19,7 @@ func TestKindOfAPair(t *testing.T) {
 				c.nodes["a"].Start(g)
 				c.start(everyone)
 				c.settled("a", 6)
-				if is, err := c.nodes["f"].client.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Check: true}); err != nil || is.Kind != want {
+				if is, err := c.nodes["f"].client.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Check: true}); err != nil || is.Kind != want {
 					t.Errorf("it would be in a %v pair, %v: want %v", is.Kind, err, want)
 				}
 			})

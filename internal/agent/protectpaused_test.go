@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A guest is paused for a moment while its old pair or a backup ends. Protect waits for that, and refuses a guest that
@@ -19,7 +20,7 @@ func TestAGuestThatPausesForAMomentIsProtected(t *testing.T) {
 		host.Start(shop)
 		time.Sleep(5 * time.Second) // until it is reported
 		protect := func() error {
-			_, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismCOLO})
 			return err
 		}
 		if err := protect(); err == nil || !strings.Contains(err.Error(), "is paused") {

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Files of libvirt's own TLS.
@@ -25,12 +25,12 @@ const (
 
 // tryLibvirt connects to another host's libvirt as our libvirt would, as far as this user can: with libvirt's own
 // client certificate if its key is readable.
-func tryLibvirt(ctx context.Context, root fs.FS, uri string) *ft.Reach {
+func tryLibvirt(ctx context.Context, root fs.FS, uri string) *wire.Reach {
 	u, err := url.Parse(uri)
 	if err != nil {
-		return &ft.Reach{Address: uri, Error: err.Error()}
+		return &wire.Reach{Address: uri, Error: err.Error()}
 	}
-	r := &ft.Reach{Address: net.JoinHostPort(u.Hostname(), strconv.Itoa(portOf(uri)))}
+	r := &wire.Reach{Address: net.JoinHostPort(u.Hostname(), strconv.Itoa(portOf(uri)))}
 	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.Address)
@@ -50,7 +50,7 @@ func tryLibvirt(ctx context.Context, root fs.FS, uri string) *ft.Reach {
 
 // tryTLS makes a TLS handshake as a client of libvirt. libvirt sends one byte, 1, once it has accepted the client's
 // certificate (virNetTLSSession, libvirtd's "verify" reply).
-func tryTLS(ctx context.Context, root fs.FS, conn net.Conn, name string, r *ft.Reach) {
+func tryTLS(ctx context.Context, root fs.FS, conn net.Conn, name string, r *wire.Reach) {
 	c := &tls.Config{ServerName: name, MinVersion: tls.VersionTLS12}
 	pool := x509.NewCertPool()
 	if pem, err := fs.ReadFile(root, libvirtCA); err == nil && pool.AppendCertsFromPEM(pem) {

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // libvirtd is a TLS server that sends the byte 1 to clients whose certificate it accepts.
@@ -135,7 +136,7 @@ func TestProbePorts(t *testing.T) {
 	if is = d.open(at); is.Error != "" {
 		t.Fatal(is)
 	}
-	if r := tryPort(t.Context(), ft.ProbePort{Address: is.Address, Token: strings.Repeat("x", len(is.Token))}); !strings.Contains(r.Error, "the right host") {
+	if r := tryPort(t.Context(), wire.ProbePort{Address: is.Address, Token: strings.Repeat("x", len(is.Token))}); !strings.Contains(r.Error, "the right host") {
 		t.Errorf("somebody else's port: %+v", r)
 	}
 	<-d.free

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 // startNeeds is a hypervisor that knows what a definition needs to start.
@@ -57,14 +58,14 @@ func (h *host) noLink(g ft.Guest) []string {
 }
 
 // Medium answers the host of a guest's replica about one of the guest's read-only images.
-func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
+func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
 	if b.colo == nil || b.colo.medium == nil {
-		return ft.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
+		return wire.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
 	}
 	return b.colo.medium(ctx, r)
 }
 
 // medium asks the host of a mirrored guest about one of its read-only images.
-func (p *peers) medium(ctx context.Context, at ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
+func (p *peers) medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
 	return p.To(at).Medium(ctx, r)
 }

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
 // The patent's first example, requested from an agent that does not lead.
@@ -28,7 +29,7 @@ func TestSixAgentsRebalance(t *testing.T) {
 		}
 		c.guard()
 		p := c.begin("b")
-		var last ft.RunView
+		var last wire.RunView
 		n := 0
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
@@ -114,7 +115,7 @@ func TestApplyIsRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		at := c.nodes["b"].client
-		wantFault(t, "apply an unknown plan", at.Apply(t.Context(), "p-nobody", ft.ApplyRequest{By: "test"}), ft.FaultInput, `no plan "p-nobody"`)
+		wantFault(t, "apply an unknown plan", at.Apply(t.Context(), "p-nobody", wire.ApplyRequest{By: "test"}), ft.FaultInput, `no plan "p-nobody"`)
 		_, err := at.Run(t.Context(), "current")
 		wantFault(t, "run before any", err, ft.FaultInput, "no plan has been applied")
 
@@ -122,13 +123,13 @@ func TestApplyIsRefused(t *testing.T) {
 		m := stale.Moves[0]
 		c.carry(m.Domain, m.From, m.To)
 		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 4 })
-		wantFault(t, "apply a stale plan", at.Apply(t.Context(), stale.ID, ft.ApplyRequest{By: "test"}), ft.FaultRefused,
+		wantFault(t, "apply a stale plan", at.Apply(t.Context(), stale.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused,
 			m.Domain+" is on "+string(m.To)+", not on "+string(m.From)+" as planned")
 		c.carry(m.Domain, m.To, m.From)
 		c.settledWith("b", func(s ft.Status) bool { return s.Summary.Compliant == 3 })
 
 		p := c.begin("b")
-		wantFault(t, "apply again", at.Apply(t.Context(), p.ID, ft.ApplyRequest{By: "test"}), ft.FaultRefused, "being carried out already")
+		wantFault(t, "apply again", at.Apply(t.Context(), p.ID, wire.ApplyRequest{By: "test"}), ft.FaultRefused, "being carried out already")
 		c.ended("b", time.Minute)
 		if got := len(c.sim.Moves()); got != len(p.Moves) {
 			t.Errorf("%d moves were made, want %d: %v", got, len(p.Moves), c.sim.Moves())

@@ -9,17 +9,18 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Recovery says what would happen to the cluster if this host continued as its only voter, and whether anything forbids
 // it: a majority is alive, or another voter knows more.
-func (b voterAPI) Recovery(ctx context.Context) (ft.Recovery, error) {
+func (b voterAPI) Recovery(ctx context.Context) (wire.Recovery, error) {
 	r, _, _ := b.recovery(ctx)
 	return r, nil
 }
 
 // recovery also returns the seats of the other voters that can be reached, and all hosts that are heard.
-func (b voterAPI) recovery(ctx context.Context) (ft.Recovery, map[ft.HostID]string, []otherHost) {
+func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]string, []otherHost) {
 	voters, own, seats := b.voter.Voters(), b.ledgerOf(), map[ft.HostID]string{}
 	for _, seat := range b.voter.Seats() {
 		if seat.Votes {
@@ -27,7 +28,7 @@ func (b voterAPI) recovery(ctx context.Context) (ft.Recovery, map[ft.HostID]stri
 		}
 	}
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
-	is := ft.Recovery{Host: b.host, There: []ft.HostID{}, Missing: []ft.HostID{}}
+	is := wire.Recovery{Host: b.host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
 	begins := own.Seat == "" && (b.sole.waitsFor() != nil || b.lostAll()) // a new ledger
 	if is.Refused = b.continues(others, begins); is.Refused != "" {
@@ -85,7 +86,7 @@ func (b voterAPI) recovery(ctx context.Context) (ft.Recovery, map[ft.HostID]stri
 // otherHost is what a host says about itself before this one is recovered.
 type otherHost struct {
 	ft.Member
-	is  ft.VersionInfo
+	is  wire.VersionInfo
 	err error
 }
 
@@ -143,7 +144,7 @@ func (b voterAPI) Recover(ctx context.Context) error {
 		return err
 	}
 	for h, seat := range seats {
-		if _, err := b.peers.To(h).TakeSeat(ctx, ft.SeatOrder{Leader: b.host, Term: b.terms.Highest(), Cluster: was, Leave: seat}); err != nil {
+		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.host, Term: b.terms.Highest(), Cluster: was, Leave: seat}); err != nil {
 			return fmt.Errorf("%s keeps its part of the old ledger: %w", h, err)
 		}
 	}

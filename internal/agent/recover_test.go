@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // After a recovery the old voters are back, and the only new one restarts. Nobody goes back to the old ledger meanwhile.
+//
+//test:long
 func TestNobodyGoesBackToTheOldLedger(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
@@ -84,6 +87,8 @@ func TestTwoRecoverAtOnce(t *testing.T) {
 
 // Two of three voters are up, but have lost the ledger or cannot read it. They are no majority: the third one may continue
 // alone, and they follow it.
+//
+//test:long
 func TestMostVotersHaveLostTheLedger(t *testing.T) {
 	for name, breaks := range map[string]func(*cluster, *node){"lost": (*cluster).lose, "damaged": (*cluster).damage} {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +113,7 @@ func TestMostVotersHaveLostTheLedger(t *testing.T) {
 					t.Fatal(err)
 				}
 				c.settled("b", 6)
-				if err := c.change("b", ft.VotersChange{Add: hosts("ce")}); err != nil {
+				if err := c.change("b", wire.VotersChange{Add: hosts("ce")}); err != nil {
 					t.Fatal(err)
 				}
 				c.voting("b", "ace")
@@ -156,6 +161,8 @@ func TestEveryCopyIsDamaged(t *testing.T) {
 
 // All copies of the ledger are damaged, and two operators recover: at the same time, or one shortly after the other. There is
 // one new ledger, and all follow it.
+//
+//test:long
 func TestTwoBeginANewLedger(t *testing.T) {
 	for name, after := range map[string]time.Duration{"at once": 0, "one second later": time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -185,6 +192,8 @@ func TestTwoBeginANewLedger(t *testing.T) {
 
 // The cluster was recovered and has lost its majority again, and a voter of before comes back. It cannot be recovered while a
 // host has the newer ledger. If that is gone for good, all hosts follow the old voter.
+//
+//test:long
 func TestAnOldVoterIsRecoveredLater(t *testing.T) {
 	for name, lives := range map[string]bool{"the newer ledger lives": true, "it is gone": false} {
 		t.Run(name, func(t *testing.T) {
@@ -200,7 +209,7 @@ func TestAnOldVoterIsRecoveredLater(t *testing.T) {
 				}
 				c.settled("b", 4)
 				if lives {
-					if err := c.change("b", ft.VotersChange{Add: hosts("df")}); err != nil {
+					if err := c.change("b", wire.VotersChange{Add: hosts("df")}); err != nil {
 						t.Fatal(err)
 					}
 					c.voting("b", "adf")

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/agent"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // This is the data of the released version (test/mixed/testdata) whose agents were all killed during a plan. It is read
@@ -77,7 +78,7 @@ func TestReleasedDataIsOpened(t *testing.T) {
 			t.Errorf("history %+v, %v", h, err)
 		}
 		next := uint64(1)
-		for e, err := range c.nodes["b"].client.Events(t.Context(), ft.EventFilter{}) {
+		for e, err := range c.nodes["b"].client.Events(t.Context(), wire.EventFilter{}) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +93,7 @@ func TestReleasedDataIsOpened(t *testing.T) {
 
 		// The voters, which come from the configuration of then, change like those of a new cluster.
 		c.voting("b", "ace")
-		if err := c.change("b", ft.VotersChange{Remove: hosts("c"), Add: hosts("d")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: hosts("c"), Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", "ade")

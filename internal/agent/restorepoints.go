@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // ownedWithin limits the wait for a guest's host in withOwned. That host is asked again before it lets the guest go.
@@ -12,7 +13,7 @@ const ownedWithin = 3 * time.Second
 
 // withOwned adds the running job of a mirrored guest, and its snapshots and checkpoints as they are now: the last report may lack
 // one that was made a moment ago. If its host does not answer, the report counts.
-func (l *lead) withOwned(ctx context.Context, v *ft.View, is ft.FailoverView) ft.FailoverView {
+func (l *lead) withOwned(ctx context.Context, v *ft.View, is wire.FailoverView) wire.FailoverView {
 	p := ft.PairByName(v.Snapshot.Pairs, is.Pair)
 	if p == nil || p.Mechanism != ft.MechanismMirror || p.Primary == nil || is.Protection == nil || !is.Alive || is.Record.Failing() {
 		return is

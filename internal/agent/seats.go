@@ -14,7 +14,9 @@ import (
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -171,8 +173,8 @@ func (s *seats) now() leader.Seats {
 }
 
 func (s *seats) look(ctx context.Context) {
-	ledger := s.voter.Ledger()
-	if !s.others || ledger.Version < ft.LedgerNewest || ledger.Cluster == "" {
+	committed := s.voter.Ledger()
+	if !s.others || committed.Version < ft.LedgerNewest || committed.Cluster == "" {
 		s.say("")
 		return // an older voter could not follow
 	}
@@ -180,9 +182,9 @@ func (s *seats) look(ctx context.Context) {
 	if len(now.Now) == 0 {
 		return // raft has just stopped here: no seat is known, which does not mean that there are none
 	}
-	if len(ledger.Voters) == 0 {
+	if len(committed.Voters) == 0 {
 		if listed := s.newlyListed(now); listed != nil {
-			if err := s.lead.write(ctx, ft.Entry{Kind: ft.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.host)}}); err != nil {
+			if err := s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.host)}}); err != nil {
 				s.log.Warn().Err(err).Msg("the configured voters are not active yet")
 			}
 			return
@@ -193,8 +195,8 @@ func (s *seats) look(ctx context.Context) {
 	var err error
 	switch {
 	case step.Invite != "":
-		var is ft.SeatAnswer
-		if is, err = s.peers.To(step.Invite).TakeSeat(ctx, s.order(ledger, "")); err == nil {
+		var is wire.SeatAnswer
+		if is, err = s.peers.To(step.Invite).TakeSeat(ctx, s.order(committed, "")); err == nil {
 			err = s.voter.Change(ctx, is.Seat, consensus.SeatLearns)
 		} else {
 			s.lead.mu.Lock()
@@ -208,8 +210,8 @@ func (s *seats) look(ctx context.Context) {
 	case step.HandOver:
 		err = s.voter.Transfer(ctx, "")
 	default:
-		if err = s.dismiss(ctx, ledger, now); err == nil {
-			err = s.choose(ctx, ledger, now)
+		if err = s.dismiss(ctx, committed, now); err == nil {
+			err = s.choose(ctx, committed, now)
 		}
 	}
 	if err != nil {
@@ -218,8 +220,8 @@ func (s *seats) look(ctx context.Context) {
 }
 
 // choose changes the voters, if the leader is to choose them by itself.
-func (s *seats) choose(ctx context.Context, ledger ft.Ledger, now leader.Seats) error {
-	auto := ledger.AutoVoters || len(ledger.Voters) == 0 && s.cfg.Cluster.AutoVoters
+func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.Seats) error {
+	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg.Cluster.AutoVoters
 	lost := map[ft.HostID]time.Time{}
 	var all []leader.Candidate
 	members := s.gossip.Members()
@@ -247,7 +249,7 @@ func (s *seats) choose(ctx context.Context, ledger ft.Ledger, now leader.Seats) 
 	if want == nil {
 		return nil
 	}
-	return s.lead.write(ctx, ft.Entry{Kind: ft.EntryVoters, Voters: want, Auto: true})
+	return s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true})
 }
 
 // newlyListed returns the voters of the configuration if they differ from the present ones and are all alive; otherwise nil.
@@ -267,7 +269,7 @@ func (s *seats) newlyListed(now leader.Seats) []ft.HostID {
 }
 
 // dismiss tells hosts that have lost their seats for good to leave.
-func (s *seats) dismiss(ctx context.Context, ledger ft.Ledger, now leader.Seats) error {
+func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.Seats) error {
 	for h, of := range now.Hosts {
 		if of.Seat == "" || slices.ContainsFunc(now.Now, func(seat ft.Seat) bool { return seat.ID == of.Seat }) {
 			continue
@@ -336,10 +338,10 @@ func (s *seats) asked(ctx context.Context, now leader.Seats, except ft.HostID) l
 	return now
 }
 
-func (s *seats) order(ledger ft.Ledger, leave string) ft.SeatOrder {
+func (s *seats) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
-	return ft.SeatOrder{Leader: s.host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
+	return wire.SeatOrder{Leader: s.host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
 }
 
 func describe(s leader.SeatStep) string {
@@ -370,25 +372,25 @@ type voterAPI struct {
 }
 
 // TakeSeat gives this host a seat, or ends the one that it has, for the leader.
-func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o ft.SeatOrder) (ft.SeatAnswer, error) {
+func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
 	if err := b.terms.Admit(o.Term); err != nil {
-		return ft.SeatAnswer{}, err
+		return wire.SeatAnswer{}, err
 	}
 	if own := b.identity.get(); own.Apart(o.Cluster) {
-		return ft.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.host, own)}
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.host, own)}
 	}
 	if !b.others {
-		return ft.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.host), Hint: "set [tls] in its ftagent.toml"}
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.host), Hint: "set [tls] in its ftagent.toml"}
 	}
 	if o.Leave != "" {
 		if !b.recovering.TryLock() {
-			return ft.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.host), Hint: "see ftctl voters"}
+			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.host), Hint: "see ftctl voters"}
 		}
 		defer b.recovering.Unlock()
 		b.identity.stay(o.Cluster)
-		return ft.SeatAnswer{}, b.voter.Leave(ctx, o.Leave)
+		return wire.SeatAnswer{}, b.voter.Leave(ctx, o.Leave)
 	}
 	seat, err := b.voter.Sit(ctx, o.Cluster)
 	b.reportSoon.kick() // the leader continues when it knows the seat
-	return ft.SeatAnswer{Seat: seat}, err
+	return wire.SeatAnswer{Seat: seat}, err
 }

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -43,7 +44,7 @@ func (b *keysAPI) share(ctx context.Context) error {
 			}
 		}
 		b.contacts.keep(b.gossip.Members())
-		if b.lead.leading() && b.ring().Step != ft.KeySettled {
+		if b.lead.leading() && b.ring().Step != wire.KeySettled {
 			b.changeKey(ctx, nil)
 		}
 	}
@@ -73,16 +74,16 @@ func (b *keysAPI) shareWith(ctx context.Context, h ft.HostID) error {
 	return b.takeShared(h, theirs)
 }
 
-func (b *keysAPI) shared() ft.SharedKeys {
-	return ft.SharedKeys{Trust: b.store.Trust(), Ring: b.ring(), Newest: b.store.Replacing()}
+func (b *keysAPI) shared() wire.SharedKeys {
+	return wire.SharedKeys{Trust: b.store.Trust(), Ring: b.ring(), Newest: b.store.Replacing()}
 }
 
 // takeShared applies whatever is newer than ours.
-func (b *keysAPI) takeShared(from ft.HostID, k ft.SharedKeys) error {
+func (b *keysAPI) takeShared(from ft.HostID, k wire.SharedKeys) error {
 	return errors.Join(b.takeRing(k.Ring), b.takeTrust(from, k), b.store.TakeReplacing(k.Newest))
 }
 
-func (b *keysAPI) takeTrust(from ft.HostID, k ft.SharedKeys) error {
+func (b *keysAPI) takeTrust(from ft.HostID, k wire.SharedKeys) error {
 	if len(k.Trust.Trust) == 0 {
 		return nil
 	}
@@ -100,34 +101,34 @@ func (b *keysAPI) takeTrust(from ft.HostID, k ft.SharedKeys) error {
 }
 
 // ShareKeys compares the shared settings with another host.
-func (b *keysAPI) ShareKeys(_ context.Context, peer ft.HostID, k ft.SharedKeys) (ft.SharedKeys, error) {
+func (b *keysAPI) ShareKeys(_ context.Context, peer ft.HostID, k wire.SharedKeys) (wire.SharedKeys, error) {
 	if b.store == nil {
-		return ft.SharedKeys{}, errNoKeys
+		return wire.SharedKeys{}, errNoKeys
 	}
 	err := b.takeShared(peer, k)
 	return b.shared(), err
 }
 
 // TakeTrust distributes to all hosts what an authority has signed.
-func (b *keysAPI) TakeTrust(ctx context.Context, t ft.SignedTrust) (ft.KeyRound, error) {
+func (b *keysAPI) TakeTrust(ctx context.Context, t wire.SignedTrust) (wire.KeyRound, error) {
 	if b.store == nil {
-		return ft.KeyRound{}, errNoKeys
+		return wire.KeyRound{}, errNoKeys
 	}
 	if err := b.store.TakeTrust(t); err != nil {
-		return ft.KeyRound{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
+		return wire.KeyRound{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
 	}
 	b.peers.Close()
 	return b.spread(ctx), nil
 }
 
 // spread shares the settings with every host, and returns the hosts that could not be reached.
-func (b *keysAPI) spread(ctx context.Context) (missing ft.KeyRound) {
+func (b *keysAPI) spread(ctx context.Context) (missing wire.KeyRound) {
 	var mu sync.Mutex
 	askEach(b.gossip.Members(), func(m *ft.Member) {
 		if m.Host == b.host {
 			return
 		}
-		is := ft.KeyAnswer{Host: m.Host, State: m.State, Error: "it is away"}
+		is := wire.KeyAnswer{Host: m.Host, State: m.State, Error: "it is away"}
 		if m.State != ft.StateDead {
 			err := b.shareWith(ctx, m.Host)
 			if err == nil {

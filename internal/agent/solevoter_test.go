@@ -65,6 +65,8 @@ func TestTheFirstHostLosesItsData(t *testing.T) {
 
 // A host that is the only voter in its configuration loses its data and is cut off. It does not lead itself, because its guest
 // may serve elsewhere: the guest never runs twice.
+//
+//test:long
 func TestAGuestOfAHostThatHasLostItsData(t *testing.T) {
 	for _, kind := range []ft.Mechanism{ft.MechanismCOLO, ft.MechanismMirror} {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -146,6 +148,8 @@ func TestTheOnlyLedgerIsDamaged(t *testing.T) {
 
 // The first host has a damaged ledger and is cut off, and its guest was failed over. Before it begins a new ledger, the
 // operator reads which hosts may run the guest.
+//
+//test:long
 func TestTheFirstHostIsDamagedAndCutOff(t *testing.T) {
 	for _, tt := range []struct {
 		name, missing string

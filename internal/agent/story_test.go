@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // within lets fake time pass until ok returns nil, and fails the test with its last error.
@@ -88,7 +89,7 @@ func (c *cluster) other(not ...*node) *node {
 func swapPlan(c *cluster, at string) ft.Plan {
 	c.t.Helper()
 	approach := ft.ApproachSwap
-	p, err := c.nodes[at].client.Propose(c.t.Context(), ft.PlanRequest{Approach: &approach})
+	p, err := c.nodes[at].client.Propose(c.t.Context(), wire.PlanRequest{Approach: &approach})
 	if err != nil {
 		c.t.Fatalf("propose: %v", err)
 	}
@@ -105,7 +106,7 @@ func (c *cluster) begin(at string) ft.Plan {
 
 func (c *cluster) apply(at string, p ft.Plan) {
 	c.t.Helper()
-	if err := c.nodes[at].client.Apply(c.t.Context(), p.ID, ft.ApplyRequest{By: "test"}); err != nil {
+	if err := c.nodes[at].client.Apply(c.t.Context(), p.ID, wire.ApplyRequest{By: "test"}); err != nil {
 		c.t.Fatalf("apply: %v", err)
 	}
 }
@@ -139,9 +140,9 @@ func (c *cluster) settledWith(at string, ok func(ft.Status) bool) ft.Status {
 }
 
 // ended waits for the end of the run.
-func (c *cluster) ended(at string, limit time.Duration) ft.RunView {
+func (c *cluster) ended(at string, limit time.Duration) wire.RunView {
 	c.t.Helper()
-	var rv ft.RunView
+	var rv wire.RunView
 	c.within(limit, "the end of the run", func() (err error) {
 		if rv, err = c.nodes[at].client.Run(c.t.Context(), "current"); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // suspendTimeout limits the work of the guest's host. The work is completed even if nobody waits for it any more.
@@ -14,7 +15,7 @@ const suspendTimeout = time.Minute
 
 // Suspend suspends the mirroring of a guest at an operator's request, extends that, or ends it. Afterwards the leader
 // gives the guest its copy again (leader.Step).
-func (b leaderAPI) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspension, error) {
+func (b leaderAPI) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	s := ft.Suspension{By: r.By}
 	l, err := b.leading()
 	if err != nil {
@@ -39,7 +40,7 @@ func (b leaderAPI) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspens
 			return s, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the copy of %s is being made or moved: %v", r.Pair, err)}
 		}
 	}
-	ask := ft.SuspendReplication{Suspension: s, SecondaryRef: ft.SecondaryRef{
+	ask := wire.SuspendReplication{Suspension: s, SecondaryRef: wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: p.Primary.UUID,
 	}}
 	switch err = l.peers.suspend(ctx, p.Primary.Host, ask); {
@@ -53,7 +54,7 @@ func (b leaderAPI) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspens
 }
 
 // suspend asks the guest's host to suspend, extend or end its mirroring.
-func (p *peers) suspend(ctx context.Context, at ft.HostID, r ft.SuspendReplication) error {
+func (p *peers) suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplication) error {
 	if at == p.host {
 		return p.guests.SuspendGuest(ctx, at, r)
 	}
@@ -61,7 +62,7 @@ func (p *peers) suspend(ctx context.Context, at ft.HostID, r ft.SuspendReplicati
 }
 
 // SuspendGuest suspends, extends or ends the mirroring of a guest of this host, for the leader.
-func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r ft.SuspendReplication) error {
+func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error {
 	if b.colo == nil || b.colo.suspend == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
 	}

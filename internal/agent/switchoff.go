@@ -2,6 +2,7 @@ package agent
 
 import (
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // fencesItself implements leader.FailoverSettings.HasFence.
@@ -30,7 +31,7 @@ func (l *lead) fenceItself(wanted map[ft.HostID]int) {
 		}
 		// Step may have read the ledger before it contained the end of the attempt.
 		if is := ledger.Controls.SwitchOff(h); is != nil && is.Running && is.Attempt == attempt {
-			l.fences[h] = &fencing{request: ft.FenceRequest{Host: h, Reason: is.Reason}, attempt: attempt, phase: ft.FenceRunning}
+			l.fences[h] = &fencing{request: wire.FenceRequest{Host: h, Reason: is.Reason}, attempt: attempt, phase: ft.FenceRunning}
 			l.kick()
 		}
 	}

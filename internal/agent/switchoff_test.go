@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // byItself is what the leader logs before it switches a host off.
@@ -30,6 +31,8 @@ func withMirror(t *testing.T, how string, f func(t *testing.T, c *cluster, told 
 
 // The agent is dead and the host is cut off. Nobody can tell whether its guest runs until the leader has switched the
 // host off.
+//
+//test:long
 func TestTheLeaderSwitchesALostHostOff(t *testing.T) {
 	withMirror(t, "", func(t *testing.T, c *cluster, told func() string) {
 		f, cl := c.nodes["f"], c.nodes["b"].client
@@ -76,6 +79,8 @@ func TestTheLeaderDiesWhileItSwitchesAHostOff(t *testing.T) {
 
 // The device does not answer, so nobody knows whether the host is off. The leader tells the operators what to look at, and
 // one of them has the guest started.
+//
+//test:long
 func TestTheLeaderCannotSwitchAHostOff(t *testing.T) {
 	withMirror(t, "deaf", func(t *testing.T, c *cluster, _ func() string) {
 		c.kill(c.nodes["f"])
@@ -96,7 +101,7 @@ func TestTheLeaderCannotSwitchAHostOff(t *testing.T) {
 		if at := c.sim.Serving(uuidOf("web")); len(at) > 0 {
 			t.Fatalf("web serves on %v: want it to wait for an operator", at)
 		}
-		if _, err := c.nodes["b"].client.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", By: "ann"}); err != nil {
+		if _, err := c.nodes["b"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", By: "ann"}); err != nil {
 			t.Fatal(err)
 		}
 		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })

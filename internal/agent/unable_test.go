@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // protect and its dry run name the host that cannot, and change nothing.
@@ -37,7 +38,7 @@ func TestProtectOnHostsThatCannot(t *testing.T) {
 				c.start(everyone)
 				c.settled("a", 6)
 				for _, check := range []bool{true, false} {
-					_, err := c.nodes["a"].client.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Kind: tt.kind, To: tt.to, Check: check})
+					_, err := c.nodes["a"].client.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: tt.kind, To: tt.to, Check: check})
 					if (err != nil) != (tt.want != "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 						t.Fatalf("check %v: %v, want %q", check, err, tt.want)
 					}
@@ -70,9 +71,9 @@ func TestPairsAndGroupsOnHostsThatCannotMirror(t *testing.T) {
 		}
 		c.settledWith("b", func(s ft.Status) bool { return len(s.Groups) == 1 && s.Groups[0].Status == ft.PairNonCompliant })
 		time.Sleep(2 * time.Minute) // until the voters' ledgers are raised
-		plan, err := at.Propose(t.Context(), ft.PlanRequest{})
+		plan, err := at.Propose(t.Context(), wire.PlanRequest{})
 		if err == nil {
-			err = at.Apply(t.Context(), plan.ID, ft.ApplyRequest{By: "test"})
+			err = at.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"})
 		}
 		if err != nil {
 			t.Fatal(err)

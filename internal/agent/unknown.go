@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // noHost returns the error for an unknown host name, with the most similar name.
@@ -50,6 +51,6 @@ func noGuest(v *ft.View, name string, on ft.HostID) *ft.Fault {
 	return unknown(text, name, names, hint)
 }
 
-func unknown[S ~string](text, name string, known []S, hint string) *ft.Fault {
-	return &ft.Fault{Code: ft.FaultInput, Text: text, Hint: ft.Suggest(name, known, hint)}
+func unknown[S ~string](msg, name string, known []S, hint string) *ft.Fault {
+	return &ft.Fault{Code: ft.FaultInput, Text: msg, Hint: text.Suggest(name, known, hint)}
 }

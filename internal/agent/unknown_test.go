@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // If the name of a host, a pair or a guest is mistyped, every command suggests the most similar one.
@@ -15,32 +17,32 @@ func TestWhoIsMeant(t *testing.T) {
 		c.single("d", "db-2")
 		c.up()
 		ctx, at := t.Context(), c.nodes["b"].client
-		operate := func(do ft.EntryKind, target string) error {
-			_, err := at.Operate(ctx, ft.Operation{Do: do, Target: target})
+		operate := func(do ledger.EntryKind, target string) error {
+			_, err := at.Operate(ctx, wire.Operation{Do: do, Target: target})
 			return err
 		}
 		member := func(name string) error {
 			return at.SetGroup(ctx, ft.GroupSet{Name: "web", Members: []string{name, "vm-1p", "vm-2p"}})
 		}
-		set := func(p, s ft.Half) error { return at.SetPair(ctx, ft.PairSet{Name: "db", Primary: p, Secondary: s}) }
+		set := func(p, s ft.Half) error { return at.SetPair(ctx, wire.PairSet{Name: "db", Primary: p, Secondary: s}) }
 		for name, tt := range map[string]struct {
 			err  error
 			want string
 		}{
-			"preflight, pair":    {second(at.Preflight(ctx, ft.PreflightRequest{Pair: "vm1", To: "host-c"})), "vm-1"},
-			"preflight, host":    {second(at.Preflight(ctx, ft.PreflightRequest{Pair: "vm-1", To: "hostc"})), "host-c"},
+			"preflight, pair":    {second(at.Preflight(ctx, wire.PreflightRequest{Pair: "vm1", To: "host-c"})), "vm-1"},
+			"preflight, host":    {second(at.Preflight(ctx, wire.PreflightRequest{Pair: "vm-1", To: "hostc"})), "host-c"},
 			"failover":           {second(at.FailoverStatus(ctx, "VM-1")), "vm-1"},
 			"fence":              {second(at.Fencing(ctx, "hostc")), "host-c"},
-			"forget":             {operate(ft.EntryForgetHost, "hostc"), "host-c"},
-			"cordon":             {operate(ft.EntryCordon, "hostc"), "host-c"},
-			"drain of a rack":    {operate(ft.EntryDrain, "rack=FD3"), "rack=fd3"},
-			"voters":             {second(at.ChangeVoters(ctx, ft.VotersChange{Add: []ft.HostID{"hostb"}})), "host-b"},
+			"forget":             {operate(ledger.EntryForgetHost, "hostc"), "host-c"},
+			"cordon":             {operate(ledger.EntryCordon, "hostc"), "host-c"},
+			"drain of a rack":    {operate(ledger.EntryDrain, "rack=FD3"), "rack=fd3"},
+			"voters":             {second(at.ChangeVoters(ctx, wire.VotersChange{Add: []ft.HostID{"hostb"}})), "host-b"},
 			"pair set, host":     {set(ft.Half{Domain: "db-1", Host: "hosta"}, ft.Half{Domain: "db-2", Host: "host-d"}), "host-a"},
 			"pair set, guest":    {set(ft.Half{Domain: "db1", Host: "host-a"}, ft.Half{Domain: "db-2", Host: "host-d"}), "db-1"},
 			"pair unset":         {at.UnsetPair(ctx, "vm1"), "vm-1"},
 			"group set, guest":   {member("db1"), "db-1"},
 			"group set, host":    {member("hosta/db-1"), "host-a"},
-			"protect of a guest": {second(at.Protect(ctx, ft.ProtectRequest{Guest: "db1", Check: true})), "db-1"},
+			"protect of a guest": {second(at.Protect(ctx, wire.ProtectRequest{Guest: "db1", Check: true})), "db-1"},
 		} {
 			var f *ft.Fault
 			if !errors.As(tt.err, &f) || f.Code != ft.FaultInput || !strings.Contains(f.Text+f.Hint, "did you mean "+tt.want+"?") {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // revert starts web again on host-f without its pair's metadata, as virsh snapshot-revert does.
@@ -61,7 +62,7 @@ func TestANewPairIsInTheLedgerAtOnce(t *testing.T) {
 		ask := c.nodes["a"].client
 		c.nodes["f"].Start(ft.Guest{UUID: uuidOf("shop"), Name: "shop", Demand: ft.Resources{CPU: 1, MemoryMiB: 128}})
 		c.within(time.Minute, "shop can be protected", func() error {
-			_, err := ask.Protect(t.Context(), ft.ProtectRequest{Guest: "shop", Kind: ft.MechanismMirror})
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "shop", Kind: ft.MechanismMirror})
 			return err
 		})
 		c.within(10*time.Second, "its record", func() error {

@@ -7,20 +7,22 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Voters returns who votes, and which change is under way.
-func (b leaderAPI) Voters(context.Context) (ft.Voters, error) {
+func (b leaderAPI) Voters(context.Context) (wire.Voters, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Voters{}, err
+		return wire.Voters{}, err
 	}
 	return l.voterList(), nil
 }
 
-func (l *lead) voterList() ft.Voters {
+func (l *lead) voterList() wire.Voters {
 	now, v := l.seats.now(), l.view()
-	is := ft.Voters{Version: 1, Leader: l.host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.voter.Ledger().AutoVoters, Voters: []ft.Voter{}}
+	is := wire.Voters{Version: 1, Leader: l.host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
 	hosts := slices.Clone(now.Want)
 	votes := 0
 	for _, seat := range now.Now {
@@ -32,7 +34,7 @@ func (l *lead) voterList() ft.Voters {
 	is.Needed = ft.Majority(votes)
 	slices.Sort(hosts)
 	for _, h := range slices.Compact(hosts) {
-		one := ft.Voter{Host: h, State: ft.StateDead, Leads: h == l.host, Wanted: slices.Contains(now.Want, h)}
+		one := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.host, Wanted: slices.Contains(now.Want, h)}
 		if m, ok := l.Member(h); ok {
 			one.State, one.Domain = m.State, m.Labels.Domain(h, l.cfg.Policy.Separation)
 		}
@@ -60,31 +62,31 @@ func (l *lead) voterList() ft.Voters {
 }
 
 // ChangeVoters records which hosts are to vote. The leader then changes one seat after the other.
-func (b leaderAPI) ChangeVoters(ctx context.Context, c ft.VotersChange) (ft.Voters, error) {
+func (b leaderAPI) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	l, err := b.leading()
 	if err != nil {
-		return ft.Voters{}, err
+		return wire.Voters{}, err
 	}
 	want, err := l.wanted(c)
 	if err != nil {
-		return ft.Voters{}, err
+		return wire.Voters{}, err
 	}
 	for _, h := range c.Add {
 		if slices.Contains(c.Remove, h) {
 			if err := l.seats.renew(ctx, h); err != nil {
-				return ft.Voters{}, err
+				return wire.Voters{}, err
 			}
 		}
 	}
-	if err := l.write(ctx, ft.Entry{Kind: ft.EntryVoters, Voters: want, Auto: c.Auto, Stamped: ft.Stamped{By: c.By, Reason: c.Reason}}); err != nil {
-		return ft.Voters{}, unwritten(err, "the voters have changed")
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: c.Auto, Stamped: ft.Stamped{By: c.By, Reason: c.Reason}}); err != nil {
+		return wire.Voters{}, unwritten(err, "the voters have changed")
 	}
 	l.seats.kicks.kick()
 	return l.voterList(), nil
 }
 
 // wanted returns the hosts that are to vote after a change, or an error if the change is not allowed.
-func (l *lead) wanted(c ft.VotersChange) ([]ft.HostID, error) {
+func (l *lead) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 	if !l.seats.others {
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.host), Hint: "ftctl cluster init creates a cluster"}
 	}

@@ -11,13 +11,15 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/sim/memnet"
+	"ftagent/internal/wire"
 )
 
 // voting waits until exactly these machines vote.
-func (c *cluster) voting(at, letters string) ft.Voters {
+func (c *cluster) voting(at, letters string) wire.Voters {
 	c.t.Helper()
-	var v ft.Voters
+	var v wire.Voters
 	c.within(2*time.Minute, letters+" vote", func() (err error) {
 		if v, err = c.nodes[at].client.Voters(c.t.Context()); err != nil {
 			return err
@@ -36,7 +38,7 @@ func (c *cluster) voting(at, letters string) ft.Voters {
 	return v
 }
 
-func (c *cluster) change(at string, r ft.VotersChange) error {
+func (c *cluster) change(at string, r wire.VotersChange) error {
 	_, err := c.nodes[at].client.ChangeVoters(c.t.Context(), r)
 	return err
 }
@@ -54,15 +56,15 @@ func TestVotersChange(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		c.voting("b", "ace")
-		c.operate("b", ft.Operation{Do: ft.EntryCordon, Target: "host-b", Reason: "keep this"})
+		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-b", Reason: "keep this"})
 
-		if err := c.change("b", ft.VotersChange{Remove: hosts("c"), Add: hosts("d")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: hosts("c"), Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", "ade")
 		lead := c.leader("b") // it is removed itself
 		to := "f"
-		if err := c.change("b", ft.VotersChange{Remove: []ft.HostID{lead.name}, Add: hosts(to)}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: []ft.HostID{lead.name}, Add: hosts(to)}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", without("adef", lead.letter))
@@ -70,7 +72,7 @@ func TestVotersChange(t *testing.T) {
 		victim := c.other(c.leader("b"), c.nodes["b"], c.nodes["c"], lead) // a voter that dies
 		c.kill(victim)
 		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
-		if err := c.change("b", ft.VotersChange{Remove: []ft.HostID{victim.name}, Add: hosts("b")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: []ft.HostID{victim.name}, Add: hosts("b")}); err != nil {
 			t.Fatal(err)
 		}
 		now := without(without("abdef", lead.letter), victim.letter)
@@ -173,7 +175,7 @@ func TestAVotersLogStaysDamaged(t *testing.T) {
 		time.Sleep(time.Minute)
 		c.settledWith("b", hurt)
 		c.finds("b", "warning alarm-voters "+string(victim.name))
-		if err := c.change("b", ft.VotersChange{Remove: []ft.HostID{victim.name}, Add: hosts("d")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: []ft.HostID{victim.name}, Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", sortedLetters(without("ace", victim.letter)+"d"))
@@ -185,17 +187,17 @@ func TestVoterChangesThatAreRefused(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		c.voting("b", "ace")
-		wantFault(t, "add a voter", c.change("b", ft.VotersChange{Add: hosts("a")}), ft.FaultInput, "host-a is already a voter")
-		wantFault(t, "add nobody", c.change("b", ft.VotersChange{Add: hosts("x")}), ft.FaultInput, `"host-x" is not a host`)
-		wantFault(t, "remove no voter", c.change("b", ft.VotersChange{Remove: hosts("b")}), ft.FaultInput, "host-b is not a voter")
-		wantFault(t, "remove all", c.change("b", ft.VotersChange{Remove: hosts("ace")}), ft.FaultRefused, "there would be no voter left")
-		wantFault(t, "six voters", c.change("b", ft.VotersChange{Add: hosts("bdf")}), ft.FaultRefused, "6 hosts would vote")
+		wantFault(t, "add a voter", c.change("b", wire.VotersChange{Add: hosts("a")}), ft.FaultInput, "host-a is already a voter")
+		wantFault(t, "add nobody", c.change("b", wire.VotersChange{Add: hosts("x")}), ft.FaultInput, `"host-x" is not a host`)
+		wantFault(t, "remove no voter", c.change("b", wire.VotersChange{Remove: hosts("b")}), ft.FaultInput, "host-b is not a voter")
+		wantFault(t, "remove all", c.change("b", wire.VotersChange{Remove: hosts("ace")}), ft.FaultRefused, "there would be no voter left")
+		wantFault(t, "six voters", c.change("b", wire.VotersChange{Add: hosts("bdf")}), ft.FaultRefused, "6 hosts would vote")
 		victim := c.other(c.leader("b"), c.nodes["b"], c.nodes["d"], c.nodes["f"])
 		c.kill(victim)
 		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == victim.name || h == c.leader("b").name })
-		wantFault(t, "remove one that is needed", c.change("b", ft.VotersChange{Remove: rest}), ft.FaultRefused, "not a majority")
-		wantFault(t, "a new seat for one that is needed", c.change("b", ft.VotersChange{Remove: rest, Add: rest}), ft.FaultRefused, "too few voters would be up")
+		wantFault(t, "remove one that is needed", c.change("b", wire.VotersChange{Remove: rest}), ft.FaultRefused, "not a majority")
+		wantFault(t, "a new seat for one that is needed", c.change("b", wire.VotersChange{Remove: rest, Add: rest}), ft.FaultRefused, "too few voters would be up")
 	})
 }
 
@@ -207,7 +209,7 @@ func TestOneVoterAfterTheOtherIsRenewed(t *testing.T) {
 		c.voting("b", "ace")
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == c.leader("b").name })
 		for i, h := range rest {
-			err := c.change("b", ft.VotersChange{Remove: []ft.HostID{h}, Add: []ft.HostID{h}})
+			err := c.change("b", wire.VotersChange{Remove: []ft.HostID{h}, Add: []ft.HostID{h}})
 			if i == 0 && err != nil {
 				t.Fatal(err)
 			}
@@ -216,15 +218,15 @@ func TestOneVoterAfterTheOtherIsRenewed(t *testing.T) {
 			}
 		}
 		c.voting("b", "ace")
-		if err := c.change("b", ft.VotersChange{Remove: rest[1:], Add: rest[1:]}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: rest[1:], Add: rest[1:]}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", "ace")
 		lead := []ft.HostID{c.leader("b").name} // it hands over first, and ftctl asks again
-		wantFault(t, "the leader", c.change("b", ft.VotersChange{Remove: lead, Add: lead}), ft.FaultUnavailable, "has handed leadership over")
+		wantFault(t, "the leader", c.change("b", wire.VotersChange{Remove: lead, Add: lead}), ft.FaultUnavailable, "has handed leadership over")
 		c.within(10*time.Second, "the next leader does it", func() error {
 			for { // the new leader has not heard all hosts yet
-				err := c.change("b", ft.VotersChange{Remove: lead, Add: lead})
+				err := c.change("b", wire.VotersChange{Remove: lead, Add: lead})
 				if f := new(ft.Fault); err != nil && (!errors.As(err, &f) || f.Code != ft.FaultUnavailable || !f.Undone) {
 					t.Errorf("ftctl would not ask again after %v", err)
 				}
@@ -246,7 +248,7 @@ func TestNoVoterIsRenewedWhileAnotherOneIsLost(t *testing.T) {
 		c.voting("b", "ace")
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == c.leader("b").name })
 		c.kill(c.nodes[strings.TrimPrefix(string(rest[0]), "host-")])
-		if err := c.change("b", ft.VotersChange{Remove: rest[1:], Add: rest[1:]}); err == nil {
+		if err := c.change("b", wire.VotersChange{Remove: rest[1:], Add: rest[1:]}); err == nil {
 			t.Error("a voter gave up its seat while another one was lost")
 		}
 		c.settled("b", 5)
@@ -266,7 +268,7 @@ func TestHostsThatWereAlone(t *testing.T) {
 					c.run(n)
 					c.within(time.Minute, "it leads itself", func() error { _, err := n.client.Status(t.Context()); return err })
 					if used && l == 'a' {
-						c.operate("a", ft.Operation{Do: ft.EntryCordon, Target: "host-a", Reason: "keep this"})
+						c.operate("a", wire.Operation{Do: ledger.EntryCordon, Target: "host-a", Reason: "keep this"})
 					}
 					time.Sleep(5 * time.Second)
 					c.stop(n)
@@ -303,7 +305,7 @@ func TestTwoHypervisorsAndAWitness(t *testing.T) {
 			t.Errorf("alarms: %+v", s.Alarms)
 		}
 		c.finds("a")
-		p, err := c.nodes["a"].client.Propose(t.Context(), ft.PlanRequest{})
+		p, err := c.nodes["a"].client.Propose(t.Context(), wire.PlanRequest{})
 		if err != nil || slices.ContainsFunc(p.Moves, func(m ft.Move) bool { return m.To == "host-e" }) {
 			t.Errorf("%v: moves %v, want none to the witness", err, p.Moves)
 		}
@@ -314,6 +316,8 @@ func TestTwoHypervisorsAndAWitness(t *testing.T) {
 
 // A cluster begun by one host has three voters as soon as three hosts are there, in different racks. A voter that stays
 // away is replaced.
+//
+//test:long
 func TestTheLeaderKeepsTheVoters(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.voters = "a"
@@ -325,12 +329,12 @@ func TestTheLeaderKeepsTheVoters(t *testing.T) {
 		c.voting("b", "ace")
 		c.kill(c.nodes["c"])
 		time.Sleep(9 * time.Minute)
-		if v, err := c.nodes["b"].client.Voters(t.Context()); err != nil || !v.Auto || !slices.ContainsFunc(v.Voters, func(v ft.Voter) bool { return v.Host == "host-c" && v.Votes }) {
+		if v, err := c.nodes["b"].client.Voters(t.Context()); err != nil || !v.Auto || !slices.ContainsFunc(v.Voters, func(v wire.Voter) bool { return v.Host == "host-c" && v.Votes }) {
 			t.Errorf("%v: %+v, want host-c waited for", err, v)
 		}
 		time.Sleep(2 * time.Minute)
 		c.voting("b", "ade")
-		if err := c.change("b", ft.VotersChange{Add: hosts("b")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Add: hosts("b")}); err != nil {
 			t.Fatal(err)
 		}
 		if v := c.voting("b", "abde"); v.Auto {
@@ -345,7 +349,7 @@ func TestRecover(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
 		c.voting("b", "ace")
-		c.operate("b", ft.Operation{Do: ft.EntryCordon, Target: "host-b", Reason: "keep this"})
+		c.operate("b", wire.Operation{Do: ledger.EntryCordon, Target: "host-b", Reason: "keep this"})
 		time.Sleep(5 * time.Second)
 		wantFault(t, "recover with a leader", c.nodes["a"].client.Recover(t.Context()), ft.FaultRefused, "is the leader: nothing is lost")
 		c.kill(c.nodes["c"])
@@ -367,7 +371,7 @@ func TestRecover(t *testing.T) {
 		if s.Controls == nil || len(s.Controls.Cordons) != 1 {
 			t.Errorf("%+v: want the cordon of before", s.Controls)
 		}
-		if err := c.change("b", ft.VotersChange{Add: hosts("df")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Add: hosts("df")}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", "adf")
@@ -409,13 +413,15 @@ func TestNoRecoveryWhileAMajorityLives(t *testing.T) {
 }
 
 // A voter that was never heard, because it died before the cluster was upgraded, can be replaced too.
+//
+//test:long
 func TestAVoterThatWasNeverThere(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.start("abcd")
 		c.settled("b", 4)
-		wantFault(t, "replace it at once", c.change("b", ft.VotersChange{Remove: hosts("e"), Add: hosts("d")}), ft.FaultUnavailable, "the agent of host-e has not been heard")
+		wantFault(t, "replace it at once", c.change("b", wire.VotersChange{Remove: hosts("e"), Add: hosts("d")}), ft.FaultUnavailable, "the agent of host-e has not been heard")
 		time.Sleep(6 * time.Minute)
-		if err := c.change("b", ft.VotersChange{Remove: hosts("e"), Add: hosts("d")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: hosts("e"), Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}
 		c.voting("b", "acd")
@@ -431,7 +437,7 @@ func TestVotersChangeUnderWay(t *testing.T) {
 		p := c.begin("b")
 		c.migrating()
 		lead := c.leader("b")
-		if err := c.change("b", ft.VotersChange{Remove: []ft.HostID{lead.name}, Add: hosts("d")}); err != nil {
+		if err := c.change("b", wire.VotersChange{Remove: []ft.HostID{lead.name}, Add: hosts("d")}); err != nil {
 			t.Fatal(err)
 		}
 		rv := c.ended("b", 3*time.Minute)

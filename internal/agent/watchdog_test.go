@@ -154,6 +154,8 @@ func TestTheWatchdogSparesAHostThatHaltsItsGuest(t *testing.T) {
 }
 
 // If the agent is stopped cleanly, its host is not reset, and its guest continues.
+//
+//test:long
 func TestTheWatchdogMindsNoStopOfTheAgent(t *testing.T) {
 	withWatchdogs(t, func(t *testing.T, c *cluster, d *fakeWatchdog) {
 		spared := func(what string) {

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
+	"ftagent/internal/wire"
 )
 
 // stubborn is a host whose mirrored guest may refuse to be paused.
@@ -54,8 +55,8 @@ func watchdogOf(refuses bool) (*stubborn, *guard, *hostWatchdog, *countingWatchd
 	h := &stubborn{booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}, refuses}
 	g := &guard{
 		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, ft.LeaseRequest) (ft.LeaseAnswer, error) {
-			return ft.LeaseAnswer{May: ft.LeaseGranted}, nil
+		ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
 	}
 	dev := &countingWatchdog{}

@@ -17,6 +17,7 @@ import (
 	"unsafe"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // headerRole is the role of an operator whose request an agent forwards.
@@ -24,22 +25,22 @@ const headerRole = "X-Ftagent-Role"
 
 // roleOf returns the role in a certificate. limited means that the certificate belongs to a person or a program, not to
 // a host.
-func roleOf(c *x509.Certificate) (role ft.Access, limited bool) {
+func roleOf(c *x509.Certificate) (role wire.Access, limited bool) {
 	for _, u := range c.URIs {
-		if name, ok := strings.CutPrefix(u.String(), ft.RoleURI); ok {
-			role, limited = max(role, ft.ReadAccess(name)), true
+		if name, ok := strings.CutPrefix(u.String(), wire.RoleURI); ok {
+			role, limited = max(role, wire.ReadAccess(name)), true
 		}
 	}
 	if !limited {
-		return ft.AccessAdmin, false
+		return wire.AccessAdmin, false
 	}
 	return role, true
 }
 
 // roleFor returns the caller's role. An agent that forwards a request can reduce its own role for it, but never raise
 // it. Agents that are older than roles send none.
-func (c caller) roleFor(r *http.Request, groups Groups) (role ft.Access, limited bool) {
-	role = ft.AccessAdmin
+func (c caller) roleFor(r *http.Request, groups Groups) (role wire.Access, limited bool) {
+	role = wire.AccessAdmin
 	switch {
 	case c.local:
 		role = groups.roleOf(peerFrom(r.Context()))
@@ -47,14 +48,14 @@ func (c caller) roleFor(r *http.Request, groups Groups) (role ft.Access, limited
 		role, limited = roleOf(c.cert)
 	}
 	if says := r.Header.Get(headerRole); says != "" && c.via != "" {
-		role = min(role, ft.ReadAccess(says))
+		role = min(role, wire.ReadAccess(says))
 	}
 	return role, limited
 }
 
 // may returns an error if the caller's role is too low for a route.
 func (c caller) may(r route, what string) error {
-	if r.role == ft.AccessNone { // for hosts, which prove their names
+	if r.role == wire.AccessNone { // for hosts, which prove their names
 		if c.limited {
 			return forbidden("this is for hosts: %s is for a person, with the role %v", c.who, c.role)
 		}
@@ -64,7 +65,7 @@ func (c caller) may(r route, what string) error {
 }
 
 // needs returns an error if the caller's role is lower than this one.
-func (c caller) needs(role ft.Access, what string) error {
+func (c caller) needs(role wire.Access, what string) error {
 	if c.role >= role {
 		return nil
 	}
@@ -85,17 +86,17 @@ type Groups struct{ Admin, Operator, Viewer string }
 func (g Groups) limit() bool { return g.Operator != "" || g.Viewer != "" }
 
 // roleOf returns the highest role of a user's groups.
-func (g Groups) roleOf(p *peer) ft.Access {
+func (g Groups) roleOf(p *peer) wire.Access {
 	switch {
 	case !g.limit():
-		return ft.AccessAdmin
+		return wire.AccessAdmin
 	case p == nil: // the kernel did not say who it is
-		return ft.AccessViewer
+		return wire.AccessViewer
 	case p.uid == 0, int(p.uid) == os.Getuid(), slices.Contains(p.groups, uint32(os.Getgid())):
-		return ft.AccessAdmin
+		return wire.AccessAdmin
 	}
-	role := ft.AccessViewer // everybody else who may open the socket
-	for name, is := range map[string]ft.Access{g.Admin: ft.AccessAdmin, g.Operator: ft.AccessOperator} {
+	role := wire.AccessViewer // everybody else who may open the socket
+	for name, is := range map[string]wire.Access{g.Admin: wire.AccessAdmin, g.Operator: wire.AccessOperator} {
 		if name == "" {
 			continue // it may be looked up in a directory, at each connection
 		}

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func TestRolesOfGroups(t *testing.T) {
@@ -31,16 +31,16 @@ func TestRolesOfGroups(t *testing.T) {
 		name string
 		g    Groups
 		p    *peer
-		want ft.Access
+		want wire.Access
 	}{
-		{"without roles all who are let in may do all", Groups{Admin: "adm"}, &peer{uid: nobody, groups: []uint32{games}}, ft.AccessAdmin},
-		{"root", g, &peer{uid: 0}, ft.AccessAdmin},
-		{"viewer", g, &peer{uid: nobody, groups: []uint32{games}}, ft.AccessViewer},
-		{"operator", g, &peer{uid: nobody, groups: []uint32{games, daemon}}, ft.AccessOperator},
-		{"admin", g, &peer{uid: nobody, groups: []uint32{daemon, adm}}, ft.AccessAdmin},
-		{"let in by hand", g, &peer{uid: nobody, groups: []uint32{nobody}}, ft.AccessViewer},
-		{"not known to the kernel", g, nil, ft.AccessViewer},
-		{"no admins' group", Groups{Viewer: "games"}, &peer{uid: nobody, groups: []uint32{nobody}}, ft.AccessViewer},
+		{"without roles all who are let in may do all", Groups{Admin: "adm"}, &peer{uid: nobody, groups: []uint32{games}}, wire.AccessAdmin},
+		{"root", g, &peer{uid: 0}, wire.AccessAdmin},
+		{"viewer", g, &peer{uid: nobody, groups: []uint32{games}}, wire.AccessViewer},
+		{"operator", g, &peer{uid: nobody, groups: []uint32{games, daemon}}, wire.AccessOperator},
+		{"admin", g, &peer{uid: nobody, groups: []uint32{daemon, adm}}, wire.AccessAdmin},
+		{"let in by hand", g, &peer{uid: nobody, groups: []uint32{nobody}}, wire.AccessViewer},
+		{"not known to the kernel", g, nil, wire.AccessViewer},
+		{"no admins' group", Groups{Viewer: "games"}, &peer{uid: nobody, groups: []uint32{nobody}}, wire.AccessViewer},
 	} {
 		if got := tt.g.roleOf(tt.p); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)

@@ -12,15 +12,17 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // person returns the options of somebody with a role. With AccessNone the certificate has no role, like those from
 // before roles existed.
-func person(t *testing.T, ca *apitest.CA, name string, role ft.Access) api.Options {
+func person(t *testing.T, ca *apitest.CA, name string, role wire.Access) api.Options {
 	t.Helper()
 	is := apitest.Cert{Names: []string{}}
-	if role != ft.AccessNone {
-		is.Role, is.Extensions = ft.RoleURI+role.String(), []pkix.Extension{ft.RoleMark}
+	if role != wire.AccessNone {
+		is.Role, is.Extensions = wire.RoleURI+role.String(), []pkix.Extension{wire.RoleMark}
 	}
 	cert, key, err := ca.Issue(name, is)
 	if err != nil {
@@ -45,14 +47,14 @@ var parameter = regexp.MustCompile(`\{[a-z]+(\.\.\.)?\}`)
 func TestEveryRouteWantsARole(t *testing.T) {
 	ca := newCA(t)
 	a := start(t, ca, "host-a")
-	roles := []ft.Access{ft.AccessViewer, ft.AccessOperator, ft.AccessAdmin}
+	roles := []wire.Access{wire.AccessViewer, wire.AccessOperator, wire.AccessAdmin}
 	asked := map[string]int{}
 	for _, r := range api.Routes(t, a.server) {
 		method, path, ok := strings.Cut(r.Pattern, " ")
 		if !ok {
 			method, path = http.MethodGet, r.Pattern
 		}
-		if r.Role == ft.AccessViewer && method != http.MethodGet && r.Pattern != "POST /v1/preflight" && r.Pattern != "POST /v1/protections/all" {
+		if r.Role == wire.AccessViewer && method != http.MethodGet && r.Pattern != "POST /v1/preflight" && r.Pattern != "POST /v1/protections/all" {
 			t.Errorf("a viewer may %s", r.Pattern)
 		}
 		for _, role := range roles {
@@ -60,14 +62,14 @@ func TestEveryRouteWantsARole(t *testing.T) {
 			before := len(a.audited(t, 0))
 			code, fault := c.Ask(t.Context(), method, parameter.ReplaceAllString(path, "x"))
 			refused := code == http.StatusForbidden && (strings.Contains(fault, " needs the role ") || strings.Contains(fault, "this is for hosts"))
-			want := role < r.Role || r.Role == ft.AccessNone
+			want := role < r.Role || r.Role == wire.AccessNone
 			if refused != want {
 				t.Errorf("%s as %v: %d %s", r.Pattern, role, code, fault)
 			}
 			if !want {
 				continue
 			}
-			if r.Role != ft.AccessNone && !strings.HasSuffix(fault, " needs the role "+r.Role.String()+": certificate ann has the role "+role.String()) {
+			if r.Role != wire.AccessNone && !strings.HasSuffix(fault, " needs the role "+r.Role.String()+": certificate ann has the role "+role.String()) {
 				t.Errorf("%s as %v: %s", r.Pattern, role, fault)
 			}
 			if rec := a.audited(t, before+1)[before]; rec.Who != "certificate ann" || rec.Outcome != "forbidden" || rec.Detail != fault {
@@ -86,12 +88,12 @@ func TestWhatARoleMayNotSay(t *testing.T) {
 	ca := newCA(t)
 	lead, a := start(t, ca, "host-a"), start(t, ca, "host-b")
 	a.follows(lead)
-	for _, role := range []ft.Access{ft.AccessOperator, ft.AccessAdmin, ft.AccessNone} {
+	for _, role := range []wire.Access{wire.AccessOperator, wire.AccessAdmin, wire.AccessNone} {
 		c := client(t, at(a, person(t, ca, "ann", role)))
 		for _, may := range []error{
-			second(c.Propose(t.Context(), ft.PlanRequest{Drain: []string{"host-c"}})), c.Apply(t.Context(), "p-1", ft.ApplyRequest{}),
-			c.Apply(t.Context(), "p-group", ft.ApplyRequest{}), c.Apply(t.Context(), "p-leave", ft.ApplyRequest{}),
-			second(c.Operate(t.Context(), ft.Operation{Do: ft.EntryPause})), second(c.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web"})),
+			second(c.Propose(t.Context(), wire.PlanRequest{Drain: []string{"host-c"}})), c.Apply(t.Context(), "p-1", wire.ApplyRequest{}),
+			c.Apply(t.Context(), "p-group", wire.ApplyRequest{}), c.Apply(t.Context(), "p-leave", wire.ApplyRequest{}),
+			second(c.Operate(t.Context(), wire.Operation{Do: ledger.EntryPause})), second(c.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web"})),
 		} {
 			if may != nil {
 				t.Errorf("%v: %v", role, may)
@@ -102,13 +104,13 @@ func TestWhatARoleMayNotSay(t *testing.T) {
 			what string
 			err  error
 		}{
-			{protected, second(c.Propose(t.Context(), ft.PlanRequest{Unprotect: "web"}))},
-			{protected, c.Apply(t.Context(), "p-unprotect", ft.ApplyRequest{})},
-			{protected, c.Apply(t.Context(), "p-migrate", ft.ApplyRequest{})},
-			{"to say that a host is gone for good", second(c.Operate(t.Context(), ft.Operation{Do: ft.EntryForgetHost, Target: "host-c"}))},
-			{"to force a failover", second(c.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web", Force: true}))},
+			{protected, second(c.Propose(t.Context(), wire.PlanRequest{Unprotect: "web"}))},
+			{protected, c.Apply(t.Context(), "p-unprotect", wire.ApplyRequest{})},
+			{protected, c.Apply(t.Context(), "p-migrate", wire.ApplyRequest{})},
+			{"to say that a host is gone for good", second(c.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: "host-c"}))},
+			{"to force a failover", second(c.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true}))},
 		} {
-			if role != ft.AccessOperator {
+			if role != wire.AccessOperator {
 				if tt.err != nil {
 					t.Errorf("%v: %v", role, tt.err)
 				}
@@ -128,7 +130,7 @@ func second[T any](_ T, err error) error { return err }
 func TestAPersonIsNoHost(t *testing.T) {
 	ca := newCA(t)
 	a := start(t, ca, "host-a")
-	cert, key, err := ca.Issue("host-b", apitest.Cert{Role: ft.RoleURI + "viewer"})
+	cert, key, err := ca.Issue("host-b", apitest.Cert{Role: wire.RoleURI + "viewer"})
 	if err != nil {
 		t.Fatal(err)
 	}

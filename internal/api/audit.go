@@ -16,6 +16,8 @@ import (
 	"unicode"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // headerRequest is the id that an agent gave to a request that it forwards.
@@ -75,10 +77,10 @@ func (q *inquiry) end(w *writer) {
 	}
 	c := callerFrom(q.r.Context())
 	what, by, reason := q.what()
-	if strings.HasPrefix(what, ft.EntryMaintain.String()+" ") && unchanged(w) {
+	if strings.HasPrefix(what, ledger.EntryMaintain.String()+" ") && unchanged(w) {
 		return // ftctl only says, every few minutes, that it is still working on the maintenance
 	}
-	rec := ft.AuditRecord{ID: q.id, At: time.Now(), Who: c.by(by), Host: q.s.o.Host, From: q.from, What: what, Reason: reason}
+	rec := wire.AuditRecord{ID: q.id, At: time.Now(), Who: c.by(by), Host: q.s.o.Host, From: q.from, What: what, Reason: reason}
 	if c.via != "" {
 		rec.Host = c.via
 	}
@@ -104,9 +106,9 @@ func outcome(w *writer) (is, detail string) {
 	_ = json.Unmarshal(w.said.bytes(), &a) // an answer that is not an object, or is cut, adds nothing
 	switch {
 	case w.code == http.StatusAccepted, w.code < http.StatusMultipleChoices && w.Header().Get(headerBegun) != "":
-		return ft.AuditBegun, ""
+		return ft.OutcomeBegun, ""
 	case w.code < http.StatusMultipleChoices:
-		return ft.AuditDone, plain(a.Text)
+		return ft.OutcomeDone, plain(a.Text)
 	case a.Code == "":
 		return ft.FaultFailed.String(), http.StatusText(w.code)
 	}
@@ -246,11 +248,11 @@ func (s *Server) auditRoutes() {
 }
 
 // Audit returns the changes that the agent was asked to make in this last period; 0: all that are stored.
-func (c *Client) Audit(ctx context.Context, since time.Duration) (a ft.Audit, err error) {
-	return a, c.call(ctx, http.MethodGet, "/v1/audit?"+query(ft.EventFilter{Since: since}), nil, &a)
+func (c *Client) Audit(ctx context.Context, since time.Duration) (a wire.Audit, err error) {
+	return a, c.call(ctx, http.MethodGet, "/v1/audit?"+query(wire.EventFilter{Since: since}), nil, &a)
 }
 
 // AuditRound makes an agent ask all hosts for their audit logs.
-func (c *Client) AuditRound(ctx context.Context, since time.Duration) (a ft.Audit, err error) {
-	return a, c.call(ctx, http.MethodGet, "/v1/audit/hosts?"+query(ft.EventFilter{Since: since}), nil, &a)
+func (c *Client) AuditRound(ctx context.Context, since time.Duration) (a wire.Audit, err error) {
+	return a, c.call(ctx, http.MethodGet, "/v1/audit/hosts?"+query(wire.EventFilter{Since: since}), nil, &a)
 }

@@ -8,14 +8,16 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // audited waits for this many records: a record is written while its answer is sent.
-func (a *agent) audited(t *testing.T, n int) []ft.AuditRecord {
+func (a *agent) audited(t *testing.T, n int) []wire.AuditRecord {
 	t.Helper()
 	for t.Context().Err() == nil {
 		a.backend.mu.Lock()
-		all := append([]ft.AuditRecord{}, a.records...)
+		all := append([]wire.AuditRecord{}, a.records...)
 		a.backend.mu.Unlock()
 		if len(all) >= n {
 			return all
@@ -36,14 +38,14 @@ func TestWhatIsChangedOrRefusedIsInTheAudit(t *testing.T) {
 	if _, err := op.Status(t.Context()); err != nil { // changes nothing
 		t.Fatal(err)
 	}
-	if _, err := op.Operate(t.Context(), ft.Operation{Do: ft.EntryDrain, Target: "rack=fd 2", ForS: 60, Reason: "new\n\x1b[1mswitch", By: "ann@ws"}); err != nil {
+	if _, err := op.Operate(t.Context(), wire.Operation{Do: ledger.EntryDrain, Target: "rack=fd 2", ForS: 60, Reason: "new\n\x1b[1mswitch", By: "ann@ws"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := op.Apply(t.Context(), "p-1", ft.ApplyRequest{By: "ann@ws"}); err != nil {
+	if err := op.Apply(t.Context(), "p-1", wire.ApplyRequest{By: "ann@ws"}); err != nil {
 		t.Fatal(err)
 	}
 	lead.fails(&ft.Refusal{Code: ft.RefusedBusy, Detail: "no\nway"})
-	_, err := ann.Fence(t.Context(), ft.FenceRequest{Host: "host-c", By: "ann@ws"})
+	_, err := ann.Fence(t.Context(), wire.FenceRequest{Host: "host-c", By: "ann@ws"})
 	asFault(t, err, ft.FaultRefused, "no\nway")
 	_, err = ann.Order(t.Context(), order) // this is for hosts
 	asFault(t, err, ft.FaultForbidden, "certificate is for ann, not host-b")
@@ -69,7 +71,7 @@ func TestWhatIsChangedOrRefusedIsInTheAudit(t *testing.T) {
 			t.Errorf("the leader has\n%+v\nwant\n%+v", r, asked[i])
 		}
 	}
-	if all, _ := ft.MergeAudit(append(led, asked...)); len(all) != len(want) || all[0].From != "socket" {
+	if all, _ := wire.MergeAudit(append(led, asked...)); len(all) != len(want) || all[0].From != "socket" {
 		t.Errorf("merged: %+v", all)
 	}
 }
@@ -81,16 +83,16 @@ func TestAuditOfWhatHasOnlyBegun(t *testing.T) {
 	other.follows(lead)
 	op := other.operator(t)
 	for _, test := range []bool{false, true} {
-		if _, err := op.Fence(t.Context(), ft.FenceRequest{Host: "host-c", Test: test}); err != nil {
+		if _, err := op.Fence(t.Context(), wire.FenceRequest{Host: "host-c", Test: test}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := op.StartFailover(t.Context(), ft.FailoverRequest{Pair: "web"}); err != nil {
+	if _, err := op.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web"}); err != nil {
 		t.Fatal(err)
 	}
 	for _, a := range []*agent{lead, other} {
 		for i, r := range a.audited(t, 3) {
-			if want := []string{ft.AuditBegun, ft.AuditDone, ft.AuditBegun}[i]; r.Outcome != want {
+			if want := []string{ft.OutcomeBegun, ft.OutcomeDone, ft.OutcomeBegun}[i]; r.Outcome != want {
 				t.Errorf("%s: %s, want %s", r.What, r.Outcome, want)
 			}
 		}
@@ -100,10 +102,10 @@ func TestAuditOfWhatHasOnlyBegun(t *testing.T) {
 // While ftctl waits in a maintenance, it says every few minutes that it is alive. That is no order.
 func TestAuditWithoutSignsOfLife(t *testing.T) {
 	a := start(t, newCA(t), "host-a")
-	for _, o := range []ft.Operation{
-		{Do: ft.EntryMaintain, Maintenance: &ft.Maintenance{}, Reason: "nothing new"},
-		{Do: ft.EntryPause, Reason: "nothing new"},
-		{Do: ft.EntryMaintain, Maintenance: &ft.Maintenance{}, Reason: "the next batch"},
+	for _, o := range []wire.Operation{
+		{Do: ledger.EntryMaintain, Maintenance: &ft.Maintenance{}, Reason: "nothing new"},
+		{Do: ledger.EntryPause, Reason: "nothing new"},
+		{Do: ledger.EntryMaintain, Maintenance: &ft.Maintenance{}, Reason: "the next batch"},
 	} {
 		if _, err := a.operator(t).Operate(t.Context(), o); err != nil {
 			t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Backend is what an agent answers with. Its errors become faults: a *ft.Fault is sent as it is, a *ft.Refusal as a
@@ -13,55 +14,55 @@ import (
 // and nothing more.
 type Backend interface {
 	// Version describes this agent.
-	Version(ctx context.Context) ft.VersionInfo
+	Version(ctx context.Context) wire.VersionInfo
 	// Checkup checks this agent's host, and the connections from it to each host in to.
-	Checkup(ctx context.Context, to []ft.HostID) (ft.Checkup, error)
+	Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, error)
 	// Checkups asks every host for its checkup. Any agent can do it, without a leader.
-	Checkups(ctx context.Context) (ft.Round, error)
+	Checkups(ctx context.Context) (wire.Round, error)
 	// Audit returns the changes that this agent was asked to make in this last period; 0: all that are stored.
 	// AuditRound asks every host.
-	Audit(ctx context.Context, since time.Duration) (ft.Audit, error)
-	AuditRound(ctx context.Context, since time.Duration) (ft.Audit, error)
+	Audit(ctx context.Context, since time.Duration) (wire.Audit, error)
+	AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error)
 	// Keys returns this host's certificate data; KeyRound asks every host.
-	Keys(ctx context.Context) (ft.HostKeys, error)
-	KeyRound(ctx context.Context) (ft.KeyRound, error)
+	Keys(ctx context.Context) (wire.HostKeys, error)
+	KeyRound(ctx context.Context) (wire.KeyRound, error)
 	// TakeCertificate installs a certificate for this host, or forwards one for another host.
-	TakeCertificate(ctx context.Context, c ft.HostCertificate) error
+	TakeCertificate(ctx context.Context, c wire.HostCertificate) error
 	// TakeTrust installs the trust here and on every host, and returns the hosts that do not have it yet.
-	TakeTrust(ctx context.Context, t ft.SignedTrust) (ft.KeyRound, error)
+	TakeTrust(ctx context.Context, t wire.SignedTrust) (wire.KeyRound, error)
 	// ChangeKeyring is called on the leader only. It returns when the change waits for hosts or is complete.
-	ChangeKeyring(ctx context.Context, r ft.KeyringRequest) (ft.KeyringChange, error)
+	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
 	// ShareKeys takes whatever peer has that is newer, and returns the result.
-	ShareKeys(ctx context.Context, peer ft.HostID, k ft.SharedKeys) (ft.SharedKeys, error)
+	ShareKeys(ctx context.Context, peer ft.HostID, k wire.SharedKeys) (wire.SharedKeys, error)
 
 	// The following methods are for operators, and are called on the leader only.
 
 	Status(ctx context.Context) (ft.Status, error)
 	Snapshot(ctx context.Context) (ft.Snapshot, error)
-	Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error)
+	Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error)
 	// Plan returns a plan as it was proposed, whether it was applied or not.
 	Plan(ctx context.Context, id string) (ft.Plan, error)
 	// Apply returns when the run is in the ledger, not when it has ended.
-	Apply(ctx context.Context, id string, r ft.ApplyRequest) error
+	Apply(ctx context.Context, id string, r wire.ApplyRequest) error
 	// Run returns a run. The id "current" means the running one, or else the last one.
-	Run(ctx context.Context, id string) (ft.RunView, error)
+	Run(ctx context.Context, id string) (wire.RunView, error)
 	// Follow yields the run now and at each change, for the last time when it has ended. An error is the last element.
 	// It ends soon after ctx does.
-	Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, error]
+	Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error]
 	// Plans lists the plans that may be applied, and the runs.
-	Plans(ctx context.Context) (ft.PlanList, error)
+	Plans(ctx context.Context) (wire.PlanList, error)
 	// Operate returns when the operator's request is in the ledger.
-	Operate(ctx context.Context, o ft.Operation) (ft.Operated, error)
+	Operate(ctx context.Context, o wire.Operation) (wire.Operated, error)
 	// Events yields the events in the ledger, and with Follow also new ones, until ctx ends. An error is the last
 	// element.
-	Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Event, error]
-	History(ctx context.Context) (ft.History, error)
-	Leader(ctx context.Context) (ft.LeaderInfo, error)
+	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
+	History(ctx context.Context) (wire.History, error)
+	Leader(ctx context.Context) (wire.LeaderInfo, error)
 	// Transfer returns when another host leads, as far as this host knows.
-	Transfer(ctx context.Context, r ft.TransferRequest) (ft.LeaderInfo, error)
+	Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderInfo, error)
 	// Preflight returns the objections to a move, without making it.
-	Preflight(ctx context.Context, r ft.PreflightRequest) (ft.Preflight, error)
-	SetPair(ctx context.Context, p ft.PairSet) error
+	Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflight, error)
+	SetPair(ctx context.Context, p wire.PairSet) error
 	UnsetPair(ctx context.Context, name string) error
 	SetGroup(ctx context.Context, g ft.GroupSet) error
 	UnsetGroup(ctx context.Context, name string) error
@@ -74,57 +75,57 @@ type Backend interface {
 	// TakeOrder receives only orders that name peer as the leader.
 	TakeOrder(ctx context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error)
 	// AbortOrder aborts an order of this host. It receives only requests that name peer as the leader.
-	AbortOrder(ctx context.Context, peer ft.HostID, a ft.OrderAbort) (ft.OrderStatus, error)
+	AbortOrder(ctx context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error)
 	// CheckOrder makes the checks of an order, and CheckArrival those of a reservation. They change nothing, and return
 	// all results. They receive only requests that name peer as the leader, and as the source.
 	CheckOrder(ctx context.Context, peer ft.HostID, o ft.Order) ([]ft.Check, error)
-	CheckArrival(ctx context.Context, peer ft.HostID, r ft.ReservationRequest) ([]ft.Check, error)
+	CheckArrival(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
 	// Reserve receives only requests that name peer as the source.
-	Reserve(ctx context.Context, peer ft.HostID, r ft.ReservationRequest) (ft.Reservation, error)
+	Reserve(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) (wire.Reservation, error)
 	Release(ctx context.Context, peer ft.HostID, orderID string) error
 	// BuildSecondary receives only requests for orders that peer carries out. The others receive only those that name
 	// peer as the sender.
-	BuildSecondary(ctx context.Context, peer ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error)
-	DropSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
-	FenceSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
-	PromoteSecondary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
-	ReceiveGuest(ctx context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
-	StoreTPM(ctx context.Context, peer ft.HostID, s ft.TPMState) error
-	Medium(ctx context.Context, peer ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
-	ImageSums(ctx context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error)
+	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
+	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
+	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
+	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
 	// TakeProbe opens a port for a moment. It receives only requests that name peer as the sender.
-	TakeProbe(ctx context.Context, peer ft.HostID, r ft.ProbeRequest) (ft.ProbeAnswer, error)
+	TakeProbe(ctx context.Context, peer ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error)
 	// StartFailover returns when the failover is in the ledger, not when it has ended.
-	StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error)
-	FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error)
+	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
+	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
 	// Suspend returns when libvirt can work on the guest's disks. SuspendGuest receives only requests that name peer as
 	// the sender.
-	Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspension, error)
-	SuspendGuest(ctx context.Context, peer ft.HostID, r ft.SuspendReplication) error
-	Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protecting, error)
+	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
+	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)
 	// ProtectAll returns which guests can be protected, and where. It changes nothing.
-	ProtectAll(ctx context.Context, r ft.ProtectAllRequest) (ft.ProtectAll, error)
+	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
 	// Fence returns when switching the host off has begun; Fencing returns the result. A test returns with the answers
 	// of the devices.
-	Fence(ctx context.Context, r ft.FenceRequest) (ft.FenceView, error)
-	Fencing(ctx context.Context, h ft.HostID) (ft.FenceView, error)
+	Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error)
+	Fencing(ctx context.Context, h ft.HostID) (wire.FenceView, error)
 	// TestNotify sends a test notification.
-	TestNotify(ctx context.Context, r ft.NotifyTest) ([]ft.NotifyResult, error)
-	Voters(ctx context.Context) (ft.Voters, error)
+	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
+	Voters(ctx context.Context) (wire.Voters, error)
 	// ChangeVoters returns when the change is in the ledger.
-	ChangeVoters(ctx context.Context, c ft.VotersChange) (ft.Voters, error)
+	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
 	// Recovery says what Recover would do. Recover makes this host the only voter.
-	Recovery(ctx context.Context) (ft.Recovery, error)
+	Recovery(ctx context.Context) (wire.Recovery, error)
 	Recover(ctx context.Context) error
 	// TakeSeat receives only orders that name peer as the leader.
-	TakeSeat(ctx context.Context, peer ft.HostID, o ft.SeatOrder) (ft.SeatAnswer, error)
+	TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error)
 	// RunFence receives only orders that name peer as the leader. It returns immediately.
-	RunFence(ctx context.Context, peer ft.HostID, o ft.FenceOrder) (ft.FenceOutcome, error)
+	RunFence(ctx context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error)
 	// MayServe receives only questions about primaries of peer. HaltPrimary and ReadGuest receive only requests that
 	// name peer as the sender.
-	MayServe(ctx context.Context, peer ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error)
-	HaltPrimary(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error
-	ReadGuest(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error)
+	MayServe(ctx context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error)
+	HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	ReadGuest(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
 	// Guest is called by hosts and operators.
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// Hung returns the protected guests of this host whose QEMU does not answer.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // call is a call that has reached a backend.
@@ -24,10 +25,10 @@ type backend struct {
 
 	mu      sync.Mutex
 	calls   []call
-	records []ft.AuditRecord
-	fail    error           // the answer to every call, unless nil
-	views   chan ft.RunView // Follow yields these until it is closed; nil: one view
-	left    chan struct{}   // closed when the context of that Follow has ended
+	records []wire.AuditRecord
+	fail    error             // the answer to every call, unless nil
+	views   chan wire.RunView // Follow yields these until it is closed; nil: one view
+	left    chan struct{}     // closed when the context of that Follow has ended
 }
 
 // fails makes every call return err.
@@ -38,10 +39,10 @@ func (b *backend) fails(err error) {
 }
 
 // streams makes Follow yield what is sent to views. left is closed when its caller has gone.
-func (b *backend) streams(first ...ft.RunView) (views chan ft.RunView, left chan struct{}) {
+func (b *backend) streams(first ...wire.RunView) (views chan wire.RunView, left chan struct{}) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.views, b.left = make(chan ft.RunView, len(first)), make(chan struct{})
+	b.views, b.left = make(chan wire.RunView, len(first)), make(chan struct{})
 	for _, v := range first {
 		b.views <- v
 	}
@@ -61,63 +62,63 @@ func (b *backend) seen() []call {
 	return append([]call(nil), b.calls...)
 }
 
-func (b *backend) Version(context.Context) ft.VersionInfo {
+func (b *backend) Version(context.Context) wire.VersionInfo {
 	_ = b.got("version", "", nil)
-	return ft.VersionInfo{Version: "1.0", Host: b.host}
+	return wire.VersionInfo{Version: "1.0", Host: b.host}
 }
 
-func (b *backend) Checkup(_ context.Context, to []ft.HostID) (ft.Checkup, error) {
-	return ft.Checkup{Host: b.host, Level: ft.LevelRack}, b.got("checkup", "", to)
+func (b *backend) Checkup(_ context.Context, to []ft.HostID) (wire.Checkup, error) {
+	return wire.Checkup{Host: b.host, Level: ft.LevelRack}, b.got("checkup", "", to)
 }
 
-func (b *backend) Audit(_ context.Context, since time.Duration) (ft.Audit, error) {
+func (b *backend) Audit(_ context.Context, since time.Duration) (wire.Audit, error) {
 	b.mu.Lock()
 	records := slices.Clone(b.records)
 	b.mu.Unlock()
-	return ft.Audit{Records: records}, b.got("audit", "", since)
+	return wire.Audit{Records: records}, b.got("audit", "", since)
 }
 
-func (b *backend) AuditRound(_ context.Context, since time.Duration) (ft.Audit, error) {
-	return ft.Audit{Missing: []ft.AuditHost{{Host: "host-c", Error: "it is away"}}}, b.got("audit round", "", since)
+func (b *backend) AuditRound(_ context.Context, since time.Duration) (wire.Audit, error) {
+	return wire.Audit{Missing: []wire.AuditHost{{Host: "host-c", Error: "it is away"}}}, b.got("audit round", "", since)
 }
 
 // record stores the audit records.
-func (b *backend) record(r ft.AuditRecord, _ bool) {
+func (b *backend) record(r wire.AuditRecord, _ bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.records = append(b.records, r)
 }
 
-func (b *backend) Checkups(context.Context) (ft.Round, error) {
-	return ft.Round{Version: 1, By: b.host}, b.got("checkups", "", nil)
+func (b *backend) Checkups(context.Context) (wire.Round, error) {
+	return wire.Round{Version: 1, By: b.host}, b.got("checkups", "", nil)
 }
 
-func (b *backend) Keys(context.Context) (ft.HostKeys, error) {
-	return ft.HostKeys{Host: b.host}, b.got("keys", "", nil)
+func (b *backend) Keys(context.Context) (wire.HostKeys, error) {
+	return wire.HostKeys{Host: b.host}, b.got("keys", "", nil)
 }
 
-func (b *backend) KeyRound(context.Context) (ft.KeyRound, error) {
-	return ft.KeyRound{Hosts: []ft.KeyAnswer{{Host: b.host}}}, b.got("key round", "", nil)
+func (b *backend) KeyRound(context.Context) (wire.KeyRound, error) {
+	return wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: b.host}}}, b.got("key round", "", nil)
 }
 
-func (b *backend) TakeCertificate(_ context.Context, c ft.HostCertificate) error {
+func (b *backend) TakeCertificate(_ context.Context, c wire.HostCertificate) error {
 	return b.got("certificate", "", c)
 }
 
-func (b *backend) TakeTrust(_ context.Context, s ft.SignedTrust) (ft.KeyRound, error) {
-	return ft.KeyRound{Hosts: []ft.KeyAnswer{{Host: "host-c"}}}, b.got("trust", "", s)
+func (b *backend) TakeTrust(_ context.Context, s wire.SignedTrust) (wire.KeyRound, error) {
+	return wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: "host-c"}}}, b.got("trust", "", s)
 }
 
-func (b *backend) ShareKeys(_ context.Context, peer ft.HostID, k ft.SharedKeys) (ft.SharedKeys, error) {
-	return ft.SharedKeys{Trust: ft.SignedTrust{Trust: []byte("2")}}, b.got("share", peer, k)
+func (b *backend) ShareKeys(_ context.Context, peer ft.HostID, k wire.SharedKeys) (wire.SharedKeys, error) {
+	return wire.SharedKeys{Trust: wire.SignedTrust{Trust: []byte("2")}}, b.got("share", peer, k)
 }
 
-func (b *backend) ChangeKeyring(_ context.Context, r ft.KeyringRequest) (ft.KeyringChange, error) {
-	return ft.KeyringChange{Step: ft.KeyAdded}, b.got("ring", "", r)
+func (b *backend) ChangeKeyring(_ context.Context, r wire.KeyringRequest) (wire.KeyringChange, error) {
+	return wire.KeyringChange{Step: wire.KeyAdded}, b.got("ring", "", r)
 }
 
-func (b *backend) TakeProbe(_ context.Context, peer ft.HostID, r ft.ProbeRequest) (ft.ProbeAnswer, error) {
-	return ft.ProbeAnswer{MigrationURI: "qemu+tls://host-a/system", Memory: &ft.ProbePort{Address: "host-a:49215", Token: "t"}}, b.got("visit", peer, r)
+func (b *backend) TakeProbe(_ context.Context, peer ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error) {
+	return wire.ProbeAnswer{MigrationURI: "qemu+tls://host-a/system", Memory: &wire.ProbePort{Address: "host-a:49215", Token: "t"}}, b.got("visit", peer, r)
 }
 
 func (b *backend) Status(context.Context) (ft.Status, error) {
@@ -128,7 +129,7 @@ func (b *backend) Snapshot(context.Context) (ft.Snapshot, error) {
 	return snapshot, b.got("snapshot", "", nil)
 }
 
-func (b *backend) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (b *backend) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	return plan("p-1", "a <b> & c"), b.got("propose", "", r)
 }
 
@@ -146,21 +147,21 @@ func (b *backend) Plan(_ context.Context, id string) (ft.Plan, error) {
 	return p, b.got("plan", "", id)
 }
 
-func (b *backend) Apply(_ context.Context, id string, r ft.ApplyRequest) error {
+func (b *backend) Apply(_ context.Context, id string, r wire.ApplyRequest) error {
 	return b.got("apply "+id, "", r)
 }
 
-func (b *backend) Run(_ context.Context, id string) (ft.RunView, error) {
+func (b *backend) Run(_ context.Context, id string) (wire.RunView, error) {
 	if id == "panic" {
 		panic("broken on purpose")
 	}
 	return view(id), b.got("run", "", id)
 }
 
-func (b *backend) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, error] {
-	return func(yield func(ft.RunView, error) bool) {
+func (b *backend) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
 		if err := b.got("follow", "", id); err != nil {
-			yield(ft.RunView{}, err)
+			yield(wire.RunView{}, err)
 			return
 		}
 		b.mu.Lock()
@@ -177,7 +178,7 @@ func (b *backend) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, e
 				case !ok:
 					return
 				case v.Run.By == "fault":
-					yield(ft.RunView{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no longer the leader"})
+					yield(wire.RunView{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no longer the leader"})
 					return
 				case v.Run.By == "panic":
 					panic("broken on purpose")
@@ -186,34 +187,34 @@ func (b *backend) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, e
 				}
 			case <-ctx.Done():
 				close(left)
-				yield(ft.RunView{}, ctx.Err())
+				yield(wire.RunView{}, ctx.Err())
 				return
 			}
 		}
 	}
 }
 
-func (b *backend) Plans(context.Context) (ft.PlanList, error) {
-	return ft.PlanList{Stored: []ft.StoredPlan{{Plan: plan("p-1", "")}}, Run: &ft.RunSummary{Plan: "p-0"}}, b.got("plans", "", nil)
+func (b *backend) Plans(context.Context) (wire.PlanList, error) {
+	return wire.PlanList{Stored: []ft.StoredPlan{{Plan: plan("p-1", "")}}, Run: &ft.RunSummary{Plan: "p-0"}}, b.got("plans", "", nil)
 }
 
-func (b *backend) Operate(_ context.Context, o ft.Operation) (ft.Operated, error) {
-	return ft.Operated{Changed: o.Reason != "nothing new", Text: "so it is", Target: o.Target}, b.got("operate", "", o)
+func (b *backend) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
+	return wire.Operated{Changed: o.Reason != "nothing new", Text: "so it is", Target: o.Target}, b.got("operate", "", o)
 }
 
-func (b *backend) History(context.Context) (ft.History, error) {
-	return ft.History{Runs: []ft.RunSummary{{Plan: "p-1"}}}, b.got("history", "", nil)
+func (b *backend) History(context.Context) (wire.History, error) {
+	return wire.History{Runs: []ft.RunSummary{{Plan: "p-1"}}}, b.got("history", "", nil)
 }
 
-func (b *backend) Leader(context.Context) (ft.LeaderInfo, error) {
-	return ft.LeaderInfo{Leadership: ft.Leadership{Leader: b.host, Term: 4}, Voters: []ft.HostID{b.host}}, b.got("leader", "", nil)
+func (b *backend) Leader(context.Context) (wire.LeaderInfo, error) {
+	return wire.LeaderInfo{Leadership: ft.Leadership{Leader: b.host, Term: 4}, Voters: []ft.HostID{b.host}}, b.got("leader", "", nil)
 }
 
-func (b *backend) Transfer(_ context.Context, r ft.TransferRequest) (ft.LeaderInfo, error) {
-	return ft.LeaderInfo{Leadership: ft.Leadership{Leader: r.To, Term: 5}}, b.got("transfer", "", r)
+func (b *backend) Transfer(_ context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
+	return wire.LeaderInfo{Leadership: ft.Leadership{Leader: r.To, Term: 5}}, b.got("transfer", "", r)
 }
 
-func (b *backend) Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Event, error] {
+func (b *backend) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(yield func(ft.Event, error) bool) {
 		if err := b.got("events", "", f); err != nil {
 			yield(ft.Event{}, err)
@@ -225,7 +226,7 @@ func (b *backend) Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Eve
 	}
 }
 
-func (b *backend) SetPair(_ context.Context, p ft.PairSet) error { return b.got("set", "", p) }
+func (b *backend) SetPair(_ context.Context, p wire.PairSet) error { return b.got("set", "", p) }
 
 func (b *backend) UnsetPair(_ context.Context, name string) error { return b.got("unset", "", name) }
 
@@ -245,7 +246,7 @@ func (b *backend) TakeOrder(_ context.Context, peer ft.HostID, o ft.Order) (ft.O
 	return ft.OrderStatus{ID: o.ID, Phase: ft.OrderChecking}, b.got("order", peer, o)
 }
 
-func (b *backend) Preflight(_ context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+func (b *backend) Preflight(_ context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	return ft.Preflight{Version: 1, Pair: r.Pair, To: r.To}, b.got("preflight", "", r)
 }
 
@@ -253,16 +254,16 @@ func (b *backend) CheckOrder(_ context.Context, peer ft.HostID, o ft.Order) ([]f
 	return []ft.Check{{Code: "cpu", Result: ft.CheckWarning, Host: "host-a"}}, b.got("check order", peer, o)
 }
 
-func (b *backend) CheckArrival(_ context.Context, peer ft.HostID, r ft.ReservationRequest) ([]ft.Check, error) {
+func (b *backend) CheckArrival(_ context.Context, peer ft.HostID, r wire.ReservationRequest) ([]ft.Check, error) {
 	return []ft.Check{{Code: "disk", Result: ft.CheckFails, Host: "host-a"}}, b.got("check arrival", peer, r)
 }
 
-func (b *backend) AbortOrder(_ context.Context, peer ft.HostID, a ft.OrderAbort) (ft.OrderStatus, error) {
+func (b *backend) AbortOrder(_ context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error) {
 	return ft.OrderStatus{ID: a.ID, Phase: ft.OrderMigrating}, b.got("abort", peer, a)
 }
 
-func (b *backend) Reserve(_ context.Context, peer ft.HostID, r ft.ReservationRequest) (ft.Reservation, error) {
-	return ft.Reservation{DestURI: "qemu+tls://x/system"}, b.got("reserve", peer, r)
+func (b *backend) Reserve(_ context.Context, peer ft.HostID, r wire.ReservationRequest) (wire.Reservation, error) {
+	return wire.Reservation{DestURI: "qemu+tls://x/system"}, b.got("reserve", peer, r)
 }
 
 func (b *backend) Release(_ context.Context, peer ft.HostID, id string) error {
@@ -277,105 +278,105 @@ func (b *backend) Hung(context.Context) ([]string, error) {
 	return []string{"u-1"}, b.got("hung", "", nil)
 }
 
-func (b *backend) BuildSecondary(_ context.Context, peer ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
-	return ft.Endpoint{Address: "10.0.0.9"}, b.got("build", peer, r)
+func (b *backend) BuildSecondary(_ context.Context, peer ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
+	return wire.Endpoint{Address: "10.0.0.9"}, b.got("build", peer, r)
 }
 
-func (b *backend) DropSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *backend) DropSecondary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("drop", peer, r)
 }
 
-func (b *backend) FenceSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *backend) FenceSecondary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("fence", peer, r)
 }
 
-func (b *backend) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
-	return ft.FailoverView{Pair: r.Pair}, b.got("failover", "", r)
+func (b *backend) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	return wire.FailoverView{Pair: r.Pair}, b.got("failover", "", r)
 }
 
-func (b *backend) Suspend(_ context.Context, r ft.SuspendRequest) (ft.Suspension, error) {
+func (b *backend) Suspend(_ context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	return ft.Suspension{By: "ann@ws"}, b.got("suspend", "", r)
 }
 
-func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r ft.SuspendReplication) error {
+func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r wire.SuspendReplication) error {
 	return b.got("suspend guest", peer, r)
 }
 
-func (b *backend) FailoverStatus(_ context.Context, pair string) (ft.FailoverView, error) {
-	return ft.FailoverView{Pair: pair}, b.got("failover of", "", pair)
+func (b *backend) FailoverStatus(_ context.Context, pair string) (wire.FailoverView, error) {
+	return wire.FailoverView{Pair: pair}, b.got("failover of", "", pair)
 }
 
-func (b *backend) Protect(_ context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
-	return ft.Protecting{Pair: r.Guest}, b.got("protect", "", r)
+func (b *backend) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	return wire.Protecting{Pair: r.Guest}, b.got("protect", "", r)
 }
 
-func (b *backend) ProtectAll(_ context.Context, r ft.ProtectAllRequest) (ft.ProtectAll, error) {
-	return ft.ProtectAll{Guests: []ft.Protectable{{Guest: "web", To: "host-c"}}}, b.got("protect all", "", r)
+func (b *backend) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
+	return wire.ProtectAll{Guests: []wire.Protectable{{Guest: "web", To: "host-c"}}}, b.got("protect all", "", r)
 }
 
-func (b *backend) Fence(_ context.Context, r ft.FenceRequest) (ft.FenceView, error) {
-	return ft.FenceView{Host: r.Host, Phase: ft.FenceRunning}, b.got("fence host", "", r)
+func (b *backend) Fence(_ context.Context, r wire.FenceRequest) (wire.FenceView, error) {
+	return wire.FenceView{Host: r.Host, Phase: ft.FenceRunning}, b.got("fence host", "", r)
 }
 
-func (b *backend) TestNotify(_ context.Context, r ft.NotifyTest) ([]ft.NotifyResult, error) {
-	return []ft.NotifyResult{{Name: "pager"}}, b.got("notify", "", r)
+func (b *backend) TestNotify(_ context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error) {
+	return []wire.NotifyResult{{Name: "pager"}}, b.got("notify", "", r)
 }
 
-func (b *backend) Fencing(_ context.Context, h ft.HostID) (ft.FenceView, error) {
-	return ft.FenceView{Host: h, Phase: ft.FenceOff}, b.got("fencing", "", h)
+func (b *backend) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) {
+	return wire.FenceView{Host: h, Phase: ft.FenceOff}, b.got("fencing", "", h)
 }
 
-func (b *backend) Voters(context.Context) (ft.Voters, error) {
-	return ft.Voters{Leader: "host-a"}, b.got("voters", "", nil)
+func (b *backend) Voters(context.Context) (wire.Voters, error) {
+	return wire.Voters{Leader: "host-a"}, b.got("voters", "", nil)
 }
 
-func (b *backend) ChangeVoters(_ context.Context, c ft.VotersChange) (ft.Voters, error) {
-	return ft.Voters{Settled: true}, b.got("change voters", "", c)
+func (b *backend) ChangeVoters(_ context.Context, c wire.VotersChange) (wire.Voters, error) {
+	return wire.Voters{Settled: true}, b.got("change voters", "", c)
 }
 
-func (b *backend) Recovery(context.Context) (ft.Recovery, error) {
-	return ft.Recovery{Host: "host-a"}, b.got("recovery", "", nil)
+func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
+	return wire.Recovery{Host: "host-a"}, b.got("recovery", "", nil)
 }
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
-func (b *backend) TakeSeat(_ context.Context, peer ft.HostID, o ft.SeatOrder) (ft.SeatAnswer, error) {
-	return ft.SeatAnswer{Seat: "host-a/1"}, b.got("seat", peer, o)
+func (b *backend) TakeSeat(_ context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
+	return wire.SeatAnswer{Seat: "host-a/1"}, b.got("seat", peer, o)
 }
 
-func (b *backend) RunFence(_ context.Context, peer ft.HostID, o ft.FenceOrder) (ft.FenceOutcome, error) {
-	return ft.FenceOutcome{Phase: ft.FenceRunning}, b.got("run fence", peer, o)
+func (b *backend) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error) {
+	return wire.FenceOutcome{Phase: ft.FenceRunning}, b.got("run fence", peer, o)
 }
 
-func (b *backend) MayServe(_ context.Context, peer ft.HostID, a ft.LeaseRequest) (ft.LeaseAnswer, error) {
-	return ft.LeaseAnswer{May: ft.LeaseGranted}, b.got("may", peer, a)
+func (b *backend) MayServe(_ context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	return wire.LeaseAnswer{May: ft.LeaseGranted}, b.got("may", peer, a)
 }
 
-func (b *backend) HaltPrimary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *backend) HaltPrimary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("halt", peer, r)
 }
 
-func (b *backend) ReadGuest(_ context.Context, peer ft.HostID, r ft.SecondaryRef) (ft.GuestSpec, error) {
+func (b *backend) ReadGuest(_ context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
 	return ft.GuestSpec{Name: "web"}, b.got("read", peer, r)
 }
 
-func (b *backend) PromoteSecondary(_ context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *backend) PromoteSecondary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("promote", peer, r)
 }
 
-func (b *backend) ReceiveGuest(_ context.Context, peer ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
-	return ft.SwitchoverTarget{Peer: "CN=host-c"}, b.got("receive", peer, r)
+func (b *backend) ReceiveGuest(_ context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	return wire.SwitchoverTarget{Peer: "CN=host-c"}, b.got("receive", peer, r)
 }
 
-func (b *backend) StoreTPM(_ context.Context, peer ft.HostID, s ft.TPMState) error {
+func (b *backend) StoreTPM(_ context.Context, peer ft.HostID, s wire.TPMState) error {
 	return b.got("tpm", peer, s)
 }
 
-func (b *backend) Medium(_ context.Context, peer ft.HostID, r ft.MediumRequest) (ft.MediumPart, error) {
-	return ft.MediumPart{Data: []byte("seed")}, b.got("medium", peer, r)
+func (b *backend) Medium(_ context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
+	return wire.MediumPart{Data: []byte("seed")}, b.got("medium", peer, r)
 }
 
-func (b *backend) ImageSums(_ context.Context, peer ft.HostID, r ft.DigestRequest) ([]byte, error) {
+func (b *backend) ImageSums(_ context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error) {
 	return []byte("sums"), b.got("sums", peer, r)
 }
 
@@ -392,7 +393,7 @@ func plan(id, reason string) ft.Plan {
 }
 
 // view returns a run that is recognizable by who applied it.
-func view(by string) ft.RunView { return ft.RunView{Run: ft.Run{Plan: plan("p-1", ""), By: by}} }
+func view(by string) wire.RunView { return wire.RunView{Run: ft.Run{Plan: plan("p-1", ""), By: by}} }
 
 var snapshot = ft.Snapshot{
 	Version: 1, Policy: ft.DefaultPolicy(),

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // caller is who sent a request, as far as the connection shows.
@@ -20,7 +21,7 @@ type caller struct {
 	// via is the agent that has forwarded the request; empty: it came directly.
 	via ft.HostID
 	// role is the caller's role. limited means that its certificate belongs to a person or a program.
-	role    ft.Access
+	role    wire.Access
 	limited bool
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // visitsMax limits how many hosts one checkup probes.
@@ -16,7 +17,7 @@ const visitsMax = 64
 func (s *Server) checkupRoutes() {
 	b := s.o.Backend
 	s.handle("GET /v1/clock", func(http.ResponseWriter, *http.Request) (any, error) {
-		return ft.Clock{Now: time.Now()}, nil
+		return wire.Clock{Now: time.Now()}, nil
 	})
 	s.handle("GET /v1/checkup", func(_ http.ResponseWriter, r *http.Request) (any, error) {
 		var to []ft.HostID
@@ -35,7 +36,7 @@ func (s *Server) checkupRoutes() {
 		return b.Checkups(r.Context())
 	})
 	s.handle("POST /v1/visits", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.ProbeRequest](w, r, bodyMax)
+		req, err := decodeKnown[wire.ProbeRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -49,7 +50,7 @@ func (s *Server) checkupRoutes() {
 // Clock returns by how much the host's clock is ahead of ours, with an error of up to within, which is half the
 // round-trip time.
 func (c *Client) Clock(ctx context.Context) (ahead, within time.Duration, err error) {
-	var is ft.Clock
+	var is wire.Clock
 	sent := time.Now()
 	if err := c.call(ctx, http.MethodGet, "/v1/clock", nil, &is); err != nil {
 		return 0, 0, err
@@ -59,7 +60,7 @@ func (c *Client) Clock(ctx context.Context) (ahead, within time.Duration, err er
 }
 
 // Checkup asks an agent to check its own host, and the connections from it to each host in to.
-func (c *Client) Checkup(ctx context.Context, to []ft.HostID) (is ft.Checkup, err error) {
+func (c *Client) Checkup(ctx context.Context, to []ft.HostID) (is wire.Checkup, err error) {
 	q := url.Values{}
 	for _, h := range to {
 		q.Add("to", string(h))
@@ -72,11 +73,11 @@ func (c *Client) Checkup(ctx context.Context, to []ft.HostID) (is ft.Checkup, er
 }
 
 // Checkups makes an agent ask all hosts that it knows.
-func (c *Client) Checkups(ctx context.Context) (r ft.Round, err error) {
+func (c *Client) Checkups(ctx context.Context) (r wire.Round, err error) {
 	return r, c.call(ctx, http.MethodGet, "/v1/checkups", nil, &r)
 }
 
 // Probe asks a host for what a migration to it would need.
-func (c *Client) Probe(ctx context.Context, r ft.ProbeRequest) (is ft.ProbeAnswer, err error) {
+func (c *Client) Probe(ctx context.Context, r wire.ProbeRequest) (is wire.ProbeAnswer, err error) {
 	return is, c.call(ctx, http.MethodPost, "/v1/visits", r, &is)
 }

@@ -19,6 +19,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 func TestFaultsComeBackAsTheyWere(t *testing.T) {
@@ -34,9 +36,9 @@ func TestFaultsComeBackAsTheyWere(t *testing.T) {
 		{name: "wrapped fault", err: fmt.Errorf("plan p-1: %w", &ft.Fault{Code: ft.FaultUnavailable, Text: "no quorum"}),
 			want: ft.Fault{Code: ft.FaultUnavailable, Text: "plan p-1: no quorum"}},
 		{name: "refusal", err: no, refusal: no, want: ft.Fault{Code: ft.FaultRefused, Text: no.Detail, Refusal: no}},
-		{name: "stale term", err: fmt.Errorf("term 3: %w", ft.ErrStaleTerm), refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"},
+		{name: "stale term", err: fmt.Errorf("term 3: %w", ledger.ErrStaleTerm), refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"},
 			want: ft.Fault{Code: ft.FaultRefused, Text: "term 3: stale term", Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"}}},
-		{name: "busy", err: ft.ErrBusy, want: ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ft.ErrBusy.Error()}},
+		{name: "busy", err: ledger.ErrBusy, want: ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error()}},
 		{name: "forbidden", err: &ft.Fault{Code: ft.FaultForbidden, Text: "no"}, want: ft.Fault{Code: ft.FaultForbidden, Text: "no"}},
 		{name: "any other", err: errors.New("disk full"), want: ft.Fault{Code: ft.FaultFailed, Text: "disk full"}},
 	}
@@ -261,7 +263,7 @@ func TestConnectionsToAHostThatCrashed(t *testing.T) {
 			b := start(t, nil, "host-b", dial)
 			b.follows(a)
 			c := b.operator(t)
-			return func() error { return c.Apply(t.Context(), "p-1", ft.ApplyRequest{}) }
+			return func() error { return c.Apply(t.Context(), "p-1", wire.ApplyRequest{}) }
 		}},
 	} {
 		t.Run(tt.who, func(t *testing.T) {

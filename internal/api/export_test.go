@@ -8,12 +8,13 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Route is an endpoint with its minimum role; none: it is for hosts.
 type Route struct {
 	Pattern string
-	Role    ft.Access
+	Role    wire.Access
 }
 
 // Routes returns all endpoints of a server.

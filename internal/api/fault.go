@@ -8,6 +8,7 @@ import (
 	"net/http"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // fault converts an error of a backend, or of the server itself, into a *ft.Fault.
@@ -21,9 +22,9 @@ func fault(err error) *ft.Fault {
 		return &ft.Fault{Code: ft.FaultRefused, Text: err.Error(), Refusal: no}
 	}
 	switch {
-	case errors.Is(err, ft.ErrStaleTerm):
+	case errors.Is(err, ledger.ErrStaleTerm):
 		return &ft.Fault{Code: ft.FaultRefused, Text: err.Error(), Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: err.Error()}}
-	case errors.Is(err, ft.ErrBusy):
+	case errors.Is(err, ledger.ErrBusy):
 		return &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: err.Error()}
 	case errors.Is(err, context.DeadlineExceeded):
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the agent took too long: " + err.Error()}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"net/http"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // fenceRoutes let the leader use other voters' fence devices.
 func (s *Server) fenceRoutes() {
 	s.handle("POST /v1/fences/run", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		o, err := decodeKnown[ft.FenceOrder](w, r, bodyMax)
+		o, err := decodeKnown[wire.FenceOrder](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -22,6 +22,6 @@ func (s *Server) fenceRoutes() {
 }
 
 // RunFence makes a voter switch a host off, or asks for the progress.
-func (c *Client) RunFence(ctx context.Context, o ft.FenceOrder) (is ft.FenceOutcome, err error) {
+func (c *Client) RunFence(ctx context.Context, o wire.FenceOrder) (is wire.FenceOutcome, err error) {
 	return is, c.call(ctx, http.MethodPost, "/v1/fences/run", o, &is)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // headerLastEvent is sent by a client of server-sent events that reconnects: the id of the last event that it has
@@ -14,7 +15,7 @@ import (
 const headerLastEvent = "Last-Event-ID"
 
 // filterOf parses ?after=SEQ&since_s=N&kind=K&kind=K&follow=true.
-func filterOf(r *http.Request) (f ft.EventFilter, err error) {
+func filterOf(r *http.Request) (f wire.EventFilter, err error) {
 	q := r.URL.Query()
 	number := func(name, text string) uint64 {
 		if text == "" {
@@ -52,7 +53,7 @@ func filterOf(r *http.Request) (f ft.EventFilter, err error) {
 const sinceMax = 100 * 365 * 24 * 3600
 
 // query encodes a filter for filterOf. Fractions of a second are rounded up, so that no requested event is missing.
-func query(f ft.EventFilter) string {
+func query(f wire.EventFilter) string {
 	q := url.Values{}
 	if f.After > 0 {
 		q.Set("after", strconv.FormatUint(f.After, 10))

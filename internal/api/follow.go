@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // errSilent ends a stream that sends nothing, not even keep-alives.
@@ -16,13 +17,13 @@ var errSilent = errors.New("no sign of life for " + idleMax.String())
 
 // Follow yields a run now and at each change, until it has ended. An error is the last element. An unavailable error
 // says nothing about the run: try again.
-func (c *Client) Follow(ctx context.Context, id string) iter.Seq2[ft.RunView, error] {
-	return streamOf[ft.RunView](ctx, c, "/v1/plans/"+segment(id)+"/events", "while plan "+id+" was followed; it may be running on")
+func (c *Client) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
+	return streamOf[wire.RunView](ctx, c, "/v1/plans/"+segment(id)+"/events", "while plan "+id+" was followed; it may be running on")
 }
 
 // Events yields the events that match the filter; with Follow until ctx ends. An error is the last element. After an
 // unavailable error, ask again for the events after the last Seq.
-func (c *Client) Events(ctx context.Context, f ft.EventFilter) iter.Seq2[ft.Event, error] {
+func (c *Client) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return streamOf[ft.Event](ctx, c, "/v1/events?"+query(f), "while events were followed")
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func TestAnyAgentPassesOnToTheLeader(t *testing.T) {
@@ -46,7 +47,7 @@ func TestAnyAgentPassesOnToTheLeader(t *testing.T) {
 		}
 	}
 	a.fails(&ft.Refusal{Code: ft.RefusedBusy, Detail: "paused"})
-	asFault(t, c.Apply(t.Context(), "p-1", ft.ApplyRequest{}), ft.FaultRefused, "paused")
+	asFault(t, c.Apply(t.Context(), "p-1", wire.ApplyRequest{}), ft.FaultRefused, "paused")
 }
 
 func TestStreamThroughAnotherAgent(t *testing.T) {
@@ -142,7 +143,7 @@ func TestAnswerThatIsQuickerThanItsRequest(t *testing.T) {
 	a := start(t, nil, "host-a")
 	b := start(t, nil, "host-b", over(func(c net.Conn) net.Conn { return late{c} }))
 	b.follows(a)
-	if _, err := b.operator(t).Propose(t.Context(), ft.PlanRequest{}); err != nil {
+	if _, err := b.operator(t).Propose(t.Context(), wire.PlanRequest{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"testing"
 
 	"ftagent/internal/api"
-	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 var seed = flag.Uint64("seed", 0, "the `seed` of the broken requests; 0 takes a new one")
@@ -105,7 +106,7 @@ func TestBrokenRequests(t *testing.T) {
 		shut(c)
 	}
 	for _, c := range a.seen() {
-		if o, ok := c.Arg.(ft.Operation); ok && o.Do != ft.EntryPause && o.Do != ft.EntryUnset {
+		if o, ok := c.Arg.(wire.Operation); ok && o.Do != ledger.EntryPause && o.Do != ledger.EntryUnset {
 			t.Errorf("the backend was asked for %+v", o)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // hostRoutes are the endpoints between agents. A body claims to come from a host, and the connection must prove it
@@ -32,7 +33,7 @@ func (s *Server) hostRoutes() {
 		return b.TakeOrder(r.Context(), o.Leader, o)
 	})
 	s.handle("POST /v1/orders/{id}/abort", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		a, err := decodeKnown[ft.OrderAbort](w, r, bodyMax)
+		a, err := decodeKnown[wire.OrderAbort](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -55,7 +56,7 @@ func (s *Server) hostRoutes() {
 		return b.CheckOrder(r.Context(), o.Leader, o)
 	})
 	s.handle("POST /v1/checks/arrival", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.ReservationRequest](w, r, bodyMax)
+		req, err := decodeKnown[wire.ReservationRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -65,7 +66,7 @@ func (s *Server) hostRoutes() {
 		return b.CheckArrival(r.Context(), req.Source, req)
 	})
 	s.handle("POST /v1/reservations", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[ft.ReservationRequest](w, r, bodyMax)
+		req, err := decodeKnown[wire.ReservationRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}

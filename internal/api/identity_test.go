@@ -11,6 +11,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // onSocket returns our name on the unix socket of a host. Root may use another name.
@@ -48,11 +50,11 @@ func TestByIsProven(t *testing.T) {
 		{"very long", strings.Repeat("x", 300), strings.Repeat("x", 100) + " (certificate ops)", asAnyone},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			if _, err := tt.c.Operate(t.Context(), ft.Operation{Do: ft.EntryResume, By: tt.says}); err != nil {
+			if _, err := tt.c.Operate(t.Context(), wire.Operation{Do: ledger.EntryResume, By: tt.says}); err != nil {
 				t.Fatal(err)
 			}
 			all := lead.seen()
-			if got := all[len(all)-1].Arg.(ft.Operation).By; got != tt.want {
+			if got := all[len(all)-1].Arg.(wire.Operation).By; got != tt.want {
 				t.Errorf("by %q, want %q", got, tt.want)
 			}
 		})
@@ -74,7 +76,7 @@ func TestByIsNotForged(t *testing.T) {
 		t.Fatalf("%v, %v", resp, err)
 	}
 	defer shut(resp.Body)
-	if got, want := a.seen()[0].Arg.(ft.Operation).By, onSocket(t, "", "host-a"); got != want {
+	if got, want := a.seen()[0].Arg.(wire.Operation).By, onSocket(t, "", "host-a"); got != want {
 		t.Errorf("by %q, want %q", got, want)
 	}
 }
@@ -99,7 +101,7 @@ func TestEventsHaveIDs(t *testing.T) {
 	if got := get("/v1/events?kind=move&kind=pair", "Last-Event-ID: 40\r\n"); !strings.Contains(got, "\nid: 41\ndata: {\"seq\":41,") || !strings.Contains(got, "\nevent: end\n") {
 		t.Errorf("got\n%s", got)
 	}
-	if f := a.seen()[0].Arg.(ft.EventFilter); f.After != 40 || len(f.Kinds) != 2 || f.Follow {
+	if f := a.seen()[0].Arg.(wire.EventFilter); f.After != 40 || len(f.Kinds) != 2 || f.Follow {
 		t.Errorf("filter %+v, want after 40 and two kinds", f)
 	}
 	for _, bad := range []string{"after=x", "since_s=-1", "kind=rain", "follow=maybe"} {

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/snapshot"
 )
 
 // encode returns JSON without HTML escapes, with a newline at the end.
@@ -29,7 +29,7 @@ func decode[T any](w http.ResponseWriter, r *http.Request, limit int64) (v T, er
 	if err != nil {
 		return v, err
 	}
-	if err := ft.UnmarshalStrict(body, &v); err != nil {
+	if err := snapshot.UnmarshalStrict(body, &v); err != nil {
 		return v, badRequest(err)
 	}
 	return v, nil

@@ -10,11 +10,12 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // askRoom sends a reservation request to an agent that may be older, and refuses unknown keys. Keys that only describe
 // the guest and its needs in more detail may be missing: the request is repeated without them, as older agents send it.
-func (c *Client) askRoom(ctx context.Context, path string, r ft.ReservationRequest, out any) error {
+func (c *Client) askRoom(ctx context.Context, path string, r wire.ReservationRequest, out any) error {
 	err := c.call(ctx, http.MethodPost, path, r, out)
 	var body map[string]any
 	for {

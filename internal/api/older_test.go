@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // An agent from before huge pages had sizes and media had names refuses a request that has them. Guests must still be
@@ -53,7 +54,7 @@ func TestRoomIsAskedOfOlderAgents(t *testing.T) {
 	}))
 	defer old.Close()
 	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
-	r := ft.ReservationRequest{Source: "host-b", Guest: ft.Guest{UUID: "u", Name: "g", CopyGiB: 7}, Needs: &ft.GuestNeeds{
+	r := wire.ReservationRequest{Source: "host-b", Guest: ft.Guest{UUID: "u", Name: "g", CopyGiB: 7}, Needs: &ft.GuestNeeds{
 		Machine: "pc", MemoryMiB: 1 << 53, Pages: []ft.PageNeed{{SizeKiB: 2048, MemoryMiB: 1}}, Autostart: true,
 		Disks: []ft.DiskNeed{{Target: "vda", Path: "/a", Optional: true}}, Reads: []ft.DiskNeed{{Target: "sda", Path: "/b"}},
 	}}
@@ -92,10 +93,10 @@ func TestProtectAsksAnOlderLeader(t *testing.T) {
 	}))
 	defer old.Close()
 	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
-	if p, err := c.Protect(t.Context(), ft.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO, To: "host-c"}); err != nil || p.Pair != "web" {
+	if p, err := c.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO, To: "host-c"}); err != nil || p.Pair != "web" {
 		t.Errorf("%+v, %v: want a COLO pair", p, err)
 	}
-	if _, err := c.Protect(t.Context(), ft.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror}); ft.UnknownField(err) != "kind" {
+	if _, err := c.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismMirror}); ft.UnknownField(err) != "kind" {
 		t.Errorf("%v: want to hear that it knows no mirrors", err)
 	}
 }
@@ -112,10 +113,10 @@ func TestOlderAgentsAttachNoDisks(t *testing.T) {
 	}))
 	defer old.Close()
 	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
-	if l, err := c.ReceiveGuest(t.Context(), ft.SwitchoverRequest{}); err != nil || l.Peer != "CN=host-a" {
+	if l, err := c.ReceiveGuest(t.Context(), wire.SwitchoverRequest{}); err != nil || l.Peer != "CN=host-a" {
 		t.Errorf("without such disks: %+v, %v", l, err)
 	}
-	_, err := c.ReceiveGuest(t.Context(), ft.SwitchoverRequest{Attach: []string{"<disk/>"}})
+	_, err := c.ReceiveGuest(t.Context(), wire.SwitchoverRequest{Attach: []string{"<disk/>"}})
 	if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "host-a is too old") {
 		t.Errorf("with one: %v, want a refusal with the host's name", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // operatorRoutes are the endpoints for operators: over the unix socket, or over TCP with any certificate of the
@@ -29,13 +31,13 @@ func (s *Server) operatorRoutes() {
 		return snap.Canonical(), nil
 	})
 	s.leaders("POST /v1/plans", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.PlanRequest](w, r, bodyMax)
+		req, err := decode[wire.PlanRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
 		c := callerFrom(r.Context())
 		if req.Protect != nil || len(req.ProtectAll) > 0 || req.Unprotect != "" || req.Migrate != nil {
-			if err := c.needs(ft.AccessAdmin, "a plan that changes which guests are protected"); err != nil {
+			if err := c.needs(wire.AccessAdmin, "a plan that changes which guests are protected"); err != nil {
 				return nil, err
 			}
 		}
@@ -43,15 +45,15 @@ func (s *Server) operatorRoutes() {
 		return b.Propose(r.Context(), req)
 	})
 	s.leaders("POST /v1/plans/{id}/apply", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.ApplyRequest](w, r, bodyMax)
+		req, err := decode[wire.ApplyRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
 		c := callerFrom(r.Context())
-		if c.role < ft.AccessAdmin {
+		if c.role < wire.AccessAdmin {
 			p, err := b.Plan(r.Context(), r.PathValue("id"))
 			if err == nil && slices.ContainsFunc(p.Moves, func(m ft.Move) bool { return m.Kind == ft.KindUnprotect || m.ForProtection() }) {
-				err = c.needs(ft.AccessAdmin, "a plan that changes which guests are protected")
+				err = c.needs(wire.AccessAdmin, "a plan that changes which guests are protected")
 			}
 			if err != nil {
 				return nil, err
@@ -67,14 +69,14 @@ func (s *Server) operatorRoutes() {
 		return b.Plan(r.Context(), r.PathValue("id"))
 	})
 	s.leaders("POST /v1/preflight", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.PreflightRequest](w, r, bodyMax)
+		req, err := decode[wire.PreflightRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
 		return b.Preflight(r.Context(), req)
 	})
 	s.leaders("PUT /v1/pairs/{name}", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		p, err := decode[ft.PairSet](w, r, bodyMax)
+		p, err := decode[wire.PairSet](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -90,13 +92,13 @@ func (s *Server) operatorRoutes() {
 		return b.Plans(r.Context())
 	})
 	s.leaders("POST /v1/operations", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		o, err := decode[ft.Operation](w, r, bodyMax)
+		o, err := decode[wire.Operation](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
 		c := callerFrom(r.Context())
-		if o.Do == ft.EntryForgetHost {
-			if err := c.needs(ft.AccessAdmin, "to say that a host is gone for good"); err != nil {
+		if o.Do == ledger.EntryForgetHost {
+			if err := c.needs(wire.AccessAdmin, "to say that a host is gone for good"); err != nil {
 				return nil, err
 			}
 		}
@@ -104,7 +106,7 @@ func (s *Server) operatorRoutes() {
 		return b.Operate(r.Context(), o)
 	})
 	s.leaders("POST /v1/fences", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.FenceRequest](w, r, bodyMax)
+		req, err := decode[wire.FenceRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +118,7 @@ func (s *Server) operatorRoutes() {
 		return begun{is}, nil
 	})
 	s.leaders("POST /v1/notify/test", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.NotifyTest](w, r, bodyMax)
+		req, err := decode[wire.NotifyTest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -133,7 +135,7 @@ func (s *Server) operatorRoutes() {
 		return b.Leader(r.Context())
 	})
 	s.leaders("POST /v1/leader", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decode[ft.TransferRequest](w, r, bodyMax)
+		req, err := decode[wire.TransferRequest](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -141,9 +143,9 @@ func (s *Server) operatorRoutes() {
 		return b.Transfer(r.Context(), req)
 	})
 	s.on("GET /v1/plans/{id}/events", func(w http.ResponseWriter, r *http.Request) {
-		serveStream(s, w, r, func(r *http.Request) (iter.Seq2[ft.RunView, error], error) {
+		serveStream(s, w, r, func(r *http.Request) (iter.Seq2[wire.RunView, error], error) {
 			return b.Follow(r.Context(), r.PathValue("id")), nil
-		}, func(ft.RunView) string { return "" })
+		}, func(wire.RunView) string { return "" })
 	})
 	s.on("GET /v1/events", func(w http.ResponseWriter, r *http.Request) {
 		serveStream(s, w, r, func(r *http.Request) (iter.Seq2[ft.Event, error], error) {

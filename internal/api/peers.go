@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // PeersOptions configure Peers. Self and Resolve are required.
@@ -70,12 +71,12 @@ func (p *Peers) To(host ft.HostID) *Client {
 }
 
 // Reserve asks a destination to reserve room.
-func (p *Peers) Reserve(ctx context.Context, at ft.HostID, r ft.ReservationRequest) (ft.Reservation, error) {
+func (p *Peers) Reserve(ctx context.Context, at ft.HostID, r wire.ReservationRequest) (wire.Reservation, error) {
 	return p.To(at).Reserve(ctx, r)
 }
 
 // Checks asks a destination for objections to a reservation.
-func (p *Peers) Checks(ctx context.Context, at ft.HostID, r ft.ReservationRequest) ([]ft.Check, error) {
+func (p *Peers) Checks(ctx context.Context, at ft.HostID, r wire.ReservationRequest) ([]ft.Check, error) {
 	return p.To(at).CheckArrival(ctx, r)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/golden"
+	"ftagent/internal/wire"
 )
 
 // callers has the client's method for each route. Its last argument is the request if that is a struct or a pointer,
@@ -86,20 +87,20 @@ var callers = map[string]any{
 	"PUT /v1/pairs/{name}":            (*Client).SetPair,
 
 	// These methods do not have that form.
-	"GET /v1/clock": func(c *Client, ctx context.Context) (now ft.Clock, err error) {
+	"GET /v1/clock": func(c *Client, ctx context.Context) (now wire.Clock, err error) {
 		return now, c.call(ctx, http.MethodGet, "/v1/clock", nil, &now)
 	},
 	"GET /v1/events": func(c *Client, ctx context.Context) (ft.Event, error) {
-		return firstOf(c.Events(ctx, ft.EventFilter{}))
+		return firstOf(c.Events(ctx, wire.EventFilter{}))
 	},
-	"GET /v1/plans/{id}/events": func(c *Client, ctx context.Context, id string) (ft.RunView, error) {
+	"GET /v1/plans/{id}/events": func(c *Client, ctx context.Context, id string) (wire.RunView, error) {
 		return firstOf(c.Follow(ctx, id))
 	},
 	"POST /v1/colo/receive": func(c *Client, ctx context.Context) error { // the same forms as with disks to attach
-		_, err := c.ReceiveGuest(ctx, ft.SwitchoverRequest{})
+		_, err := c.ReceiveGuest(ctx, wire.SwitchoverRequest{})
 		return err
 	},
-	"POST /v1/colo/sums": func(c *Client, ctx context.Context, r ft.DigestRequest) (d ft.Digests, err error) {
+	"POST /v1/colo/sums": func(c *Client, ctx context.Context, r wire.DigestRequest) (d wire.Digests, err error) {
 		d.Sums, err = c.ImageSums(ctx, r)
 		return d, err
 	},

@@ -11,6 +11,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 var (
@@ -18,16 +20,16 @@ var (
 	mark    = &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelRack}
 	report  = ft.Report{Availability: ft.Availability{Host: "host-b", Stamp: ft.Stamp{Epoch: 3, Seq: 9}}, Guests: []ft.Guest{{UUID: "u", Pair: mark}}, GuestsKnown: true}
 	order   = ft.Order{ID: ft.OrderID(&ft.Run{Plan: ft.Plan{ID: "p-1"}, Term: 4, Number: 1}, 2, 1), Term: 4, Leader: "host-b", Level: ft.LevelRack, Move: ft.Move{ID: 2, Kind: ft.KindSwap}}
-	abort   = ft.OrderAbort{ID: order.ID, Term: 4, Leader: "host-b"}
-	reserve = ft.ReservationRequest{Order: order, Source: "host-b", Guest: ft.Guest{UUID: "u"}}
-	build   = ft.CreateSecondary{
+	abort   = wire.OrderAbort{ID: order.ID, Term: 4, Leader: "host-b"}
+	reserve = wire.ReservationRequest{Order: order, Source: "host-b", Guest: ft.Guest{UUID: "u"}}
+	build   = wire.CreateSecondary{
 		Order: ft.Order{ID: "p-1#4.1/1.1", Term: 4, Leader: "host-c", Level: ft.LevelRack, Move: ft.Move{Kind: ft.KindProtect}, Pair: ft.Pair{Mechanism: ft.MechanismCOLO, Primary: &ft.Half{Host: "host-b", UUID: "u"}}},
 		Mark:  ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2}}, Definition: "<domain/>", ImageBytes: 1 << 20,
 	}
-	fenceOrder  = ft.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
-	coloRequest = ft.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
-	coloAsk     = ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
-	pairSet     = ft.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
+	fenceOrder  = wire.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
+	coloRequest = wire.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
+	coloAsk     = wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
+	pairSet     = wire.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
 )
 
 // calls returns every call of a client, with what must reach the backend. by returns the operator's name that is
@@ -48,110 +50,110 @@ func calls(by func(says string) string) []struct {
 		gives any
 		want  call
 	}{
-		{name: "version", want: call{Name: "version"}, gives: ft.VersionInfo{Version: "1.0", Host: at},
+		{name: "version", want: call{Name: "version"}, gives: wire.VersionInfo{Version: "1.0", Host: at},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Version(ctx) }},
 		{name: "status", want: call{Name: "status"}, gives: ft.Status{Version: 1, Leader: &at, Term: 4, Level: ft.LevelRack},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Status(ctx) }},
-		{name: "checkup", want: call{Name: "checkup", Arg: []ft.HostID{"host-b", "host-c"}}, gives: ft.Checkup{Host: at, Level: ft.LevelRack},
+		{name: "checkup", want: call{Name: "checkup", Arg: []ft.HostID{"host-b", "host-c"}}, gives: wire.Checkup{Host: at, Level: ft.LevelRack},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.Checkup(ctx, []ft.HostID{"host-b", "host-c"})
 			}},
-		{name: "keys", want: call{Name: "keys"}, gives: ft.HostKeys{Host: at},
+		{name: "keys", want: call{Name: "keys"}, gives: wire.HostKeys{Host: at},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Keys(ctx) }},
-		{name: "key round", want: call{Name: "key round"}, gives: ft.KeyRound{Hosts: []ft.KeyAnswer{{Host: at}}},
+		{name: "key round", want: call{Name: "key round"}, gives: wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: at}}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.KeyRound(ctx) }},
-		{name: "certificate", want: call{Name: "certificate", Arg: ft.HostCertificate{Host: "host-b", Certificate: []byte("c")}},
+		{name: "certificate", want: call{Name: "certificate", Arg: wire.HostCertificate{Host: "host-b", Certificate: []byte("c")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.GiveCertificate(ctx, ft.HostCertificate{Host: "host-b", Certificate: []byte("c")})
+				return none{}, c.GiveCertificate(ctx, wire.HostCertificate{Host: "host-b", Certificate: []byte("c")})
 			}},
-		{name: "trust", want: call{Name: "trust", Arg: ft.SignedTrust{Trust: []byte("1")}}, gives: ft.KeyRound{Hosts: []ft.KeyAnswer{{Host: "host-c"}}},
+		{name: "trust", want: call{Name: "trust", Arg: wire.SignedTrust{Trust: []byte("1")}}, gives: wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: "host-c"}}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.GiveTrust(ctx, ft.SignedTrust{Trust: []byte("1")})
+				return c.GiveTrust(ctx, wire.SignedTrust{Trust: []byte("1")})
 			}},
-		{name: "share", hosts: true, want: call{Name: "share", Peer: "host-b", Arg: ft.SharedKeys{Trust: ft.SignedTrust{Trust: []byte("1")}}}, gives: ft.SharedKeys{Trust: ft.SignedTrust{Trust: []byte("2")}},
+		{name: "share", hosts: true, want: call{Name: "share", Peer: "host-b", Arg: wire.SharedKeys{Trust: wire.SignedTrust{Trust: []byte("1")}}}, gives: wire.SharedKeys{Trust: wire.SignedTrust{Trust: []byte("2")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ShareKeys(ctx, ft.SharedKeys{Trust: ft.SignedTrust{Trust: []byte("1")}})
+				return c.ShareKeys(ctx, wire.SharedKeys{Trust: wire.SignedTrust{Trust: []byte("1")}})
 			}},
-		{name: "ring", want: call{Name: "ring", Arg: ft.KeyringRequest{Without: []ft.HostID{"host-c"}}}, gives: ft.KeyringChange{Step: ft.KeyAdded},
+		{name: "ring", want: call{Name: "ring", Arg: wire.KeyringRequest{Without: []ft.HostID{"host-c"}}}, gives: wire.KeyringChange{Step: wire.KeyAdded},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ChangeKeyring(ctx, ft.KeyringRequest{Without: []ft.HostID{"host-c"}})
+				return c.ChangeKeyring(ctx, wire.KeyringRequest{Without: []ft.HostID{"host-c"}})
 			}},
-		{name: "checkups", want: call{Name: "checkups"}, gives: ft.Round{Version: 1, By: at},
+		{name: "checkups", want: call{Name: "checkups"}, gives: wire.Round{Version: 1, By: at},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Checkups(ctx) }},
-		{name: "visit", hosts: true, want: call{Name: "visit", Peer: "host-b", Arg: ft.ProbeRequest{From: "host-b"}},
-			gives: ft.ProbeAnswer{MigrationURI: "qemu+tls://host-a/system", Memory: &ft.ProbePort{Address: "host-a:49215", Token: "t"}},
+		{name: "visit", hosts: true, want: call{Name: "visit", Peer: "host-b", Arg: wire.ProbeRequest{From: "host-b"}},
+			gives: wire.ProbeAnswer{MigrationURI: "qemu+tls://host-a/system", Memory: &wire.ProbePort{Address: "host-a:49215", Token: "t"}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Probe(ctx, ft.ProbeRequest{From: "host-b"})
+				return c.Probe(ctx, wire.ProbeRequest{From: "host-b"})
 			}},
 		{name: "snapshot", want: call{Name: "snapshot"}, gives: snapshot,
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Snapshot(ctx) }},
-		{name: "propose", want: call{Name: "propose", Arg: ft.PlanRequest{Approach: &swap, By: by("ann@ws")}}, gives: plan("p-1", "a <b> & c"),
+		{name: "propose", want: call{Name: "propose", Arg: wire.PlanRequest{Approach: &swap, By: by("ann@ws")}}, gives: plan("p-1", "a <b> & c"),
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Propose(ctx, ft.PlanRequest{Approach: &swap, By: "ann@ws"})
+				return c.Propose(ctx, wire.PlanRequest{Approach: &swap, By: "ann@ws"})
 			}},
 		{name: "plan", want: call{Name: "plan", Arg: "p-1"}, gives: plan("p-1", ""),
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Plan(ctx, "p-1") }},
-		{name: "apply", want: call{Name: "apply p-1", Arg: ft.ApplyRequest{By: by("root@host-a")}},
+		{name: "apply", want: call{Name: "apply p-1", Arg: wire.ApplyRequest{By: by("root@host-a")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.Apply(ctx, "p-1", ft.ApplyRequest{By: "root@host-a"})
+				return none{}, c.Apply(ctx, "p-1", wire.ApplyRequest{By: "root@host-a"})
 			}},
 		{name: "run", want: call{Name: "run", Arg: "current"}, gives: view("current"),
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Run(ctx, "current") }},
 		{name: "follow", want: call{Name: "follow", Arg: "p-1"}, gives: []string{"p-1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return followed(ctx, c) }},
-		{name: "plans", want: call{Name: "plans"}, gives: ft.PlanList{Stored: []ft.StoredPlan{{Plan: plan("p-1", "")}}, Run: &ft.RunSummary{Plan: "p-0"}},
+		{name: "plans", want: call{Name: "plans"}, gives: wire.PlanList{Stored: []ft.StoredPlan{{Plan: plan("p-1", "")}}, Run: &ft.RunSummary{Plan: "p-0"}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Plans(ctx) }},
-		{name: "operate", want: call{Name: "operate", Arg: ft.Operation{Do: ft.EntryPause, Target: "rack=dc1/r1", ForS: 60, Abort: true, Reason: "new switches", By: by("")}},
-			gives: ft.Operated{Changed: true, Text: "so it is", Target: "rack=dc1/r1"},
+		{name: "operate", want: call{Name: "operate", Arg: wire.Operation{Do: ledger.EntryPause, Target: "rack=dc1/r1", ForS: 60, Abort: true, Reason: "new switches", By: by("")}},
+			gives: wire.Operated{Changed: true, Text: "so it is", Target: "rack=dc1/r1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Operate(ctx, ft.Operation{Do: ft.EntryPause, Target: "rack=dc1/r1", ForS: 60, Abort: true, Reason: "new switches"})
+				return c.Operate(ctx, wire.Operation{Do: ledger.EntryPause, Target: "rack=dc1/r1", ForS: 60, Abort: true, Reason: "new switches"})
 			}},
-		{name: "history", want: call{Name: "history"}, gives: ft.History{Runs: []ft.RunSummary{{Plan: "p-1"}}},
+		{name: "history", want: call{Name: "history"}, gives: wire.History{Runs: []ft.RunSummary{{Plan: "p-1"}}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.History(ctx) }},
-		{name: "fail over", want: call{Name: "failover", Arg: ft.FailoverRequest{Pair: "web", Force: true, By: by("ann@ws")}}, gives: ft.FailoverView{Pair: "web"},
+		{name: "fail over", want: call{Name: "failover", Arg: wire.FailoverRequest{Pair: "web", Force: true, By: by("ann@ws")}}, gives: wire.FailoverView{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.StartFailover(ctx, ft.FailoverRequest{Pair: "web", Force: true, By: "ann@ws"})
+				return c.StartFailover(ctx, wire.FailoverRequest{Pair: "web", Force: true, By: "ann@ws"})
 			}},
-		{name: "suspend", want: call{Name: "suspend", Arg: ft.SuspendRequest{Pair: "web", ForS: 60, By: by("ann@ws")}}, gives: ft.Suspension{By: "ann@ws"},
+		{name: "suspend", want: call{Name: "suspend", Arg: wire.SuspendRequest{Pair: "web", ForS: 60, By: by("ann@ws")}}, gives: ft.Suspension{By: "ann@ws"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Suspend(ctx, ft.SuspendRequest{Pair: "web", ForS: 60, By: "ann@ws"})
+				return c.Suspend(ctx, wire.SuspendRequest{Pair: "web", ForS: 60, By: "ann@ws"})
 			}},
-		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", ft.SuspendReplication{SecondaryRef: coloRequest}},
+		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: coloRequest}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.SuspendGuest(ctx, ft.SuspendReplication{SecondaryRef: coloRequest})
+				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: coloRequest})
 			}},
-		{name: "failover of", want: call{Name: "failover of", Arg: "web"}, gives: ft.FailoverView{Pair: "web"},
+		{name: "failover of", want: call{Name: "failover of", Arg: "web"}, gives: wire.FailoverView{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.FailoverStatus(ctx, "web") }},
-		{name: "protect", want: call{Name: "protect", Arg: ft.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: by("ann@ws")}}, gives: ft.Protecting{Pair: "web"},
+		{name: "protect", want: call{Name: "protect", Arg: wire.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: by("ann@ws")}}, gives: wire.Protecting{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Protect(ctx, ft.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: "ann@ws"})
+				return c.Protect(ctx, wire.ProtectRequest{Guest: "web", Separation: ft.LevelPod, By: "ann@ws"})
 			}},
-		{name: "protect all", want: call{Name: "protect all", Arg: ft.ProtectAllRequest{Target: "rack=fd2", Kind: ft.MechanismMirror, Without: []string{"db"}}},
-			gives: ft.ProtectAll{Guests: []ft.Protectable{{Guest: "web", To: "host-c"}}},
+		{name: "protect all", want: call{Name: "protect all", Arg: wire.ProtectAllRequest{Target: "rack=fd2", Kind: ft.MechanismMirror, Without: []string{"db"}}},
+			gives: wire.ProtectAll{Guests: []wire.Protectable{{Guest: "web", To: "host-c"}}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ProtectAll(ctx, ft.ProtectAllRequest{Target: "rack=fd2", Kind: ft.MechanismMirror, Without: []string{"db"}})
+				return c.ProtectAll(ctx, wire.ProtectAllRequest{Target: "rack=fd2", Kind: ft.MechanismMirror, Without: []string{"db"}})
 			}},
-		{name: "notify", want: call{Name: "notify", Arg: ft.NotifyTest{Name: "pager", By: by("ann@ws")}}, gives: []ft.NotifyResult{{Name: "pager"}},
+		{name: "notify", want: call{Name: "notify", Arg: wire.NotifyTest{Name: "pager", By: by("ann@ws")}}, gives: []wire.NotifyResult{{Name: "pager"}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.TestNotify(ctx, ft.NotifyTest{Name: "pager", By: "ann@ws"})
+				return c.TestNotify(ctx, wire.NotifyTest{Name: "pager", By: "ann@ws"})
 			}},
-		{name: "fence", want: call{Name: "fence host", Arg: ft.FenceRequest{Host: "host-b", Reason: "it hangs", By: by("ann@ws")}}, gives: ft.FenceView{Host: "host-b", Phase: ft.FenceRunning},
+		{name: "fence", want: call{Name: "fence host", Arg: wire.FenceRequest{Host: "host-b", Reason: "it hangs", By: by("ann@ws")}}, gives: wire.FenceView{Host: "host-b", Phase: ft.FenceRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Fence(ctx, ft.FenceRequest{Host: "host-b", Reason: "it hangs", By: "ann@ws"})
+				return c.Fence(ctx, wire.FenceRequest{Host: "host-b", Reason: "it hangs", By: "ann@ws"})
 			}},
-		{name: "fencing", want: call{Name: "fencing", Arg: ft.HostID("host-b")}, gives: ft.FenceView{Host: "host-b", Phase: ft.FenceOff},
+		{name: "fencing", want: call{Name: "fencing", Arg: ft.HostID("host-b")}, gives: wire.FenceView{Host: "host-b", Phase: ft.FenceOff},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Fencing(ctx, "host-b") }},
-		{name: "leader", want: call{Name: "leader"}, gives: ft.LeaderInfo{Leadership: ft.Leadership{Leader: at, Term: 4}, Voters: []ft.HostID{at}},
+		{name: "leader", want: call{Name: "leader"}, gives: wire.LeaderInfo{Leadership: ft.Leadership{Leader: at, Term: 4}, Voters: []ft.HostID{at}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Leader(ctx) }},
-		{name: "transfer", want: call{Name: "transfer", Arg: ft.TransferRequest{To: "host-c", By: by("ann@ws")}},
-			gives: ft.LeaderInfo{Leadership: ft.Leadership{Leader: "host-c", Term: 5}},
+		{name: "transfer", want: call{Name: "transfer", Arg: wire.TransferRequest{To: "host-c", By: by("ann@ws")}},
+			gives: wire.LeaderInfo{Leadership: ft.Leadership{Leader: "host-c", Term: 5}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Transfer(ctx, ft.TransferRequest{To: "host-c", By: "ann@ws"})
+				return c.Transfer(ctx, wire.TransferRequest{To: "host-c", By: "ann@ws"})
 			}},
-		{name: "events", want: call{Name: "events", Arg: ft.EventFilter{After: 7, Since: 2 * time.Second, Kinds: []ft.EventKind{ft.EventMove, ft.EventPair}}},
+		{name: "events", want: call{Name: "events", Arg: wire.EventFilter{After: 7, Since: 2 * time.Second, Kinds: []ft.EventKind{ft.EventMove, ft.EventPair}}},
 			gives: []uint64{41, 42},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return seqs(c.Events(ctx, ft.EventFilter{After: 7, Since: 1500 * time.Millisecond, Kinds: []ft.EventKind{ft.EventMove, ft.EventPair}}))
+				return seqs(c.Events(ctx, wire.EventFilter{After: 7, Since: 1500 * time.Millisecond, Kinds: []ft.EventKind{ft.EventMove, ft.EventPair}}))
 			}},
 		{name: "set pair", want: call{Name: "set", Arg: pairSet},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.SetPair(ctx, pairSet) }},
@@ -171,9 +173,9 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Report(ctx, report) }},
 		{name: "order", hosts: true, want: call{"order", "host-b", order}, gives: ft.OrderStatus{ID: "p-1#4.1/2.1", Phase: ft.OrderChecking},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Order(ctx, order) }},
-		{name: "preflight", want: call{Name: "preflight", Arg: ft.PreflightRequest{Pair: "vm-1", To: "host-c"}}, gives: ft.Preflight{Version: 1, Pair: "vm-1", To: "host-c"},
+		{name: "preflight", want: call{Name: "preflight", Arg: wire.PreflightRequest{Pair: "vm-1", To: "host-c"}}, gives: ft.Preflight{Version: 1, Pair: "vm-1", To: "host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Preflight(ctx, ft.PreflightRequest{Pair: "vm-1", To: "host-c"})
+				return c.Preflight(ctx, wire.PreflightRequest{Pair: "vm-1", To: "host-c"})
 			}},
 		{name: "check order", hosts: true, want: call{"check order", "host-b", order}, gives: []ft.Check{{Code: "cpu", Result: ft.CheckWarning, Host: "host-a"}},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.CheckOrder(ctx, order) }},
@@ -181,11 +183,11 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.CheckArrival(ctx, reserve) }},
 		{name: "abort", hosts: true, want: call{"abort", "host-b", abort}, gives: ft.OrderStatus{ID: "p-1#4.1/2.1", Phase: ft.OrderMigrating},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.AbortOrder(ctx, abort) }},
-		{name: "reserve", hosts: true, want: call{"reserve", "host-b", reserve}, gives: ft.Reservation{DestURI: "qemu+tls://x/system"},
+		{name: "reserve", hosts: true, want: call{"reserve", "host-b", reserve}, gives: wire.Reservation{DestURI: "qemu+tls://x/system"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Reserve(ctx, reserve) }},
 		{name: "release", hosts: true, want: call{"release", "host-b", "p-1#4.1/2.1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Release(ctx, "p-1#4.1/2.1") }},
-		{name: "build", hosts: true, want: call{"build", "host-b", build}, gives: ft.Endpoint{Address: "10.0.0.9"},
+		{name: "build", hosts: true, want: call{"build", "host-b", build}, gives: wire.Endpoint{Address: "10.0.0.9"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.BuildSecondary(ctx, build) }},
 		{name: "drop", hosts: true, want: call{"drop", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
@@ -199,45 +201,45 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.PromoteSecondary(ctx, coloRequest)
 			}},
-		{name: "receive", hosts: true, want: call{"receive", "host-b", ft.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true}}, gives: ft.SwitchoverTarget{Peer: "CN=host-c"},
+		{name: "receive", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, ft.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true})
+				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true})
 			}},
-		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", ft.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}}}, gives: ft.SwitchoverTarget{Peer: "CN=host-c"},
+		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, ft.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}})
+				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}})
 			}},
-		{name: "tpm", hosts: true, want: call{"tpm", "host-b", ft.TPMState{SecondaryRef: coloRequest, State: []byte("keys")}},
+		{name: "tpm", hosts: true, want: call{"tpm", "host-b", wire.TPMState{SecondaryRef: coloRequest, State: []byte("keys")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.StoreTPM(ctx, ft.TPMState{SecondaryRef: coloRequest, State: []byte("keys")})
+				return none{}, c.StoreTPM(ctx, wire.TPMState{SecondaryRef: coloRequest, State: []byte("keys")})
 			}},
-		{name: "sums", hosts: true, want: call{"sums", "host-b", ft.DigestRequest{SecondaryRef: coloRequest, Length: 1}}, gives: []byte("sums"),
+		{name: "sums", hosts: true, want: call{"sums", "host-b", wire.DigestRequest{SecondaryRef: coloRequest, Length: 1}}, gives: []byte("sums"),
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ImageSums(ctx, ft.DigestRequest{SecondaryRef: coloRequest, Length: 1})
+				return c.ImageSums(ctx, wire.DigestRequest{SecondaryRef: coloRequest, Length: 1})
 			}},
-		{name: "medium", hosts: true, want: call{"medium", "host-b", ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4}}, gives: ft.MediumPart{Data: []byte("seed")},
+		{name: "medium", hosts: true, want: call{"medium", "host-b", wire.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4}}, gives: wire.MediumPart{Data: []byte("seed")},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.Medium(ctx, ft.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4})
+				return c.Medium(ctx, wire.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4})
 			}},
-		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: ft.LeaseAnswer{May: ft.LeaseGranted},
+		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: wire.LeaseAnswer{May: ft.LeaseGranted},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, coloAsk) }},
 		{name: "halt", hosts: true, want: call{"halt", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.HaltPrimary(ctx, coloRequest)
 			}},
-		{name: "voters", want: call{Name: "voters"}, gives: ft.Voters{Leader: "host-a"},
+		{name: "voters", want: call{Name: "voters"}, gives: wire.Voters{Leader: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Voters(ctx) }},
-		{name: "change voters", want: call{Name: "change voters", Arg: ft.VotersChange{Add: []ft.HostID{"host-d"}, By: by("ann@ws")}}, gives: ft.Voters{Settled: true},
+		{name: "change voters", want: call{Name: "change voters", Arg: wire.VotersChange{Add: []ft.HostID{"host-d"}, By: by("ann@ws")}}, gives: wire.Voters{Settled: true},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ChangeVoters(ctx, ft.VotersChange{Add: []ft.HostID{"host-d"}, By: "ann@ws"})
+				return c.ChangeVoters(ctx, wire.VotersChange{Add: []ft.HostID{"host-d"}, By: "ann@ws"})
 			}},
-		{name: "recovery", want: call{Name: "recovery"}, gives: ft.Recovery{Host: "host-a"},
+		{name: "recovery", want: call{Name: "recovery"}, gives: wire.Recovery{Host: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Recovery(ctx) }},
-		{name: "seat", hosts: true, want: call{"seat", "host-b", ft.SeatOrder{Leader: "host-b"}}, gives: ft.SeatAnswer{Seat: "host-a/1"},
+		{name: "seat", hosts: true, want: call{"seat", "host-b", wire.SeatOrder{Leader: "host-b"}}, gives: wire.SeatAnswer{Seat: "host-a/1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.TakeSeat(ctx, ft.SeatOrder{Leader: "host-b"})
+				return c.TakeSeat(ctx, wire.SeatOrder{Leader: "host-b"})
 			}},
-		{name: "run fence", hosts: true, want: call{"run fence", "host-b", fenceOrder}, gives: ft.FenceOutcome{Phase: ft.FenceRunning},
+		{name: "run fence", hosts: true, want: call{"run fence", "host-b", fenceOrder}, gives: wire.FenceOutcome{Phase: ft.FenceRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.RunFence(ctx, fenceOrder) }},
 		{name: "read", hosts: true, want: call{"read", "host-b", coloRequest}, gives: ft.GuestSpec{Name: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.ReadGuest(ctx, coloRequest) }},

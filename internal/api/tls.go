@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // Credentials are the certificate and key that one end of a connection presents, and the authorities that it trusts,
@@ -213,7 +215,7 @@ func signed(chain []*x509.Certificate, roots *x509.CertPool, use x509.ExtKeyUsag
 		o.Intermediates.AddCert(c)
 	}
 	leaf := *chain[0] // the original is shared by all connections
-	leaf.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(leaf.UnhandledCriticalExtensions), ft.RoleMark.Id.Equal)
+	leaf.UnhandledCriticalExtensions = slices.DeleteFunc(slices.Clone(leaf.UnhandledCriticalExtensions), wire.RoleMark.Id.Equal)
 	_, err := leaf.Verify(o)
 	if e, ok := errors.AsType[x509.CertificateInvalidError](err); ok && e.Reason == x509.Expired && ended {
 		o.CurrentTime = leaf.NotBefore
@@ -243,5 +245,5 @@ func readFile(what, name string) ([]byte, error) {
 		return nil, fmt.Errorf("tls: %s: no file is named", what)
 	}
 	b, err := os.ReadFile(name)
-	return ft.PEMText(what, name, b, err)
+	return text.PEMText(what, name, b, err)
 }

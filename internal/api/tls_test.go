@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/api/apitest"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const errAccess = syscall.EACCES
@@ -39,7 +40,7 @@ func TestPeersProveTheirNames(t *testing.T) {
 	ask.By = "host-c"
 	_, err = asB.BuildSecondary(t.Context(), other)
 	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
-	for _, do := range []func(context.Context, ft.SecondaryRef) error{asB.DropSecondary, asB.FenceSecondary, asB.PromoteSecondary} {
+	for _, do := range []func(context.Context, wire.SecondaryRef) error{asB.DropSecondary, asB.FenceSecondary, asB.PromoteSecondary} {
 		asFault(t, do(t.Context(), ask), ft.FaultForbidden, "certificate is for host-b, not host-c")
 	}
 	rep.Availability.Host = ""
@@ -267,7 +268,7 @@ func TestCertificatesThatHaveEnded(t *testing.T) {
 	if _, err := client(t, op).Version(t.Context()); err != nil {
 		t.Errorf("a host of the cluster: %v", err)
 	}
-	for name, id := range map[string]identity{"an operator": load("anna", ""), "a viewer with a host's name": load("host-b", ft.RoleURI+"viewer")} {
+	for name, id := range map[string]identity{"an operator": load("anna", ""), "a viewer with a host's name": load("host-b", wire.RoleURI+"viewer")} {
 		op.TLS = id.client
 		if _, err := client(t, op).Version(t.Context()); err == nil {
 			t.Errorf("%s is let in", name)

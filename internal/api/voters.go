@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/http"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // voterRoutes are the endpoints for voters: the operator's, and the leader's requests to a host.
@@ -14,7 +14,7 @@ func (s *Server) voterRoutes() {
 		return b.Voters(r.Context())
 	})
 	s.leaders("POST /v1/voters", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		c, err := decode[ft.VotersChange](w, r, bodyMax)
+		c, err := decode[wire.VotersChange](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -31,7 +31,7 @@ func (s *Server) voterRoutes() {
 		return nil, b.Recover(r.Context())
 	})
 	s.handle("POST /v1/seat", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		o, err := decodeKnown[ft.SeatOrder](w, r, bodyMax)
+		o, err := decodeKnown[wire.SeatOrder](w, r, bodyMax)
 		if err != nil {
 			return nil, err
 		}
@@ -43,18 +43,18 @@ func (s *Server) voterRoutes() {
 }
 
 // Voters returns who votes, and which change is under way.
-func (c *Client) Voters(ctx context.Context) (v ft.Voters, err error) {
+func (c *Client) Voters(ctx context.Context) (v wire.Voters, err error) {
 	return v, c.call(ctx, http.MethodGet, "/v1/voters", nil, &v)
 }
 
 // ChangeVoters makes the leader change who votes. It returns when the change is in the ledger; the leader then carries
 // it out.
-func (c *Client) ChangeVoters(ctx context.Context, r ft.VotersChange) (v ft.Voters, err error) {
+func (c *Client) ChangeVoters(ctx context.Context, r wire.VotersChange) (v wire.Voters, err error) {
 	return v, c.call(ctx, http.MethodPost, "/v1/voters", r, &v)
 }
 
 // Recovery says what Recover would do.
-func (c *Client) Recovery(ctx context.Context) (r ft.Recovery, err error) {
+func (c *Client) Recovery(ctx context.Context) (r wire.Recovery, err error) {
 	return r, c.call(ctx, http.MethodGet, "/v1/recovery", nil, &r)
 }
 
@@ -64,6 +64,6 @@ func (c *Client) Recover(ctx context.Context) error {
 }
 
 // TakeSeat gives a host a vote, or takes it away, for the leader.
-func (c *Client) TakeSeat(ctx context.Context, o ft.SeatOrder) (a ft.SeatAnswer, err error) {
+func (c *Client) TakeSeat(ctx context.Context, o wire.SeatOrder) (a wire.SeatAnswer, err error) {
 	return a, c.call(ctx, http.MethodPost, "/v1/seat", o, &a)
 }

@@ -10,7 +10,7 @@ import (
 	"io/fs"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // CheckFiles checks the files that the configuration names. root is the root directory, os.DirFS("/")
@@ -33,7 +33,7 @@ func (c *Config) checkFiles(root fs.FS, pair bool) error {
 			m.add(key, "%v", pathError(path, err))
 			return nil
 		}
-		if b, err = ft.PlainText(b); err != nil {
+		if b, err = text.PlainText(b); err != nil {
 			m.add(key, "%s: %v", path, err)
 			return nil
 		}
@@ -76,7 +76,7 @@ const ringMax = 16
 // one encrypts; all of them decrypt. Empty lines and lines that start with # are ignored. Errors never
 // contain a key.
 func Keyring(data []byte) ([][]byte, error) {
-	data, err := ft.PlainText(data)
+	data, err := text.PlainText(data)
 	if err != nil {
 		return nil, err
 	}

@@ -31,12 +31,12 @@ func (c *Config) keys() []key {
 		return v
 	}
 	limit := func(p *int) value { return integer(p, 1, inFlightMax) }
-	label := func(p *string) value { return text(p, "name", ft.CheckName) }
+	label := func(p *string) value { return str(p, "name", ft.CheckName) }
 	total := func(m *ft.MiB) value { return size(m, 0, sizeMax) }
-	file := func(p *string) value { return text(p, "path", checkPath) }
+	file := func(p *string) value { return str(p, "path", checkPath) }
 	return []key{
-		{"host.name", "the name of this host, unique in the cluster; default: the machine's host name", text(&c.Host.Name, "name", ft.CheckName)},
-		{"host.nic", "network interface whose speed is the host's capacity; for a bridge, that of its physical ports; default: the interface of the default route", text(&c.Host.NIC, "interface", checkInterface)},
+		{"host.name", "the name of this host, unique in the cluster; default: the machine's host name", str(&c.Host.Name, "name", ft.CheckName)},
+		{"host.nic", "network interface whose speed is the host's capacity; for a bridge, that of its physical ports; default: the interface of the default route", str(&c.Host.NIC, "interface", checkInterface)},
 		{"host.cpu_overcommit", "vCPUs that guests may have for each CPU thread", number(&c.Host.CPUOvercommit, 0.1, overcommit)},
 		{"host.memory_overcommit", "guest memory that may be assigned, relative to the machine's; 1.0 means no overcommit", number(&c.Host.MemoryOvercommit, 1, overcommit)},
 		{"host.memory_reserve", "memory reserved for the host itself", size(&c.Host.MemoryReserve, 0, sizeMax)},
@@ -56,18 +56,18 @@ func (c *Config) keys() []key {
 		{"cluster.data_dir", "directory for the ledger and the agent's state", file(&c.Cluster.DataDir)},
 		{"cluster.interval", "time between reports if nothing changes", duration(&c.Cluster.Interval, 200*time.Millisecond, 5*time.Minute)},
 
-		{"gossip.bind", "address on which gossip listens; default: 0.0.0.0:7946 with gossip.key_file and [tls], else 127.0.0.1:7946", text(&c.Gossip.Bind, "ip:port", checkBind)},
-		{"gossip.advertise", "its address for the other hosts; default: derived from gossip.bind", text(&c.Gossip.Advertise, "ip:port", checkGossip)},
+		{"gossip.bind", "address on which gossip listens; default: 0.0.0.0:7946 with gossip.key_file and [tls], else 127.0.0.1:7946", str(&c.Gossip.Bind, "ip:port", checkBind)},
+		{"gossip.advertise", "its address for the other hosts; default: derived from gossip.bind", str(&c.Gossip.Advertise, "ip:port", checkGossip)},
 		{"gossip.key_file", "file with the keys that encrypt gossip: one per line, 16, 24 or 32 bytes in base64; the first one encrypts, all decrypt", file(&c.Gossip.KeyFile)},
 
-		{"api.bind", "address on which the API listens; default: 0.0.0.0:7947; without [tls] the port is closed", text(&c.API.Bind, "host:port", checkBind)},
-		{"api.advertise", "its address for the other hosts; default: derived from api.bind", text(&c.API.Advertise, "host:port", checkTarget)},
+		{"api.bind", "address on which the API listens; default: 0.0.0.0:7947; without [tls] the port is closed", str(&c.API.Bind, "host:port", checkBind)},
+		{"api.advertise", "its address for the other hosts; default: derived from api.bind", str(&c.API.Advertise, "host:port", checkTarget)},
 		{"api.socket", "unix socket for ftctl on this host", file(&c.API.Socket)},
-		{"api.socket_group", "group that may do everything through the socket, in addition to root", text(&c.API.SocketGroup, "group", checkWord)},
-		{"api.operator_group", "group that may look, make and apply plans, drain, pause and fail over through it", text(&c.API.OperatorGroup, "group", checkWord)},
-		{"api.viewer_group", "group that may only look through it", text(&c.API.ViewerGroup, "group", checkWord)},
+		{"api.socket_group", "group that may do everything through the socket, in addition to root", str(&c.API.SocketGroup, "group", checkWord)},
+		{"api.operator_group", "group that may look, make and apply plans, drain, pause and fail over through it", str(&c.API.OperatorGroup, "group", checkWord)},
+		{"api.viewer_group", "group that may only look through it", str(&c.API.ViewerGroup, "group", checkWord)},
 
-		{"metrics.bind", "address for Prometheus to read `/metrics`, by plain HTTP and without a password; default: none", text(&c.Metrics.Bind, "host:port", checkBind)},
+		{"metrics.bind", "address for Prometheus to read `/metrics`, by plain HTTP and without a password; default: none", str(&c.Metrics.Bind, "host:port", checkBind)},
 
 		{"tls.ca", "certificates of the cluster's CA (PEM)", file(&c.TLS.CA)},
 		{"tls.cert", "certificate of this host, for server and client (PEM)", file(&c.TLS.Cert)},
@@ -75,8 +75,8 @@ func (c *Config) keys() []key {
 
 		{"libvirt.driver", "rpc (built in) or native (libvirt's own client library, in an ftagent built with it); none: a witness, which votes and has no libvirt", choice(&c.Libvirt.Driver, "rpc", "native", "none")},
 		{"libvirt.socket", "socket of libvirtd or virtqemud; default: the one that exists", file(&c.Libvirt.Socket)},
-		{"libvirt.migration_uri", "URI of this host's libvirt for the other hosts; {host} is host.name", text(&c.Libvirt.MigrationURI, "URI", checkMigrationURI)},
-		{"libvirt.migrate_uri", "URI to which guests that move here send their memory; default: libvirt chooses", text(&c.Libvirt.MigrateURI, "URI", checkMigrateURI)},
+		{"libvirt.migration_uri", "URI of this host's libvirt for the other hosts; {host} is host.name", str(&c.Libvirt.MigrationURI, "URI", checkMigrationURI)},
+		{"libvirt.migrate_uri", "URI to which guests that move here send their memory; default: libvirt chooses", str(&c.Libvirt.MigrateURI, "URI", checkMigrateURI)},
 		{"libvirt.migration_ports", "TCP ports for guests that move here; default: migration_port_min and _max of qemu.conf when ftagent was started, else 49152-49215", ports(&c.Libvirt.MigrationPorts, memoryPortsMin)},
 		{"libvirt.timeout", "time limit for a call to libvirt", duration(&c.Libvirt.Timeout, time.Second, time.Minute)},
 		{"libvirt.shared_paths", "directories that all hosts share; disks in them are not copied", texts(&c.Libvirt.SharedPaths, "list of paths", checkPath)},
@@ -101,17 +101,17 @@ func (c *Config) keys() []key {
 		{"colo.checkpoint_delay", "maximum time between two checkpoints", duration(&c.COLO.CheckpointDelay, 100*time.Millisecond, time.Minute)},
 		{"colo.compare_timeout", "how long one half may wait for the other's packets before a checkpoint", duration(&c.COLO.CompareTimeout, 50*time.Millisecond, time.Minute)},
 		{"colo.hang_after", "delay of a checkpoint after which the primary continues without its secondary", duration(&c.COLO.HangAfter, time.Second, time.Minute)},
-		{"colo.bridge", "isolated bridge on this host for secondaries; ftagent makes br-colo itself when it is needed; make any other bridge first", text(&c.COLO.Bridge, "interface", checkInterface)},
+		{"colo.bridge", "isolated bridge on this host for secondaries; ftagent makes br-colo itself when it is needed; make any other bridge first", str(&c.COLO.Bridge, "interface", checkInterface)},
 		{"colo.max_unprotected_pairs", "COLO pairs that moves may leave unprotected at the same time", integer(&c.COLO.MaxUnprotectedPairs, 1, inFlightMax)},
 		{"colo.ports", "TCP ports of the secondaries on this host; each needs four, and two more for each additional network interface", ports(&c.COLO.Ports, coloPortsMin)},
-		{"colo.address", "address of this host's secondaries for their primaries; default: that of libvirt.migrate_uri or of the API", text(&c.COLO.Address, "IP address", checkIP)},
+		{"colo.address", "address of this host's secondaries for their primaries; default: that of libvirt.migrate_uri or of the API", str(&c.COLO.Address, "IP address", checkIP)},
 		{"colo.bandwidth", "speed limit for copying memory and disks to a secondary, such as 400MiB/s", amount(&c.COLO.Bandwidth, "400MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 
 		{"failover.mode", "what the leader does when the host of a primary is lost: fail over (auto), wait for ftctl failover (confirm), or nothing (off). With auto, mirrored guests still wait for ftctl failover unless a watchdog or a fence device has stopped their host", choice(&c.Failover.Mode, "off", "confirm", "auto")},
 		{"failover.fence_after", "a host that has had no leader for this time pauses its protected guests", duration(&c.Failover.FenceAfter, 2*time.Second, time.Hour)},
 		{"failover.promote_after", "how long a host must be silent before its mirrored guests, and COLO guests in the middle of a move, start elsewhere; more than fence_after plus 5 s. If its watchdog is armed, or the leader was lost at the same time, the wait is at least fence_after plus 20 s", duration(&c.Failover.PromoteAfter, 2*time.Second, 2*time.Hour)},
 		{"failover.fence", "in mode auto: switch off a lost host and all its guests through its `[[fence]]`, if a protected guest could then continue elsewhere", boolean(&c.Failover.Fence)},
-		{"failover.watchdog", "this host's watchdog, such as /dev/watchdog0: it resets the host before another one starts its protected guests", text(&c.Failover.Watchdog, "path", checkPath)},
+		{"failover.watchdog", "this host's watchdog, such as /dev/watchdog0: it resets the host before another one starts its protected guests", str(&c.Failover.Watchdog, "path", checkPath)},
 
 		{"promotion.programs", "directory with promotion programs, named after their pair or default; only root may write to it", file(&c.Promotion.Programs)},
 		{"promotion.in_guest", "program inside the guest, run by its QEMU guest agent if the host has none for the pair; default: none", file(&c.Promotion.InGuest)},
@@ -121,7 +121,7 @@ func (c *Config) keys() []key {
 		{"group.in_guest", "program inside the guest, run by its QEMU guest agent if the host has none for the group; default: none", file(&c.Group.InGuest)},
 		{"group.timeout", "time limit of such a program; after it, the member is not moved", duration(&c.Group.Timeout, time.Second, time.Minute)},
 
-		{"page.bind", "address of the web page, such as 127.0.0.1:7949; default: none", text(&c.Page.Bind, "host:port", checkBind)},
+		{"page.bind", "address of the web page, such as 127.0.0.1:7949; default: none", str(&c.Page.Bind, "host:port", checkBind)},
 		{"page.token_file", "file with the password of the web page (any user name works); required for other machines, together with [tls]", file(&c.Page.TokenFile)},
 		{"page.names", "further host names under which a browser sees the page without a token, and the metrics of metrics.bind, such as that of a proxy; the host's own names, its addresses and localhost always work", texts(&c.Page.Names, "list of names", checkDNSName)},
 

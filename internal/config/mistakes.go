@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Mistake is one error in a file.
@@ -86,7 +86,7 @@ func suggest(unknown string, known []string) string {
 	_, last, _ := cutLast(unknown)
 	best, bestAt := "", max(3, len(unknown)/3+1)
 	for _, k := range known {
-		d := ft.Distance(strings.ToLower(unknown), k)
+		d := text.Distance(strings.ToLower(unknown), k)
 		if _, l, _ := cutLast(k); l == strings.ToLower(last) {
 			d = min(d, 2) // the right word in the wrong table
 		}

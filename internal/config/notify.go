@@ -39,11 +39,11 @@ func (n *Notify) keys() []key {
 	})
 	kinds.show = func() string { return "" } // default: all kinds
 	return []key{
-		{"name", "a name for this receiver, as in `ftctl notify test`", text(&n.Name, "name", ft.CheckName)},
-		{"program", "program that gets the message as JSON on standard input", text(&n.Program, "path", checkPath)},
-		{"url", "or: URL to which the message is sent (POST); https, except on this machine", text(&n.URL, "URL", checkWebhook)},
+		{"name", "a name for this receiver, as in `ftctl notify test`", str(&n.Name, "name", ft.CheckName)},
+		{"program", "program that gets the message as JSON on standard input", str(&n.Program, "path", checkPath)},
+		{"url", "or: URL to which the message is sent (POST); https, except on this machine", str(&n.URL, "URL", checkWebhook)},
 		{"form", "format of the message for url", choice(&n.Form, "json", "alertmanager", "slack", "ntfy")},
-		{"secret_file", "file with a token, which is sent as Authorization: Bearer", text(&n.SecretFile, "path", checkPath)},
+		{"secret_file", "file with a token, which is sent as Authorization: Bearer", str(&n.SecretFile, "path", checkPath)},
 		{"severity", "least severity to report", enum(&n.Severity, "warning, critical")},
 		{"kinds", "report only these kinds; default: all", kinds},
 		{"after", "report problems that last this long", duration(&n.After, 0, 24*time.Hour)},

@@ -7,6 +7,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Limits on the input, because finding line numbers takes time. The packaged file has 6 KiB and about
@@ -28,7 +29,7 @@ func Parse(name string, data []byte) (*Config, error) {
 		m.add("", "%d bytes are too many: at most %d", len(data), fileMax)
 		return nil, m.err()
 	}
-	if _, err := ft.PlainText(data); err != nil {
+	if _, err := text.PlainText(data); err != nil {
 		m.add("", "%v", err)
 		return nil, m.err()
 	}

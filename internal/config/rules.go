@@ -34,7 +34,7 @@ func (d *decoder) rules(p toml.Primitive) {
 func (d *decoder) rule(at string, fields map[string]toml.Primitive) ft.Rule {
 	r := ft.Rule{Level: ft.LevelHost}
 	keys := []key{
-		{"name", "", text(&r.Name, "name", ft.CheckName)},
+		{"name", "", str(&r.Name, "name", ft.CheckName)},
 		{"type", "", enum(&r.Type, "affinity, anti-affinity")},
 		{"members", "", texts(&r.Members, "list of names of pairs", ft.CheckName)},
 		{"scope", "", enum(&r.Scope, "primary, secondary, both")},

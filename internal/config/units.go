@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // unit is a suffix of an amount, and its size in terms of the smallest unit.
@@ -113,7 +114,7 @@ func (m MiBps) String() string {
 
 // parseDuration parses a duration such as "30s" or "2d".
 func parseDuration(s string) (time.Duration, error) {
-	d, err := ft.ParseDuration(s)
+	d, err := text.ParseDuration(s)
 	if err == nil {
 		return d, nil
 	}

@@ -62,7 +62,7 @@ func quote(s string) string {
 	return strconv.Quote(s)
 }
 
-func text[S ~string](p *S, want string, check func(string) error) value {
+func str[S ~string](p *S, want string, check func(string) error) value {
 	return value{want: want, show: func() string { return quote(string(*p)) }, set: func(v any) error {
 		s, ok := v.(string)
 		if !ok {
@@ -137,7 +137,7 @@ type newerValue struct{ error }
 
 func choice(p *string, of ...string) value {
 	want := strings.Join(of, ", ")
-	return text(p, want, func(s string) error {
+	return str(p, want, func(s string) error {
 		if !slices.Contains(of, s) {
 			return newerValue{fmt.Errorf("%q: want %s", s, want)}
 		}

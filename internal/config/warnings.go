@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // NobodyToJoin is the warning on a host that has no addresses of other hosts to ask. The first host of
@@ -32,7 +32,7 @@ func (c *Config) Warnings() []string {
 	if len(c.Cluster.Voters) > 0 && len(c.Cluster.Join) == 0 && (len(c.Cluster.Voters) > 1 || c.Cluster.Voters[0] != c.Host.Name) {
 		warn(NobodyToJoin)
 	}
-	if v := ft.Alike(c.Host.Name, c.Cluster.Voters); v != "" {
+	if v := text.Alike(c.Host.Name, c.Cluster.Voters); v != "" {
 		warn("cluster.voters: %s looks like this host, whose name is %s: use the same name in both places, or this host does not vote", v, c.Host.Name)
 	}
 	if !c.TLS.On() {

@@ -17,15 +17,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/page"
 	"ftagent/internal/sim/memnet"
+	"ftagent/internal/wire"
 )
 
 // quiet is a cluster without hosts.
 type quiet struct{}
 
-func (quiet) Status(context.Context) (ft.Status, error)       { return ft.Status{}, nil }
-func (quiet) History(context.Context) (ft.History, error)     { return ft.History{}, nil }
-func (quiet) Plans(context.Context) (ft.PlanList, error)      { return ft.PlanList{}, nil }
-func (quiet) Run(context.Context, string) (ft.RunView, error) { return ft.RunView{}, nil }
+func (quiet) Status(context.Context) (ft.Status, error)         { return ft.Status{}, nil }
+func (quiet) History(context.Context) (wire.History, error)     { return wire.History{}, nil }
+func (quiet) Plans(context.Context) (wire.PlanList, error)      { return wire.PlanList{}, nil }
+func (quiet) Run(context.Context, string) (wire.RunView, error) { return wire.RunView{}, nil }
 
 // The ports that are open to everybody survive thousands of connections, which send nothing, a part of a request, or a
 // byte each second: all but a few are closed at once, the others soon, and nobody else notices.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // Entries that are written at the same time as the whole ledger are not lost on any voter.
@@ -22,7 +23,7 @@ func TestAlignLosesNothing(t *testing.T) {
 		for i := range 40 {
 			all.Go(func() {
 				time.Sleep(time.Duration(i%20) * 100 * time.Microsecond)
-				e := ft.Entry{Kind: ft.EntryCordon, Term: term, Target: fmt.Sprintf("host-%d", i)}
+				e := ledger.Entry{Kind: ledger.EntryCordon, Term: term, Target: fmt.Sprintf("host-%d", i)}
 				if err := lead.Propose(t.Context(), e); err != nil {
 					t.Error(err)
 				}
@@ -30,7 +31,7 @@ func TestAlignLosesNothing(t *testing.T) {
 		}
 		for range 4 {
 			time.Sleep(400 * time.Microsecond)
-			if err := lead.Align(t.Context(), ft.Entry{Term: term, Version: ft.LedgerNewest}); err != nil {
+			if err := lead.Align(t.Context(), ledger.Entry{Term: term, Version: ft.LedgerNewest}); err != nil {
 				t.Error(err)
 			}
 		}

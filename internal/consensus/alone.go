@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // wasAlone reports whether the log is from the time when this host was alone, before it was configured into a cluster.
@@ -35,24 +36,24 @@ func (c *Consensus) wasAlone() (bool, error) {
 }
 
 // replay applies the log to a ledger. Entries that the snapshot already contains are refused, or change nothing.
-func (s *logStore) replay(ledger ft.Ledger) (ft.Ledger, error) {
+func (s *logStore) replay(committed ledger.Ledger) (ledger.Ledger, error) {
 	first, err := s.FirstIndex()
 	if err != nil {
-		return ledger, err
+		return committed, err
 	}
 	last, err := s.LastIndex()
 	if err != nil {
-		return ledger, err
+		return committed, err
 	}
 	for i := first; i > 0 && i <= last; i++ {
 		var l raft.Log
 		if err := s.GetLog(i, &l); err != nil {
-			return ledger, err
+			return committed, err
 		}
-		var e ft.Entry
+		var e ledger.Entry
 		if l.Type == raft.LogCommand && json.Unmarshal(l.Data, &e) == nil {
-			_ = ledger.Apply(ft.Term(l.Term), e) // ignores errors, as fsm does
+			_ = committed.Apply(ft.Term(l.Term), e) // ignores errors, as fsm does
 		}
 	}
-	return ledger, nil
+	return committed, nil
 }

@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/sim/memnet"
 )
 
@@ -170,15 +171,15 @@ func others(voters []*voter, without *voter) []*voter {
 	return out
 }
 
-func run(plan string, term ft.Term) ft.Entry {
-	return ft.Entry{Kind: ft.EntryRun, Term: term, Run: &ft.Run{
+func run(plan string, term ft.Term) ledger.Entry {
+	return ledger.Entry{Kind: ledger.EntryRun, Term: term, Run: &ft.Run{
 		By: "test", Plan: ft.Plan{ID: plan, Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Pair: "vm-1", From: "host-a", To: "host-b", Kind: ft.KindMove}}},
 	}}
 }
 
 // intent returns the intent for the first move of a voter's current run.
-func intent(v interface{ Ledger() ft.Ledger }, term ft.Term) ft.Entry {
-	return ft.Entry{Kind: ft.EntryIntent, Term: term, Of: v.Ledger().Run.Name(), Move: 1, Attempt: 1}
+func intent(v interface{ Ledger() ledger.Ledger }, term ft.Term) ledger.Entry {
+	return ledger.Entry{Kind: ledger.EntryIntent, Term: term, Of: v.Ledger().Run.Name(), Move: 1, Attempt: 1}
 }
 
 func planOf(v *voter) string {
@@ -216,19 +217,19 @@ func TestEntryReachesAllVoters(t *testing.T) {
 		for _, tt := range []struct {
 			name string
 			by   *voter
-			e    ft.Entry
+			e    ledger.Entry
 			want error
 		}{
 			{"by a follower", others(voters, lead)[0], intent(lead, term), consensus.ErrNotLeader},
-			{"of an older term", lead, intent(lead, term-1), ft.ErrStaleTerm},
-			{"of a term to come", lead, intent(lead, term+1), ft.ErrStaleTerm},
-			{"a second plan", lead, run("p-2", term), ft.ErrBusy},
+			{"of an older term", lead, intent(lead, term-1), ledger.ErrStaleTerm},
+			{"of a term to come", lead, intent(lead, term+1), ledger.ErrStaleTerm},
+			{"a second plan", lead, run("p-2", term), ledger.ErrBusy},
 		} {
 			if err := tt.by.Propose(t.Context(), tt.e); !errors.Is(err, tt.want) {
 				t.Errorf("%s: got %v, want %v", tt.name, err, tt.want)
 			}
 		}
-		if err := lead.Propose(t.Context(), ft.Entry{Kind: ft.EntryRun, Term: term, Run: &ft.Run{}}); err == nil || !strings.Contains(err.Error(), "not complete") {
+		if err := lead.Propose(t.Context(), ledger.Entry{Kind: ledger.EntryRun, Term: term, Run: &ft.Run{}}); err == nil || !strings.Contains(err.Error(), "not complete") {
 			t.Errorf("an entry that nobody can read: %v", err)
 		}
 		if err := others(voters, lead)[1].Settle(t.Context()); !errors.Is(err, consensus.ErrNotLeader) {
@@ -329,9 +330,9 @@ func TestRestartKeepsTheLedger(t *testing.T) {
 		for i := range 8 {
 			id := fmt.Sprintf("p-%d", i)
 			name := (&ft.Run{Plan: ft.Plan{ID: id}, Term: term, Number: uint64(i + 1)}).Name()
-			end := ft.Entry{Kind: ft.EntryEnd, Term: term, Of: name, Outcome: ft.RunDone}
-			skip := ft.Entry{Kind: ft.EntryResult, Term: term, Of: name, Move: 1, Phase: ft.MoveSkipped}
-			for _, e := range []ft.Entry{run(id, term), skip, end} {
+			end := ledger.Entry{Kind: ledger.EntryEnd, Term: term, Of: name, Outcome: ft.RunDone}
+			skip := ledger.Entry{Kind: ledger.EntryResult, Term: term, Of: name, Move: 1, Phase: ft.MoveSkipped}
+			for _, e := range []ledger.Entry{run(id, term), skip, end} {
 				if err := lead.Propose(t.Context(), e); err != nil {
 					t.Fatal(err)
 				}

@@ -17,6 +17,8 @@ import (
 
 // A page of the log has lost its content, as after a power cut. Opening it says so; or everything can still be read. It
 // never ends the agent.
+//
+//test:long
 func TestDamagedPages(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "raft.db")

@@ -14,7 +14,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 var errFull = errors.New("the disk is full")
@@ -83,7 +83,7 @@ func TestLostSnapshots(t *testing.T) {
 		voters := c.startAll()
 		lead, term := c.leader(voters)
 		for i := range 20 {
-			if err := lead.Propose(t.Context(), ft.Entry{Kind: ft.EntryCordon, Term: term, Target: fmt.Sprintf("host-%d", i)}); err != nil {
+			if err := lead.Propose(t.Context(), ledger.Entry{Kind: ledger.EntryCordon, Term: term, Target: fmt.Sprintf("host-%d", i)}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -12,12 +12,13 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // Each line is an entry of the log. Whatever it contains, all voters survive it, and the ledger can be passed on in a
 // snapshot.
 func FuzzEntries(f *testing.F) {
-	line := func(e ft.Entry) string {
+	line := func(e ledger.Entry) string {
 		b, err := json.Marshal(e)
 		if err != nil {
 			return "" // no such kind
@@ -25,15 +26,15 @@ func FuzzEntries(f *testing.F) {
 		return string(b) + "\n"
 	}
 	plan := ft.Plan{ID: "p", Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Kind: ft.KindMove}, {ID: 2, Kind: ft.KindMove}}}
-	before := line(ft.Entry{Kind: ft.EntryRun, Term: 3, Leader: "host-a", Run: &ft.Run{Plan: plan}}) + line(ft.Entry{Kind: ft.EntryIntent, Term: 3, Of: "p#3.1", Move: 1, Attempt: 1})
-	for k := range ft.EntryKind(64) {
-		for _, e := range []ft.Entry{
+	before := line(ledger.Entry{Kind: ledger.EntryRun, Term: 3, Leader: "host-a", Run: &ft.Run{Plan: plan}}) + line(ledger.Entry{Kind: ledger.EntryIntent, Term: 3, Of: "p#3.1", Move: 1, Attempt: 1})
+	for k := range ledger.EntryKind(64) {
+		for _, e := range []ledger.Entry{
 			{},
 			{Leader: "host-b", Of: "p#3.1", Move: 1, Attempt: 1, Phase: ft.MoveDone, Outcome: ft.RunDone, Target: "host-c"},
 			{Of: "p#3.1", Move: 99, Attempt: -1, Target: "web"},
 			{
 				Target: "web", Run: &ft.Run{}, Plan: &ft.StoredPlan{Plan: plan}, Pairs: []ft.PairChange{{}}, Groups: []ft.PairChange{{}}, Summary: &ft.Compliance{}, Half: &ft.LeaseHolder{},
-				Failover: &ft.Failover{}, Seen: &ft.Stamp{}, Ledger: &ft.Ledger{}, Maintenance: &ft.Maintenance{}, Notified: &ft.Notified{}, Voters: []ft.HostID{"", "host-a"},
+				Failover: &ft.Failover{}, Seen: &ft.Stamp{}, Ledger: &ledger.Ledger{}, Maintenance: &ft.Maintenance{}, Notified: &ft.Notified{}, Voters: []ft.HostID{"", "host-a"},
 			},
 		} {
 			e.Kind, e.Term = k, 3
@@ -44,7 +45,7 @@ func FuzzEntries(f *testing.F) {
 	f.Fuzz(func(t *testing.T, log string) {
 		m := &fsm{log: zerolog.Nop(), changed: func() {}}
 		for l := range strings.Lines(log) {
-			var e ft.Entry
+			var e ledger.Entry
 			_ = json.Unmarshal([]byte(l), &e) // Apply refuses it
 			m.Apply(&raft.Log{Term: uint64(e.Term), Data: []byte(l)})
 		}

@@ -10,14 +10,15 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // snapshotVersion is the version of the snapshots that this agent writes and reads.
 const snapshotVersion = 1
 
 type snapshot struct {
-	Version int       `json:"version"`
-	Ledger  ft.Ledger `json:"ledger"`
+	Version int           `json:"version"`
+	Ledger  ledger.Ledger `json:"ledger"`
 }
 
 // fsm is the ledger as raft's state machine. It applies committed entries with the term in which they were committed.
@@ -26,7 +27,7 @@ type fsm struct {
 	changed func()
 
 	mu     sync.Mutex
-	ledger ft.Ledger
+	ledger ledger.Ledger
 }
 
 var _ raft.FSM = (*fsm)(nil)
@@ -34,7 +35,7 @@ var _ raft.FSM = (*fsm)(nil)
 // Apply returns nil or the ledger's error, which Propose returns to the caller. If an entry is refused, every voter
 // refuses it.
 func (f *fsm) Apply(l *raft.Log) any {
-	var e ft.Entry
+	var e ledger.Entry
 	if err := json.Unmarshal(l.Data, &e); err != nil {
 		// Only an agent of another version writes entries that this one cannot read.
 		f.log.Error().Err(err).Uint64("index", l.Index).Msg("ledger entry cannot be read: run one version of the agent on all voters")
@@ -53,11 +54,11 @@ func (f *fsm) Apply(l *raft.Log) any {
 // reset deletes the ledger: this host has none any more.
 func (f *fsm) reset() {
 	f.mu.Lock()
-	f.ledger = ft.Ledger{}
+	f.ledger = ledger.Ledger{}
 	f.mu.Unlock()
 }
 
-func (f *fsm) clone() ft.Ledger {
+func (f *fsm) clone() ledger.Ledger {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.ledger.Clone()
@@ -83,7 +84,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-type frozen struct{ ledger ft.Ledger }
+type frozen struct{ ledger ledger.Ledger }
 
 func (s frozen) Persist(sink raft.SnapshotSink) error {
 	if err := json.NewEncoder(sink).Encode(snapshot{snapshotVersion, s.ledger}); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 type sink struct {
@@ -24,7 +25,7 @@ func (s *sink) ID() string    { return "test" }
 func (s *sink) Cancel() error { return nil }
 func (s *sink) Close() error  { s.closed = true; return nil }
 
-func apply(t *testing.T, f *fsm, term uint64, e ft.Entry) error {
+func apply(t *testing.T, f *fsm, term uint64, e ledger.Entry) error {
 	t.Helper()
 	b, err := json.Marshal(e)
 	if err != nil {
@@ -36,8 +37,8 @@ func apply(t *testing.T, f *fsm, term uint64, e ft.Entry) error {
 
 func TestLedgerIsFencedByTheTermOfTheLog(t *testing.T) {
 	f := &fsm{log: zerolog.Nop(), changed: func() {}}
-	start := ft.Entry{Kind: ft.EntryRun, Term: 3, Run: &ft.Run{Plan: ft.Plan{ID: "p", Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Kind: ft.KindMove}}}}}
-	if err := apply(t, f, 4, start); !errors.Is(err, ft.ErrStaleTerm) || f.clone().Run != nil {
+	start := ledger.Entry{Kind: ledger.EntryRun, Term: 3, Run: &ft.Run{Plan: ft.Plan{ID: "p", Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Kind: ft.KindMove}}}}}
+	if err := apply(t, f, 4, start); !errors.Is(err, ledger.ErrStaleTerm) || f.clone().Run != nil {
 		t.Errorf("entry of term 3 committed in 4: %v", err)
 	}
 	if err := apply(t, f, 3, start); err != nil || f.clone().Run == nil {
@@ -50,7 +51,7 @@ func TestLedgerIsFencedByTheTermOfTheLog(t *testing.T) {
 
 func TestSnapshotRoundTrip(t *testing.T) {
 	f := &fsm{log: zerolog.Nop(), changed: func() {}}
-	start := ft.Entry{Kind: ft.EntryRun, Term: 3, Run: &ft.Run{By: "root", Plan: ft.Plan{ID: "p", Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Kind: ft.KindMove}}}}}
+	start := ledger.Entry{Kind: ledger.EntryRun, Term: 3, Run: &ft.Run{By: "root", Plan: ft.Plan{ID: "p", Matrix: ft.PlanMatrix{Level: ft.LevelRack}, Moves: []ft.Move{{ID: 1, Kind: ft.KindMove}}}}}
 	if err := apply(t, f, 3, start); err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +61,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The snapshot does not contain later entries, although it is written to disk after them.
-	if err := apply(t, f, 3, ft.Entry{Kind: ft.EntryIntent, Term: 3, Of: "p#3.1", Move: 1, Attempt: 1}); err != nil {
+	if err := apply(t, f, 3, ledger.Entry{Kind: ledger.EntryIntent, Term: 3, Of: "p#3.1", Move: 1, Attempt: 1}); err != nil {
 		t.Fatal(err)
 	}
 	var s sink

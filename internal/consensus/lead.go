@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // entryMax limits an entry. It is enough for a plan with some ten thousand moves.
@@ -68,7 +69,7 @@ func (c *Consensus) HasQuorum() bool {
 
 // Ledger returns the ledger as far as this voter has applied it. On a leader that has settled, it contains everything
 // that was ever committed.
-func (c *Consensus) Ledger() ft.Ledger { return c.fsm.clone() }
+func (c *Consensus) Ledger() ledger.Ledger { return c.fsm.clone() }
 
 // Settle waits until this leader has applied everything that its predecessors have committed, and a majority has
 // confirmed that it leads. A new leader must settle before it acts. It returns ErrNotLeader if this voter does not lead
@@ -98,7 +99,7 @@ func notLeading(err error) error {
 // Propose writes an entry with this leader's term to the ledger. It returns when the entry is committed and applied
 // here. ErrNotLeader means that nothing was written, and ErrUnknown that the entry may have been written. Other errors
 // are from the ledger, such as ft.ErrBusy or ft.ErrStaleTerm, and the ledger has not changed.
-func (c *Consensus) Propose(ctx context.Context, e ft.Entry) error {
+func (c *Consensus) Propose(ctx context.Context, e ledger.Entry) error {
 	if err := c.write(ctx, e, c.hand); err != nil {
 		return fmt.Errorf("propose %v: %w", e.Kind, err)
 	}
@@ -107,7 +108,7 @@ func (c *Consensus) Propose(ctx context.Context, e ft.Entry) error {
 
 // Align gives every voter this leader's ledger, with a version that all of them can apply. Voters with older agents
 // have ignored what they did not know. It returns the same errors as Propose.
-func (c *Consensus) Align(ctx context.Context, e ft.Entry) error {
+func (c *Consensus) Align(ctx context.Context, e ledger.Entry) error {
 	if err := c.write(ctx, e, c.handLedger); err != nil {
 		return fmt.Errorf("make all ledgers alike: %w", err)
 	}
@@ -115,7 +116,7 @@ func (c *Consensus) Align(ctx context.Context, e ft.Entry) error {
 }
 
 // write passes an entry to raft when it is its turn, and waits for the result.
-func (c *Consensus) write(ctx context.Context, e ft.Entry, hand func(context.Context, ft.Entry) (raft.ApplyFuture, error)) error {
+func (c *Consensus) write(ctx context.Context, e ledger.Entry, hand func(context.Context, ledger.Entry) (raft.ApplyFuture, error)) error {
 	<-c.turn
 	future, err := hand(ctx, e)
 	c.turn <- struct{}{}
@@ -131,7 +132,7 @@ func (c *Consensus) write(ctx context.Context, e ft.Entry, hand func(context.Con
 	return nil
 }
 
-func (c *Consensus) handLedger(ctx context.Context, e ft.Entry) (raft.ApplyFuture, error) {
+func (c *Consensus) handLedger(ctx context.Context, e ledger.Entry) (raft.ApplyFuture, error) {
 	r := c.running()
 	if r == nil {
 		return nil, ErrNotLeader
@@ -140,7 +141,7 @@ func (c *Consensus) handLedger(ctx context.Context, e ft.Entry) (raft.ApplyFutur
 		return nil, notLeading(err)
 	}
 	all := c.Ledger()
-	e.Kind, e.Ledger = ft.EntryLedger, &all
+	e.Kind, e.Ledger = ledger.EntryLedger, &all
 	future, err := c.hand(ctx, e)
 	for errors.Is(err, errLong) && len(all.Plans) > 0 {
 		all.Plans = all.Plans[1:] // a stored plan can be made again
@@ -153,7 +154,7 @@ func (c *Consensus) handLedger(ctx context.Context, e ft.Entry) (raft.ApplyFutur
 var errLong = errors.New("entry is too long")
 
 // hand passes an entry to raft. On an error nothing was written.
-func (c *Consensus) hand(ctx context.Context, e ft.Entry) (raft.ApplyFuture, error) {
+func (c *Consensus) hand(ctx context.Context, e ledger.Entry) (raft.ApplyFuture, error) {
 	r := c.running()
 	if r == nil {
 		return nil, ErrNotLeader
@@ -162,7 +163,7 @@ func (c *Consensus) hand(ctx context.Context, e ft.Entry) (raft.ApplyFuture, err
 	if err != nil {
 		return nil, fmt.Errorf("encode: %w", err)
 	}
-	if err := json.Unmarshal(b, new(ft.Entry)); err != nil {
+	if err := json.Unmarshal(b, new(ledger.Entry)); err != nil {
 		// For example, a level is not set: no voter could apply the entry.
 		return nil, fmt.Errorf("entry is not complete: %w", err)
 	}
@@ -173,7 +174,7 @@ func (c *Consensus) hand(ctx context.Context, e ft.Entry) (raft.ApplyFuture, err
 		return nil, ErrNotLeader
 	} else if e.Term != term {
 		// The ledger would refuse it too; this keeps it out of the log.
-		return nil, fmt.Errorf("term %d in term %d: %w", e.Term, term, ft.ErrStaleTerm)
+		return nil, fmt.Errorf("term %d in term %d: %w", e.Term, term, ledger.ErrStaleTerm)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -43,6 +43,8 @@ func drawLog(t *rapid.T, index uint64) *raft.Log {
 
 // TestLogStoreIsAMap compares the store with a map under random operations, including gaps, overwrites and ranges
 // outside the log.
+//
+//test:long
 func TestLogStoreIsAMap(t *testing.T) {
 	s := openTemp(t)
 	rapid.Check(t, func(t *rapid.T) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/golden"
+	"ftagent/internal/ledger"
 )
 
 // entryKeys lists the keys that each kind of entry has besides kind, term, leader, by, at and reason. -pin makes the
@@ -27,8 +27,8 @@ var entryKeys = map[string]string{
 // The ledger's entries and its snapshot have the form that they were released with.
 func TestPinned(t *testing.T) {
 	f := golden.Open(t)
-	f.JSON("entry with all keys", new(ft.Entry))
-	for kind := ft.EntryUnset + 1; new(ft.EntryKind).UnmarshalText([]byte(kind.String())) == nil; kind++ {
+	f.JSON("entry with all keys", new(ledger.Entry))
+	for kind := ledger.EntryUnset + 1; new(ledger.EntryKind).UnmarshalText([]byte(kind.String())) == nil; kind++ {
 		f.JSON("entry "+kind.String(), entryOf(t, kind))
 	}
 
@@ -50,13 +50,13 @@ func TestPinned(t *testing.T) {
 	f.Same("snapshot, restored and stored", sink.String(), stored)
 }
 
-func entryOf(t *testing.T, kind ft.EntryKind) *ft.Entry {
+func entryOf(t *testing.T, kind ledger.EntryKind) *ledger.Entry {
 	t.Helper()
 	keys, ok := entryKeys[kind.String()]
 	if !ok {
 		t.Errorf("entry %v is not pinned: add it to entryKeys, and run go test -run TestPinned -pin", kind)
 	}
-	var full, e ft.Entry
+	var full, e ledger.Entry
 	golden.Fill(&full)
 	full.Kind = kind
 	var object map[string]json.RawMessage

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // alikeMax is up to how many hosts a repeated message is printed for each; beyond that it is printed once.
@@ -70,7 +71,7 @@ func masked(text, host string) string {
 func alarms(s ft.Status) []folded[ft.Alarm] {
 	all := slices.Clone(s.Alarms)
 	slices.SortStableFunc(all, func(a, b ft.Alarm) int {
-		return cmp.Or(cmp.Compare(a.Code, b.Code), ft.CompareNatural(a.Host, b.Host), ft.CompareNatural(a.Pair, b.Pair))
+		return cmp.Or(cmp.Compare(a.Code, b.Code), text.CompareNatural(a.Host, b.Host), text.CompareNatural(a.Pair, b.Pair))
 	})
 	return fold(all, func(a *ft.Alarm) ft.HostID { return a.Host }, func(a *ft.Alarm) string { return a.Code + " " + a.Pair + " " + a.Text })
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // askHosts asks the hosts of each move for objections to it, as ftctl preflight does. If a host cannot be asked, this
@@ -26,7 +27,7 @@ func (a *app) askHosts(ctx context.Context, c Cluster, plan *ft.Plan) error {
 		wg.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			f, err := c.Preflight(ctx, ft.PreflightRequest{Pair: m.Pair, To: m.To})
+			f, err := c.Preflight(ctx, wire.PreflightRequest{Pair: m.Pair, To: m.To})
 			if err != nil {
 				f = ft.Preflight{Version: 1, Pair: m.Pair, Domain: m.Domain, From: m.From, To: m.To,
 					Checks: []ft.Check{{Code: ft.RefusedUnreachable, Result: ft.CheckFails, Host: m.From, Text: err.Error()}}}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Room that is missing now may be there after the earlier moves. A missing bridge will not be.
@@ -33,7 +34,7 @@ type partly struct {
 	silent string
 }
 
-func (c partly) Preflight(_ context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+func (c partly) Preflight(_ context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	if r.Pair == c.silent {
 		return ft.Preflight{}, errors.New("preflight on host-a: no answer")
 	}

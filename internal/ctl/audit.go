@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -98,7 +99,7 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 	}
 }
 
-func (a *app) auditAnswer(is ft.Audit, o auditOptions, seen map[string]time.Time, told map[ft.HostID]bool, first bool) error {
+func (a *app) auditAnswer(is wire.Audit, o auditOptions, seen map[string]time.Time, told map[ft.HostID]bool, first bool) error {
 	if is.More && first {
 		fmt.Fprintf(a.o.Stderr, "ftctl: these are the newest; there are older ones: give --since, or look into audit.jsonl on the hosts\n")
 	}
@@ -109,7 +110,7 @@ func (a *app) auditAnswer(is ft.Audit, o auditOptions, seen map[string]time.Time
 		told[m.Host] = true
 	}
 	for _, r := range is.Records {
-		if _, known := seen[r.ID]; known || o.refused && (r.Outcome == ft.AuditDone || r.Outcome == ft.AuditBegun) {
+		if _, known := seen[r.ID]; known || o.refused && (r.Outcome == ft.OutcomeDone || r.Outcome == ft.OutcomeBegun) {
 			continue
 		}
 		seen[r.ID] = time.Now()
@@ -121,7 +122,7 @@ func (a *app) auditAnswer(is ft.Audit, o auditOptions, seen map[string]time.Time
 }
 
 // auditOf returns the records of the agents, and what the leader has done automatically.
-func auditOf(ctx context.Context, c Cluster, here bool, since time.Duration) (ft.Audit, error) {
+func auditOf(ctx context.Context, c Cluster, here bool, since time.Duration) (wire.Audit, error) {
 	if here {
 		return c.Audit(ctx, since)
 	}
@@ -129,31 +130,31 @@ func auditOf(ctx context.Context, c Cluster, here bool, since time.Duration) (ft
 	if err != nil {
 		return is, err
 	}
-	for e, err := range c.Events(ctx, ft.EventFilter{Since: since, Kinds: []ft.EventKind{ft.EventPlan, ft.EventOperator, ft.EventFailover}}) {
+	for e, err := range c.Events(ctx, wire.EventFilter{Since: since, Kinds: []ft.EventKind{ft.EventPlan, ft.EventOperator, ft.EventFailover}}) {
 		if err != nil {
-			is.Missing = append(is.Missing, ft.AuditHost{Host: "the leader", Error: err.Error()})
+			is.Missing = append(is.Missing, wire.AuditHost{Host: "the leader", Error: err.Error()})
 			break
 		}
 		if r, ok := ofLeader(e); ok {
 			is.Records = append(is.Records, r)
 		}
 	}
-	slices.SortStableFunc(is.Records, func(a, b ft.AuditRecord) int { return a.At.Compare(b.At) })
+	slices.SortStableFunc(is.Records, func(a, b wire.AuditRecord) int { return a.At.Compare(b.At) })
 	return is, nil
 }
 
 // ofLeader converts an event that nobody has asked for, or the outcome of what somebody has begun.
-func ofLeader(e ft.Event) (ft.AuditRecord, bool) {
-	if e.By != "" && e.By != "auto" && (e.Outcome == "" || e.Outcome == ft.AuditBegun) {
-		return ft.AuditRecord{}, false
+func ofLeader(e ft.Event) (wire.AuditRecord, bool) {
+	if e.By != "" && e.By != "auto" && (e.Outcome == "" || e.Outcome == ft.OutcomeBegun) {
+		return wire.AuditRecord{}, false
 	}
-	return ft.AuditRecord{
-		ID: fmt.Sprintf("event-%d", e.Seq), At: e.At, Who: cmp.Or(e.By, "leader"), What: e.Text, Reason: e.Reason, Outcome: cmp.Or(e.Outcome, ft.AuditDone),
+	return wire.AuditRecord{
+		ID: fmt.Sprintf("event-%d", e.Seq), At: e.At, Who: cmp.Or(e.By, "leader"), What: e.Text, Reason: e.Reason, Outcome: cmp.Or(e.Outcome, ft.OutcomeDone),
 	}, true
 }
 
 // auditRecord prints one record: as a line for people, as an object for programs.
-func (a *app) auditRecord(r ft.AuditRecord) error {
+func (a *app) auditRecord(r wire.AuditRecord) error {
 	if !a.format.text() {
 		return a.object(r)
 	}
@@ -165,7 +166,7 @@ func (a *app) auditRecord(r ft.AuditRecord) error {
 	if r.From != "" && r.From != "socket" {
 		who += " from " + r.From
 	}
-	if r.Outcome != ft.AuditDone && r.Outcome != ft.AuditBegun {
+	if r.Outcome != ft.OutcomeDone && r.Outcome != ft.OutcomeBegun {
 		look = styleBad
 	}
 	text := r.What

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // With --follow each request is printed once, even if a host that was away reports it late, and none that is older than
@@ -15,17 +16,17 @@ import (
 func TestAuditFollows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now()
-		at := func(id string, ago time.Duration) ft.AuditRecord {
-			return ft.AuditRecord{ID: id, At: now.Add(-ago), Who: "ann@host-a", What: "request " + id, Outcome: ft.AuditDone}
+		at := func(id string, ago time.Duration) wire.AuditRecord {
+			return wire.AuditRecord{ID: id, At: now.Add(-ago), Who: "ann@host-a", What: "request " + id, Outcome: ft.OutcomeDone}
 		}
-		f := &fake{audit: ft.Audit{Records: []ft.AuditRecord{at("old", 100*time.Second), at("first", time.Minute)}, Missing: []ft.AuditHost{{Host: "host-b", Error: "it is away"}}}}
+		f := &fake{audit: wire.Audit{Records: []wire.AuditRecord{at("old", 100*time.Second), at("first", time.Minute)}, Missing: []wire.AuditHost{{Host: "host-b", Error: "it is away"}}}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		go func() {
 			time.Sleep(20 * time.Second)
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.audit = ft.Audit{Records: []ft.AuditRecord{at("old", 100*time.Second), at("late", 30*time.Second), at("first", time.Minute)}}
+			f.audit = wire.Audit{Records: []wire.AuditRecord{at("old", 100*time.Second), at("late", 30*time.Second), at("first", time.Minute)}}
 		}()
 		is := ftctl(ctx, f, "audit", "--here", "--follow", "--since", "90s")
 		for what, want := range map[string]int{"request old": 0, "request first": 1, "request late": 1} {
@@ -42,15 +43,15 @@ func TestAuditFollows(t *testing.T) {
 // The audit has the outcome of what an operator or the leader has begun, and --refused lists the failures.
 func TestAuditHasOutcomes(t *testing.T) {
 	f := &fake{
-		audit: ft.Audit{Records: []ft.AuditRecord{{ID: "a", Who: "ann@host-a", What: "fence host=host-b", Outcome: ft.AuditBegun}}},
+		audit: wire.Audit{Records: []wire.AuditRecord{{ID: "a", Who: "ann@host-a", What: "fence host=host-b", Outcome: ft.OutcomeBegun}}},
 	}
-	f.events = func(ft.EventFilter) ([]ft.Event, error) {
+	f.events = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{
 			{Seq: 1, Kind: ft.EventOperator, By: "ann@host-a", Text: "paused"},
-			{Seq: 2, Kind: ft.EventOperator, By: "ann@host-a", Outcome: ft.AuditBegun, Text: "host-b is being switched off"},
-			{Seq: 3, Kind: ft.EventOperator, By: "ann@host-a", Outcome: ft.AuditFailed, Text: "host-b could not be switched off"},
-			{Seq: 4, Kind: ft.EventFailover, Outcome: ft.AuditFailed, Text: "failover of web failed"},
-			{Seq: 5, Kind: ft.EventFailover, Outcome: ft.AuditDone, Text: "db serves on host-c"},
+			{Seq: 2, Kind: ft.EventOperator, By: "ann@host-a", Outcome: ft.OutcomeBegun, Text: "host-b is being switched off"},
+			{Seq: 3, Kind: ft.EventOperator, By: "ann@host-a", Outcome: ft.OutcomeFailed, Text: "host-b could not be switched off"},
+			{Seq: 4, Kind: ft.EventFailover, Outcome: ft.OutcomeFailed, Text: "failover of web failed"},
+			{Seq: 5, Kind: ft.EventFailover, Outcome: ft.OutcomeDone, Text: "db serves on host-c"},
 			{Seq: 6, Kind: ft.EventFailover, Text: "mail can be failed over"},
 		}, nil
 	}

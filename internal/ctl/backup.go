@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -133,7 +134,7 @@ func (b backup) mirrored(s ft.Status) (bool, error) {
 
 // suspend suspends the mirroring for some time from now; 0 ends that.
 func (b backup) suspend(ctx context.Context, d time.Duration) (ft.Suspension, error) {
-	return b.cl.Suspend(ctx, ft.SuspendRequest{Pair: b.pair, ForS: int64(d / time.Second), By: b.o.By})
+	return b.cl.Suspend(ctx, wire.SuspendRequest{Pair: b.pair, ForS: int64(d / time.Second), By: b.o.By})
 }
 
 // carry runs the command while the mirroring is suspended.

@@ -8,11 +8,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // display shows the progress of a run.
 type display interface {
-	show(v ft.RunView) error
+	show(v wire.RunView) error
 	// close leaves the output ready for the next line.
 	close() error
 }
@@ -33,7 +34,7 @@ type lines struct {
 	teller
 }
 
-func (l *lines) show(v ft.RunView) error {
+func (l *lines) show(v wire.RunView) error {
 	for _, s := range l.news(v) {
 		if _, err := fmt.Fprintln(l.to, plain(l.say(s))); err != nil {
 			return err
@@ -65,7 +66,7 @@ func footOf(r ft.RunSummary) string {
 	return fmt.Sprintf("%d of %s done, %d under way, %d not made   (Ctrl-C stops watching, not the plan)", r.Done, count(r.Moves, "move"), r.Running, r.Failed)
 }
 
-func (b *bars) show(v ft.RunView) error {
+func (b *bars) show(v wire.RunView) error {
 	if b.told == nil {
 		b.told = map[int]string{}
 	}
@@ -92,7 +93,7 @@ func (b *bars) show(v ft.RunView) error {
 // default.
 const barsMax = 16
 
-func (b *bars) draw(all []step, v ft.RunView) {
+func (b *bars) draw(all []step, v wire.RunView) {
 	columns := b.columns()
 	put := func(line string) {
 		b.page.linef("%s", clip(line, columns-1))

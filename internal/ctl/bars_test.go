@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // screen returns what a terminal of 100 columns shows after the bars have written these bytes.
@@ -32,7 +33,7 @@ func screen(written string) string {
 func TestBarsDrawOverThemselves(t *testing.T) {
 	var out strings.Builder
 	b := &bars{page: &page{}, to: &out, columns: func() int { return 100 }, say: step.line, foot: footOf}
-	show := func(v ft.RunView, want string) {
+	show := func(v wire.RunView, want string) {
 		t.Helper()
 		if err := b.show(v); err != nil {
 			t.Fatal(err)

@@ -21,6 +21,8 @@ import (
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/snapshot"
+	"ftagent/internal/wire"
 )
 
 // journalMax limits the log in a bundle. Its end is kept.
@@ -183,7 +185,7 @@ func (b *bundle) ask(ctx context.Context, c Cluster) {
 	if err != nil {
 		b.lacks("snapshot.json", err)
 	}
-	events, err := collect(c.Events(ctx, ft.EventFilter{}))
+	events, err := collect(c.Events(ctx, wire.EventFilter{}))
 	for _, e := range events {
 		by(e.By)
 	}
@@ -198,7 +200,7 @@ func (b *bundle) ask(ctx context.Context, c Cluster) {
 	}
 	if b.anonymous {
 		var guests []string
-		single, err := c.ProtectAll(ctx, ft.ProtectAllRequest{})
+		single, err := c.ProtectAll(ctx, wire.ProtectAllRequest{})
 		if err != nil {
 			b.lacks("other names for guests that are in no pair", err)
 		}
@@ -255,7 +257,7 @@ func (b *bundle) clean(f bundleFile) ([]byte, error) {
 	if err != nil || f.name != "snapshot.json" {
 		return out, err
 	}
-	s, err := ft.DecodeSnapshot(bytes.NewReader(out))
+	s, err := snapshot.Decode(bytes.NewReader(out))
 	return s.Canonical(), err
 }
 

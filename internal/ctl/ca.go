@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 func (a *app) caCommand() *cobra.Command {
@@ -65,7 +66,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 	complete(c, "role", []string{"viewer", "operator", "admin"})
 	return a.runs(c, func(_ context.Context, args []string) error {
 		if role != "" {
-			var is ft.Access
+			var is wire.Access
 			if err := is.UnmarshalText([]byte(role)); err != nil {
 				return usage(c, "--role: %v", err)
 			}
@@ -104,7 +105,7 @@ func issuer(d clusterDir) (*pki.CA, error) {
 }
 
 // caIssueRole writes the certificate of a person or a program.
-func (a *app) caIssueRole(name string, role ft.Access, out string) error {
+func (a *app) caIssueRole(name string, role wire.Access, out string) error {
 	d := newClusterDir(a.o.ConfigFile)
 	ca, err := issuer(d)
 	if err != nil {

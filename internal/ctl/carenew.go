@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 func (a *app) caRenewCommand() *cobra.Command {
@@ -90,9 +91,9 @@ func (a *app) caRenew(ctx context.Context, ca *pki.CA, due bool, only []string) 
 	return nil
 }
 
-func areHosts(names []string, r ft.KeyRound) error {
+func areHosts(names []string, r wire.KeyRound) error {
 	for _, h := range names {
-		if !slices.ContainsFunc(r.Hosts, func(k ft.KeyAnswer) bool { return string(k.Host) == h }) {
+		if !slices.ContainsFunc(r.Hosts, func(k wire.KeyAnswer) bool { return string(k.Host) == h }) {
 			return &failure{exitUsage, fmt.Sprintf("%q is not a host", h), "ftctl hosts lists them"}
 		}
 	}
@@ -100,7 +101,7 @@ func areHosts(names []string, r ft.KeyRound) error {
 }
 
 // renew gives a host a new certificate and returns when it expires; zero if the host needs none.
-func renew(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h ft.KeyAnswer, due bool) (time.Time, error) {
+func renew(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h wire.KeyAnswer, due bool) (time.Time, error) {
 	switch {
 	case h.TooOld && due:
 		return time.Time{}, nil // status warns about its certificate in time
@@ -122,7 +123,7 @@ func renew(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h ft.KeyAnsw
 	if err != nil {
 		return time.Time{}, err
 	}
-	if err := c.GiveCertificate(ctx, ft.HostCertificate{Host: h.Host, Certificate: cert.Cert}); err != nil {
+	if err := c.GiveCertificate(ctx, wire.HostCertificate{Host: h.Host, Certificate: cert.Cert}); err != nil {
 		return time.Time{}, err
 	}
 	is, err := pki.ParseCertificate(cert.Cert)

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 // keyed is a cluster whose hosts keep their certificates in stores, as agents do.
@@ -23,41 +24,41 @@ type keyed struct {
 	hosts map[ft.HostID]*pki.Store // nil: the host does not answer
 	old   ft.HostID                // a host whose agent does not support this yet
 	gave  []ft.HostID
-	trust ft.SignedTrust
+	trust wire.SignedTrust
 }
 
-func (k *keyed) GiveTrust(_ context.Context, t ft.SignedTrust) (ft.KeyRound, error) {
+func (k *keyed) GiveTrust(_ context.Context, t wire.SignedTrust) (wire.KeyRound, error) {
 	k.trust = t
 	for _, s := range k.hosts {
 		if s != nil {
 			if err := s.TakeTrust(t); err != nil {
-				return ft.KeyRound{}, err
+				return wire.KeyRound{}, err
 			}
 		}
 	}
-	return ft.KeyRound{Hosts: []ft.KeyAnswer{{Host: "host-c", State: ft.StateAlive, TooOld: true}}}, nil
+	return wire.KeyRound{Hosts: []wire.KeyAnswer{{Host: "host-c", State: ft.StateAlive, TooOld: true}}}, nil
 }
 
-func (k *keyed) KeyRound(context.Context) (r ft.KeyRound, err error) {
+func (k *keyed) KeyRound(context.Context) (r wire.KeyRound, err error) {
 	r.Trust = k.trust
 	for _, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {
 		switch s := k.hosts[h]; {
 		case h == k.old:
-			r.Hosts = append(r.Hosts, ft.KeyAnswer{Host: h, State: ft.StateAlive, Error: "no such endpoint", TooOld: true})
+			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateAlive, Error: "no such endpoint", TooOld: true})
 		case s == nil:
-			r.Hosts = append(r.Hosts, ft.KeyAnswer{Host: h, State: ft.StateDead, Error: "it is away\x1b[2J"})
+			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateDead, Error: "it is away\x1b[2J"})
 		default:
 			is, err := s.Ask()
 			if err != nil {
 				return r, err
 			}
-			r.Hosts = append(r.Hosts, ft.KeyAnswer{Host: h, State: ft.StateAlive, Keys: &is})
+			r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: h, State: ft.StateAlive, Keys: &is})
 		}
 	}
 	return r, nil
 }
 
-func (k *keyed) GiveCertificate(_ context.Context, h ft.HostCertificate) error {
+func (k *keyed) GiveCertificate(_ context.Context, h wire.HostCertificate) error {
 	k.gave = append(k.gave, h.Host)
 	return k.hosts[h.Host].Take(h.Certificate)
 }
@@ -222,7 +223,7 @@ func TestAJoiningHostLearnsItsCluster(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			token, invited := inviteTo(t, &keyed{fake: fake{version: ft.VersionInfo{Cluster: tt.is}}, hosts: map[ft.HostID]*pki.Store{}}, first)
+			token, invited := inviteTo(t, &keyed{fake: fake{version: wire.VersionInfo{Cluster: tt.is}}, hosts: map[ft.HostID]*pki.Store{}}, first)
 			if errs, code := command(t.Context(), io.Discard, new(int), "join", token, "--config", second, "--name", "host-"+strings.ReplaceAll(tt.name, " ", "-"), "--rack", "r2"); code != 0 || <-invited != 0 {
 				t.Fatalf("join: exit %d: %s", code, errs)
 			}

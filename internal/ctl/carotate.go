@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 // installedWithin is how long to wait until the files of libvirt and QEMU are updated.
@@ -103,7 +103,7 @@ func (r *rotation) begin(ctx context.Context) error {
 }
 
 // now asks all hosts for their keys, and returns them with the present trust.
-func (r *rotation) now(ctx context.Context) (is ft.KeyRound, t pki.Trust, err error) {
+func (r *rotation) now(ctx context.Context) (is wire.KeyRound, t pki.Trust, err error) {
 	if is, err = r.cluster.KeyRound(ctx); err == nil {
 		t, err = pki.ReadTrust(is.Trust, slices.Concat(r.ca.PEM(), r.next.PEM()))
 	}
@@ -126,7 +126,7 @@ func (r *rotation) introduce(ctx context.Context) error {
 		}
 		t.Number++
 	}
-	return r.all(ctx, "trust the new CA", func(k ft.HostKeys) string {
+	return r.all(ctx, "trust the new CA", func(k wire.HostKeys) string {
 		if k.Trust < t.Number {
 			return "it does not trust the new CA yet"
 		}
@@ -152,7 +152,7 @@ func (r *rotation) renew(ctx context.Context) error {
 			_ = tellf(r.o.Stderr, "%s: %v\n", h.Host, err)
 		}
 	}
-	return r.all(ctx, "have a certificate from the new CA", func(k ft.HostKeys) string {
+	return r.all(ctx, "have a certificate from the new CA", func(k wire.HostKeys) string {
 		if !r.next.Signed(k) {
 			return "its certificate is from the old CA"
 		}
@@ -188,13 +188,13 @@ func (r *rotation) finish(ctx context.Context) error {
 
 // elsewhere names the holders of certificates from the old authority that the cluster does not see now: operators, and
 // hosts that have been away for more than a day.
-func (r *rotation) elsewhere(is ft.KeyRound) error {
+func (r *rotation) elsewhere(is wire.KeyRound) error {
 	names, err := r.ca.Names(time.Now())
 	if err != nil {
 		return err
 	}
 	names = slices.DeleteFunc(names, func(n string) bool {
-		return slices.Contains(r.without, n) || slices.ContainsFunc(is.Hosts, func(h ft.KeyAnswer) bool { return string(h.Host) == n })
+		return slices.Contains(r.without, n) || slices.ContainsFunc(is.Hosts, func(h wire.KeyAnswer) bool { return string(h.Host) == n })
 	})
 	if len(names) == 0 {
 		return nil
@@ -207,7 +207,7 @@ func (r *rotation) elsewhere(is ft.KeyRound) error {
 
 // all waits until no host lacks anything. If the missing files are not just being written, it returns an error that
 // names the hosts.
-func (r *rotation) all(ctx context.Context, what string, lacks func(ft.HostKeys) string) error {
+func (r *rotation) all(ctx context.Context, what string, lacks func(wire.HostKeys) string) error {
 	end := time.Now().Add(installedWithin)
 	for {
 		is, err := r.cluster.KeyRound(ctx)

@@ -11,14 +11,15 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // inTime runs f in fake time, because the commands wait.
 func inTime(t *testing.T, f func(*testing.T)) { t.Helper(); synctest.Test(t, f) }
 
-func standing(phase ft.FailoverPhase, detail string) ft.FailoverView {
+func standing(phase ft.FailoverPhase, detail string) wire.FailoverView {
 	f := &ft.Failover{Pair: "web", From: "host-a", To: "host-b", Generation: 3, Phase: phase, Detail: detail}
-	return ft.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Record: ft.ServeRecord{Pair: "web", Failover: f}}
+	return wire.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Record: ft.ServeRecord{Pair: "web", Failover: f}}
 }
 
 func TestFailoverCommand(t *testing.T) {
@@ -31,36 +32,36 @@ func TestFailoverCommand(t *testing.T) {
 		code   int
 		stdout string
 		stderr string
-		want   ft.FailoverRequest
+		want   wire.FailoverRequest
 	}{
 		{
 			name: "it takes a moment", args: "failover web --reason fire",
-			c:      &fake{standing: []ft.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
+			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
 			stdout: "web serves on host-b after a failover from host-a\nit has no secondary until one is made: ftctl protect web\n",
-			want:   ft.FailoverRequest{Pair: "web", Reason: "fire", By: "ann@host-a"},
+			want:   wire.FailoverRequest{Pair: "web", Reason: "fire", By: "ann@host-a"},
 		},
 		{
 			name: "it fails", args: "failover web --force", code: 1,
-			c:      &fake{standing: []ft.FailoverView{standing(ft.FailoverFailed, "it is fenced")}},
+			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverFailed, "it is fenced")}},
 			stderr: "ftctl: the failover of web to host-b failed: it is fenced\n",
-			want:   ft.FailoverRequest{Pair: "web", Force: true, By: "ann@host-a"},
+			want:   wire.FailoverRequest{Pair: "web", Force: true, By: "ann@host-a"},
 		},
 		{
 			name: "it is unsafe", args: "failover web", code: 5,
 			c:      &fake{failoverErr: &ft.Fault{Code: ft.FaultRefused, Text: "web is not failed over: its primary runs on host-a"}},
 			stderr: "ftctl: web is not failed over: its primary runs on host-a\n",
-			want:   ft.FailoverRequest{Pair: "web", By: "ann@host-a"},
+			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{
 			name: "nobody answers with the result", args: "failover web", code: 4,
-			c:      &fake{standing: []ft.FailoverView{standing(ft.FailoverIntent, "")}},
+			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, "")}},
 			stderr: "ftctl: the failover of web has begun; its result is not known\n",
-			want:   ft.FailoverRequest{Pair: "web", By: "ann@host-a"},
+			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 		{
-			name: "it does not start", args: "failover web", code: 4, c: &fake{standing: []ft.FailoverView{stuck}},
+			name: "it does not start", args: "failover web", code: 4, c: &fake{standing: []wire.FailoverView{stuck}},
 			stderr: "ftctl: web does not start on host-b: network 'lab' is missing\nftctl: hint: repair the cause there: the leader keeps trying\n",
-			want:   ft.FailoverRequest{Pair: "web", By: "ann@host-a"},
+			want:   wire.FailoverRequest{Pair: "web", By: "ann@host-a"},
 		},
 	}
 	for _, tt := range tests {
@@ -70,7 +71,7 @@ func TestFailoverCommand(t *testing.T) {
 				if got.code != tt.code || got.stdout != tt.stdout || !strings.HasPrefix(got.stderr, tt.stderr) {
 					t.Errorf("%d, %q, %q; want %d, %q, %q", got.code, got.stdout, got.stderr, tt.code, tt.stdout, tt.stderr)
 				}
-				if diff := cmp.Diff(tt.c.failovers, []ft.FailoverRequest{tt.want}); diff != "" {
+				if diff := cmp.Diff(tt.c.failovers, []wire.FailoverRequest{tt.want}); diff != "" {
 					t.Errorf("asked (-got +want):\n%s", diff)
 				}
 			})
@@ -81,7 +82,7 @@ func TestFailoverCommand(t *testing.T) {
 // A pair without a secondary is refused before anything is announced or begun.
 func TestDrillWithoutSecondary(t *testing.T) {
 	inTime(t, func(t *testing.T) {
-		c := &fake{standing: []ft.FailoverView{{Pair: "web", Alive: true, Unsafe: "no secondary is seen"}}}
+		c := &fake{standing: []wire.FailoverView{{Pair: "web", Alive: true, Unsafe: "no secondary is seen"}}}
 		got := ftctl(t.Context(), c, "drill", "pair", "web", "--yes")
 		want := "ftctl: no drill of web: no secondary is seen\n"
 		if got.code != exitRefused || got.stdout != "" || !strings.HasPrefix(got.stderr, want) || len(c.failovers) > 0 {
@@ -94,9 +95,9 @@ func TestDrillWithoutSecondary(t *testing.T) {
 func protects() *fake {
 	plan := ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", To: "host-c", Kind: ft.KindProtect, After: []int{}, Reason: "web has no secondary"}}}
 	run := ft.Run{Plan: plan, Pairs: []ft.Pair{}, Moves: []ft.MoveRun{{Move: 1, Phase: ft.MoveDone, Attempt: 1}}, Outcome: ft.RunDone}
-	c := &fake{plan: plan, protecting: ft.Protecting{Pair: "web", Host: "host-a"}}
-	c.follow = func(_ context.Context, yield func(ft.RunView) error) error {
-		return yield(ft.RunView{Run: run, Orders: []ft.OrderStatus{}})
+	c := &fake{plan: plan, protecting: wire.Protecting{Pair: "web", Host: "host-a"}}
+	c.follow = func(_ context.Context, yield func(wire.RunView) error) error {
+		return yield(wire.RunView{Run: run, Orders: []ft.OrderStatus{}})
 	}
 	return c
 }
@@ -107,10 +108,10 @@ type late struct {
 	lost *int
 }
 
-func (l late) Protect(ctx context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
+func (l late) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	if !r.Check && *l.lost < 3 {
 		*l.lost++
-		return ft.Protecting{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+		return wire.Protecting{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 	}
 	return l.fake.Protect(ctx, r)
 }
@@ -123,7 +124,7 @@ func TestProtectCommand(t *testing.T) {
 			if got.code != 0 || len(c.protections) != 2 || !c.protections[0].Check || c.protections[1].Check || !c.protections[1].Strict {
 				t.Fatalf("%+v, asked %+v: want it checked, then marked", got, c.protections)
 			}
-			want := []ft.PlanRequest{{Protect: &ft.ProtectWish{Pair: "web", Host: "host-c"}, By: "ann@host-a"}}
+			want := []wire.PlanRequest{{Protect: &wire.ProtectWish{Pair: "web", Host: "host-c"}, By: "ann@host-a"}}
 			if diff := cmp.Diff(c.asked, want); diff != "" || len(c.applied) != 1 {
 				t.Errorf("asked (-got +want):\n%s\napplied %q", diff, c.applied)
 			}
@@ -197,7 +198,7 @@ func TestProtectByMigration(t *testing.T) {
 		c := protects()
 		c.protecting.Restart, c.protecting.Why, c.protecting.Migrate = true, "its packets go by vhost", "host-b"
 		protect := c.follow
-		c.follow = func(ctx context.Context, yield func(ft.RunView) error) error {
+		c.follow = func(ctx context.Context, yield func(wire.RunView) error) error {
 			if !c.protecting.Restart {
 				return protect(ctx, yield)
 			}
@@ -206,7 +207,7 @@ func TestProtectByMigration(t *testing.T) {
 				Plan:  ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-a", To: "host-b", Unpaired: true}}},
 				Moves: []ft.MoveRun{{Move: 1, Phase: phase, Detail: "connection reset"}}, Outcome: ft.RunDone,
 			}
-			return yield(ft.RunView{Run: run, Orders: []ft.OrderStatus{}})
+			return yield(wire.RunView{Run: run, Orders: []ft.OrderStatus{}})
 		}
 		return c
 	}
@@ -231,7 +232,7 @@ func TestProtectByMigration(t *testing.T) {
 			inTime(t, func(t *testing.T) {
 				c := asks(tt.phase)
 				got := ftctl(t.Context(), c, append([]string{"protect", "web"}, strings.Fields(tt.args)...)...)
-				marked := slices.ContainsFunc(c.protections, func(r ft.ProtectRequest) bool { return !r.Check })
+				marked := slices.ContainsFunc(c.protections, func(r wire.ProtectRequest) bool { return !r.Check })
 				if got.code != tt.code || len(c.applied) != tt.applied || marked != tt.marked || !strings.Contains(got.stdout+got.stderr, tt.says) {
 					t.Errorf("%+v, applied %q, marked %v", got, c.applied, marked)
 				}
@@ -273,7 +274,7 @@ func TestUnprotectCommand(t *testing.T) {
 func TestDrillPairCommand(t *testing.T) {
 	inTime(t, func(t *testing.T) {
 		c := protects()
-		c.standing = []ft.FailoverView{{Pair: "web", To: "host-b", Alive: true, Unsafe: "its primary runs on host-a"}, standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}
+		c.standing = []wire.FailoverView{{Pair: "web", To: "host-b", Alive: true, Unsafe: "its primary runs on host-a"}, standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}
 		got := ftctl(t.Context(), c, "drill", "pair", "web")
 		if got.code != 2 || len(c.failovers) > 0 || !strings.Contains(got.stdout, "It is paused there, continues on host-b") {
 			t.Fatalf("%+v: want it to say what it would do, and nothing done without a yes", got)

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Options are what the process passes to a run of ftctl.
@@ -187,7 +188,7 @@ func unknownFlag(c *cobra.Command, err error) *failure {
 	}
 	var known []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
-	if meant := ft.Nearest(name, known); meant != "" && len(name) > 1 {
+	if meant := text.Nearest(name, known); meant != "" && len(name) > 1 {
 		out.hint = "did you mean --" + meant + "?"
 	}
 	return out

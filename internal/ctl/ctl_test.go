@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // fake is a cluster that returns the values of its fields.
@@ -22,46 +23,46 @@ type fake struct {
 	snapshot  ft.Snapshot
 	plan      ft.Plan
 	leave     ft.Plan // for ft.PlanRequest.Leave
-	view      ft.RunView
-	version   ft.VersionInfo
+	view      wire.RunView
+	version   wire.VersionInfo
 	preflight ft.Preflight
 	err       error // for every request
 	applyErr  error
-	follow    func(ctx context.Context, each func(ft.RunView) error) error
+	follow    func(ctx context.Context, each func(wire.RunView) error) error
 
-	plans      ft.PlanList
-	operated   ft.Operated
+	plans      wire.PlanList
+	operated   wire.Operated
 	operateErr error
-	events     func(f ft.EventFilter) ([]ft.Event, error)
-	history    ft.History
-	audit      ft.Audit
-	leader     ft.LeaderInfo
-	said       []ft.Operation
+	events     func(f wire.EventFilter) ([]ft.Event, error)
+	history    wire.History
+	audit      wire.Audit
+	leader     wire.LeaderInfo
+	said       []wire.Operation
 
-	asked   []ft.PlanRequest
+	asked   []wire.PlanRequest
 	applied []string
 	by      string
-	set     []ft.PairSet
+	set     []wire.PairSet
 	groups  []ft.GroupSet
 	unset   []string
 
-	failovers   []ft.FailoverRequest
-	standing    []ft.FailoverView // results of FailoverStatus; the last one is repeated
+	failovers   []wire.FailoverRequest
+	standing    []wire.FailoverView // results of FailoverStatus; the last one is repeated
 	failoverErr error
-	fences      []ft.FenceRequest
-	fencing     []ft.FenceView // results in their order; the last one is repeated
-	suspended   []int64        // seconds of each request
+	fences      []wire.FenceRequest
+	fencing     []wire.FenceView // results in their order; the last one is repeated
+	suspended   []int64          // seconds of each request
 	suspendErr  error
-	protecting  ft.Protecting
-	protections []ft.ProtectRequest
-	all         func(r ft.ProtectAllRequest) ft.ProtectAll
-	alls        []ft.ProtectAllRequest
+	protecting  wire.Protecting
+	protections []wire.ProtectRequest
+	all         func(r wire.ProtectAllRequest) wire.ProtectAll
+	alls        []wire.ProtectAllRequest
 }
 
 func (f *fake) Status(context.Context) (ft.Status, error)     { return f.status, f.err }
 func (f *fake) Snapshot(context.Context) (ft.Snapshot, error) { return f.snapshot, f.err }
 
-func (f *fake) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (f *fake) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if r.Leave != nil {
 		return f.leave, f.err
 	}
@@ -69,46 +70,46 @@ func (f *fake) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
 	return f.plan, f.err
 }
 
-func (f *fake) Apply(_ context.Context, plan string, r ft.ApplyRequest) error {
+func (f *fake) Apply(_ context.Context, plan string, r wire.ApplyRequest) error {
 	f.applied, f.by = append(f.applied, plan), r.By
 	return errors.Join(f.err, f.applyErr)
 }
 
-func (f *fake) Preflight(context.Context, ft.PreflightRequest) (ft.Preflight, error) {
+func (f *fake) Preflight(context.Context, wire.PreflightRequest) (ft.Preflight, error) {
 	return f.preflight, f.err
 }
 
-func (f *fake) Run(context.Context, string) (ft.RunView, error) {
+func (f *fake) Run(context.Context, string) (wire.RunView, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.view, f.err
 }
 
-func (f *fake) Follow(ctx context.Context, _ string) iter.Seq2[ft.RunView, error] {
-	return func(yield func(ft.RunView, error) bool) {
+func (f *fake) Follow(ctx context.Context, _ string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
 		errStop := errors.New("no more is wanted")
-		err := f.follow(ctx, func(v ft.RunView) error {
+		err := f.follow(ctx, func(v wire.RunView) error {
 			if !yield(v, nil) {
 				return errStop
 			}
 			return nil
 		})
 		if err != nil && !errors.Is(err, errStop) {
-			yield(ft.RunView{}, err)
+			yield(wire.RunView{}, err)
 		}
 	}
 }
 
 func (f *fake) Plan(context.Context, string) (ft.Plan, error) { return f.plan, f.err }
 
-func (f *fake) Plans(context.Context) (ft.PlanList, error) { return f.plans, f.err }
+func (f *fake) Plans(context.Context) (wire.PlanList, error) { return f.plans, f.err }
 
-func (f *fake) Operate(_ context.Context, o ft.Operation) (ft.Operated, error) {
+func (f *fake) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
 	f.said = append(f.said, o)
 	return f.operated, errors.Join(f.err, f.operateErr)
 }
 
-func (f *fake) Events(_ context.Context, filter ft.EventFilter) iter.Seq2[ft.Event, error] {
+func (f *fake) Events(_ context.Context, filter wire.EventFilter) iter.Seq2[ft.Event, error] {
 	return func(yield func(ft.Event, error) bool) {
 		all, err := f.events(filter)
 		for _, e := range all {
@@ -122,22 +123,22 @@ func (f *fake) Events(_ context.Context, filter ft.EventFilter) iter.Seq2[ft.Eve
 	}
 }
 
-func (f *fake) History(context.Context) (ft.History, error) { return f.history, f.err }
+func (f *fake) History(context.Context) (wire.History, error) { return f.history, f.err }
 
-func (f *fake) Leader(context.Context) (ft.LeaderInfo, error) { return f.leader, f.err }
+func (f *fake) Leader(context.Context) (wire.LeaderInfo, error) { return f.leader, f.err }
 
-func (f *fake) Transfer(_ context.Context, r ft.TransferRequest) (ft.LeaderInfo, error) {
+func (f *fake) Transfer(_ context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
 	f.leader.Leader = r.To
 	return f.leader, f.err
 }
 
-func (f *fake) Voters(context.Context) (ft.Voters, error) { return ft.Voters{}, f.err }
+func (f *fake) Voters(context.Context) (wire.Voters, error) { return wire.Voters{}, f.err }
 
-func (f *fake) ChangeVoters(context.Context, ft.VotersChange) (ft.Voters, error) {
-	return ft.Voters{Settled: true}, f.err
+func (f *fake) ChangeVoters(context.Context, wire.VotersChange) (wire.Voters, error) {
+	return wire.Voters{Settled: true}, f.err
 }
 
-func (f *fake) SetPair(_ context.Context, s ft.PairSet) error {
+func (f *fake) SetPair(_ context.Context, s wire.PairSet) error {
 	f.set = append(f.set, s)
 	return f.err
 }
@@ -147,15 +148,15 @@ func (f *fake) UnsetPair(_ context.Context, name string) error {
 	return f.err
 }
 
-func (f *fake) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (f *fake) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	f.failovers = append(f.failovers, r)
 	if f.failoverErr != nil {
-		return ft.FailoverView{}, f.failoverErr
+		return wire.FailoverView{}, f.failoverErr
 	}
 	return f.FailoverStatus(context.Background(), r.Pair)
 }
 
-func (f *fake) Suspend(_ context.Context, r ft.SuspendRequest) (ft.Suspension, error) {
+func (f *fake) Suspend(_ context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	f.suspended = append(f.suspended, r.ForS)
 	if r.ForS == 0 {
 		return ft.Suspension{}, nil
@@ -163,9 +164,9 @@ func (f *fake) Suspend(_ context.Context, r ft.SuspendRequest) (ft.Suspension, e
 	return ft.Suspension{Until: time.Unix(r.ForS, 0), By: r.By}, f.suspendErr
 }
 
-func (f *fake) FailoverStatus(context.Context, string) (ft.FailoverView, error) {
+func (f *fake) FailoverStatus(context.Context, string) (wire.FailoverView, error) {
 	if len(f.standing) == 0 {
-		return ft.FailoverView{}, f.err
+		return wire.FailoverView{}, f.err
 	}
 	v := f.standing[0]
 	if len(f.standing) > 1 {
@@ -184,12 +185,12 @@ func (f *fake) UnsetGroup(_ context.Context, name string) error {
 	return f.err
 }
 
-func (f *fake) Fence(_ context.Context, r ft.FenceRequest) (ft.FenceView, error) {
+func (f *fake) Fence(_ context.Context, r wire.FenceRequest) (wire.FenceView, error) {
 	f.fences = append(f.fences, r)
 	return f.Fencing(context.Background(), r.Host)
 }
 
-func (f *fake) Fencing(context.Context, ft.HostID) (ft.FenceView, error) {
+func (f *fake) Fencing(context.Context, ft.HostID) (wire.FenceView, error) {
 	v := f.fencing[0]
 	if len(f.fencing) > 1 {
 		f.fencing = f.fencing[1:]
@@ -197,45 +198,45 @@ func (f *fake) Fencing(context.Context, ft.HostID) (ft.FenceView, error) {
 	return v, f.err
 }
 
-func (f *fake) Protect(_ context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
+func (f *fake) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	f.mu.Lock() // several guests are asked about at the same time
 	defer f.mu.Unlock()
 	f.protections = append(f.protections, r)
 	return f.protecting, f.err
 }
 
-func (f *fake) ProtectAll(_ context.Context, r ft.ProtectAllRequest) (ft.ProtectAll, error) {
+func (f *fake) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	f.alls = append(f.alls, r)
 	return f.all(r), f.err
 }
 
-func (f *fake) KeyRound(context.Context) (ft.KeyRound, error) { return ft.KeyRound{}, f.err }
+func (f *fake) KeyRound(context.Context) (wire.KeyRound, error) { return wire.KeyRound{}, f.err }
 
-func (f *fake) GiveCertificate(context.Context, ft.HostCertificate) error { return f.err }
+func (f *fake) GiveCertificate(context.Context, wire.HostCertificate) error { return f.err }
 
-func (f *fake) GiveTrust(context.Context, ft.SignedTrust) (ft.KeyRound, error) {
-	return ft.KeyRound{}, f.err
+func (f *fake) GiveTrust(context.Context, wire.SignedTrust) (wire.KeyRound, error) {
+	return wire.KeyRound{}, f.err
 }
 
-func (f *fake) ChangeKeyring(context.Context, ft.KeyringRequest) (ft.KeyringChange, error) {
-	return ft.KeyringChange{}, f.err
+func (f *fake) ChangeKeyring(context.Context, wire.KeyringRequest) (wire.KeyringChange, error) {
+	return wire.KeyringChange{}, f.err
 }
 
-func (f *fake) Checkups(context.Context) (ft.Round, error) { return ft.Round{}, f.err }
+func (f *fake) Checkups(context.Context) (wire.Round, error) { return wire.Round{}, f.err }
 
-func (f *fake) Audit(_ context.Context, since time.Duration) (ft.Audit, error) {
+func (f *fake) Audit(_ context.Context, since time.Duration) (wire.Audit, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	is := f.audit
-	is.Records = slices.DeleteFunc(slices.Clone(is.Records), func(r ft.AuditRecord) bool { return since > 0 && time.Since(r.At) > since })
+	is.Records = slices.DeleteFunc(slices.Clone(is.Records), func(r wire.AuditRecord) bool { return since > 0 && time.Since(r.At) > since })
 	return is, f.err
 }
 
-func (f *fake) AuditRound(ctx context.Context, since time.Duration) (ft.Audit, error) {
+func (f *fake) AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error) {
 	return f.Audit(ctx, since)
 }
 
-func (f *fake) Version(context.Context) (ft.VersionInfo, error) { return f.version, f.err }
+func (f *fake) Version(context.Context) (wire.VersionInfo, error) { return f.version, f.err }
 
 // result is the output and the exit code of a command.
 type result struct {
@@ -310,7 +311,7 @@ func TestPairSetSendsWhatWasAsked(t *testing.T) {
 	f := &fake{}
 	got := ftctl(t.Context(), f, "pair", "set", "db", "--primary", "host-a/db-p", "--secondary", "host-f/db-s",
 		"--separation", "pod", "--mechanism", "colo", "--pinned")
-	want := ft.PairSet{
+	want := wire.PairSet{
 		Name: "db", Primary: ft.Half{Host: "host-a", Domain: "db-p"}, Secondary: ft.Half{Host: "host-f", Domain: "db-s"},
 		Mechanism: ft.MechanismCOLO, Separation: ft.LevelPod, Pinned: true,
 	}
@@ -351,6 +352,6 @@ func TestMistakesReachNoCluster(t *testing.T) {
 	}
 }
 
-func (f *fake) TestNotify(context.Context, ft.NotifyTest) ([]ft.NotifyResult, error) {
-	return []ft.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "it answers 403"}}, nil
+func (f *fake) TestNotify(context.Context, wire.NotifyTest) ([]wire.NotifyResult, error) {
+	return []wire.NotifyResult{{Name: "pager"}, {Name: "chat", Error: "it answers 403"}}, nil
 }

@@ -11,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // drain is one run of the command.
@@ -80,7 +82,7 @@ func (a *app) drainCommand() *cobra.Command {
 		case a.snapshot != "" && !d.dry:
 			return usage(c, "--snapshot: a file has no guests to move; add --dry-run")
 		case d.abort:
-			return a.operate(ctx, ft.Operation{Do: ft.EntryUndrain, Target: d.target, Reason: d.reason, Abort: d.force})
+			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: d.target, Reason: d.reason, Abort: d.force})
 		}
 		if d.guests {
 			return d.everything(ctx)
@@ -98,7 +100,7 @@ func (d *drain) run(ctx context.Context) error {
 	if err != nil {
 		return &failure{code: exitUsage, text: "drain: " + err.Error()}
 	}
-	request := ft.PlanRequest{Drain: []string{d.target}, DrainOnly: true}
+	request := wire.PlanRequest{Drain: []string{d.target}, DrainOnly: true}
 	if s.Policy.Approach == ft.ApproachSwap || s.Policy.Approach == ft.ApproachMove {
 		request.Approach = new(ft.ApproachAuto) // swap and move do not support draining
 	}
@@ -169,7 +171,7 @@ func (d *drain) answer(ctx context.Context, c Cluster) error {
 
 // close records the drain, which keeps guests away.
 func (d *drain) close(ctx context.Context, c Cluster) error {
-	is, err := d.say(ctx, c, ft.Operation{Do: ft.EntryDrain, Target: d.target, Reason: d.reason})
+	is, err := d.say(ctx, c, wire.Operation{Do: ledger.EntryDrain, Target: d.target, Reason: d.reason})
 	if err == nil {
 		err = tellf(d.people(), "%s\n", is.Text)
 	}

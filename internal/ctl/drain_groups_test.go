@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // A drain that leaves a member of a group on the host fails and names it, unless the plan moves it or it does not run.
@@ -42,11 +43,11 @@ func TestDrainWithMembersOfGroups(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			c := &fake{status: fdmatrix.Status(s), snapshot: s, plan: plan, view: ft.RunView{Run: ft.Run{Plan: plan, Outcome: ft.RunDone, Moves: make([]ft.MoveRun, len(plan.Moves))}}}
+			c := &fake{status: fdmatrix.Status(s), snapshot: s, plan: plan, view: wire.RunView{Run: ft.Run{Plan: plan, Outcome: ft.RunDone, Moves: make([]ft.MoveRun, len(plan.Moves))}}}
 			for i := range c.view.Run.Moves {
 				c.view.Run.Moves[i].Phase = ft.MoveDone
 			}
-			c.follow = streams([]ft.RunView{c.view})
+			c.follow = streams([]wire.RunView{c.view})
 			got := ftctl(t.Context(), c, "drain", "host-2", "--yes")
 			if got.code != tt.code || !strings.Contains(got.stderr, tt.says) {
 				t.Errorf("exit %d, want %d, %q\n%s%s", got.code, tt.code, tt.says, got.stdout, got.stderr)

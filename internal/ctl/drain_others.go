@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // leaving returns the plan for the guests on hosts that neither a drain nor a switch moves: those in no pair, and the
 // primaries of replicated pairs. With check it is not kept. An older leader does not know such plans, so the plan is nil.
 func (a *app) leaving(ctx context.Context, c Cluster, hosts []ft.HostID, check bool) (*ft.Plan, error) {
-	plan, err := proposeSettled(ctx, c, ft.PlanRequest{Leave: &ft.LeaveWish{Hosts: hosts, Check: check}, By: a.o.By})
+	plan, err := proposeSettled(ctx, c, wire.PlanRequest{Leave: &wire.LeaveWish{Hosts: hosts, Check: check}, By: a.o.By})
 	switch {
 	case err == nil:
 		return &plan, nil
@@ -32,7 +33,7 @@ func (a *app) emigrate(ctx context.Context, c Cluster, hosts []ft.HostID) ([]ft.
 		if len(plan.Moves) == 0 {
 			return plan.Unresolved, nil
 		}
-		err = c.Apply(ctx, plan.ID, ft.ApplyRequest{By: a.o.By})
+		err = c.Apply(ctx, plan.ID, wire.ApplyRequest{By: a.o.By})
 		if err == nil {
 			return plan.Unresolved, a.watch(ctx, c, plan.ID)
 		}

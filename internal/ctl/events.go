@@ -11,12 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 var eventKinds = []string{"leader", "plan", "move", "operator", "pair", "failover"}
 
 func (a *app) eventsCommand() *cobra.Command {
-	var filter ft.EventFilter
+	var filter wire.EventFilter
 	var kinds []string
 	c := &cobra.Command{
 		Use:   "events",
@@ -54,7 +55,7 @@ the leader changes or the connection breaks. -o json prints one event per line.`
 
 // tail prints events. With --follow, a stream that breaks is opened again after the last event, for as long as it
 // takes.
-func (a *app) tail(ctx context.Context, c Cluster, f ft.EventFilter) error {
+func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
 	wait, heard, told := reconnectMin, false, false
 	for {
 		var broken error

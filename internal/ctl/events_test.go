@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 var noLeader = &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known; retry"}
@@ -25,8 +26,8 @@ func eventsFrom(first, n uint64) (all []ft.Event) {
 func TestEventsGoOnBehindTheLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		var asked []ft.EventFilter
-		f := &fake{events: func(filter ft.EventFilter) ([]ft.Event, error) {
+		var asked []wire.EventFilter
+		f := &fake{events: func(filter wire.EventFilter) ([]ft.Event, error) {
 			asked = append(asked, filter)
 			switch len(asked) {
 			case 1:
@@ -50,10 +51,10 @@ func TestEventsGoOnBehindTheLast(t *testing.T) {
 		if want := "ftctl: no leader is known; retry: trying again\nftctl: interrupted\n"; got.stderr != want {
 			t.Errorf("stderr %q, want %q", got.stderr, want)
 		}
-		first := ft.EventFilter{Since: time.Hour, Kinds: []ft.EventKind{ft.EventMove}, Follow: true}
-		then := ft.EventFilter{After: 2, Kinds: first.Kinds, Follow: true}
-		last := ft.EventFilter{After: 3, Kinds: first.Kinds, Follow: true}
-		if diff := cmp.Diff(asked, []ft.EventFilter{first, then, then, then, then, last}); diff != "" {
+		first := wire.EventFilter{Since: time.Hour, Kinds: []ft.EventKind{ft.EventMove}, Follow: true}
+		then := wire.EventFilter{After: 2, Kinds: first.Kinds, Follow: true}
+		last := wire.EventFilter{After: 3, Kinds: first.Kinds, Follow: true}
+		if diff := cmp.Diff(asked, []wire.EventFilter{first, then, then, then, then, last}); diff != "" {
 			t.Errorf("asked (-got +want):\n%s", diff)
 		}
 	})
@@ -61,11 +62,11 @@ func TestEventsGoOnBehindTheLast(t *testing.T) {
 
 // If events cannot be followed at all, the command fails immediately.
 func TestEventsThatAreRefused(t *testing.T) {
-	f := &fake{events: func(ft.EventFilter) ([]ft.Event, error) { return nil, noLeader }}
+	f := &fake{events: func(wire.EventFilter) ([]ft.Event, error) { return nil, noLeader }}
 	if got := ftctl(t.Context(), f, "events"); got.code != 4 {
 		t.Errorf("exit %d, stderr %q; want 4", got.code, got.stderr)
 	}
-	f.events = func(ft.EventFilter) ([]ft.Event, error) {
+	f.events = func(wire.EventFilter) ([]ft.Event, error) {
 		return nil, &ft.Fault{Code: ft.FaultForbidden, Text: "no access to /run/x: permission denied"}
 	}
 	if got := ftctl(t.Context(), f, "events", "-f"); got.code != 1 || !strings.HasPrefix(got.stderr, "ftctl: no access") {
@@ -175,7 +176,7 @@ func TestOperateUnsure(t *testing.T) {
 
 // A plan may be named by the first letters of its id wherever one is named.
 func TestCancelByTheFirstLetters(t *testing.T) {
-	plans := ft.PlanList{Stored: []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}}
+	plans := wire.PlanList{Stored: []ft.StoredPlan{{Plan: ft.Plan{ID: "p-3f2a"}}, {Plan: ft.Plan{ID: "p-77aa"}}, {Plan: ft.Plan{ID: "p-77bb"}}}}
 	for _, tt := range []struct{ line, sent string }{
 		{"cancel 3f", "p-3f2a"}, {"plan cancel p-3", "p-3f2a"}, {"cancel p-77aa", "p-77aa"}, {"cancel 77", "none"}, {"cancel", ""}, {"cancel p-0", "p-0"},
 	} {
@@ -192,7 +193,7 @@ func TestCancelByTheFirstLetters(t *testing.T) {
 }
 
 func TestHistoryOfAPairThatIsMisspelt(t *testing.T) {
-	c := &fake{history: ft.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
+	c := &fake{history: wire.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
 	if got := ftctl(t.Context(), c, "history", "vm1"); got.code != exitUsage || !strings.Contains(got.stderr, "did you mean vm-1?") {
 		t.Errorf("exit %d, %s", got.code, got.stderr)
 	}
@@ -209,7 +210,7 @@ func TestCheckSuggestsAFlag(t *testing.T) {
 
 // While the view is unsettled, the leader records no change of a pair.
 func TestHistoryThatStandsStill(t *testing.T) {
-	c := &fake{history: ft.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}}}}, events: func(ft.EventFilter) ([]ft.Event, error) { return nil, nil }}
+	c := &fake{history: wire.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}}}}, events: func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }}
 	for _, why := range []string{"", "no fresh report from host-c"} {
 		c.status.Unsettled = why
 		for _, line := range []string{"history", "history vm-1", "history -o json"} {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // lookEvery is how often the progress of a failover, or of a new pair, is checked.
@@ -58,7 +59,7 @@ leader with policy.mode or failover.mode = "auto". For a replicated pair, make t
 primary a standby and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
-	var request ft.FailoverRequest
+	var request wire.FailoverRequest
 	var all, yes, dry bool
 	c := &cobra.Command{
 		Use:     "failover PAIR | --all [HOST|LEVEL=NAME]",
@@ -116,7 +117,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	})
 }
 
-func (p *page) failedOver(v ft.FailoverView) {
+func (p *page) failedOver(v wire.FailoverView) {
 	f := v.Record.Failover
 	p.linef("%s serves on %s after a failover%s", v.Pair, f.To, f.Whence())
 	if f.Replicated {
@@ -128,7 +129,7 @@ func (p *page) failedOver(v ft.FailoverView) {
 
 // failedOver waits until a failover has ended. For a replicated pair this takes as long as its promotion, which has a
 // timeout on its host. For a switch it depends on the size of the guest's memory.
-func (a *app) failedOver(ctx context.Context, cl Cluster, v ft.FailoverView) (ft.FailoverView, error) {
+func (a *app) failedOver(ctx context.Context, cl Cluster, v wire.FailoverView) (wire.FailoverView, error) {
 	if f := v.Record.Failover; f == nil || !f.Replicated && !f.Switch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, failoverWithin)
@@ -225,7 +226,7 @@ func (a *app) drillPair(ctx context.Context, pair string, how carry) error {
 			return err
 		}
 	}
-	began, err := cl.StartFailover(ctx, ft.FailoverRequest{Pair: pair, Drill: true, By: a.o.By, Reason: "drill"})
+	began, err := cl.StartFailover(ctx, wire.FailoverRequest{Pair: pair, Drill: true, By: a.o.By, Reason: "drill"})
 	if err != nil {
 		return err
 	}
@@ -236,11 +237,11 @@ func (a *app) drillPair(ctx context.Context, pair string, how carry) error {
 	if err := tellf(a.people(), "%s serves on %s\n", pair, v.Record.Failover.To); err != nil {
 		return err
 	}
-	return a.giveSecondary(ctx, cl, ft.ProtectWish{Pair: pair}, carry{yes: true, wait: true})
+	return a.giveSecondary(ctx, cl, wire.ProtectWish{Pair: pair}, carry{yes: true, wait: true})
 }
 
 // place1 returns where a pair serves, according to the ledger and the marks.
-func place1(v ft.FailoverView) ft.HostID {
+func place1(v wire.FailoverView) ft.HostID {
 	if v.Record.Host != "" {
 		return v.Record.Host
 	}

@@ -8,12 +8,13 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // failoverAll is one run of ftctl failover --all.
 type failoverAll struct {
 	*app
-	how ft.FailoverRequest // for each pair, without its name
+	how wire.FailoverRequest // for each pair, without its name
 	yes bool
 	dry bool
 }

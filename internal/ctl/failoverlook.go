@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // lookFirst says what a failover changes or loses. It tells a person what to check before a secondary takes over from a primary
 // that may still run, and asks. Scripts are not asked: their author has decided.
-func (a *app) lookFirst(ctx context.Context, cl Cluster, r ft.FailoverRequest, yes bool) error {
+func (a *app) lookFirst(ctx context.Context, cl Cluster, r wire.FailoverRequest, yes bool) error {
 	v, err := cl.FailoverStatus(ctx, r.Pair)
 	if err != nil || v.Record.Failing() || v.Refusal(r) != nil {
 		return err // if it is refused, the leader says why
@@ -28,7 +28,7 @@ func (a *app) lookFirst(ctx context.Context, cl Cluster, r ft.FailoverRequest, y
 }
 
 // cautions lists what a failover changes and, if look is true, what to check before.
-func cautions(v ft.FailoverView, look bool) (all []string) {
+func cautions(v wire.FailoverView, look bool) (all []string) {
 	if v.Changes != "" {
 		all = append(all, v.Pair+": "+v.Changes)
 	}

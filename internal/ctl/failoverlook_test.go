@@ -5,18 +5,19 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A failover says beforehand what it changes or loses: in its refusal, its dry run, and when it is carried out.
 func TestAFailoverSaysWhatItChanges(t *testing.T) {
 	const starts, lacks = "the guest was shut off on host-a, and a failover starts it", "it lacks at least all writes since 14:00:00 (2 Jan)"
-	off := ft.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Insist: starts, Changes: starts, Protection: &ft.PairProtection{}}
-	old := ft.FailoverView{Pair: "web", Mode: "confirm", Unsafe: "none is current", Protection: &ft.PairProtection{}, Outdated: &ft.OutdatedReplica{Host: "host-c", Loses: lacks}}
+	off := wire.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Insist: starts, Changes: starts, Protection: &ft.PairProtection{}}
+	old := wire.FailoverView{Pair: "web", Mode: "confirm", Unsafe: "none is current", Protection: &ft.PairProtection{}, Outdated: &ft.OutdatedReplica{Host: "host-c", Loses: lacks}}
 	const cannot = "host-b could not start the guest: its image is gone"
-	unready := ft.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{Unready: cannot}}
+	unready := wire.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{Unready: cannot}}
 	for _, tt := range []struct {
 		args   string
-		is     ft.FailoverView
+		is     wire.FailoverView
 		code   int
 		says   string
 		begins bool
@@ -31,7 +32,7 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		{args: "--all --outdated", is: old, code: exitUsage, says: "takes one pair"},
 	} {
 		inTime(t, func(t *testing.T) {
-			c := &fake{standing: []ft.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
+			c := &fake{standing: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
 			got := ftctl(t.Context(), c, strings.Fields("failover "+tt.args)...)
 			if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) || (len(c.failovers) > 0) != tt.begins {
 				t.Errorf("%s: %d, %q, %q, began %v; want %d and %q", tt.args, got.code, got.stdout, got.stderr, c.failovers, tt.code, tt.says)

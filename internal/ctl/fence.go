@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -26,8 +27,8 @@ const (
 
 // fencesAnswer is `ftctl fence --test -o json`.
 type fencesAnswer struct {
-	Version int            `json:"version"`
-	Hosts   []ft.FenceView `json:"hosts"` // the hosts, with the answers of their fence devices
+	Version int              `json:"version"`
+	Hosts   []wire.FenceView `json:"hosts"` // the hosts, with the answers of their fence devices
 }
 
 const fenceLong = `Switches off a host through its fence devices, such as its management board (see
@@ -43,7 +44,7 @@ transfer" first.
 with 1 if a device does not answer or is wrong, or if a host has none.`
 
 func (a *app) fenceCommand() *cobra.Command {
-	var r ft.FenceRequest
+	var r wire.FenceRequest
 	yes := false
 	c := &cobra.Command{
 		Use:     "fence [HOST]",
@@ -79,7 +80,7 @@ func (a *app) fenceCommand() *cobra.Command {
 }
 
 // fence switches a host off.
-func (a *app) fence(ctx context.Context, cl Cluster, r ft.FenceRequest, yes bool) error {
+func (a *app) fence(ctx context.Context, cl Cluster, r wire.FenceRequest, yes bool) error {
 	v, err := cl.Fencing(ctx, r.Host)
 	if err != nil {
 		return err
@@ -124,7 +125,7 @@ func endWith(all []ft.FencedGuest) string {
 }
 
 // fenced waits until a fence has ended.
-func (a *app) fenced(ctx context.Context, cl Cluster, v ft.FenceView) (ft.FenceView, error) {
+func (a *app) fenced(ctx context.Context, cl Cluster, v wire.FenceView) (wire.FenceView, error) {
 	ctx, cancel := context.WithTimeout(ctx, fenceWithin)
 	defer cancel()
 	tick := time.NewTicker(lookEvery)
@@ -171,7 +172,7 @@ func (a *app) testFences(ctx context.Context, cl Cluster, args []string) error {
 			hosts = append(hosts, h.Name)
 		}
 	}
-	v := fencesAnswer{Version: 1, Hosts: make([]ft.FenceView, len(hosts))}
+	v := fencesAnswer{Version: 1, Hosts: make([]wire.FenceView, len(hosts))}
 	errs := make([]error, len(hosts))
 	var asked sync.WaitGroup
 	turn := make(chan struct{}, fencesAtOnce)
@@ -179,7 +180,7 @@ func (a *app) testFences(ctx context.Context, cl Cluster, args []string) error {
 		asked.Go(func() {
 			turn <- struct{}{}
 			defer func() { <-turn }()
-			v.Hosts[i], errs[i] = cl.Fence(ctx, ft.FenceRequest{Host: h, Test: true, By: a.o.By})
+			v.Hosts[i], errs[i] = cl.Fence(ctx, wire.FenceRequest{Host: h, Test: true, By: a.o.By})
 		})
 	}
 	asked.Wait()
@@ -204,7 +205,7 @@ func (a *app) testFences(ctx context.Context, cl Cluster, args []string) error {
 	return nil
 }
 
-func (p *page) fences(all []ft.FenceView) {
+func (p *page) fences(all []wire.FenceView) {
 	if len(all) > 0 {
 		p.linef("asked by %s", all[0].By)
 	}

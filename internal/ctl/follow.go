@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // How long to wait before a broken stream is opened again: short at first, so that a new leader is found quickly, and
@@ -18,12 +19,12 @@ const (
 
 // follow shows a run until it has ended, and returns its last state. If the stream breaks, as when the leader changes,
 // it is opened again, until no answer has come for the timeout.
-func (a *app) follow(ctx context.Context, c Cluster, plan string, d display) (ft.RunView, error) {
-	var last ft.RunView
+func (a *app) follow(ctx context.Context, c Cluster, plan string, d display) (wire.RunView, error) {
+	var last wire.RunView
 	var shown error // the error of the display
 	var spoke bool  // this stream has sent a state
 	answered, wait := time.Now(), reconnectMin
-	each := func(v ft.RunView) error {
+	each := func(v wire.RunView) error {
 		last, spoke, wait = v, true, reconnectMin
 		shown = d.show(v)
 		return shown
@@ -58,7 +59,7 @@ func (a *app) follow(ctx context.Context, c Cluster, plan string, d display) (ft
 var errSilent = errors.New("the connection is silent")
 
 // followOnce follows until the stream breaks or sends nothing for the timeout.
-func (a *app) followOnce(ctx context.Context, c Cluster, plan string, each func(ft.RunView) error) error {
+func (a *app) followOnce(ctx context.Context, c Cluster, plan string, each func(wire.RunView) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(a.target.Timeout, func() { cancel(errSilent) })

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // twoMoves is a plan of two moves.
@@ -26,8 +27,8 @@ var twoMoves = ft.Plan{
 
 // at returns a state of twoMoves with these phases. A percentage above 0 is the progress of the move's running
 // migration.
-func at(outcome ft.RunOutcome, one, two ft.MovePhase, percent int) ft.RunView {
-	v := ft.RunView{Run: ft.Run{Plan: twoMoves, By: "ann@host-a", Outcome: outcome, Moves: []ft.MoveRun{{Move: 1, Phase: one, Attempt: 1}, {Move: 2, Phase: two, Attempt: 1}}}}
+func at(outcome ft.RunOutcome, one, two ft.MovePhase, percent int) wire.RunView {
+	v := wire.RunView{Run: ft.Run{Plan: twoMoves, By: "ann@host-a", Outcome: outcome, Moves: []ft.MoveRun{{Move: 1, Phase: one, Attempt: 1}, {Move: 2, Phase: two, Attempt: 1}}}}
 	for i, ph := range []ft.MovePhase{one, two} {
 		switch ph {
 		case ft.MoveWaiting:
@@ -52,8 +53,8 @@ const (
 
 // streams returns a Follow that yields one slice of states per call. Each stream but the last ends with an error; after
 // them every call fails.
-func streams(all ...[]ft.RunView) func(context.Context, func(ft.RunView) error) error {
-	return func(_ context.Context, each func(ft.RunView) error) error {
+func streams(all ...[]wire.RunView) func(context.Context, func(wire.RunView) error) error {
+	return func(_ context.Context, each func(wire.RunView) error) error {
 		if len(all) == 0 {
 			return &ft.Fault{Code: ft.FaultUnavailable, Text: "connection refused"}
 		}
@@ -75,9 +76,9 @@ func TestRebalanceTellsTheStory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 		f.follow = streams(
-			[]ft.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunRunning, moving, waiting, 3), at(ft.RunRunning, moving, waiting, 42)},
+			[]wire.RunView{at(ft.RunRunning, moving, waiting, 0), at(ft.RunRunning, moving, waiting, 3), at(ft.RunRunning, moving, waiting, 42)},
 			// The leader has changed: the new one begins with the present state.
-			[]ft.RunView{at(ft.RunRunning, moving, waiting, 42), at(ft.RunRunning, done, moving, 99), at(ft.RunDone, done, done, 0)},
+			[]wire.RunView{at(ft.RunRunning, moving, waiting, 42), at(ft.RunRunning, done, moving, 99), at(ft.RunDone, done, done, 0)},
 		)
 		got := ftctl(t.Context(), f, "rebalance", "--yes")
 		_, story, _ := strings.Cut(got.stdout, "both halves in fd2; swaps with vm-1\n")
@@ -106,7 +107,7 @@ func TestFollowUpIsWatched(t *testing.T) {
 		second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
 		second.Run.Started = time.Now()
 		second.Run.Ended = second.Run.Started.Add(90 * time.Second)
-		f.follow, f.view = streams([]ft.RunView{first}, []ft.RunView{second}), second
+		f.follow, f.view = streams([]wire.RunView{first}, []wire.RunView{second}), second
 		got := ftctl(t.Context(), f, "rebalance", "--yes")
 		if got.code != 0 || !strings.Contains(got.stdout, "1 move done, 1 failed; plan p-2 continues with the rest: 2 moves\n") ||
 			!strings.HasSuffix(got.stdout, "2 moves done, 0 failed; 2 of 2 pairs compliant; it took 1m30s\n") {
@@ -137,7 +138,7 @@ func TestWhatTheLeaderStillDoesIsTold(t *testing.T) {
 				f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 				first, second := at(ft.RunPartly, done, ft.MoveFailed, 0), at(ft.RunDone, done, done, 0)
 				second.Run.Plan.ID, second.Run.Follows = "p-2", first.Run.Name()
-				f.follow, f.view = streams([]ft.RunView{first}, []ft.RunView{second}), first
+				f.follow, f.view = streams([]wire.RunView{first}, []wire.RunView{second}), first
 				if tt.until {
 					f.view.MendedUntil = time.Now().Add(10 * time.Minute)
 				}
@@ -167,7 +168,7 @@ func TestFailedMoveFailsTheCommand(t *testing.T) {
 
 func failedMove(t *testing.T) {
 	f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 1, NonCompliant: 1}}}
-	f.follow = streams([]ft.RunView{at(ft.RunPartly, done, ft.MoveFailed, 0)})
+	f.follow = streams([]wire.RunView{at(ft.RunPartly, done, ft.MoveFailed, 0)})
 	got := ftctl(t.Context(), f, "rebalance", "--yes")
 	want := "move 2 vm-2s host-c -> host-b: failed (no-room): memory 2 GiB short\n1 move done, 1 failed; 1 of 2 pairs compliant\n"
 	if got.code != 1 || !strings.HasSuffix(got.stdout, want) || !strings.Contains(got.stderr, "ftctl: plan p-1: 1 of 2 moves not made\n") {
@@ -179,7 +180,7 @@ func failedMove(t *testing.T) {
 func TestInterruptStopsOnlyTheWatching(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	f := &fake{plan: twoMoves}
-	f.follow = func(ctx context.Context, each func(ft.RunView) error) error {
+	f.follow = func(ctx context.Context, each func(wire.RunView) error) error {
 		if err := each(at(ft.RunRunning, moving, waiting, 10)); err != nil {
 			return err
 		}
@@ -195,13 +196,13 @@ func TestInterruptStopsOnlyTheWatching(t *testing.T) {
 }
 
 func TestFollowGivesUpWhenNobodyAnswers(t *testing.T) {
-	silent := func(ctx context.Context, _ func(ft.RunView) error) error {
+	silent := func(ctx context.Context, _ func(wire.RunView) error) error {
 		<-ctx.Done() // the connection is half open: no answer and no error
 		return ctx.Err()
 	}
-	for name, follow := range map[string]func(context.Context, func(ft.RunView) error) error{
+	for name, follow := range map[string]func(context.Context, func(wire.RunView) error) error{
 		"refused": streams(), "silent": silent,
-		"broken": streams([]ft.RunView{at(ft.RunRunning, moving, waiting, 10)}),
+		"broken": streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 10)}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -223,7 +224,7 @@ func TestFollowBearsALongSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := 0
 		f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
-		f.follow = func(ctx context.Context, each func(ft.RunView) error) error {
+		f.follow = func(ctx context.Context, each func(wire.RunView) error) error {
 			if n++; n == 10 {
 				return each(at(ft.RunDone, done, done, 0))
 			}
@@ -243,7 +244,7 @@ func TestFollowBearsALongSilence(t *testing.T) {
 func TestFollowStopsAtAFinalAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		f := &fake{plan: twoMoves, follow: func(context.Context, func(ft.RunView) error) error {
+		f := &fake{plan: twoMoves, follow: func(context.Context, func(wire.RunView) error) error {
 			return &ft.Fault{Code: ft.FaultForbidden, Text: "certificate is for no operator"}
 		}}
 		got := ftctl(t.Context(), f, "rebalance", "--yes")
@@ -278,7 +279,7 @@ func TestNoTerminalNoMove(t *testing.T) {
 
 func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
 	f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
-	f.follow = streams([]ft.RunView{at(ft.RunDone, done, done, 0)})
+	f.follow = streams([]wire.RunView{at(ft.RunDone, done, done, 0)})
 	got := ftctl(t.Context(), f, "rebalance", "--yes", "-o", "json")
 	want, err := encodeJSON(at(ft.RunDone, done, done, 0))
 	if diff := cmp.Diff(string(want), got.stdout); diff != "" || err != nil || got.code != 0 {
@@ -291,7 +292,7 @@ func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
 
 func TestWriteErrorEndsTheWatching(t *testing.T) {
 	a := &app{target: Target{Timeout: time.Second}}
-	f := &fake{follow: streams([]ft.RunView{at(ft.RunRunning, moving, waiting, 1), at(ft.RunDone, done, done, 0)})}
+	f := &fake{follow: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 1), at(ft.RunDone, done, done, 0)})}
 	if _, err := a.follow(t.Context(), f, "p-1", &lines{to: full{}, say: step.line}); !errors.Is(err, errFull) {
 		t.Errorf("got %v, want %v", err, errFull)
 	}

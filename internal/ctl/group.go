@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 func (a *app) groupCommand() *cobra.Command {
@@ -177,7 +178,7 @@ each fault domain would stop and leave.`,
 			}
 			names = append(names, g.Name)
 		}
-		return &failure{exitUsage, fmt.Sprintf("no group %q", args[0]), ft.Suggest(args[0], names, "ftctl group list shows them")}
+		return &failure{exitUsage, fmt.Sprintf("no group %q", args[0]), text.Suggest(args[0], names, "ftctl group list shows them")}
 	})
 }
 

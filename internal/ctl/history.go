@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // historyAnswer is `ftctl history -o json`. The exposures are counted up to Now
@@ -74,7 +76,7 @@ changes. With PAIR, it shows that pair and its events.`,
 	})
 }
 
-func historyOf(h ft.History) historyAnswer {
+func historyOf(h wire.History) historyAnswer {
 	v := historyAnswer{Version: 1, Now: h.Now, Samples: append([]ft.Sample{}, h.Record.Samples...), Pairs: []ft.PairExposure{}, Runs: h.Runs}
 	for _, x := range h.Record.Pairs {
 		v.Pairs = append(v.Pairs, x.At(h.Now))
@@ -100,10 +102,10 @@ func (v *historyAnswer) only(ctx context.Context, c Cluster, pair string) error 
 	}
 	v.Pairs = slices.DeleteFunc(v.Pairs, func(x ft.PairExposure) bool { return x.Pair != pair })
 	if len(v.Pairs) == 0 {
-		return &failure{exitUsage, fmt.Sprintf("nothing is recorded of a pair %q", pair), ft.Suggest(pair, names, "ftctl pairs lists them")}
+		return &failure{exitUsage, fmt.Sprintf("nothing is recorded of a pair %q", pair), text.Suggest(pair, names, "ftctl pairs lists them")}
 	}
 	v.Samples, v.Runs, v.Groups = []ft.Sample{}, []ft.RunSummary{}, nil
-	for e, err := range c.Events(ctx, ft.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {
+	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {
 		if err != nil {
 			return err
 		}

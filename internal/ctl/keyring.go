@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/wire"
 )
 
 // keysTimeout is the timeout for a request that asks every host several times.
@@ -54,7 +55,7 @@ returns. Nothing changes until all agents are new enough.`,
 		if err != nil {
 			return err
 		}
-		var r ft.KeyringRequest
+		var r wire.KeyringRequest
 		for _, h := range without {
 			r.Without = append(r.Without, ft.HostID(h))
 		}
@@ -62,7 +63,7 @@ returns. Nothing changes until all agents are new enough.`,
 		if err != nil {
 			return tooOld(err)
 		}
-		if is.Step == ft.KeySettled {
+		if is.Step == wire.KeySettled {
 			fmt.Fprintln(a.o.Stdout, "All hosts use the new gossip key, and the old one is no longer accepted.")
 			return nil
 		}

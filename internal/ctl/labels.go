@@ -17,6 +17,7 @@ import (
 	"golang.org/x/text/transform"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 const labelsLong = `Compares the labels of all hosts with a CSV file, such as an export of NetBox, and shows
@@ -131,7 +132,7 @@ func compareLabels(hosts []ft.Host, table map[ft.HostID]ft.Labels) []labelChange
 		}
 		out = append(out, x)
 	}
-	slices.SortFunc(out, func(a, b labelChange) int { return ft.CompareNatural(a.Host, b.Host) })
+	slices.SortFunc(out, func(a, b labelChange) int { return text.CompareNatural(a.Host, b.Host) })
 	return out
 }
 
@@ -192,7 +193,7 @@ func columnsOf(r *csv.Reader, keys []string) (what, left []string, err error) {
 func readLabels(file []byte, keys []string, hosts []ft.HostID) (out map[ft.HostID]ft.Labels, left []string, err error) {
 	file, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), file) // Excel's "Unicode text" is UTF-16
 	if err == nil {
-		file, err = ft.PlainText(file)
+		file, err = text.PlainText(file)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func (a *app) leaderCommand() *cobra.Command {
@@ -47,7 +48,7 @@ the leader's host. A running plan continues under the new leader.`,
 		if err != nil {
 			return err
 		}
-		r := ft.TransferRequest{By: a.o.By}
+		r := wire.TransferRequest{By: a.o.By}
 		if len(args) > 0 {
 			r.To = ft.HostID(args[0])
 		}
@@ -59,7 +60,7 @@ the leader's host. A running plan continues under the new leader.`,
 	})
 }
 
-func (p *page) leader(l ft.LeaderInfo) {
+func (p *page) leader(l wire.LeaderInfo) {
 	names := make([]string, len(l.Voters))
 	for i, v := range inOrder(l.Voters) {
 		names[i] = string(v)

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // database returns a group with one member on host-1 and one on host-2.
@@ -23,9 +24,9 @@ func database(pinned string) ft.Group {
 func TestMayItBeSwitchedOff(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		do   func(s *ft.Snapshot) // changes host-1 in r1, host-2 in r2 and host-3 in r3; vm-1 is on host-1 and host-2
-		say  func(s *ft.Status)   // what else the leader reports
-		run  func(v *ft.RunView)  // the last run
+		do   func(s *ft.Snapshot)  // changes host-1 in r1, host-2 in r2 and host-3 in r3; vm-1 is on host-1 and host-2
+		say  func(s *ft.Status)    // what else the leader reports
+		run  func(v *wire.RunView) // the last run
 		want string
 	}{
 		{name: "nothing is there", do: func(s *ft.Snapshot) { s.Pairs = nil }, want: "empty: safe to switch off"},
@@ -45,22 +46,22 @@ func TestMayItBeSwitchedOff(t *testing.T) {
 		{name: "held", say: func(s *ft.Status) { s.Unsettled = "host-3 has not reported" }, want: "1 secondary left: no plan can be made now: host-3 has not reported"},
 		{
 			name: "cancelled", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
-			run:  func(v *ft.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{} },
+			run:  func(v *wire.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{} },
 			want: "1 secondary left: plan p-1 was cancelled: nothing leaves until a plan is applied (ftctl rebalance)",
 		},
 		{
 			name: "another drain was aborted", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunCancelled} },
-			run:  func(v *ft.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{Undrain: "host-1"} },
+			run:  func(v *wire.RunView) { v.Run.Outcome, v.Run.Cancel = ft.RunCancelled, &ft.Cancel{Undrain: "host-1"} },
 			want: "1 secondary left: leaving within a minute",
 		},
 		{
 			name: "on its way", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1"} },
-			run:  func(v *ft.RunView) { v.Run.Moves = []ft.MoveRun{{Phase: ft.MoveIntent}} },
+			run:  func(v *wire.RunView) { v.Run.Moves = []ft.MoveRun{{Phase: ft.MoveIntent}} },
 			want: "1 secondary left: leaving now (plan p-1)",
 		},
 		{
 			name: "the move has failed", say: func(s *ft.Status) { s.Run = &ft.RunSummary{Plan: "p-1", Outcome: ft.RunPartly} },
-			run: func(v *ft.RunView) {
+			run: func(v *wire.RunView) {
 				v.Run.Outcome, v.Run.Moves = ft.RunPartly, []ft.MoveRun{{Phase: ft.MoveFailed, Detail: "another CPU model"}}
 			},
 			want: "1 secondary left: the move has failed, and is tried again: another CPU model",

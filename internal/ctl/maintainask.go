@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 var (
@@ -86,7 +88,7 @@ func (m *maintain) write(ctx context.Context, change func(*ft.Maintenance)) erro
 	next.Count++
 	change(&next)
 	for {
-		_, err := m.leader.Operate(ctx, ft.Operation{Do: ft.EntryMaintain, Maintenance: &next, Reason: m.reason, By: m.o.By})
+		_, err := m.leader.Operate(ctx, wire.Operation{Do: ledger.EntryMaintain, Maintenance: &next, Reason: m.reason, By: m.o.By})
 		if err == nil {
 			m.is = &next
 			return nil
@@ -189,7 +191,7 @@ func (m *maintain) alive(ctx context.Context) func() {
 	return func() {
 		for sleep(ctx, aliveEvery) == nil {
 			if _, is, err := own.look(ctx); err == nil && !is.Over() && is.On == on {
-				_, _ = own.leader.Operate(ctx, ft.Operation{Do: ft.EntryMaintain, Maintenance: is, By: own.o.By}) // the next one may succeed
+				_, _ = own.leader.Operate(ctx, wire.Operation{Do: ledger.EntryMaintain, Maintenance: is, By: own.o.By}) // the next one may succeed
 			}
 		}
 	}

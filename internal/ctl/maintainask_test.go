@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // through is a fleet behind the agent of one host, which answers nothing while the host is dead.
@@ -32,9 +34,9 @@ func (a through) Status(ctx context.Context) (ft.Status, error) {
 	return a.fleet.Status(ctx)
 }
 
-func (a through) Operate(ctx context.Context, o ft.Operation) (ft.Operated, error) {
+func (a through) Operate(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	if err := a.gone(); err != nil {
-		return ft.Operated{}, err
+		return wire.Operated{}, err
 	}
 	return a.fleet.Operate(ctx, o)
 }
@@ -45,8 +47,8 @@ func TestRoundLosesItsContact(t *testing.T) {
 		inRound(t, func(t *testing.T) {
 			f := &fleet{}
 			f.snapshot = numbered(3, 3, 0)
-			f.before = func(f *fleet, o ft.Operation) {
-				if o.Do == ft.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+			f.before = func(f *fleet, o wire.Operation) {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.dead, f.before = map[ft.HostID]bool{"host-2": true}, nil
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // batches divides hosts into batches that are away at the same time. Each is within one fault domain, has at most
@@ -36,7 +37,7 @@ func batches(s *ft.Status, hosts []ft.HostID, level ft.Level, atOnce int) [][]ft
 			}
 			return 0
 		}
-		return cmp.Or(cmp.Compare(last(domain[a]), last(domain[b])), ft.CompareNatural(domain[a], domain[b]), cmp.Compare(leads(a), leads(b)), ft.CompareNatural(a, b))
+		return cmp.Or(cmp.Compare(last(domain[a]), last(domain[b])), text.CompareNatural(domain[a], domain[b]), cmp.Compare(leads(a), leads(b)), text.CompareNatural(a, b))
 	})
 	var voters []ft.HostID
 	if s.Failover != nil {

@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -202,7 +204,7 @@ func (m *maintain) leaderLater(ctx context.Context, batch []ft.HostID) (later bo
 func (m *maintain) evacuate(ctx context.Context, batch []ft.HostID) (why []string, err error) {
 	for _, h := range batch { // all, so that no guest moves from one to the next
 		err := m.insist(ctx, func() error {
-			_, err := m.say(ctx, m.leader, ft.Operation{Do: ft.EntryDrain, Target: string(h), Reason: "maintenance"})
+			_, err := m.say(ctx, m.leader, wire.Operation{Do: ledger.EntryDrain, Target: string(h), Reason: "maintenance"})
 			return err
 		})
 		if err != nil {
@@ -339,7 +341,7 @@ func sick(h *ft.HostStatus) string {
 func (m *maintain) open(ctx context.Context, hosts []ft.HostID) error {
 	for _, h := range hosts {
 		err := m.insist(ctx, func() error {
-			_, err := m.say(ctx, m.leader, ft.Operation{Do: ft.EntryUndrain, Target: string(h), Reason: "maintenance"})
+			_, err := m.say(ctx, m.leader, wire.Operation{Do: ledger.EntryUndrain, Target: string(h), Reason: "maintenance"})
 			return err
 		})
 		if err != nil {
@@ -355,7 +357,7 @@ func (m *maintain) even(ctx context.Context) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, m.waitMax()) // the moves then end while the next batch is emptied
 	defer cancel()
-	plan, err := m.leader.Propose(ctx, ft.PlanRequest{Even: planner.DefaultEven, By: m.o.By})
+	plan, err := m.leader.Propose(ctx, wire.PlanRequest{Even: planner.DefaultEven, By: m.o.By})
 	if err == nil && len(plan.Moves) > 0 {
 		err = m.quiet().carryOut(ctx, m.leader, plan, carry{yes: true, wait: true})
 	}

@@ -15,16 +15,18 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // fleet is a cluster of three hosts without guests, with a real ledger.
 type fleet struct {
 	fake
 	lock   sync.Mutex
-	ledger ft.Ledger
-	before func(f *fleet, o ft.Operation) // is called before each change
-	away   time.Time                      // until when no leader answers
-	deaf   time.Time                      // until when the leader has not heard all hosts
+	ledger ledger.Ledger
+	before func(f *fleet, o wire.Operation) // is called before each change
+	away   time.Time                        // until when no leader answers
+	deaf   time.Time                        // until when the leader has not heard all hosts
 	dead   map[ft.HostID]bool
 	voters []ft.HostID
 	leads  ft.HostID // empty: host-1
@@ -57,7 +59,7 @@ func (f *fleet) Status(context.Context) (ft.Status, error) {
 	return s, nil
 }
 
-func (f *fleet) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (f *fleet) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()
 	if time.Now().Before(f.deaf) {
@@ -66,24 +68,24 @@ func (f *fleet) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) 
 	return f.fake.Propose(ctx, r)
 }
 
-func (f *fleet) Operate(_ context.Context, o ft.Operation) (ft.Operated, error) {
+func (f *fleet) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
 	f.lock.Lock()
 	defer f.lock.Unlock()
 	if time.Now().Before(f.away) {
-		return ft.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
 	}
 	alive := o.Maintenance != nil && f.ledger.Controls.Maintenance != nil && o.Maintenance.Count == f.ledger.Controls.Maintenance.Count
 	if f.before != nil && !alive {
 		f.before(f, o)
 	}
 	if err := f.apply(o); err != nil {
-		return ft.Operated{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
 	}
-	return ft.Operated{Changed: true, Text: o.Do.String()}, nil
+	return wire.Operated{Changed: true, Text: o.Do.String()}, nil
 }
 
-func (f *fleet) apply(o ft.Operation) error {
-	return f.ledger.Apply(1, ft.Entry{Kind: o.Do, Term: 1, Leader: "host-1", Target: o.Target, Maintenance: o.Maintenance, Stamped: ft.Stamped{At: time.Now(), By: o.By}})
+func (f *fleet) apply(o wire.Operation) error {
+	return f.ledger.Apply(1, ledger.Entry{Kind: o.Do, Term: 1, Leader: "host-1", Target: o.Target, Maintenance: o.Maintenance, Stamped: ft.Stamped{At: time.Now(), By: o.By}})
 }
 
 // changed changes the round as somebody on another machine would.
@@ -92,7 +94,7 @@ func (f *fleet) changed(t *testing.T, change func(m *ft.Maintenance)) {
 	next := *f.ledger.Controls.Maintenance
 	next.Count++
 	change(&next)
-	if err := f.apply(ft.Operation{Do: ft.EntryMaintain, Maintenance: &next}); err != nil {
+	if err := f.apply(wire.Operation{Do: ledger.EntryMaintain, Maintenance: &next}); err != nil {
 		t.Error(err)
 	}
 }
@@ -130,7 +132,7 @@ func TestRound(t *testing.T) {
 		flags   string
 		program string // for each host, after it was noted; $1 is the host
 		// upset is called before each change; it returns whether it is done
-		upset func(t *testing.T, f *fleet, o ft.Operation) bool
+		upset func(t *testing.T, f *fleet, o wire.Operation) bool
 		ran   string // the hosts for which the program ran
 		phase ft.MaintenancePhase
 		code  int
@@ -144,8 +146,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "it is aborted while a host is emptied", ran: "host-2", phase: ft.MaintenanceAborted, opens: true,
-			upset: func(t *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do != ft.EntryDrain || o.Target != "host-3" {
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
 					return false
 				}
 				f.changed(t, func(m *ft.Maintenance) { m.Phase = ft.MaintenanceAborted })
@@ -154,8 +156,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "it is paused while the program runs", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "paused while working",
-			upset: func(t *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do != ft.EntryMaintain || len(o.Maintenance.Worked) == 0 {
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryMaintain || len(o.Maintenance.Worked) == 0 {
 					return false
 				}
 				f.changed(t, pause)
@@ -169,8 +171,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "another machine takes it over while a host is emptied", ran: "host-2", phase: ft.MaintenanceEmptying, code: exitFailed, says: "taken over",
-			upset: func(t *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do != ft.EntryDrain || o.Target != "host-3" {
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
 					return false
 				}
 				f.changed(t, func(m *ft.Maintenance) { m.On = "adm2, process 7" })
@@ -179,8 +181,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "the leader dies while a host is worked on", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "tried again",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do != ft.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceWorking {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceWorking {
 					return false
 				}
 				f.away = time.Now().Add(time.Minute) // and this change is written, but nobody hears of it
@@ -189,8 +191,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "a new leader has not heard the hosts while one is emptied", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "not settled",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do != ft.EntryDrain || o.Target != "host-3" {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
 					return false
 				}
 				f.deaf = time.Now().Add(2 * time.Minute)
@@ -199,8 +201,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "a host does not come back", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-2 is dead",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do == ft.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.dead = map[ft.HostID]bool{"host-2": true}
 				}
 				return false
@@ -209,8 +211,8 @@ func TestRound(t *testing.T) {
 		{name: "a healthy host needs no patience", flags: "--wait 5s", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true},
 		{
 			name: "another host leads meanwhile", ran: "host-2 host-1 host-3", phase: ft.MaintenanceDone, opens: true, says: "host-3 leads now: its batch comes last",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do == ft.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.leads = "host-3"
 				}
 				return f.leads != ""
@@ -218,8 +220,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "a host of a later batch dies", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-1 is dead",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do == ft.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.dead = map[ft.HostID]bool{"host-1": true}
 				}
 				return false
@@ -227,8 +229,8 @@ func TestRound(t *testing.T) {
 		},
 		{
 			name: "a host of an earlier batch dies", flags: "--wait 5m", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-2 is dead",
-			upset: func(_ *testing.T, f *fleet, o ft.Operation) bool {
-				if o.Do == ft.EntryDrain && o.Target == "host-3" {
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryDrain && o.Target == "host-3" {
 					f.dead = map[ft.HostID]bool{"host-2": true}
 				}
 				return false
@@ -240,7 +242,7 @@ func TestRound(t *testing.T) {
 				program, ran := logged(t, tt.program)
 				f := &fleet{}
 				f.snapshot = numbered(3, 3, 0)
-				f.before = func(f *fleet, o ft.Operation) {
+				f.before = func(f *fleet, o wire.Operation) {
 					if tt.upset != nil && tt.upset(t, f, o) {
 						f.before = nil
 					}
@@ -308,8 +310,8 @@ func TestRoundWithGuestsInNoPair(t *testing.T) {
 				f := &fleet{}
 				f.snapshot = numbered(2, 2, 0)
 				f.leave = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-2/web", Domain: "web", From: "host-2", To: "host-1", Unpaired: true}}, Unresolved: tt.stays}
-				f.view = ft.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-				f.follow = func(_ context.Context, each func(ft.RunView) error) error { return each(f.view) }
+				f.view = wire.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+				f.follow = func(_ context.Context, each func(wire.RunView) error) error { return each(f.view) }
 				got := ftctl(t.Context(), f, append([]string{"maintain", "host-2", "--each", "true", "--yes"}, strings.Fields(tt.flags)...)...)
 				if applied := len(f.applied) > 0 && f.applied[0] == "p-away"; got.code != tt.code || applied != tt.applied || !strings.Contains(got.stdout, tt.says) {
 					t.Errorf("exit %d, applied %v, want %d, %v, %q\n%s%s", got.code, f.applied, tt.code, tt.applied, tt.says, got.stdout, got.stderr)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // An interrupted round is stopped, and ftctl maintain resume continues it. If the cluster could not be told, --here does.
@@ -27,8 +29,8 @@ func TestResumeAfterAnInterrupt(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				f := &fleet{}
 				f.snapshot = numbered(3, 3, 0)
-				f.before = func(f *fleet, o ft.Operation) {
-					if o.Do == ft.EntryMaintain && len(o.Maintenance.Worked) > 0 {
+				f.before = func(f *fleet, o wire.Operation) {
+					if o.Do == ledger.EntryMaintain && len(o.Maintenance.Worked) > 0 {
 						cancel()
 						f.away, f.before = time.Now().Add(tt.away), nil
 					}
@@ -63,8 +65,8 @@ func TestRoundIsControlledFromElsewhere(t *testing.T) {
 				f := &fleet{}
 				f.snapshot = numbered(3, 3, 0)
 				var elsewhere sync.WaitGroup
-				f.before = func(f *fleet, o ft.Operation) {
-					if o.Do != ft.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceReturning {
+				f.before = func(f *fleet, o wire.Operation) {
+					if o.Do != ledger.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceReturning {
 						return
 					}
 					f.before = nil
@@ -109,7 +111,7 @@ func TestResumeWithoutItsMachine(t *testing.T) {
 	inRound(t, func(t *testing.T) {
 		f := &fleet{}
 		f.snapshot = numbered(3, 3, 0)
-		if err := f.apply(ft.Operation{Do: ft.EntryMaintain, Maintenance: &ft.Maintenance{
+		if err := f.apply(wire.Operation{Do: ledger.EntryMaintain, Maintenance: &ft.Maintenance{
 			Count: 1, Each: "true", On: "adm9, process 7", Batches: [][]ft.HostID{{"host-2"}}, Phase: ft.MaintenancePaused,
 		}}); err != nil {
 			t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // lockstep is a fleet with a COLO pair, whose guest changes its host only by a switch.
@@ -18,7 +20,7 @@ type lockstep struct {
 
 func (l *lockstep) pair() *ft.Pair { return &l.snapshot.Pairs[0] }
 
-func (l *lockstep) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (l *lockstep) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	l.lock.Lock()
 	defer l.lock.Unlock()
 	p := l.pair()
@@ -30,14 +32,14 @@ func (l *lockstep) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.Fa
 	return standing(ft.FailoverDone, ""), nil
 }
 
-func (l *lockstep) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (l *lockstep) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if r.Protect == nil {
 		return l.fleet.Propose(ctx, r)
 	}
 	return ft.Plan{ID: "p-protect", Moves: []ft.Move{{ID: 1, Kind: ft.KindProtect, Pair: r.Protect.Pair, Domain: "web", To: "host-3"}}}, nil
 }
 
-func (l *lockstep) Apply(_ context.Context, plan string, _ ft.ApplyRequest) error {
+func (l *lockstep) Apply(_ context.Context, plan string, _ wire.ApplyRequest) error {
 	l.lock.Lock()
 	defer l.lock.Unlock()
 	l.did = append(l.did, plan)
@@ -51,10 +53,10 @@ func TestRoundWithACOLOPair(t *testing.T) {
 		l := &lockstep{fleet: &fleet{}}
 		l.snapshot = numbered(3, 3, 1)
 		*l.pair() = ft.Pair{Name: "web", Mechanism: ft.MechanismCOLO, Demand: l.pair().Demand, Primary: &ft.Half{Domain: "web", Host: "host-2"}, Secondary: &ft.Half{Domain: "web", Host: "host-1"}}
-		l.view = ft.RunView{Run: ft.Run{Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-		l.follow = streams([]ft.RunView{l.view})
-		l.before = func(_ *fleet, o ft.Operation) {
-			if o.Do == ft.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceWorking {
+		l.view = wire.RunView{Run: ft.Run{Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+		l.follow = streams([]wire.RunView{l.view})
+		l.before = func(_ *fleet, o wire.Operation) {
+			if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceWorking {
 				l.did = append(l.did, "work")
 			}
 		}
@@ -91,8 +93,8 @@ func TestRoundInItsHours(t *testing.T) {
 	inRound(t, func(t *testing.T) {
 		f, opens := &fleet{}, time.Now().Add(3*time.Hour)
 		f.snapshot = numbered(2, 2, 0)
-		f.before = func(_ *fleet, o ft.Operation) {
-			if o.Do == ft.EntryDrain && time.Now().Before(opens) {
+		f.before = func(_ *fleet, o wire.Operation) {
+			if o.Do == ledger.EntryDrain && time.Now().Before(opens) {
 				t.Errorf("%s is emptied at %v", o.Target, time.Now())
 			}
 			if f.ledger.Controls.Maintenance.Silent(time.Now()) {
@@ -114,8 +116,8 @@ func TestRoundWithAnApplicationsLeader(t *testing.T) {
 		f.snapshot = numbered(3, 3, 0)
 		f.snapshot.Groups = []ft.Group{database("")}
 		f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "db/pg-2", Domain: "pg-2", From: "host-2", To: "host-3", Group: "db", Unpaired: true}}}
-		f.view = ft.RunView{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveFailed, Code: ft.RefusedMember, Detail: "pg-2 of group db stays on host-2 for now: it leads"}}}}
-		f.follow = streams([]ft.RunView{f.view})
+		f.view = wire.RunView{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveFailed, Code: ft.RefusedMember, Detail: "pg-2 of group db stays on host-2 for now: it leads"}}}}
+		f.follow = streams([]wire.RunView{f.view})
 		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
 		if is := f.ledger.Controls.Maintenance; got.code != exitFailed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "1 of 1 move not made: pg-2 of group db stays on host-2 for now: it leads") {
 			t.Errorf("exit %d, %+v\n%s%s", got.code, is, got.stdout, got.stderr)

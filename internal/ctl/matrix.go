@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 const (
@@ -101,7 +102,7 @@ func (p *page) choose(domains []ft.Domain, matrices ...[][]int) axes {
 	for i := range a.shown {
 		a.shown[i] = i
 	}
-	byDomain := func(i, j int) int { return ft.CompareNatural(domains[i], domains[j]) }
+	byDomain := func(i, j int) int { return text.CompareNatural(domains[i], domains[j]) }
 	slices.SortFunc(a.shown, byDomain)
 	fits := func() bool {
 		return p.columns == 0 || p.wide || slices.IndexFunc(matrices, func(m [][]int) bool { return a.width(m) > p.columns }) < 0

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // migration is a running move, for `ftctl migrations`.
@@ -75,7 +76,7 @@ each change.`,
 	})
 }
 
-func migrationsOf(v ft.RunView) migrationsAnswer {
+func migrationsOf(v wire.RunView) migrationsAnswer {
 	sum := v.Run.Summary()
 	out := migrationsAnswer{Version: 1, Run: &sum, Migrations: []migration{}}
 	if v.Run.Outcome == ft.RunRunning {
@@ -95,7 +96,7 @@ func migrationsOf(v ft.RunView) migrationsAnswer {
 	return out
 }
 
-func (p *page) migrations(v ft.RunView) {
+func (p *page) migrations(v wire.RunView) {
 	p.linef("%s  %s", p.paint(styleHead, "PLAN"), p.runLine(v.Run.Summary()))
 	all := migrationsOf(v).Migrations
 	if len(all) == 0 {
@@ -126,7 +127,7 @@ func bytesOf(n uint64) string { return ft.MiB(n >> 20).String() }
 // migrationLines is the display for -f -o json: one object per line.
 type migrationLines struct{ to io.Writer }
 
-func (l *migrationLines) show(v ft.RunView) error {
+func (l *migrationLines) show(v wire.RunView) error {
 	return json.NewEncoder(l.to).Encode(migrationsOf(v))
 }
 

@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // byName returns a list sorted by name in natural order.
 func byName[T any, N ~string](all []T, name func(*T) N) []T {
 	sorted := slices.Clone(all)
-	slices.SortStableFunc(sorted, func(a, b T) int { return ft.CompareNatural(name(&a), name(&b)) })
+	slices.SortStableFunc(sorted, func(a, b T) int { return text.CompareNatural(name(&a), name(&b)) })
 	return sorted
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/doctor"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func TestNaturalOrder(t *testing.T) {
@@ -85,8 +86,8 @@ func TestClusterTextIsInNaturalOrder(t *testing.T) {
 // elected is a cluster with two voters.
 type elected struct{ *fake }
 
-func (elected) Voters(context.Context) (ft.Voters, error) {
-	return ft.Voters{Voters: []ft.Voter{{Host: "it-10"}, {Host: "it-2"}}}, nil
+func (elected) Voters(context.Context) (wire.Voters, error) {
+	return wire.Voters{Voters: []wire.Voter{{Host: "it-10"}, {Host: "it-2"}}}, nil
 }
 
 func TestFindingsAreInNaturalOrder(t *testing.T) {

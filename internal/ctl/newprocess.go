@@ -8,15 +8,16 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // whyAnew returns why a guest needs another QEMU process. An older agent does not say.
-func whyAnew(is ft.Protecting) string {
+func whyAnew(is wire.Protecting) string {
 	return cmp.Or(is.Why, "its disk comes from libvirt, not from a quorum")
 }
 
 // anotherProcess returns the error for a guest that needs another QEMU process, with a hint how to get one.
-func anotherProcess(is ft.Protecting) error {
+func anotherProcess(is wire.Protecting) error {
 	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", is.Pair)
 	switch {
 	case is.Migrate != "":
@@ -28,8 +29,8 @@ func anotherProcess(is ft.Protecting) error {
 }
 
 // pass migrates a guest, so that it can then be protected while it runs.
-func (p *protecting) pass(ctx context.Context, cl Cluster, is ft.Protecting) error {
-	plan, err := proposeSettled(ctx, cl, ft.PlanRequest{Migrate: p.migrate, By: p.o.By})
+func (p *protecting) pass(ctx context.Context, cl Cluster, is wire.Protecting) error {
+	plan, err := proposeSettled(ctx, cl, wire.PlanRequest{Migrate: p.migrate, By: p.o.By})
 	if ft.UnknownField(err) != "" {
 		return &failure{exitRefused, "the leader's ftagent is too old to migrate a guest first; nothing was changed", "upgrade it, or use --restart"}
 	}
@@ -55,7 +56,7 @@ func (p *protecting) pass(ctx context.Context, cl Cluster, is ft.Protecting) err
 			return err
 		}
 	}
-	if err := cl.Apply(ctx, plan.ID, ft.ApplyRequest{By: p.o.By}); err != nil {
+	if err := cl.Apply(ctx, plan.ID, wire.ApplyRequest{By: p.o.By}); err != nil {
 		return p.applied(ctx, plan.ID, err)
 	}
 	d := p.display(p.people())

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func (a *app) notifyCommand() *cobra.Command {
@@ -27,7 +27,7 @@ begins, and once when it is over. "ftctl status" shows the same problems.`,
 		if err != nil {
 			return err
 		}
-		r := ft.NotifyTest{By: a.o.By}
+		r := wire.NotifyTest{By: a.o.By}
 		if len(args) > 0 {
 			r.Name = args[0]
 		}

@@ -9,10 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // operate sends an operator's request to the cluster and prints the result.
-func (a *app) operate(ctx context.Context, o ft.Operation) error {
+func (a *app) operate(ctx context.Context, o wire.Operation) error {
 	c, err := a.cluster()
 	if err != nil {
 		return err
@@ -24,7 +26,7 @@ func (a *app) operate(ctx context.Context, o ft.Operation) error {
 	return a.print(is, func(p *page) { p.operated(is) })
 }
 
-func (p *page) operated(is ft.Operated) {
+func (p *page) operated(is wire.Operated) {
 	p.linef("%s", is.Text)
 	if is.Note != "" {
 		p.linef("%s", is.Note)
@@ -33,7 +35,7 @@ func (p *page) operated(is ft.Operated) {
 
 // say makes the leader write an operator's request to the ledger. Without an answer it says whether anything can have
 // changed: no answer means unknown, not failed.
-func (a *app) say(ctx context.Context, c Cluster, o ft.Operation) (ft.Operated, error) {
+func (a *app) say(ctx context.Context, c Cluster, o wire.Operation) (wire.Operated, error) {
 	o.By = a.o.By
 	is, err := c.Operate(ctx, o)
 	var f *ft.Fault
@@ -60,7 +62,7 @@ func reasonFlag(c *cobra.Command, reason *string) {
 }
 
 func (a *app) pauseCommand() *cobra.Command {
-	o := ft.Operation{Do: ft.EntryPause}
+	o := wire.Operation{Do: ledger.EntryPause}
 	var hold time.Duration
 	c := &cobra.Command{
 		Use:   "pause",
@@ -86,7 +88,7 @@ previous one.`,
 }
 
 func (a *app) resumeCommand() *cobra.Command {
-	o := ft.Operation{Do: ft.EntryResume}
+	o := wire.Operation{Do: ledger.EntryResume}
 	c := &cobra.Command{
 		Use:   "resume",
 		Short: "End a pause",
@@ -100,17 +102,17 @@ this also lets automatic plans continue.`,
 }
 
 func (a *app) cordonCommand() *cobra.Command {
-	return a.hostSwitch(ft.EntryCordon, "Move no more secondaries to a host", `The host gets no more secondaries until "ftctl uncordon". Its guests stay. To move them
+	return a.hostSwitch(ledger.EntryCordon, "Move no more secondaries to a host", `The host gets no more secondaries until "ftctl uncordon". Its guests stay. To move them
 away as well, use "ftctl drain".`, `  ftctl cordon host-b --reason "bad fan"`)
 }
 
 func (a *app) uncordonCommand() *cobra.Command {
-	return a.hostSwitch(ft.EntryUncordon, "Allow secondaries on a host again", `Ends "ftctl cordon". A host that is cordoned in its own ftagent.toml (host.cordoned)
+	return a.hostSwitch(ledger.EntryUncordon, "Allow secondaries on a host again", `Ends "ftctl cordon". A host that is cordoned in its own ftagent.toml (host.cordoned)
 stays cordoned.`, "  ftctl uncordon host-b")
 }
 
-func (a *app) hostSwitch(do ft.EntryKind, short, long, example string) *cobra.Command {
-	o := ft.Operation{Do: do}
+func (a *app) hostSwitch(do ledger.EntryKind, short, long, example string) *cobra.Command {
+	o := wire.Operation{Do: do}
 	c := &cobra.Command{Use: do.String() + " HOST", Short: short, Long: long, Example: example, Args: oneArg("HOST"), ValidArgsFunction: a.complete(hostNames)}
 	reasonFlag(c, &o.Reason)
 	return a.runs(c, func(ctx context.Context, args []string) error {
@@ -128,7 +130,7 @@ This is refused if the host is not dead, or was heard within the last minute. If
 host does return, it is a normal host again.`
 
 func (a *app) forgetCommand() *cobra.Command {
-	o := ft.Operation{Do: ft.EntryForgetHost}
+	o := wire.Operation{Do: ledger.EntryForgetHost}
 	yes := false
 	c := &cobra.Command{
 		Use: "forget HOST", Short: "Stop waiting for a dead host that will never return", Long: forgetLong,
@@ -149,7 +151,7 @@ func (a *app) forgetCommand() *cobra.Command {
 
 // cancelCommand is both ftctl cancel and ftctl plan cancel.
 func (a *app) cancelCommand() *cobra.Command {
-	o := ft.Operation{Do: ft.EntryCancel}
+	o := wire.Operation{Do: ledger.EntryCancel}
 	c := &cobra.Command{
 		Use:   "cancel [ID]",
 		Short: "Cancel the running plan",

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func lineOf(pair, guest string) ft.PairLine {
@@ -31,22 +32,22 @@ type asked struct {
 	pairs []string
 }
 
-func (a *asked) Suspend(ctx context.Context, r ft.SuspendRequest) (ft.Suspension, error) {
+func (a *asked) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	a.pairs = append(a.pairs, r.Pair)
 	return a.fake.Suspend(ctx, r)
 }
 
-func (a *asked) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
+func (a *asked) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
 	a.pairs = append(a.pairs, pair)
 	return a.fake.FailoverStatus(ctx, pair)
 }
 
-func (a *asked) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (a *asked) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	a.pairs = append(a.pairs, r.Unprotect)
 	return a.fake.Propose(ctx, r)
 }
 
-func (a *asked) Preflight(_ context.Context, r ft.PreflightRequest) (ft.Preflight, error) {
+func (a *asked) Preflight(_ context.Context, r wire.PreflightRequest) (ft.Preflight, error) {
 	a.pairs = append(a.pairs, r.Pair)
 	return ft.Preflight{}, nil
 }

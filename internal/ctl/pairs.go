@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // pairsMax is how many pairs status lists. If there are more, it lists only those that are not compliant.
@@ -103,7 +104,7 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 			s.Pairs, place = s.Pairs[named:named+1], nil
 		case err != nil:
 			f := &failure{code: exitUsage, text: "pairs: " + err.Error()}
-			if pair := ft.Nearest(place[0], namesOf(s)); pair != "" {
+			if pair := text.Nearest(place[0], namesOf(s)); pair != "" {
 				f.text = fmt.Sprintf("pairs: %q is not a host and no pair: did you mean %s?", place[0], pair)
 			}
 			return nil, f

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func (a *app) pairCommand() *cobra.Command {
@@ -26,7 +27,7 @@ started or stopped. To protect a single guest, use "ftctl protect".`,
 
 func (a *app) pairSetCommand() *cobra.Command {
 	var primary, secondary, mechanism, separation string
-	set := ft.PairSet{}
+	set := wire.PairSet{}
 	c := &cobra.Command{
 		Use:   "set NAME --primary HOST/DOMAIN --secondary HOST/DOMAIN",
 		Short: "Make two guests a pair",

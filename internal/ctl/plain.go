@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // ours matches the escape sequences that ftctl writes itself: colors anywhere, and at the beginning those that
@@ -18,11 +18,11 @@ func plain(s string) string {
 	var out strings.Builder
 	done := 0
 	for _, at := range ours.FindAllStringIndex(s, -1) {
-		out.WriteString(ft.Visible(s[done:at[0]]))
+		out.WriteString(text.Visible(s[done:at[0]]))
 		out.WriteString(s[at[0]:at[1]])
 		done = at[1]
 	}
-	out.WriteString(ft.Visible(s[done:]))
+	out.WriteString(text.Visible(s[done:]))
 	return out.String()
 }
 

@@ -9,35 +9,37 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // Names that people have typed are shown, but cannot control the terminal.
 func TestNamesStayText(t *testing.T) {
 	hostile := "web\x1b[2J\x1b]0;title\x07\r\u009b31m\u202etxt.exe"
 	f := &fake{status: ft.Status{Version: 1, Level: ft.LevelRack, Pairs: []ft.PairLine{{Name: hostile, Status: ft.PairUnprotected, Reason: hostile, Primary: &ft.HalfStatus{Half: ft.Half{Domain: hostile, Host: "host-a"}}}}}}
-	f.events = func(ft.EventFilter) ([]ft.Event, error) {
+	f.events = func(wire.EventFilter) ([]ft.Event, error) {
 		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: hostile, By: "ann@host-a", Reason: hostile}}, nil
 	}
-	f.audit = ft.Audit{Records: []ft.AuditRecord{{ID: "1", Who: hostile, What: hostile, Reason: hostile, Outcome: "refused", Detail: hostile}}}
+	f.audit = wire.Audit{Records: []wire.AuditRecord{{ID: "1", Who: hostile, What: hostile, Reason: hostile, Outcome: "refused", Detail: hostile}}}
 	for _, args := range [][]string{{"status"}, {"pairs"}, {"events"}, {"audit", "--here"}} {
 		is := ftctl(t.Context(), f, args...)
-		if ft.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
+		if text.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
 			t.Errorf("%v: %q %q", args, is.stdout, is.stderr)
 		}
 	}
 	view := at(ft.RunDone, done, done, 0)
 	view.Run.Plan.Moves = slices.Clone(view.Run.Plan.Moves)
 	view.Run.Plan.Moves[0].Domain = hostile
-	f.plan, f.follow = view.Run.Plan, streams([]ft.RunView{view})
-	f.fencing = []ft.FenceView{{Host: "host-b", State: ft.StateDead, Guests: []ft.FencedGuest{{Name: hostile}}}, {Host: "host-b", State: ft.StateDead, Phase: ft.FenceOff}}
+	f.plan, f.follow = view.Run.Plan, streams([]wire.RunView{view})
+	f.fencing = []wire.FenceView{{Host: "host-b", State: ft.StateDead, Guests: []ft.FencedGuest{{Name: hostile}}}, {Host: "host-b", State: ft.StateDead, Phase: ft.FenceOff}}
 	for _, args := range [][]string{{"rebalance", "--yes"}, {"fence", "host-b", "--yes"}} {
 		is := ftctl(t.Context(), f, args...)
-		if ft.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
+		if text.Visible(is.stdout+is.stderr) != is.stdout+is.stderr || !strings.Contains(is.stdout, `web\x1b[2J`) {
 			t.Errorf("%v: %q %q", args, is.stdout, is.stderr)
 		}
 	}
 	f.err = &ft.Fault{Code: ft.FaultRefused, Text: hostile, Hint: hostile}
-	if is := ftctl(t.Context(), f, "status"); ft.Visible(is.stderr) != is.stderr || !strings.Contains(is.stderr, "web") {
+	if is := ftctl(t.Context(), f, "status"); text.Visible(is.stderr) != is.stderr || !strings.Contains(is.stderr, "web") {
 		t.Errorf("an error: %q", is.stderr)
 	}
 	for _, own := range []string{"\x1b[3A\x1b[Jmove 1", "\x1b[1;31mlost\x1b[0m", "plain → text"} {
@@ -53,15 +55,15 @@ type turning struct {
 	why string
 }
 
-func (c *turning) ChangeKeyring(context.Context, ft.KeyringRequest) (ft.KeyringChange, error) {
-	return ft.KeyringChange{Step: ft.KeyUsed, Waits: []ft.KeyAnswer{{Host: "host-c", Error: c.why}}}, nil
+func (c *turning) ChangeKeyring(context.Context, wire.KeyringRequest) (wire.KeyringChange, error) {
+	return wire.KeyringChange{Step: wire.KeyUsed, Waits: []wire.KeyAnswer{{Host: "host-c", Error: c.why}}}, nil
 }
 
 // What hosts and guests answer is shown on the way, too.
 func TestAnswersStayText(t *testing.T) {
 	const hostile = "away\x1b[2J\x07\u202etxt.exe"
 	check := func(name string, is result) {
-		if all := is.stdout + is.stderr; ft.Visible(all) != all || !strings.Contains(all, `away\x1b[2J`) {
+		if all := is.stdout + is.stderr; text.Visible(all) != all || !strings.Contains(all, `away\x1b[2J`) {
 			t.Errorf("%s: %q", name, all)
 		}
 	}
@@ -74,7 +76,7 @@ func TestAnswersStayText(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		f := &fake{events: func(filter ft.EventFilter) (all []ft.Event, err error) {
+		f := &fake{events: func(filter wire.EventFilter) (all []ft.Event, err error) {
 			if filter.After == 0 {
 				all = eventsFrom(1, 1)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // planFlags are the flags that control planning.
@@ -35,8 +36,8 @@ func (p *planFlags) add(c *cobra.Command) {
 }
 
 // request returns the request for the flags.
-func (p *planFlags) request(c *cobra.Command) (ft.PlanRequest, error) {
-	r := ft.PlanRequest{RepairRules: p.repairRules, Drain: p.drain, LevelLoad: float64(p.level), Even: float64(p.even)}
+func (p *planFlags) request(c *cobra.Command) (wire.PlanRequest, error) {
+	r := wire.PlanRequest{RepairRules: p.repairRules, Drain: p.drain, LevelLoad: float64(p.level), Even: float64(p.even)}
 	if p.even > 0 && p.level > 0 {
 		return r, usage(c, "--even and --level-load: give one of them")
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // planLine is a plan of `ftctl plan list`.
@@ -38,7 +39,7 @@ type plansAnswer struct {
 
 // planLines returns the plans: first the running one, then those that may be applied, then those that have run, each
 // newest first.
-func planLines(l ft.PlanList) []planLine {
+func planLines(l wire.PlanList) []planLine {
 	var out []planLine
 	ran := map[string]bool{}
 	runs := slices.Clone(l.History)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -80,7 +81,7 @@ summary is kept.`,
 }
 
 // run prints a run for people. copying says how much it copies; empty: nothing is said about it.
-func (p *page) run(v ft.RunView, copying string) {
+func (p *page) run(v wire.RunView, copying string) {
 	r := v.Run
 	p.planHead(r.Plan)
 	p.parf(4, "%s", p.runLine(r.Summary()))

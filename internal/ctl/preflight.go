@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func (a *app) preflightCommand() *cobra.Command {
@@ -38,7 +39,7 @@ for programs. The exit code is 5 if a check fails.`,
 		if err != nil {
 			return err
 		}
-		f, err := cl.Preflight(ctx, ft.PreflightRequest{Pair: pair, To: ft.HostID(args[1])})
+		f, err := cl.Preflight(ctx, wire.PreflightRequest{Pair: pair, To: ft.HostID(args[1])})
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // step is the progress of a move: as text, and in percent while it migrates, else -1.
@@ -18,7 +19,7 @@ type step struct {
 }
 
 // steps combines the phases in the ledger with what the source hosts report.
-func steps(v ft.RunView) []step {
+func steps(v wire.RunView) []step {
 	orders := make(map[string]ft.OrderStatus, len(v.Orders))
 	for _, o := range v.Orders {
 		orders[o.ID] = o
@@ -90,7 +91,7 @@ const percentStep = 10
 type teller struct{ told map[int]step }
 
 // news returns the steps that deserve a line since the last call.
-func (t *teller) news(v ft.RunView) []step {
+func (t *teller) news(v wire.RunView) []step {
 	if t.told == nil {
 		t.told = map[int]step{}
 	}

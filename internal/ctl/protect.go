@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // pairWithin limits the wait until the leader sees a new primary: some reports, of a host that may be busy.
@@ -37,8 +39,8 @@ again to continue. The exit code is 0 if every running guest is protected, and 1
 could not be.`
 
 func (a *app) protectCommand() *cobra.Command {
-	var request ft.ProtectRequest
-	var wish ft.ProtectWish
+	var request wire.ProtectRequest
+	var wish wire.ProtectWish
 	var how carry
 	var host, via, separation, kind string
 	var back, dry, all bool
@@ -98,13 +100,13 @@ func (a *app) protectCommand() *cobra.Command {
 			if wish.Restart || via != "" || host != "" || !how.wait {
 				return usage(c, "--all: --restart, --migrate, --to and --wait=false are for one guest")
 			}
-			p := protectAll{app: a, how: ft.ProtectRequest{Kind: request.Kind, Strict: request.Strict, Separation: request.Separation, SeparateBy: request.SeparateBy, By: a.o.By}, yes: how.yes, dry: dry}
+			p := protectAll{app: a, how: wire.ProtectRequest{Kind: request.Kind, Strict: request.Strict, Separation: request.Separation, SeparateBy: request.SeparateBy, By: a.o.By}, yes: how.yes, dry: dry}
 			return p.run(ctx, strings.Join(args, ""))
 		}
 		request.Guest, request.By, request.To, wish.Host = args[0], a.o.By, ft.HostID(host), ft.HostID(host)
 		p := protecting{app: a, request: request, wish: wish, how: how, dry: dry}
 		if via != "" {
-			p.migrate = &ft.MigrateWish{Guest: args[0], Host: ft.HostID(via), Back: back, Secondary: wish.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
+			p.migrate = &wire.MigrateWish{Guest: args[0], Host: ft.HostID(via), Back: back, Secondary: wish.Host, Separation: request.Separation, SeparateBy: request.SeparateBy}
 		}
 		return p.run(ctx)
 	})
@@ -113,9 +115,9 @@ func (a *app) protectCommand() *cobra.Command {
 // protecting is one run of the command.
 type protecting struct {
 	*app
-	request ft.ProtectRequest
-	wish    ft.ProtectWish
-	migrate *ft.MigrateWish // nil: migration is not allowed
+	request wire.ProtectRequest
+	wish    wire.ProtectWish
+	migrate *wire.MigrateWish // nil: migration is not allowed
 	how     carry
 	dry     bool
 }
@@ -186,7 +188,7 @@ func (p *protecting) run(ctx context.Context) error {
 }
 
 // mark makes the guest a primary. If no answer comes in time, it asks again: the guest may have been migrated for it.
-func (p *protecting) mark(ctx context.Context, cl Cluster) (ft.Protecting, error) {
+func (p *protecting) mark(ctx context.Context, cl Cluster) (wire.Protecting, error) {
 	for since := time.Now(); ; {
 		is, err := cl.Protect(ctx, p.request)
 		if err == nil || !passing(err) || time.Since(since) > pairWithin {
@@ -199,13 +201,13 @@ func (p *protecting) mark(ctx context.Context, cl Cluster) (ft.Protecting, error
 }
 
 // giveSecondary makes a plan for only this pair, and carries it out.
-func (a *app) giveSecondary(ctx context.Context, cl Cluster, wish ft.ProtectWish, how carry) error {
+func (a *app) giveSecondary(ctx context.Context, cl Cluster, wish wire.ProtectWish, how carry) error {
 	wait, cancel := context.WithTimeout(ctx, pairWithin)
 	defer cancel()
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for {
-		plan, err := cl.Propose(ctx, ft.PlanRequest{Protect: &wish, By: a.o.By})
+		plan, err := cl.Propose(ctx, wire.PlanRequest{Protect: &wish, By: a.o.By})
 		switch {
 		case err == nil && len(plan.Moves) > 0:
 			hosts, _ := surroundings(ctx, cl)
@@ -312,12 +314,12 @@ func (a *app) unprotect(ctx context.Context, pair string, how carry, dry bool) e
 		return a.print(v, func(p *page) { p.linef("%s is not a pair%s", pair, text) })
 	}
 	if line == nil {
-		if meant := ft.Nearest(pair, namesOf(s)); meant != "" {
+		if meant := text.Nearest(pair, namesOf(s)); meant != "" {
 			return done(": did you mean " + meant + "?")
 		}
 		return done(" (already)")
 	}
-	plan, err := proposeSettled(ctx, cl, ft.PlanRequest{Unprotect: pair, By: a.o.By})
+	plan, err := proposeSettled(ctx, cl, wire.PlanRequest{Unprotect: pair, By: a.o.By})
 	if err != nil {
 		return err
 	}

@@ -11,16 +11,17 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // protectAll is one run of ftctl protect --all.
 type protectAll struct {
 	*app
-	how      ft.ProtectRequest // for each guest, without its name and host
+	how      wire.ProtectRequest // for each guest, without its name and host
 	yes, dry bool
 
 	cl      Cluster
-	all     ft.ProtectAll
+	all     wire.ProtectAll
 	told    int // guests that were already reported as protected
 	toldOf  int
 	waiting string   // the last printed reason why the next copies do not begin
@@ -32,10 +33,10 @@ func (p *protectAll) run(ctx context.Context, target string) error {
 	if p.cl, err = p.cluster(); err != nil {
 		return err
 	}
-	if err := p.look(ctx, ft.ProtectAllRequest{Target: target, Kind: p.how.Kind, Separation: p.how.Separation, SeparateBy: p.how.SeparateBy}); err != nil {
+	if err := p.look(ctx, wire.ProtectAllRequest{Target: target, Kind: p.how.Kind, Separation: p.how.Separation, SeparateBy: p.how.SeparateBy}); err != nil {
 		return err
 	}
-	todo := p.those(ft.ProspectCan)
+	todo := p.those(wire.ProspectCan)
 	for _, g := range todo {
 		if notes, ok := p.notes.Load(g.Guest); ok {
 			if err := p.note(g.Guest, notes.([]string)...); err != nil {
@@ -60,7 +61,7 @@ func (p *protectAll) run(ctx context.Context, target string) error {
 	if _, err := p.people().Write(g.Bytes()); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
 	}
-	if len(todo)+len(p.those(ft.ProspectCannot)) == 0 && p.format.text() {
+	if len(todo)+len(p.those(wire.ProspectCannot)) == 0 && p.format.text() {
 		return nil
 	}
 	if len(todo) == 0 {
@@ -79,7 +80,7 @@ func (p *protectAll) run(ctx context.Context, target string) error {
 
 // takes says how long copying some guests takes, when they are copied in groups as carry does; empty if there is
 // nothing to copy.
-func (p *protectAll) takes(ctx context.Context, todo []*ft.Protectable) string {
+func (p *protectAll) takes(ctx context.Context, todo []*wire.Protectable) string {
 	var last ft.Run
 	if v, err := p.cl.Run(ctx, currentRun); err == nil {
 		last = v.Run
@@ -91,7 +92,7 @@ func (p *protectAll) takes(ctx context.Context, todo []*ft.Protectable) string {
 	speed, from := speedAfter(last, limit, "colo.bandwidth")
 	total, steps := int64(0), int64(0)
 	for len(todo) > 0 {
-		var some []*ft.Protectable
+		var some []*wire.Protectable
 		some, todo = together(todo, p.all.Limits)
 		steps += toCopy(some[0]) // the largest one
 		for _, g := range some {
@@ -105,19 +106,19 @@ func (p *protectAll) takes(ctx context.Context, todo []*ft.Protectable) string {
 }
 
 // those returns the guests in a state, the largest first, so that guests copied at the same time have similar sizes.
-func (p *protectAll) those(state ft.Prospect) []*ft.Protectable {
-	var out []*ft.Protectable
+func (p *protectAll) those(state wire.Prospect) []*wire.Protectable {
+	var out []*wire.Protectable
 	for i := range p.all.Guests {
 		if p.all.Guests[i].State == state {
 			out = append(out, &p.all.Guests[i])
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *ft.Protectable) int { return cmp.Compare(toCopy(b), toCopy(a)) })
+	slices.SortStableFunc(out, func(a, b *wire.Protectable) int { return cmp.Compare(toCopy(b), toCopy(a)) })
 	return out
 }
 
 // toCopy returns how much is copied to protect a guest, in MiB. The memory of a mirrored guest is not copied.
-func toCopy(g *ft.Protectable) int64 {
+func toCopy(g *wire.Protectable) int64 {
 	if g.Kind == ft.MechanismMirror {
 		return 1024 * g.DiskGiB
 	}
@@ -129,8 +130,8 @@ const asksAtOnce = 8
 
 // look finds out which guests can be protected, and where. Each guest's host is asked. Guests that their host refuses
 // take no room from the others.
-func (p *protectAll) look(ctx context.Context, r ft.ProtectAllRequest) error {
-	refused := map[string]ft.Protectable{}
+func (p *protectAll) look(ctx context.Context, r wire.ProtectAllRequest) error {
+	refused := map[string]wire.Protectable{}
 	asked := map[string]bool{}
 	for {
 		all, err := p.cl.ProtectAll(ctx, r)
@@ -141,13 +142,13 @@ func (p *protectAll) look(ctx context.Context, r ft.ProtectAllRequest) error {
 			return err
 		}
 		p.all = all
-		var todo []*ft.Protectable
+		var todo []*wire.Protectable
 		for i := range p.all.Guests {
 			g := &p.all.Guests[i]
-			if no, known := refused[g.Guest]; known && g.State == ft.ProspectCannot {
+			if no, known := refused[g.Guest]; known && g.State == wire.ProspectCannot {
 				g.Why, g.Common, g.Remedy = no.Why, no.Common, no.Remedy
 			}
-			if g.State == ft.ProspectCan && !asked[g.Guest] {
+			if g.State == wire.ProspectCan && !asked[g.Guest] {
 				asked[g.Guest] = true
 				todo = append(todo, g)
 			}
@@ -158,7 +159,7 @@ func (p *protectAll) look(ctx context.Context, r ft.ProtectAllRequest) error {
 		}
 		before := len(refused)
 		for _, g := range todo {
-			if g.State == ft.ProspectCannot {
+			if g.State == wire.ProspectCannot {
 				refused[g.Guest] = *g
 				r.Without = append(r.Without, g.Guest)
 			}
@@ -170,7 +171,7 @@ func (p *protectAll) look(ctx context.Context, r ft.ProtectAllRequest) error {
 }
 
 // ask asks the hosts whether their guests can be protected while they run.
-func (p *protectAll) ask(ctx context.Context, all []*ft.Protectable) {
+func (p *protectAll) ask(ctx context.Context, all []*wire.Protectable) {
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, asksAtOnce)
 	answered := p.counting("the hosts are asked about their guests", len(all))
@@ -186,10 +187,10 @@ func (p *protectAll) ask(ctx context.Context, all []*ft.Protectable) {
 			p.notes.Store(g.Guest, is.Notes)
 			switch {
 			case err != nil:
-				g.State, g.To, g.ToDomain = ft.ProspectCannot, "", ""
+				g.State, g.To, g.ToDomain = wire.ProspectCannot, "", ""
 				g.Why, g.Remedy = reasonOf(err)
 			case is.Restart:
-				g.State, g.To, g.ToDomain = ft.ProspectCannot, "", ""
+				g.State, g.To, g.ToDomain = wire.ProspectCannot, "", ""
 				g.Why = "it needs a new QEMU process: " + whyAnew(is)
 				g.Remedy = fmt.Sprintf("ftctl protect %s --restart", g.Guest)
 				if is.Migrate != "" {
@@ -201,7 +202,7 @@ func (p *protectAll) ask(ctx context.Context, all []*ft.Protectable) {
 	wg.Wait()
 }
 
-func (p *protectAll) of(g *ft.Protectable) ft.ProtectRequest {
+func (p *protectAll) of(g *wire.Protectable) wire.ProtectRequest {
 	r := p.how
 	r.Guest, r.Host, r.Kind = g.Guest, g.Host, g.Kind
 	return r

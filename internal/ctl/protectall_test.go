@@ -9,39 +9,40 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // many is a cluster whose guests get their copies immediately, except for those that fail.
 type many struct {
 	*fake
-	guests  []ft.Protectable
+	guests  []wire.Protectable
 	refuse  map[string]error // the refusals of the guests' hosts
 	fail    string           // the guest whose copy fails
 	batches [][]string
 	started func() // called when a batch has begun
 }
 
-func newMany(guests ...ft.Protectable) *many {
+func newMany(guests ...wire.Protectable) *many {
 	m := &many{fake: &fake{}, guests: guests, refuse: map[string]error{}}
-	m.all = func(r ft.ProtectAllRequest) ft.ProtectAll {
-		out := ft.ProtectAll{Version: 1, Limits: ft.Limits{Cluster: 3, HostOut: 2, HostIn: 2}}
+	m.all = func(r wire.ProtectAllRequest) wire.ProtectAll {
+		out := wire.ProtectAll{Version: 1, Limits: ft.Limits{Cluster: 3, HostOut: 2, HostIn: 2}}
 		for _, g := range m.guests {
 			if slices.Contains(r.Without, g.Guest) {
-				g.State, g.To = ft.ProspectCannot, ""
+				g.State, g.To = wire.ProspectCannot, ""
 			}
 			out.Guests = append(out.Guests, g)
 		}
 		return out
 	}
-	m.follow = func(_ context.Context, yield func(ft.RunView) error) error { return yield(m.view) }
+	m.follow = func(_ context.Context, yield func(wire.RunView) error) error { return yield(m.view) }
 	return m
 }
 
-func (m *many) Protect(_ context.Context, r ft.ProtectRequest) (ft.Protecting, error) {
-	return ft.Protecting{Pair: r.Guest, Host: r.Host, Kind: r.Kind}, m.refuse[r.Guest]
+func (m *many) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	return wire.Protecting{Pair: r.Guest, Host: r.Host, Kind: r.Kind}, m.refuse[r.Guest]
 }
 
-func (m *many) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (m *many) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	plan := ft.Plan{ID: "p-1"}
 	run := ft.Run{Outcome: ft.RunDone}
 	var names []string
@@ -55,7 +56,7 @@ func (m *many) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
 		run.Moves = append(run.Moves, is)
 	}
 	run.Plan = plan
-	m.view = ft.RunView{Run: run, Orders: []ft.OrderStatus{}}
+	m.view = wire.RunView{Run: run, Orders: []ft.OrderStatus{}}
 	m.batches = append(m.batches, names)
 	if m.started != nil {
 		m.started()
@@ -63,15 +64,15 @@ func (m *many) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
 	return plan, nil
 }
 
-func unpairedOn(name string, on, to ft.HostID, disk int64) ft.Protectable {
-	return ft.Protectable{Guest: name, Host: on, Kind: ft.MechanismMirror, To: to, MemoryMiB: 1024, DiskGiB: disk}
+func unpairedOn(name string, on, to ft.HostID, disk int64) wire.Protectable {
+	return wire.Protectable{Guest: name, Host: on, Kind: ft.MechanismMirror, To: to, MemoryMiB: 1024, DiskGiB: disk}
 }
 
 func TestProtectAll(t *testing.T) {
 	fleet := func() *many {
 		return newMany(unpairedOn("a", "h1", "h3", 10), unpairedOn("b", "h1", "h4", 20), unpairedOn("c", "h1", "h3", 30),
 			unpairedOn("d", "h2", "h3", 40), unpairedOn("e", "h2", "h3", 50),
-			ft.Protectable{Guest: "off", Host: "h2", State: ft.ProspectOff, Why: "it is shut-off"})
+			wire.Protectable{Guest: "off", Host: "h2", State: wire.ProspectOff, Why: "it is shut-off"})
 	}
 	t.Run("a few at a time, within the limits of each host", func(t *testing.T) {
 		inTime(t, func(t *testing.T) {
@@ -93,7 +94,7 @@ func TestProtectAll(t *testing.T) {
 			if got.code != 0 || !strings.Contains(got.stdout, "its disk has an I/O thread") || len(m.batches) > 0 {
 				t.Errorf("%+v, copied %q", got, m.batches)
 			}
-			want := []ft.ProtectAllRequest{{Target: "rack=r1"}, {Target: "rack=r1", Without: []string{"b"}}}
+			want := []wire.ProtectAllRequest{{Target: "rack=r1"}, {Target: "rack=r1", Without: []string{"b"}}}
 			if diff := cmp.Diff(m.alls, want); diff != "" {
 				t.Errorf("asked (-got +want):\n%s", diff)
 			}
@@ -136,14 +137,16 @@ func TestProtectAll(t *testing.T) {
 // The dry run for one guest also says where its copy would go.
 func TestDryRunSaysWhere(t *testing.T) {
 	for _, tt := range []struct {
-		guest ft.Protectable
+		guest wire.Protectable
 		want  string
 	}{
-		{ft.Protectable{Guest: "web", To: "host-c", ToDomain: "r2"}, "its secondary goes to host-c (r2)\n"},
-		{ft.Protectable{Guest: "web", Why: "no host has room"}, "but there is no place for its secondary: no host has room\n"},
+		{wire.Protectable{Guest: "web", To: "host-c", ToDomain: "r2"}, "its secondary goes to host-c (r2)\n"},
+		{wire.Protectable{Guest: "web", Why: "no host has room"}, "but there is no place for its secondary: no host has room\n"},
 	} {
 		c := protects()
-		c.all = func(ft.ProtectAllRequest) ft.ProtectAll { return ft.ProtectAll{Guests: []ft.Protectable{tt.guest}} }
+		c.all = func(wire.ProtectAllRequest) wire.ProtectAll {
+			return wire.ProtectAll{Guests: []wire.Protectable{tt.guest}}
+		}
 		got := ftctl(t.Context(), c, "protect", "web", "--dry-run")
 		if want := "web on host-a can be protected as it runs\n" + tt.want + "dry run: nothing was changed\n"; got.code != 0 || got.stdout != want {
 			t.Errorf("%+v, want %q", got, want)

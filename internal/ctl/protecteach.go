@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // carry protects guests, a few at a time, until all are done or ctx ends.
-func (p *protectAll) carry(ctx context.Context, todo []*ft.Protectable) error {
+func (p *protectAll) carry(ctx context.Context, todo []*wire.Protectable) error {
 	p.toldOf = len(todo)
 	said := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
@@ -26,7 +27,7 @@ func (p *protectAll) carry(ctx context.Context, todo []*ft.Protectable) error {
 		}
 	}()
 	for len(todo) > 0 && ctx.Err() == nil {
-		var some []*ft.Protectable
+		var some []*wire.Protectable
 		some, todo = together(todo, p.all.Limits)
 		if err := p.protect(ctx, some); err != nil {
 			return err
@@ -36,7 +37,7 @@ func (p *protectAll) carry(ctx context.Context, todo []*ft.Protectable) error {
 }
 
 // together selects the guests that can be copied at the same time within the limits for migrations.
-func together(todo []*ft.Protectable, l ft.Limits) (some, rest []*ft.Protectable) {
+func together(todo []*wire.Protectable, l ft.Limits) (some, rest []*wire.Protectable) {
 	out, in := map[ft.HostID]int{}, map[ft.HostID]int{}
 	for i, g := range todo {
 		if len(some) > 0 && len(some) >= l.Cluster {
@@ -54,21 +55,21 @@ func together(todo []*ft.Protectable, l ft.Limits) (some, rest []*ft.Protectable
 }
 
 // protect copies a few guests. Copies that are running when ctx ends are completed.
-func (p *protectAll) protect(ctx context.Context, some []*ft.Protectable) error {
+func (p *protectAll) protect(ctx context.Context, some []*wire.Protectable) error {
 	on := context.WithoutCancel(ctx)
-	by := map[string]*ft.Protectable{}
-	var wishes []ft.ProtectWish
+	by := map[string]*wire.Protectable{}
+	var wishes []wire.ProtectWish
 	for _, g := range some {
 		is, err := p.cl.Protect(on, p.of(g))
 		switch {
 		case err != nil:
-			g.State = ft.ProspectFailed
+			g.State = wire.ProspectFailed
 			g.Why, g.Remedy = reasonOf(err)
 		case is.Secondary != nil:
-			g.State, g.To = ft.ProspectProtected, is.Secondary.Host
+			g.State, g.To = wire.ProspectProtected, is.Secondary.Host
 		default:
 			by[is.Pair] = g
-			wishes = append(wishes, ft.ProtectWish{Pair: is.Pair, Host: g.To})
+			wishes = append(wishes, wire.ProtectWish{Pair: is.Pair, Host: g.To})
 		}
 	}
 	if len(wishes) == 0 {
@@ -77,7 +78,7 @@ func (p *protectAll) protect(ctx context.Context, some []*ft.Protectable) error 
 	begun, err := p.start(ctx, wishes)
 	for _, u := range begun.Unresolved { // there was room for them a moment ago
 		if g := by[u.Pair]; g != nil {
-			g.State, g.Why, g.Remedy = ft.ProspectFailed, u.Reason, u.Remedy
+			g.State, g.Why, g.Remedy = wire.ProspectFailed, u.Reason, u.Remedy
 			p.takeBack(on, g)
 		}
 	}
@@ -116,30 +117,30 @@ func (p *protectAll) protect(ctx context.Context, some []*ft.Protectable) error 
 }
 
 // become records the result of the move that protects a guest.
-func become(g *ft.Protectable, m ft.Move, r ft.MoveRun) {
+func become(g *wire.Protectable, m ft.Move, r ft.MoveRun) {
 	g.Why, g.Remedy = "", ""
 	switch r.Phase {
 	case ft.MoveDone:
-		g.State, g.To = ft.ProspectProtected, m.To
+		g.State, g.To = wire.ProspectProtected, m.To
 	case ft.MoveFailed, ft.MoveSkipped:
-		g.State, g.Why = ft.ProspectFailed, cmp.Or(r.Detail, r.Code)
+		g.State, g.Why = wire.ProspectFailed, cmp.Or(r.Detail, r.Code)
 	case ft.MoveWaiting, ft.MoveIntent: // the plan was cancelled
-		g.State = ft.ProspectLeft
+		g.State = wire.ProspectLeft
 	}
 }
 
 // start makes the leader copy guests that have just become primaries, as soon as it sees them and nothing else prevents
 // it. A plan without an id means that nothing has begun.
-func (p *protectAll) start(ctx context.Context, wishes []ft.ProtectWish) (ft.Plan, error) {
+func (p *protectAll) start(ctx context.Context, wishes []wire.ProtectWish) (ft.Plan, error) {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
 	for since := time.Now(); ; {
-		plan, err := p.cl.Propose(ctx, ft.PlanRequest{ProtectAll: wishes, By: p.o.By})
+		plan, err := p.cl.Propose(ctx, wire.PlanRequest{ProtectAll: wishes, By: p.o.By})
 		if err == nil && len(plan.Moves) == 0 && len(plan.Unresolved) > 0 {
 			return plan, nil
 		}
 		if err == nil && len(plan.Moves) > 0 {
-			if err = p.cl.Apply(ctx, plan.ID, ft.ApplyRequest{By: p.o.By}); err == nil {
+			if err = p.cl.Apply(ctx, plan.ID, wire.ApplyRequest{By: p.o.By}); err == nil {
 				return plan, nil
 			}
 			if ctx.Err() != nil || !refused(err) {
@@ -180,7 +181,7 @@ func (p *protectAll) waits(err error) {
 
 // takeBack unmarks a guest whose copy has not begun. The leader may not have seen yet that the guest is marked. If this
 // fails, status shows a pair without a secondary.
-func (p *protectAll) takeBack(ctx context.Context, g *ft.Protectable) {
+func (p *protectAll) takeBack(ctx context.Context, g *wire.Protectable) {
 	for since := time.Now(); !g.Paired && p.cl.UnsetPair(ctx, ft.PairName(g.Guest)) != nil && time.Since(since) < pairWithin; {
 		<-time.After(lookEvery)
 	}
@@ -213,23 +214,23 @@ func (p *protectAll) progress(ctx context.Context) display {
 
 // end prints the results, and returns an error if a guest is not protected.
 func (p *protectAll) end(ctx context.Context, err error) error {
-	n := map[ft.Prospect]int{}
+	n := map[wire.Prospect]int{}
 	for i := range p.all.Guests {
 		g := &p.all.Guests[i]
-		if g.State == ft.ProspectCan {
-			g.State = ft.ProspectLeft
+		if g.State == wire.ProspectCan {
+			g.State = wire.ProspectLeft
 		}
 		n[g.State]++
 	}
 	people := p.people()
-	for _, g := range p.those(ft.ProspectFailed) {
+	for _, g := range p.those(wire.ProspectFailed) {
 		_ = tellf(people, "%s on %s was not protected: %s\n", g.Guest, g.Host, g.Why)
 	}
-	text := count(n[ft.ProspectProtected], "guest") + " protected"
+	text := count(n[wire.ProspectProtected], "guest") + " protected"
 	for _, x := range []struct {
-		state ft.Prospect
+		state wire.Prospect
 		what  string
-	}{{ft.ProspectFailed, "failed"}, {ft.ProspectCannot, "cannot be"}, {ft.ProspectLeft, "left"}} {
+	}{{wire.ProspectFailed, "failed"}, {wire.ProspectCannot, "cannot be"}, {wire.ProspectLeft, "left"}} {
 		if n[x.state] > 0 {
 			text += fmt.Sprintf(", %d %s", n[x.state], x.what)
 		}
@@ -244,7 +245,7 @@ func (p *protectAll) end(ctx context.Context, err error) error {
 		return err
 	case ctx.Err() != nil:
 		return &failure{exitInterrupted, "interrupted: " + text, "ftctl protect --all continues with the rest"}
-	case n[ft.ProspectFailed]+n[ft.ProspectCannot]+n[ft.ProspectLeft] > 0:
+	case n[wire.ProspectFailed]+n[wire.ProspectCannot]+n[wire.ProspectLeft] > 0:
 		return &failure{code: exitFailed, text: "not every running guest is protected", hint: "ftctl protect --all --dry-run shows why; ftctl protect --all tries again"}
 	}
 	return nil

@@ -7,20 +7,21 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // protectable lists the guests without a copy. Those that cannot have one come first, with the reason.
-func (p *page) protectable(all []ft.Protectable) {
-	n := map[ft.Prospect]int{}
-	var running []ft.Protectable
+func (p *page) protectable(all []wire.Protectable) {
+	n := map[wire.Prospect]int{}
+	var running []wire.Protectable
 	var off []string
-	for _, g := range byName(all, func(g *ft.Protectable) string { return g.Guest }) {
+	for _, g := range byName(all, func(g *wire.Protectable) string { return g.Guest }) {
 		n[g.State]++
 		switch g.State {
-		case ft.ProspectOff:
+		case wire.ProspectOff:
 			off = append(off, g.Guest)
 			continue
-		case ft.ProspectCan, ft.ProspectCannot, ft.ProspectProtected, ft.ProspectFailed, ft.ProspectLeft:
+		case wire.ProspectCan, wire.ProspectCannot, wire.ProspectProtected, wire.ProspectFailed, wire.ProspectLeft:
 		}
 		running = append(running, g)
 	}
@@ -29,18 +30,18 @@ func (p *page) protectable(all []ft.Protectable) {
 		p.notRunning(off)
 		return
 	}
-	parts := []string{fmt.Sprintf("TO PROTECT %d", n[ft.ProspectCan])}
-	if n[ft.ProspectCannot] > 0 {
-		parts = append(parts, p.paint(styleBad, fmt.Sprintf("CANNOT BE %d", n[ft.ProspectCannot])))
+	parts := []string{fmt.Sprintf("TO PROTECT %d", n[wire.ProspectCan])}
+	if n[wire.ProspectCannot] > 0 {
+		parts = append(parts, p.paint(styleBad, fmt.Sprintf("CANNOT BE %d", n[wire.ProspectCannot])))
 	}
 	p.parts(parts)
-	p.copies(slices.DeleteFunc(slices.Clone(running), func(g ft.Protectable) bool { return g.State == ft.ProspectCannot }))
-	p.cannot(slices.DeleteFunc(running, func(g ft.Protectable) bool { return g.State != ft.ProspectCannot }))
+	p.copies(slices.DeleteFunc(slices.Clone(running), func(g wire.Protectable) bool { return g.State == wire.ProspectCannot }))
+	p.cannot(slices.DeleteFunc(running, func(g wire.Protectable) bool { return g.State != wire.ProspectCannot }))
 	p.notRunning(off)
 }
 
 // copies lists guests with the destinations of their copies.
-func (p *page) copies(all []ft.Protectable) {
+func (p *page) copies(all []wire.Protectable) {
 	if len(all) == 0 {
 		return
 	}
@@ -64,13 +65,13 @@ func (p *page) copies(all []ft.Protectable) {
 }
 
 // cannot lists guests that cannot have a copy, grouped by reason.
-func (p *page) cannot(all []ft.Protectable) {
+func (p *page) cannot(all []wire.Protectable) {
 	if len(all) == 0 {
 		return
 	}
 	p.linef("\n%s", p.paint(styleWarn, fmt.Sprintf("CANNOT BE PROTECTED: %s", count(len(all), "guest"))))
-	name := func(g *ft.Protectable) string { return fmt.Sprintf("%s on %s", g.Guest, g.Host) }
-	causes := byCause(all, name, func(g *ft.Protectable) string {
+	name := func(g *wire.Protectable) string { return fmt.Sprintf("%s on %s", g.Guest, g.Host) }
+	causes := byCause(all, name, func(g *wire.Protectable) string {
 		if p.wide {
 			return name(g)
 		}
@@ -89,7 +90,7 @@ func (p *page) cannot(all []ft.Protectable) {
 	if more > 0 {
 		p.linef("and %s: -o wide lists all", count(more, "more reason"))
 	}
-	colo := slices.ContainsFunc(all, func(g ft.Protectable) bool { return g.Kind == ft.MechanismCOLO && !g.Paired })
+	colo := slices.ContainsFunc(all, func(g wire.Protectable) bool { return g.Kind == ft.MechanismCOLO && !g.Paired })
 	if colo {
 		p.parf(4, "a COLO secondary needs twice the guest's memory, and more than mirrored disks do: try --kind mirror")
 	}
@@ -110,11 +111,11 @@ func much(mib int64) string {
 }
 
 // where says to which host the secondary of one guest would go, or why there is none; empty if it is not known.
-func (p *protecting) where(ctx context.Context, cl Cluster, is ft.Protecting) string {
+func (p *protecting) where(ctx context.Context, cl Cluster, is wire.Protecting) string {
 	if p.wish.Host != "" {
 		return fmt.Sprintf("its secondary goes to %s, if there is room", p.wish.Host)
 	}
-	all, err := cl.ProtectAll(ctx, ft.ProtectAllRequest{Guest: p.request.Guest, Kind: is.Kind, Separation: p.request.Separation, SeparateBy: p.request.SeparateBy})
+	all, err := cl.ProtectAll(ctx, wire.ProtectAllRequest{Guest: p.request.Guest, Kind: is.Kind, Separation: p.request.Separation, SeparateBy: p.request.SeparateBy})
 	if err != nil || len(all.Guests) != 1 { // an older leader cannot answer
 		return ""
 	}

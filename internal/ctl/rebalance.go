@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // rebalance is one run of the command, with its flags.
@@ -111,7 +112,7 @@ func (r *rebalance) mayHear(c *cobra.Command) error {
 	return nil
 }
 
-func (r *rebalance) dryRun(ctx context.Context, request ft.PlanRequest) error {
+func (r *rebalance) dryRun(ctx context.Context, request wire.PlanRequest) error {
 	plan, hosts, held, err := r.propose(ctx, request)
 	if err != nil {
 		return err
@@ -149,7 +150,7 @@ func (r *rebalance) dryRun(ctx context.Context, request ft.PlanRequest) error {
 }
 
 // propose returns the plan for --snapshot or for the cluster, with the hosts for its text.
-func (r *rebalance) propose(ctx context.Context, request ft.PlanRequest) (ft.Plan, []ft.HostStatus, *ft.Controls, error) {
+func (r *rebalance) propose(ctx context.Context, request wire.PlanRequest) (ft.Plan, []ft.HostStatus, *ft.Controls, error) {
 	if r.snapshot == "" {
 		c, err := r.cluster()
 		if err != nil {
@@ -177,7 +178,7 @@ func (r *rebalance) propose(ctx context.Context, request ft.PlanRequest) (ft.Pla
 }
 
 // proposeOnline returns the leader's plan, and for its text the hosts and a pause that stops it.
-func (r *rebalance) proposeOnline(ctx context.Context, c Cluster, request ft.PlanRequest) (ft.Plan, []ft.HostStatus, *ft.Controls, error) {
+func (r *rebalance) proposeOnline(ctx context.Context, c Cluster, request wire.PlanRequest) (ft.Plan, []ft.HostStatus, *ft.Controls, error) {
 	request.By = r.o.By
 	plan, err := c.Propose(ctx, request)
 	if request.DrainOnly && ft.UnknownField(err) == "drain_only" {
@@ -197,7 +198,7 @@ func (r *rebalance) proposeOnline(ctx context.Context, c Cluster, request ft.Pla
 	return plan, hosts, held, ctx.Err()
 }
 
-func (r *rebalance) forReal(ctx context.Context, request ft.PlanRequest) error {
+func (r *rebalance) forReal(ctx context.Context, request wire.PlanRequest) error {
 	c, err := r.cluster()
 	if err != nil {
 		return err
@@ -268,7 +269,7 @@ func (a *app) carryOut(ctx context.Context, c Cluster, plan ft.Plan, how carry) 
 
 // start starts a plan and watches it.
 func (a *app) start(ctx context.Context, c Cluster, plan ft.Plan, how carry) error {
-	if err := c.Apply(ctx, plan.ID, ft.ApplyRequest{By: a.o.By}); err != nil {
+	if err := c.Apply(ctx, plan.ID, wire.ApplyRequest{By: a.o.By}); err != nil {
 		return a.applied(ctx, plan.ID, err)
 	}
 	if how.wait {
@@ -297,7 +298,7 @@ func (r *rebalance) nothing(plan ft.Plan) error {
 	if r.format.text() {
 		return nil
 	}
-	v := ft.RunView{Run: ft.Run{Plan: plan, By: r.o.By, Pairs: []ft.Pair{}, Moves: []ft.MoveRun{}, Outcome: ft.RunDone}, Orders: []ft.OrderStatus{}}
+	v := wire.RunView{Run: ft.Run{Plan: plan, By: r.o.By, Pairs: []ft.Pair{}, Moves: []ft.MoveRun{}, Outcome: ft.RunDone}, Orders: []ft.OrderStatus{}}
 	return r.print(v, nil)
 }
 

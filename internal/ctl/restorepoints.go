@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // What commands say beforehand about a guest's snapshots and backups. Each note is a sentence about one guest.
@@ -53,13 +54,13 @@ func (a *app) noteSwitch(ctx context.Context, cl Cluster, p ft.PairLine, dry boo
 
 // ownedNow asks for the job, snapshots and checkpoints of a mirrored guest. Without an answer it returns none: the guest's host
 // refuses what would break a job.
-func ownedNow(ctx context.Context, cl Cluster, p ft.PairLine) ft.FailoverView {
+func ownedNow(ctx context.Context, cl Cluster, p ft.PairLine) wire.FailoverView {
 	if p.Mechanism != ft.MechanismMirror {
-		return ft.FailoverView{}
+		return wire.FailoverView{}
 	}
 	v, err := cl.FailoverStatus(ctx, p.Name)
 	if err != nil {
-		return ft.FailoverView{}
+		return wire.FailoverView{}
 	}
 	return v
 }
@@ -89,7 +90,7 @@ func (a *app) pastJob(ctx context.Context, cl Cluster, p ft.PairLine) (waited bo
 const jobsMax = 5
 
 // tradeWhenIdle switches a guest when it has no job. If one begins meanwhile, the leader or the guest's host refuses.
-func (a *app) tradeWhenIdle(ctx context.Context, cl Cluster, p ft.PairLine) (v ft.FailoverView, err error) {
+func (a *app) tradeWhenIdle(ctx context.Context, cl Cluster, p ft.PairLine) (v wire.FailoverView, err error) {
 	if _, err := a.pastJob(ctx, cl, p); err != nil {
 		return v, err
 	}

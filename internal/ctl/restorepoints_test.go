@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // withPoints returns a cluster in which web runs on host-a, and has its replica on host-b. It has a snapshot and a checkpoint on each.
@@ -19,16 +20,16 @@ func withPoints() *fake {
 	}
 	done := standing(ft.FailoverDone, "")
 	done.Protection, done.To, done.Mode = protection, "host-b", "confirm"
-	f := &fake{standing: []ft.FailoverView{done}}
+	f := &fake{standing: []wire.FailoverView{done}}
 	f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b"), Protection: protection, Lost: ft.LostPrimary}}
 	f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
 	for _, h := range []ft.HostID{"host-a", "host-b"} {
 		f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Rack: string(h)}})
 	}
 	f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-b"}}}
-	f.protecting = ft.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.LeftOn("host-a")}
-	f.all = func(ft.ProtectAllRequest) ft.ProtectAll {
-		return ft.ProtectAll{Guests: []ft.Protectable{{Guest: "web", Host: "host-a", To: "host-b"}}}
+	f.protecting = wire.Protecting{Pair: "web", Host: "host-a", Kind: ft.MechanismMirror, Notes: protection.LeftOn("host-a")}
+	f.all = func(wire.ProtectAllRequest) wire.ProtectAll {
+		return wire.ProtectAll{Guests: []wire.Protectable{{Guest: "web", Host: "host-a", To: "host-b"}}}
 	}
 	return f
 }
@@ -72,7 +73,7 @@ type backedUp struct {
 	broken       bool // a switch was asked for during a backup that ftctl could know
 }
 
-func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (ft.FailoverView, error) {
+func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
 	v, err := b.fake.FailoverStatus(ctx, pair)
 	if b.lasts > 0 {
 		b.lasts, v.Job = b.lasts-1, "a backup"
@@ -82,13 +83,13 @@ func (b *backedUp) FailoverStatus(ctx context.Context, pair string) (ft.Failover
 	return v, err
 }
 
-func (b *backedUp) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (b *backedUp) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	b.broken = b.broken || b.lasts > 0 || b.again == 0 && b.resync > 0
 	if b.lasts, b.again = b.again, 0; b.lasts == 0 {
 		return b.fake.StartFailover(ctx, r)
 	}
 	if b.byLeader {
-		return ft.FailoverView{}, ft.BusyWith("web", "a backup")
+		return wire.FailoverView{}, ft.BusyWith("web", "a backup")
 	}
 	return standing(ft.FailoverFailed, ft.BusyWith("web", "a backup").Detail), nil
 }

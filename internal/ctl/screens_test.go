@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 var rewrite = flag.Bool("rewrite", false, "renew the expected screens in testdata/screens")
@@ -105,7 +106,7 @@ func inWork(t *testing.T, hosts, racks, pairs int) working {
 		run.Moves = append(run.Moves, r)
 	}
 	leader := ft.HostID("host-1")
-	c := &fake{status: fdmatrix.Status(s), view: ft.RunView{Run: run}}
+	c := &fake{status: fdmatrix.Status(s), view: wire.RunView{Run: run}}
 	c.status.Leader, c.status.Term, c.status.ViewAgeS = &leader, 4, 1.2
 	c.status.CountHalves()
 	sum := run.Summary()
@@ -114,7 +115,7 @@ func inWork(t *testing.T, hosts, racks, pairs int) working {
 	c.status.Controls = &ft.Controls{Drains: []ft.Control{{Target: "host-3", Stamped: drained}}}
 	c.plans.Stored = []ft.StoredPlan{{Plan: plan, Stored: drained}}
 	c.plans.Stored[0].Plan.ID = "p-1"
-	c.snapshot, c.all = s, func(ft.ProtectAllRequest) ft.ProtectAll { return unpaired(c.status.Hosts) }
+	c.snapshot, c.all = s, func(wire.ProtectAllRequest) wire.ProtectAll { return unpaired(c.status.Hosts) }
 	c.status.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 4.9, PromoteAfterS: 20, Voters: []ft.HostID{"host-1", "host-2", "host-3"}}
 	for i := range c.status.Hosts {
 		c.status.Hosts[i].Others = new(2)
@@ -123,17 +124,17 @@ func inWork(t *testing.T, hosts, racks, pairs int) working {
 }
 
 // unpaired returns two unpaired guests on each host. Some of them cannot have a copy.
-func unpaired(hosts []ft.HostStatus) (all ft.ProtectAll) {
+func unpaired(hosts []ft.HostStatus) (all wire.ProtectAll) {
 	for i, h := range hosts {
 		to := hosts[(i+len(hosts)/2)%len(hosts)]
-		g := ft.Protectable{Guest: "db-" + string(h.Name), Host: h.Name, Domain: h.FaultDomain, Kind: ft.MechanismMirror, To: to.Name, ToDomain: to.FaultDomain, MemoryMiB: 16 << 10, DiskGiB: 200}
+		g := wire.Protectable{Guest: "db-" + string(h.Name), Host: h.Name, Domain: h.FaultDomain, Kind: ft.MechanismMirror, To: to.Name, ToDomain: to.FaultDomain, MemoryMiB: 16 << 10, DiskGiB: 200}
 		all.Guests = append(all.Guests, g)
 		g.Guest, g.MemoryMiB, g.DiskGiB = "web-"+string(h.Name), 2<<10, 10
 		switch i % 7 {
 		case 1:
-			g.State, g.To, g.Why = ft.ProspectCannot, "", "its disk vda has an I/O thread, which ends a guest whose disk is mirrored"
+			g.State, g.To, g.Why = wire.ProspectCannot, "", "its disk vda has an I/O thread, which ends a guest whose disk is mirrored"
 		case 3:
-			g.State, g.To, g.Why = ft.ProspectOff, "", "it is shut-off"
+			g.State, g.To, g.Why = wire.ProspectOff, "", "it is shut-off"
 		}
 		all.Guests = append(all.Guests, g)
 	}
@@ -143,9 +144,9 @@ func unpaired(hosts []ft.HostStatus) (all ft.ProtectAll) {
 // working knows the running plan, and has others stored.
 type working struct{ *fake }
 
-func (w working) Run(_ context.Context, plan string) (ft.RunView, error) {
+func (w working) Run(_ context.Context, plan string) (wire.RunView, error) {
 	if plan != currentRun && plan != w.view.Run.Plan.ID {
-		return ft.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "it never ran"}
+		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "it never ran"}
 	}
 	return w.view, nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // secretLeast is the minimum length of a line in a secret file that is searched for in other files.
@@ -201,7 +202,7 @@ func (s *scrubber) rename(snap ft.Snapshot, guests, people []string) {
 	is("person", people...)
 	s.names, s.hosts = map[string]string{}, map[netip.Addr]string{}
 	digits := len(fmt.Sprint(len(kinds)))
-	for i, name := range slices.SortedFunc(maps.Keys(kinds), ft.CompareNatural) {
+	for i, name := range slices.SortedFunc(maps.Keys(kinds), text.CompareNatural) {
 		s.names[name] = fmt.Sprintf("n%0*d-%s", digits, i+1, kinds[name])
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/snapshot"
+	"ftagent/internal/wire"
 )
 
 func TestSecretsAreTakenOut(t *testing.T) {
@@ -48,7 +50,7 @@ func snapshotOf(t *testing.T, path string) ft.Snapshot {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := ft.DecodeSnapshot(bytes.NewReader(b))
+	s, err := snapshot.Decode(bytes.NewReader(b))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,12 +95,12 @@ func TestAnonymousSnapshotGivesTheSamePlan(t *testing.T) {
 				t.Errorf("%s: %s is left", path, h.Name)
 			}
 		}
-		other, err := ft.DecodeSnapshot(bytes.NewReader(out))
+		other, err := snapshot.Decode(bytes.NewReader(out))
 		if err != nil {
 			t.Fatalf("%s: %v", path, err)
 		}
 		plan := func(snap ft.Snapshot) (all []ft.Move) {
-			o, err := planner.OptionsOf(snap.Policy, ft.PlanRequest{})
+			o, err := planner.OptionsOf(snap.Policy, wire.PlanRequest{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // settlesWithin is how long a command waits for hosts that have just come or gone.
@@ -14,7 +15,7 @@ const settlesWithin = 30 * time.Second
 func unsettled(err error) bool { return ft.CauseOf(err) == ft.CauseUnsettled }
 
 // proposeSettled asks the leader for a plan. If hosts have just come or gone, it waits until the leader has heard them.
-func proposeSettled(ctx context.Context, c Cluster, r ft.PlanRequest) (ft.Plan, error) {
+func proposeSettled(ctx context.Context, c Cluster, r wire.PlanRequest) (ft.Plan, error) {
 	for began := time.Now(); ; {
 		plan, err := c.Propose(ctx, r)
 		if !unsettled(err) || time.Since(began) > settlesWithin {

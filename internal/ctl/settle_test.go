@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // settling is a cluster whose leader makes no plan before a certain time.
@@ -15,7 +16,7 @@ type settling struct {
 	at time.Time
 }
 
-func (s settling) Propose(ctx context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (s settling) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if time.Now().Before(s.at) {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "no plan is made from a view that is not settled: hosts came or went less than 2s ago"}
 	}

@@ -10,6 +10,8 @@ import (
 )
 
 // However many problems a thousand hosts have, the output can be read in a minute. -o wide omits nothing.
+//
+//test:long
 func TestMuchTroubleIsToldInShort(t *testing.T) {
 	const most = 130 // lines: 50 moves, the matrix or the causes, and the worst of each kind
 	for name, do := range map[string]func(i int, h *ft.Host){

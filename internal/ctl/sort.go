@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // keys are the sort keys of a list; the first one is the default.
@@ -22,7 +23,7 @@ func by[T any, V cmp.Ordered](value func(*T) V) func(a, b *T) int {
 }
 
 func byNatural[T any, N ~string](name func(*T) N) func(a, b *T) int {
-	return func(a, b *T) int { return ft.CompareNatural(name(a), name(b)) }
+	return func(a, b *T) int { return text.CompareNatural(name(a), name(b)) }
 }
 
 var hostKeys = keys[ft.HostStatus]{

@@ -8,16 +8,16 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // span makes a flag for a duration accept days: 2d, 1d12h.
 type span struct{ pflag.Value }
 
-func (s span) Set(text string) error {
-	d, err := ft.ParseDuration(strings.TrimSpace(text))
+func (s span) Set(typed string) error {
+	d, err := text.ParseDuration(strings.TrimSpace(typed))
 	if err != nil {
-		return fmt.Errorf("%q is not a valid duration: write such as 30m, 2h or 1d", text)
+		return fmt.Errorf("%q is not a valid duration: write such as 30m, 2h or 1d", typed)
 	}
 	return s.Value.Set(d.String())
 }

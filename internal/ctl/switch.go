@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 const switchLong = `The halves of the pair swap places while the guest serves.
@@ -133,7 +135,7 @@ func mayTrade(s ft.Status, name string) (ft.PairLine, error) {
 		}
 		return p, unready(p)
 	}
-	return ft.PairLine{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", name), Hint: ft.Suggest(name, namesOf(s), "ftctl pairs lists them")}
+	return ft.PairLine{}, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no pair %q", name), Hint: text.Suggest(name, namesOf(s), "ftctl pairs lists them")}
 }
 
 // keeps is the error for pairs that have not changed places because their applications want them to stay.
@@ -206,7 +208,7 @@ func (a *app) tradeEach(ctx context.Context, cl Cluster, pairs []ft.PairLine) (s
 		}
 		if p.Mechanism == ft.MechanismCOLO {
 			err := a.pastPlan(ctx, cl, func() error {
-				return a.giveSecondary(ctx, cl, ft.ProtectWish{Pair: p.Name}, carry{yes: true, wait: true})
+				return a.giveSecondary(ctx, cl, wire.ProtectWish{Pair: p.Name}, carry{yes: true, wait: true})
 			})
 			if err != nil {
 				return nil, err
@@ -236,9 +238,9 @@ func leftUnprotected(ctx context.Context, cl Cluster, p ft.PairLine) string {
 	}
 }
 
-func (a *app) tradeOne(ctx context.Context, cl Cluster, p ft.PairLine) (v ft.FailoverView, err error) {
+func (a *app) tradeOne(ctx context.Context, cl Cluster, p ft.PairLine) (v wire.FailoverView, err error) {
 	err = a.pastPlan(ctx, cl, func() error {
-		v, err = cl.StartFailover(ctx, ft.FailoverRequest{Pair: p.Name, Switch: true, By: a.o.By, Reason: "switch"})
+		v, err = cl.StartFailover(ctx, wire.FailoverRequest{Pair: p.Name, Switch: true, By: a.o.By, Reason: "switch"})
 		return err
 	})
 	if err == nil {
@@ -285,7 +287,7 @@ func settles(err error, since time.Duration) bool {
 	return unsettled(err) && since <= settlesWithin || soon && since <= pairWithin
 }
 
-func (p *page) traded(v ft.FailoverView) {
+func (p *page) traded(v wire.FailoverView) {
 	f := v.Record.Failover
 	p.linef("%s serves on %s, after %v", v.Pair, f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond))
 }

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // shares reports whether both hosts of a mirrored guest see all of its disks.
@@ -35,7 +36,7 @@ func (a *app) tradeShared(ctx context.Context, cl Cluster, p ft.PairLine) error 
 	if pair == nil {
 		return fmt.Errorf("%s is not a pair any more", p.Name)
 	}
-	move := ft.MigrateWish{Guest: p.Primary.Domain, Host: p.Secondary.Host, Kind: ft.MechanismMirror, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
+	move := wire.MigrateWish{Guest: p.Primary.Domain, Host: p.Secondary.Host, Kind: ft.MechanismMirror, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
 	second, err := secondaryThen(s, *pair, move)
 	if err != nil {
 		return err
@@ -49,9 +50,9 @@ func (a *app) tradeShared(ctx context.Context, cl Cluster, p ft.PairLine) error 
 	}
 	again := protecting{
 		app: a, how: how, migrate: &move,
-		request: ft.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, By: a.o.By},
+		request: wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, By: a.o.By},
 	}
-	failed := again.pass(ctx, cl, ft.Protecting{Pair: p.Name, Host: p.Primary.Host})
+	failed := again.pass(ctx, cl, wire.Protecting{Pair: p.Name, Host: p.Primary.Host})
 	if failed == nil {
 		again.wish.Host = second
 	}
@@ -59,7 +60,7 @@ func (a *app) tradeShared(ctx context.Context, cl Cluster, p ft.PairLine) error 
 }
 
 // secondaryThen returns the host for the secondary of a guest that was migrated.
-func secondaryThen(s ft.Snapshot, guest ft.Pair, move ft.MigrateWish) (ft.HostID, error) {
+func secondaryThen(s ft.Snapshot, guest ft.Pair, move wire.MigrateWish) (ft.HostID, error) {
 	s.Pairs = slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.Pair) bool { return p.Name == guest.Name })
 	guest.Secondary = nil
 	ways, why, err := planner.NewProcesses(s, guest, move)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // hasty is a leader that has not heard yet that the secondary is complete.
@@ -16,9 +17,9 @@ type hasty struct {
 	refusals int
 }
 
-func (h *hasty) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (h *hasty) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	if h.refusals--; h.refusals >= 0 {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
+		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseCatchingUp, Text: "not yet"}
 	}
 	return h.fake.StartFailover(ctx, r)
 }
@@ -28,7 +29,7 @@ func TestSwitchWaitsForTheLeader(t *testing.T) {
 	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exitRefused} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h}} }
-			f := &fake{standing: []ft.FailoverView{standing(ft.FailoverDone, "")}}
+			f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
 			f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}}
 			got := ftctl(t.Context(), &hasty{f, refusals}, "switch", "web", "--yes")
 			if got.code != code || code == 0 && !strings.Contains(got.stdout, "web serves on host-b") {
@@ -44,7 +45,7 @@ type roaming struct {
 	log []string
 }
 
-func (r *roaming) Propose(ctx context.Context, q ft.PlanRequest) (ft.Plan, error) {
+func (r *roaming) Propose(ctx context.Context, q wire.PlanRequest) (ft.Plan, error) {
 	switch {
 	case q.Unprotect != "":
 		r.log, r.status.Pairs = append(r.log, "unprotect "+q.Unprotect), nil
@@ -61,7 +62,7 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 	for phase, code := range map[ft.MovePhase]int{ft.MoveDone: 0, ft.MoveFailed: exitFailed} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: "web"}} }
-			f := &fake{protecting: ft.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
+			f := &fake{protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
 			f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b"), Protection: &ft.PairProtection{Shared: true}}}
 			f.snapshot = ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy(), Pairs: []ft.Pair{{
 				Name: "web", Mechanism: ft.MechanismMirror, Separation: ft.LevelPod, Primary: &ft.Half{Domain: "web", Host: "host-a"}, Secondary: &ft.Half{Domain: "web", Host: "host-b"},
@@ -70,8 +71,8 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 				f.snapshot.Hosts = append(f.snapshot.Hosts, ft.Host{Name: h, Labels: ft.Labels{Pod: string(h), Rack: string(h)}})
 			}
 			f.plan = ft.Plan{ID: "p-1", Moves: []ft.Move{{ID: 1, Pair: "web", Domain: "web", From: "host-a", To: "host-b"}}}
-			ends := func(how ft.MovePhase) []ft.RunView {
-				return []ft.RunView{{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: how}}}}}
+			ends := func(how ft.MovePhase) []wire.RunView {
+				return []wire.RunView{{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: how}}}}}
 			}
 			f.follow = streams(ends(ft.MoveDone), ends(phase), ends(ft.MoveDone))
 			r := &roaming{fake: f}
@@ -94,7 +95,7 @@ type led struct {
 	switched []string
 }
 
-func (l *led) StartFailover(_ context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (l *led) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	v := standing(ft.FailoverDone, "")
 	if v.Pair = r.Pair; l.leads[r.Pair] > 0 {
 		l.leads[r.Pair]--
@@ -122,8 +123,8 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 			s := numbered(2, 2, 0)
 			f := &fake{snapshot: s, status: ft.Status{Settled: true}}
 			f.leave = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-1/plain", Domain: "plain", From: "host-1", To: "host-2", Unpaired: true}}}
-			f.view = ft.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
-			f.follow = streams([]ft.RunView{f.view})
+			f.view = wire.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+			f.follow = streams([]wire.RunView{f.view})
 			for _, name := range []string{"pg-1", "pg-2"} {
 				f.status.Pairs = append(f.status.Pairs, ft.PairLine{
 					Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.HalfStatus{Half: ft.Half{Host: "host-1"}}, Secondary: &ft.HalfStatus{Half: ft.Half{Host: "host-2"}},
@@ -162,9 +163,9 @@ func (c *copying) Status(context.Context) (ft.Status, error) {
 	return s, nil
 }
 
-func (c *copying) StartFailover(ctx context.Context, r ft.FailoverRequest) (ft.FailoverView, error) {
+func (c *copying) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
 	if c.running() {
-		return ft.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: c.refusal}
+		return wire.FailoverView{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: c.refusal}
 	}
 	return c.fake.StartFailover(ctx, r)
 }
@@ -175,12 +176,12 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 		for _, command := range []string{"switch web --yes", "drain host-1 --primaries --yes"} {
 			inTime(t, func(t *testing.T) {
 				half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h}} }
-				f := &fake{snapshot: numbered(2, 2, 0), standing: []ft.FailoverView{standing(ft.FailoverDone, "")}}
+				f := &fake{snapshot: numbered(2, 2, 0), standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
 				f.status.Pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Primary: half("host-1"), Secondary: half("host-2")}}
 				c := &copying{f, refusal, time.Now().Add(3 * time.Hour)}
-				f.follow = func(_ context.Context, each func(ft.RunView) error) error {
+				f.follow = func(_ context.Context, each func(wire.RunView) error) error {
 					time.Sleep(time.Until(c.until))
-					return each(ft.RunView{Run: ft.Run{Plan: ft.Plan{ID: "p-copy"}, Outcome: ft.RunDone}})
+					return each(wire.RunView{Run: ft.Run{Plan: ft.Plan{ID: "p-copy"}, Outcome: ft.RunDone}})
 				}
 				if got := ftctl(t.Context(), c, strings.Fields(command)...); got.code != 0 || !strings.Contains(got.stdout, "web serves on host-b") {
 					t.Errorf("%s: %s: %+v", command, refusal, got)
@@ -192,7 +193,7 @@ func TestSwitchWaitsForThePlan(t *testing.T) {
 
 // A switch that fails may cost the guest its replica. The guest's host can report that later than the failure.
 func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
-	failed := func(p ft.Protection) ft.FailoverView {
+	failed := func(p ft.Protection) wire.FailoverView {
 		v := standing(ft.FailoverFailed, "no memory")
 		v.Record.Failover.Switch, v.Protection = true, &ft.PairProtection{State: p}
 		return v
@@ -204,7 +205,7 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 	} {
 		inTime(t, func(t *testing.T) {
 			c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
-			c.standing = append(slices.Repeat([]ft.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
+			c.standing = append(slices.Repeat([]wire.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
 			got := ftctl(t.Context(), c, "switch", "web", "--yes")
 			if got.code != exitFailed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
 				t.Errorf("%v: %+v, want %q", then, got, want)
@@ -215,7 +216,7 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 
 func TestTheDryRunOfASwitchRefusesAPausedGuest(t *testing.T) {
 	c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
-	c.standing = []ft.FailoverView{{Record: ft.ServeRecord{Guest: ft.GuestNote{Host: "host-a", Stopped: ft.StopPaused}}}}
+	c.standing = []wire.FailoverView{{Record: ft.ServeRecord{Guest: ft.GuestNote{Host: "host-a", Stopped: ft.StopPaused}}}}
 	got := ftctl(t.Context(), c, "switch", "web", "--dry-run")
 	if got.code != exitRefused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {
 		t.Errorf("%+v", got)

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // noteFailover says what a guest leaves on its lost host, as far as that host had reported it.
@@ -17,7 +18,7 @@ func (a *app) noteFailover(s ft.Status, pair string) {
 }
 
 // dryFailover says what the leader makes of a failover now. It ends as the command would if that is refused.
-func (a *app) dryFailover(ctx context.Context, cl Cluster, r ft.FailoverRequest) error {
+func (a *app) dryFailover(ctx context.Context, cl Cluster, r wire.FailoverRequest) error {
 	v, err := cl.FailoverStatus(ctx, r.Pair)
 	if err != nil {
 		return err
@@ -40,7 +41,7 @@ func (a *app) dryFailover(ctx context.Context, cl Cluster, r ft.FailoverRequest)
 }
 
 // whyNotOver returns why the leader would refuse a failover; empty: it would not.
-func whyNotOver(v ft.FailoverView, r ft.FailoverRequest) string {
+func whyNotOver(v wire.FailoverView, r wire.FailoverRequest) string {
 	switch {
 	case v.Unsafe != "":
 		return v.Unsafe

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // unprotectAll is one run of ftctl unprotect --all.
@@ -118,12 +119,12 @@ func (u *unprotectAll) one(ctx context.Context, l ft.PairLine) error {
 	}
 	pair := l.Name
 	for began := time.Now(); ; {
-		plan, err := u.cl.Propose(ctx, ft.PlanRequest{Unprotect: pair, By: u.o.By})
+		plan, err := u.cl.Propose(ctx, wire.PlanRequest{Unprotect: pair, By: u.o.By})
 		if err == nil && len(plan.Moves) == 0 { // there is no secondary: only the mark must be removed
 			return u.cl.UnsetPair(ctx, pair)
 		}
 		if err == nil {
-			if err = u.cl.Apply(ctx, plan.ID, ft.ApplyRequest{By: u.o.By}); err == nil {
+			if err = u.cl.Apply(ctx, plan.ID, wire.ApplyRequest{By: u.o.By}); err == nil {
 				return u.ended(ctx, plan.ID)
 			}
 		}
@@ -153,5 +154,5 @@ func (u *unprotectAll) ended(ctx context.Context, plan string) error {
 // unseen is a display that shows nothing.
 type unseen struct{}
 
-func (unseen) show(ft.RunView) error { return nil }
-func (unseen) close() error          { return nil }
+func (unseen) show(wire.RunView) error { return nil }
+func (unseen) close() error            { return nil }

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // ending is a cluster that ends the pairs that it is asked to end, except for one.
@@ -20,7 +21,7 @@ type ending struct {
 	ended []string
 }
 
-func (e *ending) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
+func (e *ending) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if e.busy--; e.busy >= 0 {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Text: "another plan is being carried out"}
 	}
@@ -34,14 +35,14 @@ func (e *ending) Propose(_ context.Context, r ft.PlanRequest) (ft.Plan, error) {
 	if r.Unprotect == e.fail {
 		is.Phase, is.Detail = ft.MoveFailed, "host-c does not answer"
 	}
-	e.view = ft.RunView{Run: ft.Run{Plan: plan, Moves: []ft.MoveRun{is}, Outcome: ft.RunDone}}
+	e.view = wire.RunView{Run: ft.Run{Plan: plan, Moves: []ft.MoveRun{is}, Outcome: ft.RunDone}}
 	return plan, nil
 }
 
 func TestUnprotectAll(t *testing.T) {
 	cluster := func() *ending {
 		e := &ending{fake: &fake{}}
-		e.follow = func(_ context.Context, yield func(ft.RunView) error) error { return yield(e.view) }
+		e.follow = func(_ context.Context, yield func(wire.RunView) error) error { return yield(e.view) }
 		for _, h := range []ft.HostID{"h1", "h2"} {
 			e.status.Hosts = append(e.status.Hosts, ft.HostStatus{Host: ft.Host{Name: h, Labels: ft.Labels{Rack: "r" + string(h[1:])}}})
 		}

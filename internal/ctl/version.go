@@ -5,14 +5,14 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // versionAnswer is `ftctl version -o json`.
 type versionAnswer struct {
-	Ftctl string          `json:"ftctl"`           // the version of ftctl
-	Agent *ft.VersionInfo `json:"agent"`           // the agent that answered; null: no agent answered
-	Error string          `json:"error,omitempty"` // why no agent answered
+	Ftctl string            `json:"ftctl"`           // the version of ftctl
+	Agent *wire.VersionInfo `json:"agent"`           // the agent that answered; null: no agent answered
+	Error string            `json:"error,omitempty"` // why no agent answered
 }
 
 func (a *app) versionCommand() *cobra.Command {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -46,17 +47,17 @@ than a majority.`,
 		a.autoVotersCommand(),
 		a.voterChange("add HOST...", "Add voters", `Each host gets the ledger, then votes. An even number of voters survives no more losses
 than one fewer, so add two hosts, or use replace.`, "  ftctl voters add host-c host-e",
-			hostNames, func(hosts []ft.HostID) (ft.VotersChange, error) { return ft.VotersChange{Add: hosts}, nil }),
+			hostNames, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Add: hosts}, nil }),
 		a.voterChange("remove HOST...", "Remove voters", `The hosts stay in the cluster but no longer vote. This is refused if too few other
 voters are up.`, "  ftctl voters remove host-b",
-			voterNames, func(hosts []ft.HostID) (ft.VotersChange, error) { return ft.VotersChange{Remove: hosts}, nil }),
+			voterNames, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Remove: hosts}, nil }),
 		a.voterChange("replace HOST [NEW]", "Replace a voter", `NEW becomes a voter, then HOST is removed; HOST may be dead. Without NEW, HOST gets a
 new copy of the ledger, for example after its disk was damaged.`, "  ftctl voters replace host-c host-d\n  ftctl voters replace host-c",
-			voterNames, func(hosts []ft.HostID) (ft.VotersChange, error) {
+			voterNames, func(hosts []ft.HostID) (wire.VotersChange, error) {
 				if len(hosts) > 2 {
-					return ft.VotersChange{}, &failure{exitUsage, "replace: want HOST or HOST NEW", ""}
+					return wire.VotersChange{}, &failure{exitUsage, "replace: want HOST or HOST NEW", ""}
 				}
-				return ft.VotersChange{Remove: hosts[:1], Add: hosts[len(hosts)-1:]}, nil
+				return wire.VotersChange{Remove: hosts[:1], Add: hosts[len(hosts)-1:]}, nil
 			}))
 	return c
 }
@@ -71,11 +72,11 @@ possible. It replaces a voter that is lost for ten minutes. "add", "remove" and
 		Example: "  ftctl voters auto",
 		Args:    noArgs,
 	}, func(ctx context.Context, _ []string) error {
-		return a.changeVoters(ctx, ft.VotersChange{Auto: true, By: a.o.By})
+		return a.changeVoters(ctx, wire.VotersChange{Auto: true, By: a.o.By})
 	})
 }
 
-func (a *app) voterChange(use, short, long, example string, names func(context.Context, Cluster) ([]string, error), change func([]ft.HostID) (ft.VotersChange, error)) *cobra.Command {
+func (a *app) voterChange(use, short, long, example string, names func(context.Context, Cluster) ([]string, error), change func([]ft.HostID) (wire.VotersChange, error)) *cobra.Command {
 	var reason string
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: hostArgs, ValidArgsFunction: a.complete(names)}
 	reasonFlag(c, &reason)
@@ -101,7 +102,7 @@ func hostArgs(c *cobra.Command, args []string) error {
 }
 
 // changeVoters requests the change, and waits until it is complete. After Ctrl-C the leader continues.
-func (a *app) changeVoters(ctx context.Context, r ft.VotersChange) error {
+func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 	c, err := a.cluster()
 	if err != nil {
 		return err
@@ -146,9 +147,9 @@ func undone(err error) bool {
 	return errors.As(err, &f) && f.Code == ft.FaultUnavailable && f.Undone
 }
 
-func (p *page) voters(v ft.Voters) {
+func (p *page) voters(v wire.Voters) {
 	g := p.grid("HOST", "FAULT DOMAIN", "STATE", "VOTES", "NOTES")
-	for _, one := range byName(v.Voters, func(v *ft.Voter) ft.HostID { return v.Host }) {
+	for _, one := range byName(v.Voters, func(v *wire.Voter) ft.HostID { return v.Host }) {
 		votes := "no"
 		switch {
 		case one.Leads:

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // handsOver is a leader that hands over before it is replaced itself.
@@ -13,9 +14,9 @@ type handsOver struct {
 	times int
 }
 
-func (h *handsOver) ChangeVoters(ctx context.Context, c ft.VotersChange) (ft.Voters, error) {
+func (h *handsOver) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	if h.times--; h.times >= 0 {
-		return ft.Voters{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", Undone: true}
+		return wire.Voters{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", Undone: true}
 	}
 	return h.fake.ChangeVoters(ctx, c)
 }

@@ -11,6 +11,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 func (a *app) caWithdrawCommand() *cobra.Command {
@@ -77,7 +79,7 @@ func (a *app) hasCertificate(ctx context.Context, ca *pki.CA, name string) error
 	for _, k := range r.Hosts {
 		known = append(known, string(k.Host))
 	}
-	meant := ft.Suggest(name, known, "")
+	meant := text.Suggest(name, known, "")
 	switch {
 	case slices.Contains(known, name):
 		return nil
@@ -145,7 +147,7 @@ func (a *app) takesThePlace(ctx context.Context, ca *pki.CA, h ft.HostID) error 
 	if err != nil {
 		return fmt.Errorf("a host named %s has a certificate, which can be withdrawn only while ftagent runs here: %w", h, err)
 	}
-	if slices.ContainsFunc(r.Hosts, func(k ft.KeyAnswer) bool { return k.Host == h && k.State != ft.StateDead }) {
+	if slices.ContainsFunc(r.Hosts, func(k wire.KeyAnswer) bool { return k.Host == h && k.State != ft.StateDead }) {
 		return fmt.Errorf("a host named %s is in the cluster: give the new one another name, with --name, or stop the agent of the old one", h)
 	}
 	return a.withdraw(ctx, ca, h)

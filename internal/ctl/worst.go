@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 const (
@@ -62,7 +63,7 @@ func (p *page) causes(bad []ft.PairLine) {
 		}
 	}
 	all := slices.SortedFunc(maps.Keys(n), func(a, b cause) int {
-		return cmp.Or(cmp.Compare(n[b], n[a]), cmp.Compare(a.status, b.status), ft.CompareNatural(a.reason, b.reason))
+		return cmp.Or(cmp.Compare(n[b], n[a]), cmp.Compare(a.status, b.status), text.CompareNatural(a.reason, b.reason))
 	})
 	g := p.grid("PAIRS", "STATUS", "WHY")
 	g.rights("PAIRS")
@@ -87,7 +88,7 @@ func places(hosts, domains map[string]int) string {
 	if len(n) == 0 {
 		return ""
 	}
-	all := slices.SortedFunc(maps.Keys(n), func(a, b string) int { return cmp.Or(cmp.Compare(n[b], n[a]), ft.CompareNatural(a, b)) })
+	all := slices.SortedFunc(maps.Keys(n), func(a, b string) int { return cmp.Or(cmp.Compare(n[b], n[a]), text.CompareNatural(a, b)) })
 	for i, name := range all {
 		all[i] = fmt.Sprintf("%s (%d)", name, n[name])
 	}

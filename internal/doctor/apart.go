@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // clusters finds hosts that hear each other but belong to different clusters.
 func clusters(r *round) []Finding {
-	ids, hosts := groups(r.found, func(c ft.Checkup) string { return string(c.Cluster) })
+	ids, hosts := groups(r.found, func(c wire.Checkup) string { return string(c.Cluster) })
 	var parts []string
 	for _, id := range ids {
 		if id != "" { // otherwise an older agent, or a host that has just joined

@@ -6,16 +6,18 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // voterLists groups the hosts by their list of voters. If any host has the ledger, only such hosts
 // count, because the list in the configuration is only used to start a ledger.
 func (r *round) voterLists() ([]string, map[string][]string) {
-	known := slices.DeleteFunc(slices.Clone(r.found), func(c ft.Checkup) bool { return !c.Votes })
+	known := slices.DeleteFunc(slices.Clone(r.found), func(c wire.Checkup) bool { return !c.Votes })
 	if len(known) == 0 {
 		known = r.found
 	}
-	return groups(known, func(c ft.Checkup) string {
+	return groups(known, func(c wire.Checkup) string {
 		if len(c.Voters) == 0 {
 			return string(c.Host)
 		}
@@ -26,7 +28,7 @@ func (r *round) voterLists() ([]string, map[string][]string) {
 // join lists hosts in natural order.
 func join(hosts []ft.HostID) string {
 	s := make([]string, len(hosts))
-	for i, h := range slices.SortedFunc(slices.Values(hosts), ft.CompareNatural) {
+	for i, h := range slices.SortedFunc(slices.Values(hosts), text.CompareNatural) {
 		s[i] = string(h)
 	}
 	return strings.Join(s, ", ")
@@ -63,9 +65,9 @@ func (r *round) spread(list []string) (all []Finding) {
 	}
 	in := map[ft.Domain][]string{}
 	for _, v := range list {
-		i := slices.IndexFunc(r.Hosts, func(h ft.RoundAnswer) bool { return string(h.Host) == v && h.State == ft.StateAlive })
+		i := slices.IndexFunc(r.Hosts, func(h wire.RoundAnswer) bool { return string(h.Host) == v && h.State == ft.StateAlive })
 		if i < 0 {
-			if like := ft.Alike(ft.HostID(v), names); like != "" {
+			if like := text.Alike(ft.HostID(v), names); like != "" {
 				v += fmt.Sprintf(" (%s looks like it)", like)
 			}
 			gone = append(gone, v)
@@ -96,7 +98,7 @@ func (r *round) spread(list []string) (all []Finding) {
 	for d := range in {
 		domains = append(domains, d)
 	}
-	slices.SortFunc(domains, ft.CompareNatural)
+	slices.SortFunc(domains, text.CompareNatural)
 	for _, d := range domains {
 		if len(in[d]) >= need && len(list) > 1 && d != "" {
 			all = append(all, Finding{
@@ -124,10 +126,10 @@ func wellVoters(r *round) string {
 
 func settings(r *round) []Finding {
 	lists, _ := r.voterLists()
-	votes := func(c ft.Checkup) bool {
+	votes := func(c wire.Checkup) bool {
 		return slices.ContainsFunc(lists, func(l string) bool { return slices.Contains(strings.Split(l, ", "), string(c.Host)) })
 	}
-	all := differing(r, func(c ft.Checkup) string {
+	all := differing(r, func(c wire.Checkup) string {
 		if !votes(c) {
 			return ""
 		}
@@ -137,7 +139,7 @@ func settings(r *round) []Finding {
 		Why: "The cluster uses the settings of the leader, so its policy would change with the leader.",
 		Do:  "use the same tables on all voters, and restart their agents one by one",
 	})
-	return append(all, differing(r, func(c ft.Checkup) string {
+	return append(all, differing(r, func(c wire.Checkup) string {
 		if r.alone() {
 			return ""
 		}

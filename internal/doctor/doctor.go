@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // Severity is how urgent a finding is.
@@ -85,7 +87,7 @@ var checks = []check{
 
 // Examine returns the findings for a round: the worst first, then in the order of the checks, then by
 // host.
-func Examine(r ft.Round) []Finding {
+func Examine(r wire.Round) []Finding {
 	in := newRound(r)
 	all := []Finding{}
 	for _, c := range checks {
@@ -113,21 +115,21 @@ func Worst(all []Finding) Severity {
 
 // round is the input of the checks. found has the hosts that answered, by name.
 type round struct {
-	ft.Round
-	found []ft.Checkup
+	wire.Round
+	found []wire.Checkup
 	level ft.Level
 	// domain is the fault domain of each host in found; empty: a label is missing, so it is not known.
 	domain map[ft.HostID]ft.Domain
 }
 
-func newRound(r ft.Round) *round {
+func newRound(r wire.Round) *round {
 	in := &round{Round: r, level: ft.LevelRack}
 	for _, h := range r.Hosts {
 		if h.Checkup != nil {
 			in.found = append(in.found, *h.Checkup)
 		}
 	}
-	slices.SortFunc(in.found, func(a, b ft.Checkup) int { return ft.CompareNatural(a.Host, b.Host) })
+	slices.SortFunc(in.found, func(a, b wire.Checkup) int { return text.CompareNatural(a.Host, b.Host) })
 	switch {
 	case r.Status != nil:
 		in.level = r.Status.Level
@@ -157,7 +159,7 @@ func count(n int, noun string) string {
 }
 
 // groups groups the hosts by a value. Both the values and the hosts are sorted.
-func groups[T ~string](found []ft.Checkup, of func(ft.Checkup) T) (values []T, hosts map[T][]string) {
+func groups[T ~string](found []wire.Checkup, of func(wire.Checkup) T) (values []T, hosts map[T][]string) {
 	hosts = map[T][]string{}
 	for _, c := range found {
 		v := of(c)
@@ -166,6 +168,6 @@ func groups[T ~string](found []ft.Checkup, of func(ft.Checkup) T) (values []T, h
 		}
 		hosts[v] = append(hosts[v], string(c.Host))
 	}
-	slices.SortFunc(values, ft.CompareNatural)
+	slices.SortFunc(values, text.CompareNatural)
 	return values, hosts
 }

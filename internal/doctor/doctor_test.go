@@ -10,42 +10,43 @@ import (
 
 	"ftagent/internal/doctor"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // six returns a healthy cluster: host-a to host-f, two in each of three racks.
-func six() ft.Round {
+func six() wire.Round {
 	leader := ft.HostID("host-a")
-	r := ft.Round{Version: 1, By: "host-a", At: now, Status: &ft.Status{Leader: &leader, Term: 4, Level: ft.LevelRack, Auto: &ft.AutoStatus{Mode: "manual"}}}
+	r := wire.Round{Version: 1, By: "host-a", At: now, Status: &ft.Status{Leader: &leader, Term: 4, Level: ft.LevelRack, Auto: &ft.AutoStatus{Mode: "manual"}}}
 	var all []ft.HostID
 	for i := range 6 {
 		all = append(all, ft.HostID("host-"+string(rune('a'+i))))
 	}
 	for i, h := range all {
-		c := ft.Checkup{
+		c := wire.Checkup{
 			Host: h, Version: "1.0.0", Driver: "rpc", Hypervisor: "libvirt 9.0.0, QEMU 7.2.22", CPU: "EPYC", Level: ft.LevelRack,
 			Labels: ft.Labels{Rack: fmt.Sprintf("fd%d", i/2+1)}, Chassis: fmt.Sprintf("chassis serial C%d", i/2),
 			Voters: []ft.HostID{"host-a", "host-c", "host-e"}, Leadership: ft.Leadership{Leader: "host-a", Term: 4}, Sees: all, TLS: true, Settings: "5f",
-			Files: []ft.FileFact{
+			Files: []wire.FileFact{
 				{Kind: "ca", Path: "/etc/ftagent/ca.pem", Mode: 0o644, NotAfter: now.AddDate(9, 0, 0)},
 				{Kind: "cert", Path: "/etc/ftagent/host.pem", Mode: 0o644, NotAfter: now.AddDate(1, 0, 0)},
 				{Kind: "gossip", Path: "/etc/ftagent/gossip.key", Mode: 0o640},
 			},
-			Hook: ft.FileFact{Kind: "hook", Path: "/etc/libvirt/hooks/qemu.d/50-ftagent", Mode: 0o755},
+			Hook: wire.FileFact{Kind: "hook", Path: "/etc/libvirt/hooks/qemu.d/50-ftagent", Mode: 0o755},
 		}
 		for _, to := range all {
 			if to != h {
-				c.Probes = append(c.Probes, ft.Probe{To: to, Libvirt: &ft.Reach{Address: string(to) + ":16514", Proven: true}, Memory: &ft.Reach{Address: string(to) + ":49215"}})
+				c.Probes = append(c.Probes, wire.Probe{To: to, Libvirt: &wire.Reach{Address: string(to) + ":16514", Proven: true}, Memory: &wire.Reach{Address: string(to) + ":49215"}})
 			}
 		}
 		off := time.Duration(i) * time.Millisecond
-		r.Hosts = append(r.Hosts, ft.RoundAnswer{Host: h, State: ft.StateAlive, Checkup: &c, Clock: &off, Within: time.Millisecond})
+		r.Hosts = append(r.Hosts, wire.RoundAnswer{Host: h, State: ft.StateAlive, Checkup: &c, Clock: &off, Within: time.Millisecond})
 	}
 	return r
 }
 
-func one() ft.Round {
+func one() wire.Round {
 	r := six()
 	r.Hosts = r.Hosts[:1]
 	c := r.Hosts[0].Checkup
@@ -68,69 +69,71 @@ func bad(all []doctor.Finding) []string {
 func TestFindings(t *testing.T) {
 	tests := []struct {
 		name  string
-		round func() ft.Round // nil: six
-		do    func(r *ft.Round, c func(int) *ft.Checkup)
+		round func() wire.Round // nil: six
+		do    func(r *wire.Round, c func(int) *wire.Checkup)
 		want  []string
 		text  string // must be in one of the findings
 		never string // must be in none
 	}{
-		{name: "all is well", do: func(*ft.Round, func(int) *ft.Checkup) {}},
+		{name: "all is well", do: func(*wire.Round, func(int) *wire.Checkup) {}},
 		{
-			name: "no host can mirror, and none has to", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "no host can mirror, and none has to", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Unable.Mirror = "no quorum"
 				}
 			}, want: []string{"note unable"}, text: "host-e, host-f cannot run mirrored guests or COLO pairs: no quorum",
 		},
 		{
-			name: "a host without COLO mirrors", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a host without COLO mirrors", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(1).Unable.COLO, c(1).ProtectedHalves, c(1).Mirrors = "no replication", 1, 1
 			},
 			want: []string{"note unable"}, text: "host-b cannot run COLO pairs: no replication",
 		},
 		{
-			name: "a replica on too old a libvirt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a replica on too old a libvirt", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(1).Unable.Mirror, c(1).ProtectedHalves, c(1).Mirrors = "too old", 1, 1
 			},
 			want: []string{"warning unable host-b"},
 		},
 		{
-			name: "libvirt-guests", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).ResumesGuests = "/etc/sysconfig/libvirt-guests" },
+			name: "libvirt-guests", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).ResumesGuests = "/etc/sysconfig/libvirt-guests" },
 			want: []string{"note libvirt-guests"}, text: "ON_BOOT=ignore in /etc/sysconfig/libvirt-guests",
 		},
 		{
-			name: "libvirt-guests and a mirrored guest", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "libvirt-guests and a mirrored guest", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(1).ResumesGuests, c(2).ProtectedHalves, c(2).Mirrors = "/etc/sysconfig/libvirt-guests", 1, 1
 			}, want: []string{"warning libvirt-guests"},
 		},
-		{name: "one host alone", round: one, do: func(*ft.Round, func(int) *ft.Checkup) {}, want: []string{"note configuration host-a"}, text: "ftctl cluster init"},
-		{name: "one host without a label", round: one, do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).Labels = ft.Labels{} }, want: []string{"note label-none host-a", "note configuration host-a"}},
+		{name: "one host alone", round: one, do: func(*wire.Round, func(int) *wire.Checkup) {}, want: []string{"note configuration host-a"}, text: "ftctl cluster init"},
+		{name: "one host without a label", round: one, do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(0).Labels = ft.Labels{} }, want: []string{"note label-none host-a", "note configuration host-a"}},
 		{
-			name: "a silent agent", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "a silent agent", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Hosts[1].Checkup, r.Hosts[1].Error = nil, "host-b does not answer on 10.0.0.12:7947: connection refused"
 			},
 			want: []string{"error agent-silent host-b", "note domain-small host-a"}, text: "connection refused",
 		},
 		{
-			name: "a dead host", do: func(r *ft.Round, _ func(int) *ft.Checkup) { r.Hosts[1].Checkup, r.Hosts[1].State = nil, ft.StateDead },
+			name: "a dead host", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
+				r.Hosts[1].Checkup, r.Hosts[1].State = nil, ft.StateDead
+			},
 			want: []string{"error agent-dead host-b", "note domain-small host-a"},
 		},
-		{name: "no leader", do: func(r *ft.Round, _ func(int) *ft.Checkup) { r.Status = nil }, want: []string{"error leader-none"}},
+		{name: "no leader", do: func(r *wire.Round, _ func(int) *wire.Checkup) { r.Status = nil }, want: []string{"error leader-none"}},
 		{
-			name: "libvirt is down", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "libvirt is down", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(2).Hypervisor, c(2).HypervisorError = "", "connection refused"
 			},
 			want: []string{"error libvirt host-c"}, text: "libvirt.socket",
 		},
-		{name: "an upgrade under way", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(5).Version = "1.1.0" }, want: []string{"warning version-agent"}, text: "1.1.0 on host-f"},
+		{name: "an upgrade under way", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(5).Version = "1.1.0" }, want: []string{"warning version-agent"}, text: "1.1.0 on host-f"},
 		{
-			name: "other libvirt, driver and CPU", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "other libvirt, driver and CPU", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(5).Hypervisor, c(5).Driver, c(5).CPU = "libvirt 10.0.0, QEMU 8.2.0", "native", "Xeon"
 			},
 			want: []string{"note version-libvirt", "note version-driver", "note cpu"},
 		},
 		{
-			name: "one host lacks a promotion, another one does not run it", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one host lacks a promotion, another one does not run it", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Promotions = []string{"db", "default"}
 				}
@@ -140,7 +143,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning promotion host-b", "warning promotion host-e"}, text: "host-b lacks a promotion program that host-a has: db",
 		},
 		{
-			name: "one host would move a member of a group without asking", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one host would move a member of a group without asking", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 5 {
 					c(i).Leaves = []string{"etcd"}
 				}
@@ -148,77 +151,79 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning leave host-f"}, text: "host-f lacks a program that says whether a member of a group may be moved that host-a has: etcd",
 		},
 		{
-			name: "no way to an agent", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Probes[0] = ft.Probe{To: "host-b", Agent: "no answer in time"}
+			name: "no way to an agent", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(0).Probes[0] = wire.Probe{To: "host-b", Agent: "no answer in time"}
 			},
 			want: []string{"error reach-agent host-a"}, text: "7947",
 		},
 		{
-			name: "no way to libvirt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "no way to libvirt", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Probes[0].Libvirt.Error = "certificate is for host-x"
 			},
 			want: []string{"error reach-libvirt host-a"}, text: "certificate is for host-x",
 		},
 		{
-			name: "memory is filtered", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(3).Probes[1].Memory.Error = "no answer in time" },
+			name: "memory is filtered", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(3).Probes[1].Memory.Error = "no answer in time" },
 			want: []string{"error reach-memory host-d"}, text: "49152-49215/tcp",
 		},
 		{
-			name: "COLO's ports are filtered", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(3).Probes[1].COLO = &ft.Reach{Address: "10.0.0.12:49399", Error: "no answer in time"}
-				c(3).Probes[2].COLO = &ft.Reach{Address: "10.0.0.13:49399"}
+			name: "COLO's ports are filtered", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(3).Probes[1].COLO = &wire.Reach{Address: "10.0.0.12:49399", Error: "no answer in time"}
+				c(3).Probes[2].COLO = &wire.Reach{Address: "10.0.0.13:49399"}
 			},
 			want: []string{"error reach-colo host-d"}, text: "at 10.0.0.12:49399: no answer in time",
 		},
 		{
-			name: "libvirt's certificate not shown", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "libvirt's certificate not shown", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Probes[0].Libvirt.Note, c(0).Probes[1].Libvirt.Note = "the key is for root", "the key is for root"
 			},
 			want: []string{"note reach-unproven"}, text: "on 2 ways",
 		},
 		{
-			name: "libvirt's certificate ends", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).Probes[0].Libvirt.NotAfter = now.AddDate(0, 0, 10) },
+			name: "libvirt's certificate ends", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(0).Probes[0].Libvirt.NotAfter = now.AddDate(0, 0, 10)
+			},
 			want: []string{"warning certificate host-b"}, text: "in 10 days",
 		},
 		{
-			name: "a guest that cannot go to one host", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Probes[0].Guests = []ft.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Result: ft.CheckFails, Text: "there is no active bridge br0"}}}}
-				c(0).Probes[1].Guests = []ft.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Text: "well"}}}}
+			name: "a guest that cannot go to one host", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(0).Probes[0].Guests = []wire.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Result: ft.CheckFails, Text: "there is no active bridge br0"}}}}
+				c(0).Probes[1].Guests = []wire.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Text: "well"}}}}
 			},
 			want: []string{"warning guest-some host-a"}, text: "vm-4s cannot go to host-b (there is no active bridge br0)",
 		},
 		{
-			name: "a guest that can go nowhere", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a guest that can go nowhere", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range c(0).Probes {
-					c(0).Probes[i].Guests = []ft.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Result: ft.CheckFails, Text: "no"}}}}
+					c(0).Probes[i].Guests = []wire.GuestProbe{{Domain: "vm-4s", Checks: []ft.Check{{Result: ft.CheckFails, Text: "no"}}}}
 				}
 			},
 			want: []string{"error guest-none host-a"},
 		},
 		{
-			name: "a clock behind", do: func(r *ft.Round, _ func(int) *ft.Checkup) { *r.Hosts[4].Clock = -10 * time.Second },
+			name: "a clock behind", do: func(r *wire.Round, _ func(int) *wire.Checkup) { *r.Hosts[4].Clock = -10 * time.Second },
 			want: []string{"warning clock host-e"}, text: "10s behind that of host-a",
 		},
 		{
-			name: "a clock within what a slow network can tell", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "a clock within what a slow network can tell", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				*r.Hosts[4].Clock, r.Hosts[4].Within = 5*time.Second, 4*time.Second
 			},
 		},
 		{
-			name: "certificates: ending, urgent, ended, not yet", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "certificates: ending, urgent, ended, not yet", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Files[1].NotAfter, c(1).Files[1].NotAfter, c(2).Files[1].NotAfter = now.AddDate(0, 0, 20), now.Add(time.Hour), now.Add(-time.Hour)
 				c(3).Files[1].NotBefore = now.Add(time.Hour)
 			},
 			want: []string{"error certificate host-b", "error certificate host-c", "error file-cert host-d", "warning certificate host-a"},
 		},
 		{
-			name: "a key that everybody reads, and one that nobody does", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a key that everybody reads, and one that nobody does", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Files[2].Mode, c(1).Files[2].Error = 0o644, "permission denied"
 			},
 			want: []string{"error file-open host-a", "error file-gossip host-b"}, text: "chmod o= /etc/ftagent/gossip.key",
 		},
 		{
-			name: "voters in one rack", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "voters in one rack", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Voters = []ft.HostID{"host-a", "host-b", "host-c"}
 				}
@@ -226,7 +231,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning voters-together"}, text: "rack fd1 holds a majority of the voters: host-a, host-b",
 		},
 		{
-			name: "one voter", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one voter", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Voters = []ft.HostID{"host-a"}
 				}
@@ -234,7 +239,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning voters-one"},
 		},
 		{
-			name: "a voter that is not a member", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a voter that is not a member", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Voters = []ft.HostID{"host-a", "host-c", "host-z"}
 				}
@@ -242,7 +247,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning voters-gone"}, text: "host-z",
 		},
 		{
-			name: "a voter by its full name", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a voter by its full name", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Voters = []ft.HostID{"host-a", "host-c", "host-e.example.net"}
 				}
@@ -250,7 +255,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning voters-gone"}, text: "host-e.example.net (host-e looks like it)",
 		},
 		{
-			name: "a majority that is not a member", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a majority that is not a member", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Voters = []ft.HostID{"host-a", "host-y", "host-z"}
 				}
@@ -258,14 +263,18 @@ func TestFindings(t *testing.T) {
 			want: []string{"error voters-gone"},
 		},
 		{
-			name: "lists of voters that differ", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(5).Voters = []ft.HostID{"host-a", "host-c", "host-f"} },
+			name: "lists of voters that differ", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(5).Voters = []ft.HostID{"host-a", "host-c", "host-f"}
+			},
 			want: []string{"error voters-differ"}, text: "[host-a, host-c, host-f] on host-f",
 		},
 		{
-			name: "the same list in another order", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(5).Voters = []ft.HostID{"host-e", "host-c", "host-a"} },
+			name: "the same list in another order", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(5).Voters = []ft.HostID{"host-e", "host-c", "host-a"}
+			},
 		},
 		{
-			name: "a witness, which reaches no libvirt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a witness, which reaches no libvirt", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				w := c(5)
 				w.Driver, w.Hypervisor, w.CPU = "none", "none: a witness", "Atom"
 				for i := range w.Probes {
@@ -273,16 +282,16 @@ func TestFindings(t *testing.T) {
 				}
 			},
 		},
-		{name: "another policy on a voter", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(2).Settings = "6a" }, want: []string{"warning settings"}, text: "6a on host-c"},
-		{name: "another policy on a host that does not vote", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).Settings = "6a" }},
-		{name: "other shared paths", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).SharedPaths = []string{"/srv"} }, want: []string{"warning settings-shared"}},
+		{name: "another policy on a voter", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Settings = "6a" }, want: []string{"warning settings"}, text: "6a on host-c"},
+		{name: "another policy on a host that does not vote", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Settings = "6a" }},
+		{name: "other shared paths", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).SharedPaths = []string{"/srv"} }, want: []string{"warning settings-shared"}},
 		{
-			name: "gossip that is cut", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).Sees = c(1).Sees[:5] },
+			name: "gossip that is cut", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Sees = c(1).Sees[:5] },
 			want: []string{"warning members host-b"}, text: "does not see host-f",
 		},
-		{name: "no label", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).Labels = ft.Labels{Chassis: "c0"} }, want: []string{"warning label-none host-b", "warning chassis", "note domain-small host-a"}},
+		{name: "no label", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Labels = ft.Labels{Chassis: "c0"} }, want: []string{"warning label-none host-b", "warning chassis", "note domain-small host-a"}},
 		{
-			name: "no rack in a pod of racks", do: func(r *ft.Round, c func(int) *ft.Checkup) {
+			name: "no rack in a pod of racks", do: func(r *wire.Round, c func(int) *wire.Checkup) {
 				for i := range r.Hosts {
 					c(i).Labels.Pod = "p1"
 				}
@@ -291,7 +300,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning label-missing host-b", "warning chassis", "note domain-small host-a"}, text: "no rack label",
 		},
 		{
-			name: "servers without chassis labels are not in one chassis", do: func(r *ft.Round, c func(int) *ft.Checkup) {
+			name: "servers without chassis labels are not in one chassis", do: func(r *wire.Round, c func(int) *wire.Checkup) {
 				r.Status.Level = ft.LevelChassis
 				for i := range 6 {
 					c(i).Labels, c(i).Chassis = ft.Labels{Datacenter: "dc1", Rack: "r1"}, fmt.Sprintf("serial %d", i)
@@ -303,11 +312,11 @@ func TestFindings(t *testing.T) {
 			},
 		},
 		{
-			name: "labels in two spellings", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(1).Labels.Rack = "FD-1" },
+			name: "labels in two spellings", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).Labels.Rack = "FD-1" },
 			want: []string{"warning label-spelling", "warning chassis", "note domain-small host-a", "note domain-small host-b"}, text: `"FD-1" (host-b), "fd1" (host-a)`,
 		},
 		{
-			name: "one rack", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one rack", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Labels.Rack = "fd1"
 				}
@@ -315,24 +324,24 @@ func TestFindings(t *testing.T) {
 			want: []string{"error domain-one", "warning voters-together"},
 		},
 		{
-			name: "one chassis in two racks", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(2).Chassis = "chassis serial C0" },
+			name: "one chassis in two racks", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Chassis = "chassis serial C0" },
 			want: []string{"warning chassis"}, text: "host-a (fd1), host-b (fd1), host-c (fd2)",
 		},
 		{
-			name: "one switch for two racks", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one switch for two racks", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Switches, c(1).Switches, c(2).Switches, c(3).Switches = []string{"s3"}, []string{"s3"}, []string{"s3"}, []string{"s3", "s4"}
 			},
 			want: []string{"warning switch"}, text: "one switch, s3, but different labels: host-a (fd1), host-b (fd1), host-c (fd2)",
 		},
 		{
-			name: "one switch, which the labels name", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one switch, which the labels name", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for _, i := range []int{0, 2} {
 					c(i).Switches, c(i).Labels.More = []string{"s3"}, "switch=s3"
 				}
 			},
 		},
 		{
-			name: "one switch for all", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one switch for all", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Switches = []string{"s3"}
 				}
@@ -340,7 +349,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"note switch"},
 		},
 		{
-			name: "the same two switches for two racks", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "the same two switches for two racks", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 3 {
 					c(i).Switches = []string{"s3", "s4"}
 				}
@@ -349,27 +358,27 @@ func TestFindings(t *testing.T) {
 			want: []string{"note switch"}, text: "the same switches, s3 and s4, but different labels: host-a (fd1), host-b (fd1), host-c (fd2)",
 		},
 		{
-			name: "the same two switches, but the labels name others", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "the same two switches, but the labels name others", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Switches, c(0).Labels.More = []string{"s3", "s4"}, "switch=s3,s4"
 				c(2).Switches, c(2).Labels.More = []string{"s3", "s4"}, "switch=s5"
 			},
 			want: []string{"warning switch"}, text: "host-a (switch s3,s4), host-c (switch s5)",
 		},
 		{
-			name: "two switches for all", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "two switches for all", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Switches = []string{"s3", "s4"}
 				}
 			},
 		},
 		{
-			name: "one switch, but two in the label", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "one switch, but two in the label", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Switches, c(0).Labels.More = []string{"s3"}, "switch=s3,s4"
 			},
 			want: []string{"warning switch-single host-a"}, text: "connected to one switch, s3, but its label names 2: s3, s4",
 		},
 		{
-			name: "a label of the policy is missing, or misspelt", do: func(r *ft.Round, c func(int) *ft.Checkup) {
+			name: "a label of the policy is missing, or misspelt", do: func(r *wire.Round, c func(int) *wire.Checkup) {
 				r.Status.Keys = []ft.KeyStatus{{Key: "power"}}
 				for i := range 4 {
 					c(i).Labels.More = "power=feed-A"
@@ -379,7 +388,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning label-spelling host-e", "warning label-missing host-f"}, text: "no power label, but one that is called powwer",
 		},
 		{
-			name: "a label that most hosts have is missing, or misspelt", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a label that most hosts have is missing, or misspelt", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 4 {
 					c(i).Labels.More = "power=feed-A"
 				}
@@ -388,7 +397,7 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning label-spelling host-e", "note label-missing host-f"}, text: "rename powr to power",
 		},
 		{
-			name: "power feeds in two spellings", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "power feeds in two spellings", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i := range 6 {
 					c(i).Labels.More = "power=feed-A"
 				}
@@ -396,22 +405,22 @@ func TestFindings(t *testing.T) {
 			},
 			want: []string{"warning label-spelling"}, text: `names of label power differ only in spelling: "Feed_a" (host-d), "feed-A" (host-a`,
 		},
-		{name: "lldpd does not answer", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(2).SwitchesError = "lldpctl: permission denied" }, want: []string{"note switch-unread"}, text: "host-c: lldpctl: permission denied"},
-		{name: "serials for root alone", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(2).Chassis, c(2).ChassisError = "", "for root alone" }, want: []string{"note chassis-unread"}},
+		{name: "lldpd does not answer", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).SwitchesError = "lldpctl: permission denied" }, want: []string{"note switch-unread"}, text: "host-c: lldpctl: permission denied"},
+		{name: "serials for root alone", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(2).Chassis, c(2).ChassisError = "", "for root alone" }, want: []string{"note chassis-unread"}},
 		{
-			name: "no hook", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "no hook", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Hook.Missing, c(1).Hook.Missing, c(1).ProtectedHalves = true, true, 2
 			},
 			want: []string{"warning hook host-b", "note hook"}, text: "is not on host-a",
 		},
 		{
-			name: "connections of QEMU cannot be ended", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "connections of QEMU cannot be ended", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Sever, c(1).Sever, c(1).ProtectedHalves = "operation not permitted", "operation not permitted", 1
 			},
 			want: []string{"warning sever host-b"}, text: "cannot end connections of QEMU: operation not permitted",
 		},
 		{
-			name: "more mirrored guests than libvirt has threads", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "more mirrored guests than libvirt has threads", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i, workers := range []int{20, 60, 0, 20} {
 					c(i).Workers, c(i).Startable = workers, make([]string, 25-i/3*5)
 				}
@@ -419,27 +428,27 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning workers host-a", "note workers host-c"}, text: "set max_workers = 50",
 		},
 		{
-			name: "AppArmor knows no overlays", do: func(_ *ft.Round, c func(int) *ft.Checkup) { c(0).ProtectedHalves, c(1).OverlaysDenied = 1, true },
+			name: "AppArmor knows no overlays", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(0).ProtectedHalves, c(1).OverlaysDenied = 1, true },
 			want: []string{"warning apparmor host-b"}, text: "local/abstractions/libvirt-qemu",
 		},
 		{
-			name: "a host that nobody can switch off", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Fences = []ft.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}, {Host: "host-c"}}
-				c(2).Fences = []ft.FenceFact{{Host: "host-c"}}
+			name: "a host that nobody can switch off", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(0).Fences = []wire.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}, {Host: "host-c"}}
+				c(2).Fences = []wire.FenceFact{{Host: "host-c"}}
 			},
 			want: []string{"warning fence-none host-c"}, text: "[[fence]]",
 		},
 		{
-			name: "fence devices that do not answer, or are of another machine", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
-				c(0).Fences = []ft.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Error: "Connection timed out"}}}}
-				c(2).Fences = []ft.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOff}}}}
+			name: "fence devices that do not answer, or are of another machine", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(0).Fences = []wire.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Error: "Connection timed out"}}}}
+				c(2).Fences = []wire.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOff}}}}
 			},
 			want: []string{"warning fence-device host-a", "warning fence-device host-c"}, text: "fence_x, the fence device of host-b: it says that the host is off, but the host is alive: it is the device of another machine",
 		},
 		{
-			name: "a host whose guests may run on", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a host whose guests may run on", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Failover, c(0).FencesItself = "auto", true
-				c(0).Fences = []ft.FenceFact{{Host: "host-c", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}}
+				c(0).Fences = []wire.FenceFact{{Host: "host-c", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}}
 				for i := 1; i < 5; i++ {
 					c(i).Startable = []string{"a", "b", "c", "d"}
 				}
@@ -449,44 +458,44 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning unfenced host-b", "warning watchdog host-e"}, text: "stop its guests: a, b, c and 1 more",
 		},
 		{
-			name: "devices that are for an operator alone", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "devices that are for an operator alone", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Failover, c(1).Startable = "auto", []string{"a"}
-				c(0).Fences = []ft.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}}
+				c(0).Fences = []wire.FenceFact{{Host: "host-b", Devices: []ft.FenceDevice{{Agent: "fence_x", Power: ft.PowerOn}}}}
 			},
 			want: []string{"warning unfenced host-b"},
 		},
 		{
-			name: "an operator decides on failovers", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "an operator decides on failovers", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(0).Failover, c(1).Startable = "confirm", []string{"a"}
 			},
 		},
 		{
-			name: "paused and held", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "paused and held", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Controls = &ft.Controls{Pause: &ft.Pause{Stamped: ft.Stamped{By: "ann@host-a", Reason: "switches"}}, Cordons: []ft.Control{{Target: "host-b"}}, Drains: []ft.Control{{Target: "rack=fd2"}}}
 				r.Status.Auto.Held = "paused"
 			},
 			want: []string{"warning paused", "note draining", "note cordoned host-b"}, text: "paused by ann@host-a: switches",
 		},
 		{
-			name: "a brake", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "a brake", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Auto.Held, r.Status.Unsettled = "3 of 12 hosts lost", "host-c has not reported"
 			},
 			want: []string{"warning held", "warning unsettled"},
 		},
 		{
-			name: "a rule with an unknown member", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "a rule with an unknown member", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmRule, Text: "rule db-apart: no such pair now: vm-77"}, {Code: ft.AlarmUnlabelled, Text: "told by label-none"}}
 			},
 			want: []string{"warning alarm-rule"}, text: "vm-77",
 		},
 		{
-			name: "a voter whose ledger is damaged", do: func(r *ft.Round, _ func(int) *ft.Checkup) {
+			name: "a voter whose ledger is damaged", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmVoters, Host: "host-c", Text: "it does not vote, because its copy of the ledger cannot be used"}}
 			},
 			want: []string{"warning alarm-voters host-c"}, text: "it does not vote", never: "all alive",
 		},
 		{
-			name: "a warning of the configuration", do: func(_ *ft.Round, c func(int) *ft.Checkup) {
+			name: "a warning of the configuration", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				c(3).Warnings = []string{"migration.unsafe: libvirt no longer checks"}
 			},
 			want: []string{"warning configuration host-d"},
@@ -499,7 +508,7 @@ func TestFindings(t *testing.T) {
 				make = tt.round
 			}
 			r := make()
-			tt.do(&r, func(i int) *ft.Checkup { return r.Hosts[i].Checkup })
+			tt.do(&r, func(i int) *wire.Checkup { return r.Hosts[i].Checkup })
 			got := doctor.Examine(r)
 			if d := cmp.Diff(tt.want, bad(got)); d != "" {
 				t.Errorf("findings (-want +got):\n%s", d)
@@ -548,7 +557,7 @@ func TestWell(t *testing.T) {
 
 // If no host answers, that is a finding too.
 func TestNobody(t *testing.T) {
-	r := ft.Round{By: "host-a", At: now, Hosts: []ft.RoundAnswer{{Host: "host-a", State: ft.StateAlive, Error: "x"}}}
+	r := wire.Round{By: "host-a", At: now, Hosts: []wire.RoundAnswer{{Host: "host-a", State: ft.StateAlive, Error: "x"}}}
 	if d := cmp.Diff([]string{"error agent-silent host-a", "error leader-none"}, bad(doctor.Examine(r))); d != "" {
 		t.Errorf("findings (-want +got):\n%s", d)
 	}

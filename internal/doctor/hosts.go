@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 const silentHost = "No guest can be moved to or from the host, and no plan can be made while the host counts as alive."
@@ -70,7 +71,7 @@ func wellLibvirt(r *round) string {
 	if len(r.found) == 0 {
 		return ""
 	}
-	values, hosts := groups(r.found, func(c ft.Checkup) string { return c.Hypervisor })
+	values, hosts := groups(r.found, func(c wire.Checkup) string { return c.Hypervisor })
 	if len(values) == 1 {
 		return values[0] + " on every host"
 	}
@@ -82,8 +83,8 @@ func wellLibvirt(r *round) string {
 }
 
 // ofGuests makes a question one that concerns only hosts that can have guests: a witness has no answer.
-func ofGuests(of func(ft.Checkup) string) func(ft.Checkup) string {
-	return func(c ft.Checkup) string {
+func ofGuests(of func(wire.Checkup) string) func(wire.Checkup) string {
+	return func(c wire.Checkup) string {
 		if c.Witness() {
 			return ""
 		}
@@ -92,8 +93,8 @@ func ofGuests(of func(ft.Checkup) string) func(ft.Checkup) string {
 }
 
 // differing returns a finding if the hosts have different values.
-func differing(r *round, of func(ft.Checkup) string, f Finding) []Finding {
-	var some []ft.Checkup
+func differing(r *round, of func(wire.Checkup) string, f Finding) []Finding {
+	var some []wire.Checkup
 	for _, c := range r.found {
 		if of(c) != "" {
 			some = append(some, c)
@@ -112,17 +113,17 @@ func differing(r *round, of func(ft.Checkup) string, f Finding) []Finding {
 }
 
 func versions(r *round) []Finding {
-	all := differing(r, func(c ft.Checkup) string { return c.Version }, Finding{
+	all := differing(r, func(c wire.Checkup) string { return c.Version }, Finding{
 		Code: "version-agent", Severity: Warning, What: "the agents are of different versions",
 		Why: "One step apart works, for an upgrade under way; left so, hosts may not understand each other's orders.",
 		Do:  "finish the upgrade: see \"Upgrade\" in man 7 ftagent",
 	})
-	all = append(all, differing(r, ofGuests(func(c ft.Checkup) string { return c.Hypervisor }), Finding{
+	all = append(all, differing(r, ofGuests(func(c wire.Checkup) string { return c.Hypervisor }), Finding{
 		Code: "version-libvirt", Severity: Note, What: "the hosts have different hypervisors",
 		Why: "Guests can only migrate from an older libvirt or QEMU to a newer one, so some moves may be refused.",
 		Do:  "upgrade the older hosts, beginning with those that have the fewest secondaries",
 	})...)
-	return append(all, differing(r, ofGuests(func(c ft.Checkup) string { return c.Driver }), Finding{
+	return append(all, differing(r, ofGuests(func(c wire.Checkup) string { return c.Driver }), Finding{
 		Code: "version-driver", Severity: Note, What: "the agents use different drivers for libvirt",
 		Why: "This works, but may explain a problem that only some hosts have.",
 		Do:  "use the same libvirt.driver everywhere, unless this is intended",
@@ -137,7 +138,7 @@ func wellVersions(r *round) string {
 }
 
 func cpus(r *round) []Finding {
-	return differing(r, ofGuests(func(c ft.Checkup) string { return c.CPU }), Finding{
+	return differing(r, ofGuests(func(c wire.Checkup) string { return c.CPU }), Finding{
 		Code: "cpu", Severity: Note, What: "the hosts have different CPUs",
 		Why: "A guest with the CPU model host-passthrough or host-model may not be able to move between them.",
 		Do:  "use a named CPU model that all hosts have (virsh cpu-baseline); ftctl preflight PAIR HOST checks one guest",
@@ -217,7 +218,7 @@ func workers(r *round) (all []Finding) {
 }
 
 func overlays(r *round) (all []Finding) {
-	if !slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.ProtectedHalves > c.Mirrors }) {
+	if !slices.ContainsFunc(r.found, func(c wire.Checkup) bool { return c.ProtectedHalves > c.Mirrors }) {
 		return nil
 	}
 	for _, c := range r.found {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // labelKeys finds hosts that lack a label other than the levels, such as power, or have it under a misspelt name. The keys
@@ -62,9 +62,9 @@ func labelKeys(r *round) (all []Finding) {
 
 // misspelt returns the label that is probably meant to be key, or "". Two exchanged letters are two changes.
 func misspelt(key string, others []string) string {
-	i := slices.IndexFunc(others, func(o string) bool { return ft.Distance(o, key) <= min(2, len(key)/2) })
+	i := slices.IndexFunc(others, func(o string) bool { return text.Distance(o, key) <= min(2, len(key)/2) })
 	if i < 0 {
-		return ft.Nearest(key, others)
+		return text.Nearest(key, others)
 	}
 	return others[i]
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // switchLabel is the label that names a host's switches.
@@ -15,7 +16,7 @@ const switchLabel = "switch"
 // with one switch if they have only that one, otherwise only if all of them fail. It also finds hosts whose labels name
 // several switches although they have one.
 func switches(r *round) (all []Finding) {
-	var told []ft.Checkup
+	var told []wire.Checkup
 	unread := ""
 	for _, c := range r.found {
 		if len(c.Switches) > 0 {
@@ -25,10 +26,10 @@ func switches(r *round) (all []Finding) {
 			unread = fmt.Sprintf("%s: %s", c.Host, c.SwitchesError)
 		}
 	}
-	of := func(c ft.Checkup) string { return strings.Join(c.Switches, ", ") }
+	of := func(c wire.Checkup) string { return strings.Join(c.Switches, ", ") }
 	names, _ := groups(told, of)
 	for _, name := range names {
-		same := slices.DeleteFunc(slices.Clone(told), func(c ft.Checkup) bool { return of(c) != name })
+		same := slices.DeleteFunc(slices.Clone(told), func(c wire.Checkup) bool { return of(c) != name })
 		if f, is := parted(r, same); is {
 			all = append(all, f)
 		}
@@ -53,7 +54,7 @@ func switches(r *round) (all []Finding) {
 }
 
 // parted returns the finding for hosts with the same switches if their labels differ.
-func parted(r *round, same []ft.Checkup) (f Finding, is bool) {
+func parted(r *round, same []wire.Checkup) (f Finding, is bool) {
 	var places, parts []string
 	labelled := false
 	for _, c := range same {

@@ -8,6 +8,8 @@ import (
 	"unicode"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 func labels(r *round) (all []Finding) {
@@ -45,7 +47,7 @@ func labels(r *round) (all []Finding) {
 func alike(r *round) (all []Finding) {
 	told := map[string]bool{}
 	for _, level := range ft.Levels()[1:] {
-		all = append(all, alikeIn(r, "level "+level.String(), told, func(c ft.Checkup) []string {
+		all = append(all, alikeIn(r, "level "+level.String(), told, func(c wire.Checkup) []string {
 			if d := c.Labels.Domain(c.Host, level); d != "" {
 				return []string{string(d)}
 			}
@@ -58,14 +60,14 @@ func alike(r *round) (all []Finding) {
 	}
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		all = append(all, alikeIn(r, "label "+key, map[string]bool{}, func(c ft.Checkup) []string { return c.Labels.More.Values(key) })...)
+		all = append(all, alikeIn(r, "label "+key, map[string]bool{}, func(c wire.Checkup) []string { return c.Labels.More.Values(key) })...)
 	}
 	return all
 }
 
 // alikeIn is alike for the domains of one level or other label. told are the names that a wider or narrower level has
 // reported.
-func alikeIn(r *round, what string, told map[string]bool, of func(ft.Checkup) []string) (all []Finding) {
+func alikeIn(r *round, what string, told map[string]bool, of func(wire.Checkup) []string) (all []Finding) {
 	spelt, hosts := map[string][]string{}, map[string][]ft.HostID{}
 	for _, c := range r.found {
 		for _, name := range of(c) {
@@ -81,7 +83,7 @@ func alikeIn(r *round, what string, told map[string]bool, of func(ft.Checkup) []
 		if len(list) < 2 || told[key] {
 			continue
 		}
-		slices.SortFunc(list, ft.CompareNatural)
+		slices.SortFunc(list, text.CompareNatural)
 		told[key] = true
 		var parts []string
 		for _, name := range list {
@@ -129,7 +131,7 @@ func domains(r *round) (all []Finding) {
 		}
 		hosts[d] = append(hosts[d], c.Host)
 	}
-	slices.SortFunc(names, ft.CompareNatural)
+	slices.SortFunc(names, text.CompareNatural)
 	if len(names) == 1 && len(hosts[names[0]]) == len(r.Hosts) {
 		return []Finding{{
 			"domain-one", Error, "", fmt.Sprintf("all hosts are in one %s: %s", r.level, names[0]),
@@ -155,7 +157,7 @@ func domains(r *round) (all []Finding) {
 // chassis finds hosts that share a chassis according to their firmware, but not according to their
 // labels.
 func chassis(r *round) (all []Finding) {
-	var told []ft.Checkup
+	var told []wire.Checkup
 	unread := 0
 	for _, c := range r.found {
 		switch {
@@ -165,9 +167,9 @@ func chassis(r *round) (all []Finding) {
 			unread++
 		}
 	}
-	numbers, _ := groups(told, func(c ft.Checkup) string { return c.Chassis })
+	numbers, _ := groups(told, func(c wire.Checkup) string { return c.Chassis })
 	for _, n := range numbers {
-		var same []ft.Checkup
+		var same []wire.Checkup
 		for _, c := range told {
 			if c.Chassis == n {
 				same = append(same, c)

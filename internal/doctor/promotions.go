@@ -5,19 +5,20 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // programs are executables that each host needs if any other host has them, because guests may be moved to
 // all hosts.
 type programs struct {
 	code, kind string // kind is such as "promotion program"
-	of         func(ft.Checkup) (names, wrong []string)
+	of         func(wire.Checkup) (names, wrong []string)
 	why, do    string
 }
 
 func promotions(r *round) []Finding {
 	return programs{
-		"promotion", "promotion program", func(c ft.Checkup) (names, wrong []string) { return c.Promotions, c.PromotionErrors },
+		"promotion", "promotion program", func(c wire.Checkup) (names, wrong []string) { return c.Promotions, c.PromotionErrors },
 		"If a primary is lost, its secondary there is not promoted, and the service stays down.",
 		"install the same programs in /etc/ftagent/promote.d, and set the same promotion.in_guest, on all hosts",
 	}.compare(r)
@@ -25,7 +26,7 @@ func promotions(r *round) []Finding {
 
 func leaves(r *round) []Finding {
 	return programs{
-		"leave", "program that says whether a member of a group may be moved", func(c ft.Checkup) (names, wrong []string) { return c.Leaves, c.LeaveErrors },
+		"leave", "program that says whether a member of a group may be moved", func(c wire.Checkup) (names, wrong []string) { return c.Leaves, c.LeaveErrors },
 		"A member there is moved even if its application would refuse.",
 		"install the same programs in /etc/ftagent/move.d, and set the same group.in_guest, on all hosts",
 	}.compare(r)

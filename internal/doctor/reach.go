@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // migrationPorts are the commands that open the ports of libvirt and QEMU.
@@ -41,7 +42,7 @@ func reaches(r *round) (all []Finding) {
 }
 
 // visit returns what is wrong with the connections from one host to another.
-func visit(from ft.HostID, v ft.Probe, now time.Time) (all []Finding) {
+func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 	if v.Agent != "" {
 		return []Finding{{
 			"reach-agent", Error, from, fmt.Sprintf("it does not reach the agent of %s: %s", v.To, v.Agent),

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // unables finds the hosts whose QEMU or libvirt cannot run some kinds of pairs. That is only a note, unless such a host has
@@ -14,7 +15,7 @@ func unables(r *round) (all []Finding) {
 		Code: "unable", Why: "ftctl protect refuses such a pair there, and plans put no secondary of one there. Replicated pairs and groups work.",
 		Do: "if you need them there, install another QEMU or libvirt: see \"Systems\" in install.md",
 	}
-	var idle []ft.Checkup
+	var idle []wire.Checkup
 	for _, c := range r.found {
 		switch u := c.Unable; {
 		case u.Mirror != "" && c.ProtectedHalves > 0, u.COLO != "" && c.ProtectedHalves > c.Mirrors:
@@ -24,7 +25,7 @@ func unables(r *round) (all []Finding) {
 			idle = append(idle, c)
 		}
 	}
-	texts, hosts := groups(idle, func(c ft.Checkup) string { return c.Unable.Text() })
+	texts, hosts := groups(idle, func(c wire.Checkup) string { return c.Unable.Text() })
 	for _, text := range texts {
 		f.Severity, f.Host, f.What = Note, "", each(hosts[text])+" "+text
 		all = append(all, f)
@@ -35,10 +36,10 @@ func unables(r *round) (all []Finding) {
 // resumers finds the hosts on which libvirt-guests starts guests at boot.
 func resumers(r *round) (all []Finding) {
 	severity := Note
-	if slices.ContainsFunc(r.found, func(c ft.Checkup) bool { return c.ProtectedHalves > 0 }) {
+	if slices.ContainsFunc(r.found, func(c wire.Checkup) bool { return c.ProtectedHalves > 0 }) {
 		severity = Warning
 	}
-	files, hosts := groups(r.found, func(c ft.Checkup) string { return c.ResumesGuests })
+	files, hosts := groups(r.found, func(c wire.Checkup) string { return c.ResumesGuests })
 	for _, file := range files {
 		if file != "" {
 			all = append(all, Finding{

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // findBreaches returns the pairs that break a placement rule ([0030]), based on where all halves are.
@@ -25,7 +26,7 @@ func (t *Table) findBreaches() map[int]breach {
 		}
 	}
 	out, rules := map[int]breach{}, slices.Clone(t.Snapshot.Rules)
-	slices.SortFunc(rules, func(a, b ft.Rule) int { return ft.CompareNatural(a.Name, b.Name) })
+	slices.SortFunc(rules, func(a, b ft.Rule) int { return text.CompareNatural(a.Name, b.Name) })
 	for i := range rules {
 		r := t.newRule(&rules[i], pairs)
 		for _, p := range r.members {

@@ -8,10 +8,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
-
-	"github.com/google/go-cmp/cmp"
+	"ftagent/internal/snapshot"
 )
 
 func example(t *testing.T, name string) ft.Snapshot {
@@ -21,7 +22,7 @@ func example(t *testing.T, name string) ft.Snapshot {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	s, err := ft.DecodeSnapshot(f)
+	s, err := snapshot.Decode(f)
 	if err != nil {
 		t.Fatal(err)
 	}

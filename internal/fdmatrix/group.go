@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Groups judges groups by what they would lose with any one fault domain, at the policy's level and
@@ -144,7 +145,7 @@ func (x *Groups) Of(g *ft.Group, at []int) []ft.GroupLoss {
 func Worst(all []ft.GroupLoss) *ft.GroupLoss {
 	var worst *ft.GroupLoss
 	for i := range all {
-		if worst == nil || cmp.Or(cmp.Compare(worst.Takes, all[i].Takes), ft.CompareNatural(all[i].Domain, worst.Domain)) < 0 {
+		if worst == nil || cmp.Or(cmp.Compare(worst.Takes, all[i].Takes), text.CompareNatural(all[i].Domain, worst.Domain)) < 0 {
 			worst = &all[i]
 		}
 	}

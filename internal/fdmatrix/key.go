@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Key is a label other than the levels, such as power, in which the halves of pairs must differ too. A
@@ -23,14 +24,14 @@ func NewKey(hosts []ft.Host, name string) Key {
 			k.Domains = append(k.Domains, ft.Domain(v))
 		}
 	}
-	slices.SortFunc(k.Domains, ft.CompareNatural)
+	slices.SortFunc(k.Domains, text.CompareNatural)
 	k.Domains = slices.Compact(k.Domains)
 	for h := range hosts {
 		switch values := hosts[h].Labels.More.Values(name); len(values) {
 		case 0:
 			k.Of[h] = -1
 		case 1:
-			k.Of[h], _ = slices.BinarySearchFunc(k.Domains, ft.Domain(values[0]), ft.CompareNatural)
+			k.Of[h], _ = slices.BinarySearchFunc(k.Domains, ft.Domain(values[0]), text.CompareNatural)
 		default:
 			k.Of[h] = len(k.Domains) + h
 		}

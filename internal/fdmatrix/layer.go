@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Layer is the hosts' fault domains at one level.
@@ -29,7 +30,7 @@ func newLayer(hosts []ft.Host, level ft.Level) Layer {
 	}
 	l.Lacks = ft.Lacking(labels, level)
 	l.Domains = slices.Clone(paths)
-	slices.SortFunc(l.Domains, ft.CompareNatural)
+	slices.SortFunc(l.Domains, text.CompareNatural)
 	l.Domains = slices.Compact(l.Domains)
 	if len(l.Domains) > 0 && l.Domains[0] == "" {
 		l.Domains = l.Domains[1:]
@@ -37,7 +38,7 @@ func newLayer(hosts []ft.Host, level ft.Level) Layer {
 	for h, path := range paths {
 		l.Of[h] = -1
 		if path != "" {
-			l.Of[h], _ = slices.BinarySearchFunc(l.Domains, path, ft.CompareNatural)
+			l.Of[h], _ = slices.BinarySearchFunc(l.Domains, path, text.CompareNatural)
 		}
 	}
 	return l
@@ -113,7 +114,7 @@ func (l *Layer) Rule() (of []int, lacks []bool) {
 			alone, lacks[h] = append(alone, h), true
 		}
 	}
-	slices.SortFunc(alone, func(a, b int) int { return ft.CompareNatural(l.hosts[a].Name, l.hosts[b].Name) })
+	slices.SortFunc(alone, func(a, b int) int { return text.CompareNatural(l.hosts[a].Name, l.hosts[b].Name) })
 	for i, h := range alone {
 		of[h] = len(l.Domains) + i
 	}

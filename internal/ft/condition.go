@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // Severity says how urgent a condition is. The zero value is SeverityWarning.
@@ -17,19 +19,15 @@ const (
 	SeverityCritical                 // a guest is down, or would be after the next failure
 )
 
-var severityNames = names{"warning", "critical"}
+var severityNames = enum.Names{"warning", "critical"}
 
-func (s Severity) String() string { return severityNames.text(int(s)) }
+func (s Severity) String() string { return severityNames.Text(int(s)) }
 
 // MarshalText returns the same text as String.
 func (s Severity) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts warning and critical.
-func (s *Severity) UnmarshalText(b []byte) error {
-	v, err := severityNames.parse("severity", b)
-	*s = Severity(v)
-	return err
-}
+func (s *Severity) UnmarshalText(b []byte) error { return enum.Parse(severityNames, "severity", b, s) }
 
 // The kinds of conditions.
 const (
@@ -149,33 +147,4 @@ func (s *Status) Conditions() (all []Condition) {
 type Notified struct {
 	Target string   `json:"target"` // name of the [[notify]]
 	Keys   []string `json:"keys"`
-}
-
-// toldMax is the maximum number of keys per recipient that the ledger keeps.
-const toldMax = 10_000
-
-// tell records what a recipient was notified of.
-func (l *Ledger) tell(e Entry) error {
-	if e.Notified == nil || e.Notified.Target == "" {
-		return fmt.Errorf("ledger %v: nobody is named", e.Kind)
-	}
-	told := *e.Notified
-	told.Keys = last(told.Keys, toldMax)
-	all := slices.DeleteFunc(slices.Clone(l.Notified), func(t Notified) bool { return t.Target == told.Target })
-	all = append(all, told)
-	slices.SortFunc(all, func(a, b Notified) int { return cmp.Compare(a.Target, b.Target) })
-	l.Notified = all
-	return nil
-}
-
-// NotifyTest asks the leader to send a test notification.
-type NotifyTest struct {
-	Name string `json:"name,omitempty"` // name of one [[notify]]; empty: all
-	By   string `json:"by,omitempty"`
-}
-
-// NotifyResult says whether a recipient could be notified.
-type NotifyResult struct {
-	Name  string `json:"name"`            // name of the [[notify]]
-	Error string `json:"error,omitempty"` // why the notification failed; empty: it was sent
 }

@@ -1,8 +1,6 @@
 package ft
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -82,60 +80,4 @@ func targets(target string, host HostID, labels Labels) bool {
 
 func has(all []Control, target string) bool {
 	return slices.ContainsFunc(all, func(s Control) bool { return s.Target == target })
-}
-
-// toggle sets or removes a setting.
-func (l *Ledger) toggle(e Entry) error {
-	c := l.Controls
-	var text string
-	switch e.Kind {
-	case EntryPause:
-		p := &Pause{Stamped: e.Stamped, Until: e.Until}
-		c.Pause, text = p, p.String()
-	case EntryResume:
-		if c.Pause == nil {
-			return nil
-		}
-		c.Pause, text = nil, "resumed"
-		if e.By == "" {
-			text = "the pause has expired"
-		}
-	default:
-		if e.Target == "" {
-			return fmt.Errorf("ledger %v: no target", e.Kind)
-		}
-		list, set := c.list(e.Kind)
-		if has(*list, e.Target) == set {
-			return nil
-		}
-		*list = slices.DeleteFunc(slices.Clone(*list), func(o Control) bool { return o.Target == e.Target })
-		if set {
-			*list = append(*list, Control{Target: e.Target, Stamped: e.Stamped})
-			slices.SortFunc(*list, func(a, b Control) int { return cmp.Compare(a.Target, b.Target) })
-		}
-		text = e.Kind.String() + " " + e.Target
-		if e.Kind == EntryForgetHost {
-			c.SwitchOffs = slices.DeleteFunc(slices.Clone(c.SwitchOffs), func(o SwitchOff) bool { return o.Target == e.Target })
-			text = e.Target + " is forgotten: it is gone for good"
-		}
-		if e.Kind == EntryHostBack {
-			text = e.Target + ", which was forgotten, is back"
-		}
-	}
-	l.Controls = c
-	l.event(e, Event{Kind: EventOperator, Text: text})
-	return nil
-}
-
-// list returns the list that a kind of entry changes, and whether it adds to the list or removes from
-// it.
-func (c *Controls) list(k EntryKind) (list *[]Control, set bool) {
-	switch k {
-	case EntryDrain, EntryUndrain:
-		return &c.Drains, k == EntryDrain
-	case EntryForgetHost, EntryHostBack:
-		return &c.Forgotten, k == EntryForgetHost
-	default:
-		return &c.Cordons, k == EntryCordon
-	}
 }

@@ -1,8 +1,9 @@
 package ft
 
 import (
-	"fmt"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // EventKind is the kind of an event, used for filtering.
@@ -19,18 +20,16 @@ const (
 	EventFailover           // a COLO pair can be failed over, is being failed over, or was
 )
 
-var eventKindNames = names{"", "leader", "plan", "move", "operator", "pair", "failover"}
+var eventKindNames = enum.Names{"", "leader", "plan", "move", "operator", "pair", "failover"}
 
-func (k EventKind) String() string { return eventKindNames.text(int(k)) }
+func (k EventKind) String() string { return eventKindNames.Text(int(k)) }
 
 // MarshalText returns the same text as String.
 func (k EventKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
 // UnmarshalText accepts leader, plan, move, operator, pair and failover.
 func (k *EventKind) UnmarshalText(b []byte) error {
-	v, err := eventKindNames.parse("event kind", b)
-	*k = EventKind(v)
-	return err
+	return enum.Parse(eventKindNames, "event kind", b, k)
 }
 
 // Event is something that happened, in one line.
@@ -52,31 +51,9 @@ type Event struct {
 	Text    string `json:"text"` // what happened, in one line
 }
 
-// event adds an event with the entry's stamp. Only Apply creates events, so all voters have the same
-// ones.
-func (l *Ledger) event(e Entry, ev Event) {
-	ev.Seq, ev.At, ev.By, ev.Reason = 1, e.At, e.By, e.Reason
-	if n := len(l.Events); n > 0 {
-		ev.Seq = l.Events[n-1].Seq + 1
-	}
-	l.Events = last(append(l.Events, ev), eventsMax)
-}
-
-// moveEvent returns the event for a new state of a move.
-func moveEvent(p Plan, m Move, r MoveRun) Event {
-	text := fmt.Sprintf("move %d %v: ", m.ID, m)
-	switch {
-	case r.Phase == MoveIntent && r.Attempt > 1:
-		text += fmt.Sprintf("starts, attempt %d", r.Attempt)
-	case r.Phase == MoveIntent:
-		text += "starts"
-	case r.Phase == MoveWaiting:
-		text += "failed, will be tried again"
-	default:
-		text += r.Phase.String()
-	}
-	if r.Detail != "" && r.Phase != MoveIntent {
-		text += ": " + r.Detail
-	}
-	return Event{Kind: EventMove, Plan: p.ID, Pair: m.Pair, Host: m.From, Text: text}
-}
+// The outcomes in events and in the audit log. That of a refused request is the code of its fault.
+const (
+	OutcomeDone   = "done"
+	OutcomeBegun  = "begun"
+	OutcomeFailed = "failed"
+)

@@ -1,6 +1,10 @@
 package ft
 
-import "fmt"
+import (
+	"fmt"
+
+	"ftagent/internal/enum"
+)
 
 // Exclusion is the first reason why a host cannot take a half. The zero value is ExcludedNot: it can.
 type Exclusion uint8
@@ -21,9 +25,9 @@ const (
 	ExcludedUnable               // the host's QEMU or libvirt cannot run this kind of pair
 )
 
-var exclusionNames = names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule", "unable"}
+var exclusionNames = enum.Names{"", "here", "down", "cordoned", "draining", "unlabelled", "unknown-primary", "primary", "fault-domain", "no-room", "rule", "unable"}
 
-func (e Exclusion) String() string { return exclusionNames.text(int(e)) }
+func (e Exclusion) String() string { return exclusionNames.Text(int(e)) }
 
 // MarshalText returns the same text as String.
 func (e Exclusion) MarshalText() ([]byte, error) { return []byte(e.String()), nil }

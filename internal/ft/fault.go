@@ -3,6 +3,8 @@ package ft
 import (
 	"errors"
 	"regexp"
+
+	"ftagent/internal/enum"
 )
 
 // FaultCode classifies errors by what the caller can do about them.
@@ -17,19 +19,15 @@ const (
 	FaultForbidden                    // 1: the caller lacks permission
 )
 
-var faultNames = names{"failed", "input", "unavailable", "refused", "forbidden"}
+var faultNames = enum.Names{"failed", "input", "unavailable", "refused", "forbidden"}
 
-func (c FaultCode) String() string { return faultNames.text(int(c)) }
+func (c FaultCode) String() string { return faultNames.Text(int(c)) }
 
 // MarshalText returns the same text as String.
 func (c FaultCode) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalText accepts the names of the codes.
-func (c *FaultCode) UnmarshalText(b []byte) error {
-	v, err := faultNames.parse("fault code", b)
-	*c = FaultCode(v)
-	return err
-}
+func (c *FaultCode) UnmarshalText(b []byte) error { return enum.Parse(faultNames, "fault code", b, c) }
 
 // Cause names what is wrong, for the faults that a caller treats in a way of their own. Others have none.
 type Cause string

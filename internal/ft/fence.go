@@ -1,11 +1,6 @@
 package ft
 
-import (
-	"cmp"
-	"errors"
-	"fmt"
-	"slices"
-)
+import "ftagent/internal/enum"
 
 // Power is whether a machine is switched on, as reported by its fence device.
 type Power uint8
@@ -17,19 +12,15 @@ const (
 	PowerOff
 )
 
-var powerNames = names{"unknown", "on", "off"}
+var powerNames = enum.Names{"unknown", "on", "off"}
 
-func (p Power) String() string { return powerNames.text(int(p)) }
+func (p Power) String() string { return powerNames.Text(int(p)) }
 
 // MarshalText returns the same text as String.
 func (p Power) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText accepts unknown, on and off.
-func (p *Power) UnmarshalText(b []byte) error {
-	v, err := powerNames.parse("power", b)
-	*p = Power(v)
-	return err
-}
+func (p *Power) UnmarshalText(b []byte) error { return enum.Parse(powerNames, "power", b, p) }
 
 // FencePhase is the leader's progress in switching a host off.
 type FencePhase uint8
@@ -42,51 +33,16 @@ const (
 	FenceFailed                    // it is not known whether it is off
 )
 
-var fencePhaseNames = names{"none", "running", "off", "failed"}
+var fencePhaseNames = enum.Names{"none", "running", "off", "failed"}
 
-func (p FencePhase) String() string { return fencePhaseNames.text(int(p)) }
+func (p FencePhase) String() string { return fencePhaseNames.Text(int(p)) }
 
 // MarshalText returns the same text as String.
 func (p FencePhase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText accepts none, running, off and failed.
 func (p *FencePhase) UnmarshalText(b []byte) error {
-	v, err := fencePhaseNames.parse("fence phase", b)
-	*p = FencePhase(v)
-	return err
-}
-
-// FenceRequest asks the leader to switch a host off through its fence devices.
-type FenceRequest struct {
-	Host HostID `json:"host"`
-	// Test only asks the devices whether the host is on.
-	Test   bool   `json:"test,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	By     string `json:"by,omitempty"`
-}
-
-// FenceView is the state of a host and its fence devices.
-type FenceView struct {
-	Host  HostID    `json:"host"`  // the host concerned
-	State HostState `json:"state"` // its state as seen by the other hosts
-	By    HostID    `json:"by"`    // the leader, which uses the devices
-	// `none`: this leader was not asked to switch it off; `running`: its devices are being told to switch
-	// it off; `off`: it is certainly off; `failed`: it is not known whether it is off.
-	Phase FencePhase `json:"phase"`
-	// Detail is the device that switched the host off, or why none could.
-	Detail string `json:"detail,omitempty"`
-	// Devices are the host's fence devices, in the order in which they are tried.
-	Devices []FenceDevice `json:"devices"`
-	// Refused is why the leader would refuse to switch it off; nil: it would not refuse.
-	Refused *Fault `json:"refused,omitempty"`
-	// Guests are the guests that run there, according to its last report.
-	Guests []FencedGuest `json:"guests,omitempty"`
-}
-
-// Pending reports whether the outcome of a fence is still open. Even if the device says that the host
-// is off, the host must also fall silent.
-func (v FenceView) Pending() bool {
-	return v.Phase == FenceRunning || v.Phase == FenceOff && v.State == StateAlive
+	return enum.Parse(fencePhaseNames, "fence phase", b, p)
 }
 
 // FenceDevice is a fence device of a host, with its answer to a test.
@@ -128,45 +84,4 @@ func (c Controls) Fence(host HostID) *FencedHost {
 		}
 	}
 	return nil
-}
-
-// fence records that a host will be switched off, and the outcome.
-func (l *Ledger) fence(e Entry) error {
-	if e.Target == "" {
-		return errors.New("ledger " + e.Kind.String() + ": no target")
-	}
-	ev := Event{Kind: EventOperator, Host: HostID(e.Target)}
-	if e.Attempt > 0 {
-		ev.Kind = EventFailover
-	}
-	switch {
-	case e.Attempt > 0 && e.Seen == nil:
-		return l.switchOff(e)
-	case e.Kind == EntryFence:
-		ev.Outcome, ev.Text = AuditBegun, e.Target+" is being switched off"
-	case e.Seen == nil:
-		ev.Outcome, ev.Text = AuditFailed, fmt.Sprintf("%s could not be switched off: %s", e.Target, e.Detail)
-	default:
-		all := slices.DeleteFunc(slices.Clone(l.Controls.Fenced), func(f FencedHost) bool { return f.Target == e.Target })
-		all = append(all, FencedHost{Control{e.Target, e.Stamped}, *e.Seen})
-		slices.SortFunc(all, func(a, b FencedHost) int { return cmp.Compare(a.Target, b.Target) })
-		l.Controls.Fenced = all
-		l.setSwitchOff(e.Target, nil)
-		ev.Outcome, ev.Text = AuditDone, fmt.Sprintf("%s was switched off by %s", e.Target, e.Detail)
-	}
-	l.event(e, ev)
-	return nil
-}
-
-// unfence records that a host that was switched off has been seen again.
-func (l *Ledger) unfence(e Entry) {
-	if l.Controls.Fence(HostID(e.Target)) == nil {
-		return
-	}
-	l.Controls.Fenced = slices.DeleteFunc(slices.Clone(l.Controls.Fenced), func(f FencedHost) bool { return f.Target == e.Target })
-	text := e.Target + ", which was switched off, is back"
-	if e.Detail != "" {
-		text += ": " + e.Detail
-	}
-	l.event(e, Event{Kind: EventOperator, Host: HostID(e.Target), Text: text})
 }

@@ -196,36 +196,36 @@ func (s *Snapshot) validateGroups(hosts map[HostID]int32) error {
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		if err := CheckName(g.Name); err != nil {
-			return at(faultf("name", "%v", err), "groups", i)
+			return InList(SnapshotErrorf("name", "%v", err), "groups", i)
 		}
 		if names[g.Name] {
-			return at(faultf("name", "%q twice", g.Name), "groups", i)
+			return InList(SnapshotErrorf("name", "%q twice", g.Name), "groups", i)
 		}
 		names[g.Name] = true
 		if err := CheckKeep(g.Keep, len(g.Members)); err != nil {
-			return at(faultf("keep", "%v", err), "groups", i)
+			return InList(SnapshotErrorf("keep", "%v", err), "groups", i)
 		}
 		if err := g.SeparateBy.Check(); err != nil {
-			return at(faultf("separate_by", "%v", err), "groups", i)
+			return InList(SnapshotErrorf("separate_by", "%v", err), "groups", i)
 		}
 		for j := range g.Members {
 			m := &g.Members[j]
 			path, guest := fmt.Sprintf("members[%d].", j), Half{Domain: m.Domain, Host: m.Host}
 			if m.Domain == "" {
-				return at(faultf(path+"domain", "missing"), "groups", i)
+				return InList(SnapshotErrorf(path+"domain", "missing"), "groups", i)
 			}
 			if _, known := hosts[m.Host]; !known && m.Host != "" {
-				return at(faultf(path+"host", "no host %q", m.Host), "groups", i)
+				return InList(SnapshotErrorf(path+"host", "no host %q", m.Host), "groups", i)
 			}
 			if of, twice := guests[guest]; twice && m.Host != "" {
-				return at(faultf(path+"domain", "%q on host %q is in group %q already", m.Domain, m.Host, of), "groups", i)
+				return InList(SnapshotErrorf(path+"domain", "%q on host %q is in group %q already", m.Domain, m.Host, of), "groups", i)
 			}
 			guests[guest] = g.Name
 			if err := m.Demand.validate(path + "demand"); err != nil {
-				return at(err, "groups", i)
+				return InList(err, "groups", i)
 			}
 			if err := amount(path+"copy_gib", m.CopyGiB); err != nil {
-				return at(err, "groups", i)
+				return InList(err, "groups", i)
 			}
 		}
 	}

@@ -1,6 +1,10 @@
 package ft
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/enum"
+)
 
 // Role is a half's role in its pair.
 type Role uint8
@@ -12,19 +16,15 @@ const (
 	RoleSecondary
 )
 
-var roleNames = names{"", "primary", "secondary"}
+var roleNames = enum.Names{"", "primary", "secondary"}
 
-func (r Role) String() string { return roleNames.text(int(r)) }
+func (r Role) String() string { return roleNames.Text(int(r)) }
 
 // MarshalText returns the same text as String.
 func (r Role) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // UnmarshalText accepts primary and secondary.
-func (r *Role) UnmarshalText(b []byte) error {
-	v, err := roleNames.parse("role", b)
-	*r = Role(v)
-	return err
-}
+func (r *Role) UnmarshalText(b []byte) error { return enum.Parse(roleNames, "role", b, r) }
 
 // PairMark is the pair membership stored in a libvirt domain's metadata (docs/formats.md,
 // "Metadata of a guest").
@@ -57,18 +57,16 @@ const (
 	GuestShutOff
 )
 
-var guestStateNames = names{"unknown", "running", "paused", "incoming", "shut-off"}
+var guestStateNames = enum.Names{"unknown", "running", "paused", "incoming", "shut-off"}
 
-func (s GuestState) String() string { return guestStateNames.text(int(s)) }
+func (s GuestState) String() string { return guestStateNames.Text(int(s)) }
 
 // MarshalText returns the same text as String.
 func (s GuestState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts the names of the states.
 func (s *GuestState) UnmarshalText(b []byte) error {
-	v, err := guestStateNames.parse("guest state", b)
-	*s = GuestState(v)
-	return err
+	return enum.Parse(guestStateNames, "guest state", b, s)
 }
 
 // Active reports whether the guest uses memory on its host.

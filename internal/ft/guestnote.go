@@ -1,9 +1,6 @@
 package ft
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Stop is why a guest does not run, if neither an agent nor a disk error has paused it. Newer agents may report other values.
 type Stop string
@@ -83,32 +80,4 @@ type NoteChange struct {
 	Pair string    `json:"pair"`
 	UUID string    `json:"uuid"`
 	Note GuestNote `json:"note"`
-}
-
-// noteGuests applies the notes of an entry. It makes no record and changes no count, because voters that do not know notes
-// must decide alike. A note that was made before the pair ended does not undo that.
-func (l *Ledger) noteGuests(e Entry) {
-	if len(e.Notes) > 0 {
-		l.Records = slices.Clone(l.Records)
-	}
-	for _, c := range e.Notes {
-		if i, ok := serveRecordIndex(l.Records, c.Pair); ok && l.Records[i].UUID == c.UUID {
-			was := l.Records[i].Guest
-			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
-			l.Records[i].Guest = c.Note
-		}
-	}
-	for _, c := range e.Pairs {
-		if c.Gone {
-			l.endProtection(c.Pair)
-		}
-	}
-}
-
-// endProtection records that a guest whose metadata are missing from now on must not get them back.
-func (l *Ledger) endProtection(pair string) {
-	if w := l.ServeRecord(pair); w.Guest.Protected() {
-		w.Guest.Ended = w.Guest.Generation
-		l.setRecord(w)
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"ftagent/internal/text"
 )
 
 // Labels describe the location of a host. Empty labels are not part of the path.
@@ -100,7 +102,7 @@ func ParseMoreLabels(s string) (m MoreLabels, err error) {
 // rejected as a typing mistake.
 func CheckKey(key string) error {
 	for _, l := range Levels() {
-		switch d := Distance(strings.ToLower(key), l.String()); {
+		switch d := text.Distance(strings.ToLower(key), l.String()); {
 		case d == 0:
 			return fmt.Errorf("%s is a level, not another label", l)
 		case d == 1:
@@ -126,13 +128,13 @@ func checkKeys(all []string) error {
 	return nil
 }
 
-// labelError is an error in a label.
-type labelError struct {
-	key string
-	err error
+// LabelError is an error in the label with the given key.
+type LabelError struct {
+	Key string
+	Err error
 }
 
-func (e *labelError) Error() string { return fmt.Sprintf("label %s: %v", e.key, e.err) }
+func (e *LabelError) Error() string { return fmt.Sprintf("label %s: %v", e.Key, e.Err) }
 
 // labelsJSON are the levels, in the JSON form that they have always had.
 type labelsJSON struct {
@@ -196,7 +198,7 @@ func (l *Labels) UnmarshalJSON(b []byte) error {
 		}
 		var err error
 		if l.More, err = l.More.With(key, values...); err != nil {
-			return &labelError{key, err}
+			return &LabelError{key, err}
 		}
 	}
 	return nil

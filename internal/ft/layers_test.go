@@ -11,71 +11,71 @@ import (
 	"testing"
 )
 
-// layers lists, for each of our packages, which of our other packages it may import outside of its
-// tests. For a new package or import, add it here.
-var layers = map[string][]string{
-	"internal/ft":          {},
-	"internal/atomicfile":  {},
-	"internal/connlimit":   {},
-	"internal/fdmatrix":    {"internal/ft"},
-	"internal/planner":     {"internal/ft", "internal/fdmatrix"},
-	"internal/config":      {"internal/ft"},
-	"internal/doctor":      {"internal/ft"},
-	"internal/leader":      {"internal/ft", "internal/fdmatrix", "internal/planner"},
-	"internal/virt":        {"internal/ft"},
-	"internal/hostinfo":    {"internal/ft"},
-	"internal/gossip":      {"internal/ft", "internal/atomicfile", "internal/connlimit"},
-	"internal/consensus":   {"internal/ft", "internal/atomicfile"},
-	"internal/livemigrate": {"internal/ft", "internal/atomicfile"},
-	"internal/protect":     {"internal/ft"},
-	"internal/fence":       {"internal/ft"},
-	"internal/promote":     {"internal/ft", "internal/atomicfile"},
-	"internal/notify":      {"internal/ft"},
-	"internal/watchdog":    {},
-	"internal/audit":       {"internal/ft"},
-	"internal/metrics":     {"internal/ft"},
-	"internal/page":        {"internal/ft", "internal/connlimit"},
-	"internal/api":         {"internal/ft", "internal/connlimit"},
-	"internal/api/apitest": {},
-	"internal/pki":         {"internal/ft", "internal/atomicfile", "internal/connlimit"},
-	"internal/sim/virtsim": {"internal/ft"},
-	"internal/sim/qemusim": {"internal/ft"},
-	"internal/sim/memnet":  {},
-	"internal/golden":      {"internal/ft"},
-	"internal/agent": {
-		"internal/ft", "internal/atomicfile", "internal/fdmatrix", "internal/planner", "internal/config", "internal/leader", "internal/virt",
-		"internal/hostinfo", "internal/gossip", "internal/consensus", "internal/livemigrate", "internal/protect", "internal/api", "internal/pki", "internal/fence", "internal/promote", "internal/notify", "internal/watchdog", "internal/audit",
-		"internal/metrics", "internal/page",
-	},
-	// The simulator runs the real decisions of the leader and the hosts. Those of livemigrate are pure,
-	// and colo uses the clock that it is given.
-	"internal/sim/cluster": {"internal/ft", "internal/fdmatrix", "internal/planner", "internal/leader", "internal/livemigrate", "internal/protect", "internal/sim/qemusim"},
-	"internal/ctl":         {"internal/ft", "internal/atomicfile", "internal/fdmatrix", "internal/planner", "internal/config", "internal/api", "internal/pki", "internal/doctor"},
-	"internal/build":       {},
-	"cmd/ftagent":          {"internal/ft", "internal/agent", "internal/build", "internal/config", "internal/virt"},
-	"cmd/ftctl":            {"internal/build", "internal/ctl"},
-	"test/demo":            {"internal/ft", "internal/agent", "internal/config", "internal/sim/virtsim", "internal/api/apitest"},
-	"test/scale":           {"internal/ft", "internal/agent", "internal/config", "internal/sim/virtsim", "internal/api", "internal/api/apitest"},
-	"test/lab":             {},
-	"test/mixed":           {},
-	// Also built with the released agent.
-	"test/mixed/host":   {"internal/agent", "internal/config", "test/mixed/remote"},
-	"test/mixed/remote": {"internal/ft"},
-	"test/mirror":       {},
-	// Generates files for the packages from the code.
-	"packaging/gen": {"internal/ctl", "internal/config", "internal/metrics", "internal/ft", "internal/notify"},
+// base are the packages that any other may import.
+var base = []string{"clock", "enum", "ft", "text"}
+
+// layers lists, for each of our packages, which of our other packages it may import outside of its tests, beside those of
+// base. Those under internal are named without it. For a new package or import, add it here.
+var layers = map[string]string{
+	"cmd/ftagent":       "agent build config virt",
+	"cmd/ftctl":         "build ctl",
+	"agent":             "api atomicfile audit config consensus fdmatrix fence gossip hostinfo leader ledger livemigrate metrics notify page pki planner promote protect virt watchdog wire",
+	"api":               "connlimit ledger snapshot wire",
+	"api/apitest":       "",
+	"atomicfile":        "",
+	"audit":             "wire",
+	"build":             "",
+	"config":            "",
+	"connlimit":         "",
+	"consensus":         "atomicfile ledger",
+	"ctl":               "api atomicfile config doctor fdmatrix ledger pki planner snapshot wire",
+	"doctor":            "wire",
+	"enum":              "",
+	"fdmatrix":          "",
+	"fence":             "",
+	"ft":                "",
+	"golden":            "snapshot",
+	"gossip":            "atomicfile connlimit",
+	"hostinfo":          "",
+	"leader":            "fdmatrix ledger planner wire",
+	"ledger":            "",
+	"livemigrate":       "atomicfile wire",
+	"metrics":           "",
+	"notify":            "",
+	"page":              "connlimit wire",
+	"pki":               "atomicfile connlimit wire",
+	"planner":           "fdmatrix wire",
+	"promote":           "atomicfile",
+	"protect":           "wire",
+	"sim/cluster":       "leader ledger livemigrate planner protect sim/qemusim wire",
+	"sim/memnet":        "",
+	"sim/qemusim":       "wire",
+	"sim/virtsim":       "wire",
+	"snapshot":          "",
+	"text":              "",
+	"virt":              "wire",
+	"watchdog":          "",
+	"wire":              "ledger",
+	"packaging/gen":     "config ctl metrics notify",
+	"test/demo":         "agent api/apitest config sim/virtsim",
+	"test/lab":          "",
+	"test/mirror":       "",
+	"test/mixed":        "",
+	"test/mixed/host":   "agent config test/mixed/remote",
+	"test/mixed/remote": "",
+	"test/scale":        "agent api api/apitest config sim/virtsim",
 }
 
 // only lists external modules that just one package may import.
 var only = map[string]string{
-	"github.com/hashicorp/memberlist":    "internal/gossip",
-	"github.com/hashicorp/raft":          "internal/consensus",
-	"go.etcd.io/bbolt":                   "internal/consensus",
-	"github.com/digitalocean/go-libvirt": "internal/virt",
-	"libvirt.org/":                       "internal/virt",
-	"net/http":                           "internal/api internal/notify internal/page",
-	"github.com/BurntSushi/toml":         "internal/config",
-	"github.com/prometheus/":             "internal/metrics",
+	"github.com/hashicorp/memberlist":    "gossip",
+	"github.com/hashicorp/raft":          "consensus",
+	"go.etcd.io/bbolt":                   "consensus",
+	"github.com/digitalocean/go-libvirt": "virt",
+	"libvirt.org/":                       "virt",
+	"net/http":                           "api notify page",
+	"github.com/BurntSushi/toml":         "config",
+	"github.com/prometheus/":             "metrics",
 }
 
 func TestImportsKeepToTheTable(t *testing.T) {
@@ -95,7 +95,7 @@ func TestImportsKeepToTheTable(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		pkg := filepath.ToSlash(filepath.Dir(rel))
+		pkg := strings.TrimPrefix(filepath.ToSlash(filepath.Dir(rel)), "internal/")
 		seen[pkg] = true
 		allowed, ok := layers[pkg]
 		if !ok {
@@ -111,7 +111,7 @@ func TestImportsKeepToTheTable(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if ours, ok := strings.CutPrefix(name, "ftagent/"); ok && !slices.Contains(allowed, ours) {
+			if ours, ok := strings.CutPrefix(name, "ftagent/"); ok && !slices.Contains(append(strings.Fields(allowed), base...), strings.TrimPrefix(ours, "internal/")) {
 				t.Errorf("%s imports %s: the table does not allow it", rel, ours)
 			}
 			for module, owner := range only {

@@ -1,11 +1,5 @@
 package ft
 
-import (
-	"errors"
-	"fmt"
-	"slices"
-)
-
 // The versions of the ledger. An agent can apply all entries of its own version and older ones. It
 // would ignore newer ones, and its ledger would then differ from the others.
 const (
@@ -14,10 +8,6 @@ const (
 	// LedgerNewest is the newest version that this agent can apply.
 	LedgerNewest = 2
 )
-
-// ErrLedgerVersion reports an entry that some voter could not apply. Nothing was written. Upgrade the
-// voters' agents.
-var ErrLedgerVersion = errors.New("not every voter could keep this in the ledger")
 
 // LedgerOf is what a host reports about its copy of the ledger.
 type LedgerOf struct {
@@ -50,39 +40,3 @@ func (o LedgerOf) KnowsMore(than LedgerOf) bool {
 
 // CanApply returns the newest version that the host's agent can apply.
 func (o LedgerOf) CanApply() int { return max(o.Applies, LedgerReleased) }
-
-// Needs returns the version that voters need so that all apply the entry in the same way. Keys that
-// only add information do not count: EntryLedger makes all ledgers equal later.
-func (e Entry) Needs() int {
-	newer := e.Kind == EntryFence || e.Kind == EntryFenceResult || e.Kind == EntryLedger || e.Kind == EntryMaintain || e.Kind == EntryNotified || e.Kind == EntryVoters || len(e.Groups) > 0
-	if f := e.Failover; f != nil {
-		newer = newer || f.Replicated || f.Switch || f.Swapped
-	}
-	mirrored := func(p Pair) bool { return p.Mechanism == MechanismMirror }
-	if r := e.Run; r != nil {
-		newer = newer || slices.ContainsFunc(r.Pairs, mirrored) || slices.ContainsFunc(r.Plan.Moves, func(m Move) bool { return m.Unpaired })
-	}
-	if p := e.Plan; p != nil {
-		newer = newer || slices.ContainsFunc(p.Pairs, mirrored)
-	}
-	if newer {
-		return LedgerNewest
-	}
-	return LedgerReleased
-}
-
-// takeOver replaces the ledger with the leader's, at a given version.
-func (l *Ledger) takeOver(e Entry) error {
-	switch {
-	case e.Ledger == nil:
-		return errors.New("ledger: empty")
-	case e.Version > LedgerNewest:
-		return fmt.Errorf("ledger of version %d: this agent reads %d", e.Version, LedgerNewest)
-	}
-	*l = e.Ledger.Clone()
-	l.Version = e.Version
-	if l.Cluster == "" {
-		l.Cluster = ClusterID(e.Target)
-	}
-	return nil
-}

@@ -1,6 +1,10 @@
 package ft
 
-import "strings"
+import (
+	"strings"
+
+	"ftagent/internal/enum"
+)
 
 // Level is a level of fault domains ([0031], [0046]). The zero value is LevelUnset; greater values are
 // wider domains.
@@ -16,24 +20,20 @@ const (
 	LevelDatacenter
 )
 
-var levelNames = names{"", "host", "chassis", "rack", "pod", "datacenter"}
+var levelNames = enum.Names{"", "host", "chassis", "rack", "pod", "datacenter"}
 
 // Levels returns the valid levels, from the narrowest to the widest.
 func Levels() []Level {
 	return []Level{LevelHost, LevelChassis, LevelRack, LevelPod, LevelDatacenter}
 }
 
-func (l Level) String() string { return levelNames.text(int(l)) }
+func (l Level) String() string { return levelNames.Text(int(l)) }
 
 // MarshalText returns the same text as String.
 func (l Level) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
 // UnmarshalText accepts host, chassis, rack, pod and datacenter.
-func (l *Level) UnmarshalText(b []byte) error {
-	v, err := levelNames.parse("level", b)
-	*l = Level(v)
-	return err
-}
+func (l *Level) UnmarshalText(b []byte) error { return enum.Parse(levelNames, "level", b, l) }
 
 // ParseLevel is UnmarshalText for a string.
 func ParseLevel(s string) (Level, error) {

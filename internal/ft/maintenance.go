@@ -3,10 +3,11 @@ package ft
 import (
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // Maintenance is a rolling maintenance of the hosts: one batch after another is emptied, worked on by
@@ -52,23 +53,21 @@ const (
 	MaintenanceAborted                           // ended by an operator
 )
 
-var maintenancePhaseNames = names{"emptying", "working", "returning", "paused", "stopped", "done", "aborted"}
+var maintenancePhaseNames = enum.Names{"emptying", "working", "returning", "paused", "stopped", "done", "aborted"}
 
-func (p MaintenancePhase) String() string { return maintenancePhaseNames.text(int(p)) }
+func (p MaintenancePhase) String() string { return maintenancePhaseNames.Text(int(p)) }
 
 // MarshalText returns the same text as String.
 func (p MaintenancePhase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText accepts what String returns.
 func (p *MaintenancePhase) UnmarshalText(b []byte) error {
-	v, err := maintenancePhaseNames.parse("phase", b)
-	*p = MaintenancePhase(v)
-	return err
+	return enum.Parse(maintenancePhaseNames, "phase", b, p)
 }
 
 // UnmarshalJSON reads an unknown value as stopped, so that an operator looks at it.
 func (p *MaintenancePhase) UnmarshalJSON(b []byte) error {
-	return word(maintenancePhaseNames, b, p, MaintenanceStopped)
+	return enum.Decode(maintenancePhaseNames, b, p, MaintenanceStopped)
 }
 
 // Over reports whether it has ended.
@@ -140,43 +139,5 @@ func (m *Maintenance) Check() error {
 	case len(m.Each) > 4096 || len(m.On) > 256 || len(m.Detail) > 4096 || len(m.Between) > 16:
 		return errors.New("a text is too long")
 	}
-	return nil
-}
-
-// ErrMaintenance reports that the maintenance has changed since it was read, or that another one is
-// under way.
-var ErrMaintenance = errors.New("the maintenance has gone on meanwhile")
-
-// maintain records the progress of a maintenance. An entry that changes nothing, not even Count, is a sign of life.
-func (l *Ledger) maintain(e Entry) error {
-	m, now := e.Maintenance, l.Controls.Maintenance
-	if m == nil {
-		return errors.New("ledger maintain: nothing is said")
-	}
-	if err := m.Check(); err != nil {
-		return fmt.Errorf("ledger maintain: %w", err)
-	}
-	last := uint64(0)
-	if now != nil {
-		last = now.Count
-	}
-	next := *m
-	if !now.Over() {
-		next.Stamped, next.Seen = now.Stamped, now.Seen
-		if reflect.DeepEqual(&next, now) {
-			next.Seen = e.At
-			l.Controls.Maintenance = &next
-			return nil
-		}
-	}
-	if m.Count != last+1 {
-		return ErrMaintenance
-	}
-	next.Seen = e.At
-	if now.Over() {
-		next.Stamped = e.Stamped
-	}
-	l.Controls.Maintenance = &next
-	l.event(e, Event{Kind: EventOperator, Text: next.String()})
 	return nil
 }

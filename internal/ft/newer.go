@@ -1,8 +1,9 @@
 package ft
 
 import (
-	"encoding/json"
 	"fmt"
+
+	"ftagent/internal/enum"
 )
 
 // UnmarshalText is strict, because people write its input. JSON comes from programs, which may be
@@ -11,112 +12,116 @@ import (
 //
 // EntryKind is not among them: if one voter cannot apply a ledger entry, no voter may.
 
-// word reads an enum from JSON. A null leaves it unchanged.
-func word[T ~uint8](n names, b []byte, v *T, unknown T) error {
-	var text *string
-	if err := json.Unmarshal(b, &text); err != nil || text == nil {
-		return err
-	}
-	*v = unknown
-	for i, s := range n {
-		if s == *text {
-			*v = T(i)
-		}
-	}
-	return nil
-}
-
 // UnmarshalJSON reads an unknown level, from a newer version, as LevelUnset. An empty string is an
 // error.
 func (l *Level) UnmarshalJSON(b []byte) error {
 	if string(b) == `""` {
-		return fmt.Errorf("no level: want %s", levelNames.list())
+		return fmt.Errorf("no level: want %s", levelNames.List())
 	}
-	return word(levelNames, b, l, LevelUnset)
+	return enum.Decode(levelNames, b, l, LevelUnset)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as ApproachAuto.
-func (a *Approach) UnmarshalJSON(b []byte) error { return word(approachNames, b, a, ApproachAuto) }
+func (a *Approach) UnmarshalJSON(b []byte) error {
+	return enum.Decode(approachNames, b, a, ApproachAuto)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as CheckWarning: what is not known is a
 // warning.
 func (r *CheckResult) UnmarshalJSON(b []byte) error {
-	return word(checkResultNames, b, r, CheckWarning)
+	return enum.Decode(checkResultNames, b, r, CheckWarning)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as LeaseWait.
 func (m *LeaseDecision) UnmarshalJSON(b []byte) error {
-	return word(leaseDecisionNames, b, m, LeaseWait)
+	return enum.Decode(leaseDecisionNames, b, m, LeaseWait)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as StageIdle.
-func (s *SyncStage) UnmarshalJSON(b []byte) error { return word(syncStageNames, b, s, StageIdle) }
+func (s *SyncStage) UnmarshalJSON(b []byte) error {
+	return enum.Decode(syncStageNames, b, s, StageIdle)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as EventUnset.
-func (k *EventKind) UnmarshalJSON(b []byte) error { return word(eventKindNames, b, k, EventUnset) }
+func (k *EventKind) UnmarshalJSON(b []byte) error {
+	return enum.Decode(eventKindNames, b, k, EventUnset)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as FailoverIntent: the promotion may be
 // under way.
 func (p *FailoverPhase) UnmarshalJSON(b []byte) error {
-	return word(failoverPhaseNames, b, p, FailoverIntent)
+	return enum.Decode(failoverPhaseNames, b, p, FailoverIntent)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as FaultFailed.
-func (c *FaultCode) UnmarshalJSON(b []byte) error { return word(faultNames, b, c, FaultFailed) }
+func (c *FaultCode) UnmarshalJSON(b []byte) error { return enum.Decode(faultNames, b, c, FaultFailed) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as FenceFailed: whether the host is off
 // is not known.
-func (p *FencePhase) UnmarshalJSON(b []byte) error { return word(fencePhaseNames, b, p, FenceFailed) }
+func (p *FencePhase) UnmarshalJSON(b []byte) error {
+	return enum.Decode(fencePhaseNames, b, p, FenceFailed)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as GuestUnknown.
-func (s *GuestState) UnmarshalJSON(b []byte) error { return word(guestStateNames, b, s, GuestUnknown) }
+func (s *GuestState) UnmarshalJSON(b []byte) error {
+	return enum.Decode(guestStateNames, b, s, GuestUnknown)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as StateSuspect: nothing comes or goes
 // there.
-func (s *HostState) UnmarshalJSON(b []byte) error { return word(hostStateNames, b, s, StateSuspect) }
+func (s *HostState) UnmarshalJSON(b []byte) error {
+	return enum.Decode(hostStateNames, b, s, StateSuspect)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as LostNothing.
-func (l *Lost) UnmarshalJSON(b []byte) error { return word(lostNames, b, l, LostNothing) }
+func (l *Lost) UnmarshalJSON(b []byte) error { return enum.Decode(lostNames, b, l, LostNothing) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as MechanismUnknown.
 func (m *Mechanism) UnmarshalJSON(b []byte) error {
-	return word(mechanismNames, b, m, MechanismUnknown)
+	return enum.Decode(mechanismNames, b, m, MechanismUnknown)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as KindUnset.
-func (k *MoveKind) UnmarshalJSON(b []byte) error { return word(kindNames, b, k, KindUnset) }
+func (k *MoveKind) UnmarshalJSON(b []byte) error { return enum.Decode(kindNames, b, k, KindUnset) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as MoveIntent: an order may be under way.
-func (p *MovePhase) UnmarshalJSON(b []byte) error { return word(movePhaseNames, b, p, MoveIntent) }
+func (p *MovePhase) UnmarshalJSON(b []byte) error {
+	return enum.Decode(movePhaseNames, b, p, MoveIntent)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as OrderUnknown.
-func (p *OrderPhase) UnmarshalJSON(b []byte) error { return word(orderPhaseNames, b, p, OrderUnknown) }
+func (p *OrderPhase) UnmarshalJSON(b []byte) error {
+	return enum.Decode(orderPhaseNames, b, p, OrderUnknown)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as PairUnknown.
-func (s *PairStatus) UnmarshalJSON(b []byte) error { return word(pairStatusNames, b, s, PairUnknown) }
+func (s *PairStatus) UnmarshalJSON(b []byte) error {
+	return enum.Decode(pairStatusNames, b, s, PairUnknown)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as PowerUnknown.
-func (p *Power) UnmarshalJSON(b []byte) error { return word(powerNames, b, p, PowerUnknown) }
+func (p *Power) UnmarshalJSON(b []byte) error { return enum.Decode(powerNames, b, p, PowerUnknown) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as ProblemUnset.
-func (c *ProblemCode) UnmarshalJSON(b []byte) error { return word(problemNames, b, c, ProblemUnset) }
-
-// UnmarshalJSON reads an unknown word, from a newer version, as ProspectCannot.
-func (p *Prospect) UnmarshalJSON(b []byte) error { return word(prospectNames, b, p, ProspectCannot) }
+func (c *ProblemCode) UnmarshalJSON(b []byte) error {
+	return enum.Decode(problemNames, b, c, ProblemUnset)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as ProtectionUnknown.
 func (p *Protection) UnmarshalJSON(b []byte) error {
-	return word(protectionNames, b, p, ProtectionUnknown)
+	return enum.Decode(protectionNames, b, p, ProtectionUnknown)
 }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as RoleUnset: such a guest is in no pair.
-func (r *Role) UnmarshalJSON(b []byte) error { return word(roleNames, b, r, RoleUnset) }
+func (r *Role) UnmarshalJSON(b []byte) error { return enum.Decode(roleNames, b, r, RoleUnset) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as RuleUnset, which is not a valid type.
-func (t *RuleType) UnmarshalJSON(b []byte) error { return word(ruleTypeNames, b, t, RuleUnset) }
+func (t *RuleType) UnmarshalJSON(b []byte) error { return enum.Decode(ruleTypeNames, b, t, RuleUnset) }
 
 // UnmarshalJSON reads an unknown word, from a newer version, as RunPartly: it has ended.
-func (o *RunOutcome) UnmarshalJSON(b []byte) error { return word(runOutcomeNames, b, o, RunPartly) }
+func (o *RunOutcome) UnmarshalJSON(b []byte) error {
+	return enum.Decode(runOutcomeNames, b, o, RunPartly)
+}
 
 // UnmarshalJSON reads an unknown word, from a newer version, as ScopeBoth.
-func (s *Scope) UnmarshalJSON(b []byte) error { return word(scopeNames, b, s, ScopeBoth) }
+func (s *Scope) UnmarshalJSON(b []byte) error { return enum.Decode(scopeNames, b, s, ScopeBoth) }

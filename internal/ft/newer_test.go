@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Messages between hosts, files and answers can be read even if a newer version wrote them. Each
@@ -16,14 +18,14 @@ import (
 func TestNewerVersionsAreRead(t *testing.T) {
 	for _, v := range []any{
 		// Between hosts.
-		ft.Report{}, ft.Order{}, ft.OrderStatus{}, ft.OrderAbort{}, ft.ReservationRequest{}, ft.Reservation{}, ft.Refusal{}, []ft.Check{},
-		ft.Guest{}, ft.PairMark{}, ft.CreateSecondary{}, ft.Endpoint{}, ft.SecondaryRef{}, ft.SwitchoverRequest{}, ft.SwitchoverTarget{}, ft.GuestSpec{},
-		ft.LeaseRequest{}, ft.LeaseAnswer{}, ft.FenceOrder{}, ft.FenceOutcome{}, ft.ProbeRequest{}, ft.ProbeAnswer{}, ft.Checkup{},
+		ft.Report{}, ft.Order{}, ft.OrderStatus{}, wire.OrderAbort{}, wire.ReservationRequest{}, wire.Reservation{}, ft.Refusal{}, []ft.Check{},
+		ft.Guest{}, ft.PairMark{}, wire.CreateSecondary{}, wire.Endpoint{}, wire.SecondaryRef{}, wire.SwitchoverRequest{}, wire.SwitchoverTarget{}, ft.GuestSpec{},
+		wire.LeaseRequest{}, wire.LeaseAnswer{}, wire.FenceOrder{}, wire.FenceOutcome{}, wire.ProbeRequest{}, wire.ProbeAnswer{}, wire.Checkup{},
 		// On disk.
-		ft.Ledger{},
+		ledger.Ledger{},
 		// Answers to ftctl.
-		ft.Fault{}, ft.Status{}, ft.Snapshot{}, ft.Plan{}, ft.PlanList{}, ft.StoredPlan{}, ft.RunView{}, ft.Event{}, ft.History{}, ft.LeaderInfo{},
-		ft.Preflight{}, ft.Operated{}, ft.FailoverView{}, ft.FenceView{}, ft.Protecting{}, ft.ProtectAll{}, ft.VersionInfo{}, ft.Round{},
+		ft.Fault{}, ft.Status{}, ft.Snapshot{}, ft.Plan{}, wire.PlanList{}, ft.StoredPlan{}, wire.RunView{}, ft.Event{}, wire.History{}, wire.LeaderInfo{},
+		ft.Preflight{}, wire.Operated{}, wire.FailoverView{}, wire.FenceView{}, wire.Protecting{}, wire.ProtectAll{}, wire.VersionInfo{}, wire.Round{},
 	} {
 		t.Run(strings.TrimPrefix(reflect.TypeOf(v).String(), "ft."), func(t *testing.T) {
 			full := reflect.New(reflect.TypeOf(v))
@@ -61,7 +63,7 @@ func encoded(t *testing.T, v any) string {
 // isEnum reports whether a type is one of our enums. EntryKind is left out, because unknown ledger
 // entries must not be ignored.
 func isEnum(t reflect.Type) bool {
-	return t.Kind() == reflect.Uint8 && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) && t != reflect.TypeFor[ft.EntryKind]()
+	return t.Kind() == reflect.Uint8 && reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) && t != reflect.TypeFor[ledger.EntryKind]()
 }
 
 // fill sets every field in v, down to a depth that no type reaches without recursion.

@@ -3,6 +3,8 @@ package ft
 import (
 	"fmt"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // Order is a move, sent to its carrier under a term. Its ID is the same each time that it is sent, so
@@ -73,18 +75,16 @@ const (
 	OrderFailed // the guest still runs on the source
 )
 
-var orderPhaseNames = names{"unknown", "checking", "migrating", "done", "failed"}
+var orderPhaseNames = enum.Names{"unknown", "checking", "migrating", "done", "failed"}
 
-func (p OrderPhase) String() string { return orderPhaseNames.text(int(p)) }
+func (p OrderPhase) String() string { return orderPhaseNames.Text(int(p)) }
 
 // MarshalText returns the same text as String.
 func (p OrderPhase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText accepts the names of the phases.
 func (p *OrderPhase) UnmarshalText(b []byte) error {
-	v, err := orderPhaseNames.parse("order phase", b)
-	*p = OrderPhase(v)
-	return err
+	return enum.Parse(orderPhaseNames, "order phase", b, p)
 }
 
 // Ended reports whether the host has finished with the order.
@@ -109,13 +109,6 @@ type OrderStatus struct {
 	// Unprotected is how long the move left a COLO pair unprotected. In strict mode, the guest was paused
 	// for that time instead.
 	Unprotected time.Duration `json:"unprotected,omitempty"`
-}
-
-// OrderAbort asks the source host to abort an order.
-type OrderAbort struct {
-	ID     string `json:"id"`
-	Term   Term   `json:"term"`
-	Leader HostID `json:"leader"`
 }
 
 // Refusal is the answer of a host that rejects an order or a reservation: a code for programs and a
@@ -166,20 +159,3 @@ const (
 	RefusedMember       = "member"        // the application wants this member of a group to stay, such as its leader
 	RefusedUnauthorized = "unauthorized"  // the caller is not the one that the order names
 )
-
-// ReservationRequest asks a destination to reserve resources for a guest that an order moves.
-type ReservationRequest struct {
-	Order  Order  `json:"order"`
-	Source HostID `json:"source"`
-	Guest  Guest  `json:"guest"` // as reported by the source's hypervisor
-	// Needs is what the guest requires of the destination; nil: the source does not know.
-	Needs *GuestNeeds `json:"needs,omitempty"`
-}
-
-// Reservation is a destination's agreement.
-type Reservation struct {
-	DestURI    string `json:"dest_uri"` // URI of its libvirt
-	MigrateURI string `json:"migrate_uri,omitempty"`
-	// Shared names the disks with a DiskNeed.Inode that are the same files on this host.
-	Shared []string `json:"shared,omitempty"`
-}

@@ -1,9 +1,6 @@
 package ft
 
-import (
-	"slices"
-	"time"
-)
+import "time"
 
 // Outdating records when the ledger outdated some generations of a pair's secondaries.
 type Outdating struct {
@@ -11,9 +8,6 @@ type Outdating struct {
 	UpTo  int       `json:"up_to"` // and up to this one
 	At    time.Time `json:"at"`    // when, by the clock of the leader
 }
-
-// outdatingsMax is how many outdatings a record keeps. Older replicas have usually been replaced.
-const outdatingsMax = 4
 
 // OutdatedAt returns when the ledger outdated a generation; zero: it has not, or that is not known.
 func (w ServeRecord) OutdatedAt(generation int) time.Time {
@@ -23,18 +17,6 @@ func (w ServeRecord) OutdatedAt(generation int) time.Time {
 		}
 	}
 	return time.Time{}
-}
-
-// outdate rules out the secondaries of a record up to a generation. A record that an entry has just made does not know since
-// when they lack writes.
-func (l *Ledger) outdate(w *ServeRecord, generation int, at time.Time) {
-	if generation <= w.Generation {
-		return
-	}
-	if l.Version >= LedgerNewest && !w.Replicated && w.Count > 1 {
-		w.Outdated = last(append(slices.Clip(w.Outdated), Outdating{After: w.Generation, UpTo: generation, At: at}), outdatingsMax)
-	}
-	w.Generation = generation
 }
 
 // OutdatedReplica is a replica that lacks writes, from which a mirrored guest can be started as the last resort.

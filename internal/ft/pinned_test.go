@@ -8,6 +8,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/golden"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // Every word that the released version reads is still read, and written in the same way. The forms that contain the
@@ -15,14 +17,14 @@ import (
 func TestPinned(t *testing.T) {
 	f := golden.Open(t)
 	for name, today := range map[string][]string{
-		"access": wordsOf[ft.Access](), "approach": wordsOf[ft.Approach](), "check result": wordsOf[ft.CheckResult](),
-		"entry kind": wordsOf[ft.EntryKind](), "event kind": wordsOf[ft.EventKind](), "failover phase": wordsOf[ft.FailoverPhase](),
+		"access": wordsOf[wire.Access](), "approach": wordsOf[ft.Approach](), "check result": wordsOf[ft.CheckResult](),
+		"entry kind": wordsOf[ledger.EntryKind](), "event kind": wordsOf[ft.EventKind](), "failover phase": wordsOf[ft.FailoverPhase](),
 		"fault code": wordsOf[ft.FaultCode](), "fence phase": wordsOf[ft.FencePhase](), "guest state": wordsOf[ft.GuestState](),
 		"host state": wordsOf[ft.HostState](), "level": wordsOf[ft.Level](), "lost": wordsOf[ft.Lost](),
 		"maintenance phase": wordsOf[ft.MaintenancePhase](), "may serve": wordsOf[ft.LeaseDecision](), "mechanism": wordsOf[ft.Mechanism](),
 		"move kind": wordsOf[ft.MoveKind](), "move phase": wordsOf[ft.MovePhase](), "order phase": wordsOf[ft.OrderPhase](),
 		"pair status": wordsOf[ft.PairStatus](), "power": wordsOf[ft.Power](), "problem": wordsOf[ft.ProblemCode](),
-		"prospect": wordsOf[ft.Prospect](), "protection": wordsOf[ft.Protection](), "role": wordsOf[ft.Role](),
+		"prospect": wordsOf[wire.Prospect](), "protection": wordsOf[ft.Protection](), "role": wordsOf[ft.Role](),
 		"rule type": wordsOf[ft.RuleType](), "run outcome": wordsOf[ft.RunOutcome](), "scope": wordsOf[ft.Scope](),
 		"severity": wordsOf[ft.Severity](), "stage": wordsOf[ft.SyncStage](),
 	} {

@@ -1,6 +1,10 @@
 package ft
 
-import "fmt"
+import (
+	"fmt"
+
+	"ftagent/internal/enum"
+)
 
 // Plan is an ordered set of moves with its reasons (docs/formats.md, "Plan").
 type Plan struct {
@@ -82,19 +86,15 @@ const (
 	KindUnprotect // ends a COLO pair: the move has no To
 )
 
-var kindNames = names{"", "swap", "rotate", "move", "relay", "drain", "protect", "unprotect"}
+var kindNames = enum.Names{"", "swap", "rotate", "move", "relay", "drain", "protect", "unprotect"}
 
-func (k MoveKind) String() string { return kindNames.text(int(k)) }
+func (k MoveKind) String() string { return kindNames.Text(int(k)) }
 
 // MarshalText returns the same text as String.
 func (k MoveKind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
 // UnmarshalText accepts the names of the kinds.
-func (k *MoveKind) UnmarshalText(b []byte) error {
-	v, err := kindNames.parse("move kind", b)
-	*k = MoveKind(v)
-	return err
-}
+func (k *MoveKind) UnmarshalText(b []byte) error { return enum.Parse(kindNames, "move kind", b, k) }
 
 // Move takes a pair's secondary from one host to another.
 type Move struct {
@@ -161,18 +161,16 @@ const (
 	ProblemImmovable // the guest cannot be migrated live
 )
 
-var problemNames = names{"", "no-capacity", "no-fault-domain", "pinned", "rule", "host-down", "unlabelled", "unprotected", "conflict", "immovable"}
+var problemNames = enum.Names{"", "no-capacity", "no-fault-domain", "pinned", "rule", "host-down", "unlabelled", "unprotected", "conflict", "immovable"}
 
-func (c ProblemCode) String() string { return problemNames.text(int(c)) }
+func (c ProblemCode) String() string { return problemNames.Text(int(c)) }
 
 // MarshalText returns the same text as String.
 func (c ProblemCode) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalText accepts these codes.
 func (c *ProblemCode) UnmarshalText(b []byte) error {
-	v, err := problemNames.parse("problem code", b)
-	*c = ProblemCode(v)
-	return err
+	return enum.Parse(problemNames, "problem code", b, c)
 }
 
 // Problem is a pair that the plan cannot make compliant, and the reason.
@@ -201,4 +199,12 @@ type PlanStep struct {
 	Moves []int `json:"moves"` // IDs of the moves that this step added
 	// Number of pairs by fault domain after this step, as in the plan's `matrix`.
 	Matrix [][]int `json:"matrix"`
+}
+
+// StoredPlan is a plan that may be applied.
+type StoredPlan struct {
+	Plan   Plan     `json:"plan"`            // the plan itself
+	Pairs  []Pair   `json:"pairs"`           // the pairs that move, as the plan saw them
+	Stored Stamped  `json:"stored"`          // who proposed it, and when
+	Drain  []string `json:"drain,omitempty"` // the hosts and fault domains that the plan was asked to drain
 }

@@ -1,6 +1,10 @@
 package ft
 
-import "slices"
+import (
+	"slices"
+
+	"ftagent/internal/enum"
+)
 
 // GuestNeeds is what a guest requires of its destination, as found by its source's hypervisor.
 type GuestNeeds struct {
@@ -165,24 +169,16 @@ const (
 	CheckFails
 )
 
-var checkResultNames = names{"ok", "warning", "fails"}
+var checkResultNames = enum.Names{"ok", "warning", "fails"}
 
-func (r CheckResult) String() string { return checkResultNames.text(int(r)) }
+func (r CheckResult) String() string { return checkResultNames.Text(int(r)) }
 
 // MarshalText returns the same text as String.
 func (r CheckResult) MarshalText() ([]byte, error) { return []byte(r.String()), nil }
 
 // UnmarshalText accepts ok, warning and fails.
 func (r *CheckResult) UnmarshalText(b []byte) error {
-	v, err := checkResultNames.parse("result of a check", b)
-	*r = CheckResult(v)
-	return err
-}
-
-// PreflightRequest asks whether a pair's secondary could be moved to a host.
-type PreflightRequest struct {
-	Pair string `json:"pair"`
-	To   HostID `json:"to"`
+	return enum.Parse(checkResultNames, "result of a check", b, r)
 }
 
 // Preflight is the answer of ftctl preflight.

@@ -2,7 +2,6 @@ package ft
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -13,9 +12,6 @@ type Record struct {
 	Pairs   []PairExposure `json:"pairs,omitempty"`   // by name
 	Groups  []PairExposure `json:"groups,omitempty"`  // the same for groups, by name
 }
-
-// samplesMax is the maximum number of samples. The oldest are dropped first.
-const samplesMax = 2048
 
 // Sample is the compliance from a certain time on.
 type Sample struct {
@@ -51,15 +47,6 @@ type PairExposure struct {
 	Primary HostID `json:"primary,omitempty"`
 }
 
-// unprotected adds the time for which a move left a pair unprotected.
-func (r *Record) unprotected(pair string, ms int64) {
-	i, ok := slices.BinarySearchFunc(r.Pairs, pair, func(x PairExposure, name string) int { return cmp.Compare(x.Pair, name) })
-	if ok && ms > 0 {
-		r.Pairs = slices.Clone(r.Pairs)
-		r.Pairs[i].MovesUnprotectedMS += ms
-	}
-}
-
 // At returns the exposure with the current status counted up to now.
 func (x PairExposure) At(now time.Time) PairExposure {
 	s := max(0, int64(now.Sub(x.Since)/time.Second)) // leaders' clocks differ: never count backwards
@@ -89,46 +76,4 @@ func (r Record) Of(pair string) (PairExposure, bool) {
 		return PairExposure{Pair: pair, Status: PairUnknown}, false
 	}
 	return r.Pairs[i], true
-}
-
-// observe records which pairs have changed. A new pair creates no event, because it has not become
-// better or worse.
-func (l *Ledger) observe(e Entry) {
-	l.Record.Pairs = l.changed(l.Record.Pairs, e.Pairs, e, func(c PairChange) Event { return Event{Pair: c.Pair, Text: c.Pair} })
-	l.Record.Groups = l.changed(l.Record.Groups, e.Groups, e, func(c PairChange) Event { return Event{Group: c.Pair, Text: "group " + c.Pair} })
-	if n := len(l.Record.Samples); e.Summary != nil && (n == 0 || l.Record.Samples[n-1].Compliance != *e.Summary) {
-		l.Record.Samples = last(append(l.Record.Samples, Sample{At: e.At, Compliance: *e.Summary}), samplesMax)
-	}
-}
-
-// changed returns a list of the record with the changes applied. about returns the start of the event
-// for a change.
-func (l *Ledger) changed(list []PairExposure, changes []PairChange, e Entry, about func(PairChange) Event) []PairExposure {
-	if len(changes) == 0 {
-		return list
-	}
-	pairs := slices.Clone(list)
-	for _, c := range changes {
-		i, known := slices.BinarySearchFunc(pairs, c.Pair, func(x PairExposure, name string) int { return cmp.Compare(x.Pair, name) })
-		switch {
-		case c.Gone && known:
-			pairs = slices.Delete(pairs, i, i+1)
-		case c.Gone:
-		case !known:
-			pairs = slices.Insert(pairs, i, PairExposure{Pair: c.Pair, Status: c.Status, Since: e.At, Primary: c.Primary})
-		case pairs[i].Status != c.Status:
-			pairs[i] = pairs[i].At(e.At)
-			pairs[i].Status = c.Status
-			ev := about(c)
-			ev.Kind, ev.Text = EventPair, fmt.Sprintf("%s is %v", ev.Text, c.Status)
-			if c.Reason != "" {
-				ev.Text += ": " + c.Reason
-			}
-			l.event(e, ev)
-		}
-		if known && !c.Gone && c.Primary != "" {
-			pairs[i].Primary = c.Primary
-		}
-	}
-	return pairs
 }

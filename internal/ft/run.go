@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // Run is one execution of a plan, current or past.
@@ -77,18 +79,16 @@ const (
 	RunCancelled            // an operator ended it
 )
 
-var runOutcomeNames = names{"running", "done", "partly", "cancelled"}
+var runOutcomeNames = enum.Names{"running", "done", "partly", "cancelled"}
 
-func (o RunOutcome) String() string { return runOutcomeNames.text(int(o)) }
+func (o RunOutcome) String() string { return runOutcomeNames.Text(int(o)) }
 
 // MarshalText returns the same text as String.
 func (o RunOutcome) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
 
 // UnmarshalText accepts running, done, partly and cancelled.
 func (o *RunOutcome) UnmarshalText(b []byte) error {
-	v, err := runOutcomeNames.parse("run outcome", b)
-	*o = RunOutcome(v)
-	return err
+	return enum.Parse(runOutcomeNames, "run outcome", b, o)
 }
 
 // MoveRun is the state of a move in the ledger.
@@ -120,18 +120,16 @@ const (
 	MoveSkipped           // prevented by a safety check, an earlier move that it depends on, or an operator
 )
 
-var movePhaseNames = names{"waiting", "intent", "done", "failed", "skipped"}
+var movePhaseNames = enum.Names{"waiting", "intent", "done", "failed", "skipped"}
 
-func (p MovePhase) String() string { return movePhaseNames.text(int(p)) }
+func (p MovePhase) String() string { return movePhaseNames.Text(int(p)) }
 
 // MarshalText returns the same text as String.
 func (p MovePhase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText accepts the names of the phases.
 func (p *MovePhase) UnmarshalText(b []byte) error {
-	v, err := movePhaseNames.parse("move phase", b)
-	*p = MovePhase(v)
-	return err
+	return enum.Parse(movePhaseNames, "move phase", b, p)
 }
 
 // Ended reports whether the move is finished in this run, one way or another.
@@ -170,63 +168,4 @@ func (r *Run) Carrier(m Move) HostID {
 		}
 	}
 	return m.From
-}
-
-func (r *Run) index(move int) int {
-	return slices.IndexFunc(r.Moves, func(m MoveRun) bool { return m.Move == move })
-}
-
-func (r *Run) end(e Entry) error {
-	for _, m := range r.Moves {
-		if !m.Phase.Ended() {
-			return fmt.Errorf("ledger end of run %q: move %d is %v", e.Of, m.Move, m.Phase)
-		}
-	}
-	r.Outcome, r.Ended = e.Outcome, e.At
-	return nil
-}
-
-// cancel reports whether the entry changed anything. A second cancel can only add that running
-// migrations are aborted, or that the other drains do not go on.
-func (r *Run) cancel(e Entry) bool {
-	c := Cancel{Stamped: e.Stamped, Abort: e.Abort, Undrain: e.Target}
-	if was := r.Cancel; was != nil {
-		c.Abort = c.Abort || was.Abort
-		if was.Undrain == "" {
-			c.Undrain = ""
-		}
-		if c.Abort == was.Abort && (c.Undrain == "") == (was.Undrain == "") {
-			return false
-		}
-	}
-	r.Cancel = &c
-	return true
-}
-
-// how returns the end of the event text about a cancelled run.
-func (r *Run) how() string {
-	switch {
-	case r.Outcome != RunRunning:
-		return ": no other plan follows it"
-	case r.Cancel.Abort:
-		return ", running migrations are aborted"
-	}
-	return ", running migrations continue"
-}
-
-func (m *MoveRun) apply(e Entry) error {
-	switch {
-	case e.Kind == EntryIntent && m.Phase == MoveWaiting && e.Attempt == m.Attempt+1:
-		m.Phase, m.Attempt, m.Term, m.Started, m.Ended = MoveIntent, e.Attempt, e.Term, e.At, time.Time{}
-	case e.Kind == EntryIntent && m.Phase == MoveIntent && e.Attempt == m.Attempt && e.Term > m.Term:
-		m.Term = e.Term // a new leader takes over an open intent: same attempt, higher term
-	case e.Kind == EntryResult && m.Phase == MoveIntent && e.Phase != MoveSkipped && (e.Phase.Ended() || e.Phase == MoveWaiting),
-		e.Kind == EntryResult && m.Phase == MoveWaiting && e.Phase == MoveSkipped,
-		// Given up between two attempts.
-		e.Kind == EntryResult && m.Phase == MoveWaiting && m.Attempt > 0 && e.Phase == MoveFailed:
-		m.Phase, m.Code, m.Detail, m.Ended, m.UnprotectedMS = e.Phase, e.Code, e.Detail, e.At, e.UnprotectedMS
-	default:
-		return fmt.Errorf("ledger %v of move %d, attempt %d: it is %v, attempt %d, term %d", e.Kind, e.Move, e.Attempt, m.Phase, m.Attempt, m.Term)
-	}
-	return nil
 }

@@ -1,6 +1,10 @@
 package ft
 
-import "slices"
+import (
+	"slices"
+
+	"ftagent/internal/enum"
+)
 
 // Snapshot is everything that a decision depends on (docs/formats.md, "Snapshot"). It is written with hosts
 // and pairs sorted by name. Readers accept any order.
@@ -51,19 +55,15 @@ const (
 	ApproachOptimal          // fewest migrations
 )
 
-var approachNames = names{"auto", "swap", "move", "optimal"}
+var approachNames = enum.Names{"auto", "swap", "move", "optimal"}
 
-func (a Approach) String() string { return approachNames.text(int(a)) }
+func (a Approach) String() string { return approachNames.Text(int(a)) }
 
 // MarshalText returns the same text as String.
 func (a Approach) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
 // UnmarshalText accepts auto, swap, move and optimal.
-func (a *Approach) UnmarshalText(b []byte) error {
-	v, err := approachNames.parse("approach", b)
-	*a = Approach(v)
-	return err
-}
+func (a *Approach) UnmarshalText(b []byte) error { return enum.Parse(approachNames, "approach", b, a) }
 
 // Limits is how many migrations may run at the same time.
 type Limits struct {
@@ -88,18 +88,16 @@ const (
 	StateDead
 )
 
-var hostStateNames = names{"alive", "suspect", "dead"}
+var hostStateNames = enum.Names{"alive", "suspect", "dead"}
 
-func (s HostState) String() string { return hostStateNames.text(int(s)) }
+func (s HostState) String() string { return hostStateNames.Text(int(s)) }
 
 // MarshalText returns the same text as String.
 func (s HostState) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts alive, suspect and dead.
 func (s *HostState) UnmarshalText(b []byte) error {
-	v, err := hostStateNames.parse("host state", b)
-	*s = HostState(v)
-	return err
+	return enum.Parse(hostStateNames, "host state", b, s)
 }
 
 // Host is a hypervisor in a snapshot.
@@ -131,22 +129,20 @@ const (
 	MechanismUnknown                     // from a newer version: such a pair is left alone
 )
 
-var mechanismNames = names{"replicated", "colo", "mirror", "unknown"}
+var mechanismNames = enum.Names{"replicated", "colo", "mirror", "unknown"}
 
 // OneGuest reports whether both halves are the same guest, with one UUID. The primary's host then
 // creates the secondary, which is never migrated.
 func (m Mechanism) OneGuest() bool { return m == MechanismCOLO || m == MechanismMirror }
 
-func (m Mechanism) String() string { return mechanismNames.text(int(m)) }
+func (m Mechanism) String() string { return mechanismNames.Text(int(m)) }
 
 // MarshalText returns the same text as String.
 func (m Mechanism) MarshalText() ([]byte, error) { return []byte(m.String()), nil }
 
 // UnmarshalText accepts replicated, colo and mirror.
 func (m *Mechanism) UnmarshalText(b []byte) error {
-	v, err := mechanismNames[:MechanismUnknown].parse("mechanism", b)
-	*m = Mechanism(v)
-	return err
+	return enum.Parse(mechanismNames[:MechanismUnknown], "mechanism", b, m)
 }
 
 // Half is one guest of a pair: a libvirt domain on a host.
@@ -245,19 +241,15 @@ const (
 	RuleAntiAffinity
 )
 
-var ruleTypeNames = names{"", "affinity", "anti-affinity"}
+var ruleTypeNames = enum.Names{"", "affinity", "anti-affinity"}
 
-func (t RuleType) String() string { return ruleTypeNames.text(int(t)) }
+func (t RuleType) String() string { return ruleTypeNames.Text(int(t)) }
 
 // MarshalText returns the same text as String.
 func (t RuleType) MarshalText() ([]byte, error) { return []byte(t.String()), nil }
 
 // UnmarshalText accepts affinity and anti-affinity.
-func (t *RuleType) UnmarshalText(b []byte) error {
-	v, err := ruleTypeNames.parse("rule type", b)
-	*t = RuleType(v)
-	return err
-}
+func (t *RuleType) UnmarshalText(b []byte) error { return enum.Parse(ruleTypeNames, "rule type", b, t) }
 
 // Scope is the halves to which a rule applies. The zero value is ScopeSecondary.
 type Scope uint8
@@ -269,19 +261,15 @@ const (
 	ScopeBoth
 )
 
-var scopeNames = names{"secondary", "primary", "both"}
+var scopeNames = enum.Names{"secondary", "primary", "both"}
 
-func (s Scope) String() string { return scopeNames.text(int(s)) }
+func (s Scope) String() string { return scopeNames.Text(int(s)) }
 
 // MarshalText returns the same text as String.
 func (s Scope) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts primary, secondary and both.
-func (s *Scope) UnmarshalText(b []byte) error {
-	v, err := scopeNames.parse("scope", b)
-	*s = Scope(v)
-	return err
-}
+func (s *Scope) UnmarshalText(b []byte) error { return enum.Parse(scopeNames, "scope", b, s) }
 
 // Rule keeps guests together (affinity) or apart (anti-affinity) at a level.
 type Rule struct {

@@ -3,6 +3,8 @@ package ft
 import (
 	"slices"
 	"time"
+
+	"ftagent/internal/enum"
 )
 
 // PairStatus is the protection status of a pair.
@@ -17,18 +19,16 @@ const (
 	PairConflict
 )
 
-var pairStatusNames = names{"unknown", "compliant", "non-compliant", "unprotected", "conflict"}
+var pairStatusNames = enum.Names{"unknown", "compliant", "non-compliant", "unprotected", "conflict"}
 
-func (s PairStatus) String() string { return pairStatusNames.text(int(s)) }
+func (s PairStatus) String() string { return pairStatusNames.Text(int(s)) }
 
 // MarshalText returns the same text as String.
 func (s PairStatus) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // UnmarshalText accepts the names of the statuses.
 func (s *PairStatus) UnmarshalText(b []byte) error {
-	v, err := pairStatusNames.parse("pair status", b)
-	*s = PairStatus(v)
-	return err
+	return enum.Parse(pairStatusNames, "pair status", b, s)
 }
 
 // Lost is which halves of a pair are on dead hosts, as far as is known.
@@ -42,19 +42,15 @@ const (
 	LostBoth // no half of it is seen running
 )
 
-var lostNames = names{"", "primary", "secondary", "both"}
+var lostNames = enum.Names{"", "primary", "secondary", "both"}
 
-func (l Lost) String() string { return lostNames.text(int(l)) }
+func (l Lost) String() string { return lostNames.Text(int(l)) }
 
 // MarshalText returns the same text as String.
 func (l Lost) MarshalText() ([]byte, error) { return []byte(l.String()), nil }
 
 // UnmarshalText accepts the names of the losses.
-func (l *Lost) UnmarshalText(b []byte) error {
-	v, err := lostNames.parse("loss", b)
-	*l = Lost(v)
-	return err
-}
+func (l *Lost) UnmarshalText(b []byte) error { return enum.Parse(lostNames, "loss", b, l) }
 
 // Losses is what the cluster has lost because of dead hosts.
 type Losses struct {

@@ -1,35 +1,8 @@
 package ft
 
-import (
-	"errors"
-	"fmt"
-	"slices"
-	"strings"
-	"time"
-)
-
 // VotersMax is the maximum number of voters. More would slow down each entry without a practical gain
 // in fault tolerance.
 const VotersMax = 5
-
-// elect records which hosts should vote.
-func (l *Ledger) elect(e Entry) error {
-	if len(e.Voters) == 0 {
-		return errors.New("ledger voters: none")
-	}
-	voters := slices.Clone(e.Voters)
-	slices.Sort(voters)
-	if slices.Equal(voters, l.Voters) && e.Auto == l.AutoVoters {
-		return nil
-	}
-	l.Voters, l.AutoVoters = voters, e.Auto
-	names := make([]string, len(voters))
-	for i, v := range voters {
-		names[i] = string(v)
-	}
-	l.event(e, Event{Kind: EventOperator, Text: fmt.Sprintf("the voters will be %s", strings.Join(names, ", "))})
-	return nil
-}
 
 // Seat is a place in raft's configuration: for a voter, or for a host that is still learning the
 // ledger before it votes. A reinstalled host has forgotten its votes, so it gets a new seat.
@@ -41,62 +14,3 @@ type Seat struct {
 
 // Majority returns how many of n voters are a majority.
 func Majority(n int) int { return n/2 + 1 }
-
-// VotersChange is an operator's request to change the voters.
-type VotersChange struct {
-	Add    []HostID `json:"add,omitempty"`
-	Remove []HostID `json:"remove,omitempty"`
-	// Auto lets the leader change the voters by itself from now on. Add and Remove end that.
-	Auto   bool   `json:"auto,omitempty"`
-	Reason string `json:"reason,omitempty"`
-	By     string `json:"by,omitempty"`
-}
-
-// Voters is the hosts that elect the leader and store the ledger.
-type Voters struct {
-	Version int     `json:"version"`
-	Leader  HostID  `json:"leader"`  // the leader
-	Term    Term    `json:"term"`    // number of the leader's term, which grows with each election
-	Voters  []Voter `json:"voters"`  // the hosts that vote, will vote, or are being removed, by name
-	Needed  int     `json:"needed"`  // number of voters that must be alive
-	Settled bool    `json:"settled"` // the current voters are the wanted ones
-	Auto    bool    `json:"auto"`    // the leader replaces lost voters automatically
-	// Doing is the change that is under way or waiting; left out: none.
-	Doing string `json:"doing,omitempty"`
-}
-
-// Voter is a host that votes, will vote, or is being removed.
-type Voter struct {
-	Host   HostID    `json:"host"`            // the host's name
-	Domain Domain    `json:"domain"`          // its fault domain at the policy's level
-	State  HostState `json:"state"`           // its state as seen by the other hosts
-	Votes  bool      `json:"votes"`           // it votes now
-	Wanted bool      `json:"wanted"`          // it should vote
-	Leads  bool      `json:"leads,omitempty"` // it is the leader
-	Note   string    `json:"note,omitempty"`  // the problem with it, or what it is waiting for
-}
-
-// Recovery is what happens if a cluster has lost the majority of its voters for good, and one host
-// with the ledger continues alone.
-type Recovery struct {
-	Host    HostID   `json:"host"`
-	Refused string   `json:"refused,omitempty"` // why that is not allowed; empty: it is allowed
-	There   []HostID `json:"there"`             // voters that are reachable, including this host
-	Missing []HostID `json:"missing"`           // voters that are not reachable
-	// Newest is when the newest entry of its ledger was written, by the leader's clock.
-	Newest time.Time `json:"newest,omitzero"`
-}
-
-// SeatOrder tells a host to give up its seat, or to take one.
-type SeatOrder struct {
-	Leader  HostID    `json:"leader"`
-	Term    Term      `json:"term"`
-	Cluster ClusterID `json:"cluster"`
-	// Leave is the seat to give up; empty: the host gets a seat.
-	Leave string `json:"leave,omitempty"`
-}
-
-// SeatAnswer is the host's seat.
-type SeatAnswer struct {
-	Seat string `json:"seat"`
-}

@@ -20,7 +20,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/snapshot"
 )
 
 var pin = flag.Bool("pin", false, "add the missing lines to "+path)
@@ -112,7 +112,7 @@ func (f *File) check(name string, v any, mayGrow bool) string {
 	text := f.Line(name, f.marshal(v))
 	emptied := reflect.New(value.Type())
 	value.SetZero()
-	if err := errors.Join(ft.UnmarshalStrict([]byte(text), v), json.Unmarshal([]byte(text), emptied.Interface())); err != nil {
+	if err := errors.Join(snapshot.UnmarshalStrict([]byte(text), v), json.Unmarshal([]byte(text), emptied.Interface())); err != nil {
 		f.t.Errorf("%s: %v", name, err)
 		return text
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/text"
 )
 
 // AutoBy is recorded as the person who applied a plan of the automatic mode.
@@ -111,7 +112,7 @@ func (d *decision) ripe() []string {
 			all = append(all, since{pair: name})
 		}
 	}
-	slices.SortFunc(all, func(a, b since) int { return cmp.Or(a.at.Compare(b.at), ft.CompareNatural(a.pair, b.pair)) })
+	slices.SortFunc(all, func(a, b since) int { return cmp.Or(a.at.Compare(b.at), text.CompareNatural(a.pair, b.pair)) })
 	var out []string
 	for _, s := range all {
 		out = append(out, s.pair)

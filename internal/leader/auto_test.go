@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // ripening returns a world with the automatic mode on, in which the violations have just been
@@ -96,8 +97,8 @@ func TestAutomaticModeIsHeld(t *testing.T) {
 		held string
 		free func(*world)
 	}{
-		{"paused", func(w *world) { w.commit(ft.Entry{Kind: ft.EntryPause, Stamped: ft.Stamped{By: "ann@host-a"}}) },
-			"paused by ann@host-a", func(w *world) { w.commit(ft.Entry{Kind: ft.EntryResume}) }},
+		{"paused", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause, Stamped: ft.Stamped{By: "ann@host-a"}}) },
+			"paused by ann@host-a", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryResume}) }},
 		{"no quorum", func(w *world) { w.quorum = false }, "the leader has no quorum", func(w *world) { w.quorum = true }},
 		{"by day", func(w *world) { w.with.Auto.Windows = []ft.Window{night}; w.after(12 * time.Hour) },
 			"outside the maintenance windows", func(w *world) { w.after(10 * time.Hour) }},
@@ -105,11 +106,11 @@ func TestAutomaticModeIsHeld(t *testing.T) {
 			"2 of 6 hosts lost in 1s (rack fd3)", func(w *world) {
 				w.back("host-e", "host-f")
 				// vm-6, both halves of which were lost, counts as in violation from now on.
-				w.commit(ft.Entry{Kind: ft.EntryPause})
+				w.commit(ledger.Entry{Kind: ledger.EntryPause})
 				w.after(observeEvery)
 				w.want()
 				w.after(5 * time.Minute)
-				w.commit(ft.Entry{Kind: ft.EntryResume})
+				w.commit(ledger.Entry{Kind: ledger.EntryResume})
 			}},
 		{"the hour's moves were made", func(w *world) {
 			w.with.Auto.MovesPerHour = 1
@@ -256,7 +257,7 @@ func TestAutomaticModeDrains(t *testing.T) {
 	for _, p := range []string{"vm-1s", "vm-5s", "vm-6s"} {
 		w.put(p, "") // no violations
 	}
-	w.commit(ft.Entry{Kind: ft.EntryDrain, Target: "rack=fd2"})
+	w.commit(ledger.Entry{Kind: ledger.EntryDrain, Target: "rack=fd2"})
 	w.want("run by auto round 0: vm-2s host-d -> host-f")
 	if d := w.ledger.Run.Drain; len(d) != 1 || d[0] != "rack=fd2" {
 		t.Errorf("drain %v", d)
@@ -269,15 +270,15 @@ func TestPlanningWaitsForWhatCannot(t *testing.T) {
 	w := ripening(t, plain())
 	w.after(5 * time.Minute)
 	f := ft.Failover{Pair: "web", Domain: "web", UUID: "uuid-web", From: "host-a", To: "host-c", Generation: 1}
-	w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 	w.want("promote web at host-c")
 	w.want()
 	w.after(time.Minute)
 	w.want("promote web at host-c")
 	w.want()
 	f.Phase = ft.FailoverDone
-	w.commit(ft.Entry{Kind: ft.EntryFailoverResult, Failover: &f})
-	w.commit(ft.Entry{Kind: ft.EntryPause, Until: w.now.Add(time.Second)})
+	w.commit(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause, Until: w.now.Add(time.Second)})
 	w.after(time.Second)
 	w.want("resume")
 	w.want(allThree)

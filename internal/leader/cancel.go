@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // cancelled returns who cancelled the run, and why.
@@ -50,6 +51,6 @@ func (d *decision) abort(m ft.Move, source *ft.HostView, id string) {
 	}
 	d.state.Aborted[id] = d.now
 	d.actions = append(d.actions, Action{Abort: &Abort{
-		Source: d.carrier(m), Order: ft.OrderAbort{ID: id, Term: d.view.Leadership.Term, Leader: d.view.Leadership.Leader},
+		Source: d.carrier(m), Order: wire.OrderAbort{ID: id, Term: d.view.Leadership.Term, Leader: d.view.Leadership.Leader},
 	}})
 }

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // cancels cancels the run as an operator would.
 func (w *world) cancels(abort bool) {
 	w.t.Helper()
-	w.commit(ft.Entry{Kind: ft.EntryCancel, Of: w.ledger.Run.Name(), Stamped: ft.Stamped{By: "ann@host-a", Reason: "wrong rack"}, Abort: abort})
+	w.commit(ledger.Entry{Kind: ledger.EntryCancel, Of: w.ledger.Run.Name(), Stamped: ft.Stamped{By: "ann@host-a", Reason: "wrong rack"}, Abort: abort})
 }
 
 // twoMoves returns a world in which move 1 is under way, and move 2 is waiting for it.
@@ -155,7 +156,7 @@ func TestCancelAfterABrokenBatch(t *testing.T) {
 func TestPause(t *testing.T) {
 	w := twoMoves(t)
 	until := w.now.Add(time.Hour)
-	w.commit(ft.Entry{Kind: ft.EntryPause, Stamped: ft.Stamped{By: "ann@host-a", At: w.now, Reason: "new switches"}, Until: until})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause, Stamped: ft.Stamped{By: "ann@host-a", At: w.now, Reason: "new switches"}, Until: until})
 	w.put("vm-1s", "host-c")
 	w.report("host-b", ft.OrderStatus{ID: "p-1#3.1/1.1", Phase: ft.OrderDone})
 	w.want("result 1 done ")
@@ -175,7 +176,7 @@ func TestPause(t *testing.T) {
 
 func TestPauseEndsWithNoPlan(t *testing.T) {
 	w := newWorld(t)
-	w.commit(ft.Entry{Kind: ft.EntryPause, Until: w.now.Add(time.Hour)})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause, Until: w.now.Add(time.Hour)})
 	w.want()
 	w.after(time.Hour)
 	w.quorum = false // an operator's setting does not depend on a settled view
@@ -186,10 +187,10 @@ func TestPauseHoldsRetries(t *testing.T) {
 	w := twoMoves(t)
 	w.fails(1, ft.RefusedMigration)
 	w.want("result 1 waiting migration")
-	w.commit(ft.Entry{Kind: ft.EntryPause})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause})
 	w.after(time.Hour)
 	w.want()
-	w.commit(ft.Entry{Kind: ft.EntryResume, Stamped: ft.Stamped{By: "ann@host-a"}})
+	w.commit(ledger.Entry{Kind: ledger.EntryResume, Stamped: ft.Stamped{By: "ann@host-a"}})
 	w.want() // its delay starts now
 	w.after(10 * time.Second)
 	w.want("intent 1")

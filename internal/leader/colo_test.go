@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // colo starts a half of the COLO pair web on a host. Both halves have the same UUID and name.
@@ -278,7 +279,7 @@ func TestCOLOMoveUnderANewLeaderAndAborted(t *testing.T) {
 	w.want("intent 1")
 	w.want("order " + webOrder)
 	w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderMigrating})
-	w.commit(ft.Entry{Kind: ft.EntryCancel, Of: w.ledger.Run.Name(), Abort: true})
+	w.commit(ledger.Entry{Kind: ledger.EntryCancel, Of: w.ledger.Run.Name(), Abort: true})
 	w.want("abort " + webOrder + " at host-a")
 }
 
@@ -318,7 +319,7 @@ func TestProtectAndUnprotect(t *testing.T) {
 	w.coloHalf("host-c", ft.RoleSecondary, 1)
 	w.want("result 1 done ", "end done")
 
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
 	w.apply(coloMove(1, "web", "host-c", "", ft.KindUnprotect))
 	w.want("intent 1")
 	w.want("order p-1#3.2/1.1")

@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 func (w *world) drain(target string) {
 	w.t.Helper()
-	w.commit(ft.Entry{Kind: ft.EntryDrain, Target: target, Stamped: ft.Stamped{At: w.now, By: "ann"}})
+	w.commit(ledger.Entry{Kind: ledger.EntryDrain, Target: target, Stamped: ft.Stamped{At: w.now, By: "ann"}})
 }
 
 // A drain stays in effect, so nobody has to repeat it.
@@ -74,14 +75,14 @@ func TestDrainsWait(t *testing.T) {
 func TestOtherDrainsGoOn(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
-		cancel []ft.Entry
+		cancel []ledger.Entry
 		order  string // a later drain
 		want   []string
 	}{
-		{"one is aborted", []ft.Entry{{Target: "host-b"}}, "", []string{"run by ann round 0: vm-2s host-d -> host-c"}},
-		{"then the plan is cancelled", []ft.Entry{{Target: "host-b"}, {}}, "", nil},
-		{"the plan was cancelled before", []ft.Entry{{}, {Target: "host-b", Abort: true}}, "", nil},
-		{"a later drain", []ft.Entry{{}}, "host-f", []string{"run by ann round 0: vm-2s host-d -> host-c"}},
+		{"one is aborted", []ledger.Entry{{Target: "host-b"}}, "", []string{"run by ann round 0: vm-2s host-d -> host-c"}},
+		{"then the plan is cancelled", []ledger.Entry{{Target: "host-b"}, {}}, "", nil},
+		{"the plan was cancelled before", []ledger.Entry{{}, {Target: "host-b", Abort: true}}, "", nil},
+		{"a later drain", []ledger.Entry{{}}, "host-f", []string{"run by ann round 0: vm-2s host-d -> host-c"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
@@ -89,9 +90,9 @@ func TestOtherDrainsGoOn(t *testing.T) {
 			w.drain("host-b")
 			w.drain("host-d")
 			w.run(&ft.Run{Plan: ft.Plan{ID: "p-1", Moves: []ft.Move{move(1, "vm-1", "host-b", "host-c"), move(2, "vm-2", "host-d", "host-e")}}, By: "ann", Drain: []string{"host-b", "host-d"}})
-			w.commit(ft.Entry{Kind: ft.EntryUndrain, Target: "host-b"})
+			w.commit(ledger.Entry{Kind: ledger.EntryUndrain, Target: "host-b"})
 			for _, e := range tt.cancel {
-				e.Kind, e.Of, e.At = ft.EntryCancel, w.ledger.Run.Name(), w.now
+				e.Kind, e.Of, e.At = ledger.EntryCancel, w.ledger.Run.Name(), w.now
 				w.commit(e)
 			}
 			w.want("result 1 skipped cancelled", "result 2 skipped cancelled", "end cancelled")
@@ -116,7 +117,7 @@ func TestDrainsHeedWhatWasSaid(t *testing.T) {
 		w.want("intent 1")
 		w.want("order p-1#3.1/1.1")
 		if cancel {
-			w.commit(ft.Entry{Kind: ft.EntryCancel, Of: w.ledger.Run.Name(), Stamped: ft.Stamped{At: w.now, By: "ann"}})
+			w.commit(ledger.Entry{Kind: ledger.EntryCancel, Of: w.ledger.Run.Name(), Stamped: ft.Stamped{At: w.now, By: "ann"}})
 		}
 		w.fails(1, ft.RefusedClash)
 		w.step()

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // FailoverSettings are the leader's [failover] configuration. The agent sets all of them.
@@ -122,9 +124,9 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	mode := d.state.Settings.Failover.Mode
 	switch {
 	case mode == FailoverAuto && p.Insist == "" && !p.Confirm && d.paused() == "":
-		d.propose(ft.Entry{Kind: ft.EntryFailover, Failover: &p.Failover, Stamped: ft.Stamped{Reason: cause}})
+		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &p.Failover, Stamped: ft.Stamped{Reason: cause}})
 	case mode != FailoverOff && !record.Offered:
-		d.propose(ft.Entry{Kind: ft.EntryOffer, Failover: &p.Failover})
+		d.propose(ledger.Entry{Kind: ledger.EntryOffer, Failover: &p.Failover})
 	}
 }
 
@@ -133,7 +135,7 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 func (d *decision) carryFailover(f ft.Failover) {
 	if f.Term != d.view.Leadership.Term {
 		d.state.Promoted[f.Pair] = PromotionAsked{Count: f.Count}
-		d.propose(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 		return
 	}
 	to, from := d.view.Host(f.To), d.view.Host(f.From)
@@ -183,7 +185,7 @@ func (d *decision) endFailover(f ft.Failover, phase ft.FailoverPhase, detail str
 	// An outdated replica whose host has refused must not cost the guest a current one, whose host may come back.
 	f.Void = f.Void || f.Outdated > 0 && phase == ft.FailoverFailed && d.state.Refused[f.Pair].refuses(f)
 	f.Swapped = f.Switch && phase == ft.FailoverDone
-	d.propose(ft.Entry{Kind: ft.EntryFailoverResult, Failover: &f})
+	d.propose(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f})
 }
 
 // maybeAsked reports whether the secondary may have been asked to serve, by this leader or an earlier one.
@@ -247,7 +249,7 @@ func Settled(err error, lost *bool) bool {
 // KeepsWaiting reports whether a primary that asks whether it may serve is paused and stays so. Then the
 // answer needs no entry in the ledger. A paused primary asks every second, for as long as its failover is
 // under way or the host that took over is lost.
-func KeepsWaiting(w ft.ServeRecord, a ft.LeaseRequest, v *ft.View) bool {
+func KeepsWaiting(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) bool {
 	if a.Alone || a.Down || !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return false
 	}
@@ -270,7 +272,7 @@ func (d *decision) lostFor(h ft.HostID) bool {
 }
 
 func (d *decision) request(f ft.Failover, at ft.HostID) *HalfRequest {
-	return &HalfRequest{At: at, Count: f.Count, Request: ft.SecondaryRef{
+	return &HalfRequest{At: at, Count: f.Count, Request: wire.SecondaryRef{
 		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation, Outdated: f.Outdated,
 	}}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // webWorld returns a world with the COLO pair web, with its primary on host-e and its secondary on
@@ -30,7 +32,7 @@ func (w *world) dies(h ft.HostID) {
 // bind binds the primary of web to its secondary.
 func (w *world) bind(generation int) {
 	record := w.ledger.ServeRecord("web")
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{
 		Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation, Bound: true, Count: record.Count,
 	}})
 }
@@ -78,7 +80,7 @@ func TestFailoverOfABoundPrimary(t *testing.T) {
 
 	w = webWorld(t, FailoverAuto) // it was freed, so the clocks count
 	w.bind(3)
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	w.dies("host-e")
 	w.want()
 
@@ -112,7 +114,7 @@ func TestNoFailover(t *testing.T) {
 			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 		}, "still waits"},
 		{"the primary went on alone long ago", func(w *world) {
-			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 			w.dies("host-e")
 		}, "is over"},
 		{"no quorum", func(w *world) { w.dies("host-e"); w.quorum = false }, "no quorum"},
@@ -221,9 +223,9 @@ func TestThePrimaryComesBackInTheLastMoment(t *testing.T) {
 	w.after(20 * time.Second)
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	_, actions := Step(w.now, w.state, w.view())
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	for _, a := range actions {
-		if a.Propose != nil && a.Propose.Kind == ft.EntryFailover {
+		if a.Propose != nil && a.Propose.Kind == ledger.EntryFailover {
 			if err := w.ledger.Apply(w.term, *a.Propose); err == nil {
 				t.Fatal("a failover was committed over the word that the primary may serve")
 			}
@@ -247,7 +249,7 @@ func TestFailoverModes(t *testing.T) {
 	w.after(20 * time.Second)
 	w.want()
 	w = webWorld(t, FailoverAuto) // during a pause, nothing is automatic
-	w.commit(ft.Entry{Kind: ft.EntryPause})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause})
 	w.dies("host-e")
 	w.after(20 * time.Second)
 	w.want("offer web host-e -> host-b intent")
@@ -282,7 +284,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 		},
 		"is over, because the primary continued alone": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
-			w.commit(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
 		"the guest is shut off there:": func(w *world) { w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
 	} {
@@ -399,7 +401,7 @@ func TestFailoverAfterARefusedSwitch(t *testing.T) {
 	mirror := func(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
 	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror)
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror)
-	w.commit(ft.Entry{Kind: ft.EntryFailover, Term: w.term, Failover: &ft.Failover{
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Term: w.term, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
 	}})
 	w.state.Refused = map[string]PromotionRefused{"web": {Generation: 3, Term: w.term, Detail: "its memory cannot be sent"}}
@@ -472,7 +474,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.want("failover-result web host-e -> host-b failed")
 		// The half that comes back first serves, and the other one is then out of date.
 		half := ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}
-		w.commit(ft.Entry{Kind: ft.EntryServe, Half: &half})
+		w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &half})
 		if !w.ledger.ServeRecord("web").Stale("host-b", 3) {
 			t.Error("both may serve")
 		}
@@ -500,7 +502,7 @@ func TestFailoverThatFails(t *testing.T) {
 // In a drill, the primary is halted first. The secondary is only promoted once the primary is paused.
 func TestPlannedFailover(t *testing.T) {
 	begin := func(w *world) {
-		w.commit(ft.Entry{Kind: ft.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
+		w.commit(ledger.Entry{Kind: ledger.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
 			Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true,
 		}})
 	}
@@ -553,7 +555,7 @@ func TestReprotection(t *testing.T) {
 
 	for name, become := range map[string]func(*world){
 		"manual":               func(w *world) { w.with.Failover.Mode = FailoverConfirm },
-		"paused":               func(w *world) { w.commit(ft.Entry{Kind: ft.EntryPause}) },
+		"paused":               func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) },
 		"never had one":        func(w *world) { w.coloHalf("host-b", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none")) },
 		"its host is not back": func(w *world) { w.hosts["host-b"].state = ft.StateDead },
 	} {
@@ -617,7 +619,7 @@ func TestAPausedPrimaryKeepsWaiting(t *testing.T) {
 		{"the other half serves: only a leader with a majority may end it", over, view(ft.GuestPaused, ft.StateAlive), false},
 		{"it may serve", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, view(ft.GuestPaused, ft.StateDead), false},
 	} {
-		q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}}
+		q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}}
 		if got := KeepsWaiting(tt.record, q, &tt.view); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}

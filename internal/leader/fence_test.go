@@ -5,11 +5,12 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // off records that host-e was switched off. seen is the newest stamp of its reports at that time.
 func (w *world) off(seen ft.Stamp) {
-	w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-e", Detail: "fence_test", Seen: &seen})
+	w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-e", Detail: "fence_test", Seen: &seen})
 }
 
 // reported is the stamp of all reports in a world.

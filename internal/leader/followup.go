@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
 )
 
@@ -94,7 +95,7 @@ func (d *decision) begin(plan ft.Plan, wanted map[string]bool, run ft.Run) {
 	plan.Unresolved = slices.DeleteFunc(plan.Unresolved, func(p ft.Problem) bool { return !wanted[p.Pair] })
 	run.Plan, run.Pairs = plan, moving(plan, d.view.Snapshot.Movable())
 	d.begun = true
-	d.propose(ft.Entry{Kind: ft.EntryRun, Run: &run})
+	d.propose(ledger.Entry{Kind: ledger.EntryRun, Run: &run})
 }
 
 // moving returns the pairs that a plan moves, as in the view.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // partly returns a world whose run had one move, vm-1 to host-c, which failed with the given code.
@@ -67,8 +68,8 @@ func TestFollowUpDoesNotStart(t *testing.T) {
 		{"it is off", ft.RefusedClash, func(w *world) { w.with.Replan = 0 }},
 		{"a person's will", ft.RefusedAborted, func(*world) {}},
 		{"too slow wherever it goes", ft.RefusedTimeout, func(*world) {}},
-		{"paused", ft.RefusedClash, func(w *world) { w.commit(ft.Entry{Kind: ft.EntryPause}) }},
-		{"cancelled since", ft.RefusedClash, func(w *world) { w.commit(ft.Entry{Kind: ft.EntryCancel, Of: w.ledger.Run.Name()}) }},
+		{"paused", ft.RefusedClash, func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) }},
+		{"cancelled since", ft.RefusedClash, func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCancel, Of: w.ledger.Run.Name()}) }},
 		{"not settled", ft.RefusedClash, func(w *world) { w.quorum = false }},
 		{"somebody has mended it", ft.RefusedClash, func(w *world) { w.put("vm-1s", "host-e") }},
 		{"pinned since", ft.RefusedClash, func(w *world) {
@@ -76,7 +77,7 @@ func TestFollowUpDoesNotStart(t *testing.T) {
 		}},
 		{"no host is left", ft.RefusedClash, func(w *world) {
 			for _, h := range []string{"host-d", "host-e", "host-f"} {
-				w.commit(ft.Entry{Kind: ft.EntryCordon, Target: h})
+				w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: h})
 			}
 		}},
 		{"long ago", ft.RefusedClash, func(w *world) { w.after(followWithin + time.Second) }},
@@ -96,10 +97,10 @@ func TestFollowUpDoesNotStart(t *testing.T) {
 func TestFollowUpWaitsForAHost(t *testing.T) {
 	w := partly(t, ft.RefusedClash)
 	for _, h := range []string{"host-d", "host-e", "host-f"} {
-		w.commit(ft.Entry{Kind: ft.EntryCordon, Target: h})
+		w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: h})
 	}
 	w.want()
-	w.commit(ft.Entry{Kind: ft.EntryUncordon, Target: "host-d"})
+	w.commit(ledger.Entry{Kind: ledger.EntryUncordon, Target: "host-d"})
 	w.want() // not at every Step
 	w.after(followEvery)
 	w.want("run by ann@host-a round 1: vm-1s host-b -> host-d")
@@ -128,7 +129,7 @@ func TestFollowUpOfADrain(t *testing.T) {
 	for _, stands := range []bool{true, false} {
 		w := newWorld(t)
 		w.with = Settings{Attempts: 1, Replan: 2}
-		w.commit(ft.Entry{Kind: ft.EntryDrain, Target: "host-d"})
+		w.commit(ledger.Entry{Kind: ledger.EntryDrain, Target: "host-d"})
 		w.run(&ft.Run{
 			Plan: ft.Plan{ID: "p-1", Approach: ft.ApproachOptimal, Moves: []ft.Move{move(1, "vm-2", "host-d", "host-e")}},
 			By:   "ann@host-a", Drain: []string{"host-d", "rack=was-once"},
@@ -138,7 +139,7 @@ func TestFollowUpOfADrain(t *testing.T) {
 		w.fails(1, ft.RefusedClash)
 		w.want("result 1 failed clash", "end partly")
 		if !stands {
-			w.commit(ft.Entry{Kind: ft.EntryUndrain, Target: "host-d"})
+			w.commit(ledger.Entry{Kind: ledger.EntryUndrain, Target: "host-d"})
 			w.want()
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // If both hosts of a move are gone, the move stays open until an operator forgets both.
@@ -16,10 +17,10 @@ func TestBothHostsForgotten(t *testing.T) {
 		w.after(time.Hour)
 		w.want()
 	}
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-b"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"})
 	w.after(time.Hour)
 	w.want() // host-c may know
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-c"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-c"})
 	w.want("result 1 failed host-forgotten", "end partly")
 	if v := w.view(); len(v.Hosts) != 4 || len(v.Snapshot.Hosts) != 4 {
 		t.Errorf("hosts %+v, want those that are left", v.Snapshot.Hosts)
@@ -39,7 +40,7 @@ func TestForgottenHostsHadArrived(t *testing.T) {
 	w := ordered(t)
 	w.put("vm-1s", "host-c")
 	w.hosts["host-b"].state = ft.StateDead
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-b"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"})
 	w.after(lostTimeout)
 	w.want()
 	w.after(lostTimeout)
@@ -53,7 +54,7 @@ func TestForgottenDestination(t *testing.T) {
 	w.hosts["host-c"].state = ft.StateDead
 	w.after(time.Hour)
 	w.want()
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-c"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-c"})
 	w.want()
 	w.after(lostTimeout)
 	w.want("result 1 failed host-forgotten", "end partly")
@@ -68,12 +69,12 @@ func TestForgottenHostsDoNotBrake(t *testing.T) {
 	if w.state.Brake == nil {
 		t.Fatal("the loss of a rack does not brake")
 	}
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-e"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
 	w.step()
 	if w.state.Brake == nil {
 		t.Error("one of two lost hosts is forgotten, and the brake is off")
 	}
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-f"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-f"})
 	w.step()
 	if w.state.Brake != nil {
 		t.Errorf("braked by hosts that are forgotten: %s", w.state.Brake.Text)
@@ -85,7 +86,7 @@ func TestForgottenHostsDoNotBrake(t *testing.T) {
 func TestForgottenCOLOHostStays(t *testing.T) {
 	w := newWorld(t)
 	w.hosts["host-f"].state = ft.StateDead
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-f"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-f"})
 	there := func() bool { v := w.view(); return v.Host("host-f") != nil }
 	if there() {
 		t.Error("host-f is in the view, and has no half of a COLO pair")
@@ -126,7 +127,7 @@ func TestAHostThatNobodyKnowsIsNotDead(t *testing.T) {
 	if p := Judge(w.now, w.state, &v, "web"); p.Unsafe != "" || !strings.Contains(p.Insist, "host-e has not been heard for a day") {
 		t.Errorf("%+v: want it only for an operator who insists", p)
 	}
-	w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-e"})
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
 	w.want(begins)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // grouped returns a world with a group whose guests are not in pairs, one on each of the given hosts.
@@ -17,7 +18,7 @@ func grouped(t *testing.T, hosts ...ft.HostID) *world {
 	for i, h := range hosts {
 		w.hosts[h].guests = append(w.hosts[h].guests, ft.Guest{UUID: "u-" + names[i], Name: names[i], State: ft.GuestRunning, Demand: size, Group: mark})
 	}
-	w.commit(ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	return w
 }
 
@@ -51,16 +52,16 @@ func TestAMemberThatTradesPlacesIsOnTheWay(t *testing.T) {
 	trades := []ft.ServeRecord{{Pair: "pg-2", Failover: &ft.Failover{Pair: "pg-2", Phase: ft.FailoverIntent}}}
 	for _, tt := range []struct {
 		name   string
-		ledger ft.Ledger
+		ledger ledger.Ledger
 		guest  string
 		want   string
 	}{
-		{"nothing moves", ft.Ledger{}, "pg-3", ""},
-		{"another one trades places", ft.Ledger{Records: trades}, "pg-3", "pg-2"},
-		{"the guest itself does", ft.Ledger{Records: trades}, "pg-2", ""},
-		{"another one migrates", ft.Ledger{Run: run(ft.Move{Domain: "pg-1", From: "host-a", To: "host-d"})}, "pg-3", "pg-1"},
-		{"the copy of another one moves", ft.Ledger{Run: run(ft.Move{Domain: "pg-2", From: "host-e", To: "host-d"})}, "pg-3", ""},
-		{"a guest in no group", ft.Ledger{Records: trades}, "web", ""},
+		{"nothing moves", ledger.Ledger{}, "pg-3", ""},
+		{"another one trades places", ledger.Ledger{Records: trades}, "pg-3", "pg-2"},
+		{"the guest itself does", ledger.Ledger{Records: trades}, "pg-2", ""},
+		{"another one migrates", ledger.Ledger{Run: run(ft.Move{Domain: "pg-1", From: "host-a", To: "host-d"})}, "pg-3", "pg-1"},
+		{"the copy of another one moves", ledger.Ledger{Run: run(ft.Move{Domain: "pg-2", From: "host-e", To: "host-d"})}, "pg-3", ""},
+		{"a guest in no group", ledger.Ledger{Records: trades}, "web", ""},
 	} {
 		if got := MemberOnTheWay(s, tt.ledger.Run, tt.ledger.Records, "u-"+tt.guest); got != tt.want {
 			t.Errorf("%s: %q, want %q", tt.name, got, tt.want)

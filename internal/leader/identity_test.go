@@ -9,6 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 func mirrored(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
@@ -21,11 +23,11 @@ func mirrorWorld(t *testing.T, mode FailoverMode, set ...func(*ft.Guest)) *world
 	t.Helper()
 	w := newWorld(t)
 	w.with.Failover.Mode = mode
-	w.commit(ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	watched(w)
 	w.primary(set...)
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored)
-	w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	w.want()
 	return w
 }
@@ -94,7 +96,7 @@ func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 	w.primary(noMark)
 	w.want()
-	v, ask := w.view(), ft.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
+	v, ask := w.view(), wire.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
 	if may, ok := Superseded(w.ledger.ServeRecord("web"), ask, &v); ok {
 		t.Errorf("the replica's host is told: %v", may)
 	}
@@ -185,12 +187,12 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 		"an unprotect that fails at its very end": func(w *world) {
 			w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", From: "host-b", Kind: ft.KindUnprotect})
 			w.want("intent 1")
-			w.commit(ft.Entry{Kind: ft.EntryResult, Of: w.ledger.Run.Name(), Move: 1, Phase: ft.MoveFailed})
+			w.commit(ledger.Entry{Kind: ledger.EntryResult, Of: w.ledger.Run.Name(), Move: 1, Phase: ft.MoveFailed})
 		},
 		"an older leader has seen it end": func(w *world) {
-			w.commit(ft.Entry{Kind: ft.EntryObserved, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
+			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: "web", Gone: true}}})
 		},
-		"the ledger has forgotten it, and the replica's host was away": func(w *world) { w.commit(ft.Entry{Kind: ft.EntryForget, Target: "web"}) },
+		"the ledger has forgotten it, and the replica's host was away": func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"}) },
 	} {
 		w := mirrorWorld(t, FailoverAuto)
 		end(w)
@@ -224,7 +226,7 @@ func TestANewPairOfAnOldGuestIsLeftToItsOperator(t *testing.T) {
 	w := mirrorWorld(t, FailoverAuto)
 	w.hosts["host-b"].drop(uuidOf("web"))
 	w.alone(3)
-	w.commit(ft.Entry{Kind: ft.EntryObserved, Notes: []ft.NoteChange{{Pair: "web", UUID: uuidOf("web"), Note: ft.GuestNote{Began: 3}}}})
+	w.commit(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: "web", UUID: uuidOf("web"), Note: ft.GuestNote{Began: 3}}}})
 	w.primary(runsAlone)
 	w.want()
 	w.after(time.Hour)

@@ -5,15 +5,16 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // leaves makes a run that takes the primary of vm-2 from host-b to another host. Its secondary is on host-d, in fd2.
 func (w *world) leaves(to ft.HostID) {
 	w.t.Helper()
-	w.commit(ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	m := ft.Move{ID: 1, Pair: "host-b/vm-2p", Domain: "vm-2p", From: "host-b", To: to, Kind: ft.KindDrain, Unpaired: true, Primary: "vm-2"}
 	guest := ft.Pair{Name: m.Pair, Demand: size, Secondary: &ft.Half{Domain: "vm-2p", Host: "host-b", UUID: uuidOf("vm-2p")}}
-	w.commit(ft.Entry{Kind: ft.EntryRun, Run: &ft.Run{Plan: ft.Plan{ID: "p-1", Moves: []ft.Move{m}}, By: "test", Pairs: []ft.Pair{guest}}})
+	w.commit(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Plan: ft.Plan{ID: "p-1", Moves: []ft.Move{m}}, By: "test", Pairs: []ft.Pair{guest}}})
 }
 
 // The primary of a replicated pair makes way for maintenance, but not into the fault domain of its secondary, and its

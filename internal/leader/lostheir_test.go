@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // host-b was asked to start the mirrored guest web, and is lost before the leader hears that the guest runs there. The guest may
@@ -30,7 +31,7 @@ func TestAnHeirThatIsLostMayHaveWritten(t *testing.T) {
 		{"it was started there, and its host was restarted", half(ft.RolePrimary, ft.GuestShutOff), []string{"promote web at host-b"}, []string{"promote web at host-b"}},
 		{"the request never arrived", half(ft.RoleSecondary, ft.GuestPaused), []string{"promote web at host-b"}, []string{"promote web at host-b"}},
 		{"the host was restarted, and never started it", half(ft.RoleSecondary, ft.GuestShutOff), nil, []string{fails}},
-		{"the host is gone for good", func(w *world) { w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-b"}) }, []string{fails}, nil},
+		{"the host is gone for good", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"}) }, []string{fails}, nil},
 	} {
 		for _, anew := range []bool{false, true} {
 			w := mirrorLost(t, watched)

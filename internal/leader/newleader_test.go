@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // A leader may know only from the ledger what earlier ones have done, and must assume the rest.
@@ -14,7 +15,7 @@ import (
 func beginDrill(t *testing.T) *world {
 	t.Helper()
 	w := webWorld(t, FailoverConfirm)
-	w.commit(ft.Entry{Kind: ft.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true,
 	}})
 	w.want("halt web at host-e")
@@ -47,7 +48,7 @@ func TestDrillThatMayHaveServed(t *testing.T) {
 		if f.Phase != ft.FailoverFailed || f.Void == asked {
 			t.Errorf("asked %v: %+v: want it failed, and void only if nobody has asked", asked, f)
 		}
-		w.commit(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+		w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		if record := w.ledger.ServeRecord("web"); record.Stale("host-b", 3) != asked {
 			t.Errorf("asked %v: the other half is stale: %v: %+v", asked, !asked, record)
 		}
@@ -78,7 +79,7 @@ func TestDrillEndsTwice(t *testing.T) {
 	w.after(time.Minute)
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	next, actions := Step(w.now, w.state, w.view())
-	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ft.EntryFailoverResult {
+	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ledger.EntryFailoverResult {
 		t.Fatalf("%+v: want the drill to end", actions)
 	}
 	w.state = w.state.Undone(next)

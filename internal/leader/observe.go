@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 const (
@@ -25,14 +26,14 @@ func (d *decision) observe() {
 	t := d.layout()
 	if groups := d.groupChanges(t); len(groups) > 0 {
 		// Deferred, so that it is proposed last: it is rejected if a voter went back to an older agent.
-		defer d.propose(ft.Entry{Kind: ft.EntryObserved, Groups: groups})
+		defer d.propose(ledger.Entry{Kind: ledger.EntryObserved, Groups: groups})
 	}
 	changes, sum := changes(d.state.Ledger.Record, t), t.Compliance()
 	samples := d.state.Ledger.Record.Samples
 	if len(changes) == 0 && len(samples) > 0 && samples[len(samples)-1].Compliance == sum {
 		return
 	}
-	d.propose(ft.Entry{Kind: ft.EntryObserved, Pairs: changes, Summary: &sum})
+	d.propose(ledger.Entry{Kind: ledger.EntryObserved, Pairs: changes, Summary: &sum})
 }
 
 // layout returns the placement table of the view, built once per Step.

@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // observed calls Step, and returns what was recorded: "vm-1 non-compliant", and the compliance.
@@ -20,7 +21,7 @@ func (w *world) observed() []string {
 	w.state = s
 	var out []string
 	for _, a := range actions {
-		if a.Propose == nil || a.Propose.Kind != ft.EntryObserved {
+		if a.Propose == nil || a.Propose.Kind != ledger.EntryObserved {
 			w.t.Errorf("unexpected action %+v", a)
 			continue
 		}
@@ -83,7 +84,7 @@ func TestUnheardPairIsNotGone(t *testing.T) {
 	v := w.view()
 	w.after(time.Minute)
 	_, actions := Step(w.now, State{Ledger: w.ledger.Clone()}, v)
-	i := slices.IndexFunc(actions, func(a Action) bool { return a.Propose != nil && a.Propose.Kind == ft.EntryObserved })
+	i := slices.IndexFunc(actions, func(a Action) bool { return a.Propose != nil && a.Propose.Kind == ledger.EntryObserved })
 	if i < 0 {
 		t.Fatal("nothing was noted")
 	}
@@ -129,7 +130,7 @@ func TestUnseenSecondaryIsNotMissing(t *testing.T) {
 		w.after(time.Minute)
 		_, actions := Step(w.now, State{Ledger: w.ledger.Clone()}, v)
 		for _, a := range actions {
-			if a.Propose != nil && a.Propose.Kind == ft.EntryObserved {
+			if a.Propose != nil && a.Propose.Kind == ledger.EntryObserved {
 				c := a.Propose.Pairs
 				if sum := a.Propose.Summary; len(c) != 1 || (sum.Unprotected == 1) != (c[0].Status == ft.PairUnprotected) || sum.Unprotected+sum.Unknown != 1 {
 					t.Errorf("summary %+v with %+v", sum, c)
@@ -208,7 +209,7 @@ func BenchmarkBuildView(b *testing.B) {
 }
 
 // large returns a cluster whose statuses are recorded.
-func large(b *testing.B, hosts, pairs int) (Inputs, ft.Ledger) {
+func large(b *testing.B, hosts, pairs int) (Inputs, ledger.Ledger) {
 	b.Helper()
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	in := Inputs{Now: now, Leadership: ft.Leadership{Leader: "h0", Term: 3}, Policy: ft.DefaultPolicy(), MaxAge: time.Minute, Quorum: true}
@@ -224,7 +225,7 @@ func large(b *testing.B, hosts, pairs int) (Inputs, ft.Ledger) {
 			r.Guests = append(r.Guests, ft.Guest{UUID: name, Name: name, State: ft.GuestRunning, Pair: &ft.PairMark{Name: fmt.Sprintf("vm-%d", p), Role: role}})
 		}
 	}
-	var ledger ft.Ledger
+	var ledger ledger.Ledger
 	s := State{}
 	for range pairs/observeMax + 1 {
 		s.Ledger, s.Observed = ledger, time.Time{}

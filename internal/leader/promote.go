@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // This file is only about replicated pairs. For mirrored guests and COLO pairs, see failover.go.
@@ -202,14 +203,14 @@ func (d *decision) backAgain(w ft.ServeRecord) {
 	if p == nil || p.Primary == nil || p.Mechanism.OneGuest() || stateOf(d.view, p.Primary.Host) != ft.StateAlive {
 		return
 	}
-	d.propose(ft.Entry{Kind: ft.EntryServe, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: p.Primary.UUID, Host: p.Primary.Host}})
+	d.propose(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: p.Primary.UUID, Host: p.Primary.Host}})
 }
 
 // carryPromotion completes an open failover of a replicated pair. The host runs the promotion once,
 // and returns the same outcome no matter how often it is asked, and by whom.
 func (d *decision) carryPromotion(f ft.Failover) {
 	if f.Term != d.view.Leadership.Term {
-		d.propose(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 		return
 	}
 	asked, again := d.state.Asked[f.Pair]

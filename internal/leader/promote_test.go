@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 const (
@@ -40,7 +41,7 @@ func (w *world) guest(name string) *ft.Guest {
 func (w *world) fenced(h ft.HostID) {
 	seen := ft.Stamp{Epoch: 1, Seq: 1}
 	w.hosts[h].state, w.hosts[h].silent = ft.StateDead, true
-	w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: string(h), Detail: "fence_test", Seen: &seen})
+	w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h), Detail: "fence_test", Seen: &seen})
 }
 
 // promoted makes host-e's agent report its half of vm-3 as the primary.

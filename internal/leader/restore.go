@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // virsh snapshot-revert and virsh define replace a guest's metadata with older ones, or with none. The guest then runs without
@@ -89,7 +90,7 @@ func (d *decision) noteGuests() {
 	if len(changes) > 0 { // first, because a note may come from a replica that is outdated next
 		later := slices.Clone(d.actions[first:])
 		d.actions = d.actions[:first]
-		d.propose(ft.Entry{Kind: ft.EntryObserved, Notes: changes})
+		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: changes})
 		d.actions = append(d.actions, later...)
 	}
 }
@@ -146,7 +147,7 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	at := guest.host.Host
 	if newest > w.Generation {
-		d.propose(ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
+		d.propose(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return
 	}
 	if !w.Guest.Protected() || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {

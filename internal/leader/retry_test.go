@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 func TestFailedMoveIsTriedAgain(t *testing.T) {
@@ -116,7 +117,7 @@ func TestRetryIsCheckedAgain(t *testing.T) {
 			"given up after 1 attempt (migration): host-c is in rack fd1, and so is the primary of vm-1"},
 		{"somebody has moved the guest", func(w *world) { w.put("vm-1s", "host-d") }, ft.RefusedNotHere,
 			"given up after 1 attempt (migration): vm-1s is on host-d, not on host-b as planned"},
-		{"the destination is cordoned", func(w *world) { w.commit(ft.Entry{Kind: ft.EntryCordon, Target: "host-c"}) }, ft.RefusedDestination,
+		{"the destination is cordoned", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-c"}) }, ft.RefusedDestination,
 			"given up after 1 attempt (migration): host-c is cordoned"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

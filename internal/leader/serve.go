@@ -1,17 +1,21 @@
 package leader
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
 
 // Asked returns the entry that must be committed before a primary is told that it may serve. An
 // earlier failover decision then finds the entry and is stopped. It returns nil if the half is the one
 // being promoted, which may serve, or if it is not running and only needs the answer of Superseded.
-func Asked(w ft.ServeRecord, a ft.LeaseRequest) *ft.Entry {
+func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 	if a.Down || w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation && !a.Alone {
 		return nil
 	}
-	e := &ft.Entry{Kind: ft.EntryServe, Half: &a.Half}
+	e := &ledger.Entry{Kind: ledger.EntryServe, Half: &a.Half}
 	if a.Alone {
-		e.Kind = ft.EntryAlone
+		e.Kind = ledger.EntryAlone
 	}
 	return e
 }
@@ -25,7 +29,7 @@ func Asked(w ft.ServeRecord, a ft.LeaseRequest) *ft.Entry {
 // for that reason at this very moment. Nor is there one while another host reports the guest as active.
 //
 // A primary that asked to be bound and was rejected may serve as before.
-func Superseded(w ft.ServeRecord, a ft.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
+func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
 	if a.Down && w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation {
 		at := v.Host(a.Half.Host)
 		return ft.LeaseGranted, at != nil && at.State != ft.StateDead && (w.Failover.Switch || rival(v, w, *w.Failover) == "")

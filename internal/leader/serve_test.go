@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A half that does not serve can ask without an entry in the ledger: a primary whether it is out of
@@ -29,7 +30,7 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 		{"a primary that is over", over, "host-a", 3, ft.LeaseRevoked},
 		{"a primary that is not", ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a"}, "host-a", 3, ft.LeaseWait},
 	} {
-		q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: tt.host, Generation: tt.generation}, Down: true}
+		q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: tt.host, Generation: tt.generation}, Down: true}
 		if e := Asked(tt.record, q); e != nil {
 			t.Errorf("%s: %v is written", tt.name, e.Kind)
 		}
@@ -39,12 +40,12 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 	}
 	// Its host's agent was restarted, and has not reported yet which guests are running.
 	stale := ft.View{Hosts: []ft.HostView{{Host: "host-b", Known: true, Guests: []ft.Guest{serving}}}}
-	if got, _ := Superseded(over, ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
+	if got, _ := Superseded(over, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
 		t.Error("a primary is ended for one that an old report tells of")
 	}
 	// The leader may be about to give up the failover, because the host is lost.
 	v.Hosts[0].State = ft.StateDead
-	q := ft.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
+	q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
 	if got, ok := Superseded(failing, q, &v); ok {
 		t.Errorf("its host counts as lost: %v, want it to ask again", got)
 	}

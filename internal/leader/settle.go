@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // settle determines the outcome of an open intent from the hosts' reports. The source's statement that
@@ -116,7 +117,7 @@ func (d *decision) saidAfter(h *ft.HostView, id string) bool {
 func (d *decision) order(m ft.Move, r ft.MoveRun, pair ft.Pair, id string) {
 	term := d.view.Leadership.Term
 	if r.Term != term {
-		d.ofRun(ft.Entry{Kind: ft.EntryIntent, Move: m.ID, Attempt: r.Attempt})
+		d.ofRun(ledger.Entry{Kind: ledger.EntryIntent, Move: m.ID, Attempt: r.Attempt})
 		return
 	}
 	if sent, ok := d.state.Sent[id]; ok && d.now.Sub(sent) < resendAfter {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // A guest with disks on shared storage is started elsewhere only if its host is certainly off. Otherwise an operator
@@ -14,8 +15,8 @@ import (
 func TestFailoverOnSharedStorage(t *testing.T) {
 	const offered = "offer web host-e -> host-b intent"
 	off := func(w *world) {
-		w.commit(ft.Entry{Kind: ft.EntryFence, Target: "host-e", Attempt: 1})
-		w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-e", Attempt: 1, Detail: "fence_test", Seen: &reported})
+		w.commit(ledger.Entry{Kind: ledger.EntryFence, Target: "host-e", Attempt: 1})
+		w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-e", Attempt: 1, Detail: "fence_test", Seen: &reported})
 	}
 	for name, tt := range map[string]struct {
 		shared []string
@@ -53,8 +54,8 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 func TestSecondLossOnSharedStorage(t *testing.T) {
 	const ends = "failover-result web host-e -> host-b failed"
 	off := func(w *world, h string) {
-		w.commit(ft.Entry{Kind: ft.EntryFence, Target: h, Attempt: 1})
-		w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: h, Attempt: 1, Detail: "fence_test", Seen: &reported})
+		w.commit(ledger.Entry{Kind: ledger.EntryFence, Target: h, Attempt: 1})
+		w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: h, Attempt: 1, Detail: "fence_test", Seen: &reported})
 	}
 	for _, tt := range []struct {
 		name   string
@@ -64,10 +65,10 @@ func TestSecondLossOnSharedStorage(t *testing.T) {
 		want   string
 	}{
 		{"shared", []string{"vda"}, false, nil, "promote web at host-b"},
-		{"copied, gone for good", nil, false, func(w *world) { w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-b"}) }, ends},
+		{"copied, gone for good", nil, false, func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"}) }, ends},
 		{"shared, new leader", []string{"vda"}, true, nil, "promote web at host-b"},
 		{"shared, switched off", []string{"vda"}, true, func(w *world) { off(w, "host-b") }, ends},
-		{"shared, gone for good", []string{"vda"}, true, func(w *world) { w.commit(ft.Entry{Kind: ft.EntryForgetHost, Target: "host-b"}) }, ends},
+		{"shared, gone for good", []string{"vda"}, true, func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"}) }, ends},
 		{"shared, left out of the membership", []string{"vda"}, true, func(w *world) { delete(w.hosts, "host-b") }, "promote web at host-b"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

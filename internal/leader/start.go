@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // start writes the intent of a waiting move if nothing prevents it.
@@ -46,7 +47,7 @@ func (d *decision) start(m ft.Move, r ft.MoveRun) {
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Retry, m.ID)
 	d.open = append(d.open, m)
-	d.ofRun(ft.Entry{Kind: ft.EntryIntent, Move: m.ID, Attempt: r.Attempt + 1})
+	d.ofRun(ledger.Entry{Kind: ledger.EntryIntent, Move: m.ID, Attempt: r.Attempt + 1})
 }
 
 // wait leaves a move waiting for room. It gives the move up if nothing that is under way could make

@@ -8,12 +8,14 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // State is the input of Step, in addition to the view. Ledger is the replicated part, and Settings the
 // configuration. The rest is this leader's own memory, and may be lost at any time.
 type State struct {
-	Ledger   ft.Ledger
+	Ledger   ledger.Ledger
 	Settings Settings
 
 	// Term is the term in which this leader has seen the rest. In another term, it counts for nothing: other
@@ -119,12 +121,12 @@ func (s State) in(term ft.Term) State {
 // committed, the rest of the batch is dropped, and the next Step starts from what was committed, with
 // State.Undone.
 type Action struct {
-	Propose *ft.Entry    // commit to the ledger
-	Order   *ft.Order    // send to Order.Carrier; the intent is committed
-	Abort   *Abort       // send to Abort.Source
-	Promote *HalfRequest // ask a host to promote its secondary; the failover is committed
-	Halt    *HalfRequest // ask a host to halt its primary, for a drill
-	Mark    *Mark        // ask a host to write a guest's metadata again; its replicas are outdated
+	Propose *ledger.Entry // commit to the ledger
+	Order   *ft.Order     // send to Order.Carrier; the intent is committed
+	Abort   *Abort        // send to Abort.Source
+	Promote *HalfRequest  // ask a host to promote its secondary; the failover is committed
+	Halt    *HalfRequest  // ask a host to halt its primary, for a drill
+	Mark    *Mark         // ask a host to write a guest's metadata again; its replicas are outdated
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
 }
@@ -132,7 +134,7 @@ type Action struct {
 // Abort asks a source host to abort an order.
 type Abort struct {
 	Source ft.HostID
-	Order  ft.OrderAbort
+	Order  wire.OrderAbort
 }
 
 const (
@@ -182,7 +184,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 // HalfRequest is a request to a host about one of its halves of a pair.
 type HalfRequest struct {
 	At      ft.HostID
-	Request ft.SecondaryRef
+	Request wire.SecondaryRef
 	Count   uint64 // of the failover
 }
 
@@ -260,7 +262,7 @@ func (d *decision) busy() bool {
 // resume ends a pause that has expired.
 func (d *decision) resume() {
 	if p := d.state.Ledger.Controls.Pause; p != nil && p.Over(d.now) {
-		d.propose(ft.Entry{Kind: ft.EntryResume})
+		d.propose(ledger.Entry{Kind: ledger.EntryResume})
 	}
 }
 
@@ -271,7 +273,7 @@ func (d *decision) welcome() {
 		if hv == nil || !hv.Stamp.Newer(f.Seen) {
 			continue
 		}
-		e := ft.Entry{Kind: ft.EntryHostBack, Target: f.Target}
+		e := ledger.Entry{Kind: ledger.EntryHostBack, Target: f.Target}
 		if hv.Stamp.Epoch == f.Seen.Epoch {
 			e.Detail = "its agent never stopped, so it was never off: its fence device controls another machine"
 		}
@@ -279,7 +281,7 @@ func (d *decision) welcome() {
 	}
 	for _, f := range d.state.Ledger.Controls.Forgotten {
 		if hv := d.view.Host(ft.HostID(f.Target)); hv != nil && hv.State != ft.StateDead {
-			d.propose(ft.Entry{Kind: ft.EntryHostBack, Target: f.Target})
+			d.propose(ledger.Entry{Kind: ledger.EntryHostBack, Target: f.Target})
 		}
 	}
 }
@@ -316,13 +318,13 @@ func (d *decision) advance() {
 }
 
 // propose adds an entry with this leader's term, name and time.
-func (d *decision) propose(e ft.Entry) {
+func (d *decision) propose(e ledger.Entry) {
 	e.Term, e.Leader, e.At = d.view.Leadership.Term, d.view.Leadership.Leader, d.now
 	d.actions = append(d.actions, Action{Propose: &e})
 }
 
 // ofRun is propose for an entry about the running plan.
-func (d *decision) ofRun(e ft.Entry) {
+func (d *decision) ofRun(e ledger.Entry) {
 	e.Of = d.state.Of
 	d.propose(e)
 }
@@ -335,7 +337,7 @@ func (d *decision) result(m ft.Move, phase ft.MovePhase, code, detail string) {
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Away, m.ID)
 	delete(d.state.Retry, m.ID)
-	d.ofRun(ft.Entry{Kind: ft.EntryResult, Move: m.ID, Phase: phase, Code: code, Detail: detail, UnprotectedMS: d.unprotectedMS})
+	d.ofRun(ledger.Entry{Kind: ledger.EntryResult, Move: m.ID, Phase: phase, Code: code, Detail: detail, UnprotectedMS: d.unprotectedMS})
 }
 
 // phase returns the phase of a move, including changes made by this call.
@@ -364,5 +366,5 @@ func (d *decision) end() {
 			outcome = ft.RunPartly
 		}
 	}
-	d.ofRun(ft.Entry{Kind: ft.EntryEnd, Outcome: outcome})
+	d.ofRun(ledger.Entry{Kind: ledger.EntryEnd, Outcome: outcome})
 }

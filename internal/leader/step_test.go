@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // want calls step and compares the result.
@@ -435,7 +436,7 @@ func TestLimits(t *testing.T) {
 			_, actions := Step(w.now, State{Ledger: w.ledger.Clone()}, v)
 			var got []string
 			for _, a := range actions {
-				if a.Propose.Kind != ft.EntryObserved {
+				if a.Propose.Kind != ledger.EntryObserved {
 					got = append(got, describe(*a.Propose))
 				}
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 func stoppedAs(s ft.Stop) func(*ft.Guest) {
@@ -139,7 +140,7 @@ func TestAFailoverOutlastsARebootOfItsNewHost(t *testing.T) {
 func seeding(g *ft.Guest) { g.Pair.Replication.State = ft.ProtectionSeeding }
 
 func (w *world) alone(generation int) {
-	e := ft.Entry{Kind: ft.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
+	e := ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
 	e.At = w.now
 	w.commit(e)
 }
@@ -200,7 +201,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 			if tt.unsafe != "" {
 				return
 			}
-			w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 			w.want("promote web at host-b")
 			w.coloHalf("host-b", ft.RolePrimary, f.Generation, mirrored, runsAlone)
 			w.want("failover-result web host-e -> host-b done")
@@ -216,7 +217,7 @@ func TestARefusedLastResortOutdatesNothing(t *testing.T) {
 	w.replica(fencedHalf)
 	w.loses()
 	_, f := w.outdated()
-	w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 	w.state.Refused = map[string]PromotionRefused{"web": {Generation: f.Generation, Term: w.term, Count: f.Count, Detail: "too old"}}
 	w.want("failover-result web host-e -> host-b failed")
 	if r := w.ledger.ServeRecord("web"); r.Generation != 0 {

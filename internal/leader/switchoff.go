@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 const (
@@ -70,7 +71,7 @@ func (d *decision) goOnSwitchingOff(is ft.SwitchOff, under, failed offAttempt) {
 	why := d.notLost(h)
 	switch {
 	case why != "":
-		d.propose(ft.Entry{Kind: ft.EntryFenceResult, Target: is.Target, Attempt: is.Attempt, Abort: true, Detail: why})
+		d.propose(ledger.Entry{Kind: ledger.EntryFenceResult, Target: is.Target, Attempt: is.Attempt, Abort: true, Detail: why})
 	case !d.maySwitchOff() || !d.unheard(h): // later
 	case is.Running:
 		d.state.SwitchingOff[h] = under
@@ -82,7 +83,7 @@ func (d *decision) goOnSwitchingOff(is ft.SwitchOff, under, failed offAttempt) {
 
 func (d *decision) beginSwitchOff(h ft.HostID, attempt int, why string) {
 	d.state.SwitchingOff[h] = offAttempt{attempt, d.now}
-	d.propose(ft.Entry{Kind: ft.EntryFence, Target: string(h), Attempt: attempt, Stamped: ft.Stamped{Reason: why}})
+	d.propose(ledger.Entry{Kind: ledger.EntryFence, Target: string(h), Attempt: attempt, Stamped: ft.Stamped{Reason: why}})
 }
 
 // maySwitchOff reports whether hosts may be switched off at present. If many hosts are lost at once,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // fencedWorld returns webWorld in mode auto, with a leader that can switch hosts off automatically.
@@ -20,7 +21,7 @@ func fencedWorld(t *testing.T) *world {
 
 // failsOff records that the device failed to switch host-e off.
 func (w *world) failsOff(attempt int) {
-	w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-e", Attempt: attempt, Detail: "no answer"})
+	w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-e", Attempt: attempt, Detail: "no answer"})
 }
 
 // A lost host is switched off if one of its guests could continue elsewhere. The attempt is committed
@@ -39,7 +40,7 @@ func TestALostHostIsSwitchedOff(t *testing.T) {
 	w.want("switch host-e off 1")
 	w.after(11 * time.Second)
 	w.want("switch host-e off 1") // promote_after has passed, but switching the host off is more certain
-	w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-e", Attempt: 1, Detail: "fence_test", Seen: &reported})
+	w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-e", Attempt: 1, Detail: "fence_test", Seen: &reported})
 	w.want(begins)
 	w.want("promote web at host-b")
 	w.after(time.Hour)
@@ -59,7 +60,7 @@ func TestWhoIsNotSwitchedOff(t *testing.T) {
 		"no device":             func(w *world) { w.with.Failover.HasFence = func(h ft.HostID) bool { return h != "host-e" } },
 		"not wanted":            func(w *world) { w.with.Failover.HasFence = nil },
 		"an operator is to say": func(w *world) { w.with.Failover.Mode = FailoverConfirm },
-		"paused":                func(w *world) { w.commit(ft.Entry{Kind: ft.EntryPause}) },
+		"paused":                func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) },
 		"no quorum":             func(w *world) { w.quorum = false },
 		"its rack, too":         func(w *world) { w.lose("host-f") },
 		"the copy still hears its guest": func(w *world) {
@@ -105,23 +106,23 @@ func TestNotTooManyAreSwitchedOff(t *testing.T) {
 	for name, tt := range map[string]struct {
 		by    string
 		share float64
-		then  ft.EntryKind
+		then  ledger.EntryKind
 		want  []string
 	}{
 		"one of six":               {},
 		"a larger share":           {share: 0.4, want: []string{"fence host-e 1"}},
 		"by an operator":           {by: "ann@host-a", want: []string{"fence host-e 1"}},
-		"an operator gives one up": {then: ft.EntryForgetHost, want: []string{"fence host-e 1"}},
+		"an operator gives one up": {then: ledger.EntryForgetHost, want: []string{"fence host-e 1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := fencedWorld(t)
 			w.with.Brake.Share = tt.share
-			w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-d", Detail: "fence_test", Seen: &reported, Stamped: ft.Stamped{By: tt.by}})
+			w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-d", Detail: "fence_test", Seen: &reported, Stamped: ft.Stamped{By: tt.by}})
 			w.hosts["host-d"].state, w.hosts["host-d"].silent = ft.StateDead, true
 			w.want()
 			w.after(time.Minute)
-			if tt.then != ft.EntryUnset {
-				w.commit(ft.Entry{Kind: tt.then, Target: "host-d"})
+			if tt.then != ledger.EntryUnset {
+				w.commit(ledger.Entry{Kind: tt.then, Target: "host-d"})
 			}
 			w.want()
 			w.dies("host-e")
@@ -143,9 +144,9 @@ func TestSwitchingOffIsBrokenOff(t *testing.T) {
 		return w
 	}
 	w := begin()
-	w.commit(ft.Entry{Kind: ft.EntryPause})
+	w.commit(ledger.Entry{Kind: ledger.EntryPause})
 	w.want()
-	w.commit(ft.Entry{Kind: ft.EntryResume})
+	w.commit(ledger.Entry{Kind: ledger.EntryResume})
 	w.want("switch host-e off 1")
 	w.hosts["host-e"].silent = false // through a report, while the membership still considers it dead
 	w.want()
@@ -233,9 +234,9 @@ func TestALostHostIsSwitchedOffForAReplicatedPair(t *testing.T) {
 		}, false},
 		"its promotion has failed": {func(w *world) {
 			f := ft.Failover{Pair: "vm-3", UUID: uuidOf("vm-3s"), From: "host-c", To: "host-e", Generation: 1, Replicated: true}
-			w.commit(ft.Entry{Kind: ft.EntryFailover, Failover: &f})
+			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 			f.Phase = ft.FailoverFailed
-			w.commit(ft.Entry{Kind: ft.EntryFailoverResult, Failover: &f})
+			w.commit(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f})
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -253,7 +254,7 @@ func TestALostHostIsSwitchedOffForAReplicatedPair(t *testing.T) {
 				return
 			}
 			w.want("switch host-c off 1")
-			w.commit(ft.Entry{Kind: ft.EntryFenceResult, Target: "host-c", Attempt: 1, Detail: "fence_test", Seen: &reported})
+			w.commit(ledger.Entry{Kind: ledger.EntryFenceResult, Target: "host-c", Attempt: 1, Detail: "fence_test", Seen: &reported})
 			w.want(vm3Begins)
 		})
 	}

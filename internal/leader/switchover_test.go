@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 func pausedCopy(g *ft.Guest) { g.State = ft.GuestPaused }
@@ -18,7 +19,7 @@ func beginSwitchover(t *testing.T) *world {
 	watched(w)
 	w.coloHalf("host-e", ft.RoleSecondary, 3, withPeer("host-b"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
-	w.commit(ft.Entry{Kind: ft.EntryFailover, Term: w.term, Failover: &ft.Failover{
+	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Term: w.term, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
 	}})
 	return w

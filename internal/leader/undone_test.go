@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // As TestDrillHasNoTimeLimitUnderANewLeader, but the new leader does not hear that its first entry was committed.
@@ -17,7 +18,7 @@ func TestFirstBatchOfATermIsInterrupted(t *testing.T) {
 
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	next, actions := Step(w.now, w.state, w.view())
-	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ft.EntryFailover {
+	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ledger.EntryFailover {
 		t.Fatalf("%+v: want the new leader to take the failover over", actions)
 	}
 	w.commit(*actions[0].Propose)  // committed,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Inputs is what a leader has received. All times are by its own clock.
@@ -101,7 +102,7 @@ func BuildView(in Inputs) ft.View {
 		v.Snapshot.Hosts = append(v.Snapshot.Hosts, h)
 		v.Hosts = append(v.Hosts, hv)
 	}
-	slices.SortFunc(silent, ft.CompareNatural)
+	slices.SortFunc(silent, text.CompareNatural)
 	v.Unsettled = unsettled(in, silent)
 	v.Alarms = append(v.Alarms, unlabelled(v.Snapshot.Hosts, in.Policy)...)
 	pairs, colo, alarms := pairsOf(in, v.Hosts)

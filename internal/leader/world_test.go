@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // world is the six hosts and pairs of the patent's Fig. 1, as seen by a leader.
@@ -16,7 +17,7 @@ type world struct {
 	term   ft.Term
 	quorum bool
 	hosts  map[ft.HostID]*worldHost
-	ledger ft.Ledger
+	ledger ledger.Ledger
 	state  State
 	with   Settings
 	since  time.Time // since when the set of hosts has not changed
@@ -138,10 +139,10 @@ func (w *world) run(run *ft.Run) {
 	w.t.Helper()
 	v := w.view()
 	run.Pairs = v.Snapshot.Movable()
-	w.commit(ft.Entry{Kind: ft.EntryRun, Run: run})
+	w.commit(ledger.Entry{Kind: ledger.EntryRun, Run: run})
 }
 
-func (w *world) commit(e ft.Entry) {
+func (w *world) commit(e ledger.Entry) {
 	w.t.Helper()
 	e.Term = w.term
 	if err := w.ledger.Apply(w.term, e); err != nil {
@@ -166,7 +167,7 @@ func (w *world) step() []string {
 				w.detail = e.Failover.Detail
 			}
 			w.commit(*e)
-			if e.Kind != ft.EntryObserved {
+			if e.Kind != ledger.EntryObserved {
 				said = append(said, describe(*e))
 			}
 			continue
@@ -198,26 +199,26 @@ func (w *world) step() []string {
 	return said
 }
 
-func describe(e ft.Entry) string {
+func describe(e ledger.Entry) string {
 	switch e.Kind {
-	case ft.EntryIntent:
+	case ledger.EntryIntent:
 		return fmt.Sprintf("intent %d", e.Move)
-	case ft.EntryResult:
+	case ledger.EntryResult:
 		return fmt.Sprintf("result %d %v %s", e.Move, e.Phase, e.Code)
-	case ft.EntryEnd:
+	case ledger.EntryEnd:
 		return fmt.Sprintf("end %v", e.Outcome)
-	case ft.EntryRun:
+	case ledger.EntryRun:
 		text := fmt.Sprintf("run by %s round %d:", e.Run.By, e.Run.Round)
 		for _, m := range e.Run.Plan.Moves {
 			text += " " + m.String()
 		}
 		return text
-	case ft.EntryUnset, ft.EntryCancel, ft.EntryPlan, ft.EntryPause, ft.EntryResume, ft.EntryCordon, ft.EntryUncordon, ft.EntryDrain,
-		ft.EntryUndrain, ft.EntryObserved, ft.EntryServe, ft.EntryAlone, ft.EntryForget, ft.EntryForgetHost, ft.EntryHostBack,
-		ft.EntryFenceResult, ft.EntryLedger, ft.EntryMaintain, ft.EntryNotified, ft.EntryVoters:
-	case ft.EntryFence:
+	case ledger.EntryUnset, ledger.EntryCancel, ledger.EntryPlan, ledger.EntryPause, ledger.EntryResume, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain,
+		ledger.EntryUndrain, ledger.EntryObserved, ledger.EntryServe, ledger.EntryAlone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryHostBack,
+		ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryMaintain, ledger.EntryNotified, ledger.EntryVoters:
+	case ledger.EntryFence:
 		return fmt.Sprintf("fence %s %d", e.Target, e.Attempt)
-	case ft.EntryOffer, ft.EntryFailover, ft.EntryFailoverResult:
+	case ledger.EntryOffer, ledger.EntryFailover, ledger.EntryFailoverResult:
 		return fmt.Sprintf("%v %s %s -> %s %v", e.Kind, e.Failover.Pair, e.Failover.From, e.Failover.To, e.Failover.Phase)
 	}
 	return e.Kind.String()

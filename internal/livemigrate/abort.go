@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Abort ends an order early. It is refused if the sender's term is stale. An order that has not begun goes no further,
@@ -12,7 +13,7 @@ import (
 //
 // The order's status shows the result once both hosts have been checked: a migration that finished before the abort
 // counts as done. A post-copy migration cannot be aborted.
-func (e *Executor) Abort(_ context.Context, a ft.OrderAbort) (ft.OrderStatus, error) {
+func (e *Executor) Abort(_ context.Context, a wire.OrderAbort) (ft.OrderStatus, error) {
 	if err := e.o.Terms.Admit(a.Term); err != nil {
 		return ft.OrderStatus{}, err
 	}

@@ -10,10 +10,11 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
-func abortOf(id string, term ft.Term) ft.OrderAbort {
-	return ft.OrderAbort{ID: id, Term: term, Leader: "lead"}
+func abortOf(id string, term ft.Term) wire.OrderAbort {
+	return wire.OrderAbort{ID: id, Term: term, Leader: "lead"}
 }
 
 func TestAbort(t *testing.T) {
@@ -91,7 +92,7 @@ func TestAbort(t *testing.T) {
 	})
 	t.Run("refused", func(t *testing.T) {
 		inBubble(t, func(t *testing.T, r *rig) {
-			for code, a := range map[string]ft.OrderAbort{ft.RefusedStaleTerm: abortOf("p-1/1.1", 2), ft.RefusedUnknownOrder: abortOf("p-9/1.1", 3)} {
+			for code, a := range map[string]wire.OrderAbort{ft.RefusedStaleTerm: abortOf("p-1/1.1", 2), ft.RefusedUnknownOrder: abortOf("p-9/1.1", 3)} {
 				if err := r.terms.Admit(3); err != nil {
 					t.Fatal(err)
 				}

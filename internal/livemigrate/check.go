@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // answer describes a failed query in an operator's terms.
@@ -76,14 +77,14 @@ func (e *Executor) primary(ctx context.Context, o ft.Order) error {
 }
 
 // reserve asks the destination for room, and returns what the guest needs there.
-func (e *Executor) reserve(ctx context.Context, o ft.Order, g ft.Guest) (ft.Reservation, *ft.GuestNeeds, error) {
+func (e *Executor) reserve(ctx context.Context, o ft.Order, g ft.Guest) (wire.Reservation, *ft.GuestNeeds, error) {
 	needs, err := e.needs(ctx, o, g)
 	if err != nil {
-		return ft.Reservation{}, nil, refuse(ft.RefusedHypervisor, "%s: cannot find out what %s needs: %s", e.o.Host, g.Name, answer(err, checkTimeout))
+		return wire.Reservation{}, nil, refuse(ft.RefusedHypervisor, "%s: cannot find out what %s needs: %s", e.o.Host, g.Name, answer(err, checkTimeout))
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	r, err := e.o.Peers.Reserve(ctx, o.Move.To, ft.ReservationRequest{Order: o, Source: e.o.Host, Guest: g, Needs: needs})
+	r, err := e.o.Peers.Reserve(ctx, o.Move.To, wire.ReservationRequest{Order: o, Source: e.o.Host, Guest: g, Needs: needs})
 	var no *ft.Refusal
 	if errors.As(err, &no) {
 		return r, needs, no

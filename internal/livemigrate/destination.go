@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Observer reports the current state of the destination.
@@ -25,8 +26,8 @@ type DestinationOptions struct {
 	Observer    Observer
 	Directory   Directory
 	Terms       *TermGate
-	Reservation ft.Reservation // what a reservation returns: the URIs of this host's libvirt
-	Dir         string         // the agent's data directory: reservations outlast a restart
+	Reservation wire.Reservation // what a reservation returns: the URIs of this host's libvirt
+	Dir         string           // the agent's data directory: reservations outlast a restart
 	Log         zerolog.Logger
 	// Cordoned reports whether the operator wants no guests here. Nil means no.
 	Cordoned func() bool
@@ -61,35 +62,35 @@ func NewDestination(o DestinationOptions) (*Destination, error) {
 
 // Reserve checks an order from the destination's side, and reserves room for its guest. Repeating the request renews
 // the same reservation.
-func (d *Destination) Reserve(ctx context.Context, r ft.ReservationRequest) (ft.Reservation, error) {
+func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (wire.Reservation, error) {
 	o := r.Order
 	if err := d.o.Terms.Admit(o.Term); err != nil {
-		return ft.Reservation{}, err
+		return wire.Reservation{}, err
 	}
 	if err := JudgeAtDestination(d.o.Host, r, d.o.Directory, d.o.Cordoned()); err != nil {
-		return ft.Reservation{}, err
+		return wire.Reservation{}, err
 	}
 	ask := ctx
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	free, guests, err := d.o.Observer.Room(ctx)
 	if err != nil {
-		return ft.Reservation{}, refuse(ft.RefusedHypervisor, "%s: %s", d.o.Host, answer(err, answerWithin))
+		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "%s: %s", d.o.Host, answer(err, answerWithin))
 	}
 	if err := Clash(r, guests); err != nil { // the most helpful refusal comes first
-		return ft.Reservation{}, err
+		return wire.Reservation{}, err
 	}
 	list, shared, err := d.judge(ask, r, guests)
 	if err != nil {
-		return ft.Reservation{}, refuse(ft.RefusedHypervisor, "%s: %s", d.o.Host, answer(err, answerWithin))
+		return wire.Reservation{}, refuse(ft.RefusedHypervisor, "%s: %s", d.o.Host, answer(err, answerWithin))
 	}
 	if err := FirstFailure(list); err != nil {
-		return ft.Reservation{}, err
+		return wire.Reservation{}, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err := d.reservations.Grant(time.Now(), r, free, guests); err != nil {
-		return ft.Reservation{}, err
+		return wire.Reservation{}, err
 	}
 	granted := d.o.Reservation
 	granted.Shared = shared
@@ -102,7 +103,7 @@ func (d *Destination) Keep(ctx context.Context, o ft.Order) error {
 	if d.keep(o) {
 		return nil
 	}
-	if err := JudgeAtDestination(d.o.Host, ft.ReservationRequest{Order: o}, d.o.Directory, d.o.Cordoned()); err != nil {
+	if err := JudgeAtDestination(d.o.Host, wire.ReservationRequest{Order: o}, d.o.Directory, d.o.Cordoned()); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)

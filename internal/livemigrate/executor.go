@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Hypervisor is the part of libvirt that an order needs on the source.
@@ -29,9 +30,9 @@ type Hypervisor interface {
 
 // Peers sends requests to the agents of other hosts.
 type Peers interface {
-	Reserve(ctx context.Context, at ft.HostID, r ft.ReservationRequest) (ft.Reservation, error)
+	Reserve(ctx context.Context, at ft.HostID, r wire.ReservationRequest) (wire.Reservation, error)
 	// Checks returns the result of every check that Reserve makes, but reserves nothing.
-	Checks(ctx context.Context, at ft.HostID, r ft.ReservationRequest) ([]ft.Check, error)
+	Checks(ctx context.Context, at ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
 	Release(ctx context.Context, at ft.HostID, orderID string) error
 	Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// Autostart makes a guest that has moved to a host start with that host.

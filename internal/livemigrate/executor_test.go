@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
 func (r *rig) wantAt(t *testing.T, hosts ...ft.HostID) {
@@ -36,7 +37,7 @@ func TestOrderMovesTheSecondary(t *testing.T) {
 		}
 		r.wantAt(t, "dst")
 		// The reservation was returned, so there is room for another guest.
-		if _, err := r.destinations["dst"].Reserve(t.Context(), ft.ReservationRequest{Order: other(), Source: "src", Guest: guest("vm-2s", "vm-2", ft.RoleSecondary)}); err != nil {
+		if _, err := r.destinations["dst"].Reserve(t.Context(), wire.ReservationRequest{Order: other(), Source: "src", Guest: guest("vm-2s", "vm-2", ft.RoleSecondary)}); err != nil {
 			t.Errorf("reservation after the move: %v", err)
 		}
 	})
@@ -164,7 +165,7 @@ func TestStaleTermIsRefused(t *testing.T) {
 		if !errors.As(err, &no) || no.Code != ft.RefusedStaleTerm {
 			t.Fatalf("take: %v, want %s", err, ft.RefusedStaleTerm)
 		}
-		if _, err := r.destinations["dst"].Reserve(t.Context(), ft.ReservationRequest{Order: order(), Source: "src", Guest: guest("vm-1s", "vm-1", ft.RoleSecondary)}); err != nil {
+		if _, err := r.destinations["dst"].Reserve(t.Context(), wire.ReservationRequest{Order: order(), Source: "src", Guest: guest("vm-1s", "vm-1", ft.RoleSecondary)}); err != nil {
 			t.Fatalf("the destination has not seen term 4: %v", err)
 		}
 		r.wantAt(t, "src")
@@ -306,7 +307,7 @@ func TestMigrationPastItsTimeIsAborted(t *testing.T) {
 func TestReservations(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *rig) {
 		reserve := func(o ft.Order, name string) error {
-			_, err := r.destinations["dst"].Reserve(t.Context(), ft.ReservationRequest{Order: o, Source: "src", Guest: guest(name, o.Move.Pair, ft.RoleSecondary)})
+			_, err := r.destinations["dst"].Reserve(t.Context(), wire.ReservationRequest{Order: o, Source: "src", Guest: guest(name, o.Move.Pair, ft.RoleSecondary)})
 			return err
 		}
 		if err := errors.Join(reserve(order(), "vm-1s"), reserve(order(), "vm-1s")); err != nil {
@@ -329,7 +330,7 @@ func TestRoomIsStillThereWhenASecondaryIsMade(t *testing.T) {
 		d, late := r.destinations["dst"], holdFor+time.Second
 		web.Pair.Demand = demand.OfSecondary()
 		reserve := func(o ft.Order, g ft.Guest) error {
-			_, err := d.Reserve(t.Context(), ft.ReservationRequest{Order: o, Source: "src", Guest: g})
+			_, err := d.Reserve(t.Context(), wire.ReservationRequest{Order: o, Source: "src", Guest: g})
 			return err
 		}
 		primary, err := r.hosts["src"].Guest(t.Context(), web.GuestUUID())
@@ -385,7 +386,7 @@ func TestRoomForACOLOSecondary(t *testing.T) {
 		{needs: ft.GuestNeeds{HugePages: true}, free: ft.Resources{CPU: 1, MemoryMiB: 2000, HugeMiB: 1000}},
 		{needs: ft.GuestNeeds{HugePages: true}, free: ft.Resources{CPU: 1, MemoryMiB: 2000, HugeMiB: 1500}, want: "memory 500 MiB short"},
 	} {
-		r := ft.ReservationRequest{Order: order(), Source: "src", Guest: guest("web", "web", ft.RolePrimary), Needs: &tt.needs}
+		r := wire.ReservationRequest{Order: order(), Source: "src", Guest: guest("web", "web", ft.RolePrimary), Needs: &tt.needs}
 		r.Order.Pair.Mechanism = ft.MechanismCOLO
 		var b Reservations
 		now := time.Unix(0, 0)
@@ -396,7 +397,7 @@ func TestRoomForACOLOSecondary(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		next := ft.ReservationRequest{Order: other(), Source: "src", Guest: guest("vm-2s", "vm-2", ft.RoleSecondary)}
+		next := wire.ReservationRequest{Order: other(), Source: "src", Guest: guest("vm-2s", "vm-2", ft.RoleSecondary)}
 		if err := b.Short(now, next, tt.free.Add(ft.Resources{CPU: 1, MemoryMiB: 999}), nil); err == nil {
 			t.Errorf("%+v: what is held for it is given to another", tt.free)
 		}
@@ -418,7 +419,7 @@ func TestRoomIsOfTheGuestsKind(t *testing.T) {
 			{needs: ft.GuestNeeds{HugePages: true}, huge: 1000},
 		} {
 			r.destinations["dst"].o.Observer = room{r.hosts["dst"], ft.Resources{CPU: 2, MemoryMiB: 1500, HugeMiB: tt.huge}}
-			_, err := r.destinations["dst"].Reserve(t.Context(), ft.ReservationRequest{Order: order(), Source: "src", Guest: guest("vm-1s", "vm-1", ft.RoleSecondary), Needs: &tt.needs})
+			_, err := r.destinations["dst"].Reserve(t.Context(), wire.ReservationRequest{Order: order(), Source: "src", Guest: guest("vm-1s", "vm-1", ft.RoleSecondary), Needs: &tt.needs})
 			if (err == nil) != (tt.want == "") || err != nil && !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("%+v, %d MiB free in huge pages: %v, want %q", tt.needs, tt.huge, err, tt.want)
 			}

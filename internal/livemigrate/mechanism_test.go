@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // script is a Mechanism that does what a test says.
@@ -126,7 +127,7 @@ func TestAWaySeesTheAbort(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		if _, err := r.executor.Abort(t.Context(), ft.OrderAbort{ID: o.ID, Term: 3, Leader: "lead"}); err != nil {
+		if _, err := r.executor.Abort(t.Context(), wire.OrderAbort{ID: o.ID, Term: 3, Leader: "lead"}); err != nil {
 			t.Fatal(err)
 		}
 		if st := r.ended(o.ID); st.Phase != ft.OrderFailed || st.Code != ft.RefusedAborted {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A disk on NFS that nobody has declared shared is never copied onto itself. It is copied to a host that has an export of its own.
@@ -37,7 +38,7 @@ func TestADiskOnNFS(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				list, _, err := r.destinations["dst"].judge(t.Context(), ft.ReservationRequest{Order: mirror, Needs: n}, nil)
+				list, _, err := r.destinations["dst"].judge(t.Context(), wire.ReservationRequest{Order: mirror, Needs: n}, nil)
 				if no := FirstFailure(list); err != nil || (no != nil) != (tt.noMirror != "") || no != nil && !strings.Contains(no.Error(), tt.noMirror) {
 					t.Errorf("a mirrored guest: %v, %v, want %q", no, err, tt.noMirror)
 				}

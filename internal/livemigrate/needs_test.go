@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func goodNeeds() (ft.GuestNeeds, ft.HostOffer) {
@@ -218,7 +219,7 @@ func TestImagesOfOthersRefuseACopy(t *testing.T) {
 				guests = append(guests, earlier)
 			}
 			n := ft.GuestNeeds{Disks: []ft.DiskNeed{{Target: "vda", Path: image, Copy: true, GiB: 1}}}
-			list, _, err := r.destinations["dst"].judge(t.Context(), ft.ReservationRequest{Order: o, Needs: &n}, guests)
+			list, _, err := r.destinations["dst"].judge(t.Context(), wire.ReservationRequest{Order: o, Needs: &n}, guests)
 			worst := ft.CheckOK
 			for _, c := range list {
 				if c.Code == ft.RefusedDisk {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Preflight makes every check of an order, on both hosts, and continues after a failed one. It changes nothing and
@@ -49,7 +50,7 @@ func (e *Executor) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error
 	if g.UUID == "" {
 		return c.list, nil // without a guest there is nothing to ask the destination for
 	}
-	r := ft.ReservationRequest{Order: o, Source: e.o.Host, Guest: g}
+	r := wire.ReservationRequest{Order: o, Source: e.o.Host, Guest: g}
 	if r.Needs, err = e.needs(ctx, o, g); err != nil {
 		c.warn(ft.RefusedHypervisor, "it is not known what the guest needs: %v", err)
 	}
@@ -121,7 +122,7 @@ func (e *Executor) comesAlong(ctx context.Context, file string) bool {
 func copiedElsewhere(d ft.DiskNeed) bool { return d.Copy && strings.HasPrefix(d.Path, "/dev/") }
 
 // Checks makes every check on the destination's side, and reserves nothing.
-func (d *Destination) Checks(ctx context.Context, r ft.ReservationRequest) []ft.Check {
+func (d *Destination) Checks(ctx context.Context, r wire.ReservationRequest) []ft.Check {
 	c := &checks{host: d.o.Host}
 	c.verdict(JudgeAtDestination(d.o.Host, r, d.o.Directory, d.o.Cordoned()), ft.RefusedDestination, "%s accepts guests", d.o.Host)
 	room, cancel := context.WithTimeout(ctx, answerWithin)
@@ -155,7 +156,7 @@ func overlaysOf(disks []ft.DiskNeed) (all []ft.DiskNeed) {
 }
 
 // judge compares what the guest needs with what this host has. guests are those of this host. shared is for ft.Reservation.
-func (d *Destination) judge(ctx context.Context, r ft.ReservationRequest, guests []ft.Guest) (list []ft.Check, shared []string, err error) {
+func (d *Destination) judge(ctx context.Context, r wire.ReservationRequest, guests []ft.Guest) (list []ft.Check, shared []string, err error) {
 	if r.Needs == nil {
 		return nil, nil, nil
 	}

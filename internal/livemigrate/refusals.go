@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The functions here are pure: the Executor and the Destination collect their arguments, and the simulator knows them.
@@ -115,7 +116,7 @@ func JudgePrimary(o ft.Order, g ft.Guest) error {
 }
 
 // JudgeAtDestination checks an order from the destination's side.
-func JudgeAtDestination(host ft.HostID, r ft.ReservationRequest, d Directory, cordoned bool) error {
+func JudgeAtDestination(host ft.HostID, r wire.ReservationRequest, d Directory, cordoned bool) error {
 	o := r.Order
 	primary, known := ft.Member{}, false
 	if o.Pair.Primary != nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // holdFor is how long a reservation lasts if its guest does not arrive. Once the guest is arriving, libvirt counts it, and
@@ -24,7 +25,7 @@ type hold struct {
 
 // Grant reserves room for the guest of a request, or refuses. free and guests describe the destination now. Repeating
 // the request renews the same reservation.
-func (b *Reservations) Grant(now time.Time, r ft.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
+func (b *Reservations) Grant(now time.Time, r wire.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
 	if err := Clash(r, guests); err != nil {
 		return err
 	}
@@ -63,7 +64,7 @@ func (b *Reservations) Again(now time.Time, o ft.Order, free ft.Resources, guest
 }
 
 // Takes returns what the guest of a request will use on its destination.
-func Takes(r ft.ReservationRequest) ft.Resources {
+func Takes(r wire.ReservationRequest) ft.Resources {
 	d := r.Guest.Demand
 	d.HugeMiB = inHugePages(r)
 	if r.Order.Pair.Mechanism == ft.MechanismCOLO {
@@ -73,7 +74,7 @@ func Takes(r ft.ReservationRequest) ft.Resources {
 }
 
 // inHugePages returns how much of a guest's memory, in MiB, must be in huge pages.
-func inHugePages(r ft.ReservationRequest) int64 {
+func inHugePages(r wire.ReservationRequest) int64 {
 	switch n := r.Needs; {
 	case n == nil || !n.HugePages:
 		return 0
@@ -88,7 +89,7 @@ func inHugePages(r ft.ReservationRequest) int64 {
 }
 
 // Clash refuses a guest if the destination already has one with its name or UUID.
-func Clash(r ft.ReservationRequest, guests []ft.Guest) error {
+func Clash(r wire.ReservationRequest, guests []ft.Guest) error {
 	for _, g := range guests {
 		if (g.UUID == r.Guest.UUID || g.Name == r.Guest.Name) && !leftBehind(r.Order, g) {
 			return refuse(ft.RefusedClash, "%s already has a guest %s (%s, %v): undefine it there first", r.Order.Move.To, g.Name, g.UUID, g.State)
@@ -98,7 +99,7 @@ func Clash(r ft.ReservationRequest, guests []ft.Guest) error {
 }
 
 // Short refuses a guest if there is not enough room for it beside the existing reservations.
-func (b *Reservations) Short(now time.Time, r ft.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
+func (b *Reservations) Short(now time.Time, r wire.ReservationRequest, free ft.Resources, guests []ft.Guest) error {
 	if short := Takes(r).Short(b.left(now, r.Order.ID, free, guests)); short != "" {
 		return refuse(ft.RefusedRoom, "%s does not have enough room for %s: %s", r.Order.Move.To, r.Guest.Name, short)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
+	"ftagent/internal/wire"
 )
 
 // rig is three hosts in three racks: src has the secondary of vm-1, pri its primary, and dst is the destination. The
@@ -69,7 +70,7 @@ func (r *rig) restartDestination(t *testing.T, n ft.HostID) {
 	}
 	r.destinations[n], err = NewDestination(DestinationOptions{
 		Host: n, Observer: room{r.hosts[n], ft.Resources{CPU: 2, MemoryMiB: 1500}}, Directory: r, Terms: terms,
-		Reservation: ft.Reservation{DestURI: virtsim.URI(n)}, Dir: r.dirs[n],
+		Reservation: wire.Reservation{DestURI: virtsim.URI(n)}, Dir: r.dirs[n],
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -117,14 +118,14 @@ func (r *rig) slow(h ft.HostID, by time.Duration) { r.late[h] = by }
 
 var errNoRoute = errors.New("no route to host")
 
-func (r *rig) Reserve(ctx context.Context, at ft.HostID, q ft.ReservationRequest) (ft.Reservation, error) {
+func (r *rig) Reserve(ctx context.Context, at ft.HostID, q wire.ReservationRequest) (wire.Reservation, error) {
 	if r.isCut(at) {
-		return ft.Reservation{}, errNoRoute
+		return wire.Reservation{}, errNoRoute
 	}
 	return r.destinations[at].Reserve(ctx, q)
 }
 
-func (r *rig) Checks(ctx context.Context, at ft.HostID, q ft.ReservationRequest) ([]ft.Check, error) {
+func (r *rig) Checks(ctx context.Context, at ft.HostID, q wire.ReservationRequest) ([]ft.Check, error) {
 	if r.isCut(at) {
 		return nil, errNoRoute
 	}

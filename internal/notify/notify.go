@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Message is what has changed since the last message.
@@ -146,7 +147,7 @@ func form(kind string, m Message) (body []byte, header http.Header, err error) {
 			priority = "default"
 		}
 		header = http.Header{"Content-Type": {"text/plain; charset=utf-8"}, "Title": {"ftagent"}, "Priority": {priority}}
-		body = []byte(text(m))
+		body = []byte(forPeople(m))
 	case "alertmanager":
 		body, err = json.Marshal(alerts(m))
 	default:
@@ -155,8 +156,8 @@ func form(kind string, m Message) (body []byte, header http.Header, err error) {
 	return body, header, err
 }
 
-// text returns the message for people, with one line per condition.
-func text(m Message) string {
+// forPeople returns the message for people, with one line per condition.
+func forPeople(m Message) string {
 	var b strings.Builder
 	for i, c := range m.Began {
 		if i == listed {
@@ -177,7 +178,7 @@ func text(m Message) string {
 
 // oneLine returns a text as a line that shows control characters, and is cut at lineMax.
 func oneLine(s string) string {
-	s = strings.Join(strings.Fields(ft.Visible(s)), " ")
+	s = strings.Join(strings.Fields(text.Visible(s)), " ")
 	if all := []rune(s); len(all) > lineMax {
 		return string(all[:lineMax]) + "…"
 	}
@@ -186,5 +187,5 @@ func oneLine(s string) string {
 
 // slackText escapes what Slack would interpret as a link, mention or channel.
 func slackText(m Message) string {
-	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(text(m))
+	return strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace(forPeople(m))
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 var shots = flag.String("shots", "", "keep screenshots in this `directory`")
@@ -220,10 +221,10 @@ func TestBrowserKeyboard(t *testing.T) {
 // changing is a cluster that changes while somebody looks.
 type changing struct{ atomic.Pointer[made] }
 
-func (c *changing) Status(ctx context.Context) (ft.Status, error)   { return c.Load().Status(ctx) }
-func (c *changing) History(ctx context.Context) (ft.History, error) { return c.Load().History(ctx) }
-func (c *changing) Plans(ctx context.Context) (ft.PlanList, error)  { return c.Load().Plans(ctx) }
-func (c *changing) Run(ctx context.Context, p string) (ft.RunView, error) {
+func (c *changing) Status(ctx context.Context) (ft.Status, error)     { return c.Load().Status(ctx) }
+func (c *changing) History(ctx context.Context) (wire.History, error) { return c.Load().History(ctx) }
+func (c *changing) Plans(ctx context.Context) (wire.PlanList, error)  { return c.Load().Plans(ctx) }
+func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {
 	return c.Load().Run(ctx, p)
 }
 

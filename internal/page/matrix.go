@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // matrix is the FDMatrix as a heat map.
@@ -57,7 +58,7 @@ func newMatrix(id, label string, domains []ft.Domain, cells [][]int, show []int,
 		return nil
 	}
 	out := &matrix{ID: id, Label: label, Hidden: len(domains) - len(show)}
-	show = slices.SortedFunc(slices.Values(show), func(a, b int) int { return ft.CompareNatural(domains[a], domains[b]) })
+	show = slices.SortedFunc(slices.Values(show), func(a, b int) int { return text.CompareNatural(domains[a], domains[b]) })
 	for _, i := range show {
 		out.Domains = append(out.Domains, domains[i])
 		line := row{Domain: domains[i]}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // chart is the share of compliant pairs over the last month, drawn in a box of 600 by 80.
@@ -22,7 +22,7 @@ const (
 	month                   = 30 * 24 * time.Hour
 )
 
-func newChart(h ft.History) *chart {
+func newChart(h wire.History) *chart {
 	samples := h.Record.Samples
 	from := h.Now.Add(-month)
 	for len(samples) > 1 && samples[1].At.Before(from) {

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Leaders whose clocks were wrong wrote some of the history. The line goes from left to right all the same.
 func TestMonthAfterAClockHasJumped(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	for _, days := range [][]int{{-20, -400, -10, 300, -5}, {300, -20}, {500}, {-500, -400}, {}} {
-		h := ft.History{Now: now}
+		h := wire.History{Now: now}
 		for i, d := range days {
 			h.Record.Samples = append(h.Record.Samples, ft.Sample{At: now.AddDate(0, 0, d), Compliance: ft.Compliance{Pairs: 10, Compliant: 10 - i}})
 		}

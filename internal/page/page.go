@@ -20,6 +20,8 @@ import (
 
 	"ftagent/internal/connlimit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 //go:embed page.html static
@@ -28,9 +30,9 @@ var files embed.FS
 // Source provides the data of the page, the same as for `ftctl status`, `ftctl history` and `ftctl plan`.
 type Source interface {
 	Status(ctx context.Context) (ft.Status, error)
-	History(ctx context.Context) (ft.History, error)
-	Plans(ctx context.Context) (ft.PlanList, error)
-	Run(ctx context.Context, plan string) (ft.RunView, error)
+	History(ctx context.Context) (wire.History, error)
+	Plans(ctx context.Context) (wire.PlanList, error)
+	Run(ctx context.Context, plan string) (wire.RunView, error)
 }
 
 // Options are the settings of a page.
@@ -75,7 +77,7 @@ const lookFor = 5 * time.Second
 
 // New returns the handler of the page.
 func New(o Options) http.Handler {
-	text := template.Must(template.New("page.html").Funcs(template.FuncMap{"percent": percent}).ParseFS(files, "page.html"))
+	plain := template.Must(template.New("page.html").Funcs(template.FuncMap{"percent": percent}).ParseFS(files, "page.html"))
 	mux := http.NewServeMux()
 	mux.Handle("GET /static/", http.FileServerFS(files))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +85,7 @@ func New(o Options) http.Handler {
 		defer cancel()
 		v := look(ctx, o, r.URL.Query().Get("lose"))
 		var b strings.Builder
-		if err := text.Execute(&b, v); err != nil {
+		if err := plain.Execute(&b, v); err != nil {
 			http.Error(w, "the page cannot be made", http.StatusInternalServerError)
 			return
 		}
@@ -92,7 +94,7 @@ func New(o Options) http.Handler {
 		if v.Error != "" {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
-		_, _ = io.WriteString(w, ft.Visible(b.String())) // fails only if the client has disconnected
+		_, _ = io.WriteString(w, text.Visible(b.String())) // fails only if the client has disconnected
 	})
 	var next http.Handler = mux
 	if o.Token == "" {
@@ -196,7 +198,7 @@ func look(ctx context.Context, o Options, lose string) (v view) {
 	}
 	v.S, v.Conditions, v.Plan = s, s.Conditions(), findPlan(ctx, o.Source, &s)
 	slices.SortStableFunc(v.Conditions, func(a, b ft.Condition) int {
-		return cmp.Or(cmp.Compare(b.Severity, a.Severity), ft.CompareNatural(a.Key, b.Key))
+		return cmp.Or(cmp.Compare(b.Severity, a.Severity), text.CompareNatural(a.Key, b.Key))
 	})
 	if v.MoreConditions = len(v.Conditions) - conditionsShown; v.MoreConditions > 0 {
 		v.Conditions = v.Conditions[:conditionsShown]
@@ -217,7 +219,7 @@ func look(ctx context.Context, o Options, lose string) (v view) {
 	}
 	v.Pairs = slices.Clone(s.Pairs)
 	slices.SortStableFunc(v.Pairs, func(a, b ft.PairLine) int {
-		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), ft.CompareNatural(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), text.CompareNatural(a.Name, b.Name))
 	})
 	if v.MorePairs = len(v.Pairs) - pairsShown; v.MorePairs > 0 {
 		v.Pairs = v.Pairs[:pairsShown]
@@ -270,7 +272,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 		all[d].Hosts = append(all[d].Hosts, h)
 	}
 	for i := range all {
-		slices.SortFunc(all[i].Hosts, func(a, b host) int { return ft.CompareNatural(a.Name, b.Name) })
+		slices.SortFunc(all[i].Hosts, func(a, b host) int { return text.CompareNatural(a.Name, b.Name) })
 	}
 	slices.SortFunc(all, func(a, b domain) int {
 		if unlabelled := a.Key == ""; unlabelled != (b.Key == "") {
@@ -279,7 +281,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 			}
 			return -1
 		}
-		return ft.CompareNatural(a.Name, b.Name)
+		return text.CompareNatural(a.Name, b.Name)
 	})
 	return all
 }

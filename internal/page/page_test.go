@@ -15,12 +15,13 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // made is an invented cluster, in which a tenth of the pairs have both halves in one rack.
 type made struct {
 	s   ft.Snapshot
-	run *ft.RunView
+	run *wire.RunView
 	say func(string) string // changes every name
 	err error
 }
@@ -79,9 +80,9 @@ func hostile(name string) string {
 	return name + strings.Repeat("x", 10_000-len([]rune(name)))
 }
 
-func (m made) Run(context.Context, string) (ft.RunView, error) { return *m.run, m.err }
+func (m made) Run(context.Context, string) (wire.RunView, error) { return *m.run, m.err }
 
-func (m made) Plans(context.Context) (list ft.PlanList, err error) {
+func (m made) Plans(context.Context) (list wire.PlanList, err error) {
 	p, err := m.plan()
 	if err != nil || m.err != nil {
 		return list, errors.Join(err, m.err)
@@ -92,7 +93,7 @@ func (m made) Plans(context.Context) (list ft.PlanList, err error) {
 }
 
 func (m made) plan() (ft.Plan, error) {
-	o, err := planner.OptionsOf(m.s.Policy, ft.PlanRequest{})
+	o, err := planner.OptionsOf(m.s.Policy, wire.PlanRequest{})
 	if err != nil {
 		return ft.Plan{}, err
 	}
@@ -124,13 +125,13 @@ func (m made) moving(t *testing.T) made {
 	if m.say != nil {
 		r.By, r.Moves[2].Phase, r.Moves[2].Detail = m.say(r.By), ft.MoveFailed, m.say("no route")
 	}
-	m.run = &ft.RunView{Run: r, Orders: []ft.OrderStatus{{
+	m.run = &wire.RunView{Run: r, Orders: []ft.OrderStatus{{
 		ID: ft.OrderID(&r, p.Moves[1].ID, 1), Phase: ft.OrderMigrating, Progress: ft.Progress{TotalBytes: 100, RemainingBytes: 57},
 	}}}
 	return m
 }
 
-func (m made) History(context.Context) (h ft.History, err error) {
+func (m made) History(context.Context) (h wire.History, err error) {
 	h.Now = time.Unix(1_800_000_000, 0).UTC()
 	for i := range 20 {
 		h.Record.Samples = append(h.Record.Samples, ft.Sample{At: h.Now.Add(time.Duration(i-20) * 24 * time.Hour), Compliance: ft.Compliance{Pairs: 60, Compliant: 60 - i%4}})

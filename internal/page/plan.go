@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // plan is a plan with the fault domains before and after it, and its moves.
@@ -75,7 +76,7 @@ func proposed(ctx context.Context, from Source, s *ft.Status) *plan {
 	return nil
 }
 
-func planOf(v *ft.RunView) *plan {
+func planOf(v *wire.RunView) *plan {
 	r := &v.Run
 	out := newPlan(&r.Plan)
 	sum := r.Summary()

@@ -20,6 +20,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -156,8 +158,8 @@ func (c *CA) issueHost(host ft.HostID, request []byte, addresses []net.IP, editi
 
 // IssueRole signs the request of a person or a program. The certificate has no DNS name, so it cannot be used as a
 // host's, and only ftagent accepts it.
-func (c *CA) IssueRole(name string, role ft.Access, request []byte) (Certificate, error) {
-	is, err := url.Parse(ft.RoleURI + role.String())
+func (c *CA) IssueRole(name string, role wire.Access, request []byte) (Certificate, error) {
+	is, err := url.Parse(wire.RoleURI + role.String())
 	if err != nil {
 		return Certificate{}, fmt.Errorf("certificate: %w", err)
 	}
@@ -166,7 +168,7 @@ func (c *CA) IssueRole(name string, role ft.Access, request []byte) (Certificate
 		return Certificate{}, err
 	}
 	return c.issue(name, request, &x509.Certificate{
-		URIs: []*url.URL{is}, ExtraExtensions: []pkix.Extension{ft.RoleMark}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		URIs: []*url.URL{is}, ExtraExtensions: []pkix.Extension{wire.RoleMark}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}, n)
 }
 
@@ -175,7 +177,7 @@ func (c *CA) issue(name string, request []byte, tmpl *x509.Certificate, edition 
 	if err := ft.CheckName(name); err != nil {
 		return Certificate{}, fmt.Errorf("certificate: %w", err)
 	}
-	request, err := ft.PlainText(request)
+	request, err := text.PlainText(request)
 	if err != nil {
 		return Certificate{}, fmt.Errorf("certificate: the request: %w", err)
 	}
@@ -245,7 +247,7 @@ func encode(kind string, der []byte) []byte {
 func ParseCertificate(b []byte) (*x509.Certificate, error) { return parseCert(b) }
 
 func parseCert(b []byte) (*x509.Certificate, error) {
-	b, err := ft.PlainText(b)
+	b, err := text.PlainText(b)
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +259,7 @@ func parseCert(b []byte) (*x509.Certificate, error) {
 }
 
 func parseKey(b []byte) (*ecdsa.PrivateKey, error) {
-	b, err := ft.PlainText(b)
+	b, err := text.PlainText(b)
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func presented(t *testing.T, s *Store) *x509.Certificate {
@@ -49,7 +49,7 @@ func TestASecondCertificateReplacesTheFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	is, err := ca.IssueRole("host-b", ft.AccessViewer, request)
+	is, err := ca.IssueRole("host-b", wire.AccessViewer, request)
 	if err != nil {
 		t.Fatal(err)
 	}

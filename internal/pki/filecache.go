@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // fileCache reads files again only when they have changed. Each handshake asks for all of them several times.
@@ -37,7 +37,7 @@ func (c *fileCache) pem(what, name string) ([]byte, error) {
 	if err == nil {
 		b, err = os.ReadFile(name)
 	}
-	if b, err = ft.PEMText(what, name, b, err); err != nil {
+	if b, err = text.PEMText(what, name, b, err); err != nil {
 		return nil, err
 	}
 	delete(c.files, name)

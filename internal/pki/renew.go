@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Due reports whether a certificate should be renewed: two thirds of its lifetime are over.
@@ -59,7 +60,7 @@ func prove(request, key []byte) ([]byte, error) {
 
 // Renew issues a host's next certificate, for the same name and addresses as the present one. The request must prove
 // that the host has the key of the present one, which may have expired but must not be revoked by t.
-func (c *CA) Renew(k ft.HostKeys, t Trust) (Certificate, error) {
+func (c *CA) Renew(k wire.HostKeys, t Trust) (Certificate, error) {
 	old, err := c.proven(k, slices.Concat(c.PEM(), t.Authorities))
 	if err == nil && t.withdraws(old) {
 		err = errors.New("its certificate was withdrawn: it must join again")
@@ -70,7 +71,7 @@ func (c *CA) Renew(k ft.HostKeys, t Trust) (Certificate, error) {
 	return c.issueHost(k.Host, k.Request, old.IPAddresses, editionOf(old))
 }
 
-func (c *CA) proven(k ft.HostKeys, authorities []byte) (*x509.Certificate, error) {
+func (c *CA) proven(k wire.HostKeys, authorities []byte) (*x509.Certificate, error) {
 	old, err := parseCert(k.Certificate)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // libvirt and QEMU trust the same authority, and know nothing of roles: they must refuse the certificate of a person.
@@ -33,7 +34,7 @@ func TestOnlyWhoKnowsRolesAcceptsThem(t *testing.T) {
 	if err := verify(ca.Issue("host-a", request, nil)); err != nil {
 		t.Errorf("a host: %v", err)
 	}
-	if err := verify(ca.IssueRole("ann", ft.AccessViewer, request)); !errors.As(err, new(x509.UnhandledCriticalExtension)) {
+	if err := verify(ca.IssueRole("ann", wire.AccessViewer, request)); !errors.As(err, new(x509.UnhandledCriticalExtension)) {
 		t.Errorf("a viewer: %v", err)
 	}
 }
@@ -45,7 +46,7 @@ func TestWithdrawAPerson(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	is, err := ca.IssueRole("ann", ft.AccessViewer, request)
+	is, err := ca.IssueRole("ann", wire.AccessViewer, request)
 	if err != nil {
 		t.Fatal(err)
 	}

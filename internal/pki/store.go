@@ -17,6 +17,7 @@ import (
 
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Files are the files of a host's identity, from its configuration.
@@ -53,9 +54,9 @@ type judged struct {
 
 // given is what the host has received since its files were written.
 type given struct {
-	Version int             `json:"version"`
-	Host    *identity       `json:"host,omitempty"`
-	Trust   *ft.SignedTrust `json:"trust,omitempty"`
+	Version int               `json:"version"`
+	Host    *identity         `json:"host,omitempty"`
+	Trust   *wire.SignedTrust `json:"trust,omitempty"`
 	// TrustFor identifies the CA file that the authorities of Trust replace.
 	TrustFor digest `json:"trust_for,omitempty"`
 	Ring     *ring  `json:"ring,omitempty"`
@@ -152,8 +153,8 @@ func (s *Store) authorities(file []byte) []byte {
 
 // Ask returns the present certificate, and a request for the next one. The request stays the same until that
 // certificate has come.
-func (s *Store) Ask() (ft.HostKeys, error) {
-	k := ft.HostKeys{Host: s.host}
+func (s *Store) Ask() (wire.HostKeys, error) {
+	k := wire.HostKeys{Host: s.host}
 	cert, key, err := s.Identity()
 	if err != nil {
 		return k, err

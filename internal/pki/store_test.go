@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // member returns a host with files from the authority, as join writes them.
@@ -125,7 +126,7 @@ func TestRenewRefuses(t *testing.T) {
 	b, _, _ := member(t, ca, "host-b")
 	c, _, _ := member(t, ca, "host-c")
 	other, _, _ := member(t, newCA(t), "host-b")
-	ask := func(s *Store) ft.HostKeys {
+	ask := func(s *Store) wire.HostKeys {
 		t.Helper()
 		k, err := s.Ask()
 		if err != nil {
@@ -138,7 +139,7 @@ func TestRenewRefuses(t *testing.T) {
 	named.Host = "host-b"
 	for _, tt := range []struct {
 		name, want string
-		k          ft.HostKeys
+		k          wire.HostKeys
 	}{
 		{"with another's certificate", "does not have the key", stolen},
 		{"for another's name", "is for [host-c]", named},

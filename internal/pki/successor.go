@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/atomicfile"
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // nextDir returns the directory of the authority that will replace the one in dir. It is inside: dir may be a mount point,
@@ -116,7 +116,7 @@ func (c *CA) Lock() (unlock func(), err error) {
 }
 
 // Signed reports whether the certificate that a host presents is from this authority.
-func (c *CA) Signed(k ft.HostKeys) bool { return IsFor(k.Certificate, k.Host, c.PEM()) }
+func (c *CA) Signed(k wire.HostKeys) bool { return IsFor(k.Certificate, k.Host, c.PEM()) }
 
 // Names returns the names of all who have a valid certificate from this authority, sorted. An authority of the first
 // version does not know them.

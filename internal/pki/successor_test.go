@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // An authority is replaced inside its directory, which may be a mount point. A successor that an older ftctl has made next to
@@ -78,7 +78,7 @@ func TestAnOldCopyDoesNotUndoARotation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	take := func(is ft.SignedTrust, err error) error {
+	take := func(is wire.SignedTrust, err error) error {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Trust says whose certificates are valid in a cluster. The cluster's authority signs it, and any host may pass it on.
@@ -34,7 +35,7 @@ var errReplaced = errors.New("a newer CA is replacing this one: use ftctl ca rot
 
 // Withdraw returns the trust that follows t and revokes all certificates that were issued to the host until now. The
 // next one is valid.
-func (c *CA) Withdraw(t Trust, host ft.HostID) (ft.SignedTrust, error) {
+func (c *CA) Withdraw(t Trust, host ft.HostID) (wire.SignedTrust, error) {
 	since := map[ft.HostID]time.Time{}
 	maps.Copy(since, t.Since) // permanently, because hosts trust each other's expired certificates
 	since[host] = beginOf(time.Now())
@@ -44,7 +45,7 @@ func (c *CA) Withdraw(t Trust, host ft.HostID) (ft.SignedTrust, error) {
 
 // Introduce returns the trust that follows t, with which all hosts trust the next authority too. Others that they trust stay:
 // hosts have certificates from these if a replacement was begun before and its authority was lost.
-func (c *CA) Introduce(t Trust, next *CA) (ft.SignedTrust, error) {
+func (c *CA) Introduce(t Trust, next *CA) (wire.SignedTrust, error) {
 	if len(t.Authorities) == 0 {
 		t.Authorities = c.PEM()
 	}
@@ -53,7 +54,7 @@ func (c *CA) Introduce(t Trust, next *CA) (ft.SignedTrust, error) {
 }
 
 // Alone returns the trust that follows t, with which all hosts trust only this authority.
-func (c *CA) Alone(t Trust) (ft.SignedTrust, error) {
+func (c *CA) Alone(t Trust) (wire.SignedTrust, error) {
 	t.Authorities = c.PEM()
 	return c.follow(t)
 }
@@ -62,7 +63,7 @@ func (c *CA) Alone(t Trust) (ft.SignedTrust, error) {
 func (t Trust) Knows(c *CA) bool { return bytes.Contains(t.Authorities, c.PEM()) }
 
 // follow signs the trust that follows t.
-func (c *CA) follow(t Trust) (ft.SignedTrust, error) {
+func (c *CA) follow(t Trust) (wire.SignedTrust, error) {
 	t.Number++
 	return c.sign(t)
 }
@@ -70,19 +71,19 @@ func (c *CA) follow(t Trust) (ft.SignedTrust, error) {
 // beginOf returns from when a certificate is valid that is issued now, as written in the certificate.
 func beginOf(now time.Time) time.Time { return now.Add(-early).UTC().Truncate(time.Second) }
 
-func (c *CA) sign(t Trust) (ft.SignedTrust, error) {
+func (c *CA) sign(t Trust) (wire.SignedTrust, error) {
 	b, err := json.Marshal(t)
 	if err != nil {
-		return ft.SignedTrust{}, err
+		return wire.SignedTrust{}, err
 	}
 	sum := sha256.Sum256(b)
 	s, err := ecdsa.SignASN1(rand.Reader, c.key, sum[:])
-	return ft.SignedTrust{Trust: b, Signature: s}, err
+	return wire.SignedTrust{Trust: b, Signature: s}, err
 }
 
 // ReadTrust parses a trust that one of these authorities, PEM, has signed. The zero value is that of a cluster that has
 // none yet.
-func ReadTrust(s ft.SignedTrust, authorities []byte) (t Trust, err error) {
+func ReadTrust(s wire.SignedTrust, authorities []byte) (t Trust, err error) {
 	if len(s.Trust) == 0 {
 		return t, nil
 	}
@@ -93,7 +94,7 @@ func ReadTrust(s ft.SignedTrust, authorities []byte) (t Trust, err error) {
 }
 
 // signs reports whether an authority has signed a trust.
-func signs(ca *x509.Certificate, s ft.SignedTrust) bool {
+func signs(ca *x509.Certificate, s wire.SignedTrust) bool {
 	sum := sha256.Sum256(s.Trust)
 	key, ok := ca.PublicKey.(*ecdsa.PublicKey)
 	return ok && ecdsa.VerifyASN1(key, sum[:], s.Signature)
@@ -107,7 +108,7 @@ func (t Trust) authorityOf(is func(*x509.Certificate) bool) int {
 // forgets reports whether next, which was signed by an authority of t, no longer trusts a newer one. Then it is from an old
 // copy of the authority, or from an older ftctl, which does not know that the authority is being replaced. Hosts with
 // certificates from the newer one would be cut off.
-func (t Trust) forgets(next Trust, s ft.SignedTrust) bool {
+func (t Trust) forgets(next Trust, s wire.SignedTrust) bool {
 	by := t.authorityOf(func(ca *x509.Certificate) bool { return signs(ca, s) })
 	for i, ca := range ParseCertificates(t.Authorities) {
 		if by >= 0 && i > by && next.authorityOf(ca.Equal) < 0 {
@@ -143,11 +144,11 @@ func (s *Store) Withdrawn(c *x509.Certificate) bool {
 }
 
 // Trust returns the trust in force, for other hosts.
-func (s *Store) Trust() ft.SignedTrust {
+func (s *Store) Trust() wire.SignedTrust {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.given.Trust == nil {
-		return ft.SignedTrust{}
+		return wire.SignedTrust{}
 	}
 	return *s.given.Trust
 }
@@ -163,7 +164,7 @@ func (s *Store) leaveBehind(file []byte) {
 }
 
 // TakeTrust stores a newer trust and puts it in force.
-func (s *Store) TakeTrust(is ft.SignedTrust) error {
+func (s *Store) TakeTrust(is wire.SignedTrust) error {
 	file, err := s.read.pem("ca", s.files.CA)
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Survey is the result of `ftctl drill --all`: a drill of every fault domain of a level, one at a time.
@@ -144,7 +145,7 @@ func worse(x, y *DrillResult) bool {
 	harmed := func(s *DrillSummary) int { return s.Pairs - s.Unharmed }
 	a, b := &x.Summary, &y.Summary
 	return cmp.Or(cmp.Compare(len(x.Groups), len(y.Groups)), cmp.Compare(a.Lost, b.Lost), cmp.Compare(a.NotProtected, b.NotProtected), cmp.Compare(a.Unclear, b.Unclear),
-		cmp.Compare(a.ProtectedAgainS, b.ProtectedAgainS), cmp.Compare(harmed(a), harmed(b)), ft.CompareNatural(y.Domains[0], x.Domains[0])) > 0
+		cmp.Compare(a.ProtectedAgainS, b.ProtectedAgainS), cmp.Compare(harmed(a), harmed(b)), text.CompareNatural(y.Domains[0], x.Domains[0])) > 0
 }
 
 // whyNotNPlusOne says why the cluster is not N+1, with one sentence per kind of problem.
@@ -159,7 +160,7 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 				}
 			}
 		}
-		slices.SortFunc(out, ft.CompareNatural)
+		slices.SortFunc(out, text.CompareNatural)
 		return slices.Compact(out)
 	}
 	lost = pairs(func(p *DrillPair) bool { return p.Loses == LossBoth })
@@ -201,7 +202,7 @@ func whyNotNPlusOne(drills []DrillResult, noun string, unlabelled map[string][]s
 		}
 	}
 	if len(groups) > 0 {
-		slices.SortFunc(groups, ft.CompareNatural)
+		slices.SortFunc(groups, text.CompareNatural)
 		groups = slices.Compact(groups)
 		out = append(out, fmt.Sprintf("the loss of one %s can take too many members from groups: %s", noun, someOf(groups)))
 	}

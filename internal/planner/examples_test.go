@@ -11,10 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
-
-	"github.com/google/go-cmp/cmp"
+	"ftagent/internal/snapshot"
 )
 
 func example(t *testing.T, name string) ft.Snapshot {
@@ -24,7 +25,7 @@ func example(t *testing.T, name string) ft.Snapshot {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	s, err := ft.DecodeSnapshot(f)
+	s, err := snapshot.Decode(f)
 	if err != nil {
 		t.Fatal(err)
 	}

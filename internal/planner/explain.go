@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // ExplanationVersion is the version of Explanation that we write.
@@ -98,7 +99,7 @@ func Explain(s ft.Snapshot, pair string, o Options) (Explanation, error) {
 		for i := range s.Pairs {
 			names[i] = s.Pairs[i].Name
 		}
-		return Explanation{}, fmt.Errorf("no pair %q: %s", pair, ft.Suggest(pair, names, "ftctl pairs lists them"))
+		return Explanation{}, fmt.Errorf("no pair %q: %s", pair, text.Suggest(pair, names, "ftctl pairs lists them"))
 	}
 	x := explainer{w: w, p: p, o: o, plan: &plan}
 	return x.explanation(), nil

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/snapshot"
 )
 
 // FuzzPlan checks that the planner handles every readable snapshot without a panic, and that the plan is
@@ -17,7 +18,7 @@ func FuzzPlan(f *testing.F) {
 		f.Add(s.Canonical(), o.RepairRules, len(o.Drain) > 0, seed%5 == 0)
 	}
 	f.Fuzz(func(t *testing.T, in []byte, repair, drain, level bool) {
-		s, err := ft.DecodeSnapshot(bytes.NewReader(in))
+		s, err := snapshot.Decode(bytes.NewReader(in))
 		if err != nil || len(s.Hosts) > 6 || len(s.Pairs) > 7 || len(s.Rules) > 4 || len(s.Hosts) == 0 {
 			return
 		}

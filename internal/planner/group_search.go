@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 const (
@@ -229,7 +230,7 @@ func (m *groupSearch) bestOf(first, end int) (best groupMove, found bool) {
 			}
 			better := gain.compare(most)
 			if better == 0 {
-				better = cmp.Or(cmp.Compare(m.guests[best.mover].data, m.guests[i].data), cmp.Compare(room, left), ft.CompareNatural(m.name(best.mover), m.name(i)))
+				better = cmp.Or(cmp.Compare(m.guests[best.mover].data, m.guests[i].data), cmp.Compare(room, left), text.CompareNatural(m.name(best.mover), m.name(i)))
 			}
 			if better > 0 {
 				best, found, most, left = groupMove{i, m.here[i], h}, true, gain, room

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Leaver is a running guest that should leave its host although no other plan moves it: it is in no pair, or the
@@ -34,7 +35,7 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 		return plan, err
 	}
 	guests = slices.Clone(guests)
-	slices.SortFunc(guests, func(a, b Leaver) int { return ft.CompareNatural(a.Guest.Name, b.Guest.Name) })
+	slices.SortFunc(guests, func(a, b Leaver) int { return text.CompareNatural(a.Guest.Name, b.Guest.Name) })
 	t := fdmatrix.Build(s.Natural())
 	x := newLeaving(t, guests)
 	at := x.evenly()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Moves that do not wait for each other are in the order in which people count: vm-2 before vm-10.
@@ -25,7 +26,7 @@ func TestMovesAreInNaturalOrder(t *testing.T) {
 		t.Fatalf("%+v, %v", plan.Moves, err)
 	}
 	for i, m := range plan.Moves[1:] {
-		if ft.CompareNatural(plan.Moves[i].Pair, m.Pair) > 0 {
+		if text.CompareNatural(plan.Moves[i].Pair, m.Pair) > 0 {
 			t.Errorf("move %d is of %s, after %s", m.ID, m.Pair, plan.Moves[i].Pair)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // PlacedGroup is where new members of a group go, so that enough members survive the loss of any one fault domain.
@@ -50,7 +51,7 @@ func (x *placer) placeGroup(o PlaceOptions, out *Placement) error {
 		for i := range s.Groups {
 			names[i] = s.Groups[i].Name
 		}
-		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no group %q", o.Group), Hint: ft.Suggest(o.Group, names, "--copies N places the N members of a new group")}
+		return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("no group %q", o.Group), Hint: text.Suggest(o.Group, names, "--copies N places the N members of a new group")}
 	}
 	if i >= 0 {
 		m.group = s.Groups[i]

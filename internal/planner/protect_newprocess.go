@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 )
 
 // NewProcess is a way to give a guest that is in no pair a new QEMU process by live migration, so that it can be
@@ -25,7 +27,7 @@ const newProcessesMost = 8
 //
 // A migration copies the guest's disks and leaves the old copy behind. That host cannot take the secondary
 // until somebody deletes them.
-func NewProcesses(s ft.Snapshot, guest ft.Pair, wish ft.MigrateWish) (all []NewProcess, why string, err error) {
+func NewProcesses(s ft.Snapshot, guest ft.Pair, wish wire.MigrateWish) (all []NewProcess, why string, err error) {
 	home := guest.Primary.Host
 	type seat struct {
 		host ft.HostID
@@ -54,7 +56,7 @@ func NewProcesses(s ft.Snapshot, guest ft.Pair, wish ft.MigrateWish) (all []NewP
 		seats = append(seats, seat{h.Name, s.Policy.Weights.RA(h.Free.Sub(guest.Demand))})
 	}
 	slices.SortFunc(seats, func(a, b seat) int {
-		return cmp.Or(cmp.Compare(b.left, a.left), ft.CompareNatural(a.host, b.host))
+		return cmp.Or(cmp.Compare(b.left, a.left), text.CompareNatural(a.host, b.host))
 	})
 	for i, c := range seats[:min(len(seats), newProcessesMost)] {
 		then, no, err := secondaryAfter(s, guest, c.host, wish)
@@ -77,7 +79,7 @@ func NewProcesses(s ft.Snapshot, guest ft.Pair, wish ft.MigrateWish) (all []NewP
 
 // secondaryAfter returns the host for a guest's secondary after the guest has been migrated. Empty: there is
 // none, and the second result says why.
-func secondaryAfter(s ft.Snapshot, guest ft.Pair, via ft.HostID, wish ft.MigrateWish) (ft.HostID, string, error) {
+func secondaryAfter(s ft.Snapshot, guest ft.Pair, via ft.HostID, wish wire.MigrateWish) (ft.HostID, string, error) {
 	left, now := guest.Primary.Host, via // the host that the guest has left, and the one where it runs then
 	if wish.Back {
 		left, now = now, left

@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A guest is only migrated if its secondary can get a host afterwards. That cannot be a host on which the
@@ -23,18 +24,18 @@ func TestNewProcesses(t *testing.T) {
 		name  string
 		hosts []ft.Host
 		copy  int64
-		wish  ft.MigrateWish
+		wish  wire.MigrateWish
 		want  []NewProcess
 		why   string
 	}{
 		{name: "the most room first", hosts: []ft.Host{a, b, c, small}, copy: 10, want: []NewProcess{{Via: "c", Secondary: "b"}, {Via: "b", Secondary: "c"}}},
-		{name: "and back", hosts: []ft.Host{a, b, c}, copy: 10, wish: ft.MigrateWish{Host: "b", Back: true}, want: []NewProcess{{Via: "b", Back: true, Secondary: "c"}}},
+		{name: "and back", hosts: []ft.Host{a, b, c}, copy: 10, wish: wire.MigrateWish{Host: "b", Back: true}, want: []NewProcess{{Via: "b", Back: true, Secondary: "c"}}},
 		{name: "shared disks", hosts: []ft.Host{a, b}, want: []NewProcess{{Via: "b", Secondary: "a"}}},
 		{name: "two hosts", hosts: []ft.Host{a, b}, copy: 10, why: "its disks stay behind on a and are in the way there"},
-		{name: "no room", hosts: []ft.Host{a, b, small}, wish: ft.MigrateWish{Host: "d"}, why: "d has too little room: memory"},
+		{name: "no room", hosts: []ft.Host{a, b, small}, wish: wire.MigrateWish{Host: "d"}, why: "d has too little room: memory"},
 		{name: "closed", hosts: []ft.Host{a, closed}, why: "b is cordoned"},
-		{name: "where it is", hosts: []ft.Host{a, b, c}, wish: ft.MigrateWish{Host: "a"}, why: "it runs there"},
-		{name: "the secondary's host is asked for", hosts: []ft.Host{a, b, c}, copy: 10, wish: ft.MigrateWish{Secondary: "c"}, want: []NewProcess{{Via: "b", Secondary: "c"}}},
+		{name: "where it is", hosts: []ft.Host{a, b, c}, wish: wire.MigrateWish{Host: "a"}, why: "it runs there"},
+		{name: "the secondary's host is asked for", hosts: []ft.Host{a, b, c}, copy: 10, wish: wire.MigrateWish{Secondary: "c"}, want: []NewProcess{{Via: "b", Secondary: "c"}}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

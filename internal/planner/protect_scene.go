@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // scene is a cluster in which pairs get new secondaries, as it is now or after a failure. Unlike world, it
@@ -142,7 +143,7 @@ func (x *tie) why(h int) string {
 // someOf lists the first few names, sorted and without duplicates: "vm-2, vm-3 and 4 more".
 func someOf(names []string) string {
 	const most = 3
-	names = slices.Compact(slices.SortedFunc(slices.Values(names), ft.CompareNatural))
+	names = slices.Compact(slices.SortedFunc(slices.Values(names), text.CompareNatural))
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most-1], ", "), len(names)-most+1)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // DefaultLevelGain is the default for Options.LevelGain when an operator asks to level the load: the smallest
@@ -17,7 +18,7 @@ const DefaultEven = 0.2
 // OptionsOf converts an operator's request to options. ftctl (for a snapshot file) and the leader both use
 // it, so they plan alike. If r names no approach, the policy's applies. The error names the part of the
 // request that the approach does not support.
-func OptionsOf(policy ft.Policy, r ft.PlanRequest) (Options, error) {
+func OptionsOf(policy ft.Policy, r wire.PlanRequest) (Options, error) {
 	o := Options{Approach: policy.Approach, Drain: r.Drain, DrainOnly: r.DrainOnly, RepairRules: r.RepairRules, LevelGain: r.LevelLoad, Even: r.Even, Unprotect: r.Unprotect}
 	if p := r.Protect; p != nil {
 		o.Protect = ProtectOptions{Pairs: []string{p.Pair}, Host: p.Host, Restart: p.Restart, Only: true}

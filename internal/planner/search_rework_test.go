@@ -132,6 +132,8 @@ func TestLastDetour(t *testing.T) {
 
 // Parallel walks find the same plan as sequential ones, even if the pairs that they move have placement
 // rules.
+//
+//test:goroutines
 func TestWalksShareNothing(t *testing.T) {
 	s := cluster(12, 3, 0.02, false, 3)
 	plan := func(processors int) []hop {

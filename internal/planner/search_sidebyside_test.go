@@ -10,6 +10,8 @@ import (
 )
 
 // sideBySide makes all calls, and a panic in one reaches the caller after all have ended.
+//
+//test:goroutines
 func TestSideBySide(t *testing.T) {
 	var done [4]atomic.Bool
 	defer func() {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // Select returns the hosts, as indices into the snapshot, that a selector names: a host by its name, or a
@@ -91,7 +92,7 @@ func nearest(known []ft.Domain, level ft.Level, name string) string {
 			ends, paths = append(ends, d[strings.LastIndexByte(d, '/')+1:]), append(paths, d)
 		}
 	}
-	meant := cmp.Or(ft.Nearest(name, ends), ft.Nearest(name, paths))
+	meant := cmp.Or(text.Nearest(name, ends), text.Nearest(name, paths))
 	if meant == "" {
 		return ""
 	}
@@ -122,7 +123,7 @@ func selectByKey(s ft.Snapshot, key, value string, named []string) (out []int, e
 		known = append(known, s.Hosts[h].Labels.More.Values(key)...)
 	}
 	meant := ""
-	if near := ft.Nearest(value, known); near != "" {
+	if near := text.Nearest(value, known); near != "" {
 		meant = fmt.Sprintf(": did you mean %s=%s?", key, near)
 	}
 	return nil, fmt.Errorf("%s=%s: no host has such a %s%s", key, value, key, meant)
@@ -143,7 +144,7 @@ func meant(s ft.Snapshot, selector string) string {
 	for h := range s.Hosts {
 		names[h] = s.Hosts[h].Name
 	}
-	return ft.Suggest(selector, names, "name a host, or a fault domain as rack=NAME")
+	return text.Suggest(selector, names, "name a host, or a fault domain as rack=NAME")
 }
 
 // drained returns a copy of the snapshot in which the selected hosts are draining.

@@ -10,6 +10,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/snapshot"
+	"ftagent/internal/wire"
 )
 
 var noQuorum, noReplication = ft.Unable{Mirror: "no quorum"}, ft.Unable{COLO: "no replication"}
@@ -30,7 +32,7 @@ func TestNoSecondaryGoesToAHostThatCannotRunIt(t *testing.T) {
 			}
 			s.Pairs = append(s.Pairs, p)
 		}
-		s, err := ft.DecodeSnapshot(bytes.NewReader(s.Canonical()))
+		s, err := snapshot.Decode(bytes.NewReader(s.Canonical()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -82,7 +84,7 @@ func TestNoNewProcessOnAHostThatCannotRunThePair(t *testing.T) {
 	s.Hosts[1].Unable = noReplication
 	guest := toBe("web", "h1", 1024)
 	guest.Mechanism = ft.MechanismCOLO
-	all, why, err := planner.NewProcesses(s, guest, ft.MigrateWish{Host: "h2"})
+	all, why, err := planner.NewProcesses(s, guest, wire.MigrateWish{Host: "h2"})
 	if err != nil || len(all) > 0 || why != "h2 cannot run COLO pairs: no replication" {
 		t.Errorf("%+v, %q, %v", all, why, err)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // world is the model of the cluster while a plan is made: its state after all hops so far have ended, one
@@ -134,12 +135,12 @@ func (l *looks) from(need fdmatrix.Need, host int) ([]int, int) {
 
 // host returns the index of a host, if there is one with this name.
 func (w *world) host(name ft.HostID) (h int, found bool) {
-	return slices.BinarySearchFunc(w.s.Hosts, name, func(h ft.Host, name ft.HostID) int { return ft.CompareNatural(h.Name, name) })
+	return slices.BinarySearchFunc(w.s.Hosts, name, func(h ft.Host, name ft.HostID) int { return text.CompareNatural(h.Name, name) })
 }
 
 // pair returns the index of a pair, if there is one with this name.
 func (w *world) pair(name string) (p int, found bool) {
-	return slices.BinarySearchFunc(w.s.Pairs, name, func(p ft.Pair, name string) int { return ft.CompareNatural(p.Name, name) })
+	return slices.BinarySearchFunc(w.s.Pairs, name, func(p ft.Pair, name string) int { return text.CompareNatural(p.Name, name) })
 }
 
 // mayMove reports whether a plan may move a pair's secondary at all.

@@ -5,10 +5,11 @@ import (
 	"errors"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // receive sends a request of a switchover to the other host, in the newest term: the switchover outlasts a change of the leader.
-func (e *Engine) receive(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+func (e *Engine) receive(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	a.Term = max(a.Term, e.o.Term())
 	return e.o.Receive(ctx, at, a)
 }
@@ -35,13 +36,13 @@ func unlessEstranged(err error) error {
 
 // abandon ends the switchover of a guest whose QEMU has ended here, such as with its host. Unless the guest has become the primary on
 // the other host, that host discards what it has of the guest's memory.
-func (e *Engine) abandon(ctx context.Context, r ft.SecondaryRef, g ft.Guest) (err error) {
+func (e *Engine) abandon(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
 	if m := g.Pair; m != nil && m.Replication != nil && m.Role == ft.RoleSecondary {
 		if err := e.o.Secondaries.Settle(ctx, r.UUID); err != nil {
 			return undecided(err)
 		}
 	}
-	a := ft.SwitchoverRequest{SecondaryRef: ft.SecondaryRef{By: e.o.Host, Order: "switch", Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}, Named: true}
+	a := wire.SwitchoverRequest{SecondaryRef: wire.SecondaryRef{By: e.o.Host, Order: "switch", Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}, Named: true}
 	if e.o.Identity != nil {
 		if a.Peer, err = e.o.Identity(); err != nil {
 			return err

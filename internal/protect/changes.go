@@ -12,6 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A mirrored guest changes while it runs: it gets disks, memory, CPUs and interfaces. Its copy follows. The process of
@@ -115,7 +116,7 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) {
 		return err
 	}
-	t, err := e.of(ctx, ft.SecondaryRef{Term: e.o.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.Replication.Generation, To: g.Pair.Replication.Peer.Host})
+	t, err := e.of(ctx, wire.SecondaryRef{Term: e.o.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.Replication.Generation, To: g.Pair.Replication.Peer.Host})
 	if err != nil {
 		return err
 	}
@@ -176,7 +177,7 @@ func (t *orderRun) allMirrored(ctx context.Context) error {
 // newDisks describes the copies of the disks that were attached after the guest's copy was made.
 func (t *orderRun) newDisks() Link {
 	m := t.mark.Replication
-	l := t.copyLink(m.Generation, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
+	l := t.copyLink(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
 	if l.First = l.Disks; t.mark.Mechanism == ft.MechanismMirror && m.Generation > 0 {
 		l.First = min(m.Copied(), l.Disks)
 	}
@@ -407,25 +408,25 @@ func (e *Engine) tells(uuid, what string) {
 }
 
 // adapt gives a complete copy what has changed in its guest's definition, and makes sure that it listens.
-func (h *Secondaries) adapt(ctx context.Context, b ft.CreateSecondary, def Definition, g ft.Guest) (ft.Endpoint, error) {
+func (h *Secondaries) adapt(ctx context.Context, b wire.CreateSecondary, def Definition, g ft.Guest) (wire.Endpoint, error) {
 	hv, have, want := h.o.Hypervisor, *g.Pair.Replication, b.Mark.Replication
 	if err := h.settle(ctx, g); err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	if err := h.trust(ctx, g, clientOf(b)); err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	doc, err := hv.DomainXML(ctx, g.UUID)
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	old, err := hv.ReadSpec(doc)
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	stored, err := old.Home(*promoted(g))
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	home, left := *b.Home, len(def.Guest().Disks)
 	if len(want.Order) > left { // a disk was detached: the process keeps it, and so the others their numbers
@@ -437,7 +438,7 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.CreateSecondary, def Defin
 	was, err := hv.Media(doc)
 	media, err2 := hv.Media(b.Definition)
 	if err = errors.Join(err, err2); err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	if another || stored != *b.Home || have.Copied() != want.Copied() || !sameImages(old, def) || !slices.Equal(was, media) {
 		mark := *g.Pair
@@ -445,16 +446,16 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.CreateSecondary, def Defin
 		have.Machine, have.Order, have.Disks, have.NICs, have.NetDev, have.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
 		next, err := def.Secondary(mark, &home, h.o.Bridge, h.o.Address, have.Ports)
 		if err != nil {
-			return ft.Endpoint{}, err
+			return wire.Endpoint{}, err
 		}
 		if another {
 			return h.rebuild(ctx, b, old, def, g, doc, next)
 		}
 		if err := hv.Define(ctx, next); err != nil {
-			return ft.Endpoint{}, err
+			return wire.Endpoint{}, err
 		}
 		if err := hv.SetPair(ctx, g.UUID, &mark); err != nil {
-			return ft.Endpoint{}, err
+			return wire.Endpoint{}, err
 		}
 		h.dropMedia(ctx, g.UUID, doc, next)
 	}
@@ -471,7 +472,7 @@ func (h *Secondaries) adapt(ctx context.Context, b ft.CreateSecondary, def Defin
 // rebuild restarts the process of a copy with other devices. doc is its new definition. The metadata of the process that
 // runs say what it has, so an agent that is stopped half-way begins again. If the new process cannot start, the old one
 // comes back.
-func (h *Secondaries) rebuild(ctx context.Context, b ft.CreateSecondary, old, def Definition, g ft.Guest, before, doc string) (place ft.Endpoint, err error) {
+func (h *Secondaries) rebuild(ctx context.Context, b wire.CreateSecondary, old, def Definition, g ft.Guest, before, doc string) (place wire.Endpoint, err error) {
 	hv, disks := h.o.Hypervisor, def.Guest().Disks
 	if len(b.Sizes) != len(disks) {
 		return place, refuse(ft.RefusedMechanism, "the request names the sizes of %d disks, its definition has %d", len(b.Sizes), len(disks))

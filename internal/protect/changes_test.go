@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // added is a disk that is attached to a running guest.
@@ -92,7 +93,7 @@ func TestADiskIsAttached(t *testing.T) {
 						w.wantMirror(t, to, disks+1, "moved")
 					}
 					p.End(guestUUID)
-					if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 3}); err != nil {
+					if err := x.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 3}); err != nil {
 						t.Fatal(err)
 					}
 					if def := x.dom().Live; x.qemu().Run != "running" || !slices.Contains(def.Disks, added) {
@@ -126,6 +127,8 @@ func (w *world) lies(disks int) string {
 
 // Whichever command fails, or is the last before the agent is stopped, while a new disk is copied or the copy moves: the
 // old copy stays good, and in the end all disks are copied.
+//
+//test:long
 func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 	const disks = 2
 	for _, tt := range []struct {
@@ -225,7 +228,7 @@ func TestADefinitionChanges(t *testing.T) {
 			t.Errorf("the process of the copy has %+v: want both interfaces", x.dom().Live.NICs)
 		}
 		p.End(guestUUID)
-		if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+		if err := x.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 			t.Fatal(err)
 		}
 		if def := x.dom().Live; def.Other != "8 GiB" || len(def.NICs) != 2 {
@@ -342,7 +345,7 @@ func TestADiskIsDetached(t *testing.T) {
 					switch then {
 					case "it takes over":
 						p.End(guestUUID)
-						if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+						if err := x.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 							t.Fatal(err)
 						}
 						if def := x.dom().Live; x.qemu().Run != "running" || len(def.Disks) != 2 {
@@ -396,6 +399,8 @@ func TestADiskIsDetached(t *testing.T) {
 
 // Whichever command fails, or is the last before the agent is stopped, after a disk was detached: no stale copy can be
 // started, and the copy moves in the end.
+//
+//test:long
 func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 	for updates, to := range []ft.HostID{"y", ""} {
 		for _, stopped := range []bool{false, true} {

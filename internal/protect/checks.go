@@ -1,6 +1,9 @@
 package protect
 
-import "ftagent/internal/ft"
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
 
 // The functions here are pure: they take what libvirt and QEMU report, and return nil or a *ft.Refusal.
 
@@ -68,7 +71,7 @@ func secondaryMark(host ft.HostID, pair string, g ft.Guest) (*ft.Replication, er
 }
 
 // JudgeDrop checks that a secondary may be removed: it must be of the requested generation or an earlier one.
-func JudgeDrop(host ft.HostID, r ft.SecondaryRef, g ft.Guest) error {
+func JudgeDrop(host ft.HostID, r wire.SecondaryRef, g ft.Guest) error {
 	have, err := secondaryMark(host, r.Pair, g)
 	if err == nil && have.Generation > r.Generation {
 		return refuse(ft.RefusedClash, "%s on %s is of generation %d, not %d: it is not touched", g.Name, host, have.Generation, r.Generation)
@@ -77,7 +80,7 @@ func JudgeDrop(host ft.HostID, r ft.SecondaryRef, g ft.Guest) error {
 }
 
 // JudgePromote checks that a guest may be promoted. done means that it already was.
-func JudgePromote(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
+func JudgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
 	if g.Pair != nil && g.Pair.Mechanism == ft.MechanismMirror {
 		return judgeTakeOver(host, r, g, st)
 	}
@@ -102,7 +105,7 @@ func JudgePromote(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (done
 }
 
 // judgeTakeOver is JudgePromote for the copy of a mirrored guest. It needs no running process: only the disks count.
-func judgeTakeOver(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
+func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
 	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation <= r.Generation && st.Run != "inmigrate" {
 		if r.Outdated > 0 && p.Replication.Generation < r.Generation {
 			return false, judgeOutdated(host, r, g, st)
@@ -126,7 +129,7 @@ func judgeTakeOver(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) (don
 }
 
 // judgeOutdated checks that a guest may be started from disks that lack writes, because an operator has asked for these.
-func judgeOutdated(host ft.HostID, r ft.SecondaryRef, g ft.Guest, st State) error {
+func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st State) error {
 	switch have := g.Pair.Replication.Generation; {
 	case have != r.Outdated:
 		return refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
@@ -66,7 +67,7 @@ func (t *orderRun) differ(ctx context.Context, next, old *target) (int64, error)
 	return t.p.Compare(ctx, &next.link, Comparison{
 		Here: Exports{Address: here.Address, TLS: e.Agent, Name: string(e.Host)}, Port: here.Ports.NBD, Peers: []string{me}, Part: comparePart,
 		There: func(ctx context.Context, disk int, offset, length int64) ([]byte, error) {
-			return e.Sums(ctx, next.host, ft.DigestRequest{SecondaryRef: t.request(next.generation), Disk: disk, Offset: offset, Length: length})
+			return e.Sums(ctx, next.host, wire.DigestRequest{SecondaryRef: t.request(next.generation), Disk: disk, Offset: offset, Length: length})
 		},
 		Tell: func(p ft.Progress) error {
 			t.mirroring(p, "the disk is compared with that of "+string(next.host))
@@ -80,7 +81,7 @@ func (t *orderRun) differ(ctx context.Context, next, old *target) (int64, error)
 }
 
 // Sums returns the digests of a part of an old image here.
-func (h *Secondaries) Sums(ctx context.Context, r ft.DigestRequest) ([]byte, error) {
+func (h *Secondaries) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, error) {
 	g, err := h.o.Hypervisor.Guest(ctx, r.UUID)
 	if err != nil {
 		return nil, err

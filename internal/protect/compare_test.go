@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // withCertificate returns an agent's side of TLS connections.
@@ -60,7 +61,7 @@ func TestOldImagesAreUsed(t *testing.T) {
 				}
 				x, p := w.hosts["x"], w.hosts["p"]
 				p.End(guestUUID) // its host loses power
-				if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
+				if err := x.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}); err != nil {
 					t.Fatal(err)
 				}
 				left, m := *p.mark(), *p.mark().Replication // see the agent's guard

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The copy of a mirrored guest, on its own host: see mirror.go.
@@ -103,7 +104,7 @@ type client struct {
 	knows bool   // it asks for the exports by the guest's own names
 }
 
-func clientOf(b ft.CreateSecondary) client { return client{b.Peer, b.Named} }
+func clientOf(b wire.CreateSecondary) client { return client{b.Peer, b.Named} }
 
 func (h *Secondaries) offering(uuid string, p ft.Ports, by client, others ...string) Offering {
 	o := Offering{Names: Names{UUID: uuid, Known: by.knows}, Address: h.o.Address, Port: p.NBD}
@@ -115,14 +116,14 @@ func (h *Secondaries) offering(uuid string, p ft.Ports, by client, others ...str
 
 // renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
 // has the given disks on shared storage.
-func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (ft.Endpoint, error) {
+func (h *Secondaries) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (wire.Endpoint, error) {
 	if err := h.trust(ctx, g, by); err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	h.o.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a copy is restarted")
 	if g.State.Active() {
 		if err := h.o.Hypervisor.Quit(ctx, g.UUID); err != nil {
-			return ft.Endpoint{}, err
+			return wire.Endpoint{}, err
 		}
 	}
 	if def, err := h.running(ctx, g.UUID); err == nil {
@@ -167,9 +168,9 @@ func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
 }
 
 // resume starts the process of a complete copy, unless it runs, and exports its images.
-func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (ft.Endpoint, error) {
+func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (wire.Endpoint, error) {
 	m := g.Pair.Replication
-	place := ft.Endpoint{Address: h.o.Address, Ports: m.Ports}
+	place := wire.Endpoint{Address: h.o.Address, Ports: m.Ports}
 	if err := h.o.Hypervisor.StartWaiting(ctx, g.UUID); err != nil {
 		return place, err
 	}
@@ -189,7 +190,7 @@ type found struct {
 }
 
 // in describes them to the primary.
-func (f found) in(p ft.Endpoint) ft.Endpoint {
+func (f found) in(p wire.Endpoint) wire.Endpoint {
 	p.Since, p.Old = f.since, f.old
 	return p
 }
@@ -209,7 +210,7 @@ func (h *Secondaries) began(uuid string, generation int) found {
 
 // takeUp makes room for a new secondary where an old one exists. It keeps the images if the primary can bring them up to
 // date, and otherwise removes them.
-func (h *Secondaries) takeUp(ctx context.Context, b ft.CreateSecondary, def Definition, g ft.Guest) (found, error) {
+func (h *Secondaries) takeUp(ctx context.Context, b wire.CreateSecondary, def Definition, g ft.Guest) (found, error) {
 	m, hv := g.Pair.Replication, h.o.Hypervisor
 	if err := h.mayEnd(ctx, g); err != nil {
 		return found{}, err
@@ -264,7 +265,7 @@ func (h *Secondaries) whole(ctx context.Context, want ft.PairMark, g ft.Guest) e
 
 // takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
 // can be called again.
-func (h *Secondaries) takeOver(ctx context.Context, r ft.SecondaryRef, g ft.Guest) error {
+func (h *Secondaries) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
 	hv, began := h.o.Hypervisor, now(ctx)
 	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {

@@ -12,13 +12,14 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Peers sends requests about secondaries to the agents of other hosts.
 type Peers interface {
-	BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error)
-	DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error
-	FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error
+	BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
+	DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
+	FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 }
 
 // Settings come from the operator's configuration.
@@ -83,18 +84,18 @@ type EngineOptions struct {
 	// Secondaries are those of this host. Receive asks the host of a guest's copy to take over the running guest. If
 	// they are nil, no guest can switch to its copy.
 	Secondaries *Secondaries
-	Receive     func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error)
+	Receive     func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
 	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// MayLeave asks, right before a guest switches to its copy, whether its application allows that. Nil: nobody is asked.
 	MayLeave func(ctx context.Context, uuid string, to ft.HostID) error
 	// StoreTPM gives the host of a guest's copy the state of the guest's TPM. If it is nil, a guest with a TPM gets no
 	// copy.
-	StoreTPM func(ctx context.Context, at ft.HostID, s ft.TPMState) error
+	StoreTPM func(ctx context.Context, at ft.HostID, s wire.TPMState) error
 	// Agent is this agent's side of TLS connections, and Sums asks the host of an old image for its digests. If they are
 	// nil, a disk is copied in full to such an image.
 	Agent *tls.Config
-	Sums  func(ctx context.Context, at ft.HostID, r ft.DigestRequest) ([]byte, error)
+	Sums  func(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
 	Log   zerolog.Logger
 }
 
@@ -313,7 +314,7 @@ func (t *orderRun) write(ctx context.Context, change func(*ft.Replication)) erro
 }
 
 // link describes a generation as the primary's QEMU knows it. Without a place it can only be removed, not created.
-func (t *orderRun) link(generation int, place ft.Endpoint) Link {
+func (t *orderRun) link(generation int, place wire.Endpoint) Link {
 	g := t.def.Guest()
 	return Link{
 		UUID: t.o.GuestUUID(), Generation: generation, Address: place.Address, Ports: place.Ports,
@@ -322,8 +323,8 @@ func (t *orderRun) link(generation int, place ft.Endpoint) Link {
 }
 
 // request identifies a secondary to its host.
-func (t *orderRun) request(generation int) ft.SecondaryRef {
-	return ft.SecondaryRef{
+func (t *orderRun) request(generation int) wire.SecondaryRef {
+	return wire.SecondaryRef{
 		Term: t.Engine.o.Term(), By: t.Engine.o.Host, Order: t.o.ID, Pair: t.mark.Name, UUID: t.o.GuestUUID(), Generation: generation,
 	}
 }
@@ -415,7 +416,7 @@ func (t *orderRun) works(ctx context.Context, at ft.HostID, err error) bool {
 }
 
 // secondary describes the secondary of a generation to the host that makes it or already has it.
-func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Protection) (ft.CreateSecondary, error) {
+func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	mark, m := t.mark, *t.mark.Replication
 	if mark.Mechanism == ft.MechanismMirror {
 		m.Machine = t.def.Machine()
@@ -432,7 +433,7 @@ func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Prote
 		b.Peer, err = t.Engine.o.Identity()
 	}
 	if err == nil && !t.def.InArguments() { // else the host may have an agent of the released version, which rejects the key
-		b.Named, err = t.p.knows(ctx, t.link(generation, ft.Endpoint{}))
+		b.Named, err = t.p.knows(ctx, t.link(generation, wire.Endpoint{}))
 	}
 	b.Order, b.Mark, b.Since = t.o, mark, t.since
 	// The order was accepted when it began. A new leader since then must not leave the guest unprotected.
@@ -441,7 +442,7 @@ func (t *orderRun) secondary(ctx context.Context, generation int, state ft.Prote
 }
 
 // machine describes the guest to a host that makes a secondary of it.
-func (t *orderRun) machine(ctx context.Context) (b ft.CreateSecondary, err error) {
+func (t *orderRun) machine(ctx context.Context) (b wire.CreateSecondary, err error) {
 	hv, uuid := t.Engine.o.Hypervisor, t.o.GuestUUID()
 	disks, err := t.p.q.disksOf(ctx, t.def.Guest().Disks)
 	if err != nil {

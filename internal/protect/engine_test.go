@@ -173,6 +173,8 @@ func wantCode(t *testing.T, err error, code string) {
 
 // Whichever QEMU command fails, the guest serves. The pair is then protected by one of the two secondaries, or reports
 // that it is not protected.
+//
+//test:long
 func TestEveryCommandOfAMoveMayFail(t *testing.T) {
 	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
 		synctest.Test(t, func(t *testing.T) { everyCommandMayFail(t, d) })
@@ -231,6 +233,8 @@ func count(t *testing.T, d qemusim.Definition) (n int) {
 }
 
 // If an agent is stopped before any command, the next one finds out how far the move got, and completes it.
+//
+//test:long
 func TestAMoveGoesOnAfterARestart(t *testing.T) {
 	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
 		synctest.Test(t, func(t *testing.T) { moveGoesOn(t, d) })
@@ -325,6 +329,8 @@ func TestNobodyIsLeftWithoutAWord(t *testing.T) {
 
 // Making or ending a pair: whichever QEMU command fails, or is the last before the agent is stopped, the guest serves.
 // When the order is sent again, it completes.
+//
+//test:long
 func TestTheFirstAndTheLastOrderGoOn(t *testing.T) {
 	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
 		for _, last := range []bool{false, true} {

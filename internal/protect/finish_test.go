@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // A secondary that clients can hear becomes a primary without the leader, so that the guard halts it. No other secondary does.
@@ -22,7 +23,7 @@ func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 				}
 				x := w.hosts["x"]
 				x.Fail[call], x.qemu().Fail[call] = errors.New("libvirtd restarts"), "not now"
-				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: x.mark().Replication.Generation}
+				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: x.mark().Replication.Generation}
 				if err := x.halves.Promote(t.Context(), r); err == nil {
 					t.Fatal("the promotion was not interrupted")
 				}

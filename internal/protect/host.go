@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Session is a connection to the monitor of one guest's QEMU, with its events.
@@ -33,11 +34,11 @@ type Definition interface {
 	InArguments() bool
 	// Attachable describes the guest's disks on shared storage for StartWaiting; nil if it has none.
 	Attachable() ([]string, error)
-	Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, address string, ports ft.Ports) (string, error)
+	Secondary(mark ft.PairMark, home *wire.OriginalDomain, isolated, address string, ports ft.Ports) (string, error)
 	// Ordinary is the definition of the guest without a pair, if its disk is given in QEMU's arguments.
 	Ordinary() (string, error)
 	// Home is what a secondary becomes when it is promoted.
-	Home(mark ft.PairMark) (ft.OriginalDomain, error)
+	Home(mark ft.PairMark) (wire.OriginalDomain, error)
 }
 
 // Hypervisor is the part of this host's libvirt that COLO needs.
@@ -62,8 +63,8 @@ type Hypervisor interface {
 	RunningXML(ctx context.Context, uuid string) (string, error)
 	PortableXML(ctx context.Context, uuid string) (string, error)
 	// Home returns the guest as its user defined it. GoHome gives a running guest that definition.
-	Home(ctx context.Context, uuid string) (ft.OriginalDomain, error)
-	GoHome(ctx context.Context, uuid string, h ft.OriginalDomain) error
+	Home(ctx context.Context, uuid string) (wire.OriginalDomain, error)
+	GoHome(ctx context.Context, uuid string, h wire.OriginalDomain) error
 	Define(ctx context.Context, doc string) error
 	// Retitle gives a running guest the title of a definition.
 	Retitle(ctx context.Context, uuid, doc string) error

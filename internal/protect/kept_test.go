@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // failedOver lets the host of the guest crash, starts the guest on the host of its replica, and fences the old primary as the
@@ -16,7 +17,7 @@ import (
 func (w *world) failedOver(t *testing.T, from, to *host) {
 	t.Helper()
 	from.End(guestUUID)
-	r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: to.mark().Replication.Generation}
+	r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: to.mark().Replication.Generation}
 	if err := to.halves.Promote(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +73,7 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 					old.Calls = nil
 					var err error
 					if then == "drop" {
-						err = old.halves.Drop(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 1})
+						err = old.halves.Drop(t.Context(), wire.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 1})
 						if old.Images[webImage] {
 							t.Error("the mirrored image is left")
 						}
@@ -109,7 +110,7 @@ func TestMirroredImagesOfAnOldPrimaryAreDeleted(t *testing.T) {
 				old, next = next, old
 			}
 			w.failedOver(t, old, next)
-			if err := old.halves.Drop(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 9}); err != nil || len(old.Images) > 0 {
+			if err := old.halves.Drop(t.Context(), wire.SecondaryRef{Pair: "web", UUID: guestUUID, Generation: 9}); err != nil || len(old.Images) > 0 {
 				t.Errorf("switched %v: %v, left: %v", switched, err, old.Images)
 			}
 		})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // leaves returns a world in which the guest has moved from p to x. The agent of p was stopped at that moment.
@@ -32,8 +33,8 @@ func leaves(t *testing.T) *world {
 // The leader asks nobody again once the guest serves on its new host. Even if the agent of the old one was stopped before it had
 // finished, the guest's disks there are a copy like any other.
 func TestWhatAGuestHasLeftIsACopy(t *testing.T) {
-	request := func(w *world) ft.SecondaryRef {
-		return ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
+	request := func(w *world) wire.SecondaryRef {
+		return wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
 	}
 	for name, before := range map[string]func(*testing.T, *world) error{
 		"at once":                        func(*testing.T, *world) error { return nil },
@@ -85,7 +86,7 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 		"the copy moves":       order("p", "y"),
 		"the pair ends":        order("p", ""),
 		"the copy is made again": func(t *testing.T, w *world) error {
-			r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
+			r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
 			for _, s := range []ft.Suspension{{By: "ann@x", Until: time.Now().Add(time.Hour)}, {By: "ann@x"}} {
 				if err := w.engine(t, "x").Suspend(t.Context(), r, s); err != nil {
 					return err
@@ -121,7 +122,7 @@ func TestWhatAGuestHasLeftHangs(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.primary().Fail["query-status"] = "no answer"
-		err := p.halves.Drop(t.Context(), ft.SecondaryRef{Term: 3, By: "x", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation})
+		err := p.halves.Drop(t.Context(), wire.SecondaryRef{Term: 3, By: "x", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation})
 		if err != nil || p.dom() != nil {
 			t.Errorf("%v, %+v: want it ended", err, p.dom())
 		}

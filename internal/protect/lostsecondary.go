@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // leaveLostSecondary checks the old secondary while the next one is made. If the old one is lost, the guest pauses at the
@@ -23,7 +24,7 @@ func (t *orderRun) leaveLostSecondary(ctx context.Context, next ft.HostID, old *
 
 // ask sends a request to the host of the new secondary, which may take long to answer. Meanwhile it watches the old
 // secondary.
-func (t *orderRun) ask(ctx context.Context, at ft.HostID, b ft.CreateSecondary, old *target) (place ft.Endpoint, err error) {
+func (t *orderRun) ask(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *target) (place wire.Endpoint, err error) {
 	if !old.protects() {
 		return t.Engine.o.Peers.BuildSecondary(ctx, at, b)
 	}
@@ -111,7 +112,7 @@ func answered(err error) bool {
 // abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
 // connections to the next secondary, and then, if the leader confirms it, those to the old one.
 func (t *orderRun) abandon(ctx context.Context, next target, old *target) error {
-	link := t.link(next.generation, ft.Endpoint{})
+	link := t.link(next.generation, wire.Endpoint{})
 	for try := 1; ; try++ {
 		err := t.p.Abandon(ctx, link)
 		if answered(err) || ctx.Err() != nil {

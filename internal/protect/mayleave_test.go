@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A guest that its application wants to stay does not switch to its copy. Nothing changes on either host.
@@ -29,7 +30,7 @@ func TestSwitchAsksTheApplication(t *testing.T) {
 					}
 					return nil
 				}
-				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
+				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
 				if err := e.Switch(t.Context(), r); !errors.Is(err, stay) {
 					t.Errorf("%v, want %v", err, stay)
 				}

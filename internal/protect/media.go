@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The media in a mirrored guest's drives and its read-only disks do not change, so they are not mirrored. The replica's host
@@ -18,7 +19,7 @@ import (
 const mediumPart = 4 << 20
 
 // Medium answers the host of a guest's replica about one of the guest's media.
-func (e *Engine) Medium(ctx context.Context, r ft.MediumRequest) (part ft.MediumPart, err error) {
+func (e *Engine) Medium(ctx context.Context, r wire.MediumRequest) (part wire.MediumPart, err error) {
 	hv := e.o.Hypervisor
 	g, err := hv.Guest(ctx, r.UUID)
 	if err != nil {
@@ -132,8 +133,8 @@ func (m mediaOf) get(ctx context.Context, k ft.Medium) (here string, err error) 
 	if here, known := m.here[path]; known || path == "" || k.Stays {
 		return here, nil
 	}
-	hv, r := m.h.o.Hypervisor, ft.MediumRequest{By: m.h.o.Host, UUID: m.uuid, Path: path}
-	var theirs ft.MediumPart
+	hv, r := m.h.o.Hypervisor, wire.MediumRequest{By: m.h.o.Host, UUID: m.uuid, Path: path}
+	var theirs wire.MediumPart
 	if m.h.o.Medium != nil {
 		theirs, err = m.h.o.Medium(ctx, m.from, r)
 	}
@@ -154,7 +155,7 @@ func (m mediaOf) get(ctx context.Context, k ft.Medium) (here string, err error) 
 	return here, nil
 }
 
-func (m mediaOf) fetch(ctx context.Context, r ft.MediumRequest) (content []byte, err error) {
+func (m mediaOf) fetch(ctx context.Context, r wire.MediumRequest) (content []byte, err error) {
 	for r.Length = mediumPart; r.Offset < ft.MediumMax; r.Offset += r.Length {
 		part, err := m.h.o.Medium(ctx, m.from, r)
 		if content = append(content, part.Data...); err != nil || len(part.Data) < mediumPart {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A mirrored guest runs once. Its disks are on quorums, like those of a COLO primary, and QEMU writes each block both
@@ -51,7 +52,7 @@ func (t *orderRun) mirror(ctx context.Context) error {
 		current, others = nil, nil
 	}
 	for _, g := range others { // an earlier agent was stopped while it copied
-		if err := t.p.Abandon(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
+		if err := t.p.Abandon(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 		t.drop(ctx, t.making(), g)
@@ -76,7 +77,7 @@ func (t *orderRun) mirror(ctx context.Context) error {
 	old := t.oldCopy(current)
 	// A copy that is newer joined before an agent was stopped, or an order failed.
 	joined := target{host: t.making(), generation: slices.Max(append(current, 0))}
-	joined.link = t.copyLink(joined.generation, ft.Endpoint{})
+	joined.link = t.copyLink(joined.generation, wire.Endpoint{})
 	if joined.generation > t.mark.Replication.Generation && joined.host != t.o.Move.To {
 		if old, err = t.leaveJoined(ctx, joined, old); err != nil {
 			return err
@@ -114,7 +115,7 @@ func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err 
 	m := t.mark.Replication
 	for _, g := range current {
 		if g > m.Generation && m.Next == "" {
-			if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
+			if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
 				return nil, err
 			}
 			continue
@@ -123,7 +124,7 @@ func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err 
 			left = append(left, g)
 			continue
 		}
-		if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
+		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
 			return nil, err
 		}
 		t.drop(ctx, t.o.Move.From, g)
@@ -132,7 +133,7 @@ func (t *orderRun) partOld(ctx context.Context, current []int) (left []int, err 
 }
 
 // copyLink describes the copy of a generation as the primary's QEMU knows it.
-func (t *orderRun) copyLink(generation int, place ft.Endpoint) Link {
+func (t *orderRun) copyLink(generation int, place wire.Endpoint) Link {
 	l := t.link(generation, place)
 	if len(t.detached) > 0 {
 		l.Disks = max(l.Disks, len(t.mark.Replication.Order))
@@ -166,7 +167,7 @@ func (t *orderRun) oldCopy(current []int) *target {
 	if m.Generation == 0 || !slices.Contains(current, m.Generation) {
 		return nil
 	}
-	return &target{host: m.Peer.Host, generation: m.Generation, link: t.copyLink(m.Generation, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
+	return &target{host: m.Peer.Host, generation: m.Generation, link: t.copyLink(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
 // copy makes the new copy, and adds it to the quorums once it is current.
@@ -183,7 +184,7 @@ func (t *orderRun) copy(ctx context.Context, next *target, old *target) error {
 	if err != nil {
 		return err
 	}
-	next.link = t.copyLink(next.generation, ft.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
+	next.link = t.copyLink(next.generation, wire.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
 	if link.Old {
 		t.compare(ctx, next, old)
 	}
@@ -220,7 +221,7 @@ func (t *orderRun) copy(ctx context.Context, next *target, old *target) error {
 func (t *orderRun) replace(ctx context.Context, next target, old *target) error {
 	t.stage(ft.StageCleaning, "")
 	b, err := t.secondary(ctx, next.generation, ft.ProtectionProtected)
-	place := ft.Endpoint{}
+	place := wire.Endpoint{}
 	if err == nil {
 		err = t.inSync(ctx, next)
 	}
@@ -276,7 +277,7 @@ func (t *orderRun) inSync(ctx context.Context, next target) error {
 
 // toPeer tells the host of a copy that the copy is complete. The host refuses if it does not have it any more. If it is cut off, the
 // guest's writes wait for it already, and the copy must be disowned before they fail.
-func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b ft.CreateSecondary, old *target) (ft.Endpoint, error) {
+func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *target) (wire.Endpoint, error) {
 	limit := buildSoon
 	if after := t.Engine.o.Settings.leaveAfter(); after > 0 {
 		limit = min(limit, after)
@@ -349,7 +350,7 @@ func (t *orderRun) backFromCopy(ctx context.Context, next target, old *target, w
 	if !old.protects() || t.mark.Replication.Generation >= next.generation {
 		state = ft.ProtectionUnprotected
 	}
-	err := t.p.Part(ctx, t.copyLink(next.generation, ft.Endpoint{}))
+	err := t.p.Part(ctx, t.copyLink(next.generation, wire.Endpoint{}))
 	if state == ft.ProtectionUnprotected && old.protects() { // the old copy was disowned, too
 		err = errors.Join(err, t.p.Part(ctx, old.link))
 	}

@@ -11,10 +11,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
-
-	"github.com/rs/zerolog"
+	"ftagent/internal/wire"
 )
 
 // mirrorShapes are guests that can be mirrored. Their packets may use vhost.
@@ -151,6 +152,8 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 
 // Whichever QEMU command fails, or is the last before the agent is stopped: a copy that misses writes of the guest can
 // never be started.
+//
+//test:long
 func TestNoStaleCopyCanBeStarted(t *testing.T) {
 	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
 		t.Run(name, func(t *testing.T) { noStaleCopyCanBeStarted(t, mirrorShapes[name]) })
@@ -263,7 +266,7 @@ func TestCopyTakesOver(t *testing.T) {
 			t.Fatal(err)
 		}
 		x := w.hosts["x"]
-		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
+		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}
 		if err := x.halves.Promote(t.Context(), r); err != nil {
 			t.Fatal(err)
 		}
@@ -647,7 +650,7 @@ type asksToFence struct {
 	before func(at ft.HostID)
 }
 
-func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	w.before(at)
 	return w.world.FenceSecondary(ctx, at, r)
 }

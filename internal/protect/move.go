@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // target is a secondary of the pair: the old one, or the one that is being made.
@@ -46,7 +47,7 @@ func (t *orderRun) move(ctx context.Context, resumed bool) error {
 			return err
 		}
 	case step == StepUndo:
-		if err := t.p.Abandon(ctx, t.link(f.New, ft.Endpoint{})); err != nil {
+		if err := t.p.Abandon(ctx, t.link(f.New, wire.Endpoint{})); err != nil {
 			return err
 		}
 		t.drop(ctx, t.making(), f.New)
@@ -69,7 +70,7 @@ func (t *orderRun) move(ctx context.Context, resumed bool) error {
 // tidy removes what is left of earlier generations.
 func (t *orderRun) tidy(ctx context.Context, f Facts) error {
 	for _, g := range f.Stale {
-		if err := t.p.Forget(ctx, t.link(g, ft.Endpoint{})); err != nil {
+		if err := t.p.Forget(ctx, t.link(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -86,7 +87,7 @@ func (t *orderRun) old(f Facts) *target {
 		return nil
 	}
 	m := t.mark.Replication
-	return &target{host: m.Peer.Host, generation: f.Old, link: t.link(f.Old, ft.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
+	return &target{host: m.Peer.Host, generation: f.Old, link: t.link(f.Old, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
 // goOn continues a move in the middle. It asks for the secondary again, and gets the existing one.
@@ -96,7 +97,7 @@ func (t *orderRun) goOn(ctx context.Context, step Step, next target, old *target
 	}
 	if next.link, err = t.build(ctx, next.host, next.generation, old); err != nil && step != StepMirror {
 		// It is not on the host in the order: it was seeded elsewhere, or is lost.
-		next.link = t.link(next.generation, ft.Endpoint{})
+		next.link = t.link(next.generation, wire.Endpoint{})
 	}
 	switch step {
 	case StepMirror:
@@ -130,7 +131,7 @@ func (t *orderRun) before(next target) *target {
 	if m.Generation == 0 || m.Generation == next.generation {
 		return nil
 	}
-	return &target{host: m.Peer.Host, generation: m.Generation, link: t.link(m.Generation, ft.Endpoint{})}
+	return &target{host: m.Peer.Host, generation: m.Generation, link: t.link(m.Generation, wire.Endpoint{})}
 }
 
 // prepareNext makes the new secondary and everything that leads to it, while the old one protects.

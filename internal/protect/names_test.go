@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // olderSession is that of an agent that exports the disks of all guests under the same names, and asks for these.
@@ -32,7 +33,7 @@ func TestNobodyWritesToAnotherGuestsCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		first, x := w.hosts["x"].mark().Replication, w.hosts["x"]
-		if err := x.halves.Drop(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: first.Generation}); err != nil {
+		if err := x.halves.Drop(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: first.Generation}); err != nil {
 			t.Fatal(err)
 		}
 		x.halves.used = usedPorts{} // its agent was restarted

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func TestWhichOutdatedDisksMayStart(t *testing.T) {
@@ -23,7 +24,7 @@ func TestWhichOutdatedDisksMayStart(t *testing.T) {
 		{"a resync has begun since", ft.RoleSecondary, ft.Replication{Generation: 4, State: ft.ProtectionSeeding}, ft.GuestIncoming, false},
 	} {
 		g := ft.Guest{Name: "web", State: tt.state, Pair: &ft.PairMark{Name: "web", Role: tt.role, Mechanism: ft.MechanismMirror, Replication: &tt.mark}}
-		done, err := JudgePromote("host-b", ft.SecondaryRef{Pair: "web", Generation: 103, Outdated: 3}, g, State{})
+		done, err := JudgePromote("host-b", wire.SecondaryRef{Pair: "web", Generation: 103, Outdated: 3}, g, State{})
 		if done || (err == nil) != tt.ok {
 			t.Errorf("%s: done %v, %v; want it allowed: %v", tt.name, done, err, tt.ok)
 		}

@@ -8,13 +8,14 @@ import (
 	"sync"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Place returns free ports of this host, for a guest with this number of network interfaces.
-func (h *Secondaries) Place(ctx context.Context, nics int) (ft.Endpoint, error) {
+func (h *Secondaries) Place(ctx context.Context, nics int) (wire.Endpoint, error) {
 	guests, err := h.o.Hypervisor.Guests(ctx)
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	free := h.o.Free
 	if free == nil {
@@ -24,7 +25,7 @@ func (h *Secondaries) Place(ctx context.Context, nics int) (ft.Endpoint, error) 
 	defer h.used.giving.Unlock()
 	ports, err := freePorts(h.used.last(h.o.PortFirst, h.o.PortLast), nics, guests, free)
 	h.used.end(ports) // it takes a moment until somebody listens on them, and the next caller must get others
-	return ft.Endpoint{Address: h.o.Address, Ports: ports}, err
+	return wire.Endpoint{Address: h.o.Address, Ports: ports}, err
 }
 
 // freePorts picks the first unused ones of these ports: four, and two for each further network interface. No secondary on this

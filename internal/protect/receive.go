@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The host of a copy takes over the running guest: see switch.go.
 
 // Receive handles a request to take over a guest. After a refusal only the complete copy is left here, nothing of the
 // guest's memory.
-func (h *Secondaries) Receive(ctx context.Context, a ft.SwitchoverRequest) (there ft.SwitchoverTarget, err error) {
+func (h *Secondaries) Receive(ctx context.Context, a wire.SwitchoverRequest) (there wire.SwitchoverTarget, err error) {
 	there.Named = true
 	if h.o.Identity != nil {
 		if there.Peer, err = h.o.Identity(); err != nil {
@@ -34,7 +35,7 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.SwitchoverRequest) (ther
 			there.Outdated = g.Pair.Replication.State == ft.ProtectionUnprotected
 			return h.complete(ctx, a, g, st)
 		}
-		there.Endpoint = ft.Endpoint{Address: h.o.Address, Ports: g.Pair.Replication.Ports}
+		there.Endpoint = wire.Endpoint{Address: h.o.Address, Ports: g.Pair.Replication.Ports}
 		switch {
 		case a.Back != nil:
 			there.Outdated, err = h.arrive(ctx, a, g, st.Running)
@@ -49,7 +50,7 @@ func (h *Secondaries) Receive(ctx context.Context, a ft.SwitchoverRequest) (ther
 
 // judgeArrival checks that a guest may continue from this copy. runs means that it has become the primary here, so it may
 // have run, whatever has happened to it since.
-func judgeArrival(host ft.HostID, a ft.SwitchoverRequest, g ft.Guest, st State) (runs bool, err error) {
+func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st State) (runs bool, err error) {
 	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.Replication != nil && m.Replication.Generation == a.Generation {
 		return true, nil
 	}
@@ -67,7 +68,7 @@ func judgeArrival(host ft.HostID, a ft.SwitchoverRequest, g ft.Guest, st State) 
 
 // await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
 // shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
-func (h *Secondaries) await(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, st State) error {
+func (h *Secondaries) await(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st State) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func (h *Secondaries) await(ctx context.Context, a ft.SwitchoverRequest, g ft.Gu
 }
 
 // invite gives the copy's process what it needs for the guest's memory, and makes it listen.
-func (h *Secondaries) invite(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, def Definition) error {
+func (h *Secondaries) invite(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def Definition) error {
 	creds, authz := "", ""
 	if a.Peer != "" {
 		creds, authz = serverCredentials, serverPeer
@@ -128,7 +129,7 @@ func (h *Secondaries) invite(ctx context.Context, a ft.SwitchoverRequest, g ft.G
 //
 // It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
 // old host learns that its memory is of no use any more.
-func (h *Secondaries) arrive(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
+func (h *Secondaries) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
 	if err := h.wanted(ctx, a); err != nil {
 		return false, err
 	}
@@ -173,7 +174,7 @@ func (h *Secondaries) arrive(ctx context.Context, a ft.SwitchoverRequest, g ft.G
 }
 
 // wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
-func (h *Secondaries) wanted(ctx context.Context, a ft.SwitchoverRequest) error {
+func (h *Secondaries) wanted(ctx context.Context, a wire.SwitchoverRequest) error {
 	if h.o.Wanted == nil {
 		return nil
 	}
@@ -181,7 +182,7 @@ func (h *Secondaries) wanted(ctx context.Context, a ft.SwitchoverRequest) error 
 }
 
 // makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
-func (h *Secondaries) makePrimary(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
+func (h *Secondaries) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
 	mark, home := promoted(g), *a.Home
 	m := mark.Replication
 	if m.Autostart = home.Autostart; copied {
@@ -205,7 +206,7 @@ func (h *Secondaries) makePrimary(ctx context.Context, a ft.SwitchoverRequest, g
 }
 
 // turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
-func (h *Secondaries) turnAway(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, why error) error {
+func (h *Secondaries) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, why error) error {
 	err := h.o.Hypervisor.SetPair(ctx, a.UUID, g.Pair)
 	if err == nil {
 		err = h.keep(ctx, g)
@@ -221,7 +222,7 @@ func (h *Secondaries) turnAway(ctx context.Context, a ft.SwitchoverRequest, g ft
 
 // complete resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
 // it as paused since its process was started. One that it shows as running has run, and was halted by the guard.
-func (h *Secondaries) complete(ctx context.Context, a ft.SwitchoverRequest, g ft.Guest, st State) error {
+func (h *Secondaries) complete(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st State) error {
 	if st.Run != "paused" || g.State != ft.GuestPaused {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 const seedImage = "/images/seed.iso"
@@ -31,7 +32,7 @@ func onReplicated(t *testing.T, d qemusim.Definition, before func(p, x *host), t
 		w := newWorld(t, d)
 		r := replicated{world: w, t: t, e: w.engine(t, "p"), p: w.hosts["p"], x: w.hosts["x"]}
 		for _, h := range w.hosts {
-			h.halves.o.Medium = func(ctx context.Context, at ft.HostID, m ft.MediumRequest) (ft.MediumPart, error) {
+			h.halves.o.Medium = func(ctx context.Context, at ft.HostID, m wire.MediumRequest) (wire.MediumPart, error) {
 				return w.engine(t, at).Medium(ctx, m)
 			}
 		}
@@ -63,8 +64,8 @@ func (r replicated) update() {
 	}
 }
 
-func (r replicated) request() ft.SecondaryRef {
-	return ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: r.x.mark().Replication.Generation, To: "x"}
+func (r replicated) request() wire.SecondaryRef {
+	return wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: r.x.mark().Replication.Generation, To: "x"}
 }
 
 func (r replicated) failOver() error {
@@ -110,7 +111,7 @@ func TestAReplicaWhoseDefinitionNamesTheGuestsOverlay(t *testing.T) {
 	asReleased := func(r replicated) {
 		r.p.Snapshot(guestUUID, ".night")
 		d := r.x.dom().Config
-		d.Disks, d.Back = r.p.dom().Config.Disks, &ft.OriginalDomain{Definition: r.p.dom().Config.Doc()}
+		d.Disks, d.Back = r.p.dom().Config.Disks, &wire.OriginalDomain{Definition: r.p.dom().Config.Doc()}
 	}
 	onReplicated(t, mirrorShapes["one disk"], nil, func(r replicated) {
 		asReleased(r)
@@ -254,7 +255,7 @@ func TestAMediumThatIsRebuiltUnderItsName(t *testing.T) {
 func TestOnlyTheReplicasHostGetsOnlyTheGuestsMedia(t *testing.T) {
 	before := func(p, _ *host) { p.Files[seedImage], p.Files["/etc/shadow"] = "seed", "secret" }
 	onReplicated(t, withMedia(ft.Medium{Target: "hdc", Path: seedImage, Drive: true}), before, func(r replicated) {
-		for _, m := range []ft.MediumRequest{{By: "y", Path: seedImage}, {By: "x", Path: "/etc/shadow"}} {
+		for _, m := range []wire.MediumRequest{{By: "y", Path: seedImage}, {By: "x", Path: "/etc/shadow"}} {
 			m.UUID, m.Length = guestUUID, 10
 			if part, err := r.e.Medium(r.t.Context(), m); err == nil {
 				r.t.Errorf("%+v: got %q", m, part.Data)

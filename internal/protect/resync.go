@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A copy that was disconnected only needs what has changed since. From the moment at which a copy joins, QEMU records
@@ -194,7 +194,7 @@ func (t *orderRun) kept(ctx context.Context) (int, error) {
 	if m.Generation == 0 || m.Peer.Host != t.o.Move.To {
 		return 0, nil
 	}
-	_, known, err := t.p.changed(ctx, t.copyLink(m.Generation, ft.Endpoint{}))
+	_, known, err := t.p.changed(ctx, t.copyLink(m.Generation, wire.Endpoint{}))
 	if err != nil || !known {
 		return 0, err
 	}

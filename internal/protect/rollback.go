@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // backFromSeeding handles a failed handover. First it makes the guest serve. Then it seeds a new secondary, unless the old
@@ -70,11 +71,11 @@ func (t *orderRun) clear(ctx context.Context, generations ...int) error {
 	ctx, cancel := within(ctx, cleanupWithin)
 	defer cancel()
 	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.link(g, ft.Endpoint{})); !answered(err) {
+		if err := t.p.Yank(ctx, t.link(g, wire.Endpoint{})); !answered(err) {
 			return err
 		}
 	}
-	return t.p.Reset(ctx, t.link(0, ft.Endpoint{}), generations...)
+	return t.p.Reset(ctx, t.link(0, wire.Endpoint{}), generations...)
 }
 
 // reseed gives a primary that is alone a new secondary: first on the requested host, then on the old one. The old
@@ -149,7 +150,7 @@ func (t *orderRun) end(ctx context.Context) error {
 		if err := t.Engine.o.Free(ctx, t.o.GuestUUID(), t.mark, false); err != nil {
 			return err
 		}
-		if err := t.leave(ctx, t.link(f.Old, ft.Endpoint{})); err != nil {
+		if err := t.leave(ctx, t.link(f.Old, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}

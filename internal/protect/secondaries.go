@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // SecondariesOptions configure Secondaries. Those without a described default are required, except for HoldWrites,
@@ -31,11 +32,11 @@ type SecondariesOptions struct {
 	// Room refuses an order that has no room on this host for the secondary that is about to be made. Nil: there always is.
 	Room func(ctx context.Context, o ft.Order) error
 	// Wanted asks the leader whether a guest should still continue from its copy here. Nil means yes.
-	Wanted func(ctx context.Context, r ft.SecondaryRef) error
+	Wanted func(ctx context.Context, r wire.SecondaryRef) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
 	Record func(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error)
 	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
-	Medium func(ctx context.Context, at ft.HostID, r ft.MediumRequest) (ft.MediumPart, error)
+	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
 	// nothing.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
@@ -126,7 +127,7 @@ func (h *Secondaries) with(ctx context.Context, uuid string, do func(Monitor) er
 // Build makes and starts a secondary that waits for its primary. If called again for the same generation, it returns
 // the existing one. It first removes what is left of an earlier generation. A request that declares a copy complete
 // only updates the existing copy, and never makes a new one.
-func (h *Secondaries) Build(ctx context.Context, b ft.CreateSecondary) (place ft.Endpoint, err error) {
+func (h *Secondaries) Build(ctx context.Context, b wire.CreateSecondary) (place wire.Endpoint, err error) {
 	if b.Mark.Replication == nil || b.Mark.Replication.Generation < 1 || b.Mark.Role != ft.RoleSecondary || b.ImageBytes == 0 && len(b.Sizes)+len(b.Shared) == 0 {
 		return place, refuse(ft.RefusedNotSecondary, "the request describes no secondary of %s", b.Mark.Name)
 	}
@@ -212,8 +213,8 @@ func (h *Secondaries) ruledOut(ctx context.Context, g ft.Guest) bool {
 }
 
 // open makes a secondary listen, if it does not yet.
-func (h *Secondaries) open(ctx context.Context, uuid string, b ft.CreateSecondary, m ft.Replication, st State, kept found) (ft.Endpoint, error) {
-	place := ft.Endpoint{Address: h.o.Address, Ports: m.Ports}
+func (h *Secondaries) open(ctx context.Context, uuid string, b wire.CreateSecondary, m ft.Replication, st State, kept found) (wire.Endpoint, error) {
+	place := wire.Endpoint{Address: h.o.Address, Ports: m.Ports}
 	if st.Mode == "secondary" || st.Migrate != "" && st.Migrate != "none" {
 		return place, nil
 	}
@@ -271,7 +272,7 @@ func imagesOf(g ft.GuestSpec, sizes []uint64) (all []image) {
 // recognised by the definition.
 //
 // kept are the images that exist already.
-func (h *Secondaries) make(ctx context.Context, b ft.CreateSecondary, def Definition, kept found) (place ft.Endpoint, err error) {
+func (h *Secondaries) make(ctx context.Context, b wire.CreateSecondary, def Definition, kept found) (place wire.Endpoint, err error) {
 	hv, g := h.o.Hypervisor, def.Guest()
 	sizes := b.Sizes
 	if def.InArguments() {
@@ -349,7 +350,7 @@ func (h *Secondaries) claim(ctx context.Context, images []image, define func(con
 }
 
 // define defines a secondary with free ports.
-func (h *Secondaries) define(ctx context.Context, b ft.CreateSecondary, def Definition, m *ft.Replication) error {
+func (h *Secondaries) define(ctx context.Context, b wire.CreateSecondary, def Definition, m *ft.Replication) error {
 	place, err := h.Place(ctx, len(def.Guest().NICs))
 	if err != nil {
 		return err
@@ -434,7 +435,7 @@ func (h *Secondaries) tidy(ctx context.Context) {
 }
 
 // over locks a secondary that is obsolete and does work on it. A missing secondary is not an error.
-func (h *Secondaries) over(ctx context.Context, r ft.SecondaryRef, work func(context.Context, ft.Guest) error) error {
+func (h *Secondaries) over(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest) error) error {
 	return h.hold(ctx, r.UUID, func(ctx context.Context) error {
 		g, err := h.o.Hypervisor.Guest(ctx, r.UUID)
 		if err != nil {
@@ -452,7 +453,7 @@ func (h *Secondaries) over(ctx context.Context, r ft.SecondaryRef, work func(con
 
 // Drop ends a secondary of this generation or an earlier one, and deletes what belongs to it. A missing secondary is
 // not an error.
-func (h *Secondaries) Drop(ctx context.Context, r ft.SecondaryRef) error {
+func (h *Secondaries) Drop(ctx context.Context, r wire.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
 		if h.postponed.CompareAndDelete(r.UUID, r.Generation) && !g.State.Active() {
 			return nil // the failed order cleans up, and the next one needs the images
@@ -474,7 +475,7 @@ func (h *Secondaries) Drop(ctx context.Context, r ft.SecondaryRef) error {
 }
 
 // Fence makes sure that a secondary is never promoted. A missing secondary is not an error.
-func (h *Secondaries) Fence(ctx context.Context, r ft.SecondaryRef) error {
+func (h *Secondaries) Fence(ctx context.Context, r wire.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
 		if g.Pair.Replication.Outdated {
 			return nil
@@ -490,7 +491,7 @@ func (h *Secondaries) Fence(ctx context.Context, r ft.SecondaryRef) error {
 //
 // Its network moves to the real bridge before the guest continues, or its first answers would be lost. Definition and
 // metadata are updated afterwards, because clients do not wait for them.
-func (h *Secondaries) Promote(ctx context.Context, r ft.SecondaryRef) error {
+func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef) error {
 	if err := permitted(ctx); err != nil {
 		return err
 	}
@@ -565,10 +566,10 @@ func (h *Secondaries) running(ctx context.Context, uuid string) (Definition, err
 }
 
 // home returns what a secondary becomes when it is promoted.
-func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.OriginalDomain, error) {
+func (h *Secondaries) home(ctx context.Context, g ft.Guest) (wire.OriginalDomain, error) {
 	def, err := h.running(ctx, g.UUID)
 	if err != nil {
-		return ft.OriginalDomain{}, err
+		return wire.OriginalDomain{}, err
 	}
 	home, err := h.storedHome(ctx, g, def)
 	if err == nil || def.InArguments() {
@@ -583,7 +584,7 @@ func (h *Secondaries) home(ctx context.Context, g ft.Guest) (ft.OriginalDomain, 
 }
 
 // storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
-func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (ft.OriginalDomain, error) {
+func (h *Secondaries) storedHome(ctx context.Context, g ft.Guest, def Definition) (wire.OriginalDomain, error) {
 	home, err := def.Home(*promoted(g))
 	if err == nil {
 		home.Definition, _, err = h.mirroredOnly(ctx, g, home.Definition)

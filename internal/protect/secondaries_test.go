@@ -16,15 +16,16 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // one is a guest with a disk and a network interface.
 var one = shapes["a disk and a network interface"]
 
-func buildRequest(d qemusim.Definition, generation int) ft.CreateSecondary {
+func buildRequest(d qemusim.Definition, generation int) wire.CreateSecondary {
 	m := d.Mark()
 	m.Generation, m.State, m.Peer = generation, ft.ProtectionSeeding, ft.Peer{Host: "p"}
-	b := ft.CreateSecondary{
+	b := wire.CreateSecondary{
 		Mark:       ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &m},
 		Definition: d.Doc(),
 	}
@@ -35,12 +36,12 @@ func buildRequest(d qemusim.Definition, generation int) ft.CreateSecondary {
 	for range d.Disks {
 		b.Sizes = append(b.Sizes, 1<<20)
 	}
-	b.Home = &ft.OriginalDomain{Definition: d.Doc(), Autostart: true}
+	b.Home = &wire.OriginalDomain{Definition: d.Doc(), Autostart: true}
 	return b
 }
 
-func request(generation int) ft.SecondaryRef {
-	return ft.SecondaryRef{Term: 3, By: "p", Pair: "web", UUID: guestUUID, Generation: generation}
+func request(generation int) wire.SecondaryRef {
+	return wire.SecondaryRef{Term: 3, By: "p", Pair: "web", UUID: guestUUID, Generation: generation}
 }
 
 func TestBuildIsTheSameAgain(t *testing.T) {
@@ -51,7 +52,7 @@ func TestBuildIsTheSameAgain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		want := ft.Endpoint{Address: "10.0.0.2", Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}}
+		want := wire.Endpoint{Address: "10.0.0.2", Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}}
 		if len(d.NICs) > 1 {
 			want.Ports.More = []int{49304, 49305}
 		}
@@ -262,7 +263,7 @@ func TestWhatIsNotTouched(t *testing.T) {
 		place := func() (*host, *qemusim.QEMU) {
 			x := newWorld(t, one).hosts["x"]
 			d := one
-			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &ft.OriginalDomain{Definition: one.Doc()}
+			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &wire.OriginalDomain{Definition: one.Doc()}
 			q := x.Run(d).QEMU
 			q.Mode = tt.mode
 			return x, q
@@ -303,7 +304,7 @@ func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 		x := newWorld(t, one).hosts["x"]
 		d := one
 		d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2, Peer: ft.Peer{Host: "y"}}}
-		d.Back = &ft.OriginalDomain{Definition: one.Doc()}
+		d.Back = &wire.OriginalDomain{Definition: one.Doc()}
 		x.Run(d).QEMU.Mode = "secondary"
 		x.halves.o.Record = func(_ context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
 			if want := (ft.LeaseHolder{Pair: "web", UUID: guestUUID, Host: "x", Generation: 2}); s != want {
@@ -439,7 +440,7 @@ func TestNoTwoSecondariesHaveOnePort(t *testing.T) {
 		x := w.hosts["x"]
 		x.Answers = func(context.Context) error { time.Sleep(time.Millisecond); return nil }
 		var wg sync.WaitGroup
-		places := make([]ft.Endpoint, 3)
+		places := make([]wire.Endpoint, 3)
 		for i := range places {
 			name := fmt.Sprintf("g%d", i)
 			b := buildRequest(qemusim.Ordinary("u-"+name, name, 1, 1), 1)
@@ -491,7 +492,7 @@ func TestWhatAnEndedPairLeftIsRemoved(t *testing.T) {
 	x := newWorld(t, one).hosts["x"]
 	d := one
 	d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 9, Outdated: true}}
-	d.Back = &ft.OriginalDomain{Definition: one.Doc()}
+	d.Back = &wire.OriginalDomain{Definition: one.Doc()}
 	x.Run(d)
 	x.End(guestUUID)
 	if _, err := x.halves.Build(t.Context(), buildRequest(one, 1)); err != nil || x.qemu() == nil {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // SelfHalt is what a host remembers about one of its primaries, to prevent it from serving beside a promoted secondary.
@@ -137,12 +138,12 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 }
 
 // Ask returns the question to the leader that belongs to a duty, for a primary of this host.
-func (w *SelfHalt) Ask(host ft.HostID, uuid string, mark ft.PairMark, d Duty) ft.LeaseRequest {
+func (w *SelfHalt) Ask(host ft.HostID, uuid string, mark ft.PairMark, d Duty) wire.LeaseRequest {
 	half := ft.LeaseHolder{Pair: mark.Name, UUID: uuid, Host: host, Generation: mark.Replication.Generation}
 	if d == DutyBind {
 		half.Bound, half.Count = true, w.count
 	}
-	return ft.LeaseRequest{Half: half, Alone: d == DutyAlone, Down: d == DutyDown}
+	return wire.LeaseRequest{Half: half, Alone: d == DutyAlone, Down: d == DutyDown}
 }
 
 // Seen reports whether this agent has looked at the guest. Before that, we do not know whether the guest must be
@@ -190,7 +191,7 @@ func (w *SelfHalt) Go() { w.seen, w.known, w.halted = true, true, false }
 func (w *SelfHalt) Doubt() { w.known = false }
 
 // Serve notes that the leader has answered this question, and that the guest may serve.
-func (w *SelfHalt) Serve(q ft.LeaseRequest, record ft.ServeRecord) {
+func (w *SelfHalt) Serve(q wire.LeaseRequest, record ft.ServeRecord) {
 	w.known, w.halted, w.found, w.planned, w.parting = true, false, false, false, false
 	if record.Count >= w.count { // answers may arrive out of order
 		w.count, w.bound = record.Count, record.Bound

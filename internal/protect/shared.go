@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Disks on storage that both hosts use are not copied. The process that waits on the other host does not have them:
@@ -93,7 +94,7 @@ func outdated(g ft.Guest) string {
 }
 
 // sees refuses a secondary whose primary has disks on shared storage that this host does not see.
-func (h *Secondaries) sees(ctx context.Context, b ft.CreateSecondary) error {
+func (h *Secondaries) sees(ctx context.Context, b wire.CreateSecondary) error {
 	for _, d := range b.Shared {
 		if d.Path == "" {
 			continue

@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -69,7 +70,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				w.wantShared(t, "y", local)
 
 				p.End(guestUUID)
-				if err := y.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 2}); err != nil {
+				if err := y.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 2}); err != nil {
 					t.Fatal(err)
 				}
 				if def := *y.dom().Live; y.qemu().Run != "running" || len(def.Shared) != 2 || len(def.Disks) != local {
@@ -224,7 +225,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 					t.Error("its other disks are copied in full, not what has changed")
 				}
 				p.End(guestUUID)
-				if err := x.halves.Promote(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}); err != nil {
+				if err := x.halves.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}); err != nil {
 					t.Fatal(err)
 				}
 				if is := x.dom().Live.Shared; len(is) != 2 || is[0].Path != night {

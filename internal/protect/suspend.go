@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // While a disk is on a quorum, QEMU refuses some of libvirt's work on it: blockcommit, blockcopy and blockresize. So an
@@ -21,7 +22,7 @@ import (
 
 // Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
 // then makes a new copy. A refusal means that nothing has changed.
-func (e *Engine) Suspend(ctx context.Context, r ft.SecondaryRef, s ft.Suspension) error {
+func (e *Engine) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error {
 	if !e.take(r.UUID) {
 		return refuse(ft.RefusedBusy, "the copy of %s is being made or moved: try again when that has ended", r.Pair)
 	}
@@ -89,7 +90,7 @@ func (t *orderRun) leaveCopies(ctx context.Context, current []int) (err error) {
 		return err
 	}
 	for _, g := range current {
-		if err := t.p.Part(ctx, t.copyLink(g, ft.Endpoint{})); err != nil {
+		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -116,14 +117,14 @@ func (t *orderRun) unsuspend(ctx context.Context, current []int) ([]int, error) 
 func (t *orderRun) enclose(ctx context.Context, disks []ft.DiskSpec) error {
 	err := t.p.Enclose(ctx, disks)
 	if err == nil && t.mark.Replication.Suspended != nil {
-		err = t.p.NoteAbove(ctx, disks, t.copyLink(t.mark.Replication.Generation, ft.Endpoint{}))
+		err = t.p.NoteAbove(ctx, disks, t.copyLink(t.mark.Replication.Generation, wire.Endpoint{}))
 	}
 	return err
 }
 
 func (t *orderRun) release(ctx context.Context, disks []ft.DiskSpec) error {
 	if t.mark.Replication.Suspended != nil {
-		if err := t.p.NoteBelow(ctx, disks, t.copyLink(t.mark.Replication.Generation, ft.Endpoint{})); err != nil {
+		if err := t.p.NoteBelow(ctx, disks, t.copyLink(t.mark.Replication.Generation, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // suspend asks a new engine to suspend the mirroring for some time; 0 ends it.
@@ -22,7 +23,7 @@ func (w *world) suspend(ctx context.Context, t *testing.T, d time.Duration) erro
 	if d > 0 {
 		s.Until = time.Now().Add(d)
 	}
-	return w.engine(t, "p").Suspend(ctx, ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}, s)
+	return w.engine(t, "p").Suspend(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1}, s)
 }
 
 // While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the copy gets what has
@@ -94,6 +95,8 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 
 // Whichever command fails, or is the last before the agent is stopped: no stale copy can be started, the guest runs, and
 // a copy that gets only the changes gets all of them.
+//
+//test:long
 func TestSuspendMayFailAnywhere(t *testing.T) {
 	d := mirrorShapes["by vhost, several disks"]
 	disks := len(d.Disks)
@@ -210,7 +213,7 @@ func TestNoSuspensionInTheMiddle(t *testing.T) {
 		if !e.take(guestUUID) {
 			t.Fatal("nothing works on the guest")
 		}
-		refused(e.Suspend(t.Context(), ft.SecondaryRef{Pair: "web", UUID: guestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
+		refused(e.Suspend(t.Context(), wire.SecondaryRef{Pair: "web", UUID: guestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
 		w.freed = errors.New("no leader")
 		if err := w.suspend(t.Context(), t, time.Hour); !errors.Is(err, w.freed) || !slices.Equal(written(q, 1), []int{1}) {
 			t.Errorf("%v, copies %v: want the copy kept until the leader says that nobody starts it", err, written(q, 1))

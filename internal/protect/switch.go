@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // A mirrored guest can move to the host of its copy while it runs, and only its memory is sent. The disks that it
@@ -18,7 +19,7 @@ import (
 
 // Switch moves a mirrored guest of this host to the host of its copy. A refusal means that it still serves here as
 // before. After any other error, call Switch again: it finds out how far it got.
-func (e *Engine) Switch(ctx context.Context, r ft.SecondaryRef) error {
+func (e *Engine) Switch(ctx context.Context, r wire.SecondaryRef) error {
 	if e.o.Secondaries == nil {
 		return refuse(ft.RefusedMechanism, "%s can have no copy of a guest's disks: see colo.address", e.o.Host)
 	}
@@ -50,7 +51,7 @@ func (e *Engine) Renew(ctx context.Context, uuid string) error {
 	if m == nil || m.Mechanism != ft.MechanismMirror || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.State != ft.ProtectionProtected {
 		return errors.New("the guest has no copy")
 	}
-	t, err := e.of(ctx, ft.SecondaryRef{Term: e.o.Term(), Pair: m.Name, UUID: uuid, Generation: m.Replication.Generation, To: m.Replication.Peer.Host})
+	t, err := e.of(ctx, wire.SecondaryRef{Term: e.o.Term(), Pair: m.Name, UUID: uuid, Generation: m.Replication.Generation, To: m.Replication.Peer.Host})
 	if err != nil {
 		return err
 	}
@@ -63,13 +64,13 @@ func (e *Engine) Renew(ctx context.Context, uuid string) error {
 		}
 	}
 	if err == nil && l.Disks == 0 {
-		err = t.p.meet(ctx, t.copyLink(l.Generation, ft.Endpoint{Address: l.Address, Ports: l.Ports}))
+		err = t.p.meet(ctx, t.copyLink(l.Generation, wire.Endpoint{Address: l.Address, Ports: l.Ports}))
 	}
 	return err
 }
 
 // of opens a mirrored guest of this host.
-func (e *Engine) of(ctx context.Context, r ft.SecondaryRef) (*orderRun, error) {
+func (e *Engine) of(ctx context.Context, r wire.SecondaryRef) (*orderRun, error) {
 	t := &orderRun{
 		Engine: e, tell: func(ft.OrderStatus) {}, stopped: func() *ft.Refusal { return nil }, halted: func() bool { return e.o.Halted(r.UUID) },
 		o: ft.Order{ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.o.Host, To: r.To}, Pair: ft.Pair{
@@ -125,7 +126,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if err != nil {
 		return err
 	}
-	a := ft.SwitchoverRequest{SecondaryRef: t.request(m.Generation), Sent: st.Run == "postmigrate"}
+	a := wire.SwitchoverRequest{SecondaryRef: t.request(m.Generation), Sent: st.Run == "postmigrate"}
 	if sending(st.Migrate) { // started by an agent that was then stopped
 		if err := t.p.StopSending(ctx); err != nil {
 			return err
@@ -163,7 +164,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	}
 	home.Autostart = home.Autostart || m.Autostart
 	a.Home = &home
-	back := ft.Endpoint{Address: t.Engine.o.Secondaries.o.Address, Ports: m.Ports}
+	back := wire.Endpoint{Address: t.Engine.o.Secondaries.o.Address, Ports: m.Ports}
 	if t.mark.Role == ft.RolePrimary {
 		if back, err = t.Engine.o.Secondaries.Place(ctx, len(t.def.Guest().NICs)); err != nil {
 			return err
@@ -172,7 +173,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 	if a.Unlike, err = t.p.writesFailed(ctx, t.def.Guest().Disks); err != nil {
 		return err
 	}
-	if a.Named, err = t.p.knows(ctx, t.copyLink(m.Generation, ft.Endpoint{})); err != nil {
+	if a.Named, err = t.p.knows(ctx, t.copyLink(m.Generation, wire.Endpoint{})); err != nil {
 		return err
 	}
 	if err := t.whole(); err != nil && !a.Sent { // the guest may not leave such a copy before the switch has ended
@@ -211,7 +212,7 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 
 // announce tells the other host that the guest is coming. If that host restarts the copy's process, it may not answer in time. It is asked
 // again for as long as the guest's writes wait.
-func (t *orderRun) announce(ctx context.Context, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+func (t *orderRun) announce(ctx context.Context, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	for began := now(ctx); ; {
 		there, err := t.receive(ctx, t.o.Move.To, a)
 		f, ok := errors.AsType[*ft.Fault](err)
@@ -261,7 +262,7 @@ const (
 )
 
 // sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
-func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.Endpoint, by client) error {
+func (t *orderRun) sendMemory(ctx context.Context, l Link, back wire.Endpoint, by client) error {
 	disks := t.def.Guest().Disks
 	current, others, err := t.p.copies(ctx, len(disks))
 	if err != nil {
@@ -308,7 +309,7 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back ft.Endpoint, by 
 
 // stay keeps the guest and its copy here after its memory could not be sent. The QEMU at the other end has exited
 // because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
-func (t *orderRun) stay(ctx context.Context, a ft.SwitchoverRequest, why error) error {
+func (t *orderRun) stay(ctx context.Context, a wire.SwitchoverRequest, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -333,13 +334,13 @@ func (t *orderRun) stay(ctx context.Context, a ft.SwitchoverRequest, why error) 
 	if err2 != nil {
 		return undecided(why, err2)
 	}
-	t.keepVariables(ctx, t.copyLink(a.Generation, ft.Endpoint{Address: t.mark.Replication.Peer.Address, Ports: t.mark.Replication.Ports}))
+	t.keepVariables(ctx, t.copyLink(a.Generation, wire.Endpoint{Address: t.mark.Replication.Peer.Address, Ports: t.mark.Replication.Ports}))
 	return asRefusal(why)
 }
 
 // follow makes the guest continue on the other host, which already has its memory. From the first step this half is a
 // copy. Both halves are complete, and only the ledger says which one may start.
-func (t *orderRun) follow(ctx context.Context, a ft.SwitchoverRequest, l Link, back ft.Endpoint, by client) error {
+func (t *orderRun) follow(ctx context.Context, a wire.SwitchoverRequest, l Link, back wire.Endpoint, by client) error {
 	began := now(ctx)
 	if t.mark.Role == ft.RolePrimary {
 		mark, m := t.mark, *t.mark.Replication
@@ -397,7 +398,7 @@ func (t *orderRun) follow(ctx context.Context, a ft.SwitchoverRequest, l Link, b
 
 // retake resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its copy
 // back, it stays paused until the leader says that nobody starts that copy.
-func (t *orderRun) retake(ctx context.Context, a ft.SwitchoverRequest, why error) error {
+func (t *orderRun) retake(ctx context.Context, a wire.SwitchoverRequest, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}

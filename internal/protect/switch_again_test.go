@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // lateOnce is a hypervisor whose QEMU does not answer one blockdev-del in time.
@@ -47,14 +48,14 @@ func TestSwitchIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
 				}
 				ctx, kill := context.WithCancel(t.Context())
 				defer kill()
-				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
+				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
 				first := w.engine(t, "p")
 				receive := first.o.Receive
-				first.o.Receive = func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+				first.o.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 					there, err := receive(ctx, at, a)
 					if a.Back != nil { // the guest runs there; this agent ends before it hears that
 						kill()
-						return ft.SwitchoverTarget{}, ctx.Err()
+						return wire.SwitchoverTarget{}, ctx.Err()
 					}
 					return there, err
 				}

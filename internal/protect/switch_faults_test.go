@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // switching returns a world with a guest on p and its copy on x, the engine of p, and the request to switch over.
-func switching(t *testing.T) (*world, *Engine, ft.SecondaryRef) {
+func switching(t *testing.T) (*world, *Engine, wire.SecondaryRef) {
 	t.Helper()
 	w := newWorld(t, mirrorShapes["by vhost, several disks"])
 	if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
-	return w, w.engine(t, "p"), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
+	return w, w.engine(t, "p"), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation, To: "x"}
 }
 
 // The new host refuses an old term without saying whether the guest runs there. So the old host does not take the guest back.
@@ -28,9 +29,9 @@ func TestTheLeaderChangesDuringASwitch(t *testing.T) {
 				w, e, r := switching(t)
 				receive, known, newest := e.o.Receive, ft.Term(3), ft.Term(3)
 				e.o.Term = func() ft.Term { return known }
-				e.o.Receive = func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+				e.o.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 					if a.Term < newest {
-						return ft.SwitchoverTarget{}, refuse(ft.RefusedStaleTerm, "term %d is over", a.Term)
+						return wire.SwitchoverTarget{}, refuse(ft.RefusedStaleTerm, "term %d is over", a.Term)
 					}
 					there, err := receive(ctx, at, a)
 					switch {
@@ -38,7 +39,7 @@ func TestTheLeaderChangesDuringASwitch(t *testing.T) {
 						known, newest = 4, 4
 					case a.Back != nil && newest == 3:
 						newest = 4
-						return ft.SwitchoverTarget{}, errors.New("no answer in time")
+						return wire.SwitchoverTarget{}, errors.New("no answer in time")
 					}
 					return there, err
 				}
@@ -63,7 +64,7 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, e, r := switching(t)
 				x, receive := w.hosts["x"], e.o.Receive
-				e.o.Receive = func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+				e.o.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 					if a.Back == nil {
 						return receive(ctx, at, a)
 					}
@@ -82,7 +83,7 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 					case "its host crashes":
 						x.End(guestUUID)
 					}
-					return ft.SwitchoverTarget{}, errors.New("no answer in time")
+					return wire.SwitchoverTarget{}, errors.New("no answer in time")
 				}
 				if err := e.Switch(t.Context(), r); err != nil {
 					t.Fatal(err)
@@ -106,11 +107,11 @@ func TestAGuestStopsDuringASwitch(t *testing.T) {
 		ctx, kill := context.WithCancel(t.Context())
 		defer kill()
 		receive := e.o.Receive
-		e.o.Receive = func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+		e.o.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			if a.Back != nil {
 				kill()
 				w.hosts["p"].End(guestUUID)
-				return ft.SwitchoverTarget{}, ctx.Err()
+				return wire.SwitchoverTarget{}, ctx.Err()
 			}
 			return receive(ctx, at, a)
 		}
@@ -126,8 +127,8 @@ func TestAGuestStopsDuringASwitch(t *testing.T) {
 func TestASwitchToAHalfOfAnotherPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, e, r := switching(t)
-		e.o.Receive = func(context.Context, ft.HostID, ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
-			return ft.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultForbidden, Text: "it does not belong to a primary on p"}
+		e.o.Receive = func(context.Context, ft.HostID, wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+			return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultForbidden, Text: "it does not belong to a primary on p"}
 		}
 		err := e.Switch(t.Context(), r)
 		if _, refused := errors.AsType[*ft.Refusal](err); !refused || w.primary().Run != "running" {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // mirroredOnShared returns a world in which a guest with a disk on shared storage has its copy on x.
@@ -28,7 +29,7 @@ func TestSwitchToAHostThatIsSlow(t *testing.T) {
 				w := mirroredOnShared(t)
 				x, restarts := w.hosts["x"], 0
 				last := x.qemu()
-				w.slow = func(ft.SwitchoverRequest) bool {
+				w.slow = func(wire.SwitchoverRequest) bool {
 					if x.qemu() == last {
 						if w.lost != "" { // the watch looks once a second
 							time.AfterFunc(watchEvery, func() { w.mu.Lock(); defer w.mu.Unlock(); w.lost = "" })
@@ -41,7 +42,7 @@ func TestSwitchToAHostThatIsSlow(t *testing.T) {
 				}
 				e := w.engine(t, "p")
 				e.o.Settings.HoldWrites = time.Minute
-				if err := e.Switch(t.Context(), ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
+				if err := e.Switch(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
 					t.Fatalf("%v, after %d restarts: want one", err, restarts)
 				}
 				w.wantSwapped(t, "x", "p", 1, "in the end")
@@ -55,7 +56,7 @@ func TestSwitchToAHostThatIsSlow(t *testing.T) {
 func TestSwitchToAHostThatIsTooSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := mirroredOnShared(t)
-		w.slow = func(ft.SwitchoverRequest) bool { w.lost = "writes to the secondary's disk fail"; return true }
+		w.slow = func(wire.SwitchoverRequest) bool { w.lost = "writes to the secondary's disk fail"; return true }
 		_ = w.swap(t.Context(), t, "p", "x") // how far it got is not known yet
 		err := w.swap(t.Context(), t, "p", "x")
 		if no := new(ft.Refusal); !errors.As(err, &no) || w.primary().Run != "running" || w.hosts["p"].mark().Role != ft.RolePrimary {

@@ -13,13 +13,14 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // swap moves the guest from one host to another, where its copy is.
 func (w *world) swap(ctx context.Context, t *testing.T, from, to ft.HostID) error {
 	t.Helper()
 	m := w.hosts[from].mark()
-	return w.engine(t, from).Switch(ctx, ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: m.Replication.Generation, To: to})
+	return w.engine(t, from).Switch(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: m.Replication.Generation, To: to})
 }
 
 // wantSwapped checks that the guest runs on one host, and that each write goes to the disks on the other.
@@ -73,7 +74,7 @@ func TestSwitch(t *testing.T) {
 				}
 				w.wantSwapped(t, "x", "p", disks, "there again")
 				w.hosts["x"].End(guestUUID) // its host loses power
-				r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
+				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
 				if err := w.hosts["p"].halves.Promote(t.Context(), r); err != nil || w.primary().Run != "running" {
 					t.Fatalf("the disks that it had left do not start it: %v, %s", err, w.primary().Run)
 				}
@@ -102,7 +103,7 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 		if q.Run != "running" || m.Role != ft.RolePrimary || m.Replication.State != ft.ProtectionUnprotected || len(written(q, len(d.Disks))) > 0 {
 			t.Errorf("the guest is %s, %+v %+v, with copies %v: want it alone", q.Run, m, m.Replication, written(q, len(d.Disks)))
 		}
-		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
+		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: w.hosts["p"].mark().Replication.Generation}
 		if err := w.hosts["p"].halves.Promote(t.Context(), r); err == nil {
 			t.Error("the disks that have failed start the guest")
 		}
@@ -111,6 +112,8 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 
 // Whichever command fails on either host, or is the last before the agent is stopped: the guest never runs twice, never
 // writes without a copy that could be started, and serves in the end.
+//
+//test:long
 func TestASwitchMayFailAnywhere(t *testing.T) {
 	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
 		t.Run(name, func(t *testing.T) { aSwitchMayFailAnywhere(t, mirrorShapes[name]) })
@@ -169,6 +172,8 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 
 // From some command on, a QEMU refuses everything for half a minute. A switch that is refused then has left the guest here, as a
 // primary. After any other error it is asked for again.
+//
+//test:long
 func TestAHostFailsDuringASwitch(t *testing.T) {
 	d := mirrorShapes["by vhost, several disks"]
 	for name, where := range map[string]ft.HostID{"the guest's": "p", "the copy's": "x", "the guest's, and the copy's process has lost the memory": "p"} {

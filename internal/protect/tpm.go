@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The keys of a guest's TPM are in a file, which QEMU does not copy with the disks. The guest's host sends the file to
@@ -33,7 +34,7 @@ func (t *orderRun) sendTPM(ctx context.Context, at ft.HostID, generation int) er
 	defer cancel()
 	state, _, err := t.Engine.o.Hypervisor.ReadTPM(ctx, t.o.GuestUUID(), version, "")
 	if err == nil {
-		err = t.Engine.o.StoreTPM(ctx, at, ft.TPMState{SecondaryRef: t.request(generation), State: state})
+		err = t.Engine.o.StoreTPM(ctx, at, wire.TPMState{SecondaryRef: t.request(generation), State: state})
 	}
 	if err != nil {
 		return fmt.Errorf("the state of the guest's TPM: %w", err)
@@ -93,8 +94,8 @@ func (e *Engine) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM,
 	if was.at != "" && was.sum == is.sum {
 		return is, nil
 	}
-	err = e.o.StoreTPM(ctx, is.at, ft.TPMState{
-		SecondaryRef: ft.SecondaryRef{Term: e.o.Term(), By: e.o.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
+	err = e.o.StoreTPM(ctx, is.at, wire.TPMState{
+		SecondaryRef: wire.SecondaryRef{Term: e.o.Term(), By: e.o.Host, Pair: g.Pair.Name, UUID: g.UUID, Generation: m.Generation}, State: state,
 	})
 	if err != nil {
 		return was, err
@@ -103,7 +104,7 @@ func (e *Engine) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM,
 }
 
 // StoreTPM stores the state of a guest's TPM for the copy of its disks here.
-func (h *Secondaries) StoreTPM(ctx context.Context, s ft.TPMState) error {
+func (h *Secondaries) StoreTPM(ctx context.Context, s wire.TPMState) error {
 	return h.hold(ctx, s.UUID, func(ctx context.Context) error {
 		g, err := h.o.Hypervisor.Guest(ctx, s.UUID)
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // withTPM returns a world with a mirrored guest that has a TPM with this state. Its copy is on x.
@@ -94,7 +95,7 @@ func TestTheTPMComesAlong(t *testing.T) {
 
 		w.hosts["x"].End(guestUUID) // its host loses power
 		p := w.hosts["p"]
-		r := ft.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}
+		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: guestUUID, Generation: p.mark().Replication.Generation}
 		p.Fail["define"] = errors.New("no, for once") // after the state was put in place
 		if err := p.halves.Promote(t.Context(), r); err == nil {
 			t.Fatal("it was promoted without a definition")

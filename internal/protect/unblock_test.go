@@ -5,25 +5,26 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Only the secondary that is to be promoted loses its connections.
 func TestUnblock(t *testing.T) {
 	ports := ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}
 	for name, tt := range map[string]struct {
-		change func(*ft.PairMark, *ft.SecondaryRef)
+		change func(*ft.PairMark, *wire.SecondaryRef)
 		want   []int
 	}{
-		"the secondary":      {func(*ft.PairMark, *ft.SecondaryRef) {}, ports.All()},
-		"an unknown guest":   {func(_ *ft.PairMark, r *ft.SecondaryRef) { r.UUID = "other" }, nil},
-		"another pair":       {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Name = "db" }, nil},
-		"another generation": {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Replication.Generation++ }, nil},
-		"a fenced one":       {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Replication.Outdated = true }, nil},
-		"a primary":          {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Role = ft.RolePrimary }, nil},
-		"a copy of disks":    {func(m *ft.PairMark, _ *ft.SecondaryRef) { m.Mechanism = ft.MechanismMirror }, nil},
+		"the secondary":      {func(*ft.PairMark, *wire.SecondaryRef) {}, ports.All()},
+		"an unknown guest":   {func(_ *ft.PairMark, r *wire.SecondaryRef) { r.UUID = "other" }, nil},
+		"another pair":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Name = "db" }, nil},
+		"another generation": {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Generation++ }, nil},
+		"a fenced one":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Outdated = true }, nil},
+		"a primary":          {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Role = ft.RolePrimary }, nil},
+		"a copy of disks":    {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Mechanism = ft.MechanismMirror }, nil},
 	} {
 		m := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 4, Ports: ports}}
-		r := ft.SecondaryRef{Pair: "web", UUID: "uuid", Generation: 4}
+		r := wire.SecondaryRef{Pair: "web", UUID: "uuid", Generation: 4}
 		tt.change(&m, &r)
 		w := &Watch{halves: map[string]*half{"uuid": {mark: m}}}
 		var got []int

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The definition of a replica says which images it has, and that of its process which ones the guest's writes go to. The
@@ -13,7 +14,7 @@ import (
 
 // place makes a request for a mirrored guest's replica name the images and media that this host has, or will have. have is
 // the replica that is here already, if any.
-func (h *Secondaries) place(ctx context.Context, b *ft.CreateSecondary, uuid string, have ft.Guest) (Definition, error) {
+func (h *Secondaries) place(ctx context.Context, b *wire.CreateSecondary, uuid string, have ft.Guest) (Definition, error) {
 	hv := h.o.Hypervisor
 	doc, err := hv.PlaceDisks(ctx, b.Definition)
 	if err == nil && isReplica(have) {
@@ -78,7 +79,7 @@ func sameImages(a, b Definition) bool {
 func sameImage(a, b ft.DiskSpec) bool { return a.Image == b.Image && a.Format == b.Format }
 
 // bootable returns a guest's own definition as it must be to start on this host, from the images of its secondary.
-func (h *Secondaries) bootable(ctx context.Context, uuid string, home ft.OriginalDomain) (ft.OriginalDomain, error) {
+func (h *Secondaries) bootable(ctx context.Context, uuid string, home wire.OriginalDomain) (wire.OriginalDomain, error) {
 	hv := h.o.Hypervisor
 	here, err := hv.RunningXML(ctx, uuid)
 	if err == nil {

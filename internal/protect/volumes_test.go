@@ -4,8 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // The copy of an LVM volume is a volume on a host that has the volume group, and a file on any other. Wherever the
@@ -34,7 +34,7 @@ func TestCopiesOfVolumes(t *testing.T) {
 					}
 				}
 				disk(x, tt.want)
-				r := ft.SecondaryRef{Term: 3, Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}
+				r := wire.SecondaryRef{Term: 3, Pair: "web", UUID: guestUUID, Generation: 1, To: "x"}
 				if err := w.engine(t, "p").Switch(t.Context(), r); err != nil {
 					t.Fatal(err)
 				}

@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -51,7 +52,7 @@ type world struct {
 	// late is how many answers about secondaries that were made come too late.
 	late int
 	// slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
-	slow func(ft.SwitchoverRequest) bool
+	slow func(wire.SwitchoverRequest) bool
 	over int    // the leader said that no copy up to this generation may be started
 	lost string // what the watch reports about the primary's secondary
 	// silent hosts answer nobody; severed lists hosts whose connections were severed.
@@ -142,28 +143,28 @@ func (w *world) reach(at ft.HostID, what string, generation int) (*Secondaries, 
 	return w.hosts[at].halves, nil
 }
 
-func (w *world) BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error) {
+func (w *world) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
 	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
 	if err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	if b, err = sent(b); err != nil {
-		return ft.Endpoint{}, err
+		return wire.Endpoint{}, err
 	}
 	if w.told != nil && b.Mark.Replication.State == ft.ProtectionProtected {
 		if err := w.told(); err != nil {
-			return ft.Endpoint{}, err
+			return wire.Endpoint{}, err
 		}
 	}
 	if w.first == at && b.Sizes != nil {
-		return ft.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`}
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`}
 	}
 	b.Named = b.Named && !w.hosts[at].older && !w.hosts[b.Mark.Replication.Peer.Host].older
 	place, err := h.Build(ctx, b)
 	if w.late > 0 && err == nil {
 		w.late--
 		time.Sleep(10 * time.Second)
-		return ft.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 	}
 	return place, err
 }
@@ -177,7 +178,7 @@ func sent[T any](request T) (as T, err error) {
 	return as, err
 }
 
-func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	h, err := w.reach(at, "drop", r.Generation)
 	if err != nil {
 		return err
@@ -185,7 +186,7 @@ func (w *world) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryR
 	return h.Drop(ctx, r)
 }
 
-func (w *world) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (w *world) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	h, err := w.reach(at, "fence", r.Generation)
 	if err != nil {
 		return err
@@ -211,24 +212,24 @@ func (w *world) engine(t *testing.T, at ft.HostID) *Engine {
 		},
 		Identity:    func() (string, error) { return "CN=" + string(at), nil },
 		Secondaries: w.hosts[at].halves,
-		Receive: func(ctx context.Context, at ft.HostID, a ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
+		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			h, err := w.reach(at, "receive", a.Generation)
 			if err != nil {
-				return ft.SwitchoverTarget{}, err
+				return wire.SwitchoverTarget{}, err
 			}
 			if a, err = sent(a); err != nil {
-				return ft.SwitchoverTarget{}, err
+				return wire.SwitchoverTarget{}, err
 			}
 			a.Named = a.Named && !w.hosts[at].older && !w.hosts[a.By].older
 			there, err := h.Receive(ctx, a)
 			if w.slow != nil && w.slow(a) {
 				time.Sleep(10 * time.Second)
-				return ft.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+				return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 			}
 			there.Named = there.Named && !w.hosts[at].older
 			return there, err
 		},
-		StoreTPM: func(ctx context.Context, at ft.HostID, s ft.TPMState) error {
+		StoreTPM: func(ctx context.Context, at ft.HostID, s wire.TPMState) error {
 			h, err := w.reach(at, "tpm", s.Generation)
 			if err != nil {
 				return err

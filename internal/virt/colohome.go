@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strings"
 
-	"ftagent/internal/ft"
-
 	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/wire"
 )
 
 // homeSpace is the XML namespace in which a secondary keeps its definition as a primary.
@@ -24,7 +24,7 @@ type homeXML struct {
 	Definition string   `xml:",chardata"`
 }
 
-func formatHome(h ft.OriginalDomain) (string, error) {
+func formatHome(h wire.OriginalDomain) (string, error) {
 	b, err := xml.Marshal(homeXML{Transient: h.Transient, Autostart: h.Autostart, Definition: withoutPasswords(h.Definition)})
 	return string(b), err
 }
@@ -92,7 +92,7 @@ func withoutWaiting(doc string) (string, error) {
 }
 
 // readHome reads the element from a domain's metadata; nil if there is none.
-func readHome(m *libvirtxml.DomainMetadata) (*ft.OriginalDomain, error) {
+func readHome(m *libvirtxml.DomainMetadata) (*wire.OriginalDomain, error) {
 	if m == nil || !strings.Contains(m.XML, homeSpace) {
 		return nil, nil
 	}
@@ -105,5 +105,5 @@ func readHome(m *libvirtxml.DomainMetadata) (*ft.OriginalDomain, error) {
 	if all.Home == nil {
 		return nil, nil
 	}
-	return &ft.OriginalDomain{Definition: all.Home.Definition, Transient: all.Home.Transient, Autostart: all.Home.Autostart}, nil
+	return &wire.OriginalDomain{Definition: all.Home.Definition, Transient: all.Home.Transient, Autostart: all.Home.Autostart}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Everybody who may look at guests can read what a secondary stores about its primary.
@@ -16,7 +17,7 @@ func TestHomeKeepsNoPassword(t *testing.T) {
 		end   = `<listen type='address' address='127.0.0.1'/></graphics>`
 	)
 	doc := "<domain><devices>" + vnc + end + spice + "</devices></domain>"
-	text, err := formatHome(ft.OriginalDomain{Definition: doc})
+	text, err := formatHome(wire.OriginalDomain{Definition: doc})
 	if err != nil || strings.Contains(text, "/b") {
 		t.Fatalf("kept in the metadata, %v: %s", err, text)
 	}
@@ -61,7 +62,7 @@ func TestGoHomeWritesOnlyAGroupThatIsThere(t *testing.T) {
 					}
 					return reply{}
 				})
-				if err := start(t, d).GoHome(t.Context(), uuidN(1), ft.OriginalDomain{Definition: tt.home}); err != nil {
+				if err := start(t, d).GoHome(t.Context(), uuidN(1), wire.OriginalDomain{Definition: tt.home}); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait() // the fake may still be working
@@ -82,7 +83,7 @@ func TestATransientGuestThatHasMoved(t *testing.T) {
 	}
 	m := g.Mark()
 	m.Generation = 1
-	doc, err := g.Secondary(ft.PairMark{Name: "web", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, Replication: &m}, &ft.OriginalDomain{Definition: own}, "br-colo", "10.0.0.2", testPorts)
+	doc, err := g.Secondary(ft.PairMark{Name: "web", Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary, Replication: &m}, &wire.OriginalDomain{Definition: own}, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,9 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
-
 	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Names in QEMU for the objects that a COLO pair adds. Both halves use the same names, because a promoted secondary is
@@ -27,9 +28,9 @@ const (
 // of its primary.
 type Definition struct {
 	guest       ft.GuestSpec
-	d           libvirtxml.Domain  // without our arguments
-	home        *ft.OriginalDomain // for a secondary
-	mark        *ft.Replication    // nil: its pair was not made yet
+	d           libvirtxml.Domain    // without our arguments
+	home        *wire.OriginalDomain // for a secondary
+	mark        *ft.Replication      // nil: its pair was not made yet
 	storage     sharing
 	sources     string
 	machine     string
@@ -234,7 +235,7 @@ func (g *Definition) readInterfaces() (errs []error) {
 // Secondary returns the definition of the secondary. Its network is on an isolated bridge, and its QEMU waits for an
 // incoming migration. home is the definition that it gets when it is promoted; nil for a pair whose disk is in the
 // arguments. The secondary of a mirrored guest keeps its network.
-func (g *Definition) Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, address string, ports ft.Ports) (string, error) {
+func (g *Definition) Secondary(mark ft.PairMark, home *wire.OriginalDomain, isolated, address string, ports ft.Ports) (string, error) {
 	if !ports.Valid() || net.ParseIP(address) == nil || isolated == "" {
 		return "", fmt.Errorf("secondary of %s: address %q, ports %+v, bridge %q: want an IP address, four ports and a bridge", g.d.Name, address, ports, isolated)
 	}
@@ -284,18 +285,18 @@ func withDiscard(disks []libvirtxml.DomainDisk) []libvirtxml.DomainDisk {
 }
 
 // Home returns the definition that a secondary gets when it is promoted.
-func (g *Definition) Home(mark ft.PairMark) (ft.OriginalDomain, error) {
+func (g *Definition) Home(mark ft.PairMark) (wire.OriginalDomain, error) {
 	if g.home != nil {
 		return *g.home, nil
 	}
 	if !g.inArguments {
-		return ft.OriginalDomain{}, fmt.Errorf("the definition of %s does not say what it was as a primary", g.d.Name)
+		return wire.OriginalDomain{}, fmt.Errorf("the definition of %s does not say what it was as a primary", g.d.Name)
 	}
 	doc, err := g.define(mark, nil, mark.Replication.Bridge, g.primaryArgs())
-	return ft.OriginalDomain{Definition: doc}, err
+	return wire.OriginalDomain{Definition: doc}, err
 }
 
-func (g *Definition) define(mark ft.PairMark, home *ft.OriginalDomain, bridge string, arguments []string) (string, error) {
+func (g *Definition) define(mark ft.PairMark, home *wire.OriginalDomain, bridge string, arguments []string) (string, error) {
 	d := g.d
 	devices := *d.Devices
 	devices.Interfaces = slices.Clone(devices.Interfaces)

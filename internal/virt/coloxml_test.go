@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft"
-
-	"libvirt.org/go/libvirtxml"
+	"ftagent/internal/wire"
 )
 
 var testMark = ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2, Peer: ft.Peer{Host: "h2", Address: "10.0.0.2"}}}
@@ -76,7 +76,7 @@ func TestSecondaryIsTheGuestsOwn(t *testing.T) {
 	g := readCOLO(t, testdata(t, "running.xml"))
 	mark := testMark
 	mark.Role = ft.RoleSecondary
-	home := ft.OriginalDomain{Definition: testdata(t, "ordinary.xml"), Autostart: true}
+	home := wire.OriginalDomain{Definition: testdata(t, "ordinary.xml"), Autostart: true}
 	doc, err := g.Secondary(mark, &home, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)

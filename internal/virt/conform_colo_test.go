@@ -6,9 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // conformCOLO tests what COLO pairs need from a driver: creating and removing guests and their images, and QEMU's
@@ -67,7 +68,7 @@ func conformCOLO(t *testing.T, p place) {
 	if text, err := c.RunningXML(ctx, uuid); err != nil || !strings.Contains(text, "br-colo") {
 		t.Errorf("xml, %v: want the new bridge", err)
 	}
-	for _, want := range []ft.OriginalDomain{{Definition: elsewhere, Autostart: true}, {Definition: elsewhere, Transient: true}, {Definition: doc}} {
+	for _, want := range []wire.OriginalDomain{{Definition: elsewhere, Autostart: true}, {Definition: elsewhere, Transient: true}, {Definition: doc}} {
 		twice("go home", func() error { return c.GoHome(ctx, uuid, want) })
 		if h, err := c.Home(ctx, uuid); err != nil || h.Autostart != want.Autostart || h.Transient != want.Transient || strings.Contains(h.Definition, "br-colo") != (want.Definition == elsewhere) {
 			t.Errorf("home %+v, %v: want %+v", h, err, want)

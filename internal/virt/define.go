@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/wire"
 )
 
 const (
@@ -62,7 +62,7 @@ func (c *Client) xml(ctx context.Context, uuid string, flags libvirt.DomainXMLFl
 }
 
 // Home returns how the user defined a guest (virDomainIsPersistent, virDomainGetAutostart).
-func (c *Client) Home(ctx context.Context, uuid string) (h ft.OriginalDomain, err error) {
+func (c *Client) Home(ctx context.Context, uuid string) (h wire.OriginalDomain, err error) {
 	err = c.on(ctx, uuid, "definition of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) error {
 		persistent, err := lv.DomainIsPersistent(dom)
 		if err != nil {
@@ -89,7 +89,7 @@ func (c *Client) Home(ctx context.Context, uuid string) (h ft.OriginalDomain, er
 
 // GoHome restores what the user defined: the guest's definition, whether it keeps one when it is shut off, and whether
 // libvirt starts it.
-func (c *Client) GoHome(ctx context.Context, uuid string, h ft.OriginalDomain) error {
+func (c *Client) GoHome(ctx context.Context, uuid string, h wire.OriginalDomain) error {
 	if err := c.Retitle(ctx, uuid, h.Definition); err != nil {
 		return err
 	}

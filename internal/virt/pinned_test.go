@@ -9,6 +9,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/golden"
+	"ftagent/internal/snapshot"
+	"ftagent/internal/wire"
 )
 
 // A guest's metadata have the form that they were released with: each value is written as its pinned element, and
@@ -51,7 +53,7 @@ func TestPinned(t *testing.T) {
 		}, parseGroup)
 
 	checkElement(t, f, "home", `{"definition":"<domain type='kvm'>\n<name>web</name></domain>","transient":true,"autostart":true}`,
-		formatHome, func(element string) (*ft.OriginalDomain, error) {
+		formatHome, func(element string) (*wire.OriginalDomain, error) {
 			return readHome(&libvirtxml.DomainMetadata{XML: element})
 		})
 
@@ -73,7 +75,7 @@ func TestPinned(t *testing.T) {
 func checkElement[T any](t *testing.T, f *golden.File, name, value string, write func(T) (string, error), read func(string) (*T, error)) {
 	t.Helper()
 	var v T
-	if err := ft.UnmarshalStrict([]byte(value), &v); err != nil {
+	if err := snapshot.UnmarshalStrict([]byte(value), &v); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 	element, err := write(v)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 func replicaMark() *ft.PairMark {
@@ -52,7 +53,7 @@ func TestAReplicaSaysWhatItIs(t *testing.T) {
 		t.Fatal(err)
 	}
 	mark := replicaMark()
-	doc, err := g.Secondary(*mark, &ft.OriginalDomain{}, "br-colo", "10.0.0.2", ft.Ports{Migrate: 1, Mirror: 2, Compare: 3, NBD: 4})
+	doc, err := g.Secondary(*mark, &wire.OriginalDomain{}, "br-colo", "10.0.0.2", ft.Ports{Migrate: 1, Mirror: 2, Compare: 3, NBD: 4})
 	if want := "<title>ftagent: replica of web, which runs on " + string(mark.Replication.Peer.Host); err != nil || !strings.Contains(doc, want) {
 		t.Errorf("%v: want %s:\n%s", err, want, doc)
 	}

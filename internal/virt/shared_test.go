@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft"
-
-	"libvirt.org/go/libvirtxml"
+	"ftagent/internal/wire"
 )
 
 // guestWith returns the definition of a guest with these disks, and with our metadata if mark is not nil.
@@ -63,7 +63,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 	m := g.Mark()
 	m.Generation, m.State = 1, ft.ProtectionProtected
 	mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &m}
-	doc, err = g.Secondary(mark, &ft.OriginalDomain{Definition: doc}, "br-colo", "10.0.0.2", testPorts)
+	doc, err = g.Secondary(mark, &wire.OriginalDomain{Definition: doc}, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/doctor"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // The committed references match the code.
@@ -173,8 +174,8 @@ func TestEveryKeyIsNamed(t *testing.T) {
 		}
 	}
 	for _, v := range []any{
-		ft.Snapshot{}, ft.Plan{}, ft.StoredPlan{}, ft.Status{}, ft.RunView{}, ft.Event{}, ft.Sample{}, ft.PairExposure{}, ft.LeaderInfo{}, ft.Preflight{},
-		ft.Voters{}, ft.FailoverView{}, ft.Protecting{}, ft.ProtectAll{}, ft.PairSet{}, ft.Operated{}, ft.VersionInfo{},
+		ft.Snapshot{}, ft.Plan{}, ft.StoredPlan{}, ft.Status{}, wire.RunView{}, ft.Event{}, ft.Sample{}, ft.PairExposure{}, wire.LeaderInfo{}, ft.Preflight{},
+		wire.Voters{}, wire.FailoverView{}, wire.Protecting{}, wire.ProtectAll{}, wire.PairSet{}, wire.Operated{}, wire.VersionInfo{},
 		planner.Explanation{}, planner.DrillResult{}, planner.Survey{}, planner.Placement{}, doctor.Finding{},
 	} {
 		walk(reflect.TypeOf(v))

@@ -25,7 +25,7 @@ var outputs = []output{
 	{"Plan", "`ftctl rebalance --dry-run`, `ftctl plan show ID` of one that waits", "ft.Plan"},
 	{"Kept plan", "`ftctl plan show ID` of a plan that may be applied", "ft.StoredPlan"},
 	{"Status", "`ftctl status`", "ft.Status"},
-	{"Run", "`ftctl rebalance`, `ftctl drain`, `ftctl plan show`", "ft.RunView"},
+	{"Run", "`ftctl rebalance`, `ftctl drain`, `ftctl plan show`", "wire.RunView"},
 	{"Hosts", "`ftctl hosts`", "ctl.hostsAnswer"},
 	{"Pairs", "`ftctl pairs`, `ftctl unprotect --all`", "ctl.pairsAnswer"},
 	{"Groups", "`ftctl group list`", "ctl.groupsAnswer"},
@@ -34,7 +34,7 @@ var outputs = []output{
 	{"Plans", "`ftctl plan list`; one that is over alone: `ftctl plan show ID`", "ctl.plansAnswer"},
 	{"Migrations", "`ftctl migrations`", "ctl.migrationsAnswer"},
 	{"Event", "`ftctl events`, one a line", "ft.Event"},
-	{"Audit", "`ftctl audit`, one a line; `audit.jsonl` of an agent", "ft.AuditRecord"},
+	{"Audit", "`ftctl audit`, one a line; `audit.jsonl` of an agent", "wire.AuditRecord"},
 	{"History", "`ftctl history`", "ctl.historyAnswer"},
 	{"Bundle", "`ftctl bundle`", "ctl.bundleAnswer"},
 	{"Explanation", "`ftctl explain PAIR`", "planner.Explanation"},
@@ -45,20 +45,20 @@ var outputs = []output{
 	{"Stop", "`ftctl ok-to-stop`", "ctl.mayStop"},
 	{"Labels", "`ftctl labels FILE`", "ctl.labelsFileAnswer"},
 	{"Maintenance", "`ftctl maintain status`", "ft.Maintenance"},
-	{"Notified", "`ftctl notify test`", "ft.NotifyResult"},
+	{"Notified", "`ftctl notify test`", "wire.NotifyResult"},
 	{"Message", "the standard input of a program of `[[notify]]`, and the body of a webhook", "notify.Message"},
 	{"Preflight", "`ftctl preflight PAIR HOST`", "ft.Preflight"},
 	{"Doctor", "`ftctl doctor`", "ctl.doctorAnswer"},
-	{"Leader", "`ftctl leader`", "ft.LeaderInfo"},
-	{"Voters", "`ftctl voters`", "ft.Voters"},
-	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "ft.Operated"},
-	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "ft.FailoverView"},
+	{"Leader", "`ftctl leader`", "wire.LeaderInfo"},
+	{"Voters", "`ftctl voters`", "wire.Voters"},
+	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
+	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
-	{"Fence", "`ftctl fence HOST`", "ft.FenceView"},
+	{"Fence", "`ftctl fence HOST`", "wire.FenceView"},
 	{"Fences", "`ftctl fence --test`", "ctl.fencesAnswer"},
-	{"Protection", "`ftctl protect GUEST` of one that has its secondary", "ft.Protecting"},
-	{"All guests", "`ftctl protect --all`", "ft.ProtectAll"},
-	{"Pair set", "`ftctl pair set`", "ft.PairSet"},
+	{"Protection", "`ftctl protect GUEST` of one that has its secondary", "wire.Protecting"},
+	{"All guests", "`ftctl protect --all`", "wire.ProtectAll"},
+	{"Pair set", "`ftctl pair set`", "wire.PairSet"},
 	{"Group set", "`ftctl group set`", "ft.GroupSet"},
 	{"Version", "`ftctl version`", "ctl.versionAnswer"},
 }
@@ -111,7 +111,7 @@ type library struct {
 // ofContract matches references in comments to the generated page itself.
 var ofContract = regexp.MustCompile(` \(docs/formats\.md, "[^"]*"\)`)
 
-var wordsOf = regexp.MustCompile(`^(\w+)\.text$`)
+var wordsOf = regexp.MustCompile(`^(\w+)\.Text$`)
 
 // read parses the types of the packages. root is the directory of the repository.
 func read(root string, packages ...string) (*library, error) {
@@ -310,7 +310,7 @@ func formName(name string) string {
 
 // forms reads the types of all outputs and of what they contain, in the order in which the document describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "planner", "doctor", "ctl", "notify")
+	l, err := read(root, "ft", "wire", "planner", "doctor", "ctl", "notify")
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,8 @@ import (
 
 // What backup tools do with a guest's disks works on a mirrored guest, too: some of it at any time, the rest by ftctl
 // backup. The guest writes all the time, and its copy is equal to its disk afterwards.
+//
+//test:long
 func TestMirrorAndBackups(t *testing.T) {
 	p := newCOLOPair(t, "host-b", true)
 	w := probe(t)

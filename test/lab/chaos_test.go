@@ -21,6 +21,8 @@ import (
 // TestChaos rebalances back and forth while random faults of every kind happen. Then it repairs everything and checks
 // the guests and the ledger. make lab-test-long runs it for one minute; `make chaos MINUTES=10 SEED=7` runs it longer,
 // or with other faults.
+//
+//test:long
 func TestChaos(t *testing.T) {
 	minutes, seed := number(t, "FTLAB_CHAOS_MINUTES", 1), number(t, "FTLAB_CHAOS_SEED", 1)
 	t.Cleanup(func() { lab(t, "configure") })

@@ -12,6 +12,8 @@ import (
 // A guest with UEFI, disks on three buses, and interfaces on a bridge and on a libvirt network becomes a COLO pair as it
 // runs, and survives its host. Protection waits a minute for the driver of the SCSI controller, which this guest does not
 // have.
+//
+//test:long
 func TestCOLODevices(t *testing.T) {
 	const more = "/var/lib/libvirt/images/more.img"
 	remove := func() {

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // coloMove is a running move of web's secondary, with the role of each host.
@@ -160,6 +161,8 @@ func failoverRefused(t *testing.T, m *coloMove) {
 
 // TestCOLOFaults runs the table of docs/reliability.md: whatever is lost, and in whatever stage of a move, exactly one
 // half serves, never two, and the pair is protected in the end.
+//
+//test:long
 func TestCOLOFaults(t *testing.T) {
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_COLO_BANDWIDTH", "8MiB/s") // so that each stage lasts long enough
@@ -233,7 +236,7 @@ func (p *coloPair) start(t *testing.T) *coloMove {
 }
 
 // run returns the run of the newest plan.
-func (p *coloPair) run(t *testing.T) (rv ft.RunView) {
+func (p *coloPair) run(t *testing.T) (rv wire.RunView) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "a run", func() (err error) {
 		defer func() {

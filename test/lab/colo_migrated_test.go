@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
-
-	"github.com/google/go-cmp/cmp"
+	"ftagent/internal/wire"
 )
 
 // A guest without a pair is migrated to another host and back. Its new QEMU process handles its network packets itself,
@@ -26,11 +27,11 @@ func TestCOLOAfterAMigration(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	plan, err := c.Propose(t.Context(), ft.PlanRequest{Migrate: &ft.MigrateWish{Guest: "web", Host: "host-c", Back: true}})
+	plan, err := c.Propose(t.Context(), wire.PlanRequest{Migrate: &wire.MigrateWish{Guest: "web", Host: "host-c", Back: true}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Apply(t.Context(), plan.ID, ft.ApplyRequest{By: "test"}); err != nil {
+	if err := c.Apply(t.Context(), plan.ID, wire.ApplyRequest{By: "test"}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, 3*time.Minute, "web migrated", func() error {

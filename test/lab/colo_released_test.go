@@ -15,6 +15,8 @@ import (
 // moves, and takes over when the primary's host crashes. After the end of the pair the guest is an ordinary one, from its next
 // start on. That version ran QEMU as root, knew guests with one disk, and left
 // it to the user to make the bridge for secondaries.
+//
+//test:long
 func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 	programs := build(t, firstRelease)
 	clearCOLO()

@@ -20,6 +20,9 @@ import (
 // move them on; clients notice nothing. Then the host of the COLO pair's primary crashes. The secondary takes over with
 // the same boot, ticks, disk and TCP connection, and is protected again on a third host. When the pair ends, the guest
 // has the definition that its user gave it.
+//
+//test:debian13
+//test:backports
 func TestCOLOMovesAndFailsOver(t *testing.T) {
 	p, _ := coloStory(t, 3)
 	p.comesBack(t, "host-b")
@@ -28,6 +31,8 @@ func TestCOLOMovesAndFailsOver(t *testing.T) {
 }
 
 // The same with twenty moves. Then the crashed host comes back, the pair goes through a failover drill, and ends.
+//
+//test:long
 func TestCOLOTwentyMoves(t *testing.T) {
 	p, w := coloStory(t, 20)
 	t.Run("the old primary's host comes back", func(t *testing.T) { p.comesBack(t, "host-b") })
@@ -268,6 +273,8 @@ func (p *coloPair) unprotect(t *testing.T) {
 
 // A secondary whose QEMU hangs blocks its primary at the next checkpoint. The primary continues alone within the
 // configured time, and is protected again.
+//
+//test:long
 func TestCOLOSecondaryHangs(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.protect(t, "host-c")
@@ -287,6 +294,8 @@ func TestCOLOSecondaryHangs(t *testing.T) {
 
 // A guest that reboots loses its secondary, whose NIC the rebooted guest's driver has not set up. With a new secondary,
 // it survives the loss of its host with a working network.
+//
+//test:long
 func TestCOLOGuestReboots(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.protect(t, "host-c")

@@ -15,6 +15,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // slowly sets flags on vm-1 of the swap example that make its migration slow, and starts the plan whose first move is
@@ -63,7 +65,7 @@ func ended(t *testing.T, within time.Duration) (m ft.MoveRun) {
 		if code != 0 {
 			return errors.New(errs)
 		}
-		var v ft.RunView
+		var v wire.RunView
 		if err := json.Unmarshal([]byte(out), &v); err != nil {
 			return err
 		}
@@ -83,7 +85,7 @@ func cancelAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Operate(t.Context(), ft.Operation{Do: ft.EntryCancel, Abort: true, By: "test"}); err != nil {
+	if _, err := c.Operate(t.Context(), wire.Operation{Do: ledger.EntryCancel, Abort: true, By: "test"}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -143,6 +145,8 @@ func TestAbortInMidMigration(t *testing.T) {
 }
 
 // A migration that takes longer than the guest's size allows is aborted; on a slow machine, before any memory is sent.
+//
+//test:long
 func TestTimeout(t *testing.T) {
 	slowly(t, "--bandwidth", "1MiB/s", "--timeout-per-gib", "5s")
 	m := ended(t, 2*time.Minute)
@@ -157,6 +161,8 @@ func TestTimeout(t *testing.T) {
 // When the destination's QEMU is frozen, the migration stalls although every connection stays up. It is aborted after
 // stall_timeout, 10 s here. libvirt accepts the abort at once, but the migration ends only when the destination's
 // libvirtd stops waiting for that QEMU: here, when the QEMU is killed.
+//
+//test:long
 func TestStall(t *testing.T) {
 	slowly(t, "--bandwidth", "1MiB/s")
 	underWay(t)
@@ -205,6 +211,8 @@ func userfaultfd(t *testing.T) {
 }
 
 // The last resort: a migration that does not converge in time switches to post-copy.
+//
+//test:long
 func TestPostCopyInTheEnd(t *testing.T) {
 	userfaultfd(t)
 	slowly(t, "--bandwidth", "2MiB/s", "--timeout-per-gib", "8s", "--post-copy", "yes")
@@ -233,6 +241,8 @@ func TestPostCopyInTheEnd(t *testing.T) {
 // The network fails during a post-copy, when neither host has the whole guest, and for so long that the connections end.
 // The agent resumes the migration when the network is back. libvirt 9.0 of Debian 12 takes the order to resume it, and does
 // nothing: this wants SYSTEM=debian13-backports.
+//
+//test:only-backports
 func TestPostCopyIsResumed(t *testing.T) {
 	userfaultfd(t)
 	slow := []string{"client", "tc", "qdisc", "add", "dev", "host-c.0", "root", "tbf", "rate", "4mbit", "burst", "64kb", "latency", "1s"}

@@ -33,6 +33,8 @@ func doctorSays(t *testing.T, at, severity string) []string {
 
 // On real hosts every connection works: between agents, to libvirt over TLS with a client certificate, and to a port
 // for memory. A frozen libvirtd is reported by its own host and by the others.
+//
+//test:long
 func TestDoctor(t *testing.T) {
 	placed(t, "swap")
 	if got := doctorSays(t, socket("host-b"), "error"); len(got) > 0 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // failure is a row of the table in docs/reliability.md: what is done to the move of vm-1s from host-b to host-c, and
@@ -202,6 +203,8 @@ var failures = []failure{
 
 // TestFailures runs the table of docs/reliability.md. Each move ends as documented, with the reason, the guest runs
 // exactly once and has noticed nothing, and the rest of the plan continues.
+//
+//test:long
 func TestFailures(t *testing.T) {
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_AT_ONCE", "2") // so that some moves still wait when the fault occurs
@@ -358,7 +361,7 @@ func moveOf(t *testing.T, pair string) ft.MoveRun {
 }
 
 // allEnded waits for the end of the plan, including retries.
-func allEnded(t *testing.T) (rv ft.RunView) {
+func allEnded(t *testing.T) (rv wire.RunView) {
 	t.Helper()
 	eventually(t, 3*time.Minute, "the end of the plan", func() (err error) {
 		if rv, err = runOf("host-f"); err == nil && rv.Run.Outcome == ft.RunRunning {

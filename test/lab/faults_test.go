@@ -85,6 +85,8 @@ func TestLibvirtTroubles(t *testing.T) {
 
 // A destination whose libvirtd is frozen is refused before anything moves, because a migration to it would hang its
 // source for ever.
+//
+//test:long
 func TestFrozenDestinationIsRefused(t *testing.T) {
 	placed(t, "swap")
 	// The leader does not know yet that host-c is frozen, so it still plans a move there.
@@ -101,6 +103,8 @@ func TestFrozenDestinationIsRefused(t *testing.T) {
 }
 
 // A destination that already has a guest of the same name refuses the migration; nothing is lost.
+//
+//test:long
 func TestDestinationRefusesTheGuest(t *testing.T) {
 	placed(t, "swap")
 	xml := lab(t, "virsh", "host-b", "dumpxml", "--inactive", "vm-1s")
@@ -200,6 +204,8 @@ func TestTwoHostsWithOneName(t *testing.T) {
 }
 
 // A host with a different gossip key does not join, and reports why.
+//
+//test:long
 func TestWrongGossipKey(t *testing.T) {
 	placed(t, "swap")
 	lab(t, "agent", "host-f", "stop")

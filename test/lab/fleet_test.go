@@ -20,6 +20,8 @@ import (
 // All six hosts are restarted, one after the other, while guests serve and the leader dies on the way. The mirrored guest
 // keeps its connection, its memory and its disk, misses no more than its switch-overs, and the guest in no pair keeps its memory.
 // The etcd cluster always has its majority: enough members run, and while a host is off, they acknowledge writes.
+//
+//test:long
 func TestWholeFleet(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")

@@ -14,6 +14,8 @@ import (
 
 // The disk of a mirrored guest's host is full: the guest is paused, as it would be without a copy. It continues from
 // its copy, with every acknowledged write, and is protected again when there is room.
+//
+//test:long
 func TestMirrorOnAFullDisk(t *testing.T) {
 	const images = "/var/lib/libvirt/images"
 	clearCOLO()
@@ -60,6 +62,8 @@ func TestMirrorOnAFullDisk(t *testing.T) {
 
 // The disk with the leader's data is full: another voter leads, and the agent goes on, also after a restart. When there
 // is room, it votes again.
+//
+//test:long
 func TestTheLeadersDiskIsFull(t *testing.T) {
 	const data = "/var/lib/ftagent"
 	placed(t, "swap")

@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Things that people do by hand on the hosts, with virsh and without ftagent.
@@ -72,10 +73,10 @@ func client(h ft.HostID) (*api.Client, error) {
 }
 
 // runOf returns the run of the current plan, or of the last one.
-func runOf(at ft.HostID) (ft.RunView, error) {
+func runOf(at ft.HostID) (wire.RunView, error) {
 	c, err := client(at)
 	if err != nil {
-		return ft.RunView{}, err
+		return wire.RunView{}, err
 	}
 	defer c.Close()
 	return c.Run(context.Background(), "current")

@@ -49,6 +49,8 @@ func TestFleetMaintenance(t *testing.T) {
 
 // The guest of a COLO pair leaves its host by a switch, before the host is restarted. Its clients keep their connection, and
 // it is protected again on a third host.
+//
+//test:long
 func TestMaintenanceOfACOLOPair(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.protect(t, "host-c")

@@ -12,6 +12,8 @@ import (
 
 // A mirrored guest gets another disk while it runs. The disk is copied, too, without a new copy of the others. The guest can
 // move to its copy and back. Another disk is detached. When the guest's host is lost, it starts with the disks that it had.
+//
+//test:long
 func TestMirrorChanges(t *testing.T) {
 	const more, bus = "/var/lib/libvirt/images/web-later.img", "/var/lib/libvirt/images/bus.img"
 	remove := func() {

@@ -14,6 +14,8 @@ import (
 
 // Somebody deletes the definition of a mirrored guest by mistake, first while it runs, then after it was stopped. It starts from its
 // copy, but only with --force, since it may have been deleted on purpose.
+//
+//test:long
 func TestMirrorDeleted(t *testing.T) {
 	p := newCOLOPair(t, "host-c", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-f", "--yes")

@@ -10,6 +10,8 @@ import (
 
 // A guest with UEFI, and disks on three buses, is mirrored as it runs. One disk is the volume of a pool, on a SCSI controller
 // with an I/O thread. The guest moves to its copy and back, and is an ordinary guest again.
+//
+//test:long
 func TestMirrorDevices(t *testing.T) {
 	const more = "/var/lib/libvirt/images/more.img"
 	remove := func() {

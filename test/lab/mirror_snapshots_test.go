@@ -138,6 +138,8 @@ func (o *owned) mustBackUp(at ft.HostID, name, since string) {
 
 // A switch waits for a backup. Back on its host, the guest's chain of incremental backups has what it wrote on the other one. If the
 // replica's QEMU was killed meanwhile, the chain ends with an error, and a new one can have the old names.
+//
+//test:long
 func TestBackupsAcrossASwitch(t *testing.T) {
 	o := newOwned(t)
 	o.says("protect shop --kind mirror --to host-c --yes")
@@ -213,6 +215,8 @@ func (o *owned) switchAfter(end func()) {
 }
 
 // The snapshots that a guest leaves on a host survive what it writes elsewhere, and the end of the replica that has them.
+//
+//test:long
 func TestSnapshotsSurviveTheirReplica(t *testing.T) {
 	tests := []struct {
 		name, take string

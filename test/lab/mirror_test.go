@@ -279,6 +279,8 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 
 // The guest's host is cut off but keeps running. The guest stops there before it is started from the copy, and is ended
 // there when the host is back: two never serve at the same time.
+//
+//test:long
 func TestMirrorAcrossACut(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
@@ -308,6 +310,8 @@ func TestMirrorAcrossACut(t *testing.T) {
 
 // A host loses its power. Its fence device confirms that, and the guest starts from its copy: by the leader alone, or by an
 // operator's commands.
+//
+//test:long
 func TestMirrorAfterAFence(t *testing.T) {
 	for _, by := range []string{"leader", "operator"} {
 		t.Run(by, func(t *testing.T) {
@@ -370,6 +374,8 @@ func gone(h ft.HostID) error {
 
 // A host that hears no leader for a while pauses its mirrored guest. When it learns that nobody has started the copy,
 // it resumes the guest, which is still mirrored.
+//
+//test:long
 func TestMirrorWithoutALeader(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-d", "--yes")

@@ -10,6 +10,8 @@ import (
 )
 
 // A transient guest moves to its copy and back, and then its host loses power. It starts from the copy, and is still transient.
+//
+//test:long
 func TestMirrorTransient(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	lab(t, "virsh", "host-b", "undefine", "web")

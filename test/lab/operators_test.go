@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Operators have the last word: they pause, cancel a running plan, drain, and withdraw a drain, with real migrations
@@ -79,9 +80,9 @@ func refusedWith(t *testing.T, want int, text string, args ...string) {
 	}
 }
 
-func planRun(t *testing.T) ft.RunView {
+func planRun(t *testing.T) wire.RunView {
 	t.Helper()
-	var rv ft.RunView
+	var rv wire.RunView
 	if err := json.Unmarshal([]byte(must(t, "plan", "show", "-o", "json")), &rv); err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +90,7 @@ func planRun(t *testing.T) ft.RunView {
 }
 
 // planEnded waits for the end of the run.
-func planEnded(t *testing.T) (rv ft.RunView) {
+func planEnded(t *testing.T) (rv wire.RunView) {
 	t.Helper()
 	eventually(t, 3*time.Minute, "the end of the plan", func() error {
 		if rv = planRun(t); rv.Run.Outcome == ft.RunRunning {

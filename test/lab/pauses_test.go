@@ -62,12 +62,16 @@ func pausesIn(events string) (all []time.Duration) {
 
 // A running guest becomes a COLO pair several times, and is paused as shortly as possible: the figures of
 // docs/benchmarks.md.
+//
+//test:long
 func TestCOLOPauses(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.pauses(t, "colo", func() { p.protected(t) })
 }
 
 // The same for a mirrored guest, whose copy then moves.
+//
+//test:long
 func TestMirrorPauses(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	p.pauses(t, "mirror", func() {

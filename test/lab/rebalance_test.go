@@ -13,6 +13,9 @@ import (
 )
 
 // The patent's first example (Fig. 1 and 4), with real live migrations.
+//
+//test:debian13
+//test:backports
 func TestSwapExample(t *testing.T) {
 	before := placed(t, "swap")
 	if before.Summary.Compliant != 3 || before.Summary.NonCompliant != 3 {
@@ -30,6 +33,8 @@ func TestSwapExample(t *testing.T) {
 }
 
 // A rotation needs three migrations where the patent's approach takes four.
+//
+//test:long
 func TestOptimalRotates(t *testing.T) {
 	before := placed(t, "swap")
 	if got := planned(t, "auto"); len(got) != 3 {

@@ -16,6 +16,8 @@ import (
 
 // Somebody changes things on the host of a replica. The guest is not shown as protected meanwhile, and what the agent can mend
 // is mended. The replica never takes the guest's own files for its own, nor another guest's.
+//
+//test:long
 func TestReplicaIsChecked(t *testing.T) {
 	emptyLab(t)
 	seed := drive{target: "hdc", bus: "ide", device: "ide0-1-0", format: "raw", readOnly: true}
@@ -82,6 +84,8 @@ func TestReplicaIsChecked(t *testing.T) {
 }
 
 // A guest runs without its replica, and its host dies. Only --outdated starts it, and says since when writes are missing.
+//
+//test:long
 func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 	emptyLab(t)
 	r := &row{name: "web", host: firstHost, shape: &shape{drives: []drive{vda("qcow2")}}}

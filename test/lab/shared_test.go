@@ -29,6 +29,8 @@ func share(t *testing.T, more ...string) {
 // A guest has its first disk on shared storage, and another one on its host. Only the second is copied. When the
 // guest's host has lost power, it is started on the other host, from the shared disk and the copy, once the first host
 // is known to be off.
+//
+//test:long
 func TestMirrorOnSharedStorage(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	withStrip(t, false)
@@ -81,6 +83,8 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 
 // A guest has its first disk and one on SATA on shared storage, and another one on its host. It moves to the copy of that, and back. The
 // process that it has left cannot write to the shared disks any more, and libvirt leaves their files alone when that ends, in whatever way.
+//
+//test:long
 func TestSwitchWithASharedDisk(t *testing.T) {
 	const raw = "/run/lab/shared/web.img"
 	p := newCOLOPair(t, "host-b", false)
@@ -146,6 +150,8 @@ func TestSwitchWithASharedDisk(t *testing.T) {
 }
 
 // A guest whose disks are all on shared storage has no copy. It goes to its second host by a live migration, and back.
+//
+//test:long
 func TestSwitchOnSharedStorage(t *testing.T) {
 	p := newCOLOPair(t, "host-b", false)
 	share(t)

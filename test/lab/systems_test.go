@@ -15,6 +15,8 @@ import (
 
 // A cluster in the middle of an upgrade: guests move from old hosts to new ones. They cannot go back, and preflight
 // says so. The test needs hosts of two systems: make lab-systems.
+//
+//test:only-mixed
 func TestOldAndNewHosts(t *testing.T) {
 	systems := systemsOf(t)
 	if systems["host-c"] == systems["host-e"] {

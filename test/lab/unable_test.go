@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/snapshot"
 )
 
 const labQEMU = "/usr/bin/qemu-system-x86_64"
@@ -43,7 +44,7 @@ func unableAre(t *testing.T, h ft.HostID, unable bool) {
 	t.Helper()
 	eventually(t, time.Minute, fmt.Sprintf("%s unable: %v", h, unable), func() error {
 		out, errs, _ := ftctl(t, "host-a", "snapshot", "save", "-")
-		s, err := ft.DecodeSnapshot(strings.NewReader(out))
+		s, err := snapshot.Decode(strings.NewReader(out))
 		if err != nil || !slices.ContainsFunc(s.Hosts, func(x ft.Host) bool { return x.Name == h && (x.Unable.Mirror != "") == unable }) {
 			return errors.Join(err, errors.New(out+errs))
 		}
@@ -52,6 +53,8 @@ func unableAre(t *testing.T, h ft.HostID, unable bool) {
 }
 
 // Hosts whose QEMU cannot mirror are named before anything is touched, also if they have no guest. Replicated pairs use them.
+//
+//test:long
 func TestHostsThatCannotMirror(t *testing.T) {
 	clearCOLO()
 	lab(t, "mend")

@@ -17,6 +17,8 @@ import (
 // A cluster of the second release, with a COLO pair and a mirrored guest, is upgraded host by host. Both are protected
 // after each host, whichever half has the newer agent. Then their hosts crash: the COLO guest keeps its connections, and
 // the mirrored one has every write from before, during and after the upgrade.
+//
+//test:long
 func TestUpgradeOfProtectedGuests(t *testing.T) {
 	u := &upgrade{t: t, released: build(t, secondRelease), began: time.Now()}
 	releasedCtl := func(args ...string) {

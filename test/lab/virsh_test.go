@@ -89,6 +89,8 @@ func (g *idle) resynced(after func()) {
 }
 
 // Whatever virsh does to a replica is harmless, or heals by itself.
+//
+//test:long
 func TestVirshOnAReplica(t *testing.T) {
 	clearCOLO()
 	g := newIdle(t, `<interface type='direct'><source dev='br0' mode='bridge'/>`)
@@ -144,6 +146,8 @@ func TestVirshOnAReplica(t *testing.T) {
 
 // With virtlockd, the guest has the lease of its disk whenever it runs, and its replica has none. A guest that its owner has
 // paused stays paused.
+//
+//test:long
 func TestLeases(t *testing.T) {
 	clearCOLO()
 	for _, h := range []string{"host-b", "host-c"} {

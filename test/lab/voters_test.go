@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // The voters change while secondaries migrate: the leader itself gives its vote to another host. The plan goes on to its
@@ -48,7 +49,7 @@ func migrates() error {
 	return err
 }
 
-func voters(t *testing.T) (v ft.Voters) {
+func voters(t *testing.T) (v wire.Voters) {
 	t.Helper()
 	if err := json.Unmarshal([]byte(must(t, "voters", "-o", "json")), &v); err != nil {
 		t.Fatal(err)
@@ -56,7 +57,7 @@ func voters(t *testing.T) (v ft.Voters) {
 	return v
 }
 
-func votes(v ft.Voters) (out []ft.HostID) {
+func votes(v wire.Voters) (out []ft.HostID) {
 	for _, x := range v.Voters {
 		if x.Votes {
 			out = append(out, x.Host)

@@ -77,6 +77,8 @@ func (m mirroredGuest) lastRan(t *testing.T, h ft.HostID) time.Time {
 // A host with three mirrored guests that write falls silent, and has no fence device. The leader waits until the guests
 // have stopped there, and starts them from their copies with every write that had been acknowledged. If the host's agent
 // can pause them, it does. Otherwise the watchdog resets the host.
+//
+//test:long
 func TestWatchdog(t *testing.T) {
 	for _, tt := range []struct {
 		name   string

@@ -13,6 +13,8 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // rewrite has the programs of the first released commit write testdata/released again: what they keep on disk in the middle
@@ -153,9 +155,9 @@ func (c *cluster) fill() {
 	}
 	defer client.Close()
 	for i := range 1100 {
-		do := ft.Operation{Do: ft.EntryPause, By: "root@host-a"}
+		do := wire.Operation{Do: ledger.EntryPause, By: "root@host-a"}
 		if i%2 == 1 {
-			do.Do = ft.EntryResume
+			do.Do = ledger.EntryResume
 		}
 		if _, err := client.Operate(c.t.Context(), do); err != nil {
 			c.t.Fatal(err)

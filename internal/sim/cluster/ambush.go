@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // ambush is a series of faults that wait for one operation on a guest, such as its switchover. An operation takes milliseconds
@@ -157,7 +158,7 @@ func missCommit(s *Sim) bool {
 }
 
 // heard returns what a leader hears about an entry of a batch.
-func (s *Sim) heard(e ft.Entry, err error) error {
+func (s *Sim) heard(e ledger.Entry, err error) error {
 	if err != nil || e.Failover == nil || !s.faults.unheard || s.calm {
 		return err
 	}

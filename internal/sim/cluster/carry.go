@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/wire"
 )
 
 // carried is an order on the host that carries it out. livemigrate makes the decisions. The waiting between them is
@@ -54,7 +55,7 @@ func (a *agent) take(o ft.Order) (ft.OrderStatus, error) {
 func (a *agent) keep() { a.kept = a.orders.Records() }
 
 // abortOrder corresponds to Executor.Abort.
-func (a *agent) abortOrder(o ft.OrderAbort) (ft.OrderStatus, error) {
+func (a *agent) abortOrder(o wire.OrderAbort) (ft.OrderStatus, error) {
 	a.sees(o.Term)
 	if err := a.fence.Admit(o.Term); err != nil {
 		return ft.OrderStatus{}, err
@@ -174,7 +175,7 @@ func (c *carried) reserve() {
 	dst := s.host(c.o.Move.To)
 	call(a, dst, "reserve", checkTimeout, func(b *agent) (struct{}, error) {
 		c.granted = s.now
-		return struct{}{}, b.grant(ft.ReservationRequest{Order: c.o, Source: a.name, Guest: c.guest})
+		return struct{}{}, b.grant(wire.ReservationRequest{Order: c.o, Source: a.name, Guest: c.guest})
 	}, func(_ struct{}, err error) {
 		var no *ft.Refusal
 		switch {
@@ -209,7 +210,7 @@ func (c *carried) reserve() {
 }
 
 // grant corresponds to Destination.Reserve.
-func (a *agent) grant(r ft.ReservationRequest) error {
+func (a *agent) grant(r wire.ReservationRequest) error {
 	s := a.s
 	a.sees(r.Order.Term)
 	if err := a.fence.Admit(r.Order.Term); err != nil {

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // The checks of COLO and mirrored pairs.
@@ -123,7 +124,7 @@ func (s *Sim) checkServing(g *guest) {
 }
 
 // checkAsked is called when a leader is about to request a promotion.
-func (s *Sim) checkAsked(l *lead, r ft.SecondaryRef, at ft.HostID) {
+func (s *Sim) checkAsked(l *lead, r wire.SecondaryRef, at ft.HostID) {
 	w := s.truth.ledger.ServeRecord(r.Pair)
 	if f := w.Failover; f == nil || f.To != at || f.Generation != r.Generation {
 		s.fail(checkWritten, "%s asks %s to promote generation %d of %s: the ledger has no such failover", l.a.name, at, r.Generation, r.Pair)
@@ -290,7 +291,7 @@ func (b Mutants) duty(w *protect.SelfHalt, s protect.Sighting) protect.Duty {
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
-func (b Mutants) promoter(a *agent, r ft.SecondaryRef) *protect.Secondaries {
+func (b Mutants) promoter(a *agent, r wire.SecondaryRef) *protect.Secondaries {
 	if !b.Generation {
 		return a.halves
 	}

@@ -7,10 +7,11 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 )
 
 // checkHeld checks that no move begins once an operator's command against it is committed.
-func (s *Sim) checkHeld(run *ft.Run, id string, e ft.Entry) {
+func (s *Sim) checkHeld(run *ft.Run, id string, e ledger.Entry) {
 	if run.Cancel != nil {
 		s.fail(checkControls, "the intent of %s is committed after its run was cancelled", id)
 	}
@@ -51,19 +52,19 @@ func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, 
 	}
 	for _, a := range actions {
 		e := a.Propose
-		if e != nil && e.Kind == ft.EntryIntent && run.Cancel != nil && run.Moves[slices.IndexFunc(run.Moves, func(r ft.MoveRun) bool { return r.Move == e.Move })].Phase == ft.MoveWaiting {
+		if e != nil && e.Kind == ledger.EntryIntent && run.Cancel != nil && run.Moves[slices.IndexFunc(run.Moves, func(r ft.MoveRun) bool { return r.Move == e.Move })].Phase == ft.MoveWaiting {
 			s.fail(checkControls, "%s starts move %d of a cancelled run", l.a.name, e.Move)
 		}
-		if e == nil || e.Of != run.Name() || e.Kind == ft.EntryEnd {
+		if e == nil || e.Of != run.Name() || e.Kind == ledger.EntryEnd {
 			continue
 		}
 		i := slices.IndexFunc(run.Plan.Moves, func(m ft.Move) bool { return m.ID == e.Move })
 		m := run.Plan.Moves[i]
 		switch e.Kind {
-		case ft.EntryResult:
+		case ledger.EntryResult:
 			s.checkVerdict(l, run, m, run.Moves[i], e)
 			open[m.ID] = false
-		case ft.EntryIntent:
+		case ledger.EntryIntent:
 			if run.Moves[i].Phase == ft.MoveWaiting {
 				s.checkBegin(l, in, v, run, m, open)
 			}
@@ -77,7 +78,7 @@ func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, 
 // for the plan, the cluster must not have just lost many hosts at once.
 func (s *Sim) checkRuns(l *lead, in leader.Inputs, v *ft.View, actions []leader.Action) {
 	for _, a := range actions {
-		if a.Propose == nil || a.Propose.Kind != ft.EntryRun {
+		if a.Propose == nil || a.Propose.Kind != ledger.EntryRun {
 			continue
 		}
 		run := a.Propose.Run
@@ -117,7 +118,7 @@ func (l *lead) lostTogether(within, known time.Duration) int {
 
 // checkVerdict checks that the leader's result for an order is true. This matters only if the result is committed: a
 // deposed leader may believe anything.
-func (s *Sim) checkVerdict(l *lead, run *ft.Run, m ft.Move, r ft.MoveRun, e *ft.Entry) {
+func (s *Sim) checkVerdict(l *lead, run *ft.Run, m ft.Move, r ft.MoveRun, e *ledger.Entry) {
 	id := ft.OrderID(run, m.ID, r.Attempt)
 	t := s.truth.orders[id]
 	if r.Phase != ft.MoveIntent || t == nil {

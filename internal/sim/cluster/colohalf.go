@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // half is one half of a COLO or mirrored pair on a host. Its state is in the host's simulated libvirt and QEMU
@@ -266,15 +267,15 @@ func (m maker) halves(at ft.HostID) *protect.Secondaries {
 	return a.newHalves(libvirt{a.kvm, a})
 }
 
-func (m maker) BuildSecondary(ctx context.Context, at ft.HostID, b ft.CreateSecondary) (ft.Endpoint, error) {
+func (m maker) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
 	return m.halves(at).Build(ctx, b)
 }
 
-func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return m.halves(at).Drop(ctx, r)
 }
 
-func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return m.halves(at).Fence(ctx, r)
 }
 

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // What a host's agent does for its COLO and mirrored halves. The parts come from package colo, and so do the decisions
@@ -64,7 +65,7 @@ func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
 		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: coloBridge, PortFirst: 49300, PortLast: 49399,
 		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
 		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
-			r, err := a.ask(ctx, ft.LeaseRequest{Half: h, Down: true})
+			r, err := a.ask(ctx, wire.LeaseRequest{Half: h, Down: true})
 			return r.Record, err
 		},
 	})
@@ -80,7 +81,7 @@ func (a *agent) keepRoom(_ context.Context, o ft.Order) error {
 		return nil
 	}
 	a.s.fig.count("(reservations that had ended before a secondary was made)")
-	err := a.s.o.Mutants.judge().arrival(a.name, ft.ReservationRequest{Order: o}, a.host, a.cordoned)
+	err := a.s.o.Mutants.judge().arrival(a.name, wire.ReservationRequest{Order: o}, a.host, a.cordoned)
 	if err == nil {
 		err = a.reservations.Again(a.clock(), o, a.capacity.Sub(a.used()).Clamp(a.capacity), a.guests())
 	}
@@ -242,12 +243,12 @@ func (a *agent) freeForOrder(ctx context.Context, uuid string, mark ft.PairMark,
 }
 
 // ask sends a question to the leader, which answers from the ledger.
-func (a *agent) ask(ctx context.Context, q ft.LeaseRequest) (ft.LeaseAnswer, error) {
+func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	l := a.leadership()
 	if l.Leader == "" {
-		return ft.LeaseAnswer{}, errNotLeader
+		return wire.LeaseAnswer{}, errNotLeader
 	}
-	return request(ctx, a.s.host(l.Leader), "may it serve", leader.GuardTimeout, func(b *agent, reply func(ft.LeaseAnswer, error)) { b.mayServe(q, reply) })
+	return request(ctx, a.s.host(l.Leader), "may it serve", leader.GuardTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.mayServe(q, reply) })
 }
 
 // within is context.WithTimeout for a thread.
@@ -365,7 +366,7 @@ func (a *agent) haltGuest(ctx context.Context, g ft.Guest) bool {
 }
 
 // askFor sends a question to the leader, and acts on the answer.
-func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.LeaseRequest) {
+func (a *agent) askFor(ctx context.Context, g ft.Guest, q wire.LeaseRequest) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	w := a.primary(g.UUID)
 	drills := w.Drills()
@@ -387,7 +388,7 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q ft.LeaseRequest) {
 }
 
 // serve lets a primary run. If it is halted, serve resumes it.
-func (a *agent) serve(ctx context.Context, g ft.Guest, q ft.LeaseRequest, record ft.ServeRecord) {
+func (a *agent) serve(ctx context.Context, g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
 	w := a.primary(g.UUID)
 	if w.Halted() && g.State.Active() {
 		quick, cancel := within(ctx, leader.GoOnTimeout)
@@ -425,7 +426,7 @@ func (a *agent) endStray(ctx context.Context, g ft.Guest) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	defer cancel()
 	half := ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: a.name, Generation: g.Pair.Replication.Generation}
-	if r, err := a.ask(quick, ft.LeaseRequest{Half: half, Down: true}); err == nil && r.May == ft.LeaseRevoked {
+	if r, err := a.ask(quick, wire.LeaseRequest{Half: half, Down: true}); err == nil && r.May == ft.LeaseRevoked {
 		a.over(ctx, g)
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // secondaries sends requests about secondaries to the agents of other hosts (protect.Peers).
@@ -15,15 +16,15 @@ type secondaries struct{ a *agent }
 const peerTimeout = 3 * time.Minute
 
 // BuildSecondary asks for a secondary to be made.
-func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.CreateSecondary) (ft.Endpoint, error) {
+func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
 	var c *carried // nil: it is for no order, or for one that has ended
 	if t := p.a.trips[r.Order.GuestUUID()]; t != nil {
 		c = t.c
 	}
-	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(ft.Endpoint, error)) {
+	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(wire.Endpoint, error)) {
 		b.sees(r.Order.Term)
 		if err := b.fence.Admit(r.Order.Term); err != nil {
-			reply(ft.Endpoint{}, err)
+			reply(wire.Endpoint{}, err)
 			return
 		}
 		b.building[r.Order.GuestUUID()] = c
@@ -35,16 +36,16 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r ft.Crea
 }
 
 // DropSecondary asks for a secondary to be ended.
-func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return p.ask(ctx, at, "drop", r, (*protect.Secondaries).Drop)
 }
 
 // FenceSecondary asks for a secondary never to be promoted.
-func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r ft.SecondaryRef) error {
+func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Fence)
 }
 
-func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.SecondaryRef, do func(*protect.Secondaries, context.Context, ft.SecondaryRef) error) error {
+func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.SecondaryRef, do func(*protect.Secondaries, context.Context, wire.SecondaryRef) error) error {
 	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
 		if err := b.fence.Admit(r.Term); err != nil {
@@ -64,7 +65,7 @@ func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r ft.Se
 }
 
 // maySay allows requests from the host of a secondary's primary and from the leader (agent.maySay).
-func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) error {
+func (b *agent) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.leadership().Leader == peer {
 		return nil
 	}
@@ -81,7 +82,7 @@ func (b *agent) maySay(ctx context.Context, peer ft.HostID, r ft.SecondaryRef) e
 }
 
 // obeys refuses a request that does not come from the leader of the newest term.
-func (b *agent) obeys(peer *host, r ft.SecondaryRef) error {
+func (b *agent) obeys(peer *host, r wire.SecondaryRef) error {
 	b.sees(r.Term)
 	err := b.fence.Admit(r.Term)
 	if err == nil && b.leadership().Leader != peer.name {
@@ -91,7 +92,7 @@ func (b *agent) obeys(peer *host, r ft.SecondaryRef) error {
 }
 
 // promote makes a secondary the guest that serves. It is completed even if the caller no longer waits.
-func (b *agent) promote(peer *host, r ft.SecondaryRef, reply func(struct{}, error)) {
+func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
@@ -110,9 +111,9 @@ func (b *agent) promote(peer *host, r ft.SecondaryRef, reply func(struct{}, erro
 }
 
 // stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
-func (b *agent) stillWanted(ctx context.Context, r ft.SecondaryRef) error {
+func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 	until := protect.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
-	w, err := b.ask(ctx, ft.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
+	w, err := b.ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
 	switch {
 	case err != nil:
 		return err
@@ -130,7 +131,7 @@ func (s *Sim) lives(x *half) int {
 }
 
 // haltFor halts a primary for a drill, or hands it to its copy (agent.guestAPI.HaltPrimary).
-func (b *agent) haltFor(peer *host, r ft.SecondaryRef, reply func(struct{}, error)) {
+func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return

@@ -8,6 +8,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 const (
@@ -84,30 +86,30 @@ func (l *lead) halt(h leader.HalfRequest) {
 }
 
 // mayServe answers a primary from the ledger (agent.backend.MayServe).
-func (b *agent) mayServe(ask ft.LeaseRequest, reply func(ft.LeaseAnswer, error)) {
+func (b *agent) mayServe(ask wire.LeaseRequest, reply func(wire.LeaseAnswer, error)) {
 	l := b.lead
 	if l == nil || !l.leading() || !b.voter.leads {
-		reply(ft.LeaseAnswer{}, errNotLeader)
+		reply(wire.LeaseAnswer{}, errNotLeader)
 		return
 	}
 	record := func() ft.ServeRecord { return b.voter.ledger.ServeRecord(ask.Half.Pair) }
 	superseded := func() {
 		v, _ := l.view()
 		if may, ok := leader.Superseded(record(), ask, &v); ok {
-			reply(ft.LeaseAnswer{May: may, Record: record()}, nil)
+			reply(wire.LeaseAnswer{May: may, Record: record()}, nil)
 			return
 		}
-		reply(ft.LeaseAnswer{}, errors.New("a failover is under way"))
+		reply(wire.LeaseAnswer{}, errors.New("a failover is under way"))
 	}
 	if ask.Alone && ask.Down { // it is about to be started with its host
 		if v, _ := l.view(); leader.ServedElsewhere(&v, ask.Half) != "" {
-			reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
+			reply(wire.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 			return
 		}
 		ask.Down = false
 	}
 	if l.newest.Abandons(record(), ask.Half) {
-		reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
+		reply(wire.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 		return
 	}
 	e := leader.Asked(record(), ask)
@@ -116,11 +118,11 @@ func (b *agent) mayServe(ask ft.LeaseRequest, reply func(ft.LeaseAnswer, error))
 		superseded()
 		return
 	case e == nil:
-		reply(ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
+		reply(wire.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
 		return
 	}
 	if v, _ := l.view(); leader.KeepsWaiting(record(), ask, &v) {
-		reply(ft.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
+		reply(wire.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 		return
 	}
 	e.Term, e.Leader, e.At = l.term, b.name, b.clock()
@@ -128,11 +130,11 @@ func (b *agent) mayServe(ask ft.LeaseRequest, reply func(ft.LeaseAnswer, error))
 		l.wake()
 		switch {
 		case err == nil:
-			reply(ft.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
-		case errors.Is(err, ft.ErrSuperseded):
+			reply(wire.LeaseAnswer{May: ft.LeaseGranted, Record: record()}, nil)
+		case errors.Is(err, ledger.ErrSuperseded):
 			superseded()
 		default:
-			reply(ft.LeaseAnswer{}, err)
+			reply(wire.LeaseAnswer{}, err)
 		}
 	})
 }
@@ -190,7 +192,7 @@ func (p *operator) planned(l *lead, name string, kind ft.Mechanism) bool {
 
 func (p *operator) enter(l *lead, f ft.Failover) {
 	p.s.trace.add("%s: operator says failover of %s to %s, generation %d (planned %v, insists %q)", l.a.name, f.Pair, f.To, f.Generation, f.Planned, f.Detail)
-	l.a.voter.propose(ft.Entry{Kind: ft.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
+	l.a.voter.propose(ledger.Entry{Kind: ledger.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
 }
 
 // moving reports whether a move of a pair is in progress or still to come.
@@ -254,8 +256,8 @@ func (p *operator) forsake(l *lead, h ft.HostID) {
 		return
 	}
 	p.s.host(h).forsaken = true
-	p.s.fig.count("operator: " + ft.EntryForgetHost.String())
-	l.a.voter.propose(ft.Entry{Kind: ft.EntryForgetHost, Target: string(h), Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}, func(error) { l.wake() })
+	p.s.fig.count("operator: " + ledger.EntryForgetHost.String())
+	l.a.voter.propose(ledger.Entry{Kind: ledger.EntryForgetHost, Target: string(h), Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}, func(error) { l.wake() })
 }
 
 // rescue makes the operator, once faults have ended, fail over every guest that does not serve. It reports whether

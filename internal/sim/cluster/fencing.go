@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // fencing is a leader's attempt to switch a host off (agent.fencing).
@@ -45,7 +46,7 @@ func (l *lead) switchHostOff(h *host, attempt int) {
 			if !f.running {
 				return
 			}
-			e := ft.Entry{Kind: ft.EntryFenceResult, Target: string(h.name), Attempt: attempt}
+			e := ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h.name), Attempt: attempt}
 			if err == nil || l.a.s.o.Mutants.Fenced {
 				e.Detail, e.Seen = "its fence device", new(l.newestStamp(h))
 			} else {

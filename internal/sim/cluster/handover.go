@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // The switchover of a mirrored guest. protect.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
@@ -30,7 +31,7 @@ type handover struct {
 }
 
 // beginHandover starts a switchover, or returns why the last one failed.
-func (a *agent) beginHandover(r ft.SecondaryRef) error {
+func (a *agent) beginHandover(r wire.SecondaryRef) error {
 	was := a.handovers[r.UUID]
 	switch {
 	case was.no != nil && a.s.now-was.at <= refusalFor:
@@ -76,17 +77,17 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 }
 
 // receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
-func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.SwitchoverRequest) (ft.SwitchoverTarget, error) {
-	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(ft.SwitchoverTarget, error)) {
+func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(wire.SwitchoverTarget, error)) {
 		b.sees(r.Term)
 		if err := b.fence.Admit(r.Term); err != nil {
-			reply(ft.SwitchoverTarget{}, err)
+			reply(wire.SwitchoverTarget{}, err)
 			return
 		}
 		b.run(context.Background(), "receive", func(ctx context.Context) {
 			threadOf(ctx).guest = b.s.guest(r.UUID)
 			if err := b.maySay(ctx, a.name, r.SecondaryRef); err != nil {
-				reply(ft.SwitchoverTarget{}, err)
+				reply(wire.SwitchoverTarget{}, err)
 				return
 			}
 			there, err := b.halves.Receive(protect.NeedsPermission(ctx), r)
@@ -99,9 +100,9 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r ft.SwitchoverReques
 	})
 	switch {
 	case errors.Is(err, errTimeout):
-		return ft.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
+		return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
 	case err != nil:
-		return ft.SwitchoverTarget{}, err // an error is the whole answer
+		return wire.SwitchoverTarget{}, err // an error is the whole answer
 	}
 	return there, nil
 }

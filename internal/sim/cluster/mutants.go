@@ -8,8 +8,10 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // Mutants selects real functions to replace with broken ones, to test that the checks notice. The zero value breaks
@@ -71,7 +73,7 @@ type judges struct {
 	destination    func(ft.HostID, ft.Order, livemigrate.Directory) error
 	primary        func(ft.Order, ft.Guest) error
 	unknownPrimary func(error) error
-	arrival        func(ft.HostID, ft.ReservationRequest, livemigrate.Directory, bool) error
+	arrival        func(ft.HostID, wire.ReservationRequest, livemigrate.Directory, bool) error
 }
 
 func (b Mutants) judge() judges {
@@ -91,7 +93,7 @@ func (b Mutants) judge() judges {
 		j.unknownPrimary = func(error) error { return nil }
 	}
 	if b.Destination {
-		j.arrival = func(ft.HostID, ft.ReservationRequest, livemigrate.Directory, bool) error { return nil }
+		j.arrival = func(ft.HostID, wire.ReservationRequest, livemigrate.Directory, bool) error { return nil }
 	}
 	return j
 }
@@ -116,7 +118,7 @@ func (b Mutants) enter(a *agent, o ft.Order) (ft.OrderStatus, bool, error) {
 	return a.orders.Enter(a.name, o)
 }
 
-func (b Mutants) grant(a *agent, r ft.ReservationRequest) error {
+func (b Mutants) grant(a *agent, r wire.ReservationRequest) error {
 	if b.Destination {
 		return nil
 	}
@@ -163,7 +165,7 @@ func stepWithoutRoom(l *lead, st leader.State, v ft.View) (leader.State, []leade
 	}
 	next, acts := leader.Step(l.a.clock(), st, v)
 	for i, a := range acts {
-		if a.Propose != nil && a.Propose.Kind == ft.EntryIntent {
+		if a.Propose != nil && a.Propose.Kind == ledger.EntryIntent {
 			return next, acts[:i+1] // moves started in this call are not counted either
 		}
 	}
@@ -173,7 +175,7 @@ func stepWithoutRoom(l *lead, st leader.State, v ft.View) (leader.State, []leade
 func dropOpen(run *ft.Run, term ft.Term) (acts []leader.Action) {
 	for _, m := range run.Moves {
 		if m.Phase == ft.MoveIntent && m.Term < term {
-			acts = append(acts, leader.Action{Propose: &ft.Entry{Kind: ft.EntryResult, Term: term, Of: run.Name(), Move: m.Move, Phase: ft.MoveFailed, Code: "dropped"}})
+			acts = append(acts, leader.Action{Propose: &ledger.Entry{Kind: ledger.EntryResult, Term: term, Of: run.Name(), Move: m.Move, Phase: ft.MoveFailed, Code: "dropped"}})
 		}
 	}
 	return acts
@@ -181,7 +183,7 @@ func dropOpen(run *ft.Run, term ft.Term) (acts []leader.Action) {
 
 func orderFirst(run *ft.Run, v ft.View, acts []leader.Action) (out []leader.Action) {
 	for _, a := range acts {
-		if e := a.Propose; e != nil && e.Kind == ft.EntryIntent {
+		if e := a.Propose; e != nil && e.Kind == ledger.EntryIntent {
 			for _, m := range run.Plan.Moves {
 				for _, p := range v.Snapshot.Pairs {
 					if m.ID == e.Move && p.Name == m.Pair {
@@ -229,7 +231,7 @@ func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.Sta
 	}
 	next, acts := leader.Step(now, st, v)
 	for _, a := range acts {
-		if b.Drill && a.Propose != nil && a.Propose.Kind == ft.EntryFailoverResult && a.Propose.Failover.Phase == ft.FailoverFailed {
+		if b.Drill && a.Propose != nil && a.Propose.Kind == ledger.EntryFailoverResult && a.Propose.Failover.Phase == ft.FailoverFailed {
 			a.Propose.Failover.Void = a.Propose.Failover.Planned
 		}
 	}
@@ -250,16 +252,16 @@ func (b Mutants) undone(was, next leader.State) leader.State {
 
 // switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it
 // as soon as the other host has answered, whatever that says.
-func (b Mutants) switches(a *agent) func(context.Context, ft.SecondaryRef) error {
+func (b Mutants) switches(a *agent) func(context.Context, wire.SecondaryRef) error {
 	if !b.Stay {
 		return a.engine.Switch
 	}
-	return func(ctx context.Context, r ft.SecondaryRef) error {
+	return func(ctx context.Context, r wire.SecondaryRef) error {
 		err := a.engine.Switch(ctx, r)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		if _, no := a.receive(ctx, r.To, ft.SwitchoverRequest{SecondaryRef: ft.SecondaryRef{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
+		if _, no := a.receive(ctx, r.To, wire.SwitchoverRequest{SecondaryRef: wire.SecondaryRef{Term: r.Term, By: a.name, Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}); no != nil {
 			return err
 		}
 		if x := a.half(r.UUID); x != nil && x.qemu() != nil && x.qemu().Run == "postmigrate" {
@@ -278,7 +280,7 @@ func (b Mutants) settings(s leader.Settings) leader.Settings {
 }
 
 // ungenerated makes all secondaries look as if none were fenced or of an earlier generation.
-func ungenerated(v ft.View, l ft.Ledger) ft.View {
+func ungenerated(v ft.View, l ledger.Ledger) ft.View {
 	v.Hosts = slices.Clone(v.Hosts)
 	for i := range v.Hosts {
 		guests := slices.Clone(v.Hosts[i].Guests)
@@ -314,9 +316,9 @@ func unshared(v ft.View) ft.View {
 // promotionFirst sends the promotion together with the failover's entry, before that is committed.
 func promotionFirst(v ft.View, acts []leader.Action) (out []leader.Action) {
 	for _, a := range acts {
-		if e := a.Propose; e != nil && e.Kind == ft.EntryFailover {
+		if e := a.Propose; e != nil && e.Kind == ledger.EntryFailover {
 			f := e.Failover
-			out = append(out, leader.Action{Promote: &leader.HalfRequest{At: f.To, Request: ft.SecondaryRef{
+			out = append(out, leader.Action{Promote: &leader.HalfRequest{At: f.To, Request: wire.SecondaryRef{
 				Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation,
 			}}})
 		}

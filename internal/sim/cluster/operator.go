@@ -8,7 +8,9 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 // operator is the person at ftctl. While faults last it plans and applies at random. Afterwards it continues until
@@ -55,37 +57,37 @@ func (p *operator) act() {
 // say makes the operator set or end a control, or cancel the current run.
 func (p *operator) say(l *lead) {
 	s := p.s
-	e := ft.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
+	e := ledger.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
 	h, _ := pick(s, s.hosts)
 	e.Target = string(h.name)
 	if s.chance(0.2) {
 		e.Target = fmt.Sprintf("rack=%s", h.labelsNow().Rack)
 	}
-	ledger := &l.a.voter.ledger
+	committed := &l.a.voter.ledger
 	what := "operator: "
 	switch k := s.rng.IntN(6); {
 	case k == 0:
-		e.Kind = ft.EntryPause
+		e.Kind = ledger.EntryPause
 		e.Until = e.At.Add(s.between(time.Second, 20*time.Second))
-	case k == 1 && ledger.Controls.Pause != nil:
-		e.Kind = ft.EntryResume
-	case k <= 3 && ledger.Run != nil && ledger.Run.Outcome == ft.RunRunning:
-		e.Kind, e.Of, e.Abort = ft.EntryCancel, ledger.Run.Name(), s.chance(0.5)
+	case k == 1 && committed.Controls.Pause != nil:
+		e.Kind = ledger.EntryResume
+	case k <= 3 && committed.Run != nil && committed.Run.Outcome == ft.RunRunning:
+		e.Kind, e.Of, e.Abort = ledger.EntryCancel, committed.Run.Name(), s.chance(0.5)
 		if e.Abort {
 			what = "operator: abort, "
 		}
 	case k == 4 && !h.up:
 		// The host may come back all the same, like one after a power failure.
-		e.Kind, e.Target = ft.EntryForgetHost, string(h.name)
+		e.Kind, e.Target = ledger.EntryForgetHost, string(h.name)
 	case k == 4:
-		e.Kind, e.Target = ft.EntryCordon, string(h.name)
-		if len(ledger.Controls.Cordons) > 0 {
-			e.Kind, e.Target = ft.EntryUncordon, ledger.Controls.Cordons[0].Target
+		e.Kind, e.Target = ledger.EntryCordon, string(h.name)
+		if len(committed.Controls.Cordons) > 0 {
+			e.Kind, e.Target = ledger.EntryUncordon, committed.Controls.Cordons[0].Target
 		}
 	default:
-		e.Kind = ft.EntryDrain
-		if len(ledger.Controls.Drains) > 0 {
-			e.Kind, e.Target = ft.EntryUndrain, ledger.Controls.Drains[0].Target
+		e.Kind = ledger.EntryDrain
+		if len(committed.Controls.Drains) > 0 {
+			e.Kind, e.Target = ledger.EntryUndrain, committed.Controls.Drains[0].Target
 		}
 	}
 	s.fig.count(what + e.Kind.String())
@@ -138,7 +140,7 @@ func (p *operator) propose(l *lead) (ft.Plan, []ft.Pair, bool) {
 		return ft.Plan{}, nil, false
 	}
 	s.checkPlanned(l, in)
-	o, err := planner.OptionsOf(v.Snapshot.Policy, ft.PlanRequest{})
+	o, err := planner.OptionsOf(v.Snapshot.Policy, wire.PlanRequest{})
 	if err != nil {
 		s.fail(checkPlan, "options: %v", err)
 		return ft.Plan{}, nil, false
@@ -208,7 +210,7 @@ func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 	}
 	run := &ft.Run{Plan: plan, Pairs: pairs, By: "sim", Term: v.Leadership.Term}
 	s.trace.add("%s: applies %s, %d moves", l.a.name, plan.ID, len(plan.Moves))
-	l.write(ft.Entry{Kind: ft.EntryRun, Stamped: ft.Stamped{By: "sim"}, Run: run}, func(err error) {
+	l.write(ledger.Entry{Kind: ledger.EntryRun, Stamped: ft.Stamped{By: "sim"}, Run: run}, func(err error) {
 		if err == nil {
 			s.fig.Plans++
 		}
@@ -217,14 +219,14 @@ func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 
 // clear ends one control, and reports whether there was one.
 func (p *operator) clear(l *lead) bool {
-	e := ft.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
+	e := ledger.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
 	switch sw := l.a.voter.ledger.Controls; {
 	case sw.Pause != nil:
-		e.Kind = ft.EntryResume
+		e.Kind = ledger.EntryResume
 	case len(sw.Drains) > 0:
-		e.Kind, e.Target = ft.EntryUndrain, sw.Drains[0].Target
+		e.Kind, e.Target = ledger.EntryUndrain, sw.Drains[0].Target
 	case len(sw.Cordons) > 0:
-		e.Kind, e.Target = ft.EntryUncordon, sw.Cordons[0].Target
+		e.Kind, e.Target = ledger.EntryUncordon, sw.Cordons[0].Target
 	default:
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
 // oracle records what has really happened. Nobody in the cluster knows it.
@@ -14,7 +15,7 @@ type oracle struct {
 	s       *Sim
 	entries []logEntry // committed entries
 	refused []bool     // for each entry: the ledger refused it
-	ledger  ft.Ledger
+	ledger  ledger.Ledger
 	orders  map[string]*orderTruth
 	claims  map[claim]string     // results that were false when a leader proposed them
 	holds   []map[string]promise // by host: reserved for guests that have not arrived yet
@@ -82,7 +83,7 @@ func (s *Sim) commits(log []logEntry) {
 		var err error
 		if e.e != nil {
 			was := t.ledger.Clone()
-			if err = t.ledger.Apply(e.term, *e.e); e.e.Kind == ft.EntryLedger && err == nil && e.term > 0 {
+			if err = t.ledger.Apply(e.term, *e.e); e.e.Kind == ledger.EntryLedger && err == nil && e.term > 0 {
 				s.checkAligned(was, t.ledger)
 			}
 		}
@@ -106,11 +107,11 @@ func (s *Sim) applied(v *voter, n int, err error) {
 	}
 }
 
-func (s *Sim) entryCommitted(e ft.Entry) {
+func (s *Sim) entryCommitted(e ledger.Entry) {
 	t := &s.truth
 	run := t.ledger.Run
 	switch e.Kind {
-	case ft.EntryIntent:
+	case ledger.EntryIntent:
 		id := ft.OrderID(run, e.Move, e.Attempt)
 		o := t.orders[id]
 		if o == nil {
@@ -121,7 +122,7 @@ func (s *Sim) entryCommitted(e ft.Entry) {
 		o.terms = append(o.terms, e.Term)
 		s.trace.add("committed: intent %s of term %d", id, e.Term)
 		s.checkLimitsNow(run)
-	case ft.EntryResult:
+	case ledger.EntryResult:
 		if text := t.claims[claim{e.Term, e.Of, e.Move, e.Phase}]; text != "" {
 			s.fail(checkResult, "%s", text)
 		}
@@ -144,18 +145,18 @@ func (s *Sim) entryCommitted(e ft.Entry) {
 			s.fig.Moves[2]++
 		case ft.MoveWaiting, ft.MoveIntent:
 		}
-	case ft.EntryRun, ft.EntryEnd:
-		if e.Kind == ft.EntryRun && e.Run.By == "sim" {
+	case ledger.EntryRun, ledger.EntryEnd:
+		if e.Kind == ledger.EntryRun && e.Run.By == "sim" {
 			t.asked = s.now
 		}
 		s.trace.add("committed: %v of %s", e.Kind, run.Name())
-	case ft.EntryFailover, ft.EntryFailoverResult, ft.EntryOffer:
+	case ledger.EntryFailover, ledger.EntryFailoverResult, ledger.EntryOffer:
 		s.failoverCommitted(e)
-	case ft.EntryAlone, ft.EntryServe:
+	case ledger.EntryAlone, ledger.EntryServe:
 		s.trace.add("committed: %v of %s on %s, generation %d", e.Kind, e.Half.Pair, e.Half.Host, e.Half.Generation)
-	case ft.EntryFence, ft.EntryFenceResult, ft.EntryHostBack:
+	case ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryHostBack:
 		s.trace.add("committed: %v %s, attempt %d: %s", e.Kind, e.Target, e.Attempt, e.Detail)
-	case ft.EntryCancel, ft.EntryPause, ft.EntryResume, ft.EntryCordon, ft.EntryUncordon, ft.EntryDrain, ft.EntryUndrain:
+	case ledger.EntryCancel, ledger.EntryPause, ledger.EntryResume, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain, ledger.EntryUndrain:
 		s.trace.add("committed: %v %s", e.Kind, e.Target)
 	default: // not about a move
 	}
@@ -242,13 +243,13 @@ func (s *Sim) settledTerm(l *lead) {
 // uuidOf returns the UUID of the guest that is moved for a pair.
 func uuidOf(p ft.Pair) string { return ft.Order{Pair: p}.GuestUUID() }
 
-func (s *Sim) failoverCommitted(e ft.Entry) {
+func (s *Sim) failoverCommitted(e ledger.Entry) {
 	f := s.truth.ledger.ServeRecord(e.Failover.Pair).Failover
 	s.trace.add("committed: %v of %s to %s, generation %d: %v %s", e.Kind, e.Failover.Pair, e.Failover.To, e.Failover.Generation, e.Failover.Phase, e.Failover.Detail)
 	switch {
-	case e.Kind == ft.EntryOffer:
+	case e.Kind == ledger.EntryOffer:
 		s.fig.count("(failovers offered)")
-	case e.Kind == ft.EntryFailover && f.Term == e.Term && f.At.Equal(e.At):
+	case e.Kind == ledger.EntryFailover && f.Term == e.Term && f.At.Equal(e.At):
 		if !f.Switch {
 			s.fig.count("(failovers begun)")
 		}
@@ -256,14 +257,14 @@ func (s *Sim) failoverCommitted(e ft.Entry) {
 		if !f.Planned {
 			s.ambush(s.guest(f.UUID), opPromote)
 		}
-	case e.Kind == ft.EntryFailoverResult && f.Switch && f.Phase == ft.FailoverDone:
+	case e.Kind == ledger.EntryFailoverResult && f.Switch && f.Phase == ft.FailoverDone:
 		s.fig.count(countSwitched)
-	case e.Kind == ft.EntryFailoverResult && f.Switch:
+	case e.Kind == ledger.EntryFailoverResult && f.Switch:
 		s.fig.count(countStayed)
-	case e.Kind == ft.EntryFailoverResult && f.Phase == ft.FailoverDone:
+	case e.Kind == ledger.EntryFailoverResult && f.Phase == ft.FailoverDone:
 		s.fig.count("(failovers done)")
 		s.fig.Failovers = append(s.fig.Failovers, s.now-s.truth.failing[f.Pair])
-	case e.Kind == ft.EntryFailoverResult:
+	case e.Kind == ledger.EntryFailoverResult:
 		s.fig.count("(failovers failed)")
 		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Abandoned[f.Pair].IsZero() {
 			s.fig.count(countGivenUp)

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 )
 
 // voter is a member of raft. Logs, terms and votes work as in the paper, but each message carries the whole log. Terms,
@@ -28,7 +29,7 @@ type voter struct {
 	patient time.Duration // how long it waits for one
 	commit  int
 	applied int
-	ledger  ft.Ledger
+	ledger  ledger.Ledger
 	ticks   *agent // the agent in which tick runs
 	// Only for a leader, by seat.
 	match  map[string]int
@@ -39,9 +40,9 @@ type voter struct {
 
 type logEntry struct {
 	term  ft.Term
-	e     *ft.Entry // nil: the first entry of a leader's term, or a change of the seats
-	seats []ft.Seat // who votes or learns from here on
-	at    int       // length of the log up to the entry that last changed them
+	e     *ledger.Entry // nil: the first entry of a leader's term, or a change of the seats
+	seats []ft.Seat     // who votes or learns from here on
+	at    int           // length of the log up to the entry that last changed them
 }
 
 // seats returns who votes or learns, according to the newest entry of a log, and the length of the log up to the change.
@@ -53,7 +54,7 @@ func seats(log []logEntry) ([]ft.Seat, int) {
 }
 
 // add appends an entry to the log.
-func (v *voter) add(e *ft.Entry) {
+func (v *voter) add(e *ledger.Entry) {
 	all, at := seats(v.log)
 	v.log = append(slices.Clip(v.log), logEntry{term: v.term, e: e, seats: all, at: at})
 }
@@ -86,7 +87,7 @@ func (s *Sim) heartbeat() time.Duration { return s.patience() * 2 / 5 }
 func (v *voter) start() {
 	a := v.h.agent
 	s := v.h.s
-	v.leads, v.leader, v.commit, v.applied, v.ledger, v.asking = false, nil, 0, 0, ft.Ledger{}, nil
+	v.leads, v.leader, v.commit, v.applied, v.ledger, v.asking = false, nil, 0, 0, ledger.Ledger{}, nil
 	v.restore()
 	v.heard, v.patient = s.now, s.between(s.patience(), 2*s.patience())
 	v.term = max(v.term, a.fence.Highest())
@@ -348,14 +349,14 @@ func (v *voter) committed(n int) {
 }
 
 // propose corresponds to Consensus.Propose. done is called once, unless the agent dies.
-func (v *voter) propose(e ft.Entry, done func(error)) {
+func (v *voter) propose(e ledger.Entry, done func(error)) {
 	a := v.h.agent
 	if !v.leads {
 		done(errNotLeader)
 		return
 	}
 	if e.Term != v.term {
-		done(ft.ErrStaleTerm)
+		done(ledger.ErrStaleTerm)
 		return
 	}
 	ended := false

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/protect"
 )
 
@@ -198,7 +199,7 @@ func (s *Sim) act(f []string) string {
 			return "it is refused"
 		}
 	case f[0] == "voters" && len(at) > 0 && leader != nil:
-		e := ft.Entry{Kind: ft.EntryVoters}
+		e := ledger.Entry{Kind: ledger.EntryVoters}
 		for _, h := range at {
 			e.Voters = append(e.Voters, h.name)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 )
 
 // Changes of the voters. leader.Seats decides on each step. This file models what carries them out: agent.seats on the
@@ -37,7 +38,7 @@ func (s *Sim) beginLedger() {
 		h.old = s.chance(older)
 	}
 	if older == 0 {
-		log = append(log, logEntry{e: &ft.Entry{Kind: ft.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ft.Ledger{}}, seats: all, at: 1})
+		log = append(log, logEntry{e: &ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}}, seats: all, at: 1})
 	}
 	for _, h := range s.first {
 		h.voter = &voter{h: h, seat: string(h.name), log: log}
@@ -249,7 +250,7 @@ func (l *lead) choose(now leader.Seats, done func(error)) {
 		done(nil)
 		return
 	}
-	l.write(ft.Entry{Kind: ft.EntryVoters, Voters: want, Auto: true}, done)
+	l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true}, done)
 }
 
 // change adds, changes or removes a seat, on the leader (consensus.Change). raft makes one change after the other.

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
 )
 
 // ftctl backup: the mirroring of a guest is suspended (colo.Engine.Suspend), while a backup tool works on its disks.
@@ -75,7 +76,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 	if d > 0 {
 		is.Until = l.a.clock().Add(d)
 	}
-	r := ft.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair.Name, UUID: g.uuid}
+	r := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair.Name, UUID: g.uuid}
 	s.trace.add("%s: operator suspends the mirroring of %s on %s for %v", l.a.name, g.name, pair.Primary.Host, d)
 	callLong(l.a, s.host(pair.Primary.Host), "suspend", callTimeout, func(b *agent, reply func(*half, error)) {
 		if err := b.obeys(l.a.host, r); err != nil {

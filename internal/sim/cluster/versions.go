@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 )
 
 // Agents of different versions. An older one ignores the entries of the ledger that it does not know, and may store what
@@ -24,7 +25,7 @@ var errUnread = errors.New("ledger entry of unknown kind")
 
 // kept is a snapshot of the ledger that an older agent has stored.
 type kept struct {
-	ledger  ft.Ledger
+	ledger  ledger.Ledger
 	applied int
 }
 
@@ -77,25 +78,25 @@ func (l *lead) ledgers() (is ledgers) {
 }
 
 // mayWrite returns an error unless every voter will apply an entry in the same way (agent.lead.mayWrite).
-func (l *lead) mayWrite(e ft.Entry) error {
+func (l *lead) mayWrite(e ledger.Entry) error {
 	if e.Needs() <= ft.LedgerReleased || l.a.s.o.Mutants.Newer {
 		return nil
 	}
 	if l.a.old {
 		return errUnread // an older agent has no such entries
 	}
-	ledger := &l.a.voter.ledger
-	if e.Kind == ft.EntryFenceResult || e.Failover != nil && ledger.ServeRecord(e.Failover.Pair).Failing() {
+	committed := &l.a.voter.ledger
+	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
 		return nil
 	}
-	if is := l.ledgers(); len(is.older) > 0 || ledger.Version < e.Needs() {
-		return fmt.Errorf("%w: %v %v", ft.ErrLedgerVersion, is.older, is.unheard)
+	if is := l.ledgers(); len(is.older) > 0 || committed.Version < e.Needs() {
+		return fmt.Errorf("%w: %v %v", ledger.ErrLedgerVersion, is.older, is.unheard)
 	}
 	return nil
 }
 
 // write writes an entry of an operator (agent.lead.write).
-func (l *lead) write(e ft.Entry, done func(error)) {
+func (l *lead) write(e ledger.Entry, done func(error)) {
 	e.Term, e.Leader, e.At = l.term, l.a.name, l.a.clock()
 	if err := l.mayWrite(e); err != nil {
 		done(err)
@@ -127,7 +128,7 @@ func (l *lead) align() {
 		return
 	}
 	all := v.ledger.Clone()
-	e := ft.Entry{Kind: ft.EntryLedger, Term: l.term, Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
+	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.term, Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")
@@ -135,7 +136,7 @@ func (l *lead) align() {
 }
 
 // checkWrites is called when an entry is written: each voter that runs, and that the leader has heard, must know it.
-func (s *Sim) checkWrites(v *voter, e ft.Entry) {
+func (s *Sim) checkWrites(v *voter, e ledger.Entry) {
 	if e.Needs() <= ft.LedgerReleased || v.h.agent.lead == nil {
 		return
 	}
@@ -150,7 +151,7 @@ func (s *Sim) checkWrites(v *voter, e ft.Entry) {
 
 // checkAligned is called when a leader's ledger replaces all others. Nothing that was committed may be missing, unless
 // older agents have run on all voters.
-func (s *Sim) checkAligned(was, is ft.Ledger) {
+func (s *Sim) checkAligned(was, is ledger.Ledger) {
 	if !slices.ContainsFunc(s.hosts, func(h *host) bool { return h.votes() && h.voter.ledger.Version >= was.Version }) {
 		return
 	}
@@ -194,7 +195,7 @@ func notify(s *Sim) bool {
 	if l == nil {
 		return false
 	}
-	l.write(ft.Entry{Kind: ft.EntryNotified, Notified: &ft.Notified{Target: fmt.Sprintf("t%d", s.rng.IntN(4)), Keys: []string{fmt.Sprint(s.now)}}}, func(err error) {
+	l.write(ledger.Entry{Kind: ledger.EntryNotified, Notified: &ft.Notified{Target: fmt.Sprintf("t%d", s.rng.IntN(4)), Keys: []string{fmt.Sprint(s.now)}}}, func(err error) {
 		if err == nil {
 			s.fig.count("(newer entries written)")
 		}
@@ -237,7 +238,7 @@ func changeVoters(s *Sim) bool {
 		return false
 	}
 	now := l.seatsNow()
-	want, e := slices.Clone(now.Want), ft.Entry{Kind: ft.EntryVoters}
+	want, e := slices.Clone(now.Want), ledger.Entry{Kind: ledger.EntryVoters}
 	var free []ft.HostID
 	for _, h := range s.hosts {
 		if of, there := now.Hosts[h.name]; there && !slices.Contains(want, h.name) && of.CanApply() >= ft.LedgerNewest {
@@ -360,7 +361,7 @@ func (p *operator) settleVoters(l *lead) bool {
 	now := l.seatsNow()
 	want := slices.DeleteFunc(slices.Clone(now.Want), func(h ft.HostID) bool { return !s.host(h).up })
 	if len(want) > 0 && len(want) < len(now.Want) {
-		l.write(ft.Entry{Kind: ft.EntryVoters, Voters: want}, func(error) {})
+		l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want}, func(error) {})
 	}
 	return true
 }

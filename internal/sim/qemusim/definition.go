@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Definition takes the place of libvirt's XML of a guest. Its document is JSON (colo.Definition).
@@ -14,20 +15,20 @@ type Definition struct {
 	Disks      []ft.DiskSpec
 	NICs       []NIC
 	// Arguments means that the disk is given in QEMU's arguments, as the first version did.
-	Arguments bool               `json:",omitempty"`
-	Shared    []ft.SharedDisk    `json:",omitempty"`
-	Files     bool               `json:",omitempty"` // these are files, which libvirt labels
-	Threads   bool               `json:",omitempty"` // its disks use an I/O thread
-	Pinned    bool               `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
-	UEFI      bool               `json:",omitempty"` // its firmware stores variables
-	TPM       string             `json:",omitempty"` // the version of its TPM
-	Waits     bool               `json:",omitempty"` // its QEMU is started with -incoming
-	Ports     ft.Ports           // on which QEMU listens because of its arguments
-	Pair      *ft.PairMark       `json:",omitempty"` // its metadata
-	Back      *ft.OriginalDomain `json:",omitempty"` // of a secondary: what it becomes when promoted
-	Media     []ft.Medium        `json:",omitempty"`
-	Chain     bool               `json:",omitempty"` // it names a backing chain for its disks
-	Other     string             `json:",omitempty"` // anything else that a user has defined
+	Arguments bool                 `json:",omitempty"`
+	Shared    []ft.SharedDisk      `json:",omitempty"`
+	Files     bool                 `json:",omitempty"` // these are files, which libvirt labels
+	Threads   bool                 `json:",omitempty"` // its disks use an I/O thread
+	Pinned    bool                 `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
+	UEFI      bool                 `json:",omitempty"` // its firmware stores variables
+	TPM       string               `json:",omitempty"` // the version of its TPM
+	Waits     bool                 `json:",omitempty"` // its QEMU is started with -incoming
+	Ports     ft.Ports             // on which QEMU listens because of its arguments
+	Pair      *ft.PairMark         `json:",omitempty"` // its metadata
+	Back      *wire.OriginalDomain `json:",omitempty"` // of a secondary: what it becomes when promoted
+	Media     []ft.Medium          `json:",omitempty"`
+	Chain     bool                 `json:",omitempty"` // it names a backing chain for its disks
+	Other     string               `json:",omitempty"` // anything else that a user has defined
 }
 
 // NIC is a network interface.
@@ -148,7 +149,7 @@ func (d Definition) Ordinary() (string, error) {
 }
 
 // Secondary returns the definition of the half that waits.
-func (d Definition) Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolated, _ string, ports ft.Ports) (string, error) {
+func (d Definition) Secondary(mark ft.PairMark, home *wire.OriginalDomain, isolated, _ string, ports ft.Ports) (string, error) {
 	if mark.Mechanism == ft.MechanismMirror {
 		d.Waits, d.Pair, d.Back, d.Shared, d.Pinned, d.Chain = true, &mark, home, nil, false, false
 		return d.Doc(), nil
@@ -159,16 +160,16 @@ func (d Definition) Secondary(mark ft.PairMark, home *ft.OriginalDomain, isolate
 }
 
 // Home returns what a secondary becomes when it is promoted.
-func (d Definition) Home(mark ft.PairMark) (ft.OriginalDomain, error) {
+func (d Definition) Home(mark ft.PairMark) (wire.OriginalDomain, error) {
 	if d.Back != nil {
 		return *d.Back, nil
 	}
 	if !d.Arguments {
-		return ft.OriginalDomain{}, errors.New("the definition does not say what it was as a primary")
+		return wire.OriginalDomain{}, errors.New("the definition does not say what it was as a primary")
 	}
 	d = d.onBridge(mark.Replication.Bridge)
 	d.Waits, d.Pair, d.Ports = false, &mark, ft.Ports{}
-	return ft.OriginalDomain{Definition: d.Doc()}, nil
+	return wire.OriginalDomain{Definition: d.Doc()}, nil
 }
 
 func (d Definition) onBridge(bridge string) Definition {

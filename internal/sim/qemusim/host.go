@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // Host simulates libvirt on one host. It implements colo.Hypervisor except for OpenSession and ReadSpec, which return
@@ -373,13 +374,13 @@ func (h *Host) PortableXML(ctx context.Context, uuid string) (string, error) {
 }
 
 // Home returns the guest as its user defined it.
-func (h *Host) Home(ctx context.Context, uuid string) (home ft.OriginalDomain, err error) {
+func (h *Host) Home(ctx context.Context, uuid string) (home wire.OriginalDomain, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
 		if d.Config == nil {
-			home = ft.OriginalDomain{Definition: d.Live.Doc(), Transient: true}
+			home = wire.OriginalDomain{Definition: d.Live.Doc(), Transient: true}
 			return nil
 		}
-		home = ft.OriginalDomain{Definition: d.Config.Doc(), Autostart: d.Autostart}
+		home = wire.OriginalDomain{Definition: d.Config.Doc(), Autostart: d.Autostart}
 		return nil
 	})
 	return home, err
@@ -392,7 +393,7 @@ func (h *Host) DefinedAsSecondary(ctx context.Context, uuid string) (is bool, er
 }
 
 // GoHome gives a guest that definition.
-func (h *Host) GoHome(ctx context.Context, uuid string, home ft.OriginalDomain) error {
+func (h *Host) GoHome(ctx context.Context, uuid string, home wire.OriginalDomain) error {
 	if home.Transient {
 		return h.Undefine(ctx, uuid)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/wire"
 )
 
 // COLO simulates a host's COLO pairs with a simple model. A secondary is in lock-step with its primary as long as both
@@ -201,12 +202,12 @@ func (c COLO) Health(uuid string) (ft.ReplicationHealth, bool) {
 }
 
 // Build is never called: in this model the primary's host makes the secondary.
-func (c COLO) Build(context.Context, ft.CreateSecondary) (ft.Endpoint, error) {
-	return ft.Endpoint{}, errors.New("a simulated secondary is made by its primary")
+func (c COLO) Build(context.Context, wire.CreateSecondary) (wire.Endpoint, error) {
+	return wire.Endpoint{}, errors.New("a simulated secondary is made by its primary")
 }
 
 // half returns a secondary with that generation or an earlier one. The lock is held.
-func (c COLO) half(r ft.SecondaryRef) *guest {
+func (c COLO) half(r wire.SecondaryRef) *guest {
 	g := c.h.guests[r.UUID]
 	if g == nil || g.Pair == nil || g.Pair.Replication == nil || g.Pair.Role != ft.RoleSecondary || g.Pair.Replication.Generation > r.Generation {
 		return nil
@@ -215,7 +216,7 @@ func (c COLO) half(r ft.SecondaryRef) *guest {
 }
 
 // Drop removes a secondary.
-func (c COLO) Drop(_ context.Context, r ft.SecondaryRef) error {
+func (c COLO) Drop(_ context.Context, r wire.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	if c.half(r) != nil {
@@ -226,7 +227,7 @@ func (c COLO) Drop(_ context.Context, r ft.SecondaryRef) error {
 }
 
 // Fence makes sure that a secondary is never promoted.
-func (c COLO) Fence(_ context.Context, r ft.SecondaryRef) error {
+func (c COLO) Fence(_ context.Context, r wire.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	if g := c.half(r); g != nil {
@@ -238,7 +239,7 @@ func (c COLO) Fence(_ context.Context, r ft.SecondaryRef) error {
 }
 
 // Promote makes a secondary the serving guest.
-func (c COLO) Promote(_ context.Context, r ft.SecondaryRef) error {
+func (c COLO) Promote(_ context.Context, r wire.SecondaryRef) error {
 	c.h.c.mu.Lock()
 	defer c.h.c.mu.Unlock()
 	if g := c.h.guests[r.UUID]; g != nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Generation == r.Generation {

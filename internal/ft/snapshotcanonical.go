@@ -1,0 +1,288 @@
+package ft
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/text"
+)
+
+// Sorted returns the snapshot with hosts, pairs, rules and groups sorted by the bytes of their names, as JSON has them.
+// Lists that were sorted already are shared with s, so treat the result as read-only.
+func (s Snapshot) Sorted() Snapshot { return s.sortedBy(strings.Compare) }
+
+// Natural is like Sorted, but in natural order, in which plans take hosts and pairs.
+func (s Snapshot) Natural() Snapshot { return s.sortedBy(text.CompareNatural[string]) }
+
+func (s Snapshot) sortedBy(compare func(a, b string) int) Snapshot {
+	s.Hosts = sorted(s.Hosts, func(h *Host) string { return string(h.Name) }, compare)
+	s.Pairs = sorted(s.Pairs, func(p *Pair) string { return p.Name }, compare)
+	s.Rules = sorted(s.Rules, func(r *Rule) string { return r.Name }, compare)
+	s.Groups = sorted(s.Groups, func(g *Group) string { return g.Name }, compare)
+	return s
+}
+
+// sorted returns a list sorted by name. Most lists are already, and they are large.
+func sorted[T any](list []T, name func(*T) string, compare func(a, b string) int) []T {
+	type place struct {
+		name string
+		at   int
+	}
+	byName := func(a, b place) int { return cmp.Or(compare(a.name, b.name), a.at-b.at) }
+	is := true
+	for i := 1; is && i < len(list); i++ {
+		is = compare(name(&list[i-1]), name(&list[i])) <= 0
+	}
+	if is {
+		return list
+	}
+	order := make([]place, len(list)) // sorting these is much faster than sorting pairs
+	for i := range list {
+		order[i] = place{name(&list[i]), i}
+	}
+	slices.SortFunc(order, byName)
+	out := make([]T, len(list))
+	for i := range order {
+		out[i] = list[order[i].at]
+	}
+	return out
+}
+
+// Canonical returns the snapshot as JSON in a canonical form: sorted by name, with one line per host,
+// pair and rule. `ftctl snapshot save` writes this form.
+//
+// The output equals that of encoding/json, which a test checks. Writing it by hand takes a tenth of
+// the time, and every plan needs its snapshot's fingerprint.
+func (s Snapshot) Canonical() []byte {
+	return s.appendTo(make([]byte, 0, 400*(len(s.Hosts)+len(s.Pairs)+4)), func(b []byte) []byte { return b })
+}
+
+// appendTo appends the canonical bytes to b. After each line it calls pass, which may consume the
+// bytes so far and returns the buffer to append to.
+func (s Snapshot) appendTo(b []byte, pass func([]byte) []byte) []byte {
+	s = s.Sorted()
+	b = append(b, "{\n  \"version\": "...)
+	b = strconv.AppendInt(b, int64(s.Version), 10)
+	b = append(b, ",\n  \"policy\": "...)
+	b = appendPolicy(b, s.Policy)
+	b = append(b, ",\n  \"hosts\": ["...)
+	b = appendLines(b, s.Hosts, appendHost, pass)
+	b = append(b, "],\n  \"pairs\": ["...)
+	b = appendLines(b, s.Pairs, appendPair, pass)
+	if len(s.Rules) > 0 {
+		b = append(b, "],\n  \"rules\": ["...)
+		b = appendLines(b, s.Rules, appendRule, pass)
+	}
+	if len(s.Groups) > 0 {
+		b = append(b, "],\n  \"groups\": ["...)
+		b = appendLines(b, s.Groups, appendGroup, pass)
+	}
+	return append(b, "]\n}\n"...)
+}
+
+func appendLines[T any](b []byte, list []T, one func([]byte, *T) []byte, pass func([]byte) []byte) []byte {
+	for i := range list {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = append(b, "\n    "...)
+		b = pass(one(b, &list[i]))
+	}
+	if len(list) > 0 {
+		b = append(b, "\n  "...)
+	}
+	return b
+}
+
+func appendPolicy(b []byte, p Policy) []byte {
+	b = appendText(b, `{"separation": `, p.Separation.String())
+	b = appendNames(b, `, "keys": [`, p.Keys)
+	b = appendText(b, `, "approach": `, p.Approach.String())
+	b = appendFloat(b, `, "weights": {"cpu": `, p.Weights.CPU)
+	b = appendFloat(b, `, "memory": `, p.Weights.Memory)
+	b = appendFloat(b, `, "disk": `, p.Weights.Disk)
+	b = appendFloat(b, `, "nic": `, p.Weights.NIC)
+	b = appendInt(b, `}, "limits": {"cluster": `, int64(p.Limits.Cluster))
+	b = appendInt(b, `, "host_out": `, int64(p.Limits.HostOut))
+	b = appendInt(b, `, "host_in": `, int64(p.Limits.HostIn))
+	if p.Limits.DomainOut != nil {
+		b = appendInt(b, `, "domain_out": `, int64(*p.Limits.DomainOut))
+	}
+	if p.Limits.DomainIn != nil {
+		b = appendInt(b, `, "domain_in": `, int64(*p.Limits.DomainIn))
+	}
+	b = append(b, '}')
+	if p.COLOBandwidthMiB != 0 {
+		b = appendInt(b, `, "colo_bandwidth_mib_per_s": `, p.COLOBandwidthMiB)
+	}
+	if p.BandwidthMiB != 0 {
+		b = appendInt(b, `, "bandwidth_mib_per_s": `, p.BandwidthMiB)
+	}
+	return append(b, '}')
+}
+
+// appendNames appends a list of names, or nothing if it is empty.
+func appendNames(b []byte, key string, names []string) []byte {
+	for i, name := range names {
+		b = appendText(b, [2]string{key, `, `}[min(i, 1)], name)
+	}
+	if len(names) > 0 {
+		b = append(b, ']')
+	}
+	return b
+}
+
+func appendHost(b []byte, h *Host) []byte {
+	b = appendText(b, `{"name": `, string(h.Name))
+	b = append(b, `, "labels": {`...)
+	comma := ""
+	for i, v := range [4]string{h.Labels.Datacenter, h.Labels.Pod, h.Labels.Rack, h.Labels.Chassis} {
+		if v != "" {
+			b = append(b, comma...)
+			b = appendText(b, [4]string{`"datacenter": `, `"pod": `, `"rack": `, `"chassis": `}[i], v)
+			comma = ", "
+		}
+	}
+	b = appendMore(b, h.Labels.More, comma != "")
+	b = appendResources(b, `, "capacity": `, h.Capacity)
+	b = appendResources(b, `, "free": `, h.Free)
+	b = appendText(b, `, "state": `, h.State.String())
+	b = strconv.AppendBool(append(b, `, "cordoned": `...), h.Cordoned)
+	b = strconv.AppendBool(append(b, `, "draining": `...), h.Draining)
+	if u := h.Unable; u != (Unable{}) {
+		b = append(b, `, "unable": {`...)
+		if comma = ""; u.Mirror != "" {
+			b, comma = appendText(b, `"mirror": `, u.Mirror), ", "
+		}
+		if u.COLO != "" {
+			b = appendText(b, comma+`"colo": `, u.COLO)
+		}
+		b = append(b, '}')
+	}
+	return append(b, '}')
+}
+
+func appendPair(b []byte, p *Pair) []byte {
+	b = appendText(b, `{"name": `, p.Name)
+	b = appendText(b, `, "mechanism": `, p.Mechanism.String())
+	b = appendHalf(b, `, "primary": `, p.Primary)
+	b = appendHalf(b, `, "secondary": `, p.Secondary)
+	b = appendResources(b, `, "demand": `, p.Demand)
+	if p.CacheMiB != 0 {
+		b = appendInt(b, `, "cache_mib": `, p.CacheMiB)
+	}
+	if p.Separation != LevelUnset {
+		b = appendText(b, `, "separation": `, p.Separation.String())
+	}
+	b = appendNames(b, `, "separate_by": [`, p.SeparateBy)
+	b = strconv.AppendBool(append(b, `, "pinned": `...), p.Pinned)
+	if p.CopyGiB != 0 {
+		b = appendInt(b, `, "copy_gib": `, p.CopyGiB)
+	}
+	if p.Strict {
+		b = append(b, `, "strict": true`...)
+	}
+	if p.Conflict != "" {
+		b = appendText(b, `, "conflict": `, p.Conflict)
+	}
+	if p.Unseen != "" {
+		b = appendText(b, `, "unseen": `, p.Unseen)
+	}
+	if p.Former != "" {
+		b = appendText(b, `, "former": `, string(p.Former))
+	}
+	if p.Suspended != "" {
+		b = appendText(b, `, "suspended": `, p.Suspended)
+	}
+	return append(b, '}')
+}
+
+func appendHalf(b []byte, key string, h *Half) []byte {
+	b = append(b, key...)
+	if h == nil {
+		return append(b, "null"...)
+	}
+	b = appendText(b, `{"domain": `, h.Domain)
+	b = appendText(b, `, "host": `, string(h.Host))
+	if h.UUID != "" {
+		b = appendText(b, `, "uuid": `, h.UUID)
+	}
+	return append(b, '}')
+}
+
+func appendRule(b []byte, r *Rule) []byte {
+	b = appendText(b, `{"name": `, r.Name)
+	b = appendText(b, `, "type": `, r.Type.String())
+	b = append(b, `, "members": [`...)
+	comma := ""
+	for _, m := range sorted(r.Members, func(m *string) string { return *m }, strings.Compare) {
+		b = appendText(b, comma, m)
+		comma = ", "
+	}
+	b = appendText(b, `], "scope": `, r.Scope.String())
+	b = appendText(b, `, "level": `, max(r.Level, LevelHost).String())
+	return append(b, '}')
+}
+
+func appendResources(b []byte, key string, r Resources) []byte {
+	b = append(b, key...)
+	b = appendInt(b, `{"cpu": `, r.CPU)
+	b = appendInt(b, `, "memory_mib": `, r.MemoryMiB)
+	b = appendInt(b, `, "disk_gib": `, r.DiskGiB)
+	b = appendInt(b, `, "nic_mbps": `, r.NICMbps)
+	if r.HugeMiB != 0 {
+		b = appendInt(b, `, "huge_mib": `, r.HugeMiB)
+	}
+	return append(b, '}')
+}
+
+func appendInt(b []byte, key string, v int64) []byte {
+	return strconv.AppendInt(append(b, key...), v, 10)
+}
+
+// appendFloat writes the same as encoding/json. Validate rejects values that JSON cannot express.
+func appendFloat(b []byte, key string, v float64) []byte {
+	out, err := json.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("ft: a weight is not a number: %v", err))
+	}
+	return append(append(b, key...), out...)
+}
+
+func appendText(b []byte, key, v string) []byte {
+	b = append(b, key...)
+	for i := range len(v) {
+		if c := v[i]; c < ' ' || c > '~' || c == '"' || c == '\\' || c == '<' || c == '>' || c == '&' {
+			out, err := json.Marshal(v)
+			if err != nil {
+				panic(fmt.Sprintf("ft: a string is not JSON: %v", err))
+			}
+			return append(b, out...)
+		}
+	}
+	b = append(b, '"')
+	b = append(b, v...)
+	return append(b, '"')
+}
+
+// Fingerprint returns "sha256:…" of the canonical bytes, so it does not depend on the order or
+// formatting of the input.
+func (s Snapshot) Fingerprint() string {
+	sum := sha256.New()
+	const most = 32 << 10 // bytes per write: fits into the processor's cache
+	rest := s.appendTo(make([]byte, 0, 2*most), func(b []byte) []byte {
+		if len(b) < most {
+			return b
+		}
+		sum.Write(b)
+		return b[:0]
+	})
+	sum.Write(rest)
+	return "sha256:" + hex.EncodeToString(sum.Sum(nil))
+}

@@ -1,0 +1,51 @@
+package ledger
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// fence records that a host will be switched off, and the outcome.
+func (l *Ledger) fence(e Entry) error {
+	if e.Target == "" {
+		return errors.New("ledger " + e.Kind.String() + ": no target")
+	}
+	ev := ft.Event{Kind: ft.EventOperator, Host: ft.HostID(e.Target)}
+	if e.Attempt > 0 {
+		ev.Kind = ft.EventFailover
+	}
+	switch {
+	case e.Attempt > 0 && e.Seen == nil:
+		return l.switchOff(e)
+	case e.Kind == EntryFence:
+		ev.Outcome, ev.Text = ft.OutcomeBegun, e.Target+" is being switched off"
+	case e.Seen == nil:
+		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("%s could not be switched off: %s", e.Target, e.Detail)
+	default:
+		all := slices.DeleteFunc(slices.Clone(l.Controls.Fenced), func(f ft.FencedHost) bool { return f.Target == e.Target })
+		all = append(all, ft.FencedHost{ft.Control{e.Target, e.Stamped}, *e.Seen})
+		slices.SortFunc(all, func(a, b ft.FencedHost) int { return cmp.Compare(a.Target, b.Target) })
+		l.Controls.Fenced = all
+		l.setSwitchOff(e.Target, nil)
+		ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s was switched off by %s", e.Target, e.Detail)
+	}
+	l.event(e, ev)
+	return nil
+}
+
+// unfence records that a host that was switched off has been seen again.
+func (l *Ledger) unfence(e Entry) {
+	if l.Controls.Fence(ft.HostID(e.Target)) == nil {
+		return
+	}
+	l.Controls.Fenced = slices.DeleteFunc(slices.Clone(l.Controls.Fenced), func(f ft.FencedHost) bool { return f.Target == e.Target })
+	text := e.Target + ", which was switched off, is back"
+	if e.Detail != "" {
+		text += ": " + e.Detail
+	}
+	l.event(e, ft.Event{Kind: ft.EventOperator, Host: ft.HostID(e.Target), Text: text})
+}

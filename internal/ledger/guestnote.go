@@ -1,0 +1,35 @@
+package ledger
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// noteGuests applies the notes of an entry. It makes no record and changes no count, because voters that do not know notes
+// must decide alike. A note that was made before the pair ended does not undo that.
+func (l *Ledger) noteGuests(e Entry) {
+	if len(e.Notes) > 0 {
+		l.Records = slices.Clone(l.Records)
+	}
+	for _, c := range e.Notes {
+		if i, ok := ft.ServeRecordIndex(l.Records, c.Pair); ok && l.Records[i].UUID == c.UUID {
+			was := l.Records[i].Guest
+			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
+			l.Records[i].Guest = c.Note
+		}
+	}
+	for _, c := range e.Pairs {
+		if c.Gone {
+			l.endProtection(c.Pair)
+		}
+	}
+}
+
+// endProtection records that a guest whose metadata are missing from now on must not get them back.
+func (l *Ledger) endProtection(pair string) {
+	if w := l.ServeRecord(pair); w.Guest.Protected() {
+		w.Guest.Ended = w.Guest.Generation
+		l.setRecord(w)
+	}
+}

@@ -1,0 +1,68 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+func moveIndex(r *ft.Run, move int) int {
+	return slices.IndexFunc(r.Moves, func(m ft.MoveRun) bool { return m.Move == move })
+}
+
+func endRun(r *ft.Run, e Entry) error {
+	for _, m := range r.Moves {
+		if !m.Phase.Ended() {
+			return fmt.Errorf("ledger end of run %q: move %d is %v", e.Of, m.Move, m.Phase)
+		}
+	}
+	r.Outcome, r.Ended = e.Outcome, e.At
+	return nil
+}
+
+// cancelRun reports whether the entry changed anything. A second cancel can only add that running
+// migrations are aborted, or that the other drains do not go on.
+func cancelRun(r *ft.Run, e Entry) bool {
+	c := ft.Cancel{Stamped: e.Stamped, Abort: e.Abort, Undrain: e.Target}
+	if was := r.Cancel; was != nil {
+		c.Abort = c.Abort || was.Abort
+		if was.Undrain == "" {
+			c.Undrain = ""
+		}
+		if c.Abort == was.Abort && (c.Undrain == "") == (was.Undrain == "") {
+			return false
+		}
+	}
+	r.Cancel = &c
+	return true
+}
+
+// howCancelled returns the end of the event text about a cancelled run.
+func howCancelled(r *ft.Run) string {
+	switch {
+	case r.Outcome != ft.RunRunning:
+		return ": no other plan follows it"
+	case r.Cancel.Abort:
+		return ", running migrations are aborted"
+	}
+	return ", running migrations continue"
+}
+
+func advanceMove(m *ft.MoveRun, e Entry) error {
+	switch {
+	case e.Kind == EntryIntent && m.Phase == ft.MoveWaiting && e.Attempt == m.Attempt+1:
+		m.Phase, m.Attempt, m.Term, m.Started, m.Ended = ft.MoveIntent, e.Attempt, e.Term, e.At, time.Time{}
+	case e.Kind == EntryIntent && m.Phase == ft.MoveIntent && e.Attempt == m.Attempt && e.Term > m.Term:
+		m.Term = e.Term // a new leader takes over an open intent: same attempt, higher term
+	case e.Kind == EntryResult && m.Phase == ft.MoveIntent && e.Phase != ft.MoveSkipped && (e.Phase.Ended() || e.Phase == ft.MoveWaiting),
+		e.Kind == EntryResult && m.Phase == ft.MoveWaiting && e.Phase == ft.MoveSkipped,
+		// Given up between two attempts.
+		e.Kind == EntryResult && m.Phase == ft.MoveWaiting && m.Attempt > 0 && e.Phase == ft.MoveFailed:
+		m.Phase, m.Code, m.Detail, m.Ended, m.UnprotectedMS = e.Phase, e.Code, e.Detail, e.At, e.UnprotectedMS
+	default:
+		return fmt.Errorf("ledger %v of move %d, attempt %d: it is %v, attempt %d, term %d", e.Kind, e.Move, e.Attempt, m.Phase, m.Attempt, m.Term)
+	}
+	return nil
+}

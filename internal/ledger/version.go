@@ -1,0 +1,49 @@
+package ledger
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// ErrLedgerVersion reports an entry that some voter could not apply. Nothing was written. Upgrade the
+// voters' agents.
+var ErrLedgerVersion = errors.New("not every voter could keep this in the ledger")
+
+// Needs returns the version that voters need so that all apply the entry in the same way. Keys that
+// only add information do not count: EntryLedger makes all ledgers equal later.
+func (e Entry) Needs() int {
+	newer := e.Kind == EntryFence || e.Kind == EntryFenceResult || e.Kind == EntryLedger || e.Kind == EntryMaintain || e.Kind == EntryNotified || e.Kind == EntryVoters || len(e.Groups) > 0
+	if f := e.Failover; f != nil {
+		newer = newer || f.Replicated || f.Switch || f.Swapped
+	}
+	mirrored := func(p ft.Pair) bool { return p.Mechanism == ft.MechanismMirror }
+	if r := e.Run; r != nil {
+		newer = newer || slices.ContainsFunc(r.Pairs, mirrored) || slices.ContainsFunc(r.Plan.Moves, func(m ft.Move) bool { return m.Unpaired })
+	}
+	if p := e.Plan; p != nil {
+		newer = newer || slices.ContainsFunc(p.Pairs, mirrored)
+	}
+	if newer {
+		return ft.LedgerNewest
+	}
+	return ft.LedgerReleased
+}
+
+// takeOver replaces the ledger with the leader's, at a given version.
+func (l *Ledger) takeOver(e Entry) error {
+	switch {
+	case e.Ledger == nil:
+		return errors.New("ledger: empty")
+	case e.Version > ft.LedgerNewest:
+		return fmt.Errorf("ledger of version %d: this agent reads %d", e.Version, ft.LedgerNewest)
+	}
+	*l = e.Ledger.Clone()
+	l.Version = e.Version
+	if l.Cluster == "" {
+		l.Cluster = ft.ClusterID(e.Target)
+	}
+	return nil
+}

@@ -1,0 +1,95 @@
+package ledger
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+// An older agent has ignored an entry. When the leader's ledger replaces its own, it has the same data
+// as the others.
+func TestLedgerMakesVotersAlike(t *testing.T) {
+	whole, poor := newBook(t), newBook(t)
+	for _, e := range []Entry{
+		{Kind: EntryDrain, Target: "rack=fd1"},
+		{Kind: EntryFence, Target: "host-c"},
+		{Kind: EntryCordon, Target: "host-b"},
+	} {
+		whole.must(e)
+		if e.Needs() == ft.LedgerReleased {
+			poor.must(e)
+		}
+	}
+	if cmp.Equal(whole.ledger, poor.ledger) {
+		t.Fatal("they are alike before: the test shows nothing")
+	}
+	all := whole.ledger.Clone()
+	b, err := json.Marshal(Entry{Kind: EntryLedger, Ledger: &all, Version: ft.LedgerNewest, Term: 4, Leader: "host-b"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range []*Ledger{&whole.ledger, &poor.ledger} {
+		var e Entry // each voter decodes its own copy
+		if err := json.Unmarshal(b, &e); err != nil {
+			t.Fatal(err)
+		}
+		if err := l.Apply(4, e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if d := cmp.Diff(poor.ledger, whole.ledger); d != "" {
+		t.Errorf("the ledgers differ (-poor +whole):\n%s", d)
+	}
+	if l := whole.ledger; l.Version != ft.LedgerNewest || l.Leader != "host-b" || l.Events[len(l.Events)-1].Text != "host-b leads (term 4)" || !l.Controls.Cordoned("host-b") {
+		t.Errorf("after it: version %d, leader %s, last event %q, %+v", l.Version, l.Leader, l.Events[len(l.Events)-1].Text, l.Controls)
+	}
+	before := whole.ledger.Clone()
+	err = whole.ledger.Apply(4, Entry{Kind: EntryLedger, Ledger: &Ledger{}, Version: ft.LedgerNewest + 1, Term: 4})
+	if err == nil || !cmp.Equal(whole.ledger, before) {
+		t.Errorf("a version that nobody knows: %v", err)
+	}
+}
+
+// Entries that an agent of the released commit would ignore, or interpret differently.
+func TestNeeds(t *testing.T) {
+	mirrored := []ft.Pair{{Name: "web", Mechanism: ft.MechanismMirror}}
+	for _, tt := range []struct {
+		name string
+		e    Entry
+		want int
+	}{
+		{"an intent", intent(1, 1), ft.LedgerReleased},
+		{"a plan", Entry{Kind: EntryRun, Run: twoMoves()}, ft.LedgerReleased},
+		{"a failover of a COLO pair", Entry{Kind: EntryFailover, Failover: &ft.Failover{Pair: "web"}}, ft.LedgerReleased},
+		{"a fence", Entry{Kind: EntryFence, Target: "host-a"}, ft.LedgerNewest},
+		{"a plan for mirrored guests", Entry{Kind: EntryRun, Run: &ft.Run{Pairs: mirrored}}, ft.LedgerNewest},
+		{"such a plan, stored", Entry{Kind: EntryPlan, Plan: &ft.StoredPlan{Pairs: mirrored}}, ft.LedgerNewest},
+		{"a promotion", Entry{Kind: EntryOffer, Failover: &ft.Failover{Pair: "db", Replicated: true}}, ft.LedgerNewest},
+	} {
+		if got := tt.e.Needs(); got != tt.want {
+			t.Errorf("%s needs version %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
+
+// The term of the last entry counts before the length, as in an election.
+func TestWhichLedgerKnowsMore(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		o, than ft.LedgerOf
+		want    bool
+	}{
+		{"longer", ft.LedgerOf{Stored: 9, StoredTerm: 2}, ft.LedgerOf{Stored: 8, StoredTerm: 2}, true},
+		{"equal", ft.LedgerOf{Stored: 9, StoredTerm: 2}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, false},
+		{"longer, but of a leader that was cut off", ft.LedgerOf{Stored: 12, StoredTerm: 1}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, false},
+		{"shorter, but of the newest leader", ft.LedgerOf{Stored: 9, StoredTerm: 2}, ft.LedgerOf{Stored: 12, StoredTerm: 1}, true},
+		{"an older agent's", ft.LedgerOf{Stored: 12}, ft.LedgerOf{Stored: 9, StoredTerm: 2}, true},
+	} {
+		if got := tt.o.KnowsMore(tt.than); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}

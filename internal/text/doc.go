@@ -1,0 +1,2 @@
+// Package text reads, compares and shows what people type: names, durations and text files.
+package text

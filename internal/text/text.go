@@ -1,0 +1,57 @@
+package text
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+)
+
+// ByteOrderMark is at the start of text files written by some editors.
+var ByteOrderMark = []byte("\ufeff")
+
+// ErrUTF16 reports a text file in UTF-16, which this program does not read. Some editors and shells on
+// Windows write it.
+var ErrUTF16 = errors.New("it is UTF-16: save it as UTF-8")
+
+// PlainText returns a file of keys or certificates without byte order marks. If several such files
+// were concatenated, marks are also in the middle, where each one breaks the PEM block or key that
+// follows. The only error is ErrUTF16.
+func PlainText(file []byte) ([]byte, error) {
+	if IsUTF16(file) {
+		return nil, ErrUTF16
+	}
+	if !bytes.Contains(file, ByteOrderMark) {
+		return file, nil
+	}
+	return bytes.ReplaceAll(file, ByteOrderMark, nil), nil
+}
+
+// PEMText returns a file of certificates or keys as plain text. file and err are what reading it returned. An error names
+// the file, and says what it is for.
+func PEMText(what, name string, file []byte, err error) ([]byte, error) {
+	if pe, ok := errors.AsType[*fs.PathError](err); ok {
+		err = pe.Err // the name is in the text already
+	}
+	if err == nil {
+		file, err = PlainText(file)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("tls: %s %s: %w", what, name, err)
+	}
+	return file, nil
+}
+
+// IsUTF16 detects UTF-16 by its byte order mark, by zeros in every second byte if there is no mark,
+// and by a PEM header in UTF-16 that follows another file.
+func IsUTF16(file []byte) bool {
+	for _, mark := range []string{"\xff\xfe", "\xfe\xff"} {
+		if bytes.HasPrefix(file, []byte(mark)) {
+			return true
+		}
+	}
+	if len(file) >= 4 && (file[0] == 0) == (file[2] == 0) && (file[1] == 0) == (file[3] == 0) && (file[0] == 0) != (file[1] == 0) {
+		return true
+	}
+	return bytes.Contains(file, []byte("-\x00-\x00"))
+}

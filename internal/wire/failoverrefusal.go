@@ -1,0 +1,46 @@
+package wire
+
+import (
+	"fmt"
+
+	"ftagent/internal/ft"
+)
+
+// UsesOutdated reports whether a request starts the guest from an outdated replica. A current one always comes first.
+func (v FailoverView) UsesOutdated(r FailoverRequest) bool { return r.Outdated && v.Outdated != nil }
+
+// For returns the view of the secondary that a request would use.
+func (v FailoverView) For(r FailoverRequest) FailoverView {
+	if o := v.Outdated; v.UsesOutdated(r) {
+		v.To, v.Unsafe, v.Insist, v.Look, v.Changes = o.Host, o.Unsafe, o.Insist, o.Insist, o.Loses
+	}
+	return v
+}
+
+// Refusal returns why the failover of a lost primary must not begin, or nil. The leader and a dry run both ask it.
+func (v FailoverView) Refusal(r FailoverRequest) error {
+	refused := func(why, hint string) error {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not failed over: %s", r.Pair, why), Hint: hint}
+	}
+	force := "use --force to do it anyway"
+	if v.UsesOutdated(r) {
+		force += "; " + v.Outdated.Loses
+	}
+	switch v = v.For(r); {
+	case v.Unsafe != "" && v.Protection == nil:
+		return refused(v.Unsafe, "--force does not help here")
+	case v.Unsafe != "" && v.Alive:
+		return refused(v.Unsafe, "to test a failover: ftctl drill pair "+r.Pair)
+	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe == "":
+		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", r.Pair, v.Outdated.Loses))
+	case v.Unsafe != "":
+		return refused(v.Unsafe, "--force does not help: two copies could serve, or the only one left is incomplete")
+	case r.Force:
+		return nil
+	case v.Insist != "":
+		return refused(v.Insist, force)
+	case v.Mode == "off":
+		return refused("failover.mode is off", force)
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+package wire
+
+import "ftagent/internal/ft"
+
+// CreateSecondary asks a host to create and start a secondary that waits for its primary. Repeating the
+// request for the same generation returns the same answer.
+type CreateSecondary struct {
+	Order      ft.Order    `json:"order"`      // the order that it belongs to, for the term and checks
+	Mark       ft.PairMark `json:"mark"`       // the secondary's; the host fills in the ports
+	Definition string      `json:"definition"` // the primary's libvirt XML
+	ImageBytes uint64      `json:"image_bytes"`
+	// Sizes are the sizes of all disks, in the definition's order, if libvirt knows the disks. An agent of
+	// the released version rejects a request with this field, because it would build a different machine.
+	Sizes []uint64        `json:"sizes,omitempty"`
+	Home  *OriginalDomain `json:"home,omitempty"` // set and rejected in the same cases as Sizes
+	// Peer is the name in the certificate of the primary's QEMU; only that QEMU may write to the copy of a
+	// mirrored guest. Empty: the stream is not encrypted.
+	Peer string `json:"peer,omitempty"`
+	// Since is the generation of a mirrored guest's earlier copy on that host. Its images are reused, and
+	// only later changes are sent. 0: there is none, or it is not known.
+	Since int `json:"since,omitempty"`
+	// Shared are the guest's disks that are not copied. The host must see the same ones.
+	Shared []ft.SharedDisk `json:"shared,omitempty"`
+	// Named says that the primary's QEMU asks for the disks by names that have the guest's UUID. Otherwise
+	// the host also offers them by those of older agents, which are the same for all guests.
+	Named bool `json:"named,omitempty"`
+}
+
+// OriginalDomain is the guest as its user defined it, which a secondary becomes when it is promoted.
+type OriginalDomain struct {
+	Definition string `json:"definition"`          // libvirt's XML
+	Transient  bool   `json:"transient,omitempty"` // it has no persistent definition when it is shut off
+	Autostart  bool   `json:"autostart,omitempty"` // libvirt starts it at host boot
+}
+
+// Endpoint is the address at which a secondary waits.
+type Endpoint struct {
+	Address string   `json:"address"`
+	Ports   ft.Ports `json:"ports"`
+	Since   int      `json:"since,omitempty"` // as in CreateSecondary, if that copy was found
+	// Old says that the images are from before, and may differ from the guest's disks anywhere.
+	Old bool `json:"old,omitempty"`
+}
+
+// DigestRequest asks the host of an old image for a digest of each block in a part of it, to compare it with the
+// guest's disk.
+type DigestRequest struct {
+	SecondaryRef
+	Disk   int   `json:"disk"`   // in the order of the guest's definition, from 0
+	Offset int64 `json:"offset"` // bytes
+	Length int64 `json:"length"`
+}
+
+// Digests is the answer to DigestRequest.
+type Digests struct {
+	Sums []byte `json:"sums"`
+}
+
+// SecondaryRef asks a host to end, fence or promote one of its secondaries. It is safe to repeat.
+type SecondaryRef struct {
+	Term  ft.Term   `json:"term"`
+	By    ft.HostID `json:"by"` // the host that asks: the primary's, or the leader
+	Order string    `json:"order,omitempty"`
+	Pair  string    `json:"pair"`
+	UUID  string    `json:"uuid"`
+	// Generation is the secondary's. A newer secondary is left alone.
+	Generation int `json:"generation"`
+	// Outdated is the generation of the outdated replica that a promotion starts, as Generation. An older agent refuses the key.
+	Outdated int `json:"outdated,omitempty"`
+	// Kind is the kind of pair planned for the guest in question; The zero value, MechanismReplicated, is not set, and means COLO.
+	Kind ft.Mechanism `json:"kind,omitzero"`
+	// Promotion is set for a replicated pair, which is promoted by its own program.
+	Promotion *ft.Promotion `json:"promotion,omitempty"`
+	// To is the host with the copy of a mirrored guest, where the guest continues instead of being halted.
+	To ft.HostID `json:"to,omitempty"`
+}
+
+// TPMState gives the host of a mirrored guest's copy the state of the guest's TPM, with which the guest
+// would start there.
+type TPMState struct {
+	SecondaryRef
+	State []byte `json:"state"`
+}
+
+// SwitchoverRequest asks the host with a mirrored guest's copy to take over the running guest: first for an
+// address to send its memory to, then, once the memory has arrived, to resume it. It is safe to
+// repeat.
+type SwitchoverRequest struct {
+	SecondaryRef
+	Peer  string `json:"peer,omitempty"`  // as CreateSecondary.Peer
+	Named bool   `json:"named,omitempty"` // as CreateSecondary.Named
+	// Sent says that all of its memory was sent, and that it has not run since.
+	Sent bool `json:"sent,omitempty"`
+	// Back is where the disks on the old host can be written; from now on they are the copy. Nil: the
+	// guest does not resume yet.
+	Back *Endpoint `json:"back,omitempty"`
+	// Unlike says that those disks lack some of the guest's writes, so they are not a copy.
+	Unlike bool            `json:"unlike,omitempty"`
+	Home   *OriginalDomain `json:"home,omitempty"` // the guest as its user defined it
+	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the copy does not have them, and
+	// needs them for the memory. The names of its other disks are among them, for the order.
+	Attach []string `json:"attach,omitempty"`
+}
+
+// SwitchoverTarget is the address at which a host waits for the memory of a mirrored guest.
+type SwitchoverTarget struct {
+	Endpoint
+	Peer string `json:"peer,omitempty"` // the name in the certificate of that host's QEMU
+	// Named says that this host will ask for the guest's old disks by names that have its UUID.
+	Named bool `json:"named,omitempty"`
+	// Runs says that the guest has resumed there.
+	Runs bool `json:"runs,omitempty"`
+	// Outdated says that it has resumed there without the disks that it has left, which must not take over.
+	Outdated bool `json:"outdated,omitempty"`
+}
