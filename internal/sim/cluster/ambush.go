@@ -47,14 +47,14 @@ func opFaults() []opFault {
 		{"host-cut-off", on(cutOffLong)},
 		{"other-host-cut-off", beside(cutOffLong)},
 		{"link-cut", func(s *Sim, _ *guest, at, other *host) bool {
-			return other != nil && sever(s, func(a, b *host) bool { return a == at && b == other || a == other && b == at })
+			return other != nil && cutLinks(s, func(a, b *host) bool { return a == at && b == other || a == other && b == at })
 		}},
 		{"libvirtd-restarts", on(restartLibvirt)},
 		{"answer-late", func(s *Sim, g *guest, at, _ *host) bool {
 			x := at.half(g.uuid)
 			return x != nil && x.qemu() != nil && s.delayFor(x, libvirtWithin+s.between(0, libvirtWithin))
 		}},
-		{"answer-lost", func(_ *Sim, g *guest, _, _ *host) bool { g.colo.losesAnswer = true; return true }},
+		{"answer-lost", func(_ *Sim, g *guest, _, _ *host) bool { g.protected.losesAnswer = true; return true }},
 		{"leader-killed", anywhere(restartLeader)},
 		{"leader-cut-off", anywhere(isolateLeader)},
 		{"commit-unheard", anywhere(missCommit)},
@@ -79,8 +79,8 @@ var (
 // nextFaults returns the faults for an operation that begins now: those that a scenario has named, or else two or none.
 func (s *Sim) nextFaults(g *guest) []opFault {
 	if s.scene != nil {
-		named := g.colo.named
-		g.colo.named = nil
+		named := g.protected.named
+		g.protected.named = nil
 		return named
 	}
 	if s.calm || !s.chance(s.faults.midOperation) {
@@ -94,7 +94,7 @@ func (s *Sim) nextFaults(g *guest) []opFault {
 // ambush may lay faults in wait for an operation that begins now.
 func (s *Sim) ambush(g *guest, op operation) {
 	if faults := s.nextFaults(g); faults != nil {
-		g.colo.ambush = &ambush{op: op, faults: faults, steps: s.rng.IntN(op.steps), until: s.now + ambushFor}
+		g.protected.ambush = &ambush{op: op, faults: faults, steps: s.rng.IntN(op.steps), until: s.now + ambushFor}
 	}
 }
 
@@ -109,17 +109,17 @@ func (s *Sim) ambushGivingUp(g *guest, to *host) {
 // takesStep is called before a thread calls libvirt or QEMU. A fault happens before the call takes effect.
 func (t *thread) takesStep() {
 	g, s := t.guest, t.a.s
-	if g == nil || g.colo.ambush == nil {
+	if g == nil || g.protected.ambush == nil {
 		return
 	}
-	b := g.colo.ambush
+	b := g.protected.ambush
 	if b.steps--; b.steps >= 0 {
 		return
 	}
 	f := b.faults[0]
 	// What follows a fault is short: the operation is undone, or continued.
 	if b.faults, b.steps = b.faults[1:], s.rng.IntN(1+s.rng.IntN(1+b.op.steps/3)); len(b.faults) == 0 {
-		g.colo.ambush = nil
+		g.protected.ambush = nil
 	}
 	s.after(0, "fault in an operation", func() { b.strike(f, g, t.a.host) })
 }
@@ -141,7 +141,7 @@ func (b *ambush) strike(f opFault, g *guest, at *host) {
 
 // otherHost returns a host other than this one on which a half of the guest is active, or nil.
 func (s *Sim) otherHost(g *guest, h *host) *host {
-	o, _ := pick(s, slices.DeleteFunc(s.seats(g), func(o *host) bool { return o == h }))
+	o, _ := pick(s, slices.DeleteFunc(s.activeOn(g), func(o *host) bool { return o == h }))
 	return o
 }
 
@@ -167,19 +167,19 @@ func (s *Sim) heard(e ledger.Entry, err error) error {
 	return errUnknown
 }
 
-// failStart loses the host of a mirrored guest for a while, during which the guest does not start on the host of its copy. The
+// failStart loses the host of a mirrored guest for a while, during which the guest does not start on the host of its replica. The
 // leader gives that promotion up when the old host is back (leader.givesUp).
 func failStart(s *Sim) bool {
 	x := s.someHalf("primary")
 	if x == nil || !x.mirrored() || !running(x.at) {
 		return false
 	}
-	to, lost := x.copyOf().at, s.shape.settings.Failover.ResetAfter+s.between(15*time.Second, 40*time.Second)
+	to, lost := x.replica().at, s.shape.settings.Failover.ResetAfter+s.between(15*time.Second, 40*time.Second)
 	to.noStart = s.now + lost + s.between(10*time.Second, time.Minute)
 	s.trace.add("%s starts no guest until %v, and %s is lost for %v", to.name, to.noStart, x.at.name, lost)
 	h := x.at
 	if s.chance(0.5) {
-		return severFor(s, lost, func(a, b *host) bool { return a == h || b == h })
+		return cutLinksFor(s, lost, func(a, b *host) bool { return a == h || b == h })
 	}
 	h.crash()
 	s.after(lost, "host boots", func() {

@@ -37,7 +37,7 @@ func refusal(code, detail string) *ft.Refusal { return &ft.Refusal{Code: code, D
 func (a *agent) take(o ft.Order) (ft.OrderStatus, error) {
 	s := a.s
 	a.sees(o.Term)
-	if err := a.fence.Admit(o.Term); err != nil {
+	if err := a.terms.Admit(o.Term); err != nil {
 		return ft.OrderStatus{}, err
 	}
 	st, isNew, err := s.o.Mutants.enter(a, o)
@@ -57,18 +57,18 @@ func (a *agent) keep() { a.kept = a.orders.Records() }
 // abortOrder corresponds to Executor.Abort.
 func (a *agent) abortOrder(o wire.OrderAbort) (ft.OrderStatus, error) {
 	a.sees(o.Term)
-	if err := a.fence.Admit(o.Term); err != nil {
+	if err := a.terms.Admit(o.Term); err != nil {
 		return ft.OrderStatus{}, err
 	}
 	r, ok := a.orders.Get(o.ID)
 	if !ok {
 		return ft.OrderStatus{}, refusal(ft.RefusedUnknownOrder, string(a.name)+" knows no such order")
 	}
-	a.halt(o.ID, refusal(ft.RefusedAborted, string(o.Leader)+" has asked for it"))
+	a.stopOrder(o.ID, refusal(ft.RefusedAborted, string(o.Leader)+" has asked for it"))
 	return r.Status, nil
 }
 
-func (a *agent) halt(id string, why *ft.Refusal) {
+func (a *agent) stopOrder(id string, why *ft.Refusal) {
 	a.orders.Change(id, func(r *livemigrate.Record) { r.Halt(why) })
 	a.keep()
 }
@@ -93,7 +93,7 @@ func (c *carried) begin() {
 	}
 	judge := a.s.o.Mutants.judge()
 	if c.o.Pair.Mechanism.OneGuest() {
-		c.beginCOLO(d != nil)
+		c.beginReplace(d != nil)
 		return
 	}
 	if err := judge.guest(a.name, c.o, c.guest, d != nil); err != nil {
@@ -107,8 +107,8 @@ func (c *carried) begin() {
 	c.askPrimary(judge)
 }
 
-// beginCOLO is begin for the order of a COLO or mirrored pair, which the primary's host carries out.
-func (c *carried) beginCOLO(found bool) {
+// beginReplace is begin for the order of a COLO or mirrored pair, which the primary's host carries out.
+func (c *carried) beginReplace(found bool) {
 	a := c.a
 	err := livemigrate.JudgeCarried(a.name, c.o, c.guest, found)
 	if err == nil {
@@ -162,7 +162,7 @@ func (a *agent) lookFor(uuid string) (ft.Guest, error) {
 	if d == nil {
 		return ft.Guest{}, refusal(ft.RefusedNotHere, "no such guest")
 	}
-	return a.withCOLO([]ft.Guest{d.guest()})[0], nil
+	return a.withHealth([]ft.Guest{d.guest()})[0], nil
 }
 
 func (c *carried) reserve() {
@@ -186,7 +186,7 @@ func (c *carried) reserve() {
 			c.refused(refusal(ft.RefusedUnreachable, string(dst.name)+": "+err.Error()))
 			return
 		}
-		err = a.fence.Admit(c.o.Term)
+		err = a.terms.Admit(c.o.Term)
 		if err == nil {
 			a.orders.Change(c.o.ID, func(r *livemigrate.Record) { err = r.Begin() })
 			a.keep()
@@ -213,7 +213,7 @@ func (c *carried) reserve() {
 func (a *agent) grant(r wire.ReservationRequest) error {
 	s := a.s
 	a.sees(r.Order.Term)
-	if err := a.fence.Admit(r.Order.Term); err != nil {
+	if err := a.terms.Admit(r.Order.Term); err != nil {
 		return err
 	}
 	if err := s.o.Mutants.judge().arrival(a.name, r, a.host, a.cordoned); err != nil {
@@ -254,7 +254,7 @@ func (c *carried) watch() {
 	a.kick()
 	a.after(migrateTimeout, "migration takes too long", func() {
 		if !c.over {
-			a.halt(c.o.ID, refusal(ft.RefusedTimeout, "it took too long"))
+			a.stopOrder(c.o.ID, refusal(ft.RefusedTimeout, "it took too long"))
 		}
 	})
 	var tick func()
@@ -330,7 +330,7 @@ func (a *agent) resumeAll() {
 
 func (c *carried) resume(r livemigrate.Record) {
 	if c.o.Pair.Mechanism.OneGuest() {
-		c.resumeCOLO(r)
+		c.resumeReplace(r)
 		return
 	}
 	here := c.a.lookHere(c.o.Pair.Secondary.UUID)

@@ -36,7 +36,7 @@ func (s *Sim) checkStart(h *host, d *domain, dst *host, c *carried) {
 		return
 	}
 	t.starts++
-	if (g.mark == nil || g.mark.Role != ft.RoleSecondary || g.mark.Name != o.Move.Pair) && g.others < c.begun {
+	if (g.pair == nil || g.pair.Role != ft.RoleSecondary || g.pair.Name != o.Move.Pair) && g.others < c.begun {
 		s.fail(checkRole, "%s migrates %s, which is no secondary of %s", h.name, g.name, o.Move.Pair)
 	}
 	if o.Term < c.a.seen {
@@ -111,10 +111,10 @@ func (s *Sim) checkSwitch(j *job) {
 		s.fail(checkResult, "order %s is carried out; the ledger has closed it as %v", o.ID, t.closed)
 	}
 	p := s.primaryOf(o.Move.Pair)
-	if p == nil || j.g.mark == nil || s.doubledPair(o.Move.Pair) {
+	if p == nil || j.g.pair == nil || s.doubledPair(o.Move.Pair) {
 		return
 	}
-	level := max(s.policy.Separation, j.g.mark.Separation)
+	level := max(s.policy.Separation, j.g.pair.Separation)
 	at, from, to := p.labelsNow().Domain(p.name, level), j.src.labelsNow().Domain(j.src.name, level), j.dst.labelsNow().Domain(j.dst.name, level)
 	if at != to && p != j.dst || p != j.dst && o.Relay && from == at {
 		return
@@ -122,7 +122,7 @@ func (s *Sim) checkSwitch(j *job) {
 	// Has somebody else changed anything that the source could not know yet?
 	since := c.asked - labelLag - deadAfter - 5*time.Second
 	for _, g := range s.guests {
-		if g.mark != nil && g.mark.Name == o.Move.Pair && g.others >= c.begun {
+		if g.pair != nil && g.pair.Name == o.Move.Pair && g.others >= c.begun {
 			return
 		}
 	}

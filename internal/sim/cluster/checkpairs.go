@@ -14,9 +14,9 @@ import (
 
 // The checks of COLO and mirrored pairs.
 const (
-	checkServe   Check = "11 never two halves serve"
-	checkStale   Check = "11 no fenced or stale secondary is promoted"
-	checkHalted  Check = "11 nobody halts while a leader with quorum hears it"
+	checkServe   Check = "11 no split brain"
+	checkStale   Check = "11 no outdated or stale secondary is promoted"
+	checkPaused  Check = "11 nobody pauses while a leader with quorum hears it"
 	checkWritten Check = "11 the failover is in the ledger before the promotion"
 	checkOne     Check = "11 one half serves in the end"
 	checkKept    Check = "11 nothing that may be needed is ended"
@@ -26,8 +26,8 @@ const (
 	checkPromised Check = "11 what counts as protected can be taken over"
 )
 
-// ableFor is how long an agent that could not act (dead, frozen or without its libvirt) may take to halt a primary that
-// must be halted. This excuses exactly what ARCHITECTURE.md lists as not guaranteed.
+// ableFor is how long an agent that could not act (dead, frozen or without its libvirt) may take to pause a primary that
+// must be paused. This excuses exactly what ARCHITECTURE.md lists as not guaranteed.
 const ableFor = 7 * time.Second
 
 // noteAble notes that the host's agent can act, and whether a leader hears it.
@@ -52,32 +52,32 @@ func (a *agent) noteAble() {
 	}
 }
 
-// couldHalt reports whether the agent has been able to act for long enough. A restarted agent does not know when a
+// couldPause reports whether the agent has been able to act for long enough. A restarted agent does not know when a
 // leader last heard it, and counts from its start.
-func (h *host) couldHalt() bool {
+func (h *host) couldPause() bool {
 	return h.agent != nil && h.s.now-h.ableAt <= 3*leader.GuardEvery/2 && h.s.now-h.ableSince > ableFor &&
 		h.s.now-h.agent.began > h.s.shape.settings.Failover.FenceAfter+ableFor
 }
 
-// mustHalt reports whether a guest that may have been started elsewhere cannot run here any more: its agent has paused it, the
+// mustBeStopped reports whether a guest that may have been started elsewhere cannot run here any more: its agent has paused it, the
 // watchdog has reset the host, or the ledger says that the host was switched off.
-func (h *host) mustHalt() bool {
-	return h.couldHalt() || h.dog.promised || h.s.truth.ledger.Controls.Fence(h.name) != nil
+func (h *host) mustBeStopped() bool {
+	return h.couldPause() || h.dog.promised || h.s.truth.ledger.Controls.Fence(h.name) != nil
 }
 
-// checkHalt is called when a primary is about to be halted because no leader hears its host.
-func (s *Sim) checkHalt(a *agent, x *half) {
+// checkPause is called when a primary is about to be paused because no leader hears its host.
+func (s *Sim) checkPause(a *agent, x *half) {
 	a.noteAble()
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
-	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.Switch &&
+	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.Switch &&
 		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*leader.GuardEvery) {
-		// Its writes wait for its copy, and the ledger lets it leave that copy only after the switchover, of whose
+		// Its writes wait for its replica, and the ledger lets it leave that replica only after the switchover, of whose
 		// end its host learns with the next answer of the leader.
-		s.fig.count("(excused: halted in a switchover whose new host does not answer)")
+		s.fig.count("(excused: paused in a switchover whose new host does not answer)")
 		return
 	}
 	if s.now-h.unheard > least && s.now-h.ableSince > least {
-		s.fail(checkHalted, "%s halts %s: a leader with quorum has heard it for %v", a.name, x.d.g.name, s.now-h.unheard)
+		s.fail(checkPaused, "%s pauses %s: a leader with quorum has heard it for %v", a.name, x.d.g.name, s.now-h.unheard)
 	}
 }
 
@@ -94,21 +94,21 @@ func (s *Sim) checkServing(g *guest) {
 		return
 	}
 	if slices.ContainsFunc(all, (*half).ownersDoing) {
-		if !g.colo.byOwner {
-			g.colo.byOwner = true
+		if !g.protected.byOwner {
+			g.protected.byOwner = true
 			s.fig.count(countByOwner)
 		}
 		if all = slices.DeleteFunc(all, (*half).ownersDoing); len(all) < 2 {
 			return
 		}
 	}
-	record := s.truth.ledger.ServeRecord(g.colo.pair)
+	record := s.truth.ledger.ServeRecord(g.protected.pair)
 	may := record.Host
 	if f := record.Failover; f != nil && f.Phase != ft.FailoverFailed {
 		may = f.To
 	}
 	for _, x := range all {
-		if x.at.name != may && x.at.mustHalt() {
+		if x.at.name != may && x.at.mustBeStopped() {
 			s.fail(checkServe, "%s serves on %s and on %s: the ledger names %s", g.name, all[0].at.name, all[1].at.name, may)
 			return
 		}
@@ -117,8 +117,8 @@ func (s *Sim) checkServing(g *guest) {
 			return
 		}
 	}
-	if !g.colo.twice {
-		g.colo.twice = true
+	if !g.protected.excused {
+		g.protected.excused = true
 		s.fig.count("(excused: two serve, the agent of one could not act)")
 	}
 }
@@ -133,22 +133,22 @@ func (s *Sim) checkAsked(l *lead, r wire.SecondaryRef, at ft.HostID) {
 
 // checkPromoted is called when a secondary is about to serve.
 func (s *Sim) checkPromoted(x *half) {
-	pair, g := x.mark().Name, x.mark().Replication.Generation
+	pair, g := x.metadata().Name, x.metadata().Replication.Generation
 	w := s.truth.ledger.ServeRecord(pair)
 	f := w.Failover
 	switch {
-	case x.mark().Replication.Outdated:
-		s.fail(checkStale, "%s promotes generation %d of %s, which is fenced", x.at.name, g, pair)
-	case x.life != x.d.g.colo.life && !x.mirrored(): // for a mirrored one, checkData checks the disks instead
-		s.fail(checkStale, "%s promotes generation %d of %s, left behind %d failovers ago", x.at.name, g, pair, x.d.g.colo.life-x.life)
+	case x.metadata().Replication.Outdated:
+		s.fail(checkStale, "%s promotes generation %d of %s, which is outdated", x.at.name, g, pair)
+	case x.life != x.d.g.protected.life && !x.mirrored(): // for a mirrored one, checkData checks the disks instead
+		s.fail(checkStale, "%s promotes generation %d of %s, left behind %d failovers ago", x.at.name, g, pair, x.d.g.protected.life-x.life)
 	case f == nil || f.To != x.at.name:
 		s.fail(checkWritten, "%s promotes generation %d of %s: the ledger has no such failover", x.at.name, g, pair)
 	case f.Generation != g || f.Phase != ft.FailoverIntent || g <= w.Generation:
-		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as over", x.at.name, g, pair, f.Phase, w.Generation)
+		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as outdated", x.at.name, g, pair, f.Phase, w.Generation)
 	}
-	x.d.g.colo.protected = g // the next one may have the number of one that was left behind
+	x.d.g.protected.generation = g // the next one may have the number of one that was left behind
 	s.scene.promotes(s)
-	s.fig.count("(COLO secondaries promoted)")
+	s.fig.count("(secondaries promoted)")
 	s.trace.add("%s: %s is promoted, generation %d", x.at.name, x.d.g.name, g)
 }
 
@@ -157,13 +157,13 @@ func (s *Sim) checkEnd(x *half) {
 	q := x.qemu()
 	switch {
 	case q == nil:
-	case x.mark().Role == ft.RoleSecondary:
-		if p := q.With; q.Whole() && s.halfOf(p).mark().Replication.Generation == x.mark().Replication.Generation {
-			s.fail(checkKept, "the secondary of %s on %s is removed, which protects it", x.mark().Name, x.at.name)
+	case x.metadata().Role == ft.RoleSecondary:
+		if p := q.With; q.InLockStep() && s.halfOf(p).metadata().Replication.Generation == x.metadata().Replication.Generation {
+			s.fail(checkKept, "the secondary of %s on %s is removed, which protects it", x.metadata().Name, x.at.name)
 		}
 	default:
 		for _, o := range s.halves(x.d.g) {
-			if o != x && (o.d.state.Active() || x.mirrored() && !o.data.lacks) && o.mode() != "secondary" && o.mark().Role == ft.RolePrimary {
+			if o != x && (o.d.state.Active() || x.mirrored() && !o.data.lacks) && o.mode() != "secondary" && o.metadata().Role == ft.RolePrimary {
 				return
 			}
 		}
@@ -174,22 +174,22 @@ func (s *Sim) checkEnd(x *half) {
 }
 
 // checkProtects is called when a new secondary may have started to protect.
-func (s *Sim) checkProtects(t *trip) {
+func (s *Sim) checkProtects(t *replacement) {
 	x, o := t.a.half(t.c.o.GuestUUID()), t.c.o
 	if x == nil || x.mode() != "primary" || !x.mirrored() && x.qemu().With == nil {
 		return
 	}
-	next, g := x.copyOf(), x.d.g.colo
+	next, g := x.replica(), x.d.g.protected
 	if !x.mirrored() {
 		next = s.halfOf(x.qemu().With)
 	}
-	// A copy that was given up is made again.
-	if next == nil || next.mark().Replication.Generation <= g.protected && !x.mirrored() {
+	// A replica that was given up is made again.
+	if next == nil || next.metadata().Replication.Generation <= g.generation && !x.mirrored() {
 
 		return
 	}
-	g.protected = next.mark().Replication.Generation
-	s.fig.count("(COLO secondaries seeded)")
+	g.generation = next.metadata().Replication.Generation
+	s.fig.count("(secondaries seeded)")
 	begun := t.c.begun
 	if ot := s.truth.orders[o.ID]; ot != nil {
 		begun = ot.begun
@@ -216,17 +216,17 @@ func (s *Sim) served(g *guest) bool {
 
 // hopeless reports whether no half of a pair could continue the guest.
 func (s *Sim) hopeless(g *guest) bool {
-	w := s.truth.ledger.ServeRecord(g.colo.pair)
+	w := s.truth.ledger.ServeRecord(g.protected.pair)
 	for _, x := range s.halves(g) {
-		c := x.mark().Replication
+		c := x.metadata().Replication
 		switch {
-		case x.mirrored() && x.at.up && x.at.agent != nil && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
+		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return false // somebody can start it
 		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():
 		case x.mirrored() && x.data.lacks:
-		case x.mode() == "secondary" && !c.Outdated && c.Generation > w.Generation && (x.mirrored() || x.life == g.colo.life):
+		case x.mode() == "secondary" && !c.Outdated && c.Generation > w.Generation && (x.mirrored() || x.life == g.protected.life):
 			return false
-		case x.mark().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
+		case x.metadata().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
 			return false
 		}
 	}
@@ -237,11 +237,11 @@ func (s *Sim) hopeless(g *guest) bool {
 func (s *Sim) checkServed() {
 	for _, g := range s.guests {
 		switch {
-		case g.colo == nil:
+		case g.protected == nil:
 		case s.served(g):
-			s.fig.count("(COLO guests that serve in the end)")
+			s.fig.count("(guests that serve in the end)")
 		case s.hopeless(g):
-			s.fig.count("(COLO guests lost with all their halves)")
+			s.fig.count("(guests lost with all their halves)")
 		default:
 			s.fail(checkOne, "%s does not serve, and could: %s", g.name, s.whereHalves(g))
 		}
@@ -253,15 +253,15 @@ func (s *Sim) checkServed() {
 func (s *Sim) checkPromise(l *lead) {
 	v, _ := l.view()
 	for _, g := range s.guests {
-		if g.colo == nil {
+		if g.protected == nil {
 			continue
 		}
-		c, w := v.ProtectedPair(g.colo.pair), s.truth.ledger.ServeRecord(g.colo.pair)
+		c, w := v.ProtectedPair(g.protected.pair), s.truth.ledger.ServeRecord(g.protected.pair)
 		if c == nil || c.Protection.State != ft.ProtectionProtected {
 			continue
 		}
 		if !slices.ContainsFunc(s.halves(g), func(x *half) bool {
-			m := x.mark()
+			m := x.metadata()
 			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.Replication.Outdated && m.Replication.Generation > w.Generation && !(x.mirrored() && x.data.lacks)
 		}) {
 			s.fail(checkPromised, "%s counts as protected, and nothing could take over after generation %d: %s", g.name, w.Generation, s.whereHalves(g))
@@ -272,8 +272,8 @@ func (s *Sim) checkPromise(l *lead) {
 // whereHalves describes what exists of a guest.
 func (s *Sim) whereHalves(g *guest) (text string) {
 	for _, x := range s.halves(g) {
-		c := x.mark().Replication
-		text += fmt.Sprintf("%s: %v %v %s, generation %d, %v; ", x.at.name, x.mark().Role, x.d.state, x.mode(), c.Generation, c.State)
+		c := x.metadata().Replication
+		text += fmt.Sprintf("%s: %v %v %s, generation %d, %v; ", x.at.name, x.metadata().Role, x.d.state, x.mode(), c.Generation, c.State)
 	}
 	return text
 }
@@ -281,7 +281,7 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 // duty returns the duty from protect.SelfHalt, or from a broken one.
 func (b Mutants) duty(w *protect.SelfHalt, s protect.Sighting) protect.Duty {
 	switch {
-	case b.SelfFence:
+	case b.Lease:
 		s.Silence = 0
 	case b.Heard:
 		s.Silence += s.FenceAfter - time.Second
@@ -323,7 +323,7 @@ func (s *Sim) checkCarries(c *carried) {
 	case o.Term < c.a.seen:
 		s.fail(checkTerm, "%s begins order %s of term %d after it had seen term %d", c.a.name, o.ID, o.Term, c.a.seen)
 	case t.closed != ft.MoveIntent && s.truth.ledger.ServeRecord(o.Move.Pair).Host == c.a.name:
-		// If the ledger names another host, the guest here is halted and obsolete.
+		// If the ledger names another host, the guest here is paused and outdated.
 		s.fail(checkResult, "%s begins order %s, which the ledger has closed as %v", c.a.name, o.ID, t.closed)
 	}
 	if t != nil {

@@ -45,13 +45,13 @@ func (s *Sim) open() (why []string) {
 		}
 	}
 	for _, g := range s.guests {
-		if g.colo != nil && len(slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.serves() })) > 1 {
-			add("%s runs twice without an alarm: %s", g.name, s.whereHalves(g))
+		if g.protected != nil && len(slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.serves() })) > 1 {
+			add("%s is in split brain without an alarm: %s", g.name, s.whereHalves(g))
 		}
-		if g.colo != nil && !s.served(g) && !s.hopeless(g) {
+		if g.protected != nil && !s.served(g) && !s.hopeless(g) {
 			says := ""
 			if l != nil {
-				is, _, _ := l.judge(g.colo.pair)
+				is, _, _ := l.judge(g.protected.pair)
 				says = "the leader says: " + cmp.Or(is.Unsafe, is.Insist)
 			}
 			add("%s does not serve: %s%s", g.name, s.whereHalves(g), says)

@@ -130,7 +130,7 @@ func (s *Sim) checkVerdict(l *lead, run *ft.Run, m ft.Move, r ft.MoveRun, e *led
 	delete(s.truth.claims, claim)
 	wrong := func(format string, args ...any) { s.truth.claims[claim] = fmt.Sprintf(format, args...) }
 	switch {
-	case g.colo != nil && (e.Phase != ft.MoveDone || t.switched > 0 || byOthers):
+	case g.protected != nil && (e.Phase != ft.MoveDone || t.switched > 0 || byOthers):
 		// Its carrier seeds again by itself, so a failed move may protect by now.
 	case e.Phase == ft.MoveDone && t.switched == 0 && !byOthers:
 		wrong("%s says that %s is done: the guest has not gone", l.a.name, id)

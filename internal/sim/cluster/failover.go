@@ -26,7 +26,7 @@ func (l *lead) promote(h leader.HalfRequest) {
 	}
 	l.a.after(0, "promotion leaves", func() {
 		s.checkAsked(l, h.Request, h.At)
-		s.guest(h.Request.UUID).colo.asked = h.Count + 1
+		s.guest(h.Request.UUID).protected.asked = h.Count + 1
 		s.trace.add("%s: promote %s on %s, generation %d", l.a.name, h.Request.Pair, h.At, h.Request.Generation)
 		callLong(l.a, s.host(h.At), "promote", promoteTimeout, func(b *agent, reply func(struct{}, error)) { b.promote(l.a.host, h.Request, reply) }, func(_ struct{}, err error) {
 			no, _ := errors.AsType[*ft.Refusal](err)
@@ -74,8 +74,8 @@ func (l *lead) fails(h leader.HalfRequest, err error) {
 	l.failures[h.Request.Pair] = is
 }
 
-// halt asks the host of a primary to halt it, or to hand it to its copy.
-func (l *lead) halt(h leader.HalfRequest) {
+// pause asks the host of a primary to pause it, or to hand it to its replica.
+func (l *lead) pause(h leader.HalfRequest) {
 	callLong(l.a, l.a.s.host(h.At), "halt", haltTimeout, func(b *agent, reply func(struct{}, error)) { b.haltFor(l.a.host, h.Request, reply) },
 		func(_ struct{}, err error) {
 			if no, ok := errors.AsType[*ft.Refusal](err); ok && h.Request.To != "" && no.Code != ft.RefusedStaleTerm {
@@ -169,7 +169,7 @@ func (p *operator) failOver(l *lead, pair string, force bool) bool {
 
 // drill corresponds to ftctl drill pair.
 func (p *operator) drill(l *lead, g *guest) bool {
-	if !p.planned(l, g.colo.pair, ft.MechanismCOLO) {
+	if !p.planned(l, g.protected.pair, ft.MechanismCOLO) {
 		return false
 	}
 	p.s.fig.count("operator: drill pair")
@@ -218,7 +218,7 @@ func (p *operator) tend(l *lead) {
 	}
 	w := pairs[s.rng.IntN(len(pairs))]
 	switch {
-	case s.o.Mutants.SelfFence || s.o.Mutants.Wait: // in mid-move, only a person starts the secondary
+	case s.o.Mutants.Lease || s.o.Mutants.Wait: // in mid-move, only a person starts the secondary
 		p.failOver(l, w.Pair, true)
 	case s.chance(0.05):
 		p.drill(l, s.guest(w.UUID))
@@ -271,15 +271,15 @@ func (p *operator) rescue(l *lead) bool {
 		}
 	}
 	for _, g := range s.guests {
-		if g.colo != nil && p.mend(l, g) {
+		if g.protected != nil && p.mend(l, g) {
 			wait = true
 			continue
 		}
-		if g.colo == nil || s.served(g) || s.hopeless(g) {
+		if g.protected == nil || s.served(g) || s.hopeless(g) {
 			continue
 		}
 		if wait = true; !p.start(l, g) {
-			p.failOver(l, g.colo.pair, true)
+			p.failOver(l, g.protected.pair, true)
 		}
 	}
 	return wait

@@ -173,6 +173,6 @@ func leaveHost(s *Sim) bool {
 	}
 	s.trace.add("%s leaves for good", h.name)
 	h.crash()
-	h.gone, h.left = true, !s.shape.colo && s.chance(0.5) // the cluster waits for a host that has left properly
+	h.gone, h.left = true, !s.shape.protects && s.chance(0.5) // the cluster waits for a host that has left properly
 	return true
 }

@@ -2,12 +2,12 @@ package cluster
 
 import "time"
 
-// sever cuts the links for which cut returns true, for a while.
-func sever(s *Sim, cut func(a, b *host) bool) bool {
-	return severFor(s, s.between(time.Second, 30*time.Second), cut)
+// cutLinks cuts the links for which cut returns true, for a while.
+func cutLinks(s *Sim, cut func(a, b *host) bool) bool {
+	return cutLinksFor(s, s.between(time.Second, 30*time.Second), cut)
 }
 
-func severFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
+func cutLinksFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
 	type pair struct{ a, b *host }
 	var cuts []pair
 	for _, a := range s.hosts {
@@ -37,7 +37,7 @@ func partition(s *Sim) bool {
 	for i := range side {
 		side[i] = s.rng.IntN(n)
 	}
-	return sever(s, func(a, b *host) bool { return side[a.index] != side[b.index] })
+	return cutLinks(s, func(a, b *host) bool { return side[a.index] != side[b.index] })
 }
 
 func isolate(s *Sim, h *host) bool {
@@ -45,7 +45,7 @@ func isolate(s *Sim, h *host) bool {
 		return false
 	}
 	s.trace.add("%s is cut off", h.name)
-	return sever(s, func(a, b *host) bool { return a == h || b == h })
+	return cutLinks(s, func(a, b *host) bool { return a == h || b == h })
 }
 
 func isolateSome(s *Sim) bool { return isolate(s, s.some(running)) }
@@ -59,7 +59,7 @@ func oneWay(s *Sim) bool {
 	}
 	out := s.chance(0.5)
 	s.trace.add("%s: one way is cut, out %v", h.name, out)
-	return sever(s, func(a, b *host) bool { return out && a == h || !out && b == h })
+	return cutLinks(s, func(a, b *host) bool { return out && a == h || !out && b == h })
 }
 
 func cutLink(s *Sim) bool {
@@ -71,5 +71,5 @@ func cutLink(s *Sim) bool {
 		return false
 	}
 	s.trace.add("link %s to %s is cut", x.name, y.name)
-	return sever(s, func(a, b *host) bool { return a == x && b == y || a == y && b == x })
+	return cutLinks(s, func(a, b *host) bool { return a == x && b == y || a == y && b == x })
 }

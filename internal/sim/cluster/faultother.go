@@ -88,7 +88,7 @@ func startGuest(s *Sim) bool {
 func restartLost(s *Sim) bool {
 	var lost []*guest
 	for _, g := range s.guests {
-		if g.colo == nil && len(s.seats(g)) == 0 && !s.migrating(g) {
+		if g.protected == nil && len(s.activeOn(g)) == 0 && !s.migrating(g) {
 			lost = append(lost, g)
 		}
 	}
@@ -108,8 +108,8 @@ func restartLost(s *Sim) bool {
 	return true
 }
 
-// seats returns the hosts on which a guest is active.
-func (s *Sim) seats(g *guest) (at []*host) {
+// activeOn returns the hosts on which a guest is active.
+func (s *Sim) activeOn(g *guest) (at []*host) {
 	for _, h := range s.hosts {
 		if d := h.domain(g.uuid); d != nil && d.state.Active() {
 			at = append(at, h)
@@ -144,7 +144,7 @@ func (s *Sim) undouble(g *guest) {
 		return
 	}
 	g.doubled = false
-	for i, h := range s.seats(g) {
+	for i, h := range s.activeOn(g) {
 		if i > 0 {
 			s.others(g, h)
 			h.undefine(g.uuid)
@@ -153,23 +153,23 @@ func (s *Sim) undouble(g *guest) {
 }
 
 func swapRoles(s *Sim) bool {
-	_, d := s.settledGuest(func(d *domain) bool { return d.g.mark != nil })
+	_, d := s.settledGuest(func(d *domain) bool { return d.g.pair != nil })
 	if d == nil {
 		return false
 	}
 	for _, g := range s.guests {
-		if g.mark == nil || g.mark.Name != d.g.mark.Name {
+		if g.pair == nil || g.pair.Name != d.g.pair.Name {
 			continue
 		}
-		m := *g.mark
+		m := *g.pair
 		m.Role = ft.RolePrimary + ft.RoleSecondary - m.Role
-		g.mark = &m
+		g.pair = &m
 		s.others(g)
-		for _, h := range s.seats(g) {
+		for _, h := range s.activeOn(g) {
 			h.libvirtChanged()
 		}
 	}
-	s.trace.add("others swap the roles of %s", d.g.mark.Name)
+	s.trace.add("others swap the roles of %s", d.g.pair.Name)
 	return true
 }
 

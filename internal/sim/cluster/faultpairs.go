@@ -7,27 +7,27 @@ import (
 	"ftagent/internal/ft"
 )
 
-// coloFaults returns the faults that concern only COLO and mirrored pairs.
-func coloFaults() []faultKind {
+// pairFaults returns the faults that concern only COLO and mirrored pairs.
+func pairFaults() []faultKind {
 	return []faultKind{
-		{"COLO: QEMU of a half killed", killHalf},
-		{"COLO: a secondary's QEMU hangs", hangHalf},
-		{"COLO: connection of two QEMUs broken", breakLockStep},
-		{"COLO: a monitor answers late", delayMonitor},
-		{"COLO: libvirtd restarts", restartLibvirtSome},
-		{"COLO: primary's host crashes", crashPrimary},
-		{"COLO: primary's host cut off", isolatePrimary},
-		{"COLO: secondary's host cut off, then the primary's", cutTwice},
-		{"COLO: primary's host cut off, and nobody can halt it", isolateUnable},
+		{"pair: QEMU of a half killed", killHalf},
+		{"pair: a secondary's QEMU hangs", hangHalf},
+		{"pair: connection of two QEMUs broken", breakLockStep},
+		{"pair: a monitor answers late", delayMonitor},
+		{"pair: libvirtd restarts", restartLibvirtSome},
+		{"pair: primary's host crashes", crashPrimary},
+		{"pair: primary's host cut off", isolatePrimary},
+		{"pair: secondary's host cut off, then the primary's", cutTwice},
+		{"pair: primary's host cut off, and nobody can pause it", isolateUnable},
 	}
 }
 
-// coloFate reports whether something in a move fails by itself.
-func (f *injector) coloFate(s *Sim, what string) bool {
+// moveFails reports whether something in a move fails by itself.
+func (f *injector) moveFails(s *Sim, what string) bool {
 	if s.calm || !s.chance(f.bad/2) {
 		return false
 	}
-	s.fig.count("COLO: " + what)
+	s.fig.count("pair: " + what)
 	return true
 }
 
@@ -50,7 +50,7 @@ func killHalf(s *Sim) bool {
 	if x == nil {
 		return false
 	}
-	s.trace.add("QEMU of the %s of %s on %s is killed", x.mode(), x.mark().Name, x.at.name)
+	s.trace.add("QEMU of the %s of %s on %s is killed", x.mode(), x.metadata().Name, x.at.name)
 	s.others(x.d.g, x.at)
 	x.kill()
 	return true
@@ -61,7 +61,7 @@ func hangHalf(s *Sim) bool {
 	if x == nil {
 		return false
 	}
-	s.trace.add("the secondary of %s on %s hangs", x.mark().Name, x.at.name)
+	s.trace.add("the secondary of %s on %s hangs", x.metadata().Name, x.at.name)
 	s.hang(x.qemu(), s.between(2*time.Second, 40*time.Second))
 	return true
 }
@@ -71,7 +71,7 @@ func breakLockStep(s *Sim) bool {
 	if x == nil || x.qemu().With == nil {
 		return false
 	}
-	s.trace.add("the connection of %s from %s breaks", x.mark().Name, x.at.name)
+	s.trace.add("the connection of %s from %s breaks", x.metadata().Name, x.at.name)
 	o := x.qemu().With
 	x.qemu().Break()
 	o.Break()
@@ -89,7 +89,7 @@ func (s *Sim) delay(x *half) bool {
 }
 
 func (s *Sim) delayFor(x *half, d time.Duration) bool {
-	s.trace.add("the monitor of %s on %s answers late", x.mark().Name, x.at.name)
+	s.trace.add("the monitor of %s on %s answers late", x.metadata().Name, x.at.name)
 	q := x.qemu()
 	x.late = true
 	s.after(d, "monitor answers", func() {
@@ -114,7 +114,7 @@ func restartLibvirt(s *Sim, h *host) bool {
 
 func (s *Sim) primaryHost() *host {
 	x := s.someHalf([]string{"primary", "primary", "none"}[s.rng.IntN(3)])
-	if x == nil || x.mark().Role != ft.RolePrimary || !running(x.at) {
+	if x == nil || x.metadata().Role != ft.RolePrimary || !running(x.at) {
 		return nil
 	}
 	return x.at
@@ -129,7 +129,7 @@ func cutOffLong(s *Sim, h *host) bool {
 		return false
 	}
 	s.trace.add("%s is cut off", h.name)
-	return severFor(s, s.between(5*time.Second, 60*time.Second), func(a, b *host) bool { return a == h || b == h })
+	return cutLinksFor(s, s.between(5*time.Second, 60*time.Second), func(a, b *host) bool { return a == h || b == h })
 }
 
 // isolateUnable cuts a primary's host off while its agent crashes again and again, stalls, or has no libvirt.
@@ -175,15 +175,15 @@ func crashAgain(s *Sim, h *host, until time.Duration) {
 }
 
 // cutTwice cuts the link between primary and secondary, and a moment later cuts the primary's host off from everybody.
-// The primary may run alone by then.
+// The primary may be standalone by then.
 func cutTwice(s *Sim) bool {
 	x := s.someHalf("primary")
 	if x == nil || x.qemu().With == nil {
 		return false
 	}
 	p, q := x.at, s.host(x.qemu().With.Host().Name)
-	s.trace.add("%s is cut off %s, where the secondary of %s is", p.name, q.name, x.mark().Name)
-	sever(s, func(a, b *host) bool { return a == p && b == q || a == q && b == p })
+	s.trace.add("%s is cut off %s, where the secondary of %s is", p.name, q.name, x.metadata().Name)
+	cutLinks(s, func(a, b *host) bool { return a == p && b == q || a == q && b == p })
 	s.after(s.between(0, 6*time.Second), "cut off", func() {
 		if !s.calm {
 			cutOffLong(s, p)
@@ -193,7 +193,7 @@ func cutTwice(s *Sim) bool {
 }
 
 // strikeLater may cause a fault in this stage of a move.
-func (s *Sim) strikeLater(t *trip, st ft.SyncStage) {
+func (s *Sim) strikeLater(t *replacement, st ft.SyncStage) {
 	if s.calm || !s.chance(s.faults.midMove) {
 		return
 	}
@@ -209,8 +209,8 @@ func (s *Sim) strikeLater(t *trip, st ft.SyncStage) {
 }
 
 // strike causes a fault that affects a move in progress.
-func (s *Sim) strike(t *trip, x *half) {
-	p, m := x.at, x.mark().Replication
+func (s *Sim) strike(t *replacement, x *half) {
+	p, m := x.at, x.metadata().Replication
 	var old, to *host
 	if m.Peer.Host != "" {
 		old = s.host(m.Peer.Host)
@@ -219,7 +219,7 @@ func (s *Sim) strike(t *trip, x *half) {
 		to = s.host(name)
 	}
 	link := func(o *host) bool {
-		return o != nil && o != p && sever(s, func(a, b *host) bool { return a == p && b == o || a == o && b == p })
+		return o != nil && o != p && cutLinks(s, func(a, b *host) bool { return a == p && b == o || a == o && b == p })
 	}
 	strikes := []faultKind{
 		{"its agent restarts", func(s *Sim) bool { return restart(s, p) }},
@@ -238,12 +238,12 @@ func (s *Sim) strike(t *trip, x *half) {
 		{"leader cut off", isolateLeader},
 	}
 	k, _ := pick(s, strikes)
-	if b := s.o.Mutants; (b.SelfFence || b.Wait) && s.chance(0.6) { // only a guest in mid-move relies on the clocks
+	if b := s.o.Mutants; (b.Lease || b.Wait) && s.chance(0.6) { // only a guest in mid-move relies on the clocks
 		k = strikes[2]
 	}
 	s.trace.add("FAULT %s in %v of %s", k.name, t.stage, t.c.o.ID)
 	if k.do(s) {
-		s.fig.count("COLO: in " + t.stage.String() + ": " + k.name)
+		s.fig.count("pair: in " + t.stage.String() + ": " + k.name)
 	}
 }
 
@@ -262,7 +262,7 @@ func (s *Sim) strikePromotion(a *agent) {
 			s.after(50*time.Microsecond, "fault in mid-promotion", stall)
 			return
 		}
-		s.fig.count("COLO: promotion stalls")
+		s.fig.count("pair: promotion stalls")
 		s.trace.add("FAULT %s stalls for %v in mid-promotion, host hangs: %v", a.name, d, hangs)
 		if !hangs {
 			a.freeze(d)

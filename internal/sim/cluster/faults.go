@@ -65,15 +65,15 @@ func (f *injector) draw(s *Sim) {
 	f.every = s.between(1500*time.Millisecond, 12*time.Second)
 	share := 0.15 + 0.85*s.rng.Float64()
 	kinds := allFaults()
-	if s.shape.colo {
-		kinds = append(kinds, coloFaults()...)
+	if s.shape.protects {
+		kinds = append(kinds, pairFaults()...)
 	}
 	if s.shape.seats || s.shape.mixed {
 		kinds = append(kinds, voterFaults()...)
 		f.midSeats = 0.5 * s.rng.Float64()
 	}
 	for _, k := range kinds {
-		if s.shape.colo && k.name == "clock jumps" {
+		if s.shape.protects && k.name == "clock jumps" {
 			continue // see DESIGN.md
 		}
 		if s.chance(share) {
@@ -93,8 +93,8 @@ func (f *injector) draw(s *Sim) {
 		f.pause = 0.2 * s.rng.Float64()
 	}
 	f.bad = 0.6 * s.rng.Float64()
-	if s.o.Mutants.colo() {
-		f.kinds, f.every, f.bad = coloFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.8
+	if s.o.Mutants.protection() {
+		f.kinds, f.every, f.bad = pairFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.8
 		if !s.o.Mutants.watchdogs() && !s.o.Mutants.Blind && !s.o.Mutants.Fenced {
 			f.kinds = f.kinds[:len(f.kinds)-1] // the last one stops the agent, which excuses too much
 		}
@@ -111,13 +111,13 @@ func (f *injector) draw(s *Sim) {
 			f.every *= 5
 		}
 	}
-	if s.shape.colo {
+	if s.shape.protects {
 		f.midMove = max(0, 0.4*s.rng.Float64()-0.1)
-		if s.o.Mutants.colo() { // a primary is bound, except for a moment during each move
+		if s.o.Mutants.protection() { // a primary is bound, except for a moment during each move
 			f.midMove = 0.5
 		}
 		f.midPromotion = f.midMove
-		if s.o.Mutants.colo() && !s.o.Mutants.Permission && !s.o.Mutants.Heir {
+		if s.o.Mutants.protection() && !s.o.Mutants.Permission && !s.o.Mutants.LostTarget {
 			f.midPromotion = 0 // too few halves would be left
 		}
 	}
@@ -169,7 +169,7 @@ func (s *Sim) calmDown() {
 		case h.absent || h.gone:
 		case !h.up && h.agent != nil:
 			h.wake()
-		case !h.up && (h.votes() || h.left && s.shape.colo || s.chance(0.6)):
+		case !h.up && (h.votes() || h.left && s.shape.protects || s.chance(0.6)):
 			h.boot()
 		case h.up && h.agent == nil:
 			h.startAgent()

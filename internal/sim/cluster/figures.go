@@ -39,7 +39,7 @@ const (
 	countGivenUp    = "(promotions given up)"
 	countUnheard    = "(commits that their leader did not hear)"
 	countByOwner    = "(excused: two serve, the owner has started one)"
-	countTwice      = "(guests that ran twice until the alarm was heeded)"
+	countSplitBrain = "(split brains that lasted until the alarm was heeded)"
 	countVirsh      = "owner: virsh "
 	twoFaultsIn     = "two faults in "
 )

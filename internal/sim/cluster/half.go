@@ -33,13 +33,13 @@ type half struct {
 	procs     processes
 }
 
-// coloGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
-type coloGuest struct {
-	pair      string
-	life      int  // counts its promotions
-	protected int  // the highest generation that has protected it
-	twice     bool // it was excused that two halves served
-	byOwner   bool // the same, because of its owner
+// protectedGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
+type protectedGuest struct {
+	pair       string
+	life       int  // counts its promotions
+	generation int  // the highest generation that has protected it
+	excused    bool // it was excused that two halves served
+	byOwner    bool // the same, because of its owner
 
 	plain       string // its definition from before it was protected
 	shared      bool   // it has disks on shared storage
@@ -52,7 +52,7 @@ type coloGuest struct {
 }
 
 // The settings of every host.
-var coloSettings = protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}
+var hostSettings = protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}
 
 func (x *half) qemu() *qemusim.QEMU { return x.dom.QEMU } // nil: it does not run
 
@@ -63,20 +63,20 @@ func (x *half) mode() string {
 		return "none"
 	case !x.mirrored():
 		return x.qemu().Mode
-	case x.mark().Role == ft.RolePrimary && x.copyOf() != nil:
+	case x.metadata().Role == ft.RolePrimary && x.replica() != nil:
 		return "primary"
-	case x.mark().Role == ft.RoleSecondary && x.mark().Replication.State == ft.ProtectionProtected && !x.mark().Replication.Outdated && x.qemu().Run != "running":
+	case x.metadata().Role == ft.RoleSecondary && x.metadata().Replication.State == ft.ProtectionProtected && !x.metadata().Replication.Outdated && x.qemu().Run != "running":
 		return "secondary"
 	}
 	return "none"
 }
 
-// mark returns its metadata. If its owner has removed them, it returns what the checks take it for: a half without a partner.
-func (x *half) mark() *ft.PairMark {
+// metadata returns its metadata. If its owner has removed them, it returns what the checks take it for: a half without a partner.
+func (x *half) metadata() *ft.PairMark {
 	if m := x.dom.Mark(); m != nil || x.role == ft.RoleUnset {
 		return m
 	}
-	return &ft.PairMark{Name: x.d.g.colo.pair, Role: x.role, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionUnprotected}}
+	return &ft.PairMark{Name: x.d.g.protected.pair, Role: x.role, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionUnprotected}}
 }
 
 func (x *half) hangs() bool { return x.qemu() != nil && x.qemu().Deaf() }
@@ -88,21 +88,23 @@ func (x *half) deaf() bool { return x.late || x.hangs() }
 // held back until a secondary has sent the same ones.
 func (x *half) serves() bool {
 	q := x.qemu()
-	if q == nil || !x.at.up || q.Run != "running" || q.Deaf() || q.Stands || q.Mode == "secondary" && x.isolated() {
+	if q == nil || !x.at.up || q.Run != "running" || q.Deaf() || q.Stalled || q.Mode == "secondary" && x.isolated() {
 		return false
 	}
-	return !q.Compared() || q.Whole()
+	return !q.Compared() || q.InLockStep()
 }
 
 // isolated reports whether its network interfaces are on the bridge for secondaries.
-func (x *half) isolated() bool { return x.dom.Live != nil && x.dom.Live.NICs[0].Bridge == coloBridge }
+func (x *half) isolated() bool {
+	return x.dom.Live != nil && x.dom.Live.NICs[0].Bridge == ft.COLOBridge
+}
 
-// whole reports whether checkpoints are possible, or for a mirrored half whether writes go to a copy.
-func (x *half) whole() bool {
+// inSync reports whether checkpoints are possible, or for a mirrored half whether writes go to a replica.
+func (x *half) inSync() bool {
 	if x.mirrored() {
-		return x.copyOf() != nil
+		return x.replica() != nil
 	}
-	return x.qemu() != nil && x.qemu().Whole()
+	return x.qemu() != nil && x.qemu().InLockStep()
 }
 
 // gone reports whether this half no longer exists.
@@ -133,7 +135,7 @@ func (s *Sim) halves(g *guest) (all []*half) {
 func (s *Sim) kvmChanged(k *qemusim.Host) {
 	h := s.host(k.Name)
 	for _, g := range s.guests {
-		if g.colo == nil {
+		if g.protected == nil {
 			continue
 		}
 		dom, d := k.Domain(g.uuid), h.domain(g.uuid)
@@ -150,7 +152,7 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 			switch {
 			case q.Run == "running":
 				st = ft.GuestRunning
-			case q.Run == "inmigrate" && isCopy(dom.Mark()):
+			case q.Run == "inmigrate" && isReplica(dom.Mark()):
 				st = ft.GuestPaused
 			}
 		}
@@ -177,7 +179,7 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 // lockSteps notices which connections between halves have broken or recovered.
 func (s *Sim) lockSteps() {
 	s.stepped = false
-	if !s.shape.colo {
+	if !s.shape.protects {
 		return
 	}
 	for _, h := range s.hosts {
@@ -213,7 +215,7 @@ func (x *half) look() {
 			x.life = s.halfOf(q.With).life
 		}
 	}
-	switch whole := q.Whole(); {
+	switch whole := q.InLockStep(); {
 	case x.with == nil:
 	case whole && x.lost != 0:
 		x.lost = 0
@@ -292,8 +294,8 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 	})
 	if err == nil {
 		err = e.Carry(ctx, ft.Order{
-			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.colo.pair, Domain: g.name, To: peer.name},
-			Pair: ft.Pair{Name: g.colo.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},
+			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.protected.pair, Domain: g.name, To: peer.name},
+			Pair: ft.Pair{Name: g.protected.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},
 		}, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 	}
 	if err != nil {

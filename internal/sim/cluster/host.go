@@ -33,7 +33,7 @@ type host struct {
 	frozen   bool          // libvirt does not answer
 	starting bool          // libvirt is being restarted
 	starts   bool          // it has booted, and has guests to start
-	noStart  time.Duration // until when guests do not start from their copies here
+	noStart  time.Duration // until when guests do not start from their replicas here
 	kvm      *qemusim.Host // libvirt and QEMU of its COLO and mirrored guests
 	monitors []*monitor    // connections to their QEMUs
 
@@ -74,13 +74,13 @@ type domain struct {
 // guest is what all domains of a guest have in common.
 type guest struct {
 	uuid, name string
-	mark       *ft.PairMark
+	pair       *ft.PairMark
 	demand     ft.Resources
 	copyGiB    int64
 	// others is when somebody else last moved, started, stopped or marked it.
-	others  time.Duration
-	doubled bool       // somebody else started it twice
-	colo    *coloGuest // nil: it is in no COLO or mirrored pair
+	others    time.Duration
+	doubled   bool            // somebody else started it twice
+	protected *protectedGuest // nil: it is in no COLO or mirrored pair
 }
 
 func (h *host) labelsNow() ft.Labels { return h.labels[len(h.labels)-1].labels }
@@ -158,8 +158,8 @@ func (h *host) used() ft.Resources {
 
 func (d *domain) guest() ft.Guest {
 	g := ft.Guest{UUID: d.g.uuid, Name: d.g.name, State: d.state, Demand: d.g.demand, CopyGiB: d.g.copyGiB}
-	if d.g.mark != nil {
-		g.Pair = new(*d.g.mark)
+	if d.g.pair != nil {
+		g.Pair = new(*d.g.pair)
 	}
 	if d.half != nil {
 		g.Pair = d.half.dom.Mark() // it is replaced, never changed
@@ -194,7 +194,7 @@ type agent struct {
 	frozenUntil time.Duration
 	parked      []event // events from the time when it was frozen
 
-	fence        fence
+	terms        termGate
 	orders       livemigrate.Orders
 	reservations livemigrate.Reservations
 	known        ft.Leadership
@@ -207,11 +207,11 @@ type agent struct {
 
 	lead    *lead     // of a voter
 	threads []*thread // running code of the product that waits
-	coloAgent
+	protection
 }
 
-// fence is the part of livemigrate.TermGate that a host uses.
-type fence interface {
+// termGate is the part of livemigrate.TermGate that a host uses.
+type termGate interface {
 	Admit(ft.Term) error
 	Highest() ft.Term
 }
@@ -228,7 +228,7 @@ func (h *host) startAgent() {
 	h.epoch++
 	a := &agent{host: h}
 	h.agent, h.left = a, false
-	a.fence = h.s.o.Mutants.fence(h)
+	a.terms = h.s.o.Mutants.termGate(h)
 	if h.s.net.knows != nil {
 		for b := range h.s.net.n { // an agent knows only the hosts that it has heard of since its start
 			h.s.net.knows[h.index*h.s.net.n+b] = b == h.index
@@ -236,7 +236,7 @@ func (h *host) startAgent() {
 	}
 	a.orders = livemigrate.Reopen(h.kept)
 	h.s.trace.add("%s: agent starts", h.name)
-	a.startCOLO()
+	a.startProtection()
 	a.resumeAll()
 	if h.votes() {
 		a.startVoting()
@@ -302,14 +302,14 @@ func (a *agent) gossip() {
 	a.after(time.Second, "gossip", a.gossip)
 }
 
-// follow adopts a newer leadership, and raises the fence to its term.
+// follow adopts a newer leadership, and admits no lower term from then on.
 func (a *agent) follow(l ft.Leadership) {
 	if a.s.now < a.frozenUntil || l.Term <= a.known.Term {
 		return
 	}
 	a.known = l
 	a.sees(l.Term)
-	_ = a.fence.Admit(l.Term) // storing the term never fails in the simulator
+	_ = a.terms.Admit(l.Term) // storing the term never fails in the simulator
 	a.kick()
 }
 

@@ -202,7 +202,7 @@ func (l *lead) do(next leader.State, actions []leader.Action) {
 			l.promote(*act.Promote)
 			continue
 		case act.Halt != nil:
-			l.halt(*act.Halt)
+			l.pause(*act.Halt)
 			continue
 		case act.Mark != nil:
 			l.restore(*act.Mark)

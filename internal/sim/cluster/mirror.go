@@ -14,17 +14,17 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// Mirrored pairs: one guest runs, and its disks have a copy on another host. The guest writes all the time. Only the
+// Mirrored pairs: one guest runs, and its disks have a replica on another host. The guest writes all the time. Only the
 // simulator knows which of these writes each half's disks have.
 
 const (
 	checkLacks Check = "12 no guest starts from disks that lack a write"
-	checkLeft  Check = "12 no guest writes without a copy that may be started"
+	checkLeft  Check = "12 no guest writes without a replica that may be started"
 )
 
 // settings returns the settings of every host.
 func (s *Sim) settings() protect.Settings {
-	c := coloSettings
+	c := hostSettings
 	c.FenceAfter = s.shape.settings.Failover.FenceAfter
 	if c.HoldWrites = protect.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
 		c.HoldWrites = 0
@@ -34,20 +34,20 @@ func (s *Sim) settings() protect.Settings {
 
 // data describes the disks of a mirrored half.
 type data struct {
-	runs   bool          // the guest runs here
-	writes bool          // and so does its host
-	joined int           // the generation under which they were last copied in full, or brought up to date
-	lacks  bool          // they lack a write that the guest was told is complete
-	misses bool          // they lack a write that the guest will be told is complete as soon as it continues
-	unable bool          // this is excused: the agent of the guest's host could not halt the guest in time
-	heir   *host         // where the guest wrote without them; see host.forsaken
-	parted time.Duration // since when the connection to them is closed; 0: it is not
-	waits  bool          // a write has been waiting for them since then
-	over   bool          // QEMU waits no longer
-	// copy is the generation under which they last received writes. During a takeover their mark still has an older
+	runs    bool          // the guest runs here
+	writes  bool          // and so does its host
+	joined  int           // the generation under which they were last copied in full, or brought up to date
+	lacks   bool          // they lack a write that the guest was told is complete
+	misses  bool          // they lack a write that the guest will be told is complete as soon as it continues
+	unable  bool          // this is excused: the agent of the guest's host could not pause the guest in time
+	wroteOn *host         // where the guest wrote without them; see host.forsaken
+	parted  time.Duration // since when the connection to them is closed; 0: it is not
+	waits   bool          // a write has been waiting for them since then
+	over    bool          // QEMU waits no longer
+	// generation is the one under which they last received writes. During a failover their metadata still have an older
 	// one.
-	copy int
-	from *qemusim.QEMU // the process that they received them from
+	generation int
+	from       *qemusim.QEMU // the process that they received them from
 }
 
 // processes are those of a mirrored half about which the checks know something.
@@ -62,27 +62,27 @@ type processes struct {
 }
 
 func (x *half) mirrored() bool {
-	m := x.mark()
+	m := x.metadata()
 	return m != nil && m.Mechanism == ft.MechanismMirror
 }
 
-// isCopy reports whether a half is a complete copy. libvirt shows its process as paused.
-func isCopy(m *ft.PairMark) bool {
+// isReplica reports whether a half is a complete replica. libvirt shows its process as paused.
+func isReplica(m *ft.PairMark) bool {
 	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected
 }
 
 // writesTo reports whether the guest's writes go to another half or wait for it.
 func (x *half) writesTo(o *half) (goes, copied bool) {
-	if x.qemu() == nil || o.mark() == nil || o.mark().Replication == nil {
+	if x.qemu() == nil || o.metadata() == nil || o.metadata().Replication == nil {
 		return false, false
 	}
-	return x.qemu().WritesTo(o.at.kvm, o.mark().Replication.Generation)
+	return x.qemu().WritesTo(o.at.kvm, o.metadata().Replication.Generation)
 }
 
-// copyOf returns the newest copy that a mirrored guest writes to, or nil.
-func (x *half) copyOf() (newest *half) {
+// replica returns the newest replica that a mirrored guest writes to, or nil.
+func (x *half) replica() (newest *half) {
 	for _, o := range x.s.halves(x.d.g) {
-		if goes, _ := x.writesTo(o); o != x && goes && (newest == nil || o.mark().Replication.Generation > newest.mark().Replication.Generation) {
+		if goes, _ := x.writesTo(o); o != x && goes && (newest == nil || o.metadata().Replication.Generation > newest.metadata().Replication.Generation) {
 			newest = o
 		}
 	}
@@ -102,8 +102,8 @@ func (x *half) write() {
 	if !runs && x.data.runs && x.procs.byHand == q {
 		x.procs.byHand = nil
 	}
-	// An old primary that is not halted yet writes, too, but no longer for the guest.
-	is := runs && x.at.up && !q.Deaf() && x.life == x.d.g.colo.life
+	// An old primary that is not paused yet writes, too, but no longer for the guest.
+	is := runs && x.at.up && !q.Deaf() && x.life == x.d.g.protected.life
 	x.data.runs, x.data.writes = runs, is
 	for _, o := range x.s.halves(x.d.g) {
 		if o == x || o.data.writes {
@@ -115,32 +115,32 @@ func (x *half) write() {
 		}
 		goes, copied := x.writesTo(o)
 		if goes {
-			o.data.copy, o.data.from = o.mark().Replication.Generation, q
-		} else if o.data.copy > 0 && q != nil {
-			goes, copied = q.WritesTo(o.at.kvm, o.data.copy)
+			o.data.generation, o.data.from = o.metadata().Replication.Generation, q
+		} else if o.data.generation > 0 && q != nil {
+			goes, copied = q.WritesTo(o.at.kvm, o.data.generation)
 		}
 		if o.data.waits = o.data.waits || o.data.parted != 0 && is && goes; goes && o.data.waits && o.data.over && !o.data.misses {
 			x.fails(o)
 		}
 		switch {
-		case goes && copied && o.data.joined != o.data.copy:
-			o.data = data{joined: o.data.copy, copy: o.data.copy, from: q}
+		case goes && copied && o.data.joined != o.data.generation:
+			o.data = data{joined: o.data.generation, generation: o.data.generation, from: q}
 		case is && !goes:
 			if o.data.from == q {
 				x.checkLeft(o, x.unheard())
 			}
-			// Until a leader has heard that the owner has started the guest anew, it takes the copy for current.
+			// Until a leader has heard that the owner has started the guest anew, it takes the replica for current.
 			anew := x.procs.started == q && o.data.from != q && !x.at.heardSince(x.startedAt, 2*knownAfter)
-			o.data.lacks, o.data.unable, o.data.heir = true, anew, x.at
+			o.data.lacks, o.data.unable, o.data.wroteOn = true, anew, x.at
 		case is && o.data.misses && !o.data.lacks:
-			unable := !x.at.couldHalt() && !x.at.resetsBefore(o.data.parted) || x.procs.byHand == q // virsh resume of a halted guest
+			unable := !x.at.couldPause() && !x.at.resetsBefore(o.data.parted) || x.procs.byHand == q // virsh resume of a paused guest
 			x.checkLeft(o, unable)
 			o.data.lacks, o.data.unable = true, unable
 		}
 		if goes {
 			x.awaits(o)
 		}
-		if is && goes && o.data.lacks && x.at.couldHalt() && x.procs.byHand != q { // this ends what excused it
+		if is && goes && o.data.lacks && x.at.couldPause() && x.procs.byHand != q { // this ends what excused it
 			o.data.lacks = false
 			x.checkLeft(o, false)
 			o.data.lacks = true
@@ -158,24 +158,24 @@ func (x *half) begins() {
 		if x.procs.last != q {
 			s.checkRivals(x)
 		}
-	} else if q.Source() != nil && x.procs.arrived != q && x.mark().Role == ft.RolePrimary {
+	} else if q.Source() != nil && x.procs.arrived != q && x.metadata().Role == ft.RolePrimary {
 		s.checkContinues(x)
 	}
-	x.data, x.procs.last = data{}, q // the disks are no copy any more
+	x.data, x.procs.last = data{}, q // the disks are no replica any more
 }
 
-// checkLeft is called when a guest is told that a write is complete which this copy lacks. By then nobody may start the copy any
-// more: its process has ended, it is fenced, or the ledger says that it is over.
+// checkLeft is called when a guest is told that a write is complete which this replica lacks. By then nobody may start the replica any
+// more: its process has ended, it is outdated, or the ledger says that it is outdated.
 func (x *half) checkLeft(o *half, excused bool) {
-	m, w := o.mark(), x.s.truth.ledger.ServeRecord(x.d.g.colo.pair)
-	if !o.data.lacks && !excused && o.qemu() != nil && isCopy(m) && !m.Replication.Outdated && m.Replication.Generation > w.Generation {
-		x.s.fail(checkLeft, "%s writes on %s without its copy on %s: %s", x.d.g.name, x.at.name, o.at.name, x.s.whereHalves(x.d.g))
+	m, w := o.metadata(), x.s.truth.ledger.ServeRecord(x.d.g.protected.pair)
+	if !o.data.lacks && !excused && o.qemu() != nil && isReplica(m) && !m.Replication.Outdated && m.Replication.Generation > w.Generation {
+		x.s.fail(checkLeft, "%s writes on %s without its replica on %s: %s", x.d.g.name, x.at.name, o.at.name, x.s.whereHalves(x.d.g))
 	}
 }
 
 // unheard reports whether no leader knows yet that the guest has been started here.
 func (x *half) unheard() bool {
-	f := x.s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover
+	f := x.s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover
 	return f != nil && f.To == x.at.name && f.Phase != ft.FailoverDone
 }
 
@@ -200,7 +200,7 @@ func (x *half) awaits(o *half) {
 		return
 	case !closed:
 		if o.data.parted != 0 {
-			q.Reconnect(o.at.kvm, o.mark().Replication.Generation)
+			q.Reconnect(o.at.kvm, o.metadata().Replication.Generation)
 		}
 		o.data.parted, o.data.waits, o.data.over = 0, false, false
 		return
@@ -209,7 +209,7 @@ func (x *half) awaits(o *half) {
 	}
 	since := max(1, s.now)
 	o.data.parted, o.data.waits = since, x.data.writes
-	s.after(q.HoldsWrites(o.at.kvm, o.data.copy), "writes to a copy fail", func() {
+	s.after(q.HoldsWrites(o.at.kvm, o.data.generation), "writes to a copy fail", func() {
 		if x.at.half(x.d.g.uuid) != x || o.at.half(o.d.g.uuid) != o || x.qemu() != q || o.data.parted != since {
 			return
 		}
@@ -223,8 +223,8 @@ func (x *half) awaits(o *half) {
 
 // fails makes the writes to a copy fail that have waited for it.
 func (x *half) fails(o *half) {
-	s, q, g := x.s, x.qemu(), o.mark().Replication.Generation
-	s.trace.add("%s: writes to the copy of %s on %s fail", x.at.name, x.d.g.name, o.at.name)
+	s, q, g := x.s, x.qemu(), o.metadata().Replication.Generation
+	s.trace.add("%s: writes to the replica of %s on %s fail", x.at.name, x.d.g.name, o.at.name)
 	s.fig.count("(writes to a copy failed)")
 	o.data.misses = true
 	q.Reconnect(o.at.kvm, g) // the old connection has ended
@@ -233,7 +233,7 @@ func (x *half) fails(o *half) {
 	})
 }
 
-// unanswered reports whether a guest of this host has written to a copy that its host's kernel does not reach (protect.Unanswered).
+// unanswered reports whether a guest of this host has written to a replica that its host's kernel does not reach (protect.Unanswered).
 func (a *agent) unanswered(address string, port int) (bool, error) {
 	for _, d := range a.domains {
 		if d.half == nil || d.half.qemu() == nil {
@@ -241,7 +241,7 @@ func (a *agent) unanswered(address string, port int) (bool, error) {
 		}
 		for _, o := range a.s.halves(d.g) {
 			cut := o.data.waits && a.s.now-o.data.parted > 2*time.Second && !a.s.net.link(a.host, o.at)
-			if cut && o.at.kvm.Address == address && o.mark().Replication.Ports.NBD == port {
+			if cut && o.at.kvm.Address == address && o.metadata().Replication.Ports.NBD == port {
 				return true, nil
 			}
 		}
@@ -256,23 +256,23 @@ func (s *Sim) checkData(x *half) {
 	}
 	x.data.lacks = false
 	if x.data.unable {
-		s.fig.count("(excused: a copy lacks a write, see data.unable)")
+		s.fig.count("(excused: a replica lacks a write, see data.unable)")
 		return
 	}
-	if x.data.heir != nil && x.data.heir.forsaken {
+	if x.data.wroteOn != nil && x.data.wroteOn.forsaken {
 		s.fig.count("(an operator gave up the host with the last writes)")
 		return
 	}
-	if f := s.truth.ledger.ServeRecord(x.d.g.colo.pair).Failover; f != nil && f.To == x.at.name && f.Detail != "" {
-		s.fig.count("(an operator insisted on a copy that lacks a write)")
+	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.To == x.at.name && f.Detail != "" {
+		s.fig.count("(an operator insisted on a replica that lacks a write)")
 		return
 	}
 	s.fail(checkLacks, "%s runs on %s, whose disks lack what it has written: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
 }
 
-// Start starts a guest. If a leader requested it, a mirrored guest starts from its copy.
+// Start starts a guest. If a leader requested it, a mirrored guest starts from its replica.
 func (l libvirt) Start(ctx context.Context, uuid string) error {
-	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.mark().Role == ft.RolePrimary && x.mark().Replication.Generation > 0 {
+	if x := l.a.half(uuid); x != nil && x.qemu() == nil && x.mirrored() && x.metadata().Role == ft.RolePrimary && x.metadata().Replication.Generation > 0 {
 		if l.a.s.now < l.a.noStart {
 			return errors.New("cannot allocate memory")
 		}
@@ -283,9 +283,9 @@ func (l libvirt) Start(ctx context.Context, uuid string) error {
 }
 
 // start makes the operator start a mirrored guest that is shut off: where the leader suggests it, or where the guest
-// last served if it has no copy that could be started.
+// last served if it has no replica that could be started.
 func (p *operator) start(l *lead, g *guest) bool {
-	is, _, record := l.judge(g.colo.pair)
+	is, _, record := l.judge(g.protected.pair)
 	at := is.Failover.From
 	switch {
 	case record.Failing():
@@ -293,19 +293,19 @@ func (p *operator) start(l *lead, g *guest) bool {
 	case is.Failover.To == "":
 		at = cmp.Or(record.Host, at) // the ledger has no record of a guest that ended early
 	case !strings.Contains(is.Unsafe, "virsh start") && !strings.Contains(is.Unsafe, "is not heard"):
-		// The copy's host is lost.
+		// The replica's host is lost.
 		return false
 	}
 	if at == "" {
 		return false
 	}
 	h := p.s.host(at)
-	if x := h.half(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.mark().Role != ft.RolePrimary {
+	if x := h.half(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.metadata().Role != ft.RolePrimary {
 		return false
 	}
 	p.s.trace.add("%s: operator starts %s", h.name, g.name)
 	p.s.fig.count("operator: virsh start")
-	g.colo.wish = wish{}
+	g.protected.wish = wish{}
 	return h.kvm.Start(context.Background(), g.uuid) == nil
 }
 
@@ -335,7 +335,7 @@ func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 		err = a.kvm.Start(ctx, g.UUID)
 	}
 	if x := a.half(g.UUID); err == nil && x != nil {
-		if x.procs.booted = x.qemu(); x.life != x.d.g.colo.life {
+		if x.procs.booted = x.qemu(); x.life != x.d.g.protected.life {
 			x.life = a.s.lives(x) // as in serve
 		}
 	}

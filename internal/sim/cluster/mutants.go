@@ -17,7 +17,7 @@ import (
 // Mutants selects real functions to replace with broken ones, to test that the checks notice. The zero value breaks
 // nothing.
 type Mutants struct {
-	Fence       bool // every term is accepted
+	Term        bool // every term is accepted
 	Room        bool // the leader does not count the room of open moves
 	Settle      bool // a new leader treats open intents as failed instead of finding out
 	Intent      bool // orders are sent before their intent is committed
@@ -26,22 +26,22 @@ type Mutants struct {
 	Once        bool // an order that arrives twice is carried out twice
 
 	Generation  bool // any secondary that was in COLO is promoted
-	SelfFence   bool // a primary without a leader is not halted
+	Lease       bool // a primary without a leader is not paused
 	Wait        bool // a failover begins as soon as the primary's host counts as dead
 	Promotion   bool // a promotion is requested before its failover is committed
-	Heard       bool // a primary halts too early
+	Heard       bool // a primary pauses too early
 	Unconfirmed bool // a primary leaves its secondary without the leader's permission
 	Permission  bool // a host may promote a secondary however long ago the leader allowed it
 	Watchdog    bool // a leader does not wait for a host's watchdog
 	Blind       bool // a leader starts mirrored guests itself although nothing has stopped them on their lost host
 	Late        bool // a watchdog resets its host later than the host says
 	Crashes     bool // an agent that has crashed counts the silence anew
-	Brief       bool // writes to a copy do not wait until the watchdog has reset the host
-	Unheld      bool // the guest is told at once that a write is complete, although its copy is silent
+	Brief       bool // writes to a replica do not wait until the watchdog has reset the host
+	Unheld      bool // the guest is told at once that a write is complete, although its replica is silent
 	Fenced      bool // a host counts as off although its fence device has failed
 	Shared      bool // a guest is started although its disks on shared storage may be in use
-	Heir        bool // a guest continues on its old host although its new one is lost, with what it wrote there
-	Links       bool // an agent that starts trusts each copy that is connected
+	LostTarget  bool // a guest continues on its old host although its new one is lost, with what it wrote there
+	Links       bool // an agent that starts trusts each replica that is connected
 	Drill       bool // a new leader ends a drill as if nobody had asked for the promotion
 	Stay        bool // a switchover that is asked again and fails resumes the guest on its old host
 	Undone      bool // a new leader that misses its first commit forgets that a promotion may have been requested
@@ -55,9 +55,9 @@ type Mutants struct {
 	Nothing  bool // nothing is broken: seeds with as many faults as the mutants for COLO have
 }
 
-// colo reports whether the mutant concerns COLO or mirrored pairs. Then the seeds concentrate on these.
-func (b Mutants) colo() bool {
-	return b.Generation || b.SelfFence || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.Heir || b.watchdogs()
+// protection reports whether the mutant concerns COLO or mirrored pairs. Then the seeds concentrate on these.
+func (b Mutants) protection() bool {
+	return b.Generation || b.Lease || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.LostTarget || b.watchdogs()
 }
 
 // watchdogs reports whether the mutant concerns watchdogs.
@@ -98,14 +98,14 @@ func (b Mutants) judge() judges {
 	return j
 }
 
-type noFence struct{}
+type anyTerm struct{}
 
-func (noFence) Admit(ft.Term) error { return nil }
-func (noFence) Highest() ft.Term    { return 0 }
+func (anyTerm) Admit(ft.Term) error { return nil }
+func (anyTerm) Highest() ft.Term    { return 0 }
 
-func (b Mutants) fence(h *host) fence {
-	if b.Fence {
-		return noFence{}
+func (b Mutants) termGate(h *host) termGate {
+	if b.Term {
+		return anyTerm{}
 	}
 	return livemigrate.NewTermGate(h.highest, func(t ft.Term) error { h.highest = t; return nil })
 }
@@ -126,8 +126,8 @@ func (b Mutants) grant(a *agent, r wire.ReservationRequest) error {
 }
 
 func (b Mutants) step(l *lead, in leader.Inputs, st leader.State, v ft.View) (leader.State, []leader.Action) {
-	if b.colo() {
-		return b.stepCOLO(in.Now, st, v)
+	if b.protection() {
+		return b.stepFailover(in.Now, st, v)
 	}
 	if run := st.Ledger.Run; run == nil || run.Outcome != ft.RunRunning {
 		return leader.Step(in.Now, st, v)
@@ -200,8 +200,8 @@ func orderFirst(run *ft.Run, v ft.View, acts []leader.Action) (out []leader.Acti
 	return out
 }
 
-// stepCOLO breaks Step's decisions about failovers.
-func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
+// stepFailover breaks Step's decisions about failovers.
+func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	switch {
 	case b.Wait:
 		st.Settings = b.settings(st.Settings)
@@ -220,7 +220,7 @@ func (b Mutants) stepCOLO(now time.Time, st leader.State, v ft.View) (leader.Sta
 			v.Hosts[i].ResetAfter = max(1, v.Hosts[i].ResetAfter)
 		}
 	}
-	if b.Heir {
+	if b.LostTarget {
 		st.Ledger.Records = slices.Clone(st.Ledger.Records)
 		for i, w := range st.Ledger.Records {
 			if f := w.Failover; f != nil {
@@ -279,7 +279,7 @@ func (b Mutants) settings(s leader.Settings) leader.Settings {
 	return s
 }
 
-// ungenerated makes all secondaries look as if none were fenced or of an earlier generation.
+// ungenerated makes all secondaries look as if none were outdated or of an earlier generation.
 func ungenerated(v ft.View, l ledger.Ledger) ft.View {
 	v.Hosts = slices.Clone(v.Hosts)
 	for i := range v.Hosts {

@@ -47,7 +47,7 @@ func (p *operator) act() {
 		p.say(l)
 	case s.shape.operations && s.chance(0.25):
 		p.operate(l)
-	case s.shape.colo && s.chance(0.3):
+	case s.shape.protects && s.chance(0.3):
 		p.tend(l)
 	default:
 		p.rebalance(l)
@@ -162,11 +162,11 @@ func (p *operator) propose(l *lead) (ft.Plan, []ft.Pair, bool) {
 // makeWork makes others move some secondaries next to their primaries.
 func (s *Sim) makeWork() {
 	for range 1 + s.rng.IntN(5) {
-		h, d := s.settledGuest(func(d *domain) bool { return d.g.mark != nil && d.g.mark.Role == ft.RoleSecondary })
+		h, d := s.settledGuest(func(d *domain) bool { return d.g.pair != nil && d.g.pair.Role == ft.RoleSecondary })
 		if d == nil {
 			return
 		}
-		p := s.primaryOf(d.g.mark.Name)
+		p := s.primaryOf(d.g.pair.Name)
 		to := s.some(func(t *host) bool {
 			return p != nil && t.up && t != p && t != h && t.domain(d.g.uuid) == nil && t.labelsNow() == p.labelsNow() &&
 				d.g.demand.Short(t.capacity.Sub(t.used())) == ""

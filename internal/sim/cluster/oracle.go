@@ -166,7 +166,7 @@ func (s *Sim) entryCommitted(e ledger.Entry) {
 func (s *Sim) primaryOf(pair string) *host {
 	for _, h := range s.hosts {
 		for _, d := range h.domains {
-			if d.g.mark != nil && d.g.mark.Name == pair && d.g.mark.Role == ft.RolePrimary && d.state.Active() && d.state != ft.GuestIncoming {
+			if d.g.pair != nil && d.g.pair.Name == pair && d.g.pair.Role == ft.RolePrimary && d.state.Active() && d.state != ft.GuestIncoming {
 				return h
 			}
 		}
@@ -177,7 +177,7 @@ func (s *Sim) primaryOf(pair string) *host {
 // doubledPair reports whether others have started a half of the pair twice.
 func (s *Sim) doubledPair(pair string) bool {
 	for _, g := range s.guests {
-		if g.doubled && g.mark != nil && g.mark.Name == pair {
+		if g.doubled && g.pair != nil && g.pair.Name == pair {
 			return true
 		}
 	}
@@ -269,7 +269,7 @@ func (s *Sim) failoverCommitted(e ledger.Entry) {
 		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Abandoned[f.Pair].IsZero() {
 			s.fig.count(countGivenUp)
 		}
-		if f.Void && s.guest(f.UUID).colo.asked == f.Count+1 {
+		if f.Void && s.guest(f.UUID).protected.asked == f.Count+1 {
 			s.fail(checkVoid, "%s ends the drill of %s as if nobody had asked %s to serve", e.Leader, f.Pair, f.To)
 		}
 	}

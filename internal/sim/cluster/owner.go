@@ -35,7 +35,7 @@ func (s *Sim) own() {
 		return
 	}
 	s.after(s.between(time.Second, 20*time.Second), "owner", s.own)
-	if g, _ := pick(s, slices.DeleteFunc(slices.Clone(s.guests), func(g *guest) bool { return g.colo == nil })); g != nil {
+	if g, _ := pick(s, slices.DeleteFunc(slices.Clone(s.guests), func(g *guest) bool { return g.protected == nil })); g != nil {
 		s.virshAny(g)
 	}
 }
@@ -54,7 +54,7 @@ func (s *Sim) virshAny(g *guest) {
 // metadata, and revert for a snapshot with such a definition.
 func (s *Sim) virsh(x *half, verb string) bool {
 	h, g, q := x.at, x.d.g, x.qemu()
-	if !h.up || h.frozen || !x.mirrored() || x.deaf() || g.colo.shared || x.dom.Config == nil {
+	if !h.up || h.frozen || !x.mirrored() || x.deaf() || g.protected.shared || x.dom.Config == nil {
 		return false
 	}
 	is, ctx, stop := x.isGuest(), context.Background(), ft.StopNone
@@ -86,13 +86,15 @@ func (s *Sim) virsh(x *half, verb string) bool {
 	s.fig.count(countVirsh + verb)
 	s.others(g, h)
 	if x.stopped = stop; is {
-		g.colo.wish = wish{stop: stop, at: h, since: s.now}
+		g.protected.wish = wish{stop: stop, at: h, since: s.now}
 	}
 	return true
 }
 
-// isGuest reports whether this half is the guest itself, and neither a copy nor what a failover has left behind.
-func (x *half) isGuest() bool { return x.life == x.d.g.colo.life && x.mark().Role == ft.RolePrimary }
+// isGuest reports whether this half is the guest itself, and neither a replica nor what a failover has left behind.
+func (x *half) isGuest() bool {
+	return x.life == x.d.g.protected.life && x.metadata().Role == ft.RolePrimary
+}
 
 func (x *half) startByHand() {
 	is := x.isGuest()
@@ -107,13 +109,13 @@ func (x *half) startByHand() {
 
 // defineByHand gives a domain the definition that the guest had before it was protected.
 func (x *half) defineByHand() {
-	_ = x.at.kvm.Define(context.Background(), x.d.g.colo.plain) // no call fails here
+	_ = x.at.kvm.Define(context.Background(), x.d.g.protected.plain) // no call fails here
 }
 
 // noteWishes records which wishes a leader must know by now, because it has heard their host.
 func (h *host) noteWishes() {
 	for _, d := range h.domains {
-		if c := d.g.colo; c != nil && c.wish.at == h && h.heardSince(c.wish.since, knownAfter) {
+		if c := d.g.protected; c != nil && c.wish.at == h && h.heardSince(c.wish.since, knownAfter) {
 			c.wish.known = true
 		}
 	}
@@ -126,7 +128,7 @@ func (h *host) heardSince(at, d time.Duration) bool {
 
 // checkWish is called when a mirrored guest begins to run, and its owner has not asked for that.
 func (s *Sim) checkWish(x *half) {
-	c, q := x.d.g.colo, x.qemu()
+	c, q := x.d.g.protected, x.qemu()
 	w, f := c.wish, s.truth.ledger.ServeRecord(c.pair).Failover
 	switch {
 	case w.stop == ft.StopNone:
@@ -161,17 +163,17 @@ func (s *Sim) checkRivals(x *half) {
 }
 
 // ownersDoing reports whether this half runs only because its owner has started or resumed it, and no leader has agreed since, or
-// whether he has taken away the metadata by which its agent would halt it.
+// whether he has taken away the metadata by which its agent would pause it.
 func (x *half) ownersDoing() bool {
 	return x.procs.byHand != nil && x.procs.byHand == x.qemu() || x.dom.Mark() == nil
 }
 
 // mend does what ftctl status asks a person to do about a mirrored guest once faults have ended, and reports whether there is something
-// to wait for. A guest that runs twice is left alone until the alarm says so.
+// to wait for. A split brain is left alone until the alarm says so.
 func (p *operator) mend(l *lead, g *guest) (wait bool) {
 	s, ctx := p.s, context.Background()
 	all := slices.DeleteFunc(s.halves(g), func(x *half) bool { return !x.mirrored() || !running(x.at) })
-	w, runs := s.truth.ledger.ServeRecord(g.colo.pair), 0
+	w, runs := s.truth.ledger.ServeRecord(g.protected.pair), 0
 	for _, x := range all {
 		if x.serves() {
 			runs++
@@ -182,8 +184,8 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 		switch other := w.Host != "" && w.Host != x.at.name || x.life < 0 && w.Host == ""; {
 		case w.Failing():
 		case runs > 1 && other && x.serves():
-			if wait = true; l.alarmsTwice() {
-				s.fig.count(countTwice)
+			if wait = true; l.alarmsSplitBrain() {
+				s.fig.count(countSplitBrain)
 				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
 			}
 		case other && (m == nil || m.Role == ft.RolePrimary && m.Replication.Generation == 0):
@@ -194,20 +196,20 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			}
 			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
 			wait = true
-		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.mark().Role == ft.RolePrimary && !w.Stale(x.at.name, x.mark().Replication.Generation):
+		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
 			if !q.ByOwner {
 				s.fig.count("(guests that a switchover has left paused)")
 			}
 			s.trace.add("%s: operator resumes %s", x.at.name, g.name)
-			x.procs.byHand, g.colo.wish, wait = q, wish{}, true
+			x.procs.byHand, g.protected.wish, wait = q, wish{}, true
 			q.Resume()
 		}
 	}
 	return wait
 }
 
-// alarmsTwice reports whether ftctl status shows that a guest runs twice.
-func (l *lead) alarmsTwice() bool {
+// alarmsSplitBrain reports whether ftctl status shows a split brain.
+func (l *lead) alarmsSplitBrain() bool {
 	v, _ := l.view()
 	return slices.ContainsFunc(slices.Concat(v.Alarms, l.newest.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmTwice })
 }

@@ -14,26 +14,26 @@ import (
 	"ftagent/internal/wire"
 )
 
-// What a host's agent does for its COLO and mirrored halves. The parts come from package colo, and so do the decisions
+// What a host's agent does for its COLO and mirrored halves. The parts come from package protect, and so do the decisions
 // of the agent's guard.
 
-// coloAgent is the part of an agent that handles COLO and mirrored pairs.
-type coloAgent struct {
-	began     time.Duration
-	contact   time.Duration // when the last accepted report was sent
-	accepted  time.Duration // the same, if this agent has had one
-	halves    *protect.Secondaries
-	watch     *protect.Watch
-	engine    *protect.Engine
-	building  map[string]*carried // by UUID: the order for which a secondary is being made
-	primaries map[string]*guardedPrimary
-	trips     map[string]*trip
-	handovers map[string]handover
-	looked    bool // whether this agent has looked at the host's primaries yet
-	newest    protect.Looked
-	reset     protect.SelfReset
-	ends      bool // it is being stopped in an orderly way
-	calls     int  // calls of libvirt that have not returned
+// protection is the part of an agent that handles COLO and mirrored pairs.
+type protection struct {
+	began        time.Duration
+	contact      time.Duration // when the last accepted report was sent
+	accepted     time.Duration // the same, if this agent has had one
+	halves       *protect.Secondaries
+	watch        *protect.Watch
+	engine       *protect.Engine
+	building     map[string]*carried // by UUID: the order for which a secondary is being made
+	primaries    map[string]*guardedPrimary
+	replacements map[string]*replacement
+	switchovers  map[string]switchover
+	looked       bool // whether this agent has looked at the host's primaries yet
+	newest       protect.Looked
+	reset        protect.SelfReset
+	ends         bool // it is being stopped in an orderly way
+	calls        int  // calls of libvirt that have not returned
 }
 
 // guardedPrimary is a primary that the guard looks after.
@@ -62,7 +62,7 @@ func (w *guardedPrimary) letGo() {
 
 func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
 	h, err := protect.NewSecondaries(protect.SecondariesOptions{
-		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: coloBridge, PortFirst: 49300, PortLast: 49399,
+		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399,
 		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
 		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
 			r, err := a.ask(ctx, wire.LeaseRequest{Half: h, Down: true})
@@ -109,11 +109,11 @@ func (l logged) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func (a *agent) startCOLO() {
+func (a *agent) startProtection() {
 	a.began, a.contact = a.s.now, a.lastContact()
-	a.primaries, a.trips, a.building = map[string]*guardedPrimary{}, map[string]*trip{}, map[string]*carried{}
-	a.handovers = map[string]handover{}
-	if !a.s.shape.colo {
+	a.primaries, a.replacements, a.building = map[string]*guardedPrimary{}, map[string]*replacement{}, map[string]*carried{}
+	a.switchovers = map[string]switchover{}
+	if !a.s.shape.protects {
 		return
 	}
 	hv := libvirt{a.kvm, a}
@@ -135,8 +135,8 @@ func (a *agent) startCOLO() {
 	})
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
-			Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.halted,
-			Sever: a.sever, Free: a.freeForOrder, Term: a.fence.Highest, Secondaries: a.halves, Receive: a.receive, Replica: a.guestOn, Log: a.log(),
+			Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.paused,
+			Sever: a.sever, Free: a.freeForOrder, Term: a.terms.Highest, Secondaries: a.halves, Receive: a.receive, Replica: a.guestOn, Log: a.log(),
 		})
 	}
 	if err != nil {
@@ -157,8 +157,8 @@ func (a *agent) able() {
 	a.after(leader.GuardEvery, "able", a.able)
 }
 
-// halted reports whether the guard has halted a primary.
-func (a *agent) halted(uuid string) bool {
+// paused reports whether the guard has paused a primary.
+func (a *agent) paused(uuid string) bool {
 	w := a.primaries[uuid]
 	return w != nil && w.Halted()
 }
@@ -198,7 +198,7 @@ func (a *agent) silent(at ft.HostID) bool {
 
 func (a *agent) sever(address string, ports ...int) error {
 	a.s.trace.add("%s: severs its connections to %s %v", a.name, address, ports)
-	a.s.fig.count("(COLO connections severed)")
+	a.s.fig.count("(connections severed)")
 	a.kvm.Sever(address, ports...)
 	return nil
 }
@@ -225,7 +225,7 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 		return refusal(ft.RefusedFenced, "it is failed over, or about to be")
 	}
 	if alone {
-		a.s.fig.count("(COLO primaries that went on alone)")
+		a.s.fig.count("(primaries that went standalone)")
 	}
 	w.Serve(q, r.Record)
 	a.watch.Obsolete(uuid, r.Record.Generation)
@@ -305,10 +305,10 @@ func (a *agent) guard(ctx context.Context) {
 	}
 }
 
-// joined reports whether a guest must be guarded although its metadata name no copy.
+// joined reports whether a guest must be guarded although its metadata name no replica.
 func (a *agent) joined(g ft.Guest) bool {
 	h, known := a.watch.Health(g.UUID)
-	return known && protect.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.halted(g.UUID))
+	return known && protect.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.paused(g.UUID))
 }
 
 // tend does what is necessary for one primary. It reports whether the primary may be running although it must be paused.
@@ -324,7 +324,7 @@ func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
 		a.askFor(ctx, g, w.Ask(a.name, g.UUID, *g.Pair, duty))
 	case protect.DutyHalt:
 		if x := a.half(g.UUID); !w.Halted() && x != nil {
-			a.s.checkHalt(a, x)
+			a.s.checkPause(a, x)
 		}
 		return !a.haltGuest(ctx, g)
 	case protect.DutyNone:
@@ -332,12 +332,12 @@ func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
 	return false
 }
 
-// haltPrimary halts a primary. An order that works on it is interrupted first.
+// haltPrimary pauses a primary. An order that works on it is interrupted first.
 func (a *agent) haltPrimary(ctx context.Context, g ft.Guest) error {
 	w := a.primary(g.UUID)
 	if w.Halt() {
-		a.s.fig.count("(COLO primaries halted)")
-		a.s.trace.add("%s: %s is halted", a.name, g.Name)
+		a.s.fig.count("(primaries paused)")
+		a.s.trace.add("%s: %s is paused", a.name, g.Name)
 	}
 	if w.release == nil {
 		w.release = a.watch.Hold(g.UUID)
@@ -360,7 +360,7 @@ func (a *agent) haltPrimary(ctx context.Context, g ft.Guest) error {
 func (a *agent) haltGuest(ctx context.Context, g ft.Guest) bool {
 	err := a.haltPrimary(ctx, g)
 	if err != nil {
-		a.s.trace.add("%s: %s is not halted: %v", a.name, g.Name, err)
+		a.s.trace.add("%s: %s is not paused: %v", a.name, g.Name, err)
 	}
 	return err == nil
 }
@@ -387,7 +387,7 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q wire.LeaseRequest) {
 	}
 }
 
-// serve lets a primary run. If it is halted, serve resumes it.
+// serve lets a primary run. If it is paused, serve resumes it.
 func (a *agent) serve(ctx context.Context, g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
 	w := a.primary(g.UUID)
 	if w.Halted() && g.State.Active() {
@@ -404,16 +404,16 @@ func (a *agent) serve(ctx context.Context, g ft.Guest, q wire.LeaseRequest, reco
 			a.s.trace.add("%s: %s may serve, but does not go on: %v", a.name, g.Name, err)
 			return
 		}
-		if x := a.half(g.UUID); x != nil && x.life != x.d.g.colo.life {
+		if x := a.half(g.UUID); x != nil && x.life != x.d.g.protected.life {
 			x.life = a.s.lives(x) // its failover failed, so this half is the guest again
 		}
-		a.s.fig.count("(halted COLO primaries that went on)")
+		a.s.fig.count("(paused primaries that were resumed)")
 		a.s.trace.add("%s: %s goes on", a.name, g.Name)
 		defer a.kick()
 	}
 	if x := a.half(g.UUID); x != nil && x.procs.byHand != nil && x.procs.byHand == x.qemu() && record.Host == a.name {
-		if x.procs.byHand = nil; x.life != x.d.g.colo.life {
-			x.life, x.d.g.colo.wish = a.s.lives(x), wish{}
+		if x.procs.byHand = nil; x.life != x.d.g.protected.life {
+			x.life, x.d.g.protected.wish = a.s.lives(x), wish{}
 		}
 	}
 	w.Serve(q, record)
@@ -449,8 +449,8 @@ func (a *agent) over(ctx context.Context, g ft.Guest) {
 	a.kick()
 }
 
-// withCOLO adds the health of their halves to guests.
-func (a *agent) withCOLO(guests []ft.Guest) []ft.Guest {
+// withHealth adds the health of their halves to guests.
+func (a *agent) withHealth(guests []ft.Guest) []ft.Guest {
 	for i := range guests {
 		if a.watch == nil {
 			break

@@ -34,7 +34,7 @@ func (t qemuTime) After(q *qemusim.QEMU, d time.Duration, what string, do func()
 func (t qemuTime) CopyDisk(q *qemusim.QEMU) time.Duration {
 	s := t.s
 	took := s.shape.copyFor(s.guest(q.UUID())) + s.between(200*time.Millisecond, 3*time.Second)
-	if s.faults.coloFate(s, "mirror fails") {
+	if s.faults.moveFails(s, "mirror fails") {
 		s.after(time.Duration(s.rng.Int64N(int64(took))), "mirror fails", q.Spoil)
 	}
 	return took
@@ -46,9 +46,9 @@ func (t qemuTime) CopyMemory(q *qemusim.QEMU) time.Duration {
 	s := t.s
 	took := s.shape.copyFor(s.guest(q.UUID()))/2 + s.between(200*time.Millisecond, time.Second)
 	switch {
-	case s.faults.coloFate(s, "copy of memory fails"):
+	case s.faults.moveFails(s, "copy of memory fails"):
 		s.after(time.Duration(s.rng.Int64N(int64(took))), "copy of memory fails", q.Spoil)
-	case s.faults.coloFate(s, "no first checkpoint"):
+	case s.faults.moveFails(s, "no first checkpoint"):
 		s.after(took+10*time.Millisecond, "secondary hangs", func() {
 			if q.With != nil {
 				s.hang(q.With, s.between(20*time.Second, 40*time.Second))
@@ -68,7 +68,7 @@ func (s *Sim) hang(q *qemusim.QEMU, d time.Duration) {
 	})
 }
 
-// libvirt is a host's libvirt, as package colo uses it on behalf of the host's agent.
+// libvirt is a host's libvirt, as package protect uses it on behalf of the host's agent.
 type libvirt struct {
 	*qemusim.Host
 	a *agent
@@ -77,7 +77,6 @@ type libvirt struct {
 const (
 	// libvirtWithin is how long we wait for an answer from libvirt.
 	libvirtWithin = 5 * time.Second
-	coloBridge    = "br-colo"
 )
 
 var errNoLibvirt = errors.New("cannot connect to libvirt: connection refused")

@@ -90,7 +90,7 @@ func (v *voter) start() {
 	v.leads, v.leader, v.commit, v.applied, v.ledger, v.asking = false, nil, 0, 0, ledger.Ledger{}, nil
 	v.restore()
 	v.heard, v.patient = s.now, s.between(s.patience(), 2*s.patience())
-	v.term = max(v.term, a.fence.Highest())
+	v.term = max(v.term, a.terms.Highest())
 	if all, _ := seats(v.log); len(all) == 1 {
 		v.patient = s.between(0, 200*time.Millisecond)
 	}

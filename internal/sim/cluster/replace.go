@@ -8,9 +8,9 @@ import (
 	"ftagent/internal/livemigrate"
 )
 
-// trip is an order of a COLO or mirrored pair in progress on its primary's host. colo.Engine carries it out. If the
-// guest must be halted, the order is interrupted (agent.guardedMechanism).
-type trip struct {
+// replacement is an order of a COLO or mirrored pair in progress on its primary's host. protect.Engine carries it out. If the
+// guest must be paused, the order is interrupted (agent.guardedMechanism).
+type replacement struct {
 	c     *carried
 	a     *agent
 	on    bool // the order is working on its guest
@@ -18,16 +18,16 @@ type trip struct {
 }
 
 // carries reports whether the order is working on its guest now.
-func (t *trip) carries() bool { return t != nil && t.on }
+func (t *replacement) carries() bool { return t != nil && t.on }
 
 // carry carries out a COLO or mirrored order, from whatever state it is in.
 func (c *carried) carry(resumed bool) {
-	t := &trip{c: c, a: c.a}
-	c.a.trips[c.o.GuestUUID()] = t
+	t := &replacement{c: c, a: c.a}
+	c.a.replacements[c.o.GuestUUID()] = t
 	c.a.run(context.Background(), "order", func(ctx context.Context) { t.end(t.carry(ctx, resumed)) })
 }
 
-func (t *trip) carry(ctx context.Context, resumed bool) error {
+func (t *replacement) carry(ctx context.Context, resumed bool) error {
 	for {
 		for t.waits() {
 			if err := threadOf(ctx).pause(ctx, leader.GuardEvery); err != nil {
@@ -46,14 +46,14 @@ func (t *trip) carry(ctx context.Context, resumed bool) error {
 	}
 }
 
-// waits reports whether the guest is halted or may be. An earlier agent may have halted it, so an order waits until the guard
+// waits reports whether the guest is paused or may be. An earlier agent may have paused it, so an order waits until the guard
 // has looked at the guest.
-func (t *trip) waits() bool {
+func (t *replacement) waits() bool {
 	w := t.a.primaries[t.c.o.GuestUUID()]
 	return w != nil && (w.Halted() || !w.Seen()) || !t.a.looked
 }
 
-func (t *trip) tell(st ft.OrderStatus) {
+func (t *replacement) tell(st ft.OrderStatus) {
 	if st.Stage == t.stage {
 		return
 	}
@@ -65,7 +65,7 @@ func (t *trip) tell(st ft.OrderStatus) {
 	t.c.update(func(s *ft.OrderStatus) { s.Stage = st.Stage })
 }
 
-func (t *trip) stopped() *ft.Refusal {
+func (t *replacement) stopped() *ft.Refusal {
 	if r, ok := t.a.orders.Get(t.c.o.ID); ok {
 		return r.Stop
 	}
@@ -73,9 +73,9 @@ func (t *trip) stopped() *ft.Refusal {
 }
 
 // end ends the order.
-func (t *trip) end(err error) {
+func (t *replacement) end(err error) {
 	uuid := t.c.o.GuestUUID()
-	delete(t.a.trips, uuid)
+	delete(t.a.replacements, uuid)
 	t.a.orders.Unclaim(uuid)
 	t.c.release()
 	if err != nil {
@@ -86,8 +86,8 @@ func (t *trip) end(err error) {
 	t.c.update(func(s *ft.OrderStatus) { s.Phase, s.Detail, s.Stage = ft.OrderDone, "", ft.StageIdle })
 }
 
-// resumeCOLO continues an order that an earlier agent left open.
-func (c *carried) resumeCOLO(r livemigrate.Record) {
+// resumeReplace continues an order that an earlier agent left open.
+func (c *carried) resumeReplace(r livemigrate.Record) {
 	if !r.Begun {
 		c.a.orders.Unclaim(c.o.GuestUUID())
 		c.fail(refusal(ft.RefusedRestarted, "the agent was restarted before anything began"))

@@ -30,14 +30,14 @@ func (a *agent) report() {
 	a.reported = s.now
 	sent := s.now
 	a.told = a.leadership()
-	fence, orders := a.fence.Highest(), a.orders.Orders()
+	term, orders := a.terms.Highest(), a.orders.Orders()
 	took := s.between(time.Millisecond, 30*time.Millisecond)
 	if s.chance(0.02) {
 		took = s.between(100*time.Millisecond, time.Second)
 	}
 	a.after(took, "observed", func() {
 		r := a.observe()
-		r.Orders, r.HighestTerm = orders, fence
+		r.Orders, r.HighestTerm = orders, term
 		a.published(r.Availability)
 		next := s.shape.interval
 		l := a.told
@@ -66,7 +66,7 @@ func (a *agent) observe() ft.Report {
 	a.seq++
 	r := ft.Report{
 		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.resetAfter()},
-		Labels:       h.labelsNow(), HighestTerm: a.fence.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.resetAfter(),
+		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.resetAfter(),
 	}
 	if h.frozen {
 		r.Availability.Hypervisor = "libvirt does not answer within 5s"
@@ -76,7 +76,7 @@ func (a *agent) observe() ft.Report {
 		}
 		return r
 	}
-	r.Guests, r.GuestsKnown = a.withCOLO(h.guests()), true
+	r.Guests, r.GuestsKnown = a.withHealth(h.guests()), true
 	r.Availability.Capacity = h.capacity
 	r.Availability.Free = h.capacity.Sub(h.used()).Clamp(h.capacity)
 	a.last = &r

@@ -19,7 +19,7 @@ import (
 //	failover auto fence=8s promote=14s
 //	watchdogs                         all hosts have one
 //	colo web h000 h001                a COLO pair: primary and secondary
-//	mirror web h000 h001              a mirrored guest, and its copy
+//	mirror web h000 h001              a mirrored guest, and its replica
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
 //	at 30s crash h001                 or: boot, hang, wake, stop and restart (its agent), freeze and thaw (its libvirt)
 //	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
@@ -27,7 +27,7 @@ import (
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
 //	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
-//	at 45s full h001                  no guest starts from its copy there
+//	at 45s full h001                  no guest starts from its replica there
 //	on promotion crash leader         when the first secondary is about to serve
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
@@ -53,7 +53,7 @@ type sceneAct struct {
 func parseScene(text string) (scene, error) {
 	sc := scene{shape: shape{
 		hosts: 6, racks: 3, voters: 3, interval: 5 * time.Second, lookGap: 20 * time.Millisecond, lease: 500 * time.Millisecond,
-		copyPerGiB: time.Second, colo: true,
+		copyPerGiB: time.Second, protects: true,
 	}}
 	for n, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
@@ -149,7 +149,7 @@ const checkScene Check = "the scenario goes as it says"
 // fillScene places the pairs of a scenario.
 func (s *Sim) fillScene() {
 	for _, p := range s.scene.pairs {
-		s.fillCOLO(p[1], 1<<40, func(h *host) bool { return string(h.name) == p[2] }, func(_, h *host) bool { return string(h.name) == p[3] })
+		s.fillProtected(p[1], 1<<40, func(h *host) bool { return string(h.name) == p[2] }, func(_, h *host) bool { return string(h.name) == p[3] })
 	}
 }
 
@@ -256,7 +256,7 @@ func (p *operator) types(l *lead, g *guest, f []string) bool {
 	case "backup":
 		return p.backUp(l, g, 20*time.Second)
 	}
-	return p.failOver(l, g.colo.pair, len(f) > 2 && f[2] == "force")
+	return p.failOver(l, g.protected.pair, len(f) > 2 && f[2] == "force")
 }
 
 // ambushScene lays the named faults in wait for a guest's next operation.
@@ -276,7 +276,7 @@ func (s *Sim) ambushScene(g *guest, names []string) string {
 	if len(faults) == 0 {
 		return "it names no fault"
 	}
-	g.colo.named = faults
+	g.protected.named = faults
 	return ""
 }
 
@@ -285,7 +285,7 @@ func (s *Sim) expect(g *guest, want []string) string {
 	where, protected := "nowhere", false
 	for _, x := range s.halves(g) {
 		if x.serves() {
-			where, protected = string(x.at.name), x.whole()
+			where, protected = string(x.at.name), x.inSync()
 		}
 	}
 	switch {

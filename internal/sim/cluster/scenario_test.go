@@ -31,7 +31,7 @@ func TestScenarioOfAMutant(t *testing.T) {
 	}{
 		{name: "a new leader assumes that nobody has requested the promotion", scenario: "drill-lost-with-its-leader", broken: Mutants{Drill: true}, want: checkVoid},
 		{name: "a new leader forgets that after an interrupted batch", scenario: "drill-and-an-unheard-commit", broken: Mutants{Undone: true}, want: checkVoid},
-		{name: "an agent that starts trusts every copy", scenario: "writes-fail-without-an-agent", broken: Mutants{Links: true}, want: checkLeft},
+		{name: "an agent that starts trusts every replica", scenario: "writes-fail-without-an-agent", broken: Mutants{Links: true}, want: checkLeft},
 		{name: "a switchover that is asked again resumes the old QEMU", scenario: "switch-asked-again", broken: Mutants{Stay: true}, want: checkData}, // which is the replica by then
 	}
 	for _, tt := range tests {
@@ -72,9 +72,9 @@ func TestScenariosThatAreWrong(t *testing.T) {
 	}
 }
 
-// The old primary is halted, and the host that took over is lost. While the old one asks whether it may serve, the ledger
+// The old primary is paused, and the host that took over is lost. While the old one asks whether it may serve, the ledger
 // does not grow.
-func TestAHaltedPrimaryWritesNothing(t *testing.T) {
+func TestAPausedPrimaryWritesNothing(t *testing.T) {
 	sc, err := parseScene(`hosts 6 racks=3 voters=3
 failover auto fence=8s promote=14s
 colo web h003 h004

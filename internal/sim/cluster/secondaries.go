@@ -18,12 +18,12 @@ const peerTimeout = 3 * time.Minute
 // BuildSecondary asks for a secondary to be made.
 func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
 	var c *carried // nil: it is for no order, or for one that has ended
-	if t := p.a.trips[r.Order.GuestUUID()]; t != nil {
+	if t := p.a.replacements[r.Order.GuestUUID()]; t != nil {
 		c = t.c
 	}
 	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(wire.Endpoint, error)) {
 		b.sees(r.Order.Term)
-		if err := b.fence.Admit(r.Order.Term); err != nil {
+		if err := b.terms.Admit(r.Order.Term); err != nil {
 			reply(wire.Endpoint{}, err)
 			return
 		}
@@ -48,7 +48,7 @@ func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r wire.Se
 func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.SecondaryRef, do func(*protect.Secondaries, context.Context, wire.SecondaryRef) error) error {
 	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
-		if err := b.fence.Admit(r.Term); err != nil {
+		if err := b.terms.Admit(r.Term); err != nil {
 			reply(struct{}{}, err)
 			return
 		}
@@ -84,7 +84,7 @@ func (b *agent) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryRef)
 // obeys refuses a request that does not come from the leader of the newest term.
 func (b *agent) obeys(peer *host, r wire.SecondaryRef) error {
 	b.sees(r.Term)
-	err := b.fence.Admit(r.Term)
+	err := b.terms.Admit(r.Term)
 	if err == nil && b.leadership().Leader != peer.name {
 		err = &ft.Fault{Code: ft.FaultForbidden, Text: "only the leader may ask for that"}
 	}
@@ -126,18 +126,18 @@ func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 
 // lives starts another life of a guest.
 func (s *Sim) lives(x *half) int {
-	x.d.g.colo.life++
-	return x.d.g.colo.life
+	x.d.g.protected.life++
+	return x.d.g.protected.life
 }
 
-// haltFor halts a primary for a drill, or hands it to its copy (agent.guestAPI.HaltPrimary).
+// haltFor pauses a primary for a drill, or hands it to its replica (agent.guestAPI.HaltPrimary).
 func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
 	}
 	if r.To != "" {
-		reply(struct{}{}, b.beginHandover(r))
+		reply(struct{}{}, b.beginSwitchover(r))
 		return
 	}
 	b.run(context.Background(), "halt", func(ctx context.Context) {

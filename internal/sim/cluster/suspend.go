@@ -9,10 +9,10 @@ import (
 	"ftagent/internal/wire"
 )
 
-// ftctl backup: the mirroring of a guest is suspended (colo.Engine.Suspend), while a backup tool works on its disks.
+// ftctl backup: the mirroring of a guest is suspended (protect.Engine.Suspend), while a backup tool works on its disks.
 
 const (
-	checkSuspended Check = "12 a suspended guest has no copy"
+	checkSuspended Check = "12 a suspended guest has no replica"
 
 	// suspendTimeout is that of the agent.
 	suspendTimeout = time.Minute
@@ -21,7 +21,7 @@ const (
 // backUp suspends the mirroring of a guest for a while. The tool puts an overlay on a disk, and commits it later. Then the
 // suspension is ended, unless ftctl has died by then.
 func (p *operator) backUp(l *lead, g *guest, d time.Duration) bool {
-	s, c := p.s, g.colo
+	s, c := p.s, g.protected
 	if s.now < c.backupEnds {
 		return false
 	}
@@ -48,11 +48,11 @@ func (p *operator) backUp(l *lead, g *guest, d time.Duration) bool {
 // that it has made in this QEMU.
 func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duration) {
 	q := x.qemu()
-	if x.gone() || s.now >= until || x.mark() == nil || x.mark().Role != ft.RolePrimary || x.life != x.d.g.colo.life || q != x.procs.suspended {
+	if x.gone() || s.now >= until || x.metadata() == nil || x.metadata().Role != ft.RolePrimary || x.life != x.d.g.protected.life || q != x.procs.suspended {
 		return
 	}
-	if o := x.copyOf(); o != nil {
-		s.fail(checkSuspended, "%s on %s writes to a copy on %s during its backup", x.d.g.name, x.at.name, o.at.name)
+	if o := x.replica(); o != nil {
+		s.fail(checkSuspended, "%s on %s writes to a replica on %s during its backup", x.d.g.name, x.at.name, o.at.name)
 	}
 	switch {
 	case len(x.dom.Definition().Disks) == 0:
@@ -68,7 +68,7 @@ func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duratio
 func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*half)) bool {
 	s := p.s
 	v, _ := l.view()
-	pair := ft.PairByName(v.Snapshot.Pairs, g.colo.pair)
+	pair := ft.PairByName(v.Snapshot.Pairs, g.protected.pair)
 	if pair == nil || pair.Mechanism != ft.MechanismMirror || pair.Primary == nil || d > 0 && l.moving(pair.Name) {
 		return false
 	}
@@ -107,7 +107,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 // backsUp reports whether a backup may still be running.
 func (s *Sim) backsUp() bool {
 	for _, g := range s.guests {
-		if g.colo != nil && s.now < g.colo.backupEnds {
+		if g.protected != nil && s.now < g.protected.backupEnds {
 			return true
 		}
 	}

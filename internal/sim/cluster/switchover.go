@@ -12,7 +12,7 @@ import (
 )
 
 // The switchover of a mirrored guest. protect.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
-// agents do around them (agent.handovers).
+// agents do around them (agent.switchovers).
 
 const (
 	checkMemory Check = "12 a guest never continues from memory that has continued elsewhere"
@@ -23,24 +23,24 @@ const (
 	refusalFor = 15 * time.Second
 )
 
-// handover is what an agent remembers about the switchover of one guest.
-type handover struct {
+// switchover is what an agent remembers about the switchover of one guest.
+type switchover struct {
 	under bool
 	no    *ft.Refusal   // why the last one failed; returned once
 	at    time.Duration // when it failed
 }
 
-// beginHandover starts a switchover, or returns why the last one failed.
-func (a *agent) beginHandover(r wire.SecondaryRef) error {
-	was := a.handovers[r.UUID]
+// beginSwitchover starts a switchover, or returns why the last one failed.
+func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
+	was := a.switchovers[r.UUID]
 	switch {
 	case was.no != nil && a.s.now-was.at <= refusalFor:
-		delete(a.handovers, r.UUID)
+		delete(a.switchovers, r.UUID)
 		return was.no
 	case was.under:
 		return nil
 	}
-	a.handovers[r.UUID] = handover{under: true}
+	a.switchovers[r.UUID] = switchover{under: true}
 	a.run(context.Background(), "switch", func(ctx context.Context) {
 		threadOf(ctx).guest = a.s.guest(r.UUID)
 		a.s.fig.count(countSwitchRuns)
@@ -49,9 +49,9 @@ func (a *agent) beginHandover(r wire.SecondaryRef) error {
 		err := a.s.o.Mutants.switches(a)(inner, r)
 		done()
 		a.s.trace.add("%s: switch of %s to %s: %v", a.name, r.Pair, r.To, err)
-		delete(a.handovers, r.UUID)
+		delete(a.switchovers, r.UUID)
 		if no, stays := errors.AsType[*ft.Refusal](err); stays {
-			a.handovers[r.UUID] = handover{no: no, at: a.s.now}
+			a.switchovers[r.UUID] = switchover{no: no, at: a.s.now}
 			a.stands(ctx, r.UUID)
 		}
 		a.kick()
@@ -59,7 +59,7 @@ func (a *agent) beginHandover(r wire.SecondaryRef) error {
 	return nil
 }
 
-// hands notes that a guest may run until it has been handed to its copy (agent.guard.hands).
+// hands notes that a guest may run until it has been handed to its replica (agent.guard.hands).
 func (a *agent) hands(uuid string) {
 	w := a.primary(uuid)
 	w.Go()
@@ -80,7 +80,7 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(wire.SwitchoverTarget, error)) {
 		b.sees(r.Term)
-		if err := b.fence.Admit(r.Term); err != nil {
+		if err := b.terms.Admit(r.Term); err != nil {
 			reply(wire.SwitchoverTarget{}, err)
 			return
 		}
@@ -109,7 +109,7 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequ
 
 // checkContinues is called when a mirrored guest's processors start to run in a QEMU.
 func (s *Sim) checkContinues(x *half) {
-	q, g := x.qemu(), x.d.g.colo
+	q, g := x.qemu(), x.d.g.protected
 	switch {
 	case x.procs.left == q:
 		s.fail(checkMemory, "%s continues on %s, which it has left: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
@@ -126,22 +126,22 @@ func (s *Sim) checkContinues(x *half) {
 // checkArrived is called when a guest continues on its new host for the first time. The switchover may have ended by then, because
 // the guest is the primary there before it runs.
 func (s *Sim) checkArrived(x *half) {
-	m, w := x.mark(), s.truth.ledger.ServeRecord(x.d.g.colo.pair)
+	m, w := x.metadata(), s.truth.ledger.ServeRecord(x.d.g.protected.pair)
 	s.scene.promotes(s)
 	switch {
 	case m.Role != ft.RolePrimary:
-		s.fail(checkServe, "%s runs on %s as a copy, which nobody would halt", x.d.g.name, x.at.name)
+		s.fail(checkServe, "%s runs on %s as a replica, which nobody would pause", x.d.g.name, x.at.name)
 	case w.Stale(x.at.name, m.Replication.Generation):
 		s.fail(checkStale, "%s continues on %s: the ledger names %s", x.d.g.name, x.at.name, w.Host)
 	}
-	if from := s.halfOf(x.qemu().Source()); from != nil && from.life != x.d.g.colo.life || x.qemu().Source().Run == "running" && !x.qemu().Source().Ended() {
+	if from := s.halfOf(x.qemu().Source()); from != nil && from.life != x.d.g.protected.life || x.qemu().Source().Run == "running" && !x.qemu().Source().Ended() {
 		s.fail(checkMemory, "%s continues on %s from memory that is outdated: %s", x.d.g.name, x.at.name, s.whereHalves(x.d.g))
 	}
 }
 
 // switchOver corresponds to ftctl switch, for a mirrored guest.
 func (p *operator) switchOver(l *lead, g *guest) bool {
-	if !p.planned(l, g.colo.pair, ft.MechanismMirror) {
+	if !p.planned(l, g.protected.pair, ft.MechanismMirror) {
 		return false
 	}
 	p.s.fig.count(countSwitch)

@@ -218,8 +218,8 @@ func request[T any](ctx context.Context, to *host, what string, within time.Dura
 	return answerOf(ctx, func(done func(T, error)) {
 		callLong(t.a, to, what, within, func(b *agent, reply func(T, error)) {
 			handle(b, func(v T, err error) {
-				if g := t.guest; g != nil && g.colo.losesAnswer && to != t.a.host {
-					g.colo.losesAnswer = false
+				if g := t.guest; g != nil && g.protected.losesAnswer && to != t.a.host {
+					g.protected.losesAnswer = false
 					return
 				}
 				reply(v, err)

@@ -170,7 +170,7 @@ func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
 	term := l.term
 	call(l.a, l.a.s.host(at), "take seat", leader.OrderTimeout, func(b *agent) (string, error) {
 		b.sees(term)
-		if err := b.fence.Admit(term); err != nil {
+		if err := b.terms.Admit(term); err != nil {
 			return "", err
 		}
 		if leave == "" {

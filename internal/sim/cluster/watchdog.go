@@ -61,8 +61,8 @@ func (h *host) lastContact() time.Duration {
 	return h.s.now
 }
 
-// resetsBefore reports whether the host's watchdog has promised to reset it before writes fail that wait for a copy since then. If a
-// leader has heard the host for long after that, writes may fail first. Then no leader starts the copy by itself.
+// resetsBefore reports whether the host's watchdog has promised to reset it before writes fail that wait for a replica since then. If a
+// leader has heard the host for long after that, writes may fail first. Then no leader starts the replica by itself.
 func (h *host) resetsBefore(parted time.Duration) bool {
 	return h.dog.promised && h.dog.contact-parted <= h.s.shape.settings.Failover.FenceAfter
 }

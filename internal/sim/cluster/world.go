@@ -18,7 +18,7 @@ type shape struct {
 	lease                time.Duration // how long a leader believes that it leads
 	copyPerGiB           time.Duration
 	settings             leader.Settings
-	colo                 bool // it has COLO or mirrored pairs
+	protects             bool // it has COLO or mirrored pairs
 	operations           bool // its operator switches and backs up mirrored guests, and faults wait for such operations
 	owner                bool // the owners of its mirrored guests use virsh
 	watchdogs            bool // all hosts have one
@@ -80,7 +80,7 @@ func (s *Sim) drawShape() shape {
 			sh.hosts, sh.voters = max(sh.hosts, 5), 5
 		}
 	}
-	s.drawCOLO(&sh)
+	s.drawProtection(&sh)
 	return sh
 }
 
@@ -158,7 +158,7 @@ func (s *Sim) fill() {
 		q := s.newGuest(fmt.Sprintf("p%03d-s", i), &ft.PairMark{Name: fmt.Sprintf("p%03d", i), Role: ft.RoleSecondary})
 		q.demand = p.demand
 		if s.chance(0.03) {
-			p.mark.Pinned, q.mark.Pinned = true, true
+			p.pair.Pinned, q.pair.Pinned = true, true
 		}
 		at := s.place(p, full, func(*host) bool { return true })
 		if at == nil {
@@ -171,10 +171,10 @@ func (s *Sim) fill() {
 			s.place(q, full, func(h *host) bool { return h != at })
 		}
 	}
-	if s.shape.colo {
+	if s.shape.protects {
 		for i := range 1 + s.rng.IntN(1+s.shape.hosts/2) {
 			same := s.chance(bad)
-			s.fillCOLO(fmt.Sprintf("c%03d", i), full, func(*host) bool { return true }, func(p, h *host) bool { return (h.labelsNow() == p.labelsNow()) == same })
+			s.fillProtected(fmt.Sprintf("c%03d", i), full, func(*host) bool { return true }, func(p, h *host) bool { return (h.labelsNow() == p.labelsNow()) == same })
 		}
 	}
 	for i := range s.shape.hosts / 2 {
@@ -187,8 +187,8 @@ func (s *Sim) fill() {
 	}
 }
 
-func (s *Sim) newGuest(name string, mark *ft.PairMark) *guest {
-	g := &guest{uuid: "uuid-" + name, name: name, mark: mark, demand: ft.Resources{CPU: 1, MemoryMiB: 1024 * int64(1+s.rng.IntN(6))}, others: -1}
+func (s *Sim) newGuest(name string, pair *ft.PairMark) *guest {
+	g := &guest{uuid: "uuid-" + name, name: name, pair: pair, demand: ft.Resources{CPU: 1, MemoryMiB: 1024 * int64(1+s.rng.IntN(6))}, others: -1}
 	s.guests = append(s.guests, g)
 	return g
 }

@@ -14,16 +14,16 @@ func (s *Sim) mirrors() float64 {
 	switch {
 	case s.o.Mutants.Mirrored:
 		return 1
-	case s.o.Mutants.colo() || s.shape.mixed: // the released version has none
+	case s.o.Mutants.protection() || s.shape.mixed: // the released version has none
 		return 0
 	}
 	return 0.4
 }
 
-// drawCOLO decides whether a cluster has COLO or mirrored pairs, and how its leaders handle failovers.
-func (s *Sim) drawCOLO(sh *shape) {
-	sh.colo = s.chance(0.5) && sh.hosts <= 20 && !s.o.Mutants.voters() || s.o.Mutants.colo()
-	if !sh.colo {
+// drawProtection decides whether a cluster has COLO or mirrored pairs, and how its leaders handle failovers.
+func (s *Sim) drawProtection(sh *shape) {
+	sh.protects = s.chance(0.5) && sh.hosts <= 20 && !s.o.Mutants.voters() || s.o.Mutants.protection()
+	if !sh.protects {
 		return
 	}
 	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
@@ -38,15 +38,15 @@ func (s *Sim) drawCOLO(sh *shape) {
 		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
 		ResetAfter:   protect.ResetsAfter(fence, protect.WatchdogTimeout),
 	}
-	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.colo() || s.o.Mutants.Fenced // the released version knows none
+	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
 	}
-	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.colo() || s.o.Mutants.watchdogs() // the released version knows none
-	if s.o.Mutants.Shared || s.o.Mutants.Heir && !s.o.Mutants.Permission {
+	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.watchdogs() // the released version knows none
+	if s.o.Mutants.Shared || s.o.Mutants.LostTarget && !s.o.Mutants.Permission {
 		sh.watchdogs = true // leaders start no mirrored guests by themselves without them
 	}
-	if s.o.Mutants.colo() {
+	if s.o.Mutants.protection() {
 		sh.settings.Failover.Mode = leader.FailoverAuto
 		if !sh.watchdogs {
 			sh.settings.Failover.ResetAfter = 0 // new leaders would wait so long that a mutant is hardly noticed
@@ -57,10 +57,10 @@ func (s *Sim) drawCOLO(sh *shape) {
 	sh.lease = min(sh.lease, 2*time.Second)
 }
 
-// fillCOLO places a COLO or mirrored pair, protected by its first secondary.
-func (s *Sim) fillCOLO(name string, full int64, where func(*host) bool, beside func(primary, h *host) bool) {
+// fillProtected places a COLO or mirrored pair, protected by its first secondary.
+func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, beside func(primary, h *host) bool) {
 	g := s.newGuest(name, nil)
-	g.colo = &coloGuest{pair: name, protected: 1}
+	g.protected = &protectedGuest{pair: name, generation: 1}
 	strict := s.chance(0.3)
 	at := s.place(g, full, where)
 	if at == nil {
@@ -78,14 +78,14 @@ func (s *Sim) fillCOLO(name string, full int64, where func(*host) bool, beside f
 		kind = s.scene.mechanism(name)
 	}
 	switch {
-	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.colo() || s.o.Mutants.Shared || s.o.Mutants.Fenced):
+	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() || s.o.Mutants.Shared || s.o.Mutants.Fenced):
 		def = s.onShared(g)
 	case s.chance(0.15):
 		def = qemusim.Ordinary(g.uuid, name, 2, 2)
 	case s.chance(0.15) && kind == ft.MechanismCOLO:
 		def = def.InTheOldWay()
 	}
-	g.colo.plain, g.colo.shared = def.Doc(), len(def.Shared) > 0
+	g.protected.plain, g.protected.shared = def.Doc(), len(def.Shared) > 0
 	if peer == nil {
 		m := def.Mark()
 		m.Generation, m.State, m.Strict = 1, ft.ProtectionUnprotected, strict

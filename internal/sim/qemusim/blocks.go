@@ -13,7 +13,7 @@ import (
 type blocks struct {
 	nodes   map[string]*node
 	devices []*device
-	// Jobs are the jobs that copy disks, by ID.
+	// Jobs are the jobs that replica disks, by ID.
 	Jobs    map[string]*Job
 	nbd     int               // port of the NBD server; 0: it does not run
 	exports map[string]export // by ID
@@ -301,7 +301,7 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 		return name, fmt.Sprintf("Bitmap already exists: %s", name)
 	default:
 		if q.Run == "running" && strings.HasPrefix(name, "since") {
-			q.wrong("what is on its way to the copy is not noted: the guest runs")
+			q.wrong("what is on its way to the replica is not noted: the guest runs")
 		}
 		if n.bitmaps == nil {
 			n.bitmaps = map[string]int64{}

@@ -36,19 +36,19 @@ func (q *QEMU) Resume() {
 	}
 }
 
-// Park takes the interfaces down until the next Resume (colo.Session).
+// Park takes the interfaces down until the next Resume (protect.Session).
 func (q *QEMU) Park(ctx context.Context) error { return q.through(ctx, func() { q.Plugged = false }) }
 
-// Suspend is Pause for an agent (colo.Session).
+// Suspend is Pause for an agent (protect.Session).
 func (q *QEMU) Suspend(ctx context.Context) error { return q.through(ctx, q.Pause) }
 
-// Suspended reports whether libvirt has paused the guest (colo.Session).
+// Suspended reports whether libvirt has paused the guest (protect.Session).
 func (q *QEMU) Suspended(ctx context.Context) (is bool, err error) {
 	err = q.through(ctx, func() { is = q.ByOwner || q.unused })
 	return is, err
 }
 
-// Unplug takes the process off the network for good (colo.Session).
+// Unplug takes the process off the network for good (protect.Session).
 func (q *QEMU) Unplug(ctx context.Context) error {
 	return q.through(ctx, func() { q.Unplugged = true })
 }

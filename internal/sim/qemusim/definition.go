@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// Definition takes the place of libvirt's XML of a guest. Its document is JSON (colo.Definition).
+// Definition takes the place of libvirt's XML of a guest. Its document is JSON (protect.Definition).
 type Definition struct {
 	UUID, Name string
 	Disks      []ft.DiskSpec
@@ -77,7 +77,7 @@ func Read(doc string) (d Definition, err error) {
 	return d, err
 }
 
-// Guest returns what COLO needs to know about the guest.
+// Guest returns what the drivers need to know about the guest.
 func (d Definition) Guest() ft.GuestSpec {
 	g := ft.GuestSpec{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
 	for _, n := range d.NICs {

@@ -14,8 +14,8 @@ import (
 	"ftagent/internal/wire"
 )
 
-// Host simulates libvirt on one host. It implements colo.Hypervisor except for OpenSession and ReadSpec, which return
-// interfaces of package colo. Its fields may be changed while the world is locked.
+// Host simulates libvirt on one host. It implements protect.Hypervisor except for OpenSession and ReadSpec, which return
+// interfaces of package protect. Its fields may be changed while the world is locked.
 type Host struct {
 	Name    ft.HostID
 	Address string
@@ -153,7 +153,7 @@ func (h *Host) End(uuid string) {
 	h.ends(d)
 }
 
-// Sever ends the connections of this host's QEMUs to ports of an address, like colo.Sever.
+// Sever ends the connections of this host's QEMUs to ports of an address, like protect.Sever.
 func (h *Host) Sever(address string, ports ...int) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()

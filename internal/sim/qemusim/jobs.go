@@ -14,7 +14,7 @@ type Job struct {
 	of            string // the node that it copies
 	source        string // of a backup: the node whose changes are sent
 	bitmap        string
-	stands        bool // the guest has been paused since the job began
+	paused        bool // the guest has been paused since the job began
 	begun, takes  time.Duration
 }
 
@@ -48,7 +48,7 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	speed, _ := in["speed"].(float64)
 	j := &Job{Speed: int64(speed), target: target, of: str(in, "device"), begun: q.w.now()}
 	if command == "blockdev-backup" {
-		j.source, j.bitmap, j.stands = device, str(in, "bitmap"), q.Run != "running"
+		j.source, j.bitmap, j.paused = device, str(in, "bitmap"), q.Run != "running"
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
@@ -76,26 +76,26 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 	return "ready", 1000
 }
 
-// sent ends a backup. What the guest has written meanwhile is in the disk's bitmap of the same name. The copy is complete
+// sent ends a backup. What the guest has written meanwhile is in the disk's bitmap of the same name. The replica is in sync
 // only if the guest was paused.
 func (q *QEMU) sent(j *Job) {
 	j.Status = "concluded"
 	left := int64(written / 8)
-	if j.stands {
+	if j.paused {
 		left = 0
 	}
 	if n := q.nodes[j.source]; n != nil {
 		n.bitmaps[j.bitmap] = left
 	}
 	if n := q.nodes[j.target]; n != nil {
-		n.copied = j.stands
+		n.copied = j.paused
 	}
 }
 
 func (j *Job) breaks() { j.Status, j.Error = "concluded", "Input/output error" }
 
-// drain makes QEMU wait for writes in flight to the copy of a disk. All of QEMU waits, including its monitor, until the
-// other side answers or the connection is severed.
+// drain makes QEMU wait for writes in flight to the replica of a disk. All of QEMU waits, including its monitor, until the
+// other side answers or the connection is killed.
 func (q *QEMU) drain() {
 	if !q.drains && q.Silent == nil && q.writesToNobody() {
 		q.drains, q.since = true, q.w.now()

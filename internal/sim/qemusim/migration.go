@@ -13,8 +13,8 @@ type migration struct {
 	With *QEMU
 	// Exited means that COLO ended by itself, with an error.
 	Exited bool
-	// Stands means that a primary's guest is paused because a checkpoint does not end.
-	Stands bool
+	// Stalled means that a primary's guest is paused because a checkpoint does not end.
+	Stalled bool
 
 	able     map[string]bool // capabilities
 	incoming string          // URI on which it waits for a migration
@@ -24,7 +24,7 @@ type migration struct {
 	begun    time.Duration
 	takes    time.Duration
 	passes   int           // of this copy of memory
-	stands   time.Duration // how long the guest may be paused at its end
+	downtime time.Duration // how long the guest may be paused at its end
 	count    int           // number of migrations so far
 	every    time.Duration // interval between checkpoints
 	leaving  bool          // COLO is to end, but waits for the other half
@@ -58,7 +58,7 @@ func (q *QEMU) ofMigration(command string, in map[string]any) (out any, no strin
 			q.every = time.Duration(ms) * time.Millisecond
 		}
 		if ms, ok := in["downtime-limit"].(float64); ok {
-			q.stands = time.Duration(ms) * time.Millisecond
+			q.downtime = time.Duration(ms) * time.Millisecond
 		}
 		if q.Mode == "primary" {
 			q.after(checkpointTakes, "checkpoint", q.checkpoint)
@@ -120,7 +120,7 @@ func (q *QEMU) queryMigrate() any {
 		sent = int(min(99, 100*past/q.takes))
 	}
 	if q.Migrate == "active" && q.Rest > 0 {
-		if q.passes++; q.Rest <= q.stands {
+		if q.passes++; q.Rest <= q.downtime {
 			q.arrive()
 		}
 		sent += q.passes
@@ -158,7 +158,7 @@ func (q *QEMU) send(uri string) (no string) {
 	}
 	n := q.count
 	q.after(q.takes, "memory is copied", func() {
-		if q.count == n && q.Migrate == "active" && !q.ended() && q.Rest <= q.stands {
+		if q.count == n && q.Migrate == "active" && !q.ended() && q.Rest <= q.downtime {
 			q.arrive()
 		}
 	})
@@ -184,7 +184,7 @@ func (q *QEMU) arrive() {
 	case !q.COLO() && o != nil && !slices.Equal(q.shared(), o.shared()): // "Unknown savevm section or instance"
 		q.fails("failed")
 		return
-	case !q.COLO() && o != nil && o.copies && !o.ended() && !o.Deaf() && q.w.reaches(q, o):
+	case !q.COLO() && o != nil && o.mirrored && !o.ended() && !o.Deaf() && q.w.reaches(q, o):
 		q.Migrate, o.Migrate, o.from = "completed", "completed", q
 		if q.host != nil && o.host != nil { // its TPM's state is sent with its memory
 			o.host.TPMs[o.uuid] = q.host.TPMs[q.uuid]
@@ -195,7 +195,7 @@ func (q *QEMU) arrive() {
 		}
 		q.Emit("MIGRATION", `{"status":"completed"}`)
 		return
-	case !q.COLO() && (o == nil || !o.copies):
+	case !q.COLO() && (o == nil || !o.mirrored):
 		q.wrong("an ordinary migration, to a secondary")
 		q.fails("failed")
 		return
@@ -223,7 +223,7 @@ func (q *QEMU) arrive() {
 		o.ports.rcba = q.ports.rcba
 		o.become("running")
 	}
-	q.Migrate, q.Mode, q.With, q.Exited, q.leaving, q.Stands = "colo", "primary", o, false, false, false
+	q.Migrate, q.Mode, q.With, q.Exited, q.leaving, q.Stalled = "colo", "primary", o, false, false, false
 	q.become("running")
 	q.Emit("MIGRATION", `{"status":"colo"}`)
 	if q.w.Time != nil {
@@ -244,8 +244,8 @@ func (q *QEMU) checkpoints(n int) {
 	})
 }
 
-// Whole reports whether checkpoints are possible.
-func (q *QEMU) Whole() bool {
+// InLockStep reports whether checkpoints are possible.
+func (q *QEMU) InLockStep() bool {
 	o := q.With
 	return o != nil && o.With == q && !q.Exited && !o.Exited && !q.Deaf() && !o.Deaf() && !q.ended() && !o.ended() && q.w.reaches(q, o) &&
 		q.Run == "running" && o.Run == "running"
@@ -256,12 +256,12 @@ func (q *QEMU) checkpoint() {
 	if q.Mode != "primary" {
 		return
 	}
-	if q.drain(); q.drains || q.With != nil && !q.Whole() {
-		if q.w.Time != nil && !q.Stands {
-			q.Stands = true
+	if q.drain(); q.drains || q.With != nil && !q.InLockStep() {
+		if q.w.Time != nil && !q.Stalled {
+			q.Stalled = true
 			q.Emit("STOP", "{}")
 			q.host.changed()
-			q.stand(q.count)
+			q.stall(q.count)
 		}
 		return
 	}
@@ -279,17 +279,17 @@ func (q *QEMU) checkpoint() {
 	}
 }
 
-// stand waits until a checkpoint ends.
-func (q *QEMU) stand(n int) {
+// stall waits until a checkpoint ends.
+func (q *QEMU) stall(n int) {
 	q.after(drainsAgain, "checkpoint does not end", func() {
 		switch {
-		case q.count != n || !q.Stands || q.ended():
-		case q.Whole():
-			q.Stands = false
+		case q.count != n || !q.Stalled || q.ended():
+		case q.InLockStep():
+			q.Stalled = false
 			q.Emit("RESUME", "{}")
 			q.host.changed()
 		default:
-			q.stand(n)
+			q.stall(n)
 		}
 	})
 }
@@ -336,7 +336,7 @@ func (q *QEMU) leave() {
 	if q.Mode == "secondary" {
 		q.replicate(false)
 	}
-	q.Mode, q.Migrate, q.ending, q.With, q.Exited, q.leaving, q.Stands = "none", "completed", 3, nil, false, false, false
+	q.Mode, q.Migrate, q.ending, q.With, q.Exited, q.leaving, q.Stalled = "none", "completed", 3, nil, false, false, false
 	q.become("running")
 	q.Emit("COLO_EXIT", `{"mode":"none","reason":"request"}`)
 }

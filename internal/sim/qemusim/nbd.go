@@ -76,7 +76,7 @@ func (q *QEMU) offer(command string, in map[string]any) (no string) {
 }
 
 // Connections returns the connections of this host's QEMUs to a port of an address or, without an address, those of any QEMU
-// to a port of this host (colo.Connections). A connection to a host that has fallen silent still counts.
+// to a port of this host (protect.Connections). A connection to a host that has fallen silent still counts.
 func (h *Host) Connections(address string, port int) (all []uint64, err error) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
@@ -106,7 +106,7 @@ func (w *World) connects() uint64 {
 	return w.links
 }
 
-// Reconnect replaces the connections to the copy of this generation on a host by others.
+// Reconnect replaces the connections to the replica of this generation on a host by others.
 func (q *QEMU) Reconnect(h *Host, generation int) {
 	for _, n := range q.nodes {
 		if n.leadsTo(h, generation) {
@@ -115,7 +115,7 @@ func (q *QEMU) Reconnect(h *Host, generation int) {
 	}
 }
 
-// HoldsWrites returns how long the guest's writes wait for the copy of this generation on a host once its connection is closed.
+// HoldsWrites returns how long the guest's writes wait for the replica of this generation on a host once its connection is closed.
 func (q *QEMU) HoldsWrites(h *Host, generation int) time.Duration {
 	var least *node
 	for _, n := range q.nodes {
@@ -129,14 +129,14 @@ func (q *QEMU) HoldsWrites(h *Host, generation int) time.Duration {
 	return least.holds
 }
 
-// leadsTo reports whether a node is connected to the copy of this generation on a host.
+// leadsTo reports whether a node is connected to the replica of this generation on a host.
 func (n *node) leadsTo(h *Host, generation int) bool {
 	name, _, _ := strings.Cut(n.name, ".")
 	return name == fmt.Sprintf("nbd%d", generation) && n.remote != nil && n.remote.host == h
 }
 
-// fenced reports whether the secondary of this QEMU is never started.
-func (q *QEMU) fenced() bool {
+// outdated reports whether the secondary of this QEMU is never started.
+func (q *QEMU) outdated() bool {
 	m := q.host.domains[q.uuid].Mark()
 	return m != nil && m.Replication != nil && m.Replication.Outdated
 }
@@ -149,15 +149,15 @@ func (q *QEMU) reached(n *node) *QEMU {
 	}
 	o := q.find(n.remote.host.Address, func(o *QEMU) bool { return o.nbd == n.port && o.exported(n.export) })
 	if o != nil && o.uuid != q.uuid {
-		q.wrong("it writes to the copy of another guest: " + n.name)
+		q.wrong("it writes to the replica of another guest: " + n.name)
 	}
-	if o != nil && n.remote.crashed != "" && !o.fenced() && slices.ContainsFunc(q.devices, func(d *device) bool { return slices.Contains(q.takers(d.node), n.name) }) {
-		q.wrong("it goes on with a copy whose process has not written everything: " + n.name)
+	if o != nil && n.remote.crashed != "" && !o.outdated() && slices.ContainsFunc(q.devices, func(d *device) bool { return slices.Contains(q.takers(d.node), n.name) }) {
+		q.wrong("it goes on with a replica whose process has not written everything: " + n.name)
 	}
 	return o
 }
 
-// Replicated reports whether each of the guest's disks has a copy on this secondary.
+// Replicated reports whether each of the guest's disks has a replica on this secondary.
 func (q *QEMU) Replicated(at *QEMU) bool {
 	for _, d := range q.devices {
 		if !d.shared && !slices.ContainsFunc(q.takers(d.node), func(c string) bool { return q.reached(q.nodes[c]) == at }) {
@@ -167,7 +167,7 @@ func (q *QEMU) Replicated(at *QEMU) bool {
 	return true
 }
 
-// WritesTo reports whether each write of the guest also goes to the copy of this generation on this host, or waits for
+// WritesTo reports whether each write of the guest also goes to the replica of this generation on this host, or waits for
 // it. copied means that all earlier data was copied there, too. A guest whose disks are all on shared storage is only
 // connected to its secondary.
 func (q *QEMU) WritesTo(h *Host, generation int) (goes, copied bool) {

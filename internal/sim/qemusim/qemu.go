@@ -41,17 +41,17 @@ type QEMU struct {
 	// NoCOLO means that it was built without replication, and so lacks query-colo-status.
 	NoCOLO bool
 
-	ports   ports
-	w       *World
-	host    *Host // nil: it is not on any host
-	uuid    string
-	waits   bool // started with -incoming
-	unused  bool // so its guest has not run yet
-	threads bool // its disks use an I/O thread
-	pinned  bool // they are on a SCSI controller with one
-	copies  bool // it belongs to a mirrored pair
-	crashed string
-	serial  uint64 // no two processes have the same
+	ports    ports
+	w        *World
+	host     *Host // nil: it is not on any host
+	uuid     string
+	waits    bool // started with -incoming
+	unused   bool // so its guest has not run yet
+	threads  bool // its disks use an I/O thread
+	pinned   bool // they are on a SCSI controller with one
+	mirrored bool // it belongs to a mirrored pair
+	crashed  string
+	serial   uint64 // no two processes have the same
 
 	cpus
 	blocks
@@ -66,7 +66,7 @@ func begin(w *World, h *Host, d Definition) *QEMU {
 	q := &QEMU{
 		Run: "running", Mode: "none", Fail: map[string]string{}, Version: [3]int{7, 2, 22},
 		ports: ports{rcba: 0xfed1c001, chosen: guestsChoice},
-		w:     w, host: h, threads: d.Threads, pinned: d.Pinned, uuid: d.UUID, waits: d.Waits, unused: d.Waits, copies: d.Pair != nil && d.Pair.Mechanism == ft.MechanismMirror,
+		w:     w, host: h, threads: d.Threads, pinned: d.Pinned, uuid: d.UUID, waits: d.Waits, unused: d.Waits, mirrored: d.Pair != nil && d.Pair.Mechanism == ft.MechanismMirror,
 		packets: packets{objects: map[string]*object{}, chardevs: map[string]*chardev{}, vhost: map[string]bool{}},
 	}
 	if w != nil {
@@ -107,7 +107,7 @@ func Changes(command string) bool {
 		!strings.HasPrefix(command, "x-debug-") && !strings.HasPrefix(command, "qom-list") && command != "qom-get"
 }
 
-// QMP runs a monitor command (colo.Monitor).
+// QMP runs a monitor command (protect.Monitor).
 func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	if err := ctx.Err(); err != nil {
 		return err

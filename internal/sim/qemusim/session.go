@@ -6,7 +6,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Session is a connection to a guest's monitor, with its events (colo.Session).
+// Session is a connection to a guest's monitor, with its events (protect.Session).
 type Session struct {
 	*QEMU
 	// Heard is called when an event arrives, and when the session closes. It may be nil.
