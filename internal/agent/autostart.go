@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 )
 
@@ -90,7 +91,7 @@ func (g *guard) mayStart(ctx context.Context, uuid string, mark ft.PairMark) err
 	ctx, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	g.mu.Lock()
-	q := g.primary(uuid).Ask(g.host, uuid, mark, protect.DutyAlone)
+	q := g.primary(uuid).Request(g.host, uuid, mark, lease.ActionRelease)
 	g.mu.Unlock()
 	q.Down = true
 	a, err := g.ask(ctx, q)

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
@@ -176,7 +177,7 @@ func (a *Agent) buildCOLO() (err error) {
 	c := a.cfg.COLO
 	settings := protect.Settings{
 		CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter,
-		Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict", HoldWrites: protect.WritesWait(a.cfg.Failover.FenceAfter, a.cfg.Failover.Watchdog != ""),
+		Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict", HoldWrites: lease.WritesWait(a.cfg.Failover.FenceAfter, a.cfg.Failover.Watchdog != ""),
 		FenceAfter: a.cfg.Failover.FenceAfter,
 	}
 	address, err := a.coloAddress()

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
@@ -59,14 +60,14 @@ type guard struct {
 	// one has crashed.
 	accepted time.Time
 	looked   bool                       // the guests of this host have been listed at least once
-	newest   protect.Looked             // for the watchdog
+	newest   lease.Looked               // for the watchdog
 	bare     bool                       // there was no libvirt at the last look
 	halves   map[string]*guardedPrimary // by uuid
 }
 
 // guardedPrimary is a primary that is guarded.
 type guardedPrimary struct {
-	protect.SelfHalt
+	lease.Lease
 	asleep   bool // its own power management has suspended it: there is nothing to pause or to resume
 	release  func()
 	breakOff context.CancelFunc // aborts the order that has the guest; nil: none has it
@@ -100,12 +101,12 @@ func (g *guard) permits() time.Time {
 // good. On an error it must not serve: the secondary may have been promoted. Unless the error is a refusal, or says that
 // nothing was changed, the secondary may also be obsolete.
 func (g *guard) free(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error {
-	duty := protect.DutyAsk
+	duty := lease.ActionRequest
 	if alone {
-		duty = protect.DutyAlone
+		duty = lease.ActionRelease
 	}
 	g.mu.Lock()
-	q := g.primary(uuid).Ask(g.host, uuid, mark, duty)
+	q := g.primary(uuid).Request(g.host, uuid, mark, duty)
 	g.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
@@ -116,14 +117,14 @@ func (g *guard) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	switch {
 	case err != nil:
 		return fmt.Errorf("the leader has not confirmed that %s may serve without its secondary: %w", mark.Name, err)
-	case alone && a.May == ft.LeaseGranted && w.Halted():
+	case alone && a.May == ft.LeaseGranted && w.Paused():
 		// This is not a refusal: the ledger says that the secondary is obsolete.
 		return fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", mark.Name)
-	case w.Halted() || a.May != ft.LeaseGranted:
+	case w.Paused() || a.May != ft.LeaseGranted:
 		w.Doubt()
 		return &ft.Refusal{Code: ft.RefusedFenced, Detail: fmt.Sprintf("the leader has %s failed over, or is about to", mark.Name)}
 	}
-	w.Serve(q, a.Record)
+	w.Grant(q, a.Record)
 	g.hv.Obsolete(uuid, a.Record.Generation)
 	return nil
 }
@@ -165,7 +166,7 @@ func (g *guard) begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.contact.IsZero() {
-		g.contact = time.Now().Add(-g.last.read(protect.ResetsAfter(g.fenceAfter, protect.WatchdogTimeout)))
+		g.contact = time.Now().Add(-g.last.read(lease.ResetsAfter(g.fenceAfter, lease.WatchdogTimeout)))
 	}
 }
 
@@ -181,12 +182,12 @@ func (g *guard) look(ctx context.Context) {
 		g.mu.Unlock()
 		return
 	}
-	here, started, seen := map[string]bool{}, true, protect.Looked{At: began}
+	here, started, seen := map[string]bool{}, true, lease.Looked{At: began}
 	var all sync.WaitGroup // at the same time: no guest may wait for QEMU's or the leader's answer about another one
 	var loose atomic.Bool
 	for _, guest := range guests {
 		started = started && !g.boot.due(guest)
-		if protect.Guarded(guest) || g.joined(guest) {
+		if lease.Guarded(guest) || g.joined(guest) {
 			here[guest.UUID] = true
 			seen.Primaries = seen.Primaries || guest.State.Active()
 			all.Go(func() {
@@ -200,7 +201,7 @@ func (g *guard) look(ctx context.Context) {
 			if g.boot.due(guest) {
 				g.start(ctx, guest)
 			}
-			if protect.Stray(guest) {
+			if lease.Stray(guest) {
 				g.endStray(ctx, guest)
 			}
 		})
@@ -233,7 +234,7 @@ func (g *guard) joined(guest ft.Guest) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.halves[guest.UUID]
-	return known && protect.Joined(guest, h) && (time.Since(g.contact) >= g.fenceAfter || w != nil && w.Halted())
+	return known && lease.Joined(guest, h) && (time.Since(g.contact) >= g.fenceAfter || w != nil && w.Paused())
 }
 
 func (w *guardedPrimary) letGo() {
@@ -261,25 +262,25 @@ func (g *guard) tend(ctx context.Context, guest ft.Guest) (loose bool) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
 	w.asleep = guest.Stopped == ft.StopSuspended
-	duty := w.Duty(protect.Sighting{Guest: guest, Silence: time.Since(g.contact), FenceAfter: g.fenceAfter, Suspended: suspended, Carried: w.breakOff != nil})
+	duty := w.Next(lease.Observation{Guest: guest, Silence: time.Since(g.contact), FenceAfter: g.fenceAfter, Suspended: suspended, Busy: w.breakOff != nil})
 	g.mu.Unlock()
 	switch duty {
-	case protect.DutyAsk, protect.DutyDown, protect.DutyBind, protect.DutyAlone:
+	case lease.ActionRequest, lease.ActionCheck, lease.ActionBind, lease.ActionRelease:
 		g.askFor(ctx, guest, duty)
-	case protect.DutyHalt:
+	case lease.ActionPause:
 		return !g.halt(ctx, guest.UUID, guest.Name)
-	case protect.DutyNone:
+	case lease.ActionNone:
 	}
 	return false
 }
 
 // askFor asks the leader whether a primary may serve, and follows the answer.
-func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty protect.Duty) {
+func (g *guard) askFor(ctx context.Context, guest ft.Guest, duty lease.Action) {
 	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
 	defer cancel()
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
-	q, drills := w.Ask(g.host, guest.UUID, *guest.Pair, duty), w.Drills()
+	q, drills := w.Request(g.host, guest.UUID, *guest.Pair, duty), w.Drills()
 	g.mu.Unlock()
 	a, err := g.ask(quick, q)
 	g.mu.Lock()
@@ -321,7 +322,7 @@ func (g *guard) hasSeen(uuid string) bool {
 func (g *guard) isHalted(uuid string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.halves[uuid] != nil && g.halves[uuid].Halted()
+	return g.halves[uuid] != nil && g.halves[uuid].Paused()
 }
 
 // guardedMechanism is a livemigrate.Mechanism whose orders release a guest that must be halted, and continue when it may

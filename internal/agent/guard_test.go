@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
 
@@ -137,8 +137,8 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
-		g.primary("u-1").Go()
-		g.primary("u-1").Halt()
+		g.primary("u-1").Switchover()
+		g.primary("u-1").Expire()
 		g.look(t.Context())
 		if h.guest.State != ft.GuestPaused {
 			t.Fatalf("%v: the guest goes on without an answer", answer)
@@ -158,11 +158,11 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	g := &guard{host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now()}
 	g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		g.primary("u-1").Plan(true)
-		g.primary("u-1").Halt()
+		g.primary("u-1").Expire()
 		h.guest.State = ft.GuestPaused
 		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}
-	g.askFor(t.Context(), h.guest, protect.DutyBind)
+	g.askFor(t.Context(), h.guest, lease.ActionBind)
 	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
 		t.Errorf("it is %v, beside the secondary that is promoted", h.guest.State)
 	}
@@ -243,7 +243,7 @@ func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
 			g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				g.mu.Lock()
 				defer g.mu.Unlock()
-				g.primary("u-1").Halt()
+				g.primary("u-1").Expire()
 				return wire.LeaseAnswer{May: tt.may}, nil
 			}
 			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
@@ -329,7 +329,7 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		began, done := time.Now(), make(chan struct{})
 		go func() { defer close(done); _ = g.Run(ctx) }()
-		time.Sleep(g.fenceAfter + protect.HaltMargin)
+		time.Sleep(g.fenceAfter + lease.HaltMargin)
 		cancel()
 		<-done
 		for _, guest := range h.guests {

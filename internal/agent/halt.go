@@ -8,7 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
 
@@ -17,7 +17,7 @@ import (
 func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 	g.mu.Lock()
 	w := g.primary(uuid)
-	first := w.Halt()
+	first := w.Expire()
 	if w.release == nil {
 		w.release = g.hv.Hold(uuid)
 	}
@@ -54,7 +54,7 @@ func (g *guard) halt(ctx context.Context, uuid, name string) bool {
 func (g *guard) serve(ctx context.Context, guest ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
 	g.mu.Lock()
 	w := g.primary(guest.UUID)
-	halted, leaves, asleep := w.Halted(), w.Leaves(guest), w.asleep
+	halted, leaves, asleep := w.Paused(), w.MustRelease(guest), w.asleep
 	g.mu.Unlock()
 	if halted {
 		quick, cancel := context.WithTimeout(ctx, leader.GoOnTimeout)
@@ -74,7 +74,7 @@ func (g *guard) serve(ctx context.Context, guest ft.Guest, q wire.LeaseRequest, 
 		g.log.Warn().Str("guest", guest.Name).Msg("the leader confirms that there was no failover: the guest continues")
 	}
 	g.mu.Lock()
-	w.Serve(q, record)
+	w.Grant(q, record)
 	g.hv.Obsolete(guest.UUID, record.Generation)
 	w.letGo()
 	g.mu.Unlock()
@@ -89,7 +89,7 @@ func (g *guard) serve(ctx context.Context, guest ft.Guest, q wire.LeaseRequest, 
 func (g *guard) leaveBehind(ctx context.Context, guest ft.Guest) error {
 	if guest.Pair.Mechanism == ft.MechanismMirror && guest.Pair.Replication.Peer.Host != "" {
 		g.mu.Lock()
-		q := g.primary(guest.UUID).Ask(g.host, guest.UUID, *guest.Pair, protect.DutyAlone)
+		q := g.primary(guest.UUID).Request(g.host, guest.UUID, *guest.Pair, lease.ActionRelease)
 		g.mu.Unlock()
 		a, err := g.ask(ctx, q)
 		if !leader.Settled(err, new(bool)) {
@@ -175,7 +175,7 @@ func (g *guard) hands(uuid string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	w := g.primary(uuid)
-	w.Go()
+	w.Switchover()
 	w.letGo()
 }
 
@@ -188,7 +188,7 @@ func (g *guard) stands(ctx context.Context, uuid string) {
 		return
 	}
 	for _, guest := range guests {
-		if h, known := g.hv.Health(uuid); guest.UUID == uuid && known && protect.Guarded(guest) && h.Shown(guest).State == ft.GuestPaused {
+		if h, known := g.hv.Health(uuid); guest.UUID == uuid && known && lease.Guarded(guest) && h.Shown(guest).State == ft.GuestPaused {
 			g.halt(ctx, uuid, guest.Name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
 
@@ -45,7 +45,7 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 	for name, refuses := range map[string]bool{"its guest can be paused": false, "its guest cannot": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, dev := time.Now(), &resetting{due: time.Now().Add(protect.WatchdogTimeout)}
+				began, dev := time.Now(), &resetting{due: time.Now().Add(lease.WatchdogTimeout)}
 				last := lastContact{file: filepath.Join(t.TempDir(), "contact"), clock: func() time.Duration { return time.Since(began) + time.Hour }}
 				host, _, _, _ := watchdogOf(refuses)
 				reset := dev.hasReset
@@ -55,7 +55,7 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 					g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						return wire.LeaseAnswer{}, errors.New("no leader")
 					}
-					d.open = func() (Watchdog, error) { return dev, dev.Pet(protect.WatchdogTimeoutMin) } // the kernel counts from its opening
+					d.open = func() (Watchdog, error) { return dev, dev.Pet(lease.WatchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 					var parts sync.WaitGroup
 					parts.Go(func() { _ = g.Run(ctx) })

@@ -14,9 +14,9 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
 	"ftagent/internal/metrics"
-	"ftagent/internal/protect"
 )
 
 // lead is what this host does while it leads. It exists on voters only.
@@ -122,7 +122,7 @@ func (l *lead) settings() leader.Settings {
 	modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
 		MaxUnprotected: l.cfg.COLO.MaxUnprotectedPairs,
-		Failover:       leader.FailoverSettings{Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(), ResetAfter: protect.ResetsAfter(f.FenceAfter, protect.WatchdogTimeout)},
+		Failover:       leader.FailoverSettings{Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(), ResetAfter: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout)},
 		Attempts:       p.Attempts, Replan: p.Replan, Brake: leader.Brake{Share: a.BrakeShare, Within: a.BrakeWithin},
 		Auto: leader.Auto{On: p.Mode == "auto", After: a.After, MovesPerHour: a.MovesPerHour, Windows: a.Windows, Cooldown: a.Cooldown, Even: a.Even},
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/leader"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/watchdog"
 )
 
@@ -29,7 +29,7 @@ type hostWatchdog struct {
 	log    zerolog.Logger
 
 	mu     sync.Mutex
-	reset  protect.SelfReset
+	reset  lease.SelfReset
 	dev    Watchdog // nil: disarmed
 	ends   bool     // the agent is ending
 	failed string   // why it could not be armed
@@ -46,8 +46,8 @@ func (a *Agent) buildWatchdog() *hostWatchdog {
 		open = func(path string, timeout time.Duration) (Watchdog, error) { return watchdog.Open(path, timeout) }
 	}
 	return &hostWatchdog{
-		open:  func() (Watchdog, error) { return open(path, protect.WatchdogTimeoutMin) },
-		guard: a.guard, reset: protect.SelfReset{FenceAfter: a.cfg.Failover.FenceAfter}, report: a.reportSoon.kick, log: a.component("watchdog"),
+		open:  func() (Watchdog, error) { return open(path, lease.WatchdogTimeoutMin) },
+		guard: a.guard, reset: lease.SelfReset{FenceAfter: a.cfg.Failover.FenceAfter}, report: a.reportSoon.kick, log: a.component("watchdog"),
 	}
 }
 
@@ -80,7 +80,7 @@ func (d *hostWatchdog) Run(ctx context.Context) error {
 	if d.reset.ArmsAtOnce(time.Since(d.guard.lookout().Contact)) {
 		d.arm()
 	}
-	tick := time.NewTicker(protect.PetEvery)
+	tick := time.NewTicker(lease.PetEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -104,7 +104,7 @@ func (d *hostWatchdog) arm() {
 		return
 	}
 	d.dev, d.failed = dev, ""
-	d.log.Info().Dur("timeout_ms", protect.WatchdogTimeout).Msg("the watchdog is armed")
+	d.log.Info().Dur("timeout_ms", lease.WatchdogTimeout).Msg("the watchdog is armed")
 	d.report()
 }
 
@@ -116,7 +116,7 @@ func (d *hostWatchdog) tend() bool {
 	care, report := d.reset.Tend(time.Now(), is)
 	if !is.Armed {
 		d.mu.Unlock()
-		if care == protect.CareArm {
+		if care == lease.CareArm {
 			d.arm()
 		}
 		return false
@@ -125,14 +125,14 @@ func (d *hostWatchdog) tend() bool {
 	if report {
 		d.report()
 	}
-	if care == protect.CareDisarm {
+	if care == lease.CareDisarm {
 		d.disarm()
 		return false
 	}
 	if err := d.guard.last.write(time.Since(is.Contact)); err != nil {
 		d.log.Warn().Err(err).Msg("the time of the last contact with a leader was not stored: if the agent crashes, this host may pause its guests too late")
 	}
-	if care == protect.CarePet {
+	if care == lease.CarePet {
 		if err := d.dev.Pet(d.reset.Timeout(time.Now(), is)); err != nil {
 			d.log.Error().Err(err).Msg("the watchdog does not respond, and may reset this host")
 		}
@@ -181,8 +181,8 @@ func (d *hostWatchdog) goodbye() {
 }
 
 // lookout returns what the watchdog needs to know about the primaries of this host.
-func (g *guard) lookout() protect.Lookout {
+func (g *guard) lookout() lease.Lookout {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return protect.Lookout{Contact: g.contact, Newest: g.newest, Bare: g.bare}
+	return lease.Lookout{Contact: g.contact, Newest: g.newest, Bare: g.bare}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/virt"
 	"ftagent/internal/wire"
 )
@@ -60,7 +60,7 @@ func watchdogOf(refuses bool) (*stubborn, *guard, *hostWatchdog, *countingWatchd
 		},
 	}
 	dev := &countingWatchdog{}
-	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: protect.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev
+	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: lease.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev
 }
 
 // busyQEMU is a host whose guest is paused, but its QEMU still waits for a silent copy. So nobody but Halt knows it.

@@ -37,20 +37,6 @@ type Settings struct {
 	FenceAfter time.Duration
 }
 
-// haltWithin is how much longer than failover.fence_after the writes of a mirrored guest wait for its copy. By then the guest
-// either continues alone, confirmed by the leader, or is paused.
-const haltWithin = 10 * time.Second
-
-// WritesWait returns Settings.HoldWrites. If the host has a watchdog, nobody may have paused the guest until that resets the
-// host. The leader then starts the guest from its copy, if they were disconnected at most failover.fence_after before the
-// host was last heard. So no write may have failed by then.
-func WritesWait(fenceAfter time.Duration, watchdog bool) time.Duration {
-	if watchdog {
-		return fenceAfter + ResetsAfter(fenceAfter, WatchdogTimeout)
-	}
-	return fenceAfter + haltWithin
-}
-
 // leaveAfter returns how long writes of a mirrored guest may wait for its copy before the guest leaves the copy. The
 // leader then still has time to confirm that.
 func (s Settings) leaveAfter() time.Duration { return max(s.FenceAfter-3*time.Second, s.FenceAfter/2) }

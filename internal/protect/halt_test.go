@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 )
 
 // A halted primary stays paused, although the end of COLO resumes guests, and continues only when it is allowed to.
@@ -105,7 +106,7 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 		if err := e.GoOn(t.Context(), guestUUID); !errors.Is(err, errNewerCopy) || w.primary().Run != "paused" || p.mark().Replication.Generation != 2 {
 			t.Errorf("%v, it is %s, and its metadata say %+v: want it halted, and the new copy named", err, w.primary().Run, p.mark().Replication)
 		}
-		if !(&SelfHalt{halted: true}).Leaves(p.guest(t)) {
+		if !new(lease.Lease).MustRelease(p.guest(t)) {
 			t.Error("the leader is not asked about the new copy")
 		}
 		if err := e.GoOn(t.Context(), guestUUID); err != nil || w.primary().Run != "running" || len(written(w.primary(), 1)) > 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
@@ -396,69 +397,6 @@ func TestACopyWithManyTroublesIsLeft(t *testing.T) {
 	}
 }
 
-// A mirrored guest is never bound to its copy. If it is paused just after its copy joined, nobody halted it. If it was
-// restarted, it reports at once that it runs alone.
-func TestDutiesOfAMirroredGuest(t *testing.T) {
-	// In the first look it is paused for a moment, because its copy is just joining.
-	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
-	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
-	joins := SelfHalt{}
-	if got := joins.Duty(Sighting{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != DutyNone || joins.Halted() {
-		t.Errorf("a guest that stands for a moment: duty %d, halted %v: want it let be", got, joins.Halted())
-	}
-	// It got a copy after QEMU was asked. Reporting it as alone would end that copy.
-	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: noCopy}
-	moved := *mark
-	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
-	if got := (&SelfHalt{}).Duty(Sighting{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != DutyNone {
-		t.Errorf("a guest that has a copy just now: duty %d, want none", got)
-	}
-	for _, tt := range []struct {
-		name   string
-		state  ft.GuestState
-		health ft.ReplicationHealth
-		known  bool
-		want   Duty
-	}{
-		{"its writes are about to fail, and may", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 11 * time.Second}, true, DutyNone},
-		{"its copy has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, DutyNone},
-		{"halted by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, DutyAsk},
-		{"well", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, DutyNone},
-		{"its writes wait for its copy", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, DutyNone},
-		{"its writes are about to fail", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 10 * time.Second}, true, DutyHalt},
-		{"started anew", ft.GuestRunning, ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, DutyAlone},
-	} {
-		var w SelfHalt
-		g := ft.Guest{UUID: "u", State: tt.state, Health: &tt.health, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
-		}}
-		if tt.known {
-			w.Serve(w.Ask("a", "u", *g.Pair, DutyAsk), ft.ServeRecord{Count: 1})
-		}
-		may := strings.HasSuffix(tt.name, "and may") // an order is replacing that copy
-		if may {
-			w.Serve(w.Ask("a", "u", *g.Pair, DutyAlone), ft.ServeRecord{Count: 2})
-		}
-		for range standsLooks - 1 {
-			w.Duty(Sighting{Guest: g, FenceAfter: 10 * time.Second, Carried: may})
-		}
-		if got := w.Duty(Sighting{Guest: g, FenceAfter: 10 * time.Second, Carried: may}); got != tt.want {
-			t.Errorf("%s: duty %d, want %d", tt.name, got, tt.want)
-		}
-	}
-	// It has left its old copy for a new one, and its metadata could not be written. Then its host is cut off.
-	for joined, want := range map[int]Duty{3: DutyNone, 4: DutyHalt} {
-		var w SelfHalt
-		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute, Joined: joined}, Pair: &ft.PairMark{
-			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
-		}}
-		w.Serve(w.Ask("a", "u", *g.Pair, DutyAlone), ft.ServeRecord{Count: 2})
-		if got := w.Duty(Sighting{Guest: g, Silence: time.Minute, FenceAfter: 10 * time.Second}); got != want {
-			t.Errorf("cut off, and it writes to copy %d: duty %d, want %d", joined, got, want)
-		}
-	}
-}
-
 // If the guest's own disk fails to write, this is reported while the guest is paused because of it, and for some time
 // after an error.
 func TestOwnDiskThatFails(t *testing.T) {
@@ -572,7 +510,7 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 		return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	}
 	var v Health
-	var w SelfHalt
+	var w lease.Lease
 	v.Marked(*mark(ft.RoleSecondary))
 	v.Poll(now, State{Run: "running", Running: true, Mode: "none"}) // its mark is written last
 	_ = v.Judge(now, late)
@@ -580,10 +518,10 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 	for s := range 5 { // for so long QEMU is not asked again
 		h := v.Judge(now.Add(time.Duration(s)*time.Second), late)
 		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &h, Pair: mark(ft.RolePrimary)}
-		if d := w.Duty(Sighting{Guest: g, FenceAfter: 10 * time.Second}); d == DutyAlone {
+		if d := w.Next(lease.Observation{Guest: g, FenceAfter: 10 * time.Second}); d == lease.ActionRelease {
 			t.Fatalf("after %d s it is reported as alone: %+v", s, h)
-		} else if d == DutyAsk {
-			w.Serve(w.Ask("a", "u", *g.Pair, d), ft.ServeRecord{})
+		} else if d == lease.ActionRequest {
+			w.Grant(w.Request("a", "u", *g.Pair, d), ft.ServeRecord{})
 		}
 	}
 	v.Poll(now.Add(5*time.Second), State{Run: "running", Running: true, Mode: "primary", Generation: 1})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
 
@@ -145,14 +146,14 @@ func TestAGuestThatASwitchHasLeftPaused(t *testing.T) {
 	v.Poll(time.Now(), State{Run: "postmigrate", Mode: "primary"})
 	g := v.Judge(time.Now(), 0).Shown(ft.Guest{UUID: "u", State: ft.GuestRunning, Pair: &mark})
 	for _, carried := range []bool{true, false} {
-		var w SelfHalt
-		w.Go()
-		duty := DutyNone
-		for range standsLooks {
-			duty = w.Duty(Sighting{Guest: g, FenceAfter: time.Minute, Carried: carried})
+		var w lease.Lease
+		w.Switchover()
+		duty := lease.ActionNone
+		for range 4 { // checks in a row
+			duty = w.Next(lease.Observation{Guest: g, FenceAfter: time.Minute, Busy: carried})
 		}
-		if w.Found() == carried || (duty == DutyAsk) == carried {
-			t.Errorf("the switchover goes on: %v: halted %v, duty %d", carried, w.Found(), duty)
+		if w.Paused() == carried || (duty == lease.ActionRequest) == carried {
+			t.Errorf("the switchover goes on: %v: halted %v, duty %d", carried, w.Paused(), duty)
 		}
 	}
 }

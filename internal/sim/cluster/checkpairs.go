@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
@@ -279,14 +280,14 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 }
 
 // duty returns the duty from protect.SelfHalt, or from a broken one.
-func (b Mutants) duty(w *protect.SelfHalt, s protect.Sighting) protect.Duty {
+func (b Mutants) duty(w *lease.Lease, s lease.Observation) lease.Action {
 	switch {
 	case b.Lease:
 		s.Silence = 0
 	case b.Heard:
 		s.Silence += s.FenceAfter - time.Second
 	}
-	return w.Duty(s)
+	return w.Next(s)
 }
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as

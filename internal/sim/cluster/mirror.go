@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 )
@@ -26,7 +27,7 @@ const (
 func (s *Sim) settings() protect.Settings {
 	c := hostSettings
 	c.FenceAfter = s.shape.settings.Failover.FenceAfter
-	if c.HoldWrites = protect.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
+	if c.HoldWrites = lease.WritesWait(c.FenceAfter, s.shape.watchdogs && !s.o.Mutants.Brief); s.o.Mutants.Unheld {
 		c.HoldWrites = 0
 	}
 	return c
@@ -321,7 +322,7 @@ func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
 	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
 		return
 	}
-	q := a.primary(g.UUID).Ask(a.name, g.UUID, mark, protect.DutyAlone)
+	q := a.primary(g.UUID).Request(a.name, g.UUID, mark, lease.ActionRelease)
 	q.Down = true
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	r, err := a.ask(quick, q)
@@ -354,7 +355,7 @@ func (a *agent) waits(ctx context.Context, at ft.HostID, uuid string) bool {
 // leaveBehind records that a primary continues without its secondary (agent.guard.leaveBehind).
 func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
 	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.Replication.Peer.Host != "" {
-		r, err := a.ask(ctx, a.primary(g.UUID).Ask(a.name, g.UUID, *g.Pair, protect.DutyAlone))
+		r, err := a.ask(ctx, a.primary(g.UUID).Request(a.name, g.UUID, *g.Pair, lease.ActionRelease))
 		if !leader.Settled(err, new(bool)) {
 			a.primary(g.UUID).Parts()
 		}

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
@@ -338,9 +339,9 @@ func (b Mutants) permission(until time.Time) time.Time {
 // watchdogTimeout returns when a watchdog that nobody pets resets its host.
 func (b Mutants) watchdogTimeout() time.Duration {
 	if b.Late {
-		return 4 * protect.WatchdogTimeout
+		return 4 * lease.WatchdogTimeout
 	}
-	return protect.WatchdogTimeout
+	return lease.WatchdogTimeout
 }
 
 func (b Mutants) links(h *host) protect.Links {

@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
@@ -30,15 +31,15 @@ type protection struct {
 	replacements map[string]*replacement
 	switchovers  map[string]switchover
 	looked       bool // whether this agent has looked at the host's primaries yet
-	newest       protect.Looked
-	reset        protect.SelfReset
+	newest       lease.Looked
+	reset        lease.SelfReset
 	ends         bool // it is being stopped in an orderly way
 	calls        int  // calls of libvirt that have not returned
 }
 
 // guardedPrimary is a primary that the guard looks after.
 type guardedPrimary struct {
-	protect.SelfHalt
+	lease.Lease
 	release  func() // lets the watch act on it again; nil: it already may
 	breakOff func() // interrupts the order or the switchover that has the guest; nil: none has it
 }
@@ -160,7 +161,7 @@ func (a *agent) able() {
 // paused reports whether the guard has paused a primary.
 func (a *agent) paused(uuid string) bool {
 	w := a.primaries[uuid]
-	return w != nil && w.Halted()
+	return w != nil && w.Paused()
 }
 
 func (a *agent) primary(uuid string) *guardedPrimary {
@@ -208,26 +209,26 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	if a.s.o.Mutants.Unconfirmed {
 		return nil
 	}
-	duty := protect.DutyAsk
+	duty := lease.ActionRequest
 	if alone {
-		duty = protect.DutyAlone
+		duty = lease.ActionRelease
 	}
 	w := a.primary(uuid)
-	q := w.Ask(a.name, uuid, mark, duty)
+	q := w.Request(a.name, uuid, mark, duty)
 	r, err := a.ask(ctx, q)
 	switch {
 	case err != nil:
 		return err
-	case alone && r.May == ft.LeaseGranted && w.Halted():
+	case alone && r.May == ft.LeaseGranted && w.Paused():
 		return errors.New("it may leave its secondary, but was paused before the leader answered")
-	case w.Halted() || r.May != ft.LeaseGranted:
+	case w.Paused() || r.May != ft.LeaseGranted:
 		w.Doubt()
 		return refusal(ft.RefusedFenced, "it is failed over, or about to be")
 	}
 	if alone {
 		a.s.fig.count("(primaries that went standalone)")
 	}
-	w.Serve(q, r.Record)
+	w.Grant(q, r.Record)
 	a.watch.Obsolete(uuid, r.Record.Generation)
 	return nil
 }
@@ -263,17 +264,17 @@ func (a *agent) guard(ctx context.Context) {
 		quick, cancel := within(ctx, leader.GuardTimeout)
 		guests, err := a.kvm.Guests(quick)
 		cancel()
-		guarded, started, seen, busy := false, err == nil, protect.Looked{At: epoch.Add(began)}, 1
+		guarded, started, seen, busy := false, err == nil, lease.Looked{At: epoch.Add(began)}, 1
 		here := map[string]bool{}
 		for _, g := range guests {
 			started = started && !a.due(g)
-			if a.due(g) && !protect.Guarded(g) {
+			if a.due(g) && !lease.Guarded(g) {
 				a.startWithHost(ctx, g)
 			}
-			if protect.Stray(g) {
+			if lease.Stray(g) {
 				a.endStray(ctx, g)
 			}
-			if !protect.Guarded(g) && !a.joined(g) {
+			if !lease.Guarded(g) && !a.joined(g) {
 				continue
 			}
 			here[g.UUID] = true
@@ -308,7 +309,7 @@ func (a *agent) guard(ctx context.Context) {
 // joined reports whether a guest must be guarded although its metadata name no replica.
 func (a *agent) joined(g ft.Guest) bool {
 	h, known := a.watch.Health(g.UUID)
-	return known && protect.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.paused(g.UUID))
+	return known && lease.Joined(g, h) && (a.s.now-a.contact >= a.s.shape.settings.Failover.FenceAfter || a.paused(g.UUID))
 }
 
 // tend does what is necessary for one primary. It reports whether the primary may be running although it must be paused.
@@ -318,16 +319,16 @@ func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
 		g = h.Shown(g)
 	}
 	w := a.primary(g.UUID)
-	s := protect.Sighting{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Suspended: suspended, Carried: w.breakOff != nil}
-	switch duty := a.s.o.Mutants.duty(&w.SelfHalt, s); duty {
-	case protect.DutyAsk, protect.DutyDown, protect.DutyBind, protect.DutyAlone:
-		a.askFor(ctx, g, w.Ask(a.name, g.UUID, *g.Pair, duty))
-	case protect.DutyHalt:
-		if x := a.half(g.UUID); !w.Halted() && x != nil {
+	s := lease.Observation{Guest: g, Silence: a.s.now - a.contact, FenceAfter: a.s.shape.settings.Failover.FenceAfter, Suspended: suspended, Busy: w.breakOff != nil}
+	switch duty := a.s.o.Mutants.duty(&w.Lease, s); duty {
+	case lease.ActionRequest, lease.ActionCheck, lease.ActionBind, lease.ActionRelease:
+		a.askFor(ctx, g, w.Request(a.name, g.UUID, *g.Pair, duty))
+	case lease.ActionPause:
+		if x := a.half(g.UUID); !w.Paused() && x != nil {
 			a.s.checkPause(a, x)
 		}
 		return !a.haltGuest(ctx, g)
-	case protect.DutyNone:
+	case lease.ActionNone:
 	}
 	return false
 }
@@ -335,7 +336,7 @@ func (a *agent) tend(ctx context.Context, g ft.Guest) (loose bool) {
 // haltPrimary pauses a primary. An order that works on it is interrupted first.
 func (a *agent) haltPrimary(ctx context.Context, g ft.Guest) error {
 	w := a.primary(g.UUID)
-	if w.Halt() {
+	if w.Expire() {
 		a.s.fig.count("(primaries paused)")
 		a.s.trace.add("%s: %s is paused", a.name, g.Name)
 	}
@@ -375,7 +376,7 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q wire.LeaseRequest) {
 		err = errors.New("a drill has begun since the question")
 	}
 	switch {
-	case err != nil && a.primary(g.UUID).Halted(), err == nil && !q.Down && r.May == ft.LeaseWait:
+	case err != nil && a.primary(g.UUID).Paused(), err == nil && !q.Down && r.May == ft.LeaseWait:
 		a.haltGuest(ctx, g)
 	case err == nil && q.Down && r.May != ft.LeaseRevoked && a.due(g):
 		a.startWithHost(ctx, g)
@@ -390,11 +391,11 @@ func (a *agent) askFor(ctx context.Context, g ft.Guest, q wire.LeaseRequest) {
 // serve lets a primary run. If it is paused, serve resumes it.
 func (a *agent) serve(ctx context.Context, g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
 	w := a.primary(g.UUID)
-	if w.Halted() && g.State.Active() {
+	if w.Paused() && g.State.Active() {
 		quick, cancel := within(ctx, leader.GoOnTimeout)
 		defer cancel()
 		var err error
-		if w.Leaves(g) {
+		if w.MustRelease(g) {
 			err = a.leaveBehind(quick, g)
 		}
 		if err == nil {
@@ -416,7 +417,7 @@ func (a *agent) serve(ctx context.Context, g ft.Guest, q wire.LeaseRequest, reco
 			x.life, x.d.g.protected.wish = a.s.lives(x), wish{}
 		}
 	}
-	w.Serve(q, record)
+	w.Grant(q, record)
 	a.watch.Obsolete(g.UUID, record.Generation)
 	w.letGo()
 }

@@ -50,7 +50,7 @@ func (t *replacement) carry(ctx context.Context, resumed bool) error {
 // has looked at the guest.
 func (t *replacement) waits() bool {
 	w := t.a.primaries[t.c.o.GuestUUID()]
-	return w != nil && (w.Halted() || !w.Seen()) || !t.a.looked
+	return w != nil && (w.Paused() || !w.Seen()) || !t.a.looked
 }
 
 func (t *replacement) tell(st ft.OrderStatus) {

@@ -8,8 +8,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
-	"ftagent/internal/protect"
 )
 
 // scene is a run that a person has written (testdata/scenarios): a cluster without random faults, and what happens to
@@ -85,7 +85,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 		}
 	case f[0] == "watchdogs" && len(f) == 1:
 		sc.shape.watchdogs = true
-		sc.shape.settings.Failover.ResetAfter = protect.ResetsAfter(sc.shape.settings.Failover.FenceAfter, protect.WatchdogTimeout)
+		sc.shape.settings.Failover.ResetAfter = lease.ResetsAfter(sc.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
 	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
 		sc.pairs = append(sc.pairs, f)
 	case f[0] == "at" && len(f) > 2:

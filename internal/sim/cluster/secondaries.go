@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
@@ -145,7 +146,7 @@ func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:
-		case !protect.Guarded(g) || g.Pair.Replication.Generation != r.Generation:
+		case !lease.Guarded(g) || g.Pair.Replication.Generation != r.Generation:
 			err = refusal(ft.RefusedPrimary, "no such primary")
 		case g.State.Active():
 			b.primary(r.UUID).Plan(true)

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
@@ -62,7 +63,7 @@ func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
 // hands notes that a guest may run until it has been handed to its replica (agent.guard.hands).
 func (a *agent) hands(uuid string) {
 	w := a.primary(uuid)
-	w.Go()
+	w.Switchover()
 	w.letGo()
 }
 
@@ -71,7 +72,7 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	defer cancel()
 	g, err := a.kvm.Guest(quick, uuid)
-	if h, known := a.watch.Health(uuid); err == nil && known && protect.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
+	if h, known := a.watch.Health(uuid); err == nil && known && lease.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
 		a.haltGuest(ctx, g)
 	}
 }

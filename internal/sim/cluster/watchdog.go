@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/leader"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 )
 
 // goodbyeTimeout is that of the agent.
@@ -28,7 +28,7 @@ func (h *host) pet(timeout time.Duration) {
 	s := h.s
 	at := s.now
 	h.dog.armed, h.dog.open, h.dog.petted, h.dog.timeout = true, true, at, timeout
-	late := s.o.Mutants.watchdogTimeout() - protect.WatchdogTimeout
+	late := s.o.Mutants.watchdogTimeout() - lease.WatchdogTimeout
 	s.after(timeout+late, "watchdog", func() {
 		if !h.dog.armed || h.dog.petted != at || h.dog.timeout != timeout {
 			return
@@ -54,7 +54,7 @@ func (h *host) releaseWatchdog() {
 
 // lastContact returns the last contact with a leader that counts for an agent that starts.
 func (h *host) lastContact() time.Duration {
-	limit := protect.ResetsAfter(h.s.shape.settings.Failover.FenceAfter, protect.WatchdogTimeout)
+	limit := lease.ResetsAfter(h.s.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
 	if at := h.dog.contact; h.dog.armed && at > 0 && h.s.now-at <= limit && !h.s.o.Mutants.Crashes {
 		return at
 	}
@@ -69,39 +69,39 @@ func (h *host) resetsBefore(parted time.Duration) bool {
 
 // minds makes an agent look after its host's watchdog (agent.hostWatchdog).
 func (a *agent) minds() {
-	a.reset = protect.SelfReset{FenceAfter: a.s.shape.settings.Failover.FenceAfter}
+	a.reset = lease.SelfReset{FenceAfter: a.s.shape.settings.Failover.FenceAfter}
 	if !a.s.shape.watchdogs {
 		return
 	}
 	if a.reset.ArmsAtOnce(a.s.now - a.contact) {
-		a.pet(protect.WatchdogTimeoutMin)
+		a.pet(lease.WatchdogTimeoutMin)
 	}
 	var tick func()
 	tick = func() {
 		a.tendWatchdog()
-		a.after(protect.PetEvery, "pets its watchdog", tick)
+		a.after(lease.PetEvery, "pets its watchdog", tick)
 	}
-	a.after(protect.PetEvery, "pets its watchdog", tick)
+	a.after(lease.PetEvery, "pets its watchdog", tick)
 }
 
 // tendWatchdog does what is needed now, and reports whether the watchdog is armed.
 func (a *agent) tendWatchdog() bool {
-	now, is := epoch.Add(a.s.now), protect.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
+	now, is := epoch.Add(a.s.now), lease.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
 	care, report := a.reset.Tend(now, is)
-	if report || care == protect.CareArm {
+	if report || care == lease.CareArm {
 		a.kick()
 	}
 	if a.dog.armed {
 		a.dog.contact = a.contact
 	}
 	switch care {
-	case protect.CareArm:
-		a.pet(protect.WatchdogTimeoutMin)
-	case protect.CarePet:
+	case lease.CareArm:
+		a.pet(lease.WatchdogTimeoutMin)
+	case lease.CarePet:
 		a.pet(a.reset.Timeout(now, is))
-	case protect.CareDisarm:
+	case lease.CareDisarm:
 		a.dog = watchdog{}
-	case protect.CareNone:
+	case lease.CareNone:
 	}
 	return a.dog.armed
 }

@@ -5,7 +5,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
-	"ftagent/internal/protect"
+	"ftagent/internal/lease"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -36,7 +36,7 @@ func (s *Sim) drawProtection(sh *shape) {
 		Mode:         []leader.FailoverMode{leader.FailoverAuto, leader.FailoverAuto, leader.FailoverConfirm, leader.FailoverOff}[s.rng.IntN(4)],
 		FenceAfter:   fence,
 		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
-		ResetAfter:   protect.ResetsAfter(fence, protect.WatchdogTimeout),
+		ResetAfter:   lease.ResetsAfter(fence, lease.WatchdogTimeout),
 	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {

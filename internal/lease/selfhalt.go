@@ -1,4 +1,4 @@
-package protect
+package lease
 
 import (
 	"time"
@@ -7,9 +7,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// SelfHalt is what a host remembers about one of its primaries, to prevent it from serving beside a promoted secondary.
+// Lease is what a host remembers about one of its primaries, to prevent it from serving beside a promoted secondary.
 // It only decides; its callers act. The zero value is ready to use.
-type SelfHalt struct {
+type Lease struct {
 	seen    bool // this agent has looked at the guest
 	known   bool // the leader has said that it may serve
 	halted  bool // we halted it, until the leader says that it may serve
@@ -26,21 +26,21 @@ type SelfHalt struct {
 	count uint64
 }
 
-// Duty is what to do about a primary now.
-type Duty uint8
+// Action is what to do about a primary now.
+type Action uint8
 
 // The duties.
 const (
-	DutyNone  Duty = iota
-	DutyAsk        // ask the leader whether it may serve
-	DutyDown       // ask the leader whether it is obsolete: it does not run
-	DutyBind       // tell the leader that it serves only together with its secondary
-	DutyAlone      // tell the leader that it runs without a secondary
-	DutyHalt       // pause it
+	ActionNone    Action = iota
+	ActionRequest        // ask the leader whether it may serve
+	ActionCheck          // ask the leader whether it is obsolete: it does not run
+	ActionBind           // tell the leader that it serves only together with its secondary
+	ActionRelease        // tell the leader that it runs without a secondary
+	ActionPause          // pause it
 )
 
-// Sighting describes the current state of a primary.
-type Sighting struct {
+// Observation describes the current state of a primary.
+type Observation struct {
 	Guest ft.Guest // with its COLO health, if known
 	// Silence is how long no leader with quorum has accepted a report from this host. It counts from when the last
 	// accepted report was sent.
@@ -48,8 +48,8 @@ type Sighting struct {
 	FenceAfter time.Duration
 	// Suspended means that somebody, or an error, has paused the guest, and not an agent.
 	Suspended bool
-	// Carried means that an order is working on the guest, which may already run with a new secondary.
-	Carried bool
+	// Busy means that an order is working on the guest, which may already run with a new secondary.
+	Busy bool
 }
 
 // Guarded reports whether a guest is a primary that may have been failed over, that is, one for which a secondary was
@@ -81,11 +81,11 @@ const settled = 2 * time.Second
 // agent halted it. Orders and some queries pause it for moments.
 const standsLooks = 4
 
-// Duty returns what to do about a guarded primary.
-func (w *SelfHalt) Duty(s Sighting) Duty {
+// Next returns what to do about a guarded primary.
+func (w *Lease) Next(s Observation) Action {
 	h, cut := s.Guest.Health, s.Silence >= s.FenceAfter
 	if h != nil && h.Generation != 0 && h.Generation != s.Guest.Pair.Replication.Generation && s.Guest.State.Active() && !cut {
-		return DutyNone // QEMU's answer is about an earlier copy; the next one comes in a moment
+		return ActionNone // QEMU's answer is about an earlier copy; the next one comes in a moment
 	}
 	mirror := s.Guest.Pair.Mechanism == ft.MechanismMirror
 	outOfCOLO := h != nil && (h.Mode == "none" || mirror)
@@ -93,16 +93,16 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 	if h != nil {
 		made = max(made, h.Joined)
 	}
-	lone := w.alone >= made && !s.Carried && outOfCOLO
+	lone := w.alone >= made && !s.Busy && outOfCOLO
 	// A mirrored guest that was restarted writes without its copy, whatever its mark says.
 	runsAlone := outOfCOLO && h.Protection == ft.ProtectionUnprotected && (mirror || s.Guest.Pair.Replication.State == ft.ProtectionUnprotected)
 	if !w.seen && s.Guest.State.Active() {
 		if (h == nil || h.Mode == "" || mirror && h.For < settled) && !cut {
-			return DutyNone // QEMU has not said yet whether it is paused, and libvirt cannot tell
+			return ActionNone // QEMU has not said yet whether it is paused, and libvirt cannot tell
 		}
 		stands := outOfCOLO && s.Guest.State == ft.GuestPaused && !s.Suspended
 		if w.stood++; stands && mirror && !cut && w.stood < standsLooks {
-			return DutyNone
+			return ActionNone
 		}
 		w.halted, w.found = stands, stands // by an earlier agent of this host; it must not resume by itself
 	}
@@ -112,11 +112,11 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 		// its orders need not wait.
 		w.known, w.halted = false, false
 		if cut {
-			return DutyNone
+			return ActionNone
 		}
-		return DutyDown
+		return ActionCheck
 	}
-	if w.sent++; h == nil || !h.Sent || s.Carried || w.halted {
+	if w.sent++; h == nil || !h.Sent || s.Busy || w.halted {
 		w.sent = 0
 	} else if w.sent >= standsLooks { // the switchover has ended undecided: only the leader's answer resumes the guest
 		w.halted, w.found = true, true
@@ -126,72 +126,72 @@ func (w *SelfHalt) Duty(s Sighting) Duty {
 	waits := mirror && h != nil && h.Mode == "primary" && w.alone < s.Guest.Pair.Replication.Generation && s.Guest.Pair.Replication.State != ft.ProtectionUnprotected && h.Apart >= s.FenceAfter
 	switch {
 	case !cut && (!w.known || w.halted && !w.planned):
-		return DutyAsk
+		return ActionRequest
 	case w.halted || (cut || waits) && !lone:
-		return DutyHalt
+		return ActionPause
 	case !cut && !w.halted && w.alone < s.Guest.Pair.Replication.Generation && s.Guest.State == ft.GuestRunning && runsAlone:
-		return DutyAlone
-	case !cut && !w.halted && !s.Carried && !mirror && h != nil && h.Mode == "primary" && h.Protection == ft.ProtectionProtected && w.bound != s.Guest.Pair.Replication.Generation:
-		return DutyBind
+		return ActionRelease
+	case !cut && !w.halted && !s.Busy && !mirror && h != nil && h.Mode == "primary" && h.Protection == ft.ProtectionProtected && w.bound != s.Guest.Pair.Replication.Generation:
+		return ActionBind
 	}
-	return DutyNone
+	return ActionNone
 }
 
-// Ask returns the question to the leader that belongs to a duty, for a primary of this host.
-func (w *SelfHalt) Ask(host ft.HostID, uuid string, mark ft.PairMark, d Duty) wire.LeaseRequest {
+// Request returns the question to the leader that belongs to a duty, for a primary of this host.
+func (w *Lease) Request(host ft.HostID, uuid string, mark ft.PairMark, d Action) wire.LeaseRequest {
 	half := ft.LeaseHolder{Pair: mark.Name, UUID: uuid, Host: host, Generation: mark.Replication.Generation}
-	if d == DutyBind {
+	if d == ActionBind {
 		half.Bound, half.Count = true, w.count
 	}
-	return wire.LeaseRequest{Half: half, Alone: d == DutyAlone, Down: d == DutyDown}
+	return wire.LeaseRequest{Half: half, Alone: d == ActionRelease, Down: d == ActionCheck}
 }
 
 // Seen reports whether this agent has looked at the guest. Before that, we do not know whether the guest must be
 // halted.
-func (w *SelfHalt) Seen() bool { return w.seen }
+func (w *Lease) Seen() bool { return w.seen }
 
-// Halted reports whether the guest must be halted.
-func (w *SelfHalt) Halted() bool { return w.halted }
+// Paused reports whether the guest must be halted.
+func (w *Lease) Paused() bool { return w.halted }
 
 // Found reports whether an earlier agent halted the guest. Writes may have failed on its copy since, and only that agent
 // would know.
-func (w *SelfHalt) Found() bool { return w.halted && w.found }
+func (w *Lease) Found() bool { return w.halted && w.found }
 
 // Parts notes that the ledger may say that the guest's copy is obsolete: the answer was lost.
-func (w *SelfHalt) Parts() { w.parting = true }
+func (w *Lease) Parts() { w.parting = true }
 
-// Leaves reports whether a halted guest that may serve leaves its secondary for good. Only a mirrored guest can keep it, if the
+// MustRelease reports whether a halted guest that may serve leaves its secondary for good. Only a mirrored guest can keep it, if the
 // copy certainly has all writes and can be started.
-func (w *SelfHalt) Leaves(g ft.Guest) bool {
+func (w *Lease) MustRelease(g ft.Guest) bool {
 	return g.Pair.Mechanism == ft.MechanismCOLO || w.Found() || w.parting || g.Health == nil || g.Health.Protection != ft.ProtectionProtected ||
 		g.Pair.Replication.State == ft.ProtectionUnprotected
 }
 
-// Halt notes that the guest must be halted until the leader says otherwise. first is true if it was not halted before.
-func (w *SelfHalt) Halt() (first bool) {
+// Expire notes that the guest must be halted until the leader says otherwise. first is true if it was not halted before.
+func (w *Lease) Expire() (first bool) {
 	first = !w.halted
 	w.halted, w.known = true, false
 	return first
 }
 
 // Plan begins or ends a drill. During a drill the guest is halted, and does not ask the leader.
-func (w *SelfHalt) Plan(on bool) {
+func (w *Lease) Plan(on bool) {
 	if w.planned = on; on {
 		w.drills++
 	}
 }
 
 // Drills changes whenever a drill halts the guest. An answer to a question from before that must not resume it.
-func (w *SelfHalt) Drills() int { return w.drills }
+func (w *Lease) Drills() int { return w.drills }
 
-// Go notes that the leader is moving the guest to its copy, and lets it run until then.
-func (w *SelfHalt) Go() { w.seen, w.known, w.halted = true, true, false }
+// Switchover notes that the leader is moving the guest to its copy, and lets it run until then.
+func (w *Lease) Switchover() { w.seen, w.known, w.halted = true, true, false }
 
 // Doubt notes that the leader did not confirm. It will be asked again.
-func (w *SelfHalt) Doubt() { w.known = false }
+func (w *Lease) Doubt() { w.known = false }
 
-// Serve notes that the leader has answered this question, and that the guest may serve.
-func (w *SelfHalt) Serve(q wire.LeaseRequest, record ft.ServeRecord) {
+// Grant notes that the leader has answered this question, and that the guest may serve.
+func (w *Lease) Grant(q wire.LeaseRequest, record ft.ServeRecord) {
 	w.known, w.halted, w.found, w.planned, w.parting = true, false, false, false, false
 	if record.Count >= w.count { // answers may arrive out of order
 		w.count, w.bound = record.Count, record.Bound

@@ -1,0 +1,2 @@
+// Package lease stops a primary that may no longer serve.
+package lease

@@ -1,0 +1,72 @@
+package lease
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A mirrored guest is never bound to its copy. If it is paused just after its copy joined, nobody halted it. If it was
+// restarted, it reports at once that it runs alone.
+func TestDutiesOfAMirroredGuest(t *testing.T) {
+	// In the first look it is paused for a moment, because its copy is just joining.
+	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
+	joins := Lease{}
+	if got := joins.Next(Observation{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != ActionNone || joins.Paused() {
+		t.Errorf("a guest that stands for a moment: duty %d, halted %v: want it let be", got, joins.Paused())
+	}
+	// It got a copy after QEMU was asked. Reporting it as alone would end that copy.
+	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: -1}
+	moved := *mark
+	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
+	if got := (&Lease{}).Next(Observation{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != ActionNone {
+		t.Errorf("a guest that has a copy just now: duty %d, want none", got)
+	}
+	for _, tt := range []struct {
+		name   string
+		state  ft.GuestState
+		health ft.ReplicationHealth
+		known  bool
+		want   Action
+	}{
+		{"its writes are about to fail, and may", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 11 * time.Second}, true, ActionNone},
+		{"its copy has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, ActionNone},
+		{"halted by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, ActionRequest},
+		{"well", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, ActionNone},
+		{"its writes wait for its copy", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, ActionNone},
+		{"its writes are about to fail", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 10 * time.Second}, true, ActionPause},
+		{"started anew", ft.GuestRunning, ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, ActionRelease},
+	} {
+		var w Lease
+		g := ft.Guest{UUID: "u", State: tt.state, Health: &tt.health, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
+		}}
+		if tt.known {
+			w.Grant(w.Request("a", "u", *g.Pair, ActionRequest), ft.ServeRecord{Count: 1})
+		}
+		may := strings.HasSuffix(tt.name, "and may") // an order is replacing that copy
+		if may {
+			w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
+		}
+		for range standsLooks - 1 {
+			w.Next(Observation{Guest: g, FenceAfter: 10 * time.Second, Busy: may})
+		}
+		if got := w.Next(Observation{Guest: g, FenceAfter: 10 * time.Second, Busy: may}); got != tt.want {
+			t.Errorf("%s: duty %d, want %d", tt.name, got, tt.want)
+		}
+	}
+	// It has left its old copy for a new one, and its metadata could not be written. Then its host is cut off.
+	for joined, want := range map[int]Action{3: ActionNone, 4: ActionPause} {
+		var w Lease
+		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute, Joined: joined}, Pair: &ft.PairMark{
+			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
+		}}
+		w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
+		if got := w.Next(Observation{Guest: g, Silence: time.Minute, FenceAfter: 10 * time.Second}); got != want {
+			t.Errorf("cut off, and it writes to copy %d: duty %d, want %d", joined, got, want)
+		}
+	}
+}
