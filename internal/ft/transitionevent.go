@@ -1,0 +1,213 @@
+package ft
+
+import "cmp"
+
+// ReplicationEvent is something that changes the metadata of a half: see PairMark.Apply.
+type ReplicationEvent interface {
+	// apply changes the role in m, and r, which is m's own copy of its Replication.
+	apply(m *PairMark, r *Replication)
+}
+
+// StartSync begins the replica of a primary that has none.
+type StartSync struct{ On HostID }
+
+func (e StartSync) apply(_ *PairMark, r *Replication) { r.State, r.Next = ProtectionSeeding, e.On }
+
+// StartReplacement begins a primary's next replica, while the present one still protects it.
+type StartReplacement struct{ On HostID }
+
+func (e StartReplacement) apply(_ *PairMark, r *Replication) {
+	r.State, r.Next = ProtectionMoving, e.On
+}
+
+// CompleteSync makes the new replica the one that protects the primary. It ends a suspension.
+type CompleteSync struct {
+	Generation int
+	Peer       Peer
+	Ports      Ports
+}
+
+func (e CompleteSync) apply(_ *PairMark, r *Replication) {
+	r.Generation, r.State, r.Peer, r.Ports = e.Generation, ProtectionProtected, e.Peer, e.Ports
+	r.Next, r.Suspended = "", nil
+}
+
+// AbortReplacement gives up the next replica. The present one has protected the primary throughout.
+type AbortReplacement struct{}
+
+func (AbortReplacement) apply(_ *PairMark, r *Replication) { r.State, r.Next = ProtectionProtected, "" }
+
+// AbortSync gives up the replica that was being made, and leaves the primary without any.
+type AbortSync struct {
+	// Generation is that of the replica if it may have been declared in sync, so that its number is never used again.
+	Generation int
+}
+
+func (e AbortSync) apply(_ *PairMark, r *Replication) {
+	r.Generation, r.State, r.Next = max(r.Generation, e.Generation), ProtectionUnprotected, ""
+}
+
+// GoStandalone records that a primary has left its replicas, which the ledger has outdated. Peer and Next still name their
+// hosts, so that the next order removes them.
+type GoStandalone struct {
+	Generation int  // of the newest replica, if the metadata may not name it
+	Resync     bool // the leader is to make another replica, in any mode
+}
+
+func (e GoStandalone) apply(_ *PairMark, r *Replication) {
+	r.Generation, r.State = max(r.Generation, e.Generation), ProtectionUnprotected
+	if e.Resync && r.Suspended == nil {
+		r.Suspended = &Suspension{}
+	}
+}
+
+// AdoptReplica names a replica that an interrupted order completed in QEMU, but did not record. The primary does not count
+// on it: it has the ledger outdate that generation, and then leaves all its replicas.
+type AdoptReplica struct{ Generation int }
+
+func (e AdoptReplica) apply(_ *PairMark, r *Replication) {
+	r.Generation, r.State, r.Peer.Host = e.Generation, ProtectionUnprotected, cmp.Or(r.Peer.Host, r.Next)
+}
+
+// UnseenGenerations is more than the generations that an order may use without recording them. It takes another one whenever
+// an agent was stopped during a sync.
+const UnseenGenerations = 100
+
+// Reboot prepares a primary for its start after its host has booted. A replica that was being made may have got in sync just
+// before, so its generation counts as used, and the ledger outdates it with the others.
+type Reboot struct{}
+
+func (Reboot) apply(_ *PairMark, r *Replication) {
+	if r.State = ProtectionUnprotected; r.Next != "" {
+		r.Generation += UnseenGenerations
+	}
+}
+
+// SkipGenerations records generations that a primary has found in QEMU and left, so that none is used again.
+type SkipGenerations struct{ UpTo int }
+
+func (e SkipGenerations) apply(_ *PairMark, r *Replication) { r.Generation = max(r.Generation, e.UpTo) }
+
+// SetSuspension begins, extends or ends a suspension. It takes effect when the primary is standalone.
+type SetSuspension struct{ Suspension }
+
+func (e SetSuspension) apply(_ *PairMark, r *Replication) { r.Suspended = &e.Suspension }
+
+// MarkInSync records that a replica receives each write from now on, as its primary says.
+type MarkInSync struct{}
+
+func (MarkInSync) apply(_ *PairMark, r *Replication) { r.State = ProtectionProtected }
+
+// Outdate records that a secondary must not take over, because it may lack writes.
+type Outdate struct{}
+
+func (Outdate) apply(_ *PairMark, r *Replication) { r.Outdated = true }
+
+// Invalidate records that a replica has lost an image. Nothing starts it, and no resync relies on its files.
+type Invalidate struct{}
+
+func (Invalidate) apply(_ *PairMark, r *Replication) { r.Outdated, r.State = true, ProtectionSeeding }
+
+// Promote makes a secondary the primary, in a failover. If the agent is stopped before a guest has booted, the event is
+// repeated on what is the primary by then.
+type Promote struct{ Generation int }
+
+func (e Promote) apply(m *PairMark, r *Replication) {
+	promote(m, r)
+	r.Generation = e.Generation
+}
+
+// PromoteOutdated is Promote from disks that lack writes, at an operator's request. The generation is a new one.
+type PromoteOutdated struct{ Generation int }
+
+func (e PromoteOutdated) apply(m *PairMark, r *Replication) { Promote(e).apply(m, r) }
+
+func promote(m *PairMark, r *Replication) {
+	m.Role, r.State, r.Peer, r.Ports = RolePrimary, ProtectionUnprotected, Peer{}, Ports{}
+	r.Outdated, r.Autostart, r.Machine = false, false, ""
+}
+
+// Retire records that a half was stopped because another host has taken over the guest.
+type Retire struct{}
+
+func (Retire) apply(m *PairMark, r *Replication) {
+	m.Role, r.State, r.Outdated = RoleSecondary, ProtectionUnprotected, true
+}
+
+// HandOver makes a primary the replica, in a switchover, after its memory was sent.
+type HandOver struct {
+	Peer     Peer  // the new primary
+	Ports    Ports // on which this half listens
+	Outdated bool  // its disks lack some of the guest's writes
+}
+
+func (e HandOver) apply(m *PairMark, r *Replication) {
+	m.Role, r.Peer, r.Ports, r.Outdated = RoleSecondary, e.Peer, e.Ports, e.Outdated
+}
+
+// TakeBack undoes HandOver, after the other host has refused the guest.
+type TakeBack struct {
+	Peer       Peer
+	Ports      Ports
+	Standalone bool // the replica could not be attached again
+}
+
+func (e TakeBack) apply(m *PairMark, r *Replication) {
+	m.Role, r.Peer, r.Ports, r.Outdated = RolePrimary, e.Peer, e.Ports, false
+	if e.Standalone {
+		r.State = ProtectionUnprotected
+	}
+}
+
+// Arrive makes a replica the primary, in a switchover, before the guest resumes there.
+type Arrive struct {
+	// As is Protected if the disks that the guest has left are its replica now, NeedsResync if they could not be attached,
+	// and Unprotected if they lack writes.
+	As    ReplicationState
+	Peer  Peer // where these disks are
+	Ports Ports
+}
+
+func (e Arrive) apply(m *PairMark, r *Replication) {
+	promote(m, r)
+	switch e.As {
+	case Protected:
+		r.State, r.Peer, r.Ports = ProtectionProtected, e.Peer, e.Ports
+	case NeedsResync:
+		r.Peer.Host, r.Suspended = e.Peer.Host, &Suspension{}
+	default:
+	}
+}
+
+// TurnAway undoes Arrive, if the guest has not run since.
+type TurnAway struct{ Was Replication }
+
+func (e TurnAway) apply(m *PairMark, r *Replication) { m.Role, *r = RoleSecondary, e.Was }
+
+// Reconfigure changes what the metadata say about the guest's disks, devices and settings. The function must replace a
+// slice, and not write to it. Apply refuses a change to Generation, State, Peer, Next, Outdated or Suspended.
+type Reconfigure func(*Replication)
+
+func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
+
+// NewReplica returns the metadata with which a primary on a host describes its secondary of a generation to the secondary's
+// host. That host fills in the ports. With PairSettings.Primary, this is where all metadata begin.
+func (m PairMark) NewReplica(primary HostID, generation int, inSync bool) PairMark {
+	r := m.replication()
+	r.Generation, r.State, r.Peer, r.Ports = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}
+	r.Next, r.Outdated, r.Suspended, r.Images = "", false, nil, nil
+	if inSync {
+		r.State = ProtectionProtected
+	}
+	m.Role, m.Replication = RoleSecondary, &r
+	return m
+}
+
+// AsPrimary returns the metadata that a secondary would have after a promotion, to build the definition that it would get.
+// It does not say whether there may be a promotion.
+func (m PairMark) AsPrimary() PairMark {
+	r := m.replication()
+	m.Replication = &r
+	promote(&m, &r)
+	return m
+}
