@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/protect"
+	"ftagent/internal/sockdiag"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
@@ -77,7 +78,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, er
 			}
 		}
 	}
-	if err := protect.MaySever(ctx); err != nil {
+	if err := sockdiag.CanKill(ctx); err != nil {
 		c.Sever = err.Error()
 	}
 	c.Promotions, c.PromotionErrors = b.promotions.All()

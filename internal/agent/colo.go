@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
+	"ftagent/internal/sockdiag"
 	"ftagent/internal/virt"
 	"ftagent/internal/wire"
 )
@@ -246,17 +247,17 @@ func (a *Agent) buildCOLO() (err error) {
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },
 		Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
-		Silent: a.silent, Connections: protect.Connections, Unanswered: protect.Unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
+		Silent: a.silent, Connections: sockdiag.Connections, Unanswered: sockdiag.Unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
 		Free: func(ctx context.Context, uuid string, m ft.PairMark) error { return a.guard.free(ctx, uuid, m, true) },
 	})
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, protect.Sever) }
+	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, sockdiag.Kill) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
-		Silent: a.silent, Sever: protect.Sever,
+		Silent: a.silent, Sever: sockdiag.Kill,
 		Free: a.guard.freeForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.handovers.mayLeave,
 		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
 	})

@@ -1,7 +1,6 @@
 package ft
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -284,21 +283,4 @@ func (s SyncStage) MarshalText() ([]byte, error) { return []byte(s.String()), ni
 // UnmarshalText accepts the names of the stages.
 func (s *SyncStage) UnmarshalText(b []byte) error {
 	return enum.Parse(syncStageNames, "stage of a COLO move", b, s)
-}
-
-// QMPError is an error that QEMU returns for a command. The monitor itself works.
-type QMPError struct {
-	Command string
-	Class   string // GenericError, CommandNotFound, DeviceNotFound, ...
-	Desc    string
-}
-
-func (e *QMPError) Error() string { return fmt.Sprintf("QEMU refuses %s: %s", e.Command, e.Desc) }
-
-// QMPEvent is an event of a guest's QEMU.
-type QMPEvent struct {
-	UUID  string
-	Event string // STOP, RESUME, COLO_EXIT, QUORUM_REPORT_BAD, BLOCK_JOB_ERROR, ...
-	At    time.Time
-	Data  []byte // JSON
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -57,7 +58,7 @@ func (h *half) lags() string {
 
 // update keeps the copy of a guest up to date with the guest's definition, until ctx ends.
 func (w *Watch) update(ctx context.Context, uuid, name string) {
-	for failed := 0; pause(ctx, updateEvery) == nil; {
+	for failed := 0; clock.Sleep(ctx, updateEvery) == nil; {
 		mark := w.markOf(uuid)
 		if isReplica(ft.Guest{Pair: mark}) {
 			w.calm(ctx, uuid, w.o.Log.With().Str("guest", name).Logger())
@@ -89,7 +90,7 @@ func (w *Watch) calm(ctx context.Context, uuid string, log zerolog.Logger) {
 	if w.o.Calm == nil {
 		return
 	}
-	ctx, cancel := within(ctx, renewWithin)
+	ctx, cancel := clock.WithTimeout(ctx, renewWithin)
 	defer cancel()
 	if err := w.o.Calm(ctx, uuid); err != nil {
 		log.Debug().Err(err).Msg("the process of a replica is looked at again")
@@ -271,7 +272,7 @@ func (t *orderRun) tellCopy(ctx context.Context) error {
 	if t.toldOf(t.o.GuestUUID()) == told {
 		return nil
 	}
-	soon, cancel := within(ctx, renewWithin)
+	soon, cancel := clock.WithTimeout(ctx, renewWithin)
 	defer cancel()
 	if _, err := t.Engine.o.Peers.BuildSecondary(soon, m.Peer.Host, b); err != nil {
 		return fmt.Errorf("%s: %w", m.Peer.Host, err)
@@ -313,7 +314,7 @@ func (t *orderRun) copyNew(ctx context.Context, l Link) error {
 // of the copy does: that one must never start with a disk that is not written to.
 func (t *orderRun) joinNew(ctx context.Context, l Link) error {
 	defer t.Engine.o.Hold(t.o.GuestUUID())()
-	soon, cancel := within(ctx, handOverWithin)
+	soon, cancel := clock.WithTimeout(ctx, handOverWithin)
 	defer cancel()
 	if err := t.p.Join(soon, l); err != nil {
 		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
@@ -327,7 +328,7 @@ func (t *orderRun) joinNew(ctx context.Context, l Link) error {
 
 // encloseNew puts disks that were attached since onto quorums, while the others keep their copies.
 func (t *orderRun) encloseNew(ctx context.Context) error {
-	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), cleanupWithin)
 	defer cancel()
 	before, err := t.beforeRearranging(ctx)
 	if err != nil {

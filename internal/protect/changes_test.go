@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
@@ -317,7 +318,7 @@ func TestAJobFails(t *testing.T) {
 	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
 	for device, left := range map[string]bool{"backup-vda-libvirt-1-format": false, "resync1.1": false, (Link{Generation: 1}).vars(): true} {
 		v.bad = ""
-		v.Event(now, ft.QMPEvent{Event: "BLOCK_JOB_ERROR", Data: []byte(`{"device":"` + device + `","operation":"write","action":"report"}`)})
+		v.Event(now, qmp.Event{Event: "BLOCK_JOB_ERROR", Data: []byte(`{"device":"` + device + `","operation":"write","action":"report"}`)})
 		if why := v.Lost(now, 0); (why != "") != left {
 			t.Errorf("%s fails: %q, want the copy left: %v", device, why, left)
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -36,13 +37,13 @@ func comparedOf(disk int) string { return nth(compared, disk) }
 
 // compare prepares the images from before to be brought up to date. If it cannot, they are written in full.
 func (t *orderRun) compare(ctx context.Context, next, old *target) {
-	began := now(ctx)
+	began := clock.Now(ctx)
 	different, err := t.differ(ctx, next, old)
 	if err != nil {
 		t.log.Warn().Err(err).Msg("the disks cannot be compared with the images from before, and are copied in full")
 		return
 	}
-	t.log.Info().Int64("different_bytes", different).Dur("took_ms", now(ctx).Sub(began)).Msg("the disks were compared with the images from before")
+	t.log.Info().Int64("different_bytes", different).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the disks were compared with the images from before")
 }
 
 func (t *orderRun) differ(ctx context.Context, next, old *target) (int64, error) {

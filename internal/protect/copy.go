@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -266,7 +267,7 @@ func (h *Secondaries) whole(ctx context.Context, want ft.PairMark, g ft.Guest) e
 // takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
 // can be called again.
 func (h *Secondaries) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
-	hv, began := h.o.Hypervisor, now(ctx)
+	hv, began := h.o.Hypervisor, clock.Now(ctx)
 	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {
 		if err := h.keep(ctx, g); err != nil {
@@ -315,6 +316,6 @@ func (h *Secondaries) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Gu
 	if err == nil && transient {
 		err = hv.Undefine(ctx, g.UUID)
 	}
-	h.o.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", now(ctx).Sub(began)).Msg("the guest starts from its copy")
+	h.o.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its copy")
 	return err
 }

@@ -11,7 +11,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -161,7 +163,7 @@ type orderRun struct {
 
 	s      *line
 	p      *Primary
-	events <-chan ft.QMPEvent
+	events <-chan qmp.Event
 
 	def  Definition
 	mark ft.PairMark // as stored in the metadata
@@ -321,7 +323,7 @@ func (t *orderRun) drop(ctx context.Context, at ft.HostID, generation int) {
 	if at == "" {
 		return
 	}
-	ctx, cancel := within(ctx, dropWithin)
+	ctx, cancel := clock.WithTimeout(ctx, dropWithin)
 	defer cancel()
 	err := t.unlessSilent(ctx, at)
 	if err == nil {
@@ -336,7 +338,7 @@ func (t *orderRun) fence(ctx context.Context, at ft.HostID, generation int) erro
 	if at == "" {
 		return nil
 	}
-	ctx, cancel := within(ctx, peerTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	if err := t.unlessSilent(ctx, at); err != nil {
 		return err
@@ -365,8 +367,8 @@ func (t *orderRun) build(ctx context.Context, at ft.HostID, generation int, old 
 		return Link{}, err
 	}
 	b.Mark.Replication.Sources = t.sources
-	began, hurry := now(ctx), !old.protects() && t.mark.Replication.Generation > 0
-	ctx, cancel := within(ctx, buildWithin)
+	began, hurry := clock.Now(ctx), !old.protects() && t.mark.Replication.Generation > 0
+	ctx, cancel := clock.WithTimeout(ctx, buildWithin)
 	defer cancel()
 	for {
 		place, err := t.ask(ctx, at, b, old)
@@ -388,8 +390,8 @@ func (t *orderRun) build(ctx context.Context, at ft.HostID, generation int, old 
 			return Link{}, why
 		}
 		t.leaveLostSecondary(ctx, at, old) // the guest must not wait for this
-		late := hurry && now(ctx).Sub(began) >= buildSoon && !t.works(ctx, at, err)
-		if late || pause(ctx, askAgain) != nil {
+		late := hurry && clock.Now(ctx).Sub(began) >= buildSoon && !t.works(ctx, at, err)
+		if late || clock.Sleep(ctx, askAgain) != nil {
 			return Link{}, refuse(ft.RefusedUnreachable, "secondary on %s: %v", at, err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -25,7 +26,7 @@ func (h *Secondaries) Finish(ctx context.Context, uuid string) error {
 	if is, err := h.connected(ctx, g); err != nil || !is {
 		return err
 	}
-	return h.with(ctx, uuid, func(q Monitor) error { return h.promote(ctx, g, q, now(ctx)) })
+	return h.with(ctx, uuid, func(q Monitor) error { return h.promote(ctx, g, q, clock.Now(ctx)) })
 }
 
 // connected reports whether a secondary has left the isolated bridge. It was defined with that bridge, unless the promotion has
@@ -53,7 +54,7 @@ func (w *Watch) finish(ctx context.Context, uuid string, v *Health, log zerolog.
 	if w.o.Finish == nil || v.Mirror || v.Role != ft.RoleSecondary || !apart {
 		return
 	}
-	soon, cancel := within(ctx, renewWithin)
+	soon, cancel := clock.WithTimeout(ctx, renewWithin)
 	defer cancel()
 	if err := w.o.Finish(soon, uuid); err != nil && ctx.Err() == nil {
 		log.Warn().Err(err).Msg("a promotion that may have been interrupted is not completed: trying again")

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -34,7 +35,7 @@ func (g graph) variables() string {
 // KeepVariables copies the firmware's variables to the host of a link, and stops copying them anywhere else. The copy
 // is current when it returns.
 func (p *Primary) KeepVariables(ctx context.Context, l Link) error {
-	ctx, cancel := within(ctx, variablesWithin)
+	ctx, cancel := clock.WithTimeout(ctx, variablesWithin)
 	defer cancel()
 	g, err := p.q.graph(ctx)
 	if err != nil || g.variables() == "" {
@@ -73,7 +74,7 @@ func (p *Primary) VariablesKept(ctx context.Context, l Link) error {
 
 // LeaveVariables stops copying the firmware's variables.
 func (p *Primary) LeaveVariables(ctx context.Context) error {
-	ctx, cancel := within(ctx, variablesWithin)
+	ctx, cancel := clock.WithTimeout(ctx, variablesWithin)
 	defer cancel()
 	g, err := p.q.graph(ctx)
 	if err != nil {

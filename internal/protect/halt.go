@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -51,7 +52,7 @@ func leaveNow(ctx context.Context, m Monitor) error {
 	if err := q.may(ctx, "x-colo-lost-heartbeat", nil); err != nil {
 		return err
 	}
-	soon, cancel := within(ctx, haltLeave)
+	soon, cancel := clock.WithTimeout(ctx, haltLeave)
 	defer cancel()
 	err := until(soon, "end of COLO", gone)
 	if err == nil || ctx.Err() != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // Health is what we know about one half that runs on this host. It receives QEMU's events and answers with their times,
@@ -81,7 +82,7 @@ const badFor = 30 * time.Second
 const ownFor = 10 * time.Minute
 
 // Event handles an event from QEMU.
-func (v *Health) Event(now time.Time, e ft.QMPEvent) {
+func (v *Health) Event(now time.Time, e qmp.Event) {
 	var data struct {
 		Mode   string `json:"mode"`
 		Reason string `json:"reason"`
@@ -128,7 +129,7 @@ func (v *Health) Event(now time.Time, e ft.QMPEvent) {
 }
 
 // Lacks reports whether an event says that the copy of a mirrored guest lacks a write that the guest believes to be done.
-func (v *Health) Lacks(e ft.QMPEvent) bool {
+func (v *Health) Lacks(e qmp.Event) bool {
 	return e.Event == "QUORUM_REPORT_BAD" && v.Mirror && v.Role == ft.RolePrimary && v.bad != "" && v.qemu.Mode == "primary"
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -13,7 +14,7 @@ import (
 type Session interface {
 	Monitor
 	// Events returns the events from now on. The channel is closed when the session ends.
-	Events(ctx context.Context) (<-chan ft.QMPEvent, error)
+	Events(ctx context.Context) (<-chan qmp.Event, error)
 	// Suspended reports whether the guest's owner has paused it, and Suspend pauses it in that way.
 	Suspended(ctx context.Context) (bool, error)
 	Suspend(ctx context.Context) error

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/qmp"
 )
 
 // line is an order's connection to QEMU. The session behind it can be replaced, because QEMU continues what it is doing
@@ -33,7 +36,7 @@ func (l *line) QMP(ctx context.Context, command string, args, reply any) error {
 
 // unheard reports whether an error says nothing about QEMU, but only that we did not hear from it.
 func unheard(err error) bool {
-	return errors.Is(err, errSessionEnded) || errors.As(err, new(unheardError))
+	return errors.Is(err, qmp.ErrSessionEnded) || errors.As(err, new(unheardError))
 }
 
 // open opens the order's only session with QEMU, and its events.
@@ -59,9 +62,9 @@ func (t *orderRun) open(ctx context.Context) error {
 
 // insist repeats work that may be repeated, until QEMU is heard.
 func (t *orderRun) insist(ctx context.Context, work func() error) error {
-	for began := now(ctx); ; {
+	for began := clock.Now(ctx); ; {
 		err := work()
-		if !unheard(err) || now(ctx).Sub(began) >= hearsWithin || pause(ctx, lookAgain) != nil {
+		if !unheard(err) || clock.Now(ctx).Sub(began) >= hearsWithin || clock.Sleep(ctx, lookAgain) != nil {
 			return err
 		}
 		if err := t.open(ctx); err != nil {
@@ -83,7 +86,7 @@ func (t *orderRun) goesOn(ctx context.Context, next target, err error) bool {
 		return false
 	}
 	t.log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
-	ctx, cancel := within(ctx, hearsWithin)
+	ctx, cancel := clock.WithTimeout(ctx, hearsWithin)
 	defer cancel()
 	f, err := t.lookAfter(ctx, next, t.mark.Replication.Generation)
 	step := Decide(f)

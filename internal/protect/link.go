@@ -2,6 +2,7 @@ package protect
 
 import (
 	"iter"
+	"net"
 	"strconv"
 	"strings"
 	"time"
@@ -88,4 +89,12 @@ func (l Link) filters() (all []string) {
 		}
 	}
 	return all
+}
+
+// remote returns the address and ports that a generation's connections go to.
+func (l Link) remote() (address string, ports []int) {
+	if net.ParseIP(l.Address) == nil {
+		return "", nil
+	}
+	return l.Address, l.Ports.All()
 }

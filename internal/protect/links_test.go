@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sockdiag"
 )
 
 type storedLinks map[string]string
@@ -165,7 +166,7 @@ func TestConnectionsHaveNumbers(t *testing.T) {
 	port := ln.Addr().(*net.TCPAddr).Port
 	look := func(want int) []uint64 {
 		t.Helper()
-		all, err := Connections("127.0.0.1", port)
+		all, err := sockdiag.Connections("127.0.0.1", port)
 		if err != nil || len(all) != want {
 			t.Fatalf("%v, %v; want %d", all, err, want)
 		}

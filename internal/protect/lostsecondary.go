@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -28,13 +30,13 @@ func (t *orderRun) ask(ctx context.Context, at ft.HostID, b wire.CreateSecondary
 	if !old.protects() {
 		return t.Engine.o.Peers.BuildSecondary(ctx, at, b)
 	}
-	answered := make(chan ft.QMPEvent) // only ever closed
-	stop := clock(ctx).Beside(ctx, func(ctx context.Context) {
+	answered := make(chan struct{}) // only ever closed
+	stop := clock.Go(ctx, func(ctx context.Context) {
 		defer close(answered)
 		place, err = t.Engine.o.Peers.BuildSecondary(ctx, at, b)
 	})
 	for {
-		if _, ended := clock(ctx).Wait(ctx, lookAgain, answered); ended != nil {
+		if _, ended := clock.Receive(ctx, lookAgain, answered); ended != nil {
 			stop()
 			return place, err
 		}
@@ -50,7 +52,7 @@ func (t *orderRun) goAlone(ctx context.Context, next ft.HostID, old *target, why
 		return false
 	}
 	log.Error().Msg("the old secondary is lost: the primary continues alone")
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	var err error
 	if t.mark.Mechanism == ft.MechanismMirror {
@@ -65,7 +67,7 @@ func (t *orderRun) goAlone(ctx context.Context, next ft.HostID, old *target, why
 		log.Error().Err(err).Msg("the primary could not continue alone: tried again")
 		return false
 	}
-	old.left, t.alone = true, now(ctx)
+	old.left, t.alone = true, clock.Now(ctx)
 	if err := t.write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionSeeding, next }); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}
@@ -80,8 +82,8 @@ const escortEvery = 500 * time.Millisecond
 // So escort severs the connections at once. silent reports whether that happened.
 func (t *orderRun) escort(ctx context.Context, next target) (silent func() bool, stop func()) {
 	var is atomic.Bool
-	stop = clock(ctx).Beside(ctx, func(ctx context.Context) {
-		for pause(ctx, escortEvery) == nil {
+	stop = clock.Go(ctx, func(ctx context.Context) {
+		for clock.Sleep(ctx, escortEvery) == nil {
 			if t.Engine.o.Silent(ctx, next.host) {
 				t.log.Warn().Str("host", string(next.host)).Msg("the new secondary's host is silent: its connections are severed")
 				is.Store(true)
@@ -105,7 +107,7 @@ func (t *orderRun) reachable(ctx context.Context, next target) error {
 
 // answered reports whether an error is QEMU's own answer. If so, asking again does not help.
 func answered(err error) bool {
-	no := new(ft.QMPError)
+	no := new(qmp.Error)
 	return err == nil || errors.As(err, &no)
 }
 
@@ -123,7 +125,7 @@ func (t *orderRun) abandon(ctx context.Context, next target, old *target) error 
 		if try > 1 && old.protects() {
 			t.goAlone(ctx, "", old, "QEMU's monitor does not answer")
 		}
-		if pause(ctx, askAgain) != nil {
+		if clock.Sleep(ctx, askAgain) != nil {
 			return err
 		}
 		if err := t.open(ctx); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -209,11 +210,11 @@ func (t *orderRun) copy(ctx context.Context, next *target, old *target) error {
 	if err := t.sendTPM(ctx, next.host, next.generation); err != nil {
 		return err
 	}
-	soon, cancel := within(ctx, handOverWithin)
+	soon, cancel := clock.WithTimeout(ctx, handOverWithin)
 	defer cancel()
-	began := now(ctx)
+	began := clock.Now(ctx)
 	err = t.p.Join(soon, next.link)
-	t.log.Info().Err(err).Dur("stood_ms", now(ctx).Sub(began)).Msg("the copy is written with the guest's own disks")
+	t.log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the copy is written with the guest's own disks")
 	return err
 }
 
@@ -282,11 +283,11 @@ func (t *orderRun) toPeer(ctx context.Context, at ft.HostID, b wire.CreateSecond
 	if after := t.Engine.o.Settings.leaveAfter(); after > 0 {
 		limit = min(limit, after)
 	}
-	ctx, cancel := within(ctx, limit)
+	ctx, cancel := clock.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
 		place, err := t.ask(ctx, at, b, old)
-		if no := new(ft.Refusal); err == nil || errors.As(err, &no) || pause(ctx, askAgain) != nil {
+		if no := new(ft.Refusal); err == nil || errors.As(err, &no) || clock.Sleep(ctx, askAgain) != nil {
 			return place, err
 		}
 	}
@@ -319,7 +320,7 @@ func (t *orderRun) leaveJoined(ctx context.Context, joined target, old *target) 
 // disown makes sure that nobody starts a copy that was declared complete, before the guest writes without it. If the
 // copy's host does not answer, the leader records in the ledger that all copies so far are obsolete.
 func (t *orderRun) disown(ctx context.Context, next target) error {
-	soon, cancel := within(ctx, dropWithin)
+	soon, cancel := clock.WithTimeout(ctx, dropWithin)
 	defer cancel()
 	if ctx.Err() != nil || t.fence(soon, next.host, next.generation) == nil {
 		return ctx.Err()
@@ -339,7 +340,7 @@ func (t *orderRun) backFromCopy(ctx context.Context, next target, old *target, w
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	if s, err := Ask(ctx, t.s); err == nil && !s.Running { // whoever halts the guest ends this order first
 		if err := t.p.q.goOn(ctx); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
@@ -315,8 +316,8 @@ func TestAnOldCopyIsNotHeard(t *testing.T) {
 	mark := func(generation int) ft.PairMark {
 		return ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: generation, State: ft.ProtectionProtected}}
 	}
-	bad := func(node string) ft.QMPEvent {
-		return ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"` + node + `","error":"Input/output error"}`)}
+	bad := func(node string) qmp.Event {
+		return qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"` + node + `","error":"Input/output error"}`)}
 	}
 	v := &Health{}
 	v.Marked(mark(1))
@@ -406,7 +407,7 @@ func TestOwnDiskThatFails(t *testing.T) {
 	v.Marked(mark)
 	v.Poll(now, State{Run: "running", Running: true, Mode: "primary"})
 	bad := func(kind, node string) {
-		v.Event(now, ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"type":"` + kind + `","node-name":"` + node + `","error":"No space left on device"}`)})
+		v.Event(now, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"type":"` + kind + `","node-name":"` + node + `","error":"No space left on device"}`)})
 	}
 	bad("read", "libvirt-1-format") // the copy serves the read
 	bad("write", "nbd0")            // an old copy

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -112,7 +114,7 @@ func (t *orderRun) goOn(ctx context.Context, step Step, next target, old *target
 		}
 		return t.replaceOld(ctx, next, old)
 	case StepSeed:
-		t.alone = now(ctx)
+		t.alone = clock.Now(ctx)
 		if err := t.seeded(ctx, next); err != nil {
 			return t.backFromSeeding(ctx, next, t.before(next), err)
 		}
@@ -188,7 +190,7 @@ func (t *orderRun) copyDisk(ctx context.Context, next *target, old *target) erro
 		if err != nil {
 			return err
 		}
-		if !ready && s.still(now(ctx), copied.Fraction()) {
+		if !ready && s.still(clock.Now(ctx), copied.Fraction()) {
 			return refuse(ft.RefusedStalled, "the copy of the disk to %s has made no progress for %v", next.host, s.after)
 		}
 		if t.mark.Mechanism == ft.MechanismMirror && t.Engine.o.Silent(ctx, next.host) {
@@ -204,7 +206,7 @@ func (t *orderRun) copyDisk(ctx context.Context, next *target, old *target) erro
 		if ready {
 			return nil
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}
@@ -222,7 +224,7 @@ func (t *orderRun) backFromMirroring(ctx context.Context, next target, old *targ
 		return ctx.Err() // the next agent checks and continues
 	}
 	t.leaveLostSecondary(ctx, next.host, old) // the end of the copy also waits for writes to the old secondary
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	err := t.abandon(ctx, next, old)
 	state := ft.ProtectionProtected
@@ -256,7 +258,7 @@ func (t *orderRun) replaceOld(ctx context.Context, next target, old *target) err
 	}
 	strict := t.mark.Replication.Strict || t.Engine.o.Settings.Strict
 	var from *Link
-	began := now(ctx)
+	began := clock.Now(ctx)
 	if t.alone.IsZero() {
 		t.alone = began
 	}
@@ -268,22 +270,22 @@ func (t *orderRun) replaceOld(ctx context.Context, next target, old *target) err
 			return t.backFromSeeding(ctx, next, old, err)
 		}
 	}
-	left := now(ctx).Sub(began)
+	left := clock.Now(ctx).Sub(began)
 	err := t.handOver(ctx, from, next.link, strict && protects)
-	handed := now(ctx).Sub(began)
+	handed := clock.Now(ctx).Sub(began)
 	if err == nil {
 		err = t.seed(ctx, next)
 	}
 	if err != nil {
 		return t.backFromSeeding(ctx, next, old, err)
 	}
-	t.log.Info().Dur("left_ms", left).Dur("handed_ms", handed).Dur("copied_ms", t.copied.Sub(began)).Dur("protected_ms", now(ctx).Sub(began)).Msg("handed over: when each part had ended")
+	t.log.Info().Dur("left_ms", left).Dur("handed_ms", handed).Dur("copied_ms", t.copied.Sub(began)).Dur("protected_ms", clock.Now(ctx).Sub(began)).Msg("handed over: when each part had ended")
 	return t.cleanUp(ctx, next, old)
 }
 
 // handOver hands the disk over within a time limit, because the guest is paused meanwhile.
 func (t *orderRun) handOver(ctx context.Context, old *Link, l Link, stay bool) error {
-	ctx, cancel := within(ctx, handOverWithin)
+	ctx, cancel := clock.WithTimeout(ctx, handOverWithin)
 	defer cancel()
 	return t.p.HandOver(ctx, old, l, stay)
 }
@@ -306,7 +308,7 @@ func (s *stall) still(now time.Time, at float64) bool {
 
 // leave ends COLO with the old secondary, even if that does not answer.
 func (t *orderRun) leave(ctx context.Context, l Link) error {
-	soon, cancel := within(ctx, leaveWithin)
+	soon, cancel := clock.WithTimeout(ctx, leaveWithin)
 	defer cancel()
 	err := t.p.Leave(soon, l)
 	if err == nil || ctx.Err() != nil {
@@ -316,7 +318,7 @@ func (t *orderRun) leave(ctx context.Context, l Link) error {
 	if err := t.p.Yank(ctx, l); err != nil {
 		return err
 	}
-	soon, cancel = within(ctx, checkpointWithin)
+	soon, cancel = clock.WithTimeout(ctx, checkpointWithin)
 	defer cancel()
 	return t.p.Leave(soon, l)
 }
@@ -336,7 +338,7 @@ func (t *orderRun) seeded(ctx context.Context, next target) error {
 	for times := 0; ; times++ {
 		err := t.copyMemory(ctx, next)
 		if err == nil {
-			t.copied = now(ctx)
+			t.copied = clock.Now(ctx)
 			err = t.protect(ctx, next)
 		}
 		if err == nil || times == unheardMax || !t.goesOn(ctx, next, err) {
@@ -350,7 +352,7 @@ func (t *orderRun) copyMemory(ctx context.Context, next target) error {
 	// QEMU sends an event (MIGRATION) when COLO begins. We rarely poll in addition, because QEMU answers on the thread
 	// that also copies.
 	s, rest := stall{after: stallAfter}, restWithin(0)
-	for told := now(ctx); ; {
+	for told := clock.Now(ctx); ; {
 		c, err := t.p.Seeded(ctx)
 		if err != nil {
 			return err
@@ -364,16 +366,16 @@ func (t *orderRun) copyMemory(ctx context.Context, next target) error {
 			}
 			rest = d
 		}
-		if s.still(now(ctx), float64(c.DoneBytes)) {
+		if s.still(clock.Now(ctx), float64(c.DoneBytes)) {
 			return refuse(ft.RefusedStalled, "the copy of memory to %s has made no progress for %v", next.host, stallAfter)
 		}
-		if now(ctx).Sub(told) > lookAgain {
+		if clock.Now(ctx).Sub(told) > lookAgain {
 			if err := t.reachable(ctx, next); err != nil {
 				return err
 			}
-			told = now(ctx)
+			told = clock.Now(ctx)
 			t.status.Progress = c.Progress
-			t.status.Progress.Elapsed = now(ctx).Sub(t.alone)
+			t.status.Progress.Elapsed = clock.Now(ctx).Sub(t.alone)
 			t.tell(t.status)
 		}
 		if err := t.eventOr(ctx, seedLook, "MIGRATION"); err != nil {
@@ -385,7 +387,7 @@ func (t *orderRun) copyMemory(ctx context.Context, next target) error {
 // eventOr waits for an event of one kind, or for about d.
 func (t *orderRun) eventOr(ctx context.Context, d time.Duration, kind string) error {
 	for {
-		e, err := clock(ctx).Wait(ctx, d, t.events)
+		e, err := qmp.NextEvent(ctx, d, t.events)
 		t.sees(e)
 		if err != nil || e.Event == "" || e.Event == kind {
 			return err
@@ -399,10 +401,10 @@ func (t *orderRun) protect(ctx context.Context, next target) error {
 	if err := t.p.Protect(ctx, next.link, t.Engine.o.Settings.CheckpointDelay); err != nil {
 		return err
 	}
-	ctx, cancel := within(ctx, checkpointWithin)
+	ctx, cancel := clock.WithTimeout(ctx, checkpointWithin)
 	defer cancel()
 	for stopped := false; ; {
-		e, err := clock(ctx).Wait(ctx, escortEvery, t.events)
+		e, err := qmp.NextEvent(ctx, escortEvery, t.events)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			return fmt.Errorf("no checkpoint was made within %v", checkpointWithin)
@@ -423,7 +425,7 @@ func (t *orderRun) protect(ctx context.Context, next target) error {
 }
 
 // sees notes that a write to a copy has failed.
-func (t *orderRun) sees(e ft.QMPEvent) {
+func (t *orderRun) sees(e qmp.Event) {
 	if e.Event == "QUORUM_REPORT_BAD" {
 		v := Health{Mirror: true, Role: ft.RolePrimary, Generation: t.mark.Replication.Generation}
 		v.Event(time.Time{}, e)
@@ -450,7 +452,7 @@ func (t *orderRun) drain() {
 // cleanUp runs once the new secondary protects. It fences the old one first, then removes it and its objects.
 func (t *orderRun) cleanUp(ctx context.Context, next target, old *target) error {
 	if !t.alone.IsZero() && old != nil {
-		t.status.Unprotected = now(ctx).Sub(t.alone)
+		t.status.Unprotected = clock.Now(ctx).Sub(t.alone)
 	}
 	t.log.Info().Dur("unprotected_ms", t.status.Unprotected).Str("host", string(next.host)).Int("generation", next.generation).Msg("the new secondary protects")
 	t.status.Progress = ft.Progress{}
@@ -467,7 +469,7 @@ func (t *orderRun) cleanUp(ctx context.Context, next target, old *target) error 
 		})
 	}
 	err := write()
-	for began := now(ctx); err != nil && now(ctx).Sub(began) < hearsWithin && pause(ctx, askAgain) == nil; { // libvirtd may be restarting
+	for began := clock.Now(ctx); err != nil && clock.Now(ctx).Sub(began) < hearsWithin && clock.Sleep(ctx, askAgain) == nil; { // libvirtd may be restarting
 		err = write()
 	}
 	if err != nil {

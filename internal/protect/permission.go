@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -37,7 +38,7 @@ func Permit(ctx context.Context, until time.Time) {
 // permitted returns an error if the work needs a permission and has none, or if that has ended.
 func permitted(ctx context.Context) error {
 	p, ok := ctx.Value(permissionKey{}).(*permission)
-	if !ok || now(ctx).Before(p.until) {
+	if !ok || clock.Now(ctx).Before(p.until) {
 		return nil
 	}
 	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the leader's permission to serve here is too old", Hint: "ask again"}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // Primary controls a QEMU that runs a guest, with or without a secondary.
@@ -119,7 +120,7 @@ func (p *Primary) connect(ctx context.Context, l Link, name, export string) erro
 		node["tls-creds"] = l.id("tls")
 	}
 	err := p.q.do(ctx, "blockdev-add", node)
-	if no := new(ft.QMPError); errors.As(err, &no) && strings.Contains(no.Desc, "export not available") {
+	if no := new(qmp.Error); errors.As(err, &no) && strings.Contains(no.Desc, "export not available") {
 		node["export"] = export // an older agent offers it
 		err = p.q.do(ctx, "blockdev-add", node)
 	}
@@ -347,7 +348,7 @@ func (p *Primary) dropCopy(ctx context.Context, disk int, node string) error {
 		return err
 	}
 	err := p.q.do(ctx, "blockdev-del", args{"node-name": node})
-	if no := new(ft.QMPError); errors.As(err, &no) {
+	if no := new(qmp.Error); errors.As(err, &no) {
 		if g, err := p.q.graph(ctx); err != nil || !g.has(node) {
 			return err
 		}

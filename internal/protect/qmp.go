@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/clock"
+	"ftagent/internal/qmp"
 )
 
 // Monitor is the QMP monitor of one QEMU, through libvirt (virDomainQemuMonitorCommand). args and reply may be nil. A
-// *ft.QMPError means that QEMU refused the command. After any other error it is unknown whether the command was carried
+// *qmp.Error means that QEMU refused the command. After any other error it is unknown whether the command was carried
 // out. libvirt carries out `cont` itself (virDomainResume), so the guest also gets its interfaces and its leases.
 type Monitor interface {
 	QMP(ctx context.Context, command string, args, reply any) error
@@ -30,7 +31,7 @@ func (q qemu) do(ctx context.Context, command string, a args) error {
 // may runs a command and ignores a refusal by QEMU. It is for removing things that may not exist.
 func (q qemu) may(ctx context.Context, command string, a args) error {
 	err := q.do(ctx, command, a)
-	if no := new(ft.QMPError); errors.As(err, &no) {
+	if no := new(qmp.Error); errors.As(err, &no) {
 		return nil
 	}
 	return err
@@ -47,7 +48,7 @@ func (q qemu) once(ctx context.Context, command string, a args) error {
 
 // isAgain reports whether QEMU refuses a command because it was already given.
 func isAgain(err error) bool {
-	no := new(ft.QMPError)
+	no := new(qmp.Error)
 	return errors.As(err, &no) && strings.Contains(no.Desc, "already")
 }
 
@@ -55,7 +56,7 @@ func isAgain(err error) bool {
 // earlier versions a return path breaks COLO.
 func (q qemu) enable(ctx context.Context) error {
 	err := q.capabilities(ctx, true, false)
-	if no := new(ft.QMPError); errors.As(err, &no) && strings.Contains(no.Desc, "return-path") {
+	if no := new(qmp.Error); errors.As(err, &no) && strings.Contains(no.Desc, "return-path") {
 		return q.capabilities(ctx, true, true)
 	}
 	return err
@@ -92,7 +93,7 @@ func until(ctx context.Context, what string, done func(context.Context) (bool, e
 		if ok {
 			return nil
 		}
-		if err := pause(ctx, lookEvery); err != nil {
+		if err := clock.Sleep(ctx, lookEvery); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}

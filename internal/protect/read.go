@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // Read returns what COLO needs to know about a guest that runs here. It changes nothing. A *ft.Refusal lists everything
@@ -56,7 +57,7 @@ func fits(g ft.GuestSpec, kind ft.Mechanism) error {
 
 // isUnknownCommand reports whether QEMU does not have a command.
 func isUnknownCommand(err error) bool {
-	no, refused := errors.AsType[*ft.QMPError](err)
+	no, refused := errors.AsType[*qmp.Error](err)
 	return refused && no.Class == "CommandNotFound"
 }
 

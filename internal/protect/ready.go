@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -97,11 +98,11 @@ func (h *Secondaries) noteLoaded(uuid string, media []ft.Medium) {
 
 // Run checks the replicas of this host until ctx ends. It calls changed when a result has.
 func (h *Secondaries) Run(ctx context.Context, changed func()) error {
-	for listed := (time.Time{}); pause(ctx, watchEvery) == nil; {
-		if now(ctx).Sub(listed) >= readyEvery && h.list(ctx) == nil {
-			listed = now(ctx)
+	for listed := (time.Time{}); clock.Sleep(ctx, watchEvery) == nil; {
+		if clock.Now(ctx).Sub(listed) >= readyEvery && h.list(ctx) == nil {
+			listed = clock.Now(ctx)
 		}
-		for _, uuid := range h.ready.due(now(ctx)) {
+		for _, uuid := range h.ready.due(clock.Now(ctx)) {
 			was := h.Unready(uuid)
 			if h.check(ctx, uuid); h.Unready(uuid) != was {
 				h.o.Log.Info().Str("uuid", uuid).Str("unready", h.Unready(uuid)).Msg("the readiness of a replica has changed")
@@ -113,7 +114,7 @@ func (h *Secondaries) Run(ctx context.Context, changed func()) error {
 }
 
 func (h *Secondaries) list(ctx context.Context) error {
-	ctx, cancel := within(ctx, askWithin)
+	ctx, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
 	guests, err := h.o.Hypervisor.Guests(ctx)
 	if err != nil {
@@ -137,9 +138,9 @@ func isReplica(g ft.Guest) bool {
 
 // check checks one replica, and notes the result. An error may pass, such as when libvirtd restarts.
 func (h *Secondaries) check(ctx context.Context, uuid string) {
-	ctx, cancel := within(ctx, readyWithin)
+	ctx, cancel := clock.WithTimeout(ctx, readyWithin)
 	defer cancel()
-	h.ready.change(uuid, func(c *lastCheck) { c.next = now(ctx).Add(readyEvery) })
+	h.ready.change(uuid, func(c *lastCheck) { c.next = clock.Now(ctx).Add(readyEvery) })
 	why, err := h.unready(ctx, uuid)
 	h.ready.change(uuid, func(c *lastCheck) {
 		if c.failed++; err == nil {
@@ -148,7 +149,7 @@ func (h *Secondaries) check(ctx context.Context, uuid string) {
 			c.unready = "it cannot be checked: " + err.Error()
 		}
 		if (err != nil || why != "") && !c.next.IsZero() {
-			c.next = now(ctx).Add(unreadyEvery)
+			c.next = clock.Now(ctx).Add(unreadyEvery)
 		}
 	})
 }
@@ -285,7 +286,7 @@ func (h *Secondaries) auditNow(ctx context.Context, uuid string) error {
 // audit refuses a held replica that has lost an image, and marks it as one that never was in sync. Nothing starts it then, and
 // no resync relies on what its files have. If that cannot be found out soon, nothing waits for it.
 func (h *Secondaries) audit(ctx context.Context, g ft.Guest) error {
-	soon, cancel := within(ctx, askWithin)
+	soon, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
 	why, err := h.lostImage(soon, g)
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -23,14 +24,14 @@ const renewWithin = 8 * time.Second
 
 // renew looks after a copy that the guest is not connected to any more, before the guest has to continue without it.
 func (w *Watch) renew(ctx context.Context, uuid string, v *Health, log zerolog.Logger) {
-	if w.o.Renew == nil || w.holds(uuid) || !v.Parted(now(ctx)) {
+	if w.o.Renew == nil || w.holds(uuid) || !v.Parted(clock.Now(ctx)) {
 		return
 	}
 	limit := renewWithin
 	if late := w.late(v); late > 0 {
-		limit = min(limit, late-v.waited(now(ctx)))
+		limit = min(limit, late-v.waited(clock.Now(ctx)))
 	}
-	soon, cancel := within(ctx, limit)
+	soon, cancel := clock.WithTimeout(ctx, limit)
 	defer cancel()
 	err := w.o.Renew(soon, uuid)
 	w.refused(uuid, err)
@@ -40,7 +41,7 @@ func (w *Watch) renew(ctx context.Context, uuid string, v *Health, log zerolog.L
 		_, v.renewed = errors.AsType[*ft.Refusal](err)
 		return
 	}
-	v.Renewed(now(ctx))
+	v.Renewed(clock.Now(ctx))
 }
 
 // refused notes that the host of a guest's copy has fenced the copy.
@@ -64,7 +65,7 @@ func (w *Watch) vouched(ctx context.Context, uuid string, v *Health) bool {
 		peer = h.mark.Replication.Peer.Host
 	}
 	w.mu.Unlock()
-	ctx, cancel := within(ctx, vouchWithin)
+	ctx, cancel := clock.WithTimeout(ctx, vouchWithin)
 	defer cancel()
 	return w.o.Vouches(ctx, peer, uuid)
 }
@@ -85,7 +86,7 @@ func (w *Watch) lost(uuid, why string) (held bool) {
 // same reads a half's metadata again, and reports whether its secondary is still the same: an order that has just ended
 // may have given it another one.
 func (w *Watch) same(ctx context.Context, uuid string) (mark ft.PairMark, is bool, err error) {
-	ctx, cancel := within(ctx, askWithin)
+	ctx, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
 	g, err := w.o.Hypervisor.Guest(ctx, uuid)
 	if err != nil || g.Pair == nil || g.Pair.Replication == nil {
@@ -107,7 +108,7 @@ func (w *Watch) pause(ctx context.Context, uuid string, s Session, v *Health, lo
 	if v.paused || !v.qemu.Running || w.holds(uuid) {
 		return
 	}
-	ctx, cancel := within(ctx, askWithin)
+	ctx, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
 	v.paused = true // also if the answer is lost
 	if err := (qemu{s}).do(ctx, "stop", nil); err != nil {
@@ -120,7 +121,7 @@ func (w *Watch) resume(ctx context.Context, s Session, v *Health, log zerolog.Lo
 	if !v.paused {
 		return
 	}
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	if err := (qemu{s}).goOn(ctx); err != nil {
 		log.Error().Err(err).Msg("the guest could not be resumed: tried again")
@@ -138,7 +139,7 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, v *Health, w
 		log.Debug().Err(err).Str("why", why).Msg("the secondary is lost: libvirt is asked again whether it is still the same")
 		return
 	case !same:
-		v.Another(now(ctx))
+		v.Another(clock.Now(ctx))
 		return
 	}
 	err = w.o.Free(ctx, uuid, mark)
@@ -150,7 +151,7 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, v *Health, w
 		return
 	}
 	log.Error().Str("why", why).Msg("the secondary is lost: the primary continues alone")
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	p, m := NewPrimary(s), *mark.Replication
 	l := linkOf(uuid, m)

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // shutDownWithin is how long a guest that must be restarted may take to shut down before it is killed.
@@ -33,7 +35,7 @@ func (t *orderRun) settle(ctx context.Context) error {
 		if why := t.stopped(); why != nil {
 			return why
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}
@@ -118,7 +120,7 @@ func (t *orderRun) beforeRearranging(ctx context.Context) (State, error) {
 // few milliseconds that this takes. It is resumed whatever happens, even if the agent is told to stop or libvirt
 // restarts.
 func (t *orderRun) rearrange(ctx context.Context, enclose bool) error {
-	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), cleanupWithin)
 	defer cancel()
 	before, err := t.beforeRearranging(ctx)
 	if err != nil {
@@ -148,7 +150,7 @@ func (t *orderRun) rearrange(ctx context.Context, enclose bool) error {
 			continue
 		}
 		t.log.Warn().Err(err).Msg("QEMU does not answer while the guest's disks are put elsewhere: asked again")
-		if pause(ctx, lookAgain) != nil {
+		if clock.Sleep(ctx, lookAgain) != nil {
 			return errors.Join(why, err)
 		}
 		if err := t.open(ctx); err != nil {
@@ -166,11 +168,11 @@ func (t *orderRun) standing(ctx context.Context, runs bool, do func(context.Cont
 			return err
 		}
 	}
-	began := now(ctx)
+	began := clock.Now(ctx)
 	err := do(ctx, t.def.Guest().Disks)
 	if err == nil && runs {
 		err = t.p.q.resume(ctx)
-		t.log.Info().Err(err).Dur("stood_ms", now(ctx).Sub(began)).Msg("the guest's disks were put elsewhere in QEMU")
+		t.log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the guest's disks were put elsewhere in QEMU")
 	}
 	return err
 }
@@ -184,7 +186,7 @@ func (p *Primary) Bypassed(ctx context.Context, nics []ft.NICSpec) (why string, 
 	}
 	for _, n := range nics {
 		err := p.q.do(ctx, "object-add", args{"qom-type": "filter-rewriter", "id": id, "netdev": n.NetDev, "queue": "all", "status": "off"})
-		if no := new(ft.QMPError); errors.As(err, &no) {
+		if no := new(qmp.Error); errors.As(err, &no) {
 			if strings.Contains(strings.ToLower(no.Desc), "vhost") {
 				return "the packets of " + n.NetDev + " go by vhost, past QEMU, which must compare them", nil
 			}
@@ -222,7 +224,7 @@ func (t *orderRun) restart(ctx context.Context, g ft.GuestSpec) error {
 		return err
 	}
 	// Not ctx: a guest that was shut down must be started again, even if the agent is told to stop.
-	ctx, cancel := within(context.WithoutCancel(ctx), halvesTimeout)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), halvesTimeout)
 	defer cancel()
 	err = hv.Define(ctx, doc)
 	if err == nil {
@@ -260,16 +262,16 @@ func (t *orderRun) shutDown(ctx context.Context, uuid string) error {
 	if err := t.s.QMP(ctx, "system_powerdown", nil, nil); err != nil {
 		return err
 	}
-	for began := now(ctx); ; {
+	for began := clock.Now(ctx); ; {
 		g, err := hv.Guest(ctx, uuid)
 		if err != nil || !g.State.Active() {
 			return err
 		}
-		if now(ctx).Sub(began) >= shutDownWithin {
+		if clock.Now(ctx).Sub(began) >= shutDownWithin {
 			t.log.Warn().Dur("after_ms", shutDownWithin).Msg("guest does not shut down: it is ended")
 			return hv.Destroy(ctx, uuid)
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -57,7 +58,7 @@ func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
 		var at time.Time
 		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionSeeding}}
 		v.Marked(mark)
-		v.Event(at, ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
+		v.Event(at, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
 		v.Poll(at, State{Mode: "none", Generation: 1, Joined: tt.joined})
 		mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
 		v.Marked(mark)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -37,7 +38,7 @@ func (t *orderRun) backFromSeeding(ctx context.Context, next target, old *target
 // lookAfter checks the primary after a failure. The session itself may have failed, or QEMU may be waiting for a silent
 // host.
 func (t *orderRun) lookAfter(ctx context.Context, next target, old int) (f Facts, err error) {
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	for {
 		if no := t.reachable(ctx, next); no != nil {
@@ -49,7 +50,7 @@ func (t *orderRun) lookAfter(ctx context.Context, next target, old int) (f Facts
 		if answered(err) {
 			return f, err
 		}
-		if pause(ctx, askAgain) != nil {
+		if clock.Sleep(ctx, askAgain) != nil {
 			return f, err
 		}
 	}
@@ -58,7 +59,7 @@ func (t *orderRun) lookAfter(ctx context.Context, next target, old int) (f Facts
 // letGo resumes the guest if the agent is told to stop in the middle of a handover. If memory is being copied it does
 // nothing: QEMU continues by itself.
 func (t *orderRun) letGo(ctx context.Context) error {
-	quick, cancel := within(context.WithoutCancel(ctx), leaveWithin)
+	quick, cancel := clock.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
 	defer cancel()
 	if s, err := Ask(quick, t.s); err == nil && !s.Running && s.Run == "paused" && !sending(s.Migrate) && s.Mode == "none" {
 		_ = t.p.q.goOn(quick) // if this fails, the next agent does it
@@ -68,7 +69,7 @@ func (t *orderRun) letGo(ctx context.Context) error {
 
 // clear ends whatever COLO state the primary has, and makes its guest serve.
 func (t *orderRun) clear(ctx context.Context, generations ...int) error {
-	ctx, cancel := within(ctx, cleanupWithin)
+	ctx, cancel := clock.WithTimeout(ctx, cleanupWithin)
 	defer cancel()
 	for _, g := range generations { // COLO with a secondary that hangs would not end
 		if err := t.p.Yank(ctx, t.link(g, wire.Endpoint{})); !answered(err) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -93,7 +94,7 @@ func (h *Secondaries) hold(ctx context.Context, uuid string, work func(context.C
 		return err
 	}
 	defer h.leave(uuid)
-	ctx, cancel := within(context.WithoutCancel(ctx), halvesTimeout)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), halvesTimeout)
 	defer cancel()
 	return work(ctx)
 }
@@ -496,7 +497,7 @@ func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef) error {
 		return err
 	}
 	return h.hold(ctx, r.UUID, func(ctx context.Context) error {
-		began := now(ctx)
+		began := clock.Now(ctx)
 		g, err := h.o.Hypervisor.Guest(ctx, r.UUID)
 		if err != nil {
 			if h.o.Hypervisor.IsNoGuest(err) {
@@ -545,11 +546,11 @@ func (h *Secondaries) promote(ctx context.Context, g ft.Guest, q Monitor, began 
 	if err := s.Promote(ctx, nics); err != nil {
 		return err
 	}
-	h.o.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
+	h.o.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
 	mark := promoted(g)
 	mark.Replication.Autostart, home.Autostart = home.Autostart, false
 	err = errors.Join(h.o.Hypervisor.GoHome(ctx, g.UUID, home), h.o.Hypervisor.SetPair(ctx, g.UUID, mark))
-	h.o.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
+	h.o.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
 	if err == nil {
 		h.tidy(ctx)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -45,9 +46,9 @@ func (e *Engine) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspensi
 	switch {
 	case err != nil:
 		return err
-	case m.Suspended == nil && s.Over(now(ctx)):
+	case m.Suspended == nil && s.Over(clock.Now(ctx)):
 		return nil
-	case s.Over(now(ctx)) || !mirrored:
+	case s.Over(clock.Now(ctx)) || !mirrored:
 		return t.write(ctx, func(m *ft.Replication) { m.Suspended = &s })
 	}
 	return t.suspend(ctx, s)
@@ -103,7 +104,7 @@ func (t *orderRun) unsuspend(ctx context.Context, current []int) ([]int, error) 
 	switch {
 	case s == nil || t.o.Move.To == "":
 		return current, nil
-	case !s.Over(now(ctx)):
+	case !s.Over(clock.Now(ctx)):
 		return nil, refuse(ft.RefusedBlocked, "%v", s)
 	}
 	if err := t.leaveCopies(ctx, current); err != nil { // an earlier agent was stopped before it did so

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -213,13 +214,13 @@ func (t *orderRun) trade(ctx context.Context, to ft.HostID) error {
 // announce tells the other host that the guest is coming. If that host restarts the copy's process, it may not answer in time. It is asked
 // again for as long as the guest's writes wait.
 func (t *orderRun) announce(ctx context.Context, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-	for began := now(ctx); ; {
+	for began := clock.Now(ctx); ; {
 		there, err := t.receive(ctx, t.o.Move.To, a)
 		f, ok := errors.AsType[*ft.Fault](err)
-		if !ok || f.Code != ft.FaultUnavailable || !t.works(ctx, t.o.Move.To, err) || now(ctx).Sub(began) >= t.Engine.o.Settings.HoldWrites {
+		if !ok || f.Code != ft.FaultUnavailable || !t.works(ctx, t.o.Move.To, err) || clock.Now(ctx).Sub(began) >= t.Engine.o.Settings.HoldWrites {
 			return there, err
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return there, err
 		}
 	}
@@ -231,11 +232,11 @@ func (t *orderRun) rejoin(ctx context.Context, l Link) error {
 	if err := t.p.hail(ctx, l); err != nil {
 		return err
 	}
-	for began := now(ctx); ; {
-		if err := t.whole(); err == nil || now(ctx).Sub(began) >= 3*watchEvery {
+	for began := clock.Now(ctx); ; {
+		if err := t.whole(); err == nil || clock.Now(ctx).Sub(began) >= 3*watchEvery {
 			return err
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}
@@ -295,7 +296,7 @@ func (t *orderRun) sendMemory(ctx context.Context, l Link, back wire.Endpoint, b
 				return err
 			}
 			return refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
-		case s.still(now(ctx), float64(m.RAM.Transferred)):
+		case s.still(clock.Now(ctx), float64(m.RAM.Transferred)):
 			return refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", stallAfter)
 		}
 		if err := t.p.undisturbed(ctx); err != nil { // QEMU cannot let go of a disk that a job works on
@@ -313,7 +314,7 @@ func (t *orderRun) stay(ctx context.Context, a wire.SwitchoverRequest, why error
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), cleanupWithin)
 	defer cancel()
 	a.Sent, a.Attach = false, nil
 	err := t.p.StopSending(ctx)
@@ -341,7 +342,7 @@ func (t *orderRun) stay(ctx context.Context, a wire.SwitchoverRequest, why error
 // follow makes the guest continue on the other host, which already has its memory. From the first step this half is a
 // copy. Both halves are complete, and only the ledger says which one may start.
 func (t *orderRun) follow(ctx context.Context, a wire.SwitchoverRequest, l Link, back wire.Endpoint, by client) error {
-	began := now(ctx)
+	began := clock.Now(ctx)
 	if t.mark.Role == ft.RolePrimary {
 		mark, m := t.mark, *t.mark.Replication
 		m.Peer, m.Ports = ft.Peer{Host: t.o.Move.To, Address: l.Address}, back.Ports
@@ -381,11 +382,11 @@ func (t *orderRun) follow(ctx context.Context, a wire.SwitchoverRequest, l Link,
 		if err := t.unlessSilent(ctx, t.o.Move.To); err != nil {
 			return err // with the leader's permission it starts here, from disks that have all its writes
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}
-	t.log.Info().Dur("stood_ms", now(ctx).Sub(began)).Msg("the guest has gone on where its copy was; its disks here are the copy")
+	t.log.Info().Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the guest has gone on where its copy was; its disks here are the copy")
 	if err := t.Engine.o.Secondaries.Settle(ctx, t.o.GuestUUID()); err != nil {
 		return undecided(err)
 	}
@@ -402,7 +403,7 @@ func (t *orderRun) retake(ctx context.Context, a wire.SwitchoverRequest, why err
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
-	ctx, cancel := within(context.WithoutCancel(ctx), cleanupWithin)
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), cleanupWithin)
 	defer cancel()
 	mayRun := a.Sent && !refusedThere(why)
 	a.Sent, a.Back, a.Attach = false, nil, nil

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
@@ -335,7 +336,7 @@ func TestWhenACopyIsAskedFor(t *testing.T) {
 		t.Error("the guest waits for a copy that does not come back")
 	}
 	v = fresh()
-	v.Event(at(0), ft.QMPEvent{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"nbd1","error":"Input/output error"}`)})
+	v.Event(at(0), qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"nbd1","error":"Input/output error"}`)})
 	if v.Parted(at(1)) {
 		t.Error("a copy that lacks a write is asked for")
 	}

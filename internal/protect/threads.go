@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // A virtio-scsi controller with an I/O thread keeps the nodes of its disks in that thread, even while the guest is paused.
@@ -19,7 +19,7 @@ import (
 // threadOf returns the I/O thread of a disk's controller, or an empty string.
 func (q qemu) threadOf(ctx context.Context, d device) (string, error) {
 	var bus, thread string
-	no := new(ft.QMPError)
+	no := new(qmp.Error)
 	err := q.m.QMP(ctx, "qom-get", args{"path": d.path, "property": "parent_bus"}, &bus)
 	if err == nil {
 		err = q.m.QMP(ctx, "qom-get", args{"path": path.Dir(bus), "property": "iothread"}, &thread)
@@ -166,7 +166,7 @@ func (q qemu) resume(ctx context.Context) error {
 // cont makes a paused guest continue whose disks are where they belong.
 func (q qemu) cont(ctx context.Context) error {
 	err := q.do(ctx, "cont", nil)
-	if no := new(ft.QMPError); errors.As(err, &no) { // not every caller can go back
+	if no := new(qmp.Error); errors.As(err, &no) { // not every caller can go back
 		err = q.do(ctx, "cont", nil)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // CertificatesDir is where QEMU looks for its certificates, also for migrations with TLS.
@@ -40,7 +41,7 @@ func (q qemu) credentials(ctx context.Context, id, endpoint string) error {
 		return err
 	}
 	err := q.do(ctx, "object-add", args{"qom-type": "tls-creds-x509", "id": id, "dir": CertificatesDir, "endpoint": endpoint, "verify-peer": true})
-	if no := new(ft.QMPError); errors.As(err, &no) {
+	if no := new(qmp.Error); errors.As(err, &no) {
 		return refuse(ft.RefusedMechanism, "QEMU cannot use its certificates in %s: %s", CertificatesDir, no.Desc)
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -30,7 +31,7 @@ func (t *orderRun) sendTPM(ctx context.Context, at ft.HostID, generation int) er
 	if t.Engine.o.StoreTPM == nil {
 		return refuse(ft.RefusedMechanism, "%s has a TPM, whose state cannot be sent", t.mark.Name)
 	}
-	ctx, cancel := within(ctx, tpmWithin)
+	ctx, cancel := clock.WithTimeout(ctx, tpmWithin)
 	defer cancel()
 	state, _, err := t.Engine.o.Hypervisor.ReadTPM(ctx, t.o.GuestUUID(), version, "")
 	if err == nil {
@@ -55,7 +56,7 @@ type sentTPM struct {
 // ends.
 func (e *Engine) KeepTPMs(ctx context.Context) error {
 	sent := map[string]sentTPM{}
-	for pause(ctx, tpmEvery) == nil {
+	for clock.Sleep(ctx, tpmEvery) == nil {
 		guests, err := e.o.Hypervisor.Guests(ctx)
 		if err != nil {
 			continue // the watch reports it
@@ -80,7 +81,7 @@ func (e *Engine) KeepTPMs(ctx context.Context) error {
 
 // keepTPM sends the state of a guest's TPM if the host of its copy does not have it. It returns what that has now.
 func (e *Engine) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM, error) {
-	ctx, cancel := within(ctx, tpmWithin)
+	ctx, cancel := clock.WithTimeout(ctx, tpmWithin)
 	defer cancel()
 	m := g.Pair.Replication
 	if was.at != m.Peer.Host || was.generation != m.Generation {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"ftagent/internal/clock"
 )
 
 // turns lets one piece of work at a time have a guest.
@@ -18,7 +20,7 @@ const turnEvery = 10 * time.Millisecond
 // turnOf waits until nothing else works on a guest. The caller then calls leave.
 func (t *turns) turnOf(ctx context.Context, uuid string) error {
 	for !t.take(uuid) {
-		if err := pause(ctx, turnEvery); err != nil {
+		if err := clock.Sleep(ctx, turnEvery); err != nil {
 			return err
 		}
 	}

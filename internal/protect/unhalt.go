@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 )
 
@@ -45,11 +46,11 @@ const stopSoon = time.Second
 
 // stop pauses a mirrored guest. If a write waits for its copy, QEMU answers only when that write has failed.
 func (e *Engine) stop(ctx context.Context, uuid string, m Monitor) error {
-	soon, cancel := within(ctx, stopSoon)
+	soon, cancel := clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
 	idle := m.QMP(soon, "query-status", nil, nil) == nil
-	began := now(ctx)
-	soon, cancel = within(ctx, stopSoon)
+	began := clock.Now(ctx)
+	soon, cancel = clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
 	err := m.QMP(soon, "stop", nil, nil)
 	if idle && !answered(err) {
@@ -71,9 +72,9 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	if !sent {
 		return false
 	}
-	asked := now(ctx)
+	asked := clock.Now(ctx)
 	busy, err := e.o.Hypervisor.Occupied(ctx, uuid)
-	if err == nil && busy > 0 && !now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2)) {
+	if err == nil && busy > 0 && !clock.Now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2)) {
 		return true
 	}
 	e.mu.Lock()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -93,7 +94,7 @@ func (h *Secondaries) bootable(ctx context.Context, uuid string, home wire.Origi
 
 // upgrade brings the qcow2 images of a replica whose process has ended to the newest version. They work without that, too.
 func (h *Secondaries) upgrade(ctx context.Context, def Definition) {
-	ctx, cancel := within(ctx, askWithin)
+	ctx, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
 	for _, k := range def.Guest().Disks {
 		if k.Format != "qcow2" {

@@ -6,7 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // bootWithin is how long we wait for the guest's drivers. After that it is seeded anyway: one of its devices may have
@@ -18,7 +20,7 @@ const bootWithin = time.Minute
 // is a subsection). So if the first copy was made before the guest enabled its NIC, that NIC is dead after a failover,
 // however many checkpoints follow.
 func (t *orderRun) booted(ctx context.Context) error {
-	for began := now(ctx); ; {
+	for began := clock.Now(ctx); ; {
 		late, err := t.p.Undriven(ctx)
 		if err != nil || late == "" {
 			return err
@@ -27,11 +29,11 @@ func (t *orderRun) booted(ctx context.Context) error {
 		if why := t.stopped(); why != nil {
 			return why
 		}
-		if now(ctx).Sub(began) >= bootWithin {
+		if clock.Now(ctx).Sub(began) >= bootWithin {
 			t.log.Warn().Str("device", late).Msg("a device of the guest has no driver: it will have none after a failover")
 			return nil
 		}
-		if err := pause(ctx, lookAgain); err != nil {
+		if err := clock.Sleep(ctx, lookAgain); err != nil {
 			return err
 		}
 	}
@@ -45,7 +47,7 @@ func (p *Primary) Undriven(ctx context.Context) (string, error) {
 		Name string `json:"name"`
 	}
 	err := p.q.m.QMP(ctx, "x-query-virtio", nil, &all)
-	if no := new(ft.QMPError); errors.As(err, &no) {
+	if no := new(qmp.Error); errors.As(err, &no) {
 		return "", nil
 	}
 	if err != nil {
@@ -59,7 +61,7 @@ func (p *Primary) Undriven(ctx context.Context) (string, error) {
 			} `json:"status"`
 		}
 		err := p.q.m.QMP(ctx, "x-query-virtio-status", args{"path": d.Path}, &s)
-		if no := new(ft.QMPError); errors.As(err, &no) {
+		if no := new(qmp.Error); errors.As(err, &no) {
 			continue // the device is gone by now
 		}
 		if err != nil {

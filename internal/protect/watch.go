@@ -10,7 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // WatchOptions configure a Watch. Those without a described default are required, except for Log.
@@ -182,7 +184,7 @@ func (w *Watch) Anew(uuid string) {
 func (w *Watch) Run(ctx context.Context) error {
 	for {
 		w.find(ctx)
-		if pause(ctx, watchEvery) != nil {
+		if clock.Sleep(ctx, watchEvery) != nil {
 			break
 		}
 	}
@@ -198,7 +200,7 @@ func (w *Watch) Run(ctx context.Context) error {
 // find starts to watch the halves that run here, and stops watching those that no longer do. If libvirt does not
 // answer, nothing changes.
 func (w *Watch) find(ctx context.Context) {
-	ask, cancel := within(ctx, askWithin)
+	ask, cancel := clock.WithTimeout(ctx, askWithin)
 	guests, err := w.o.Hypervisor.Guests(ask)
 	cancel()
 	if err != nil {
@@ -211,10 +213,10 @@ func (w *Watch) find(ctx context.Context) {
 		}
 		here[g.UUID] = true
 		if !w.knows(g) {
-			watched := clock(ctx).Beside(ctx, func(ctx context.Context) { w.watch(ctx, g.UUID, g.Name) })
+			watched := clock.Go(ctx, func(ctx context.Context) { w.watch(ctx, g.UUID, g.Name) })
 			stop := watched
 			if w.o.Update != nil {
-				updated := clock(ctx).Beside(ctx, func(ctx context.Context) { w.update(ctx, g.UUID, g.Name) })
+				updated := clock.Go(ctx, func(ctx context.Context) { w.update(ctx, g.UUID, g.Name) })
 				stop = func() { watched(); updated() }
 			}
 			w.mu.Lock()
@@ -263,15 +265,15 @@ func (w *Watch) leave(here map[string]bool) (stops []func()) {
 // watch monitors one half until it is gone.
 func (w *Watch) watch(ctx context.Context, uuid, name string) {
 	log := w.o.Log.With().Str("guest", name).Logger()
-	v := &Health{begun: now(ctx)}
+	v := &Health{begun: clock.Now(ctx)}
 	for ctx.Err() == nil {
 		if err := w.session(ctx, uuid, v, log); err != nil && ctx.Err() == nil {
 			log.Debug().Err(err).Msg("QEMU of a COLO half: asked again")
 		}
-		v.Unheard(now(ctx), w.late(v))
+		v.Unheard(clock.Now(ctx), w.late(v))
 		w.listen(ctx, uuid, v) // the other half can be lost while this QEMU hangs
 		w.note(ctx, uuid, v)
-		_ = pause(ctx, watchEvery) // the loop checks ctx
+		_ = clock.Sleep(ctx, watchEvery) // the loop checks ctx
 	}
 }
 
@@ -286,20 +288,20 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 	if err != nil {
 		return err
 	}
-	v.Unheard(now(ctx), w.late(v))
-	v.Opened(now(ctx))
-	for next := now(ctx).Add(watchEvery); ; {
-		e, err := clock(ctx).Wait(ctx, next.Sub(now(ctx)), events)
+	v.Unheard(clock.Now(ctx), w.late(v))
+	v.Opened(clock.Now(ctx))
+	for next := clock.Now(ctx).Add(watchEvery); ; {
+		e, err := qmp.NextEvent(ctx, next.Sub(clock.Now(ctx)), events)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err != nil:
 			return err
 		case e.Event == "":
-			next = now(ctx).Add(watchEvery)
+			next = clock.Now(ctx).Add(watchEvery)
 			w.note(ctx, uuid, v) // QEMU may take long to answer, or hang
 		default:
-			v.Event(now(ctx), e)
+			v.Event(clock.Now(ctx), e)
 			switch {
 			case v.Lacks(e):
 				w.pause(ctx, uuid, s, v, log)
@@ -307,13 +309,13 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 				continue
 			}
 		}
-		ask, cancel := within(ctx, askWithin)
+		ask, cancel := clock.WithTimeout(ctx, askWithin)
 		st, err := w.ask(ask, uuid, s)
 		cancel()
 		if err != nil {
 			return err
 		}
-		v.Poll(now(ctx), st)
+		v.Poll(clock.Now(ctx), st)
 		if st.Running && isReplica(ft.Guest{Pair: w.markOf(uuid)}) {
 			w.calm(ctx, uuid, log)
 		}
@@ -321,7 +323,7 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 		w.renew(ctx, uuid, v, log)
 		w.note(ctx, uuid, v)
 		w.finish(ctx, uuid, v, log)
-		if why := v.Lost(now(ctx), w.late(v)); why == "" || w.vouched(ctx, uuid, v) {
+		if why := v.Lost(clock.Now(ctx), w.late(v)); why == "" || w.vouched(ctx, uuid, v) {
 			if !w.lost(uuid, "") { // else it may be halted
 				w.resume(ctx, s, v, log)
 			}
@@ -357,7 +359,7 @@ func (w *Watch) note(ctx context.Context, uuid string, v *Health) {
 			v.State = ft.ProtectionProtected
 		}
 		was := h.health
-		h.health = v.Judge(now(ctx), w.late(v))
+		h.health = v.Judge(clock.Now(ctx), w.late(v))
 		changed = was.Protection != h.health.Protection || was.Stands != h.health.Stands
 	}
 	w.mu.Unlock()
@@ -422,18 +424,18 @@ func (w *Watch) listen(ctx context.Context, uuid string, v *Health) {
 		return
 	}
 	mirror, m := mark.Mechanism == ft.MechanismMirror, mark.Replication
-	v.Silence(now(ctx), m.Peer.Host != "" && (mirror || mark.Role == ft.RoleSecondary) && w.o.Silent(ctx, m.Peer.Host))
+	v.Silence(clock.Now(ctx), m.Peer.Host != "" && (mirror || mark.Role == ft.RoleSecondary) && w.o.Silent(ctx, m.Peer.Host))
 	if !mirror || m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
 		v.NoCopy()
 		return
 	}
 	known := true
 	if mark.Role == ft.RolePrimary && w.o.Hangs != nil {
-		soon, cancel := within(ctx, vouchWithin)
+		soon, cancel := clock.WithTimeout(ctx, vouchWithin)
 		hung, err := w.o.Hangs(soon, m.Peer.Host, uuid)
 		cancel()
 		if known = err == nil; known {
-			v.Hung(now(ctx), hung)
+			v.Hung(clock.Now(ctx), hung)
 		}
 	}
 	address := m.Peer.Address
@@ -441,12 +443,12 @@ func (w *Watch) listen(ctx context.Context, uuid string, v *Health) {
 		address = ""
 	}
 	all, err := w.o.Connections(address, m.Ports.NBD)
-	v.Closed(now(ctx), err == nil && len(all) == 0)
+	v.Closed(clock.Now(ctx), err == nil && len(all) == 0)
 	if mark.Role == ft.RolePrimary {
 		cut, err := w.o.Unanswered(address, m.Ports.NBD)
-		v.Cut(now(ctx), err == nil && cut)
+		v.Cut(clock.Now(ctx), err == nil && cut)
 	}
-	v.Waits(now(ctx), known && err == nil)
+	v.Waits(clock.Now(ctx), known && err == nil)
 	switch {
 	case mark.Role == ft.RoleSecondary:
 		w.forget(uuid, v)

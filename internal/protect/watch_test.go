@@ -11,6 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 func TestVitals(t *testing.T) {
@@ -96,7 +97,7 @@ func TestVitals(t *testing.T) {
 			} else if h.poll != nil {
 				v.Poll(start.Add(h.at), *h.poll)
 			} else {
-				v.Event(start.Add(h.at), ft.QMPEvent{Event: h.event, Data: []byte(h.data)})
+				v.Event(start.Add(h.at), qmp.Event{Event: h.event, Data: []byte(h.data)})
 			}
 		}
 		got := v.Judge(start.Add(tt.at), late)

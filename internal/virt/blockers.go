@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // reasonsSince is the first QEMU that lists why it cannot migrate. libvirt relies on that list, and checks a guest's
@@ -48,7 +49,7 @@ func (c *Client) running(ctx context.Context, g ft.Guest, doc string, n *ft.Gues
 		reply   any
 	}{{"query-version", &is}, {"query-migrate", &migrate}, {"query-block-jobs", &jobs}} {
 		err := m.QMP(ctx, q.command, nil, q.reply)
-		if errors.As(err, new(*Error)) || errors.As(err, new(*ft.QMPError)) {
+		if errors.As(err, new(*Error)) || errors.As(err, new(*qmp.Error)) {
 			return nil // it does not run, or its hypervisor has no monitor
 		}
 		if err != nil {

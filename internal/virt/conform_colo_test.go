@@ -9,6 +9,7 @@ import (
 	"github.com/digitalocean/go-libvirt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -171,7 +172,7 @@ func conformMonitor(t *testing.T, c *Client, uuid string) {
 	if busy, err := c.Occupied(t.Context(), uuid); err != nil || busy != 0 {
 		t.Errorf("a QEMU that has answered is occupied for %v, %v", busy, err)
 	}
-	no := new(ft.QMPError)
+	no := new(qmp.Error)
 	if err := m.QMP(t.Context(), "qom-list", map[string]any{"path": "/no"}, nil); !errors.As(err, &no) || no.Class != "DeviceNotFound" {
 		t.Errorf("qom-list of nothing: %v, want QEMU's own no", err)
 	}
@@ -203,13 +204,13 @@ func conformMonitor(t *testing.T, c *Client, uuid string) {
 // conformPauses tells a pause by the guest's owner from one through the monitor. The guest runs.
 func conformPauses(t *testing.T, m *Monitor) {
 	ctx := t.Context()
-	qmp := func(command string) func() error { return func() error { return m.QMP(ctx, command, nil, nil) } }
+	send := func(command string) func() error { return func() error { return m.QMP(ctx, command, nil, nil) } }
 	for i, step := range []struct {
 		do                 func() error
 		running, suspended bool
 	}{
-		{qmp("cont"), true, false}, {qmp("stop"), false, false}, {qmp("cont"), true, false},
-		{func() error { return m.Suspend(ctx) }, false, true}, {qmp("stop"), false, true}, {qmp("cont"), true, false},
+		{send("cont"), true, false}, {send("stop"), false, false}, {send("cont"), true, false},
+		{func() error { return m.Suspend(ctx) }, false, true}, {send("stop"), false, true}, {send("cont"), true, false},
 	} {
 		var is struct {
 			Running bool `json:"running"`

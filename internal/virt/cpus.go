@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/qmp"
 )
 
 // libvirt does more than QEMU's `cont` when it resumes a guest. It brings macvtap devices up, adds the guest to bridges whose
@@ -17,7 +17,7 @@ import (
 const contCommand = "cont"
 
 // resume resumes the guest (virDomainResume). If another process has one of its leases, it stays paused, and the error is a
-// *ft.QMPError.
+// *qmp.Error.
 func (m *Monitor) resume(ctx context.Context) error {
 	err := m.do(ctx, "resume", link.DomainResume)
 	if no, is := errors.AsType[*Error](err); is && strings.Contains(no.Message, "fdb entry") {
@@ -31,7 +31,7 @@ func (m *Monitor) resume(ctx context.Context) error {
 	case !refused:
 		return err
 	case isCode(err, libvirt.ErrResourceBusy):
-		return &ft.QMPError{Command: contCommand, Class: "GenericError", Desc: shorten(no.Message)}
+		return &qmp.Error{Command: contCommand, Class: "GenericError", Desc: shorten(no.Message)}
 	case !isCode(err, libvirt.ErrOperationInvalid): // otherwise libvirt thinks that it runs, and has released nothing
 		m.log.Warn().Err(err).Str("guest", m.dom.Name).Msg("libvirt does not resume the guest, so QEMU is asked: it may lack its leases")
 	}

@@ -7,10 +7,10 @@ import (
 	"path"
 	"slices"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
 	"libvirt.org/go/libvirtxml"
+
+	"ftagent/internal/qmp"
 )
 
 // When a process ends, libvirt gives the files of its disks to root. If the guest has moved to another host with files on shared storage,
@@ -101,7 +101,7 @@ func touch(ctx context.Context, m *Monitor, file string) error {
 
 // unlessRefused ignores a refusal by QEMU.
 func unlessRefused(err error) error {
-	if no := new(ft.QMPError); errors.As(err, &no) {
+	if no := new(qmp.Error); errors.As(err, &no) {
 		return nil
 	}
 	return err

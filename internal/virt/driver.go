@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/qmp"
 )
 
 // Values of Options.Driver.
@@ -39,7 +39,7 @@ type link interface {
 	// ends.
 	watch(id libvirt.DomainEventID, changed func()) (deliver func(), err error)
 	// watchQEMU is like watch, for the events of one guest's QEMU.
-	watchQEMU(dom libvirt.Domain, tell func(ft.QMPEvent)) (deliver func(), err error)
+	watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (deliver func(), err error)
 	// close ends the link, and all calls on it if the driver can do that. It does not block, and is called once.
 	close()
 }

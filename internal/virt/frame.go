@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync/atomic"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // The minimum and maximum length of a libvirt RPC packet, including the four bytes of the length:
@@ -27,12 +27,12 @@ type framed struct {
 	n    int     // number of valid bytes in head
 	left int     // remaining bytes of the current packet
 
-	heard  atomic.Pointer[func(ft.QMPEvent)] // nil: nobody wants QEMU's events
-	packet []byte                            // the current packet without its length, if somebody wants the events
+	heard  atomic.Pointer[func(qmp.Event)] // nil: nobody wants QEMU's events
+	packet []byte                          // the current packet without its length, if somebody wants the events
 }
 
 // hear makes the reader call tell for each event of a guest's QEMU.
-func (f *framed) hear(tell func(ft.QMPEvent)) { f.heard.Store(&tell) }
+func (f *framed) hear(tell func(qmp.Event)) { f.heard.Store(&tell) }
 
 // Read is called by one goroutine, go-libvirt's listener.
 func (f *framed) Read(p []byte) (int, error) {

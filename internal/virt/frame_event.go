@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // Numbers from qemu_protocol.x and virnetprotocol.x.
@@ -17,7 +17,7 @@ const (
 
 // readQEMUEvent decodes a packet, without its length, that is a qemu_domain_monitor_event_msg: callback, domain, event,
 // seconds, microseconds, optional data.
-func readQEMUEvent(packet []byte) (e ft.QMPEvent, ok bool) {
+func readQEMUEvent(packet []byte) (e qmp.Event, ok bool) {
 	x := xdr{left: packet}
 	program := x.uint()
 	x.uint() // version

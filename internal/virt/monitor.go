@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
 	"github.com/rs/zerolog"
+
+	"ftagent/internal/qmp"
 )
 
 // Monitor sends QMP commands to one guest's QEMU through libvirt, on its own connection, so that a QEMU that hangs
@@ -48,7 +48,7 @@ func (m *Monitor) Close() {
 	m.wg.Wait()
 }
 
-// QMP sends a command (virDomainQemuMonitorCommand). args and reply may be nil. A *ft.QMPError means that QEMU has
+// QMP sends a command (virDomainQemuMonitorCommand). args and reply may be nil. A *qmp.Error means that QEMU has
 // refused it. After any other error it is not known whether the command was carried out: libvirt or QEMU has not
 // answered in time. `cont` is carried out by libvirt: see cpus.go.
 func (m *Monitor) QMP(ctx context.Context, command string, args, reply any) error {
@@ -125,7 +125,7 @@ func readQMP(command, answer string, reply any) error {
 		return fmt.Errorf("QMP %s: answer: %w", command, err)
 	}
 	if a.Error != nil {
-		return &ft.QMPError{Command: command, Class: a.Error.Class, Desc: shorten(a.Error.Desc)}
+		return &qmp.Error{Command: command, Class: a.Error.Class, Desc: shorten(a.Error.Desc)}
 	}
 	if a.Return == nil {
 		return fmt.Errorf("QMP %s: the answer has no result", command)
@@ -145,12 +145,12 @@ const eventsKept = 512
 
 // Events returns the events of the guest's QEMU from now on (virConnectDomainQemuMonitorEventRegister). A reader that
 // is too slow misses events. The channel is closed when the connection ends.
-func (m *Monitor) Events(ctx context.Context) (<-chan ft.QMPEvent, error) {
-	out := make(chan ft.QMPEvent, eventsKept)
+func (m *Monitor) Events(ctx context.Context) (<-chan qmp.Event, error) {
+	out := make(chan qmp.Event, eventsKept)
 	var mu sync.Mutex // a driver may deliver events while its link ends
 	ended := false
 	deliver, err := call(ctx, m.k, "subscribe to QEMU's events", func(lv link) (func(), error) {
-		return lv.watchQEMU(m.dom, func(e ft.QMPEvent) {
+		return lv.watchQEMU(m.dom, func(e qmp.Event) {
 			mu.Lock()
 			defer mu.Unlock()
 			if ended {

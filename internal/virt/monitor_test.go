@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/qmp"
 )
 
 const goodAnswer = `{"return":{"status":"running","running":true},"id":"libvirt-7"}`
@@ -50,7 +50,7 @@ func TestBadAnswersOfQEMU(t *testing.T) {
 	}
 	// A guest's own agent answers in the same form. Its text goes to logs and into the ledger.
 	err := readQMP("guest-exec", `{"error":{"class":"GenericError","desc":"`+strings.Repeat("ä", 1<<20)+`"}}`, nil)
-	if no := new(ft.QMPError); !errors.As(err, &no) || len(err.Error()) > 2000 {
+	if no := new(qmp.Error); !errors.As(err, &no) || len(err.Error()) > 2000 {
 		t.Errorf("a refusal of %d bytes", len(err.Error()))
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"io"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
 	lib "libvirt.org/go/libvirt"
+
+	"ftagent/internal/qmp"
 )
 
 // The calls that only COLO pairs need.
@@ -32,7 +32,7 @@ func (l *nativeLink) QEMUDomainAgentCommand(dom libvirt.Domain, command string, 
 }
 
 // watchQEMU receives the events from the event loop; deliver only waits for the end of the link.
-func (l *nativeLink) watchQEMU(dom libvirt.Domain, tell func(ft.QMPEvent)) (func(), error) {
+func (l *nativeLink) watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (func(), error) {
 	err := l.domain(dom, func(d *lib.Domain) error {
 		lv, err := l.enter()
 		if err != nil {
@@ -40,7 +40,7 @@ func (l *nativeLink) watchQEMU(dom libvirt.Domain, tell func(ft.QMPEvent)) (func
 		}
 		defer l.leave()
 		watch, err := lv.DomainQemuMonitorEventRegister(d, ".*", func(_ *lib.Connect, _ *lib.Domain, e *lib.DomainQemuMonitorEvent) {
-			tell(ft.QMPEvent{Event: e.Event, At: eventTime(e.Seconds, int64(e.Micros)), Data: []byte(e.Details)})
+			tell(qmp.Event{Event: e.Event, At: eventTime(e.Seconds, int64(e.Micros)), Data: []byte(e.Details)})
 		}, lib.CONNECT_DOMAIN_QEMU_MONITOR_EVENT_REGISTER_REGEX)
 		if err == nil {
 			l.mu.Lock()

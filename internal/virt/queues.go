@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // longestQueue is the maximum number of entries in a virtio queue.
@@ -67,7 +67,7 @@ func (m *Monitor) asksForLongest(ctx context.Context, path string) (bool, error)
 // tells is QMP for commands that QEMU may not know: then known is false, and there is no error.
 func (m *Monitor) tells(ctx context.Context, command string, args, reply any) (known bool, err error) {
 	err = m.QMP(ctx, command, args, reply)
-	if errors.As(err, new(*Error)) || errors.As(err, new(*ft.QMPError)) {
+	if errors.As(err, new(*Error)) || errors.As(err, new(*qmp.Error)) {
 		return false, nil
 	}
 	return err == nil, err

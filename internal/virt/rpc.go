@@ -7,10 +7,10 @@ import (
 	"net"
 	"syscall"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
 	"github.com/digitalocean/go-libvirt/socket/dialers"
+
+	"ftagent/internal/qmp"
 )
 
 // rpc is the driver in pure Go: go-libvirt on the daemon's unix socket.
@@ -68,7 +68,7 @@ func (l *rpcLink) watch(id libvirt.DomainEventID, changed func()) (func(), error
 }
 
 // watchQEMU takes the events directly from the packets: go-libvirt drops events without data, such as STOP and RESUME.
-func (l *rpcLink) watchQEMU(dom libvirt.Domain, tell func(ft.QMPEvent)) (func(), error) {
+func (l *rpcLink) watchQEMU(dom libvirt.Domain, tell func(qmp.Event)) (func(), error) {
 	l.framed.hear(tell)
 	_, err := l.QEMUConnectDomainMonitorEventRegister(libvirt.OptDomain{dom}, nil, 0)
 	return func() { <-l.events.Done() }, err

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/sockdiag"
 )
 
 // The network between a guest and its copy is cut, and nothing else. Their connection stays established, and the guest's writes wait.
@@ -56,7 +57,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 	if err := p.protect(ctx, 1); err != nil {
 		t.Fatal(err)
 	}
-	if cut, err := protect.Unanswered("127.0.0.1", p.port); err != nil || cut {
+	if cut, err := sockdiag.Unanswered("127.0.0.1", p.port); err != nil || cut {
 		t.Fatalf("before the cut: %v, %v", cut, err)
 	}
 	if err := run("iptables", "-A", "INPUT", "-p", "tcp", "-j", "DROP"); err != nil {
@@ -66,7 +67,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 	go func() { written <- p.some(100) }()
 	for cut := false; !cut; time.Sleep(100 * time.Millisecond) {
 		var err error
-		if cut, err = protect.Unanswered("127.0.0.1", p.port); err != nil || time.Since(began) > 10*time.Second {
+		if cut, err = sockdiag.Unanswered("127.0.0.1", p.port); err != nil || time.Since(began) > 10*time.Second {
 			t.Fatalf("not noticed after %v: %v", time.Since(began), err)
 		}
 	}

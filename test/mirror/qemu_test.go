@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // disk is the disk of each QEMU, named as in a guest's definition.
@@ -102,7 +103,7 @@ func (q *qemu) QMP(ctx context.Context, command string, args, reply any) error {
 		case err != nil:
 			return q.lost(command, err)
 		case answer.Error != nil:
-			return &ft.QMPError{Command: command, Class: answer.Error.Class, Desc: answer.Error.Desc}
+			return &qmp.Error{Command: command, Class: answer.Error.Class, Desc: answer.Error.Desc}
 		case answer.Return != nil && reply != nil:
 			return json.Unmarshal(answer.Return, reply)
 		case answer.Return != nil:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
@@ -246,20 +247,18 @@ type instant struct{ now time.Time }
 
 func (c *instant) Now() time.Time { return c.now }
 
-func (c *instant) Within(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
+func (c *instant) WithTimeout(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
 	return ctx, func() {}
 }
 
-func (c *instant) Wait(_ context.Context, d time.Duration, events <-chan ft.QMPEvent) (e ft.QMPEvent, err error) {
-	select {
-	case e = <-events:
-	default:
+func (c *instant) Wait(_ context.Context, d time.Duration, ready func() bool) error {
+	if !ready() {
 		c.now = c.now.Add(d)
 	}
-	return e, nil
+	return nil
 }
 
-func (c *instant) Beside(context.Context, func(context.Context)) (stop func()) { return func() {} }
+func (c *instant) Go(context.Context, func(context.Context)) (stop func()) { return func() {} }
 
 // maker provides the agents that build a pair before time begins.
 type maker struct{ s *Sim }
@@ -286,7 +285,7 @@ const firstOrder = "first"
 
 // protect makes a running guest the primary of a pair.
 func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) {
-	ctx := protect.WithClock(context.Background(), &instant{now: epoch})
+	ctx := clock.With(context.Background(), &instant{now: epoch})
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
 		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },

@@ -234,7 +234,7 @@ func (x *half) fails(o *half) {
 	})
 }
 
-// unanswered reports whether a guest of this host has written to a replica that its host's kernel does not reach (protect.Unanswered).
+// unanswered reports whether a guest of this host has written to a replica that its host's kernel does not reach (sockdiag.Unanswered).
 func (a *agent) unanswered(address string, port int) (bool, error) {
 	for _, d := range a.domains {
 		if d.half == nil || d.half.qemu() == nil {

@@ -254,7 +254,7 @@ func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer,
 
 // within is context.WithTimeout for a thread.
 func within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	return threadOf(ctx).Within(ctx, d)
+	return threadOf(ctx).WithTimeout(ctx, d)
 }
 
 // guard looks at every primary of the host again and again.

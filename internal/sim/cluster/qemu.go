@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -197,7 +197,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 		return err
 	}
 	if m.cut {
-		return errEnded
+		return qmp.ErrSessionEnded
 	}
 	done := false
 	do := func() {
@@ -210,7 +210,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	} else {
 		x.waiting = append(x.waiting, func() { do(); t.wake() })
 	}
-	no := new(ft.QMPError)
+	no := new(qmp.Error)
 	for until := s.now + libvirtWithin; !done || q.Deaf() && err != nil && !errors.As(err, &no); {
 		switch {
 		case ctx.Err() != nil:
@@ -220,7 +220,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 			return errMonitor
 		case m.cut:
 			reply = nil
-			return errEnded
+			return qmp.ErrSessionEnded
 		}
 		t.sleepWithin(ctx, min(until, s.now+250*time.Millisecond))
 	}

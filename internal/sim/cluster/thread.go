@@ -2,16 +2,14 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"time"
 
-	"ftagent/internal/ft"
-	"ftagent/internal/protect"
+	"ftagent/internal/clock"
 )
 
 // thread is code of the product that waits, running in an agent. It runs from one wait to the next, while everything
-// else stands still. It ends with its agent, wherever it is. It is also the clock of that code (protect.Clock).
+// else stands still. It ends with its agent, wherever it is. It is also the clock of that code (clock.Clock).
 type thread struct {
 	a      *agent
 	what   string
@@ -38,7 +36,7 @@ type killed struct{}
 // run starts a thread, and runs it until it first waits.
 func (a *agent) run(ctx context.Context, what string, work func(context.Context)) *thread {
 	t := &thread{a: a, what: what}
-	ctx = protect.WithClock(context.WithValue(ctx, threadKey{}, t), t)
+	ctx = clock.With(context.WithValue(ctx, threadKey{}, t), t)
 	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
 		defer func() {
 			if r := recover(); r != nil && r != any(killed{}) {
@@ -104,8 +102,8 @@ func (t *thread) stepAt(at time.Duration) {
 // Now returns the host's monotonic clock.
 func (t *thread) Now() time.Time { return epoch.Add(t.a.s.now) }
 
-// Within is context.WithTimeout.
-func (t *thread) Within(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+// WithTimeout is context.WithTimeout.
+func (t *thread) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	c := &limited{Context: ctx, s: t.a.s, until: t.Now().Add(d)}
 	return c, func() {
 		if !c.over {
@@ -115,24 +113,11 @@ func (t *thread) Within(ctx context.Context, d time.Duration) (context.Context, 
 	}
 }
 
-var errEnded = errors.New("the connection to libvirt has ended")
-
-// Wait waits for an event, as protect.Clock requires.
-func (t *thread) Wait(ctx context.Context, d time.Duration, events <-chan ft.QMPEvent) (ft.QMPEvent, error) {
+// Wait sleeps until ready reports true, as clock.Clock requires.
+func (t *thread) Wait(ctx context.Context, d time.Duration, ready func() bool) error {
 	for until := t.a.s.now + d; ; {
-		if err := ctx.Err(); err != nil {
-			return ft.QMPEvent{}, err
-		}
-		select {
-		case e, ok := <-events:
-			if !ok {
-				return e, errEnded
-			}
-			return e, nil
-		default:
-		}
-		if t.a.s.now >= until {
-			return ft.QMPEvent{}, nil
+		if err := ctx.Err(); err != nil || ready() || t.a.s.now >= until {
+			return err
 		}
 		t.sleepWithin(ctx, until)
 	}
@@ -147,12 +132,11 @@ func (t *thread) sleepWithin(ctx context.Context, until time.Duration) {
 }
 
 func (t *thread) pause(ctx context.Context, d time.Duration) error {
-	_, err := t.Wait(ctx, d, nil)
-	return err
+	return t.Wait(ctx, d, func() bool { return false })
 }
 
-// Beside runs work in a thread of its own.
-func (t *thread) Beside(ctx context.Context, work func(context.Context)) (stop func()) {
+// Go runs work in a thread of its own.
+func (t *thread) Go(ctx context.Context, work func(context.Context)) (stop func()) {
 	c := &limited{Context: ctx, s: t.a.s}
 	beside := t.a.run(c, t.what, work)
 	return func() {

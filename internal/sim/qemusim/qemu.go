@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // QEMU is the process of a guest. Its exported fields may be changed while the world is locked. Its hooks are called
@@ -134,7 +135,7 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 		}
 	}
 	if q.NoCOLO && command == "query-colo-status" {
-		return &ft.QMPError{Command: command, Class: "CommandNotFound", Desc: "The command query-colo-status has not been found"}
+		return &qmp.Error{Command: command, Class: "CommandNotFound", Desc: "The command query-colo-status has not been found"}
 	}
 	no, fails := q.Fail[command]
 	var out any
@@ -148,7 +149,7 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 		return errMonitor
 	}
 	if no != "" {
-		return &ft.QMPError{Command: command, Class: "GenericError", Desc: no}
+		return &qmp.Error{Command: command, Class: "GenericError", Desc: no}
 	}
 	if reply == nil || out == nil {
 		return nil

@@ -3,7 +3,7 @@ package qemusim
 import (
 	"context"
 
-	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // Session is a connection to a guest's monitor, with its events (protect.Session).
@@ -11,17 +11,17 @@ type Session struct {
 	*QEMU
 	// Heard is called when an event arrives, and when the session closes. It may be nil.
 	Heard  func()
-	events chan ft.QMPEvent
+	events chan qmp.Event
 }
 
 // eventsMax is how many events the channel buffers. Further events are lost.
 const eventsMax = 100
 
 // Events returns the events from now on.
-func (s *Session) Events(context.Context) (<-chan ft.QMPEvent, error) {
+func (s *Session) Events(context.Context) (<-chan qmp.Event, error) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
-	s.events = make(chan ft.QMPEvent, eventsMax)
+	s.events = make(chan qmp.Event, eventsMax)
 	s.sessions = append(s.sessions, s)
 	return s.events, nil
 }
@@ -49,7 +49,7 @@ func (s *Session) close() {
 func (q *QEMU) Emit(event, data string) {
 	for _, s := range q.sessions {
 		select {
-		case s.events <- ft.QMPEvent{UUID: q.uuid, Event: event, Data: []byte(data)}:
+		case s.events <- qmp.Event{UUID: q.uuid, Event: event, Data: []byte(data)}:
 		default:
 		}
 		if s.Heard != nil {

@@ -1,4 +1,4 @@
-package protect
+package sockdiag
 
 import (
 	"errors"
@@ -11,7 +11,7 @@ import (
 )
 
 // The kernel ends connections to this port of this address, and no others.
-func TestSever(t *testing.T) {
+func TestKill(t *testing.T) {
 	var ends, others [3]net.Conn
 	var ports [3]int
 	for i, address := range []string{"127.0.0.1", "127.0.0.1", "127.0.0.2"} {
@@ -37,7 +37,7 @@ func TestSever(t *testing.T) {
 		}
 		defer others[i].Close()
 	}
-	may, err := MaySever(t.Context()), Sever("127.0.0.1", ports[0])
+	may, err := CanKill(t.Context()), Kill("127.0.0.1", ports[0])
 	if (may == nil) != (err == nil) {
 		t.Errorf("it may: %v; it does: %v", may, err)
 	}
@@ -48,7 +48,7 @@ func TestSever(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := ends[0].Read(make([]byte, 4)); !errors.Is(err, syscall.ECONNABORTED) {
-		t.Errorf("the severed end reads %v", err)
+		t.Errorf("the killed end reads %v", err)
 	}
 	for i := 1; i < len(ends); i++ {
 		if _, err := others[i].Write([]byte("here")); err != nil {
@@ -58,11 +58,11 @@ func TestSever(t *testing.T) {
 			t.Errorf("connection %d, read: %v", i, err)
 		}
 	}
-	if err := Sever("127.0.0.1", ports[0]); err != nil {
+	if err := Kill("127.0.0.1", ports[0]); err != nil {
 		t.Errorf("again: %v", err)
 	}
 	// Without an address it is the end that was accepted at this port.
-	if err := Sever("", ports[1]); err != nil {
+	if err := Kill("", ports[1]); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := others[1].Write([]byte("gone")); !errors.Is(err, syscall.ECONNABORTED) {

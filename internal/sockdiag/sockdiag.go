@@ -1,4 +1,5 @@
-package protect
+// Package sockdiag inspects and kills this host's TCP connections, with the kernel's sock_diag(7).
+package sockdiag
 
 import (
 	"cmp"
@@ -29,16 +30,16 @@ const (
 	sentAgain = 3 // how often data is sent again before a connection counts as cut: the intervals begin at 0.2 s, and double
 )
 
-// Sever makes this host's kernel end every TCP connection to the given ports of an address, as if the other end had
+// Kill makes this host's kernel end every TCP connection to the given ports of an address, as if the other end had
 // closed it. Without an address, it ends those of anybody to these ports of this host. It is for a QEMU that waits for a
 // silent host, and so cannot be asked to yank the connection.
 //
 // It needs CAP_NET_ADMIN and a kernel with CONFIG_INET_DIAG_DESTROY. It uses sock_diag(7), like ss --kill, because the
 // Go libraries do so for IPv4 only. Missing connections are not an error.
-func Sever(address string, ports ...int) error {
+func Kill(address string, ports ...int) error {
 	fd, err := openDiag()
 	if err != nil {
-		return fmt.Errorf("sever connections: %w", err)
+		return fmt.Errorf("kill connections: %w", err)
 	}
 	defer syscall.Close(fd) //nolint:errcheck // nothing is written that could be lost
 	ours := map[byte][][]byte{}
@@ -53,7 +54,7 @@ func Sever(address string, ports ...int) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("sever connections to %s: %w", cmp.Or(address, "this host"), err)
+		return fmt.Errorf("kill connections to %s: %w", cmp.Or(address, "this host"), err)
 	}
 	return nil
 }
@@ -133,20 +134,20 @@ func openDiag() (int, error) {
 	return fd, nil
 }
 
-// MaySever tries Sever on a loopback connection of its own. The kernel checks permissions only after it has found the
+// CanKill tries Kill on a loopback connection of its own. The kernel checks permissions only after it has found the
 // connection, so this needs a real one.
-func MaySever(ctx context.Context) error {
+func CanKill(ctx context.Context) error {
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
-		return fmt.Errorf("try to sever a connection: %w", err)
+		return fmt.Errorf("try to kill a connection: %w", err)
 	}
 	defer ln.Close() //nolint:errcheck // nothing comes through it
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", ln.Addr().String())
 	if err != nil {
-		return fmt.Errorf("try to sever a connection: %w", err)
+		return fmt.Errorf("try to kill a connection: %w", err)
 	}
 	defer c.Close() //nolint:errcheck // as above
-	return Sever("127.0.0.1", ln.Addr().(*net.TCPAddr).Port)
+	return Kill("127.0.0.1", ln.Addr().(*net.TCPAddr).Port)
 }
 
 // diag queries the kernel about TCP sockets, or makes it end one, and reads the answer. again is how often in a row it has sent the
@@ -190,12 +191,4 @@ func diag(fd int, kind, flags uint16, family byte, states uint32, id []byte, eac
 			}
 		}
 	}
-}
-
-// remote returns the address and ports that a generation's connections go to.
-func (l Link) remote() (address string, ports []int) {
-	if net.ParseIP(l.Address) == nil {
-		return "", nil
-	}
-	return l.Address, l.Ports.All()
 }

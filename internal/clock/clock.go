@@ -1,0 +1,102 @@
+// Package clock is time that a simulator can replace.
+//
+// Code that runs in the cluster simulator reads the time, waits and starts goroutines only through this package. A
+// context carries the simulator's clock, as it carries a deadline. Without one, the functions use the real time.
+package clock
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Clock is simulated time. It stands still while the code under test works.
+type Clock interface {
+	Now() time.Time
+	WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc)
+	// Wait returns when ready reports true, or after d. It calls ready at once and whenever something may have changed,
+	// but not again after true. It fails only when ctx ends.
+	Wait(ctx context.Context, d time.Duration, ready func() bool) error
+	Go(ctx context.Context, work func(context.Context)) (stop func())
+}
+
+type key struct{}
+
+// With returns a context that carries a simulated clock.
+func With(ctx context.Context, c Clock) context.Context { return context.WithValue(ctx, key{}, c) }
+
+func simulated(ctx context.Context) (Clock, bool) {
+	c, ok := ctx.Value(key{}).(Clock)
+	return c, ok
+}
+
+// Now is time.Now.
+func Now(ctx context.Context) time.Time {
+	if c, ok := simulated(ctx); ok {
+		return c.Now()
+	}
+	return time.Now()
+}
+
+// WithTimeout is context.WithTimeout.
+func WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	if c, ok := simulated(ctx); ok {
+		return c.WithTimeout(ctx, d)
+	}
+	return context.WithTimeout(ctx, d)
+}
+
+// Sleep waits for d. It fails only when ctx ends.
+func Sleep(ctx context.Context, d time.Duration) error {
+	_, err := Receive[struct{}](ctx, d, nil)
+	return err
+}
+
+// ErrClosed means that Receive found its channel closed.
+var ErrClosed = errors.New("channel closed")
+
+// Receive returns the next value from a channel, or the zero value after d. It fails when ctx ends or the channel is
+// closed.
+func Receive[T any](ctx context.Context, d time.Duration, from <-chan T) (v T, err error) {
+	open := true
+	if c, ok := simulated(ctx); ok {
+		err = c.Wait(ctx, d, func() bool {
+			select {
+			case v, open = <-from:
+				return true
+			default:
+				return false
+			}
+		})
+	} else {
+		end := time.NewTimer(d)
+		defer end.Stop()
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case v, open = <-from:
+		case <-end.C:
+		}
+	}
+	if !open {
+		return v, ErrClosed
+	}
+	return v, err
+}
+
+// Go runs work concurrently. stop cancels its context and waits for it to return.
+func Go(ctx context.Context, work func(context.Context)) (stop func()) {
+	if c, ok := simulated(ctx); ok {
+		return c.Go(ctx, work)
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work(ctx)
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}

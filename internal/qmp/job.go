@@ -1,0 +1,77 @@
+package qmp
+
+import "context"
+
+// Job is a background job.
+type Job struct {
+	ID      string `json:"id"`
+	Type    string `json:"type"` // mirror, backup, ...
+	Status  string `json:"status"`
+	Error   string `json:"error"`            // why a concluded job has failed; empty: it has not
+	Current uint64 `json:"current-progress"` // in bytes for our jobs, as Total
+	Total   uint64 `json:"total-progress"`
+}
+
+// Some values of Job.Status.
+const (
+	JobRunning   = "running"
+	JobReady     = "ready" // the target of a mirror job is in sync
+	JobAborting  = "aborting"
+	JobConcluded = "concluded" // it has ended, and waits for JobDismiss
+	JobNull      = "null"      // it is being deleted
+)
+
+// QueryJobs returns the jobs.
+func (c Client) QueryJobs(ctx context.Context) ([]Job, error) {
+	return query[[]Job](ctx, c, "query-jobs", nil)
+}
+
+// BlockJob is a job on a block node.
+type BlockJob struct {
+	ID   string `json:"device"`
+	Type string `json:"type"`
+}
+
+// QueryBlockJobs returns the jobs on block nodes.
+func (c Client) QueryBlockJobs(ctx context.Context) ([]BlockJob, error) {
+	return query[[]BlockJob](ctx, c, "query-block-jobs", nil)
+}
+
+// Copy describes a job that copies one node to another. The job ends if a write to the target fails. When it has ended,
+// it stays until JobDismiss, so that its error can be read.
+type Copy struct {
+	Job, Source, Target string
+	Speed               int64 // bytes per second; 0: no limit
+}
+
+func (j Copy) args() object {
+	args := object{"job-id": j.Job, "device": j.Source, "target": j.Target, "auto-dismiss": false, "on-target-error": "report"}
+	if j.Speed > 0 {
+		args["speed"] = j.Speed
+	}
+	return args
+}
+
+// BlockdevMirror starts to copy a whole node, and keeps the target in sync: each write waits for both.
+func (c Client) BlockdevMirror(ctx context.Context, j Copy) error {
+	args := j.args()
+	args["sync"], args["copy-mode"] = "full", "write-blocking"
+	return c.run(ctx, "blockdev-mirror", args)
+}
+
+// BlockdevBackup starts to copy the blocks that are dirty in a bitmap of the source. The bitmap stays as it is.
+func (c Client) BlockdevBackup(ctx context.Context, j Copy, bitmap string) error {
+	args := j.args()
+	args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", bitmap, "never"
+	return c.run(ctx, "blockdev-backup", args)
+}
+
+// BlockJobCancel begins to end a job. Without force, a mirror job that is ready leaves its target in sync.
+func (c Client) BlockJobCancel(ctx context.Context, id string, force bool) error {
+	return c.run(ctx, "block-job-cancel", object{"device": id, "force": force})
+}
+
+// JobDismiss deletes a job that has concluded.
+func (c Client) JobDismiss(ctx context.Context, id string) error {
+	return c.run(ctx, "job-dismiss", object{"id": id})
+}

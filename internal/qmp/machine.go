@@ -1,0 +1,118 @@
+package qmp
+
+import (
+	"context"
+	"slices"
+	"strings"
+)
+
+// QueryVersion returns QEMU's version as libvirt counts it: 9002001 is 9.2.1.
+func (c Client) QueryVersion(ctx context.Context) (uint64, error) {
+	v, err := query[struct {
+		QEMU struct{ Major, Minor, Micro uint64 }
+	}](ctx, c, "query-version", nil)
+	return v.QEMU.Major*1000000 + v.QEMU.Minor*1000 + v.QEMU.Micro, err
+}
+
+// Status is the run state of a guest.
+type Status struct {
+	State   string `json:"status"`
+	Running bool   `json:"running"`
+}
+
+// Some values of Status.State.
+const (
+	RunPaused      = "paused"
+	RunInMigrate   = "inmigrate"   // it waits for a migration, or receives one
+	RunPostMigrate = "postmigrate" // it has sent its memory
+)
+
+// QueryStatus returns the guest's run state.
+func (c Client) QueryStatus(ctx context.Context) (Status, error) {
+	return query[Status](ctx, c, "query-status", nil)
+}
+
+// Stop pauses the guest and flushes its disks. It flushes them also if the guest is paused.
+func (c Client) Stop(ctx context.Context) error { return c.run(ctx, "stop", nil) }
+
+const cont = "cont"
+
+// Cont resumes the guest.
+func (c Client) Cont(ctx context.Context) error { return c.run(ctx, cont, nil) }
+
+// IsCont reports whether a command is that of Cont. It is for a Monitor that decides whether the guest may run.
+func IsCont(command string) bool { return command == cont }
+
+// SystemPowerdown presses the guest's power button.
+func (c Client) SystemPowerdown(ctx context.Context) error {
+	return c.run(ctx, "system_powerdown", nil)
+}
+
+// AnnounceSelf tells switches where the guest is, with the intervals that QEMU uses after a migration.
+func (c Client) AnnounceSelf(ctx context.Context) error {
+	return c.run(ctx, "announce-self", object{"initial": 50, "max": 550, "rounds": 5, "step": 100})
+}
+
+// HumanMonitorCommand runs a line of the human monitor, and returns what it prints.
+func (c Client) HumanMonitorCommand(ctx context.Context, line string) (string, error) {
+	return query[string](ctx, c, "human-monitor-command", object{"command-line": line})
+}
+
+// Connection is a connection that QEMU can yank. At most one of Chardev and Node is set.
+type Connection struct {
+	Type    string `json:"type"` // migration, chardev or block-node
+	Chardev string `json:"id,omitempty"`
+	Node    string `json:"node-name,omitempty"`
+}
+
+// IsMigration reports whether it is the connection of a migration, or of COLO.
+func (c Connection) IsMigration() bool { return c.Type == "migration" }
+
+// QueryYank returns the connections that QEMU can yank. They include libvirt's own to the monitor.
+func (c Client) QueryYank(ctx context.Context) ([]Connection, error) {
+	return query[[]Connection](ctx, c, "query-yank", nil)
+}
+
+// Yank breaks connections. If one of them is gone, QEMU refuses and breaks none.
+func (c Client) Yank(ctx context.Context, all ...Connection) error {
+	return c.run(ctx, "yank", object{"instances": append([]Connection{}, all...)}) // never null
+}
+
+// VirtioDevice is a virtio device of the guest.
+type VirtioDevice struct {
+	Name string `json:"name"` // virtio-net, virtio-blk, ...
+	Path string `json:"path"`
+}
+
+// QueryVirtio returns the guest's virtio devices. QEMU has this and the next two commands since 7.2.
+func (c Client) QueryVirtio(ctx context.Context) ([]VirtioDevice, error) {
+	return query[[]VirtioDevice](ctx, c, "x-query-virtio", nil)
+}
+
+// VirtioStatus is the state of a virtio device.
+type VirtioStatus struct {
+	Disabled bool `json:"disabled"` // the guest has not made it a bus master
+	Status   struct {
+		Flags []string `json:"statuses"`
+	} `json:"status"`
+}
+
+// HasDriver reports whether a driver in the guest has enabled the device.
+func (s VirtioStatus) HasDriver() bool {
+	return !s.Disabled && slices.ContainsFunc(s.Status.Flags, func(f string) bool { return strings.Contains(f, "_DRIVER_OK") })
+}
+
+// QueryVirtioStatus returns the state of a virtio device.
+func (c Client) QueryVirtioStatus(ctx context.Context, path string) (VirtioStatus, error) {
+	return query[VirtioStatus](ctx, c, "x-query-virtio-status", object{"path": path})
+}
+
+// VirtioQueue is the state of a queue of a virtio device.
+type VirtioQueue struct {
+	Entries int `json:"vring-num"`
+}
+
+// QueryVirtioQueueStatus returns the state of a device's queue, counted from 0.
+func (c Client) QueryVirtioQueueStatus(ctx context.Context, path string, queue int) (VirtioQueue, error) {
+	return query[VirtioQueue](ctx, c, "x-query-virtio-queue-status", object{"path": path, "queue": queue})
+}

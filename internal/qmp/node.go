@@ -1,0 +1,185 @@
+package qmp
+
+import (
+	"context"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// Node is a block node that BlockdevAdd creates: a Null, Quorum, NBD, View or Replication.
+type Node interface{ options() object }
+
+// BlockdevAdd creates a block node.
+func (c Client) BlockdevAdd(ctx context.Context, n Node) error {
+	return c.run(ctx, "blockdev-add", n.options())
+}
+
+// BlockdevDel deletes a block node that nothing uses.
+func (c Client) BlockdevDel(ctx context.Context, node string) error {
+	return c.run(ctx, "blockdev-del", object{"node-name": node})
+}
+
+// Null is a node that accepts every write and stores nothing.
+type Null struct {
+	Name       string
+	Bytes      uint64
+	ReadZeroes bool // otherwise a read leaves its buffer as it is
+}
+
+func (n Null) options() object {
+	o := object{"driver": "null-co", "node-name": n.Name, "size": n.Bytes}
+	optional(o, "read-zeroes", n.ReadZeroes)
+	return o
+}
+
+// Quorum is a node that writes to all of its children, and reads from the first that answers.
+type Quorum struct {
+	Name      string
+	Threshold int // on how many children a write must succeed
+	Children  []Child
+}
+
+func (n Quorum) options() object {
+	children := []any{}
+	for _, c := range n.Children {
+		children = append(children, c.reference())
+	}
+	return object{"driver": "quorum", "node-name": n.Name, "vote-threshold": n.Threshold, "read-pattern": "fifo", "children": children}
+}
+
+// Child is a child of a new Quorum: a Named or a Sink.
+type Child interface{ reference() any }
+
+// Named is a node that exists.
+type Named string
+
+func (n Named) reference() any { return string(n) }
+
+// Sink is a node without a name that accepts every write, stores nothing, and fails every read.
+type Sink struct{ Bytes uint64 }
+
+func (s Sink) reference() any {
+	return object{
+		"driver": "blkdebug", "image": object{"driver": "null-co", "size": s.Bytes, "read-zeroes": true},
+		"inject-error": []object{{"event": "none", "iotype": "read", "errno": int(syscall.EIO)}},
+	}
+}
+
+// NBD is a node for an export of an NBD server. Zeroes are sent as such, not as data.
+type NBD struct {
+	Name           string
+	Host           string
+	Port           int
+	Export         string
+	ReconnectDelay time.Duration // optional, in whole seconds: how long requests wait for a closed connection
+	TLSCreds       string        // optional
+}
+
+func (n NBD) options() object {
+	o := object{
+		"driver": "nbd", "node-name": n.Name, "export": n.Export, "detect-zeroes": "on",
+		"server": object{"type": "inet", "host": n.Host, "port": strconv.Itoa(n.Port)},
+	}
+	if n.ReconnectDelay > 0 {
+		o["reconnect-delay"] = int(n.ReconnectDelay.Seconds())
+	}
+	optional(o, "tls-creds", n.TLSCreds)
+	return o
+}
+
+// View is a read-only node above another one. Whoever uses it does not forbid others to write to that node.
+type View struct{ Name, Of string }
+
+func (n View) options() object {
+	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "read-only": true, "force-share": true}
+}
+
+// Replication is the node through which a COLO secondary uses a disk. From top to bottom: Top, this node, Active,
+// Hidden, Image.
+type Replication struct {
+	Name, Top      string
+	Active, Hidden Overlay
+	Image          string
+}
+
+// Overlay is a qcow2 file, and the name of its node.
+type Overlay struct{ Name, File string }
+
+func (n Replication) options() object {
+	return object{
+		"driver": "replication", "node-name": n.Name, "mode": "secondary", "top-id": n.Top,
+		"file": n.Active.above(n.Hidden.above(n.Image)),
+	}
+}
+
+func (o Overlay) above(backing any) object {
+	return object{"driver": "qcow2", "node-name": o.Name, "file": object{"driver": "file", "filename": o.File}, "backing": backing}
+}
+
+// BlockdevAddChild appends a node to the children of a quorum (x-blockdev-change).
+func (c Client) BlockdevAddChild(ctx context.Context, quorum, node string) error {
+	return c.run(ctx, "x-blockdev-change", object{"parent": quorum, "node": node})
+}
+
+// BlockdevDelChild removes a child from a quorum (x-blockdev-change). role is Edge.Role, not the name of a node.
+func (c Client) BlockdevDelChild(ctx context.Context, quorum, role string) error {
+	return c.run(ctx, "x-blockdev-change", object{"parent": quorum, "child": role})
+}
+
+// BlockdevSetIOThread moves a node, and all that are connected with it, into an I/O thread; empty: the main thread.
+func (c Client) BlockdevSetIOThread(ctx context.Context, node, thread string) error {
+	args := object{"node-name": node, "iothread": nil}
+	optional(args, "iothread", thread)
+	return c.run(ctx, "x-blockdev-set-iothread", args)
+}
+
+// BlockdevSetActive activates all nodes, as Cont does after a migration. QEMU has it since 10.0.
+func (c Client) BlockdevSetActive(ctx context.Context) error {
+	return c.run(ctx, "blockdev-set-active", object{"active": true})
+}
+
+// NodeInfo describes a block node.
+type NodeInfo struct {
+	Name         string `json:"node-name"`
+	File         string `json:"file"`               // a path or a URL
+	BackingDepth int    `json:"backing_file_depth"` // how many backing files it has
+	Image        struct {
+		Bytes uint64 `json:"virtual-size"`
+	} `json:"image"`
+	Bitmaps []struct {
+		Name       string `json:"name"`
+		DirtyBytes int64  `json:"count"`
+	} `json:"dirty-bitmaps"`
+}
+
+// QueryNamedBlockNodes returns all block nodes.
+func (c Client) QueryNamedBlockNodes(ctx context.Context) ([]NodeInfo, error) {
+	return query[[]NodeInfo](ctx, c, "query-named-block-nodes", object{"flat": true})
+}
+
+// BlockDevice is a drive of the guest.
+type BlockDevice struct {
+	QDev     string    `json:"qdev"`     // the device's ID or QOM path; empty: no device uses the drive
+	Inserted *NodeInfo `json:"inserted"` // nil: the drive is empty
+}
+
+// QueryBlock returns the drives.
+func (c Client) QueryBlock(ctx context.Context) ([]BlockDevice, error) {
+	return query[[]BlockDevice](ctx, c, queryBlock, nil)
+}
+
+// BlockStats counts the requests to a drive since QEMU started.
+type BlockStats struct {
+	QDev  string `json:"qdev"` // as in BlockDevice
+	Stats struct {
+		Writes       int64 `json:"wr_operations"`
+		FailedWrites int64 `json:"failed_wr_operations"`
+		Discards     int64 `json:"unmap_operations"`
+	} `json:"stats"`
+}
+
+// QueryBlockstats returns the counters of the drives.
+func (c Client) QueryBlockstats(ctx context.Context) ([]BlockStats, error) {
+	return query[[]BlockStats](ctx, c, "query-blockstats", nil)
+}

@@ -1,0 +1,140 @@
+package qmp
+
+import (
+	"context"
+	"time"
+)
+
+// ObjectsPath is the parent, in the QOM tree, of what ObjectAdd creates.
+const ObjectsPath = "/objects"
+
+// Object is what ObjectAdd creates: an IOThread, TLSCreds, Authz, Filter or COLOCompare.
+type Object interface{ properties() object }
+
+// ObjectAdd creates an object.
+func (c Client) ObjectAdd(ctx context.Context, o Object) error {
+	return c.run(ctx, "object-add", o.properties())
+}
+
+// ObjectDel deletes an object.
+func (c Client) ObjectDel(ctx context.Context, id string) error {
+	return c.run(ctx, "object-del", object{"id": id})
+}
+
+// IOThread is an I/O thread.
+type IOThread struct{ ID string }
+
+func (o IOThread) properties() object { return object{"qom-type": "iothread", "id": o.ID} }
+
+// TLSCreds are the X.509 certificates of one end of a connection. The other end's certificate is always verified.
+type TLSCreds struct {
+	ID, Dir  string
+	Endpoint string // client or server
+}
+
+func (o TLSCreds) properties() object {
+	return object{"qom-type": "tls-creds-x509", "id": o.ID, "dir": o.Dir, "endpoint": o.Endpoint, "verify-peer": true}
+}
+
+// Authz admits only clients that have one of these subjects in their certificates.
+type Authz struct {
+	ID       string
+	Subjects []string
+}
+
+func (o Authz) properties() object {
+	if len(o.Subjects) == 1 {
+		return object{"qom-type": "authz-simple", "id": o.ID, "identity": o.Subjects[0]}
+	}
+	rules := []object{}
+	for _, s := range o.Subjects {
+		rules = append(rules, object{"match": s, "policy": "allow", "format": "exact"})
+	}
+	return object{"qom-type": "authz-list", "id": o.ID, "policy": "deny", "rules": rules}
+}
+
+// Filter is a packet filter on a network backend.
+type Filter struct {
+	Type          string
+	ID, NetDev    string
+	Queue         string // tx: packets to the guest; rx: from it; or all
+	InDev, OutDev string // optional: the chardevs from which it takes packets, and to which it sends them
+	Off           bool   // it is created switched off
+	Before        string // optional: the filter before which it is inserted; otherwise it comes last
+	VnetHeader    bool   // packets have the header of virtio-net
+}
+
+// The values of Filter.Type.
+const (
+	FilterMirror     = "filter-mirror"
+	FilterRedirector = "filter-redirector"
+	FilterRewriter   = "filter-rewriter"
+)
+
+func (o Filter) properties() object {
+	p := object{"qom-type": o.Type, "id": o.ID, "netdev": o.NetDev, "queue": o.Queue}
+	optional(p, "indev", o.InDev)
+	optional(p, "outdev", o.OutDev)
+	optional(p, "vnet_hdr_support", o.VnetHeader)
+	if o.Off {
+		p["status"] = "off"
+	}
+	if o.Before != "" {
+		p["insert"], p["position"] = "before", "id="+o.Before
+	}
+	return p
+}
+
+// COLOCompare holds each packet of a primary back until the secondary has sent the same, or a checkpoint is made.
+type COLOCompare struct {
+	ID, IOThread                   string
+	PrimaryIn, SecondaryIn, OutDev string        // chardevs
+	Timeout                        time.Duration // after which a packet causes a checkpoint
+	ScanEvery                      time.Duration // how often it looks for such packets
+	VnetHeader                     bool
+}
+
+func (o COLOCompare) properties() object {
+	p := object{
+		"qom-type": "colo-compare", "id": o.ID, "iothread": o.IOThread,
+		"primary_in": o.PrimaryIn, "secondary_in": o.SecondaryIn, "outdev": o.OutDev,
+		"compare_timeout": o.Timeout.Milliseconds(), "expired_scan_cycle": o.ScanEvery.Milliseconds(),
+	}
+	optional(p, "vnet_hdr_support", o.VnetHeader)
+	return p
+}
+
+// QOMGet reads a property into value, which is a pointer.
+func (c Client) QOMGet(ctx context.Context, path, property string, value any) error {
+	return c.QMP(ctx, "qom-get", object{"path": path, "property": property}, value)
+}
+
+// QOMSet sets a property.
+func (c Client) QOMSet(ctx context.Context, path, property, value string) error {
+	return c.run(ctx, "qom-set", object{"path": path, "property": property, "value": value})
+}
+
+// QOMList returns the names of an object's children and other properties.
+func (c Client) QOMList(ctx context.Context, path string) ([]string, error) {
+	return c.names(ctx, "qom-list", object{"path": path}, "name")
+}
+
+// DeviceListProperties returns the names of the properties of a type of device.
+func (c Client) DeviceListProperties(ctx context.Context, typeName string) ([]string, error) {
+	return c.names(ctx, "device-list-properties", object{"typename": typeName}, "name")
+}
+
+// QueryIOThreads returns the IDs of the I/O threads.
+func (c Client) QueryIOThreads(ctx context.Context) ([]string, error) {
+	return c.names(ctx, queryIOThreads, nil, "id")
+}
+
+// names sends a command that returns a list of objects, and returns one string of each.
+func (c Client) names(ctx context.Context, command string, args any, key string) (names []string, err error) {
+	all, err := query[[]object](ctx, c, command, args)
+	for _, o := range all {
+		name, _ := o[key].(string)
+		names = append(names, name)
+	}
+	return names, err
+}

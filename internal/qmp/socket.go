@@ -1,0 +1,101 @@
+package qmp
+
+import (
+	"context"
+	"strconv"
+)
+
+// Address is the address of a socket. TCP and Abstract make one.
+type Address struct {
+	family string
+	data   object
+}
+
+// TCP returns the address of a TCP port.
+func TCP(host string, port int) Address {
+	return Address{"inet", object{"host": host, "port": strconv.Itoa(port)}}
+}
+
+// Abstract returns the address of an abstract UNIX socket, which needs no directory and no permissions.
+func Abstract(name string) Address {
+	return Address{"unix", object{"path": name, "abstract": true, "tight": true}}
+}
+
+// legacy returns the address as QEMU's SocketAddressLegacy.
+func (a Address) legacy() object { return object{"type": a.family, "data": a.data} }
+
+// Chardev is what ChardevAdd creates: a Socket or a File.
+type Chardev interface{ backend() object }
+
+// Socket is a character device that connects to an address, or listens on it without waiting for a client. TCP sockets
+// have TCP_NODELAY.
+type Socket struct {
+	Address Address
+	Server  bool
+}
+
+func (s Socket) backend() object {
+	data := object{"addr": s.Address.legacy(), "server": s.Server}
+	if s.Server {
+		data["wait"] = false
+	}
+	optional(data, "nodelay", s.Address.family == "inet")
+	return object{"type": "socket", "data": data}
+}
+
+// File is a character device that writes to a file, which QEMU creates.
+type File struct{ Path string }
+
+func (f File) backend() object { return object{"type": "file", "data": object{"out": f.Path}} }
+
+// ChardevAdd creates a character device.
+func (c Client) ChardevAdd(ctx context.Context, id string, d Chardev) error {
+	return c.run(ctx, "chardev-add", object{"id": id, "backend": d.backend()})
+}
+
+// ChardevRemove removes a character device that nothing uses.
+func (c Client) ChardevRemove(ctx context.Context, id string) error {
+	return c.run(ctx, "chardev-remove", object{"id": id})
+}
+
+// QueryChardev returns the IDs of the character devices.
+func (c Client) QueryChardev(ctx context.Context) ([]string, error) {
+	return c.names(ctx, "query-chardev", nil, "label")
+}
+
+// NBDServer describes QEMU's only NBD server.
+type NBDServer struct {
+	Address            Address
+	TLSCreds, TLSAuthz string // optional: the IDs of a TLSCreds and an Authz
+}
+
+// NBDServerStart starts the NBD server.
+func (c Client) NBDServerStart(ctx context.Context, s NBDServer) error {
+	args := object{"addr": s.Address.legacy()}
+	optional(args, "tls-creds", s.TLSCreds)
+	optional(args, "tls-authz", s.TLSAuthz)
+	return c.run(ctx, "nbd-server-start", args)
+}
+
+// NBDServerStop stops the NBD server and ends its exports.
+func (c Client) NBDServerStop(ctx context.Context) error { return c.run(ctx, "nbd-server-stop", nil) }
+
+// Export is a block node that the NBD server offers. QueryBlockExports reports only ID and Node.
+type Export struct {
+	ID       string `json:"id"`
+	Node     string `json:"node-name"`
+	Name     string `json:"-"` // for which clients ask
+	Writable bool   `json:"-"`
+}
+
+// BlockExportAdd adds an export to the NBD server.
+func (c Client) BlockExportAdd(ctx context.Context, e Export) error {
+	args := object{"type": "nbd", "id": e.ID, "node-name": e.Node, "name": e.Name}
+	optional(args, "writable", e.Writable)
+	return c.run(ctx, "block-export-add", args)
+}
+
+// QueryBlockExports returns the exports.
+func (c Client) QueryBlockExports(ctx context.Context) ([]Export, error) {
+	return query[[]Export](ctx, c, "query-block-exports", nil)
+}
