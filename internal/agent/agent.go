@@ -236,10 +236,10 @@ func (a *Agent) buildHost() (err error) {
 			AutoConverge: c.Migration.AutoConverge, ConvergeInitial: c.Migration.AutoConvergeInitial, ConvergeIncrement: c.Migration.AutoConvergeIncrement,
 			Connections: c.Migration.Connections, PostCopy: c.Migration.PostCopy, TLS: c.Migration.TLS, Unsafe: c.Migration.Unsafe,
 		},
-		Limits:   livemigrate.Limits{Timeout: c.Migration.Timeout, PerGiB: c.Migration.TimeoutPerGiB, Stall: c.Migration.StallTimeout},
-		COLO:     coloMoves,
-		MayLeave: a.leave().Check,
-		OnChange: a.reportSoon.kick, Log: a.component("livemigrate"),
+		Limits:    livemigrate.Limits{Timeout: c.Migration.Timeout, PerGiB: c.Migration.TimeoutPerGiB, Stall: c.Migration.StallTimeout},
+		Protected: coloMoves,
+		MayLeave:  a.leave().Check,
+		OnChange:  a.reportSoon.kick, Log: a.component("livemigrate"),
 	})
 	if err != nil {
 		return err

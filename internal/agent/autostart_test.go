@@ -141,7 +141,7 @@ func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
 	g := guard{
 		host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
 		ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-			if q.Alone && h.starts == 0 {
+			if q.Standalone && h.starts == 0 {
 				obsolete = max(obsolete, q.Half.Generation)
 			}
 			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil

@@ -88,7 +88,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, er
 	if b.voter.Seat() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.askFences(ctx, to) })
 	}
-	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), COLO: copies(b.cfg, c.ProtectedHalves)})
+	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), Secondary: copies(b.cfg, c.ProtectedHalves)})
 	fences.Wait()
 	return c, nil
 }

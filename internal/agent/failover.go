@@ -320,7 +320,7 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a wire.LeaseReques
 		return wire.LeaseAnswer{}, err
 	}
 	record := func() ft.ServeRecord { ledger := b.voter.Ledger(); return ledger.ServeRecord(a.Half.Pair) }
-	if a.Alone && a.Down { // it would be started with its host
+	if a.Standalone && a.Down { // it would be started with its host
 		v := l.view()
 		if at := leader.ServedElsewhere(&v, a.Half); at != "" {
 			l.log.Warn().Str("pair", a.Half.Pair).Str("host", string(a.Half.Host)).Str("serves", string(at)).Msg("a guest is not started after the host's boot: it serves on another host")

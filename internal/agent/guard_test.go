@@ -54,7 +54,7 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
 			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-				if q.Alone {
+				if q.Standalone {
 					return wire.LeaseAnswer{}, errors.New("a failover of the pair is under way")
 				}
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
@@ -88,7 +88,7 @@ func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
 			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-				alone = alone || q.Alone
+				alone = alone || q.Standalone
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		}
@@ -131,7 +131,7 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 		g := &guard{
 			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
 			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-				if q.Alone && !h.well {
+				if q.Standalone && !h.well {
 					return wire.LeaseAnswer{}, answer
 				}
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil

@@ -72,8 +72,8 @@ func (b *hostAPI) probeHost(ctx context.Context, v *wire.Probe, ask wire.ProbeRe
 	var all sync.WaitGroup
 	all.Go(func() { v.Libvirt = tryLibvirt(ctx, b.info.root, is.MigrationURI) })
 	all.Go(func() { v.Memory = tryPort(ctx, *is.Memory) })
-	if is.COLO != nil {
-		all.Go(func() { v.COLO = tryPort(ctx, *is.COLO) })
+	if is.Secondary != nil {
+		all.Go(func() { v.Secondary = tryPort(ctx, *is.Secondary) })
 	}
 	all.Wait()
 }
@@ -115,8 +115,8 @@ func (b *hostAPI) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeReques
 	}
 	if b.probePorts != nil { // last, because the ports stay open only for a moment
 		is.Memory = b.probePorts.open(b.probePorts.memory)
-		if r.COLO {
-			is.COLO = b.probePorts.open(b.probePorts.colo)
+		if r.Secondary {
+			is.Secondary = b.probePorts.open(b.probePorts.colo)
 		}
 	}
 	return is, nil

@@ -168,8 +168,8 @@ func TestFindings(t *testing.T) {
 		},
 		{
 			name: "COLO's ports are filtered", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
-				c(3).Probes[1].COLO = &wire.Reach{Address: "10.0.0.12:49399", Error: "no answer in time"}
-				c(3).Probes[2].COLO = &wire.Reach{Address: "10.0.0.13:49399"}
+				c(3).Probes[1].Secondary = &wire.Reach{Address: "10.0.0.12:49399", Error: "no answer in time"}
+				c(3).Probes[2].Secondary = &wire.Reach{Address: "10.0.0.13:49399"}
 			},
 			want: []string{"error reach-colo host-d"}, text: "at 10.0.0.12:49399: no answer in time",
 		},

@@ -18,7 +18,7 @@ func reaches(r *round) (all []Finding) {
 	for _, c := range r.found {
 		for _, v := range c.Probes {
 			if c.Witness() { // it sends no guests
-				v.Libvirt, v.Memory, v.COLO = nil, nil, nil
+				v.Libvirt, v.Memory, v.Secondary = nil, nil, nil
 			}
 			all = append(all, visit(c.Host, v, r.At)...)
 			if l := v.Libvirt; l != nil && l.Error == "" && l.Note != "" {
@@ -66,7 +66,7 @@ func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 			"open 49152-49215/tcp between the hosts (" + migrationPorts + "); does the name resolve to that host? libvirt.migrate_uri",
 		})
 	}
-	if c := v.COLO; c != nil && c.Error != "" {
+	if c := v.Secondary; c != nil && c.Error != "" {
 		all = append(all, Finding{
 			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for secondaries on %s at %s: %s", v.To, c.Address, c.Error),
 			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in colo.ports.",
@@ -82,7 +82,7 @@ func wellReach(r *round) string {
 		n += len(c.Probes)
 		for _, v := range c.Probes {
 			network = network || v.Libvirt != nil
-			if v.COLO != nil {
+			if v.Secondary != nil {
 				secondaries = ", and one for secondaries where guests are protected"
 			}
 		}

@@ -250,7 +250,7 @@ func Settled(err error, lost *bool) bool {
 // answer needs no entry in the ledger. A paused primary asks every second, for as long as its failover is
 // under way or the host that took over is lost.
 func KeepsWaiting(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) bool {
-	if a.Alone || a.Down || !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
+	if a.Standalone || a.Down || !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return false
 	}
 	hv := v.Host(a.Half.Host)

@@ -10,11 +10,11 @@ import (
 // earlier failover decision then finds the entry and is stopped. It returns nil if the half is the one
 // being promoted, which may serve, or if it is not running and only needs the answer of Superseded.
 func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
-	if a.Down || w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation && !a.Alone {
+	if a.Down || w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation && !a.Standalone {
 		return nil
 	}
 	e := &ledger.Entry{Kind: ledger.EntryServe, Half: &a.Half}
-	if a.Alone {
+	if a.Standalone {
 		e.Kind = ledger.EntryAlone
 	}
 	return e
@@ -40,7 +40,7 @@ func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDeci
 	if w.Stale(a.Half.Host, a.Half.Generation) && !w.Failing() && servedBy(v, w.Host, a.Half.UUID) {
 		return ft.LeaseRevoked, true
 	}
-	return ft.LeaseWait, !a.Alone
+	return ft.LeaseWait, !a.Standalone
 }
 
 // ServedElsewhere returns another host that reports the guest of a half as running and not as a

@@ -143,7 +143,7 @@ func (w *Lease) Request(host ft.HostID, uuid string, mark ft.PairMark, d Action)
 	if d == ActionBind {
 		half.Bound, half.Count = true, w.count
 	}
-	return wire.LeaseRequest{Half: half, Alone: d == ActionRelease, Down: d == ActionCheck}
+	return wire.LeaseRequest{Half: half, Standalone: d == ActionRelease, Down: d == ActionCheck}
 }
 
 // Seen reports whether this agent has looked at the guest. Before that, we do not know whether the guest must be
@@ -199,7 +199,7 @@ func (w *Lease) Grant(q wire.LeaseRequest, record ft.ServeRecord) {
 	if q.Half.Bound && record.Generation >= q.Half.Generation {
 		w.bound = q.Half.Generation // that secondary is obsolete, so the guest can no longer be bound to it
 	}
-	if q.Alone {
+	if q.Standalone {
 		w.alone = max(w.alone, q.Half.Generation)
 	}
 }

@@ -25,17 +25,17 @@ func (e *Executor) Abort(_ context.Context, a wire.OrderAbort) (ft.OrderStatus, 
 		if r.Switched {
 			return r.Status, refuse(ft.RefusedPostCopy, "%s already runs on %s and the rest of its memory is being copied: this migration can no longer be aborted", r.Order.Move.Domain, r.Order.Move.To)
 		}
-		e.halt(r.Order, refuse(ft.RefusedAborted, "the leader (%s) asked for it", a.Leader))
+		e.requestAbort(r.Order, refuse(ft.RefusedAborted, "the leader (%s) asked for it", a.Leader))
 	}
 	r, _ = e.get(a.ID)
 	return r.Status, nil
 }
 
-// halt stores why an order must be aborted. Whoever carries the order out sees this, even after a restart.
-func (e *Executor) halt(o ft.Order, why *ft.Refusal) {
+// requestAbort stores why an order must be aborted. Whoever carries the order out sees this, even after a restart.
+func (e *Executor) requestAbort(o ft.Order, why *ft.Refusal) {
 	if r, _ := e.get(o.ID); r.Stop == nil {
 		e.logOf(o).Warn().Str("code", why.Code).Str("why", why.Detail).Msg("aborting the order")
-		e.mustKeep(o.ID, func(r *Record) { r.Halt(why) })
+		e.mustKeep(o.ID, func(r *Record) { r.RequestAbort(why) })
 	}
 }
 

@@ -18,8 +18,8 @@ func answer(err error, within time.Duration) string {
 	return err.Error()
 }
 
-// checkCOLO is check for the order of a COLO or mirrored pair, on its primary's host.
-func (e *Executor) checkCOLO(ctx context.Context, o ft.Order) (ft.Guest, error) {
+// checkProtected is check for the order of a COLO or mirrored pair, on its primary's host.
+func (e *Executor) checkProtected(ctx context.Context, o ft.Order) (ft.Guest, error) {
 	g, err := e.carried(ctx, o)
 	if err != nil || o.Move.To == "" {
 		return g, err

@@ -67,8 +67,8 @@ type Options struct {
 	NoGuest func(error) bool
 	// MayLeave asks, right before a guest is moved, whether its application allows that. Nil: nobody is asked.
 	MayLeave func(ctx context.Context, g ft.Guest, to ft.HostID) error
-	// COLO carries out orders for COLO and mirrored pairs. Nil: this host refuses them.
-	COLO Mechanism
+	// Protected carries out orders for COLO and mirrored pairs. Nil: this host refuses them.
+	Protected Mechanism
 	// Migration holds the operator's settings. The Executor fills in UUID and URIs.
 	Migration ft.Migration
 	// Limits determine when a migration is aborted.

@@ -25,7 +25,7 @@ type injected struct {
 
 func (e *Executor) mechanismOf(o ft.Order) mechanism {
 	if o.Pair.Mechanism.OneGuest() {
-		return injected{e, e.o.COLO}
+		return injected{e, e.o.Protected}
 	}
 	return replicated{e}
 }
@@ -35,7 +35,7 @@ func (e injected) carryOut(ctx context.Context, o ft.Order) {
 		e.refused(ctx, o, refuse(ft.RefusedMechanism, "%s cannot carry out the order of a %v pair", e.o.Host, o.Pair.Mechanism))
 		return
 	}
-	g, err := e.checkCOLO(ctx, o)
+	g, err := e.checkProtected(ctx, o)
 	if err != nil {
 		e.refused(ctx, o, err)
 		return

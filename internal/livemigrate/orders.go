@@ -154,9 +154,9 @@ func (r *Record) Begin() error {
 	return nil
 }
 
-// Halt records why an order is aborted. It keeps an earlier reason, and does nothing if the order has ended or has
+// RequestAbort records why an order is aborted. It keeps an earlier reason, and does nothing if the order has ended or has
 // switched to post-copy.
-func (r *Record) Halt(why *ft.Refusal) {
+func (r *Record) RequestAbort(why *ft.Refusal) {
 	if r.Stop == nil && !r.Switched && !r.Status.Phase.Ended() {
 		r.Stop = why
 	}

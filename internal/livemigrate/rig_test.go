@@ -86,7 +86,7 @@ func (r *rig) restart(t *testing.T) {
 	}
 	e, err := New(Options{
 		Host: "src", Hypervisor: r.hosts["src"], Peers: r, Directory: r, Terms: r.terms, Journal: journal,
-		NoGuest: func(err error) bool { return errors.Is(err, virtsim.ErrNoGuest) }, COLO: r.way, Migration: r.migration, Limits: r.limits, Log: zerolog.Nop(),
+		NoGuest: func(err error) bool { return errors.Is(err, virtsim.ErrNoGuest) }, Protected: r.way, Migration: r.migration, Limits: r.limits, Log: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -47,7 +47,7 @@ func (e *Executor) watch(ctx context.Context, o ft.Order, ended <-chan error) er
 		case DemandPostCopy:
 			e.postCopy(ctx, o, &w)
 		case DemandAbort:
-			e.halt(o, why)
+			e.requestAbort(o, why)
 		}
 		if r, _ := e.get(o.ID); r.Stop != nil {
 			e.note(o.ID, func(r *Record) { r.Status.Detail = beingAborted(r.Stop, aborted) })

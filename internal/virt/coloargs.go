@@ -22,15 +22,15 @@ const (
 )
 
 func (g *Definition) primaryArgs() []string {
-	return append([]string{"-blockdev", g.image()}, g.quorumArgs(coloImage)...)
+	return append([]string{"-blockdev", g.image()}, g.quorumArgs(exportName)...)
 }
 
 func (g *Definition) secondaryArgs(address string, p ft.Ports) []string {
 	active, hidden := g.guest.Disks[0].Overlays()
 	args := []string{
 		"-blockdev", g.image(),
-		"-drive", "if=none,node-name=" + coloOverlay + ",top-id=" + coloQuorum + ",driver=replication,mode=secondary,file.driver=qcow2" +
-			",file.file.filename=" + comma(active) + ",file.backing.driver=qcow2,file.backing.file.filename=" + comma(hidden) + ",file.backing.backing=" + coloImage,
+		"-drive", "if=none,node-name=" + coloOverlay + ",top-id=" + firstQuorum + ",driver=replication,mode=secondary,file.driver=qcow2" +
+			",file.file.filename=" + comma(active) + ",file.backing.driver=qcow2,file.backing.file.filename=" + comma(hidden) + ",file.backing.backing=" + exportName,
 	}
 	args = append(args, g.quorumArgs(coloOverlay)...)
 	header := ""
@@ -44,9 +44,9 @@ func (g *Definition) secondaryArgs(address string, p ft.Ports) []string {
 		args,
 		"-chardev", listen("red0", p.Mirror),
 		"-chardev", listen("red1", p.Compare),
-		"-object", "filter-redirector,id=f1,netdev="+coloNetDev+",queue=tx,indev=red0"+header,
-		"-object", "filter-redirector,id=f2,netdev="+coloNetDev+",queue=rx,outdev=red1"+header,
-		"-object", "filter-rewriter,id="+coloRewriter+",netdev="+coloNetDev+",queue=all"+header,
+		"-object", "filter-redirector,id=f1,netdev="+firstNetDev+",queue=tx,indev=red0"+header,
+		"-object", "filter-redirector,id=f2,netdev="+firstNetDev+",queue=rx,outdev=red1"+header,
+		"-object", "filter-rewriter,id="+coloRewriter+",netdev="+firstNetDev+",queue=all"+header,
 	)
 }
 
@@ -89,7 +89,7 @@ type blockFile struct {
 
 func (g *Definition) image() string {
 	k := g.guest.Disks[0]
-	b, err := json.Marshal(blockNode{Driver: k.Format, NodeName: coloImage, File: blockFile{Driver: "file", Filename: k.Image}})
+	b, err := json.Marshal(blockNode{Driver: k.Format, NodeName: exportName, File: blockFile{Driver: "file", Filename: k.Image}})
 	if err != nil {
 		panic("virt: an image that is not JSON: " + err.Error()) // it has only strings
 	}
@@ -102,8 +102,8 @@ func (g *Definition) quorumArgs(child string) []string {
 		bus = "pcie.0"
 	}
 	return []string{
-		"-drive", "if=none,node-name=" + coloQuorum + ",driver=quorum,read-pattern=fifo,vote-threshold=1,children.0=" + child,
-		"-device", "virtio-blk-pci,drive=" + coloQuorum + ",id=" + coloDevice + ",bus=" + bus + ",addr=" + coloSlot + ",bootindex=1",
+		"-drive", "if=none,node-name=" + firstQuorum + ",driver=quorum,read-pattern=fifo,vote-threshold=1,children.0=" + child,
+		"-device", "virtio-blk-pci,drive=" + firstQuorum + ",id=" + coloDevice + ",bus=" + bus + ",addr=" + coloSlot + ",bootindex=1",
 	}
 }
 
@@ -147,11 +147,11 @@ func (g *Definition) takeArguments() error {
 func ourArgument(option, value string) bool {
 	switch option {
 	case "-blockdev":
-		return strings.Contains(value, `"node-name":"`+coloImage+`"`)
+		return strings.Contains(value, `"node-name":"`+exportName+`"`)
 	case "-drive":
-		return strings.Contains(value, "node-name="+coloOverlay+",") || strings.Contains(value, "node-name="+coloQuorum+",")
+		return strings.Contains(value, "node-name="+coloOverlay+",") || strings.Contains(value, "node-name="+firstQuorum+",")
 	case "-device":
-		return strings.Contains(value, "drive="+coloQuorum+",")
+		return strings.Contains(value, "drive="+firstQuorum+",")
 	case "-chardev":
 		return strings.HasPrefix(value, "socket,id=red0,") || strings.HasPrefix(value, "socket,id=red1,")
 	case "-object":

@@ -207,9 +207,9 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	switch {
 	case half && d.mark.pair.Role == ft.RoleSecondary && libvirtState(s.state) == stateShutdown:
-		g.State = coloState(int32(libvirt.DomainPausedUser), d.mark.pair) // its QEMU ends: nobody has started it
+		g.State = pausedHalfState(int32(libvirt.DomainPausedUser), d.mark.pair) // its QEMU ends: nobody has started it
 	case g.State == ft.GuestPaused && half:
-		g.State = coloState(s.reason, d.mark.pair)
+		g.State = pausedHalfState(s.reason, d.mark.pair)
 	case g.State == ft.GuestPaused:
 		g.State = c.stateIfMoving(ctx, s)
 	}
@@ -243,11 +243,11 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	return g
 }
 
-// coloState returns the state of a COLO half that libvirt calls paused. During a checkpoint, several times a second,
+// pausedHalfState returns the state of a COLO half that libvirt calls paused. During a checkpoint, several times a second,
 // libvirt reports a pause without a reason: that counts as running. Otherwise the half waits for its primary, or
 // somebody or an error has stopped it. The copy of a mirrored guest never runs: it counts as paused when it is
 // complete.
-func coloState(reason int32, m *ft.PairMark) ft.GuestState {
+func pausedHalfState(reason int32, m *ft.PairMark) ft.GuestState {
 	switch libvirt.DomainPausedReason(reason) {
 	case libvirt.DomainPausedStartingUp:
 		return ft.GuestIncoming

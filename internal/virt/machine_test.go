@@ -34,7 +34,7 @@ func TestMachine(t *testing.T) {
 func TestOrderOfDisks(t *testing.T) {
 	mark := testMark
 	m := *testMark.Replication
-	mark.Mechanism, m.Disk, m.Order, m.Machine = ft.MechanismMirror, coloQuorum, []string{"sdb", "vda"}, "0123"
+	mark.Mechanism, m.Disk, m.Order, m.Machine = ft.MechanismMirror, firstQuorum, []string{"sdb", "vda"}, "0123"
 	mark.Replication = &m
 	element, err := formatMark(mark, newerXML{})
 	if err != nil {

@@ -101,7 +101,7 @@ func parseMark(metadata string) (mark, error) {
 // readMark reads one pair element to its end.
 func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 	var p ft.PairMark
-	var c colo
+	var c replicationReader
 	var errs []error
 	uuid, seen := "", map[string]bool{}
 	for _, a := range e.Attr {
@@ -213,11 +213,11 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Machine    string     `xml:"machine,attr,omitempty"`
 		TPM        string     `xml:"tpm,attr,omitempty"`
 		Others     []xml.Attr `xml:",any,attr"`
-		coloXML
+		replicationXML
 		Elements []elementXML `xml:",any"`
 	}{
 		Name: p.Name, Role: p.Role.String(), Mechanism: p.Mechanism.String(), Separation: p.Separation.String(), SeparateBy: p.SeparateBy.String(), Pinned: p.Pinned,
-		coloXML: inside(p.Replication), Elements: newer.Elements,
+		replicationXML: inside(p.Replication), Elements: newer.Elements,
 	}
 	if c := p.Replication; c != nil {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated

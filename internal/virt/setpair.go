@@ -51,7 +51,7 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 			return r, err
 		}
 		d, err := parseDomain(doc)
-		if r.mark = d.mark; err == nil && losesCOLO(r.pair, p) {
+		if r.mark = d.mark; err == nil && losesReplication(r.pair, p) {
 			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its pair metadata holds a COLO pair's state: end that first, with ftctl unprotect"}
 		}
 		return r, nil
@@ -69,7 +69,7 @@ type replaced struct {
 	in libvirt.DomainModificationImpact
 }
 
-// losesCOLO reports whether the new mark would lose where the other half of a COLO pair is.
-func losesCOLO(old, p *ft.PairMark) bool {
+// losesReplication reports whether the new mark would lose where the other half of a COLO pair is.
+func losesReplication(old, p *ft.PairMark) bool {
 	return old != nil && old.Replication != nil && old.Replication.State != ft.ProtectionUnprotected && (p == nil || p.Replication == nil)
 }

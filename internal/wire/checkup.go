@@ -102,12 +102,12 @@ type FileFact struct {
 
 // Probe is one host's test of its connections to another host.
 type Probe struct {
-	To      ft.HostID    `json:"to"`
-	Agent   string       `json:"agent,omitempty"`   // why its agent does not answer; empty: it does
-	Libvirt *Reach       `json:"libvirt,omitempty"` // nil: not tried
-	Memory  *Reach       `json:"memory,omitempty"`  // nil: not tried
-	COLO    *Reach       `json:"colo,omitempty"`    // a port of [colo]; nil: not tried
-	Guests  []GuestProbe `json:"guests,omitempty"`
+	To        ft.HostID    `json:"to"`
+	Agent     string       `json:"agent,omitempty"`   // why its agent does not answer; empty: it does
+	Libvirt   *Reach       `json:"libvirt,omitempty"` // nil: not tried
+	Memory    *Reach       `json:"memory,omitempty"`  // nil: not tried
+	Secondary *Reach       `json:"colo,omitempty"`    // a port of [colo]; nil: not tried
+	Guests    []GuestProbe `json:"guests,omitempty"`
 }
 
 // Reach is an attempt to connect to another host.
@@ -133,8 +133,8 @@ type GuestProbe struct {
 type ProbeRequest struct {
 	From   ft.HostID    `json:"from"`
 	Guests []GuestQuery `json:"guests,omitempty"`
-	// COLO asks for a port of [colo] too: the requesting host has mirrored guests or COLO pairs, or will have.
-	COLO bool `json:"colo,omitempty"`
+	// Secondary asks for a port of [colo] too: the requesting host has mirrored guests or COLO pairs, or will have.
+	Secondary bool `json:"colo,omitempty"`
 }
 
 // GuestQuery is a guest and its requirements.
@@ -148,9 +148,9 @@ type ProbeAnswer struct {
 	MigrationURI string `json:"migration_uri"`
 	// Memory is one of the migration ports; nil if there is no network to test.
 	Memory *ProbePort `json:"memory_door,omitempty"`
-	// COLO is a port of [colo]; nil if not requested.
-	COLO   *ProbePort   `json:"colo_door,omitempty"`
-	Guests []GuestProbe `json:"guests,omitempty"`
+	// Secondary is a port of [colo]; nil if not requested.
+	Secondary *ProbePort   `json:"colo_door,omitempty"`
+	Guests    []GuestProbe `json:"guests,omitempty"`
 }
 
 // ProbePort is an address on which a host listens until somebody connects or a few seconds pass. It

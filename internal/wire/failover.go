@@ -5,9 +5,9 @@ import "ftagent/internal/ft"
 // LeaseRequest is a primary's question to the leader: may it serve?
 type LeaseRequest struct {
 	Half ft.LeaseHolder `json:"half"`
-	// Alone says that it runs without a secondary. No secondary up to its generation may ever be promoted,
+	// Standalone says that it runs without a secondary. No secondary up to its generation may ever be promoted,
 	// so it need not halt when it loses the leader.
-	Alone bool `json:"alone,omitempty"`
+	Standalone bool `json:"alone,omitempty"`
 	// Down says that it does not serve, so nothing is written to the ledger. A primary asks whether it is
 	// out of date; a secondary asks whether it is the one being promoted.
 	Down bool `json:"down,omitempty"`

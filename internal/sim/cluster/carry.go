@@ -69,7 +69,7 @@ func (a *agent) abortOrder(o wire.OrderAbort) (ft.OrderStatus, error) {
 }
 
 func (a *agent) stopOrder(id string, why *ft.Refusal) {
-	a.orders.Change(id, func(r *livemigrate.Record) { r.Halt(why) })
+	a.orders.Change(id, func(r *livemigrate.Record) { r.RequestAbort(why) })
 	a.keep()
 }
 

@@ -101,7 +101,7 @@ func (b *agent) mayServe(ask wire.LeaseRequest, reply func(wire.LeaseAnswer, err
 		}
 		reply(wire.LeaseAnswer{}, errors.New("a failover is under way"))
 	}
-	if ask.Alone && ask.Down { // it is about to be started with its host
+	if ask.Standalone && ask.Down { // it is about to be started with its host
 		if v, _ := l.view(); leader.ServedElsewhere(&v, ask.Half) != "" {
 			reply(wire.LeaseAnswer{May: ft.LeaseWait, Record: record()}, nil)
 			return

@@ -18,9 +18,9 @@ import (
 // Names in QEMU for the objects that a COLO pair adds. Both halves use the same names, because a promoted secondary is
 // the next primary.
 const (
-	coloQuorum   = "colo-disk0" // the guest's first disk
-	coloImage    = "parent0"    // the name under which a secondary exports its image
-	coloNetDev   = "hostnet0"
+	firstQuorum  = "colo-disk0" // the guest's first disk
+	exportName   = "parent0"    // the name under which a secondary exports its image
+	firstNetDev  = "hostnet0"
 	coloRewriter = "rew0"
 )
 
@@ -371,7 +371,7 @@ func without(m *libvirtxml.DomainMetadata, spaces ...string) (string, error) {
 // Mark returns the part of the COLO mark that follows from the guest's definition, and is the same in both halves. The
 // rest depends on the pair.
 func (g *Definition) Mark() ft.Replication {
-	m := ft.Replication{Disk: coloQuorum, Local: coloImage}
+	m := ft.Replication{Disk: firstQuorum, Local: exportName}
 	if len(g.guest.NICs) > 0 {
 		m.NetDev = g.guest.NICs[0].NetDev
 		if x := g.d.Devices.Interfaces[0].Source; x != nil && x.Bridge != nil {

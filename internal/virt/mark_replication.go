@@ -12,14 +12,14 @@ import (
 	"ftagent/internal/ft"
 )
 
-// colo collects the additional data in the pair element of a COLO half while it is read.
-type colo struct {
+// replicationReader collects the additional data in the pair element of a COLO half while it is read.
+type replicationReader struct {
 	mark  ft.Replication
 	seen  bool
 	newer newerXML
 }
 
-func (c *colo) setAttr(name, value string) (known bool, err error) {
+func (c *replicationReader) setAttr(name, value string) (known bool, err error) {
 	switch name {
 	case "generation":
 		err = number(value, &c.mark.Generation)
@@ -63,8 +63,8 @@ func number(value string, p *int) error {
 	return nil
 }
 
-// coloXML are the elements inside a pair element.
-type coloXML struct {
+// replicationXML are the elements inside a pair element.
+type replicationXML struct {
 	Peer  *peerXML  `xml:"peer"`
 	Ports *portsXML `xml:"ports"`
 	Net   *netXML   `xml:"net"`
@@ -128,7 +128,7 @@ type diskXML struct {
 }
 
 // readInside reads to the end of the pair element. The second error is one of the document itself.
-func (c *colo) readInside(d *xml.Decoder) (wrong []error, err error) {
+func (c *replicationReader) readInside(d *xml.Decoder) (wrong []error, err error) {
 	for {
 		t, err := d.Token()
 		if err != nil {
@@ -156,7 +156,7 @@ func (c *colo) readInside(d *xml.Decoder) (wrong []error, err error) {
 	}
 }
 
-func (c *colo) element(d *xml.Decoder, e xml.StartElement) error {
+func (c *replicationReader) element(d *xml.Decoder, e xml.StartElement) error {
 	m, seen := &c.mark, c.seen
 	c.seen = true
 	switch e.Name.Local {
@@ -201,7 +201,7 @@ func (c *colo) element(d *xml.Decoder, e xml.StartElement) error {
 }
 
 // inside returns the elements for the mark of a COLO half, without unknown values.
-func inside(m *ft.Replication) (x coloXML) {
+func inside(m *ft.Replication) (x replicationXML) {
 	if m == nil {
 		return x
 	}
