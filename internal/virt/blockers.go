@@ -39,34 +39,30 @@ func (c *Client) running(ctx context.Context, g ft.Guest, doc string, n *ft.Gues
 		return err
 	}
 	n.Autostart = starts > 0
-	var is ft.QEMUVersion
-	var migrate struct {
-		Reasons []string `json:"blocked-reasons"`
+	q := qmp.On(m)
+	var migration qmp.Migration
+	var jobs []qmp.BlockJob
+	version, err := q.QueryVersion(ctx)
+	if err == nil {
+		migration, err = q.QueryMigrate(ctx)
 	}
-	var jobs []struct{ Device, Type string }
-	for _, q := range []struct {
-		command string
-		reply   any
-	}{{"query-version", &is}, {"query-migrate", &migrate}, {"query-block-jobs", &jobs}} {
-		err := m.QMP(ctx, q.command, nil, q.reply)
-		if errors.As(err, new(*Error)) || errors.As(err, new(*qmp.Error)) {
-			return nil // it does not run, or its hypervisor has no monitor
-		}
-		if err != nil {
-			return err
-		}
+	if err == nil {
+		jobs, err = q.QueryBlockJobs(ctx)
 	}
-	n.Versions.QEMU = is.Number()
+	if err != nil {
+		return unlessUnknown(err) // it does not run, or its hypervisor has no monitor
+	}
+	n.Versions.QEMU = version
 	if n.Versions.QEMU >= reasonsSince {
 		n.Devices, n.HostDevices = append(n.Devices, n.HostDevices...), nil
 	}
-	for _, r := range migrate.Reasons {
+	for _, r := range migration.Blockers {
 		n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerQEMU, Name: r})
 	}
 	for _, j := range jobs {
-		n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerBlockJob, Name: fmt.Sprintf("%s %s", j.Type, j.Device)})
+		n.Blockers = append(n.Blockers, ft.Blocker{Kind: ft.BlockerBlockJob, Name: fmt.Sprintf("%s %s", j.Type, j.ID)})
 	}
-	if n.LongQueues, err = longQueues(ctx, m); err != nil {
+	if n.LongQueues, err = longQueues(ctx, q); err != nil {
 		return err
 	}
 	if g.Pair != nil && g.Pair.Mechanism.OneGuest() {

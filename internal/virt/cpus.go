@@ -14,11 +14,9 @@ import (
 // table it manages, and takes the leases of virtlockd or sanlock again, which it releases whenever QEMU reports a pause. So a
 // Monitor never sends that command past libvirt, unless libvirt cannot resume the guest.
 
-const contCommand = "cont"
-
 // resume resumes the guest (virDomainResume). If another process has one of its leases, it stays paused, and the error is a
 // *qmp.Error.
-func (m *Monitor) resume(ctx context.Context) error {
+func (m *Monitor) resume(ctx context.Context, command string) error {
 	err := m.do(ctx, "resume", link.DomainResume)
 	if no, is := errors.AsType[*Error](err); is && strings.Contains(no.Message, "fdb entry") {
 		// It is still there: libvirt removes it only if it has paused the guest itself.
@@ -31,11 +29,11 @@ func (m *Monitor) resume(ctx context.Context) error {
 	case !refused:
 		return err
 	case isCode(err, libvirt.ErrResourceBusy):
-		return &qmp.Error{Command: contCommand, Class: "GenericError", Desc: shorten(no.Message)}
+		return &qmp.Error{Command: command, Class: "GenericError", Desc: shorten(no.Message)}
 	case !isCode(err, libvirt.ErrOperationInvalid): // otherwise libvirt thinks that it runs, and has released nothing
 		m.log.Warn().Err(err).Str("guest", m.dom.Name).Msg("libvirt does not resume the guest, so QEMU is asked: it may lack its leases")
 	}
-	return m.send(ctx, contCommand, nil, nil)
+	return m.send(ctx, command, nil, nil)
 }
 
 // Suspend pauses a running guest as its owner would (virDomainSuspend).

@@ -42,13 +42,14 @@ func (c *Client) Disown(ctx context.Context, uuid string) error {
 		return err
 	}
 	defer m.Close()
+	q := qmp.On(m)
 	var key string // in the directory of the process
-	if err := m.QMP(ctx, "qom-get", map[string]any{"path": "/objects/masterKey0", "property": "file"}, &key); err != nil {
+	if err := q.QOMGet(ctx, qmp.ObjectsPath+"/masterKey0", "file", &key); err != nil {
 		return err
 	}
 	dir := path.Dir(key)
 	for _, x := range owned {
-		if err := errors.Join(standIn(ctx, m, x.Source.Index), touch(ctx, m, overlayOf(dir, x.Target.Dev))); err != nil {
+		if err := errors.Join(standIn(ctx, q, x.Source.Index), touch(ctx, q, overlayOf(dir, x.Target.Dev))); err != nil {
 			return fmt.Errorf("disown disk %s: %w", x.Target.Dev, err)
 		}
 	}
@@ -72,13 +73,13 @@ func (g *Definition) owned() []libvirtxml.DomainDisk {
 
 // standIn replaces libvirt's nodes of an image with nodes that store nothing. A snapshot needs a node of that name, and would open the
 // image for writing. This fails if something still uses the image.
-func standIn(ctx context.Context, m *Monitor, index uint) error {
+func standIn(ctx context.Context, q qmp.Client, index uint) error {
 	for _, layer := range []string{"format", "storage"} { // since libvirt 10.0, a raw image has only the second
 		node := fmt.Sprintf("libvirt-%d-%s", index, layer)
-		if err := unlessRefused(m.QMP(ctx, "blockdev-del", map[string]any{"node-name": node}, nil)); err != nil {
+		if err := qmp.IgnoreRefusal(q.BlockdevDel(ctx, node)); err != nil {
 			return err
 		}
-		if err := m.QMP(ctx, "blockdev-add", map[string]any{"driver": "null-co", "node-name": node, "size": 1 << 20}, nil); err != nil {
+		if err := q.BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: 1 << 20}); err != nil {
 			return err
 		}
 	}
@@ -86,25 +87,16 @@ func standIn(ctx context.Context, m *Monitor, index uint) error {
 }
 
 // touch makes QEMU create an empty file, by opening it for a character device.
-func touch(ctx context.Context, m *Monitor, file string) error {
+func touch(ctx context.Context, q qmp.Client, file string) error {
 	const id = "ftagent-touch"
-	remove := func() error { return unlessRefused(m.QMP(ctx, "chardev-remove", map[string]any{"id": id}, nil)) }
+	remove := func() error { return qmp.IgnoreRefusal(q.ChardevRemove(ctx, id)) }
 	if err := remove(); err != nil { // left by an agent that was stopped
 		return err
 	}
-	backend := map[string]any{"type": "file", "data": map[string]any{"out": file}}
-	if err := m.QMP(ctx, "chardev-add", map[string]any{"id": id, "backend": backend}, nil); err != nil {
+	if err := q.ChardevAdd(ctx, id, qmp.File{Path: file}); err != nil {
 		return err
 	}
 	return remove()
-}
-
-// unlessRefused ignores a refusal by QEMU.
-func unlessRefused(err error) error {
-	if no := new(qmp.Error); errors.As(err, &no) {
-		return nil
-	}
-	return err
 }
 
 // overlays describes a snapshot of some disks, with the overlays in a directory.

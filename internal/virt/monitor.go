@@ -52,8 +52,8 @@ func (m *Monitor) Close() {
 // refused it. After any other error it is not known whether the command was carried out: libvirt or QEMU has not
 // answered in time. `cont` is carried out by libvirt: see cpus.go.
 func (m *Monitor) QMP(ctx context.Context, command string, args, reply any) error {
-	if command == contCommand {
-		return m.resume(ctx)
+	if qmp.IsCont(command) {
+		return m.resume(ctx, command)
 	}
 	return m.send(ctx, command, args, reply)
 }

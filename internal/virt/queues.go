@@ -16,10 +16,10 @@ const longestQueue = 1024
 //
 // The later bug-fix releases of QEMU 10.0 and 11.0 (10.0.13, 11.0.4) make every queue as long as possible. QEMU 11.1
 // and later make them as configured, and refuse an incoming guest with longer ones.
-func longQueues(ctx context.Context, m *Monitor) (string, error) {
-	var devices []struct{ Name, Path string }
-	if known, err := m.tells(ctx, "x-query-virtio", nil, &devices); !known {
-		return "", err
+func longQueues(ctx context.Context, q qmp.Client) (string, error) {
+	devices, err := q.QueryVirtio(ctx)
+	if err != nil {
+		return "", unlessUnknown(err)
 	}
 	for _, d := range devices {
 		if d.Name == "virtio-crypto" { // its queues are that long in every QEMU
@@ -29,17 +29,14 @@ func longQueues(ctx context.Context, m *Monitor) (string, error) {
 		if d.Name == "virtio-net" {
 			queue = 1 // the transmit queue, whose length users rarely set
 		}
-		var is struct {
-			Entries int `json:"vring-num"`
-		}
-		known, err := m.tells(ctx, "x-query-virtio-queue-status", map[string]any{"path": d.Path, "queue": queue}, &is)
-		if err != nil {
+		is, err := q.QueryVirtioQueueStatus(ctx, d.Path, queue)
+		if unlessUnknown(err) != nil {
 			return "", err
 		}
-		if !known || is.Entries < longestQueue {
+		if is.Entries < longestQueue {
 			continue
 		}
-		asked, err := m.asksForLongest(ctx, d.Path)
+		asked, err := asksForLongest(ctx, q, d.Path)
 		if err != nil {
 			return "", err
 		}
@@ -53,22 +50,20 @@ func longQueues(ctx context.Context, m *Monitor) (string, error) {
 }
 
 // asksForLongest reports whether a virtio device is configured with queues of the maximum length.
-func (m *Monitor) asksForLongest(ctx context.Context, path string) (bool, error) {
+func asksForLongest(ctx context.Context, q qmp.Client, path string) (bool, error) {
 	for _, setting := range []string{"tx_queue_size", "queue-size", "virtqueue_size"} {
 		var entries int
-		known, err := m.tells(ctx, "qom-get", map[string]string{"path": path, "property": setting}, &entries)
-		if err != nil || known && entries >= longestQueue {
+		if err := unlessUnknown(q.QOMGet(ctx, path, setting, &entries)); err != nil || entries >= longestQueue {
 			return true, err
 		}
 	}
 	return false, nil
 }
 
-// tells is QMP for commands that QEMU may not know: then known is false, and there is no error.
-func (m *Monitor) tells(ctx context.Context, command string, args, reply any) (known bool, err error) {
-	err = m.QMP(ctx, command, args, reply)
-	if errors.As(err, new(*Error)) || errors.As(err, new(*qmp.Error)) {
-		return false, nil
+// unlessUnknown drops the error of a query that libvirt or QEMU has refused.
+func unlessUnknown(err error) error {
+	if errors.As(err, new(*Error)) {
+		return nil
 	}
-	return err == nil, err
+	return qmp.IgnoreRefusal(err)
 }
