@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"ftagent/internal/atomicfile"
@@ -19,7 +20,13 @@ type boot struct {
 	file string // holds the id of the last boot after which they were all started
 	id   string
 	done bool
+	// unclaimed are the UUIDs of guests that had no metadata at the boot, and have not run since. If virsh define has removed
+	// them, the leader restores them, and with them the guest's autostart.
+	unclaimed []string
 }
+
+// unclaimedSuffix names the file beside boot.file that holds the id of a boot, and boot.unclaimed.
+const unclaimedSuffix = "-unclaimed"
 
 const bootID = "/proc/sys/kernel/random/boot_id"
 
@@ -29,12 +36,41 @@ func readBoot(dir string) (*boot, error) {
 		return nil, err
 	}
 	b := &boot{file: filepath.Join(dir, "boot"), id: strings.TrimSpace(string(id))}
-	last, err := os.ReadFile(b.file)
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
+	if _, b.done, err = b.read(b.file); err != nil {
 		return nil, err
 	}
-	b.done = strings.TrimSpace(string(last)) == b.id
-	return b, nil
+	b.unclaimed, _, err = b.read(b.file + unclaimedSuffix)
+	return b, err
+}
+
+// read reports whether a file was written since this boot, and if so returns what follows the boot's id in it.
+func (b *boot) read(file string) (rest []string, current bool, err error) {
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, false, err
+	}
+	if lines := strings.Fields(string(text)); len(lines) > 0 && lines[0] == b.id {
+		return lines[1:], true, nil
+	}
+	return nil, false, nil
+}
+
+// observe brings boot.unclaimed up to date.
+func (b *boot) observe(guests []ft.Guest) error {
+	if b == nil {
+		return nil
+	}
+	var unclaimed []string
+	for _, g := range guests {
+		if !g.State.Active() && (!b.done && g.Pair == nil || slices.Contains(b.unclaimed, g.UUID)) {
+			unclaimed = append(unclaimed, g.UUID)
+		}
+	}
+	if slices.Sort(unclaimed); slices.Equal(unclaimed, b.unclaimed) {
+		return nil
+	}
+	b.unclaimed = unclaimed
+	return atomicfile.Write(b.file+unclaimedSuffix, []byte(b.id+"\n"+strings.Join(unclaimed, "\n")), 0o600)
 }
 
 // finish records that all guests have been started.
@@ -48,7 +84,10 @@ func (b *boot) finish() error {
 
 // due reports whether a guest is stopped and must be started because the host has booted.
 func (b *boot) due(g ft.Guest) bool {
-	return b != nil && !b.done && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Autostart && !g.State.Active()
+	if b == nil || b.done && !slices.Contains(b.unclaimed, g.UUID) || g.State.Active() {
+		return false
+	}
+	return g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Autostart
 }
 
 // start starts a primary without its secondary after the host has booted. It does not if a COLO secondary can take

@@ -154,3 +154,54 @@ func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
 		t.Errorf("started %d times; up to generation %d is obsolete, its metadata say %d: want %d", h.starts, obsolete, h.guest.Pair.Replication.Generation, all)
 	}
 }
+
+// virsh define without metadata, and then a boot: only the leader knows that the guest has autostart, and restores that later.
+func TestAGuestWhoseMetadataAreRestoredAfterABootIsStarted(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		restarts bool // the agent, before the metadata are restored
+		ran      bool // its owner has started it and shut it down before that
+		starts   int
+	}{
+		{name: "at once", starts: 1},
+		{name: "under the next agent", restarts: true, starts: 1},
+		{name: "its owner has shut it down since", ran: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h, dir := &booted{guest: ft.Guest{UUID: "u-1", Name: "web"}}, t.TempDir()
+			agent := func() *guard {
+				b, err := readBoot(dir)
+				if err != nil {
+					t.Fatal(err)
+				}
+				return &guard{
+					host: "host-a", hv: h, fenceAfter: time.Hour, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
+					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+						return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
+					},
+				}
+			}
+			g := agent()
+			see := func(s ft.GuestState) {
+				h.guest.State = s
+				g.heard(time.Now())
+				g.look(t.Context())
+				g.look(t.Context())
+			}
+			if see(ft.GuestShutOff); tt.ran {
+				see(ft.GuestRunning)
+			}
+			if tt.restarts {
+				g = agent()
+			}
+			mark := ft.PairSettings{Mechanism: ft.MechanismMirror, Autostart: true}.Primary("web", 2)
+			h.guest.Pair = &mark
+			see(ft.GuestShutOff)
+			g = agent()
+			see(ft.GuestShutOff) // by its owner
+			if h.starts != tt.starts {
+				t.Errorf("started %d times, want %d", h.starts, tt.starts)
+			}
+		})
+	}
+}

@@ -182,6 +182,9 @@ func (g *guard) look(ctx context.Context) {
 		g.mu.Unlock()
 		return
 	}
+	if err := g.boot.observe(guests); err != nil {
+		g.log.Warn().Err(err).Msg("it could not be stored which guests have not run since this host booted")
+	}
 	here, started, seen := map[string]bool{}, true, lease.Looked{At: began}
 	var all sync.WaitGroup // at the same time: no guest may wait for QEMU's or the leader's answer about another one
 	var loose atomic.Bool
