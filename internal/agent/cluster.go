@@ -88,8 +88,8 @@ func (c *cluster) speaksRaft(names []string) bool {
 
 // ledgerOf returns what this host reports about its copy of the ledger.
 func (c *cluster) ledgerOf() ft.LedgerOf {
-	is := ft.LedgerOf{Applies: ft.LedgerNewest, Seat: c.voter.Seat(), Recovering: c.recovers.Load()}
-	if is.Seat != "" {
+	is := ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: c.voter.Seat(), Recovering: c.recovers.Load()}
+	if is.ServerID != "" {
 		ledger := c.voter.Ledger()
 		is.Has, is.Unused, is.Index = ledger.Version, ledger.Unused(), c.voter.Applied()
 		is.StoredTerm, is.Stored = c.voter.Stored()

@@ -310,10 +310,10 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 			orders.Go(func() { l.send(ctx, *act.Order) })
 		case act.Promote != nil:
 			orders.Go(func() { l.promote(ctx, *act.Promote) })
-		case act.Halt != nil:
-			orders.Go(func() { l.halt(ctx, *act.Halt) })
-		case act.Mark != nil:
-			orders.Go(func() { l.restore(ctx, *act.Mark) })
+		case act.Pause != nil:
+			orders.Go(func() { l.halt(ctx, *act.Pause) })
+		case act.Restore != nil:
+			orders.Go(func() { l.restore(ctx, *act.Restore) })
 		case act.Abort != nil:
 			orders.Go(func() { l.abort(ctx, *act.Abort) })
 		case act.Propose != nil:
@@ -323,7 +323,7 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 			}
 			if err := l.propose(ctx, *act.Propose); err != nil {
 				l.log.Warn().Err(err).Stringer("entry", act.Propose.Kind).Int("move", act.Propose.Move).Msg("not committed")
-				return state.Undone(next)
+				return state.Interrupted(next)
 			}
 			l.logEntry(*act.Propose)
 			l.count(*act.Propose, state.Ledger.Run)
@@ -361,7 +361,7 @@ func (l *lead) logEntry(e ledger.Entry) {
 		ev.Str("host", e.Target).Str("detail", e.Detail).Msg("a host that was forgotten or switched off is back")
 	case ledger.EntryFence, ledger.EntryFenceResult:
 		l.log.Warn().Str("host", e.Target).Int("attempt", e.Attempt).Str("reason", e.Reason).Str("detail", e.Detail).Bool("given_up", e.Abort).Msg("the leader switches off a host automatically")
-	case ledger.EntryServe, ledger.EntryAlone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryLedger, ledger.EntryMaintain, ledger.EntryNotified, ledger.EntryVoters:
+	case ledger.EntryServe, ledger.EntryStandalone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryLedger, ledger.EntryMaintain, ledger.EntryNotified, ledger.EntryVoters:
 	case ledger.EntryUnset, ledger.EntryCancel, ledger.EntryPlan, ledger.EntryPause, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain, ledger.EntryUndrain:
 	}
 }

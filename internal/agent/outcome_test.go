@@ -120,7 +120,7 @@ func TestGuestOnTwoHosts(t *testing.T) {
 			t.Errorf("order %+v, want it to say where the guest runs", st)
 		}
 		frozen := func(s ft.Status) bool {
-			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmTwice && a.Pair == m.Pair }) &&
+			return slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain && a.Pair == m.Pair }) &&
 				slices.ContainsFunc(s.Pairs, func(l ft.PairLine) bool { return l.Name == m.Pair && l.Status == ft.PairConflict })
 		}
 		c.settledWith("f", frozen)

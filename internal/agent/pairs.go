@@ -217,7 +217,7 @@ func (l *lead) endCopies(ctx context.Context, v *ft.View, pair string) error {
 	if last.Host == "" {
 		return nil
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryAlone, Half: &last}); err != nil {
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &last}); err != nil {
 		return unwritten(err, "the copies of "+pair+" are obsolete")
 	}
 	return nil

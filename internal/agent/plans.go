@@ -46,7 +46,7 @@ func (b leaderAPI) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, er
 	if err := deleted(&v, r.Unprotect); err != nil {
 		return ft.Plan{}, err
 	}
-	if c := v.ProtectedPair(r.Unprotect); c != nil && c.Unmarked {
+	if c := v.ProtectedPair(r.Unprotect); c != nil && c.LostMetadata {
 		return ft.Plan{}, &ft.Fault{Code: ft.FaultInput, Text: c.Protection.Reason, Hint: "then it can be unprotected"}
 	}
 	var plan ft.Plan

@@ -29,7 +29,7 @@ func (b leaderAPI) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Pro
 		r.Guest = v.Snapshot.Pairs[i].Name
 	}
 	c := v.ProtectedPair(r.Guest)
-	unmarked := c != nil && c.Unmarked // somebody has replaced its definition: the pair begins again
+	unmarked := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
 	if c != nil && !unmarked {
 		return l.again(ctx, &v, r)
 	}
@@ -100,7 +100,7 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
 	}
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
-		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
 		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
@@ -109,9 +109,9 @@ func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.
 }
 
 // restore writes the metadata of a guest that has lost them. Its host's report shows whether that has worked.
-func (l *lead) restore(ctx context.Context, m leader.Mark) {
-	err := l.mark(ctx, m.Guest, &m.Mark)
-	l.log.Warn().Err(err).Str("pair", m.Mark.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
+func (l *lead) restore(ctx context.Context, m leader.Restore) {
+	err := l.mark(ctx, m.Guest, &m.Metadata)
+	l.log.Warn().Err(err).Str("pair", m.Metadata.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
 }
 
 // endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
@@ -181,7 +181,7 @@ func (l *lead) viewOfRunning(ctx context.Context, r wire.ProtectRequest) ft.View
 	for {
 		v := l.view()
 		c := v.ProtectedPair(r.Guest)
-		if (c == nil || !c.Unmarked) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+		if (c == nil || !c.LostMetadata) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
 				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
 			})

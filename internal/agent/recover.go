@@ -30,7 +30,7 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
 	is := wire.Recovery{Host: b.host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
-	begins := own.Seat == "" && (b.sole.waitsFor() != nil || b.lostAll()) // a new ledger
+	begins := own.ServerID == "" && (b.sole.waitsFor() != nil || b.lostAll()) // a new ledger
 	if is.Refused = b.continues(others, begins); is.Refused != "" {
 		return is, nil, others
 	}
@@ -60,7 +60,7 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 		}
 		is.There = append(is.There, v)
 		of, err := others[i].is, others[i].err
-		if err != nil || of.Ledger.CanApply() < ft.LedgerNewest || of.Ledger.Seat == seats[v] { // an older agent does not tell its seat
+		if err != nil || of.Ledger.CanApply() < ft.LedgerNewest || of.Ledger.ServerID == seats[v] { // an older agent does not tell its seat
 			able = append(able, v)
 		}
 		switch {
@@ -68,12 +68,12 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 			is.Refused = fmt.Sprintf("%s is alive but does not answer: %v", v, err)
 		case of.Ledger.KnowsMore(own):
 			is.Refused = fmt.Sprintf("%s has a newer ledger: run this there", v)
-		case of.Ledger.Seat != "":
-			seats[v] = of.Ledger.Seat
+		case of.Ledger.ServerID != "":
+			seats[v] = of.Ledger.ServerID
 		}
 	}
 	switch l := b.voter.Leadership(); {
-	case own.Seat == "" || !slices.Contains(voters, b.host):
+	case own.ServerID == "" || !slices.Contains(voters, b.host):
 		is.Refused = fmt.Sprintf("%s is not a voter: run this on a remaining voter", b.host)
 	case l.Leader != "":
 		is.Refused = fmt.Sprintf("%s is the leader: nothing is lost", l.Leader)
@@ -112,7 +112,7 @@ func (b voterAPI) continues(others []otherHost, begins bool) string {
 		switch {
 		case o.is.Ledger.Recovering:
 			return fmt.Sprintf("%s is just being recovered: recover only one host", o.Host)
-		case o.is.Ledger.Seat != "" && (begins || o.is.Cluster.Succeeds(own)):
+		case o.is.Ledger.ServerID != "" && (begins || o.is.Cluster.Succeeds(own)):
 			return fmt.Sprintf("%s has the cluster's newest ledger: run this there", o.Host)
 		}
 	}

@@ -142,8 +142,8 @@ func (s *seats) raise(ctx context.Context) error {
 }
 
 // now returns what this leader knows about the voters.
-func (s *seats) now() leader.Seats {
-	is := leader.Seats{Self: s.host, Now: s.voter.Seats(), Want: s.voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.voter.Applied(), Cannot: map[ft.HostID]string{}}
+func (s *seats) now() leader.VoterSet {
+	is := leader.VoterSet{Self: s.host, Now: s.voter.Seats(), Want: s.voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.voter.Applied(), Cannot: map[ft.HostID]string{}}
 	if len(is.Want) == 0 {
 		for _, seat := range is.Now {
 			is.Want = append(is.Want, seat.Host)
@@ -158,8 +158,8 @@ func (s *seats) now() leader.Seats {
 			continue
 		}
 		of := r.Report.Ledger
-		if at, gone := s.given[of.Seat]; gone && time.Since(at) < givenFor {
-			of.Seat = ""
+		if at, gone := s.given[of.ServerID]; gone && time.Since(at) < givenFor {
+			of.ServerID = ""
 		}
 		is.Hosts[h] = of
 		if why := r.Report.Full; why != "" {
@@ -220,7 +220,7 @@ func (s *seats) look(ctx context.Context) {
 }
 
 // choose changes the voters, if the leader is to choose them by itself.
-func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.Seats) error {
+func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.VoterSet) error {
 	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg.Cluster.AutoVoters
 	lost := map[ft.HostID]time.Time{}
 	var all []leader.Candidate
@@ -254,7 +254,7 @@ func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.
 
 // newlyListed returns the voters of the configuration if they differ from the present ones and are all alive; otherwise nil.
 // It is used once, if the list was changed before anybody has set the voters with ftctl.
-func (s *seats) newlyListed(now leader.Seats) []ft.HostID {
+func (s *seats) newlyListed(now leader.VoterSet) []ft.HostID {
 	listed := slices.Clone(s.listed())
 	slices.Sort(listed)
 	if slices.Equal(listed, now.Want) {
@@ -269,15 +269,15 @@ func (s *seats) newlyListed(now leader.Seats) []ft.HostID {
 }
 
 // dismiss tells hosts that have lost their seats for good to leave.
-func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.Seats) error {
+func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.VoterSet) error {
 	for h, of := range now.Hosts {
-		if of.Seat == "" || slices.ContainsFunc(now.Now, func(seat ft.Seat) bool { return seat.ID == of.Seat }) {
+		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
 			continue
 		}
 		if err := s.voter.Settle(ctx); err != nil { // makes sure that the removal is committed
 			return err
 		}
-		if _, err := s.peers.To(h).TakeSeat(ctx, s.order(ledger, of.Seat)); err != nil {
+		if _, err := s.peers.To(h).TakeSeat(ctx, s.order(ledger, of.ServerID)); err != nil {
 			return err
 		}
 	}
@@ -292,7 +292,7 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 	of := now.Hosts[h]
 	late := s.lead.late(now, s.voter.Voters()...)
 	switch {
-	case of.Seat == "":
+	case of.ServerID == "":
 		return nil // it has none, and gets one by itself
 	case !now.Spares(h) && late != nil:
 		return late
@@ -305,14 +305,14 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has handed leadership over, so that it can be replaced", h), Hint: "try again", Undone: true}
 	}
 	s.lead.mu.Lock()
-	s.given[of.Seat] = time.Now()
+	s.given[of.ServerID] = time.Now()
 	s.lead.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, seatTimeout)
 	defer cancel()
-	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.voter.Ledger(), of.Seat))
+	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.voter.Ledger(), of.ServerID))
 	if no := new(ft.Fault); errors.As(err, &no) && no.Code == ft.FaultRefused {
 		s.lead.mu.Lock()
-		delete(s.given, of.Seat) // it keeps its seat
+		delete(s.given, of.ServerID) // it keeps its seat
 		s.lead.mu.Unlock()
 	}
 	return err
@@ -320,7 +320,7 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 
 // asked corrects what this leader knows about the voters, except for one host, by asking them. One may have lost its copy of the
 // ledger since its last report. If another one gave up its seat then, the cluster could lose its majority for ever.
-func (s *seats) asked(ctx context.Context, now leader.Seats, except ft.HostID) leader.Seats {
+func (s *seats) asked(ctx context.Context, now leader.VoterSet, except ft.HostID) leader.VoterSet {
 	ctx, cancel := context.WithTimeout(ctx, seatTimeout/2)
 	defer cancel()
 	var all []otherHost
@@ -344,7 +344,7 @@ func (s *seats) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
 	return wire.SeatOrder{Leader: s.host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
 }
 
-func describe(s leader.SeatStep) string {
+func describe(s leader.VoterChange) string {
 	switch {
 	case s.Invite != "":
 		return fmt.Sprintf("%s is to learn the ledger", s.Invite)

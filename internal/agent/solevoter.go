@@ -159,7 +159,7 @@ func (s *seats) giveWay(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if is.Ledger.Seat == "" || is.Ledger.Unused && own < m.Cluster || !s.ledgerOf().Unused {
+		if is.Ledger.ServerID == "" || is.Ledger.Unused && own < m.Cluster || !s.ledgerOf().Unused {
 			continue
 		}
 		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")

@@ -42,7 +42,7 @@ func (l *lead) voterList() wire.Voters {
 		for _, seat := range now.Now {
 			if seat.Host == h && seat.Votes {
 				one.Votes = true
-				if heard && of.CanApply() >= ft.LedgerNewest && of.Seat != seat.ID {
+				if heard && of.CanApply() >= ft.LedgerNewest && of.ServerID != seat.ID {
 					one.Note = "it was reinstalled, and has lost its copy of the ledger"
 				}
 			}
@@ -57,7 +57,7 @@ func (l *lead) voterList() wire.Voters {
 		}
 		is.Voters = append(is.Voters, one)
 	}
-	is.Settled = now.Next() == leader.SeatStep{}
+	is.Settled = now.Next() == leader.VoterChange{}
 	return is
 }
 
@@ -138,7 +138,7 @@ func (l *lead) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 
 // late returns an error if one of these hosts is alive but has not reported yet: this leader may have been elected only a moment
 // ago.
-func (l *lead) late(now leader.Seats, hosts ...ft.HostID) error {
+func (l *lead) late(now leader.VoterSet, hosts ...ft.HostID) error {
 	for _, h := range hosts {
 		if m, known := l.Member(h); known && m.State == ft.StateAlive && !m.Left {
 			if _, there := now.Hosts[h]; !there {

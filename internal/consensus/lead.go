@@ -201,8 +201,8 @@ func committed(ctx context.Context, f raft.Future) error {
 func (c *Consensus) Transfer(ctx context.Context, to ft.HostID) error {
 	r := c.running()
 	leads, _ := c.IsLeader()
-	seats := slices.DeleteFunc(c.Seats(), func(s ft.Seat) bool { return !s.Votes })
-	at := slices.IndexFunc(seats, func(s ft.Seat) bool { return s.Host == to })
+	seats := slices.DeleteFunc(c.Seats(), func(s ft.RaftServer) bool { return !s.Votes })
+	at := slices.IndexFunc(seats, func(s ft.RaftServer) bool { return s.Host == to })
 	switch {
 	case r == nil:
 		return fmt.Errorf("hand leadership over: %w", ErrNotLeader)

@@ -318,7 +318,7 @@ func (c *Consensus) setAside() error {
 }
 
 // Seats returns the voters and the learners, by host; nil if this host has no ledger.
-func (c *Consensus) Seats() []ft.Seat {
+func (c *Consensus) Seats() []ft.RaftServer {
 	r := c.running()
 	if r == nil {
 		return nil
@@ -327,11 +327,11 @@ func (c *Consensus) Seats() []ft.Seat {
 	if f.Error() != nil {
 		return nil
 	}
-	var out []ft.Seat
+	var out []ft.RaftServer
 	for _, s := range f.Configuration().Servers {
-		out = append(out, ft.Seat{ID: string(s.ID), Host: HostOf(string(s.ID)), Votes: s.Suffrage == raft.Voter})
+		out = append(out, ft.RaftServer{ID: string(s.ID), Host: HostOf(string(s.ID)), Votes: s.Suffrage == raft.Voter})
 	}
-	slices.SortFunc(out, func(a, b ft.Seat) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b ft.RaftServer) int { return strings.Compare(a.ID, b.ID) })
 	return out
 }
 

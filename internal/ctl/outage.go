@@ -27,8 +27,8 @@ func (p *page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 	add(o.Groups, "group has too few members left", "groups have too few members left")
 	if o.NoQuorum {
 		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("nothing takes over, since %d of %s are there", o.VotersLost, count(len(f.Voters), "voter"))))
-		add(o.Halted, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
-		add(o.StartAgain+o.GoOn+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
+		add(o.Paused, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
+		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
 	} else {
 		start, again := "starts again", "start again"
 		on, goes := "goes on", "go on"
@@ -38,7 +38,7 @@ func (p *page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 		}
 		add(o.StartAgain-o.Confirm, "mirrored guest "+start+within(o.StartAgainS), "mirrored guests "+again+within(o.StartAgainS))
 		add(o.Confirm, "mirrored guest waits for you to confirm that its host is off", "mirrored guests wait for you to confirm that their hosts are off")
-		add(o.GoOn, "COLO guest "+on+within(o.GoOnS), "COLO guests "+goes+within(o.GoOnS))
+		add(o.Continue, "COLO guest "+on+within(o.ContinueS), "COLO guests "+goes+within(o.ContinueS))
 		promoted, are := "can be promoted when its host is known to be off", "can be promoted when their hosts are known to be off"
 		if f != nil && f.Fence {
 			promoted, are = "is promoted when its host has been switched off", "are promoted when their hosts have been switched off"
@@ -70,7 +70,7 @@ func (p *page) afterwards(o *ft.Outage, f *ft.FailoverTerms) {
 	for _, part := range parts {
 		p.parf(8, "    %s", part)
 	}
-	if f != nil && !o.NoQuorum && o.StartAgain+o.GoOn > 0 {
+	if f != nil && !o.NoQuorum && o.StartAgain+o.Continue > 0 {
 		text := fmt.Sprintf("a silent host counts as lost after %s at most", seconds(math.Ceil(f.LostAfterS)))
 		if o.StartAgain > 0 {
 			after := fmt.Sprintf("failover.promote_after (%s) after its host was last heard", seconds(f.PromoteAfterS))

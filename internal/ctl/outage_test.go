@@ -34,7 +34,7 @@ func TestWhenGuestsStartAgain(t *testing.T) {
 // A drill says for each kind of guest what would happen, and how long that takes.
 func TestWhatHappensToEachKind(t *testing.T) {
 	unpaired := 1
-	o := ft.Outage{StartAgain: 41, StartAgainS: 39.5, GoOn: 6, GoOnS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
+	o := ft.Outage{StartAgain: 41, StartAgainS: 39.5, Continue: 6, ContinueS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
 	got := (&page{}).outage(&o, &ft.FailoverTerms{Mode: "auto", Fence: true})
 	want := []string{
 		"41 mirrored guests start again after about 40s", "6 COLO guests go on after about 5s",

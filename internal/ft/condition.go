@@ -118,7 +118,7 @@ func (s *Status) Conditions() (all []Condition) {
 	}
 	for _, a := range s.Alarms {
 		c := Condition{Kind: ConditionAlarm, Host: a.Host, Pair: a.Pair, Text: a.Text}
-		if slices.Contains([]string{AlarmTwice, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink}, a.Code) {
+		if slices.Contains([]string{AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink}, a.Code) {
 			c.Severity = SeverityCritical
 		}
 		add(c, a.Code)

@@ -36,8 +36,8 @@ type Outage struct {
 	// Number of mirrored guests that can be started from their copies.
 	StartAgain int `json:"start_again"`
 	// Number of `start_again` that only an operator can start (`confirm` of the pair).
-	Confirm int `json:"confirm,omitempty"`
-	GoOn    int `json:"go_on"` // number of COLO guests whose secondaries take over
+	Confirm  int `json:"confirm,omitempty"`
+	Continue int `json:"go_on"` // number of COLO guests whose secondaries take over
 	// Number of replicated pairs that a program promotes once their primaries are known to be off.
 	Promote int `json:"promote"`
 	// Number of replicated pairs that a person must promote.
@@ -48,18 +48,18 @@ type Outage struct {
 	// Seconds from the loss until the first of `start_again` can be started; left out: not known.
 	StartAgainS float64 `json:"start_again_s,omitempty"`
 	// Seconds from the loss until the first of `go_on` can take over; left out: not known.
-	GoOnS      float64 `json:"go_on_s,omitempty"`
+	ContinueS  float64 `json:"go_on_s,omitempty"`
 	VotersLost int     `json:"voters_lost,omitempty"` // number of voters there
 	NoQuorum   bool    `json:"no_quorum,omitempty"`   // the remaining voters are not a majority: nothing takes over
 	// Number of mirrored guests on other hosts that are also paused while there is no majority.
-	Halted int `json:"halted,omitempty"`
+	Paused int `json:"halted,omitempty"`
 	// Number of groups of which too few members would still run.
 	Groups int `json:"groups,omitempty"`
 }
 
 // Harmed reports whether any guest stops, even for a moment.
 func (o *Outage) Harmed() bool {
-	return o.StartAgain+o.GoOn+o.Promote+o.Wait+o.stays()+o.Halted+o.Groups > 0
+	return o.StartAgain+o.Continue+o.Promote+o.Wait+o.stays()+o.Paused+o.Groups > 0
 }
 
 // stays counts the guests that stay down.
@@ -73,7 +73,7 @@ func (o *Outage) stays() int {
 // worse compares two outages. What stays down longest counts first.
 func (o *Outage) worse(than *Outage) int {
 	return cmp.Or(cmp.Compare(btoi(o.NoQuorum), btoi(than.NoQuorum)), cmp.Compare(o.Groups, than.Groups), cmp.Compare(o.stays(), than.stays()), cmp.Compare(o.Wait, than.Wait),
-		cmp.Compare(o.Promote, than.Promote), cmp.Compare(o.StartAgain, than.StartAgain), cmp.Compare(o.GoOn, than.GoOn))
+		cmp.Compare(o.Promote, than.Promote), cmp.Compare(o.StartAgain, than.StartAgain), cmp.Compare(o.Continue, than.Continue))
 }
 
 func btoi(b bool) int {
@@ -126,7 +126,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			continue
 		}
 		o := &out[at]
-		o.Halted -= btoi(halts)
+		o.Paused -= btoi(halts)
 		other := false // there is another half, on a host that is not lost
 		if p.Secondary != nil && !dead[p.Secondary.Host] {
 			to, too := in[p.Secondary.Host]
@@ -142,7 +142,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			o.StartAgain++
 			o.Confirm += btoi(p.Confirm)
 		case p.Mechanism == MechanismCOLO:
-			o.GoOn++
+			o.Continue++
 		case p.Promotes:
 			o.Promote++
 		default:
@@ -157,11 +157,11 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 		if !unsure[at] {
 			o.Unpaired = &unpaired[at]
 		}
-		if o.Halted += mirrored; s.Failover == nil {
-			o.Halted, o.StartAgainS = 0, 0
+		if o.Paused += mirrored; s.Failover == nil {
+			o.Paused, o.StartAgainS = 0, 0
 			continue
 		}
-		o.GoOnS, o.StartAgainS = s.Failover.LostAfterS, max(s.Failover.LostAfterS, s.Failover.PromoteAfterS, o.StartAgainS)
+		o.ContinueS, o.StartAgainS = s.Failover.LostAfterS, max(s.Failover.LostAfterS, s.Failover.PromoteAfterS, o.StartAgainS)
 		left := 0
 		for _, v := range s.Failover.Voters {
 			if to, lost := in[v]; lost && to == at && !dead[v] {
@@ -171,7 +171,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			}
 		}
 		if o.NoQuorum = o.VotersLost > 0 && 2*left <= len(s.Failover.Voters); !o.NoQuorum {
-			o.Halted = 0
+			o.Paused = 0
 		}
 	}
 	return out

@@ -40,7 +40,7 @@ func burning() *Status {
 
 func TestOutage(t *testing.T) {
 	s := burning()
-	want := Outage{StartAgain: 1, GoOn: 1, Promote: 1, Wait: 1, Down: 3, Unpaired: new(4), StartAgainS: 20, GoOnS: 5, VotersLost: 1}
+	want := Outage{StartAgain: 1, Continue: 1, Promote: 1, Wait: 1, Down: 3, Unpaired: new(4), StartAgainS: 20, ContinueS: 5, VotersLost: 1}
 	if diff := cmp.Diff(s.OutageOf([]HostID{"h1", "h2"}), want); diff != "" {
 		t.Errorf("loss of r1 (-got +want):\n%s", diff)
 	}
@@ -65,7 +65,7 @@ func TestOutage(t *testing.T) {
 	// If a rack has most of the voters, its loss is the worst, even if it has the fewest guests.
 	s.Failover.Voters = []HostID{"h3", "h4", "h5"}
 	s.Hosts = append(s.Hosts, HostStatus{Host: Host{Name: "h5", Labels: Labels{Rack: "r3"}}, FaultDomain: "r3", Others: new(0)})
-	if o := s.WorstOutage(); o.Domain != "rack=r3" || !o.NoQuorum || o.VotersLost != 2 || o.Halted != 2 {
+	if o := s.WorstOutage(); o.Domain != "rack=r3" || !o.NoQuorum || o.VotersLost != 2 || o.Paused != 2 {
 		t.Errorf("%+v: want rack r3 to take the quorum, and to halt the mirrored guests a and g", o)
 	}
 	// A group that is left without its majority is worse than any number of guests.
@@ -93,7 +93,7 @@ func TestOutage(t *testing.T) {
 	// What was lost with a dead host is not counted again, and a secondary there cannot take over.
 	s = burning()
 	s.Hosts[2].State = StateDead
-	if o := s.OutageOf([]HostID{"h1", "h3"}); o.StartAgain+o.GoOn != 0 || o.Down != 4 || *o.Unpaired != 3 {
+	if o := s.OutageOf([]HostID{"h1", "h3"}); o.StartAgain+o.Continue != 0 || o.Down != 4 || *o.Unpaired != 3 {
 		t.Errorf("%+v: want nobody to take over on a host that is dead", o)
 	}
 	if o := s.OutageOf([]HostID{"h4"}); o.Harmed() && !o.NoQuorum {

@@ -115,7 +115,7 @@ type Move struct {
 	// How long the move is expected to leave a COLO pair unprotected, in milliseconds.
 	UnprotectedMS int64 `json:"unprotected_ms,omitempty"`
 	// How long its guest is expected to be paused instead, in strict mode, in milliseconds.
-	StandsMS int64 `json:"stands_ms,omitempty"`
+	PausedMS int64 `json:"stands_ms,omitempty"`
 	Restart  bool  `json:"restart,omitempty"` // the guest may be restarted if its protection requires that
 	// Unpaired says that the guest itself is migrated, not a secondary. If `kind` is `drain`, it makes way
 	// for maintenance, and `pair` is its host and its name, such as host-b/legacy. If it is `move`, an

@@ -304,7 +304,7 @@ const CertificateEndsSoon = 60 * 24 * time.Hour
 // The codes of alarms.
 const (
 	AlarmMetadata   = "metadata"   // malformed metadata in our namespace
-	AlarmTwice      = "seen-twice" // one guest is active on two hosts
+	AlarmSplitBrain = "seen-twice" // one guest is active on two hosts
 	AlarmRoles      = "roles"      // a pair has two primaries or two secondaries
 	AlarmUnlabelled = "unlabelled" // a host lacks a label
 	AlarmSameName   = "same-name"  // two hosts have the same name

@@ -23,12 +23,12 @@ type PairView struct {
 	Pair       string
 	UUID       string
 	Protection PairProtection
-	// Resume says that the guest gets a secondary in any mode: its mirroring was suspended, or its metadata were restored.
-	Resume bool
+	// Resync says that the guest gets a secondary in any mode: its mirroring was suspended, or its metadata were restored.
+	Resync bool
 	// DeletedOn is the host where the guest was deleted, although it has a secondary elsewhere; empty: it was not.
 	DeletedOn HostID
-	// Unmarked says that the guest has lost the pair's metadata.
-	Unmarked bool
+	// LostMetadata says that the guest has lost the pair's metadata.
+	LostMetadata bool
 }
 
 // ProtectedPair returns the view's information about a COLO pair or a mirrored guest, or nil.
@@ -48,12 +48,12 @@ type HostView struct {
 	Left  bool // its agent left the cluster
 	// Off says that the host was switched off and has not been seen since. Nothing runs there, whatever
 	// its last report said. It then counts as dead, without waiting.
-	Off   bool
-	Fence Term // the highest term that it has seen; it refuses orders with a lower one
-	Known bool // it has reported to this leader, and its hypervisor had answered
-	Fresh bool // and that report is recent
-	Stamp Stamp
-	Age   time.Duration
+	Off         bool
+	HighestTerm Term // the highest term that it has seen; it refuses orders with a lower one
+	Known       bool // it has reported to this leader, and its hypervisor had answered
+	Fresh       bool // and that report is recent
+	Stamp       Stamp
+	Age         time.Duration
 	// ResetAfter is from its last report to this leader. If there is none, it is what the host has last told all hosts.
 	ResetAfter time.Duration
 	Guests     []Guest

@@ -4,9 +4,9 @@ package ft
 // in fault tolerance.
 const VotersMax = 5
 
-// Seat is a place in raft's configuration: for a voter, or for a host that is still learning the
+// RaftServer is a place in raft's configuration: for a voter, or for a host that is still learning the
 // ledger before it votes. A reinstalled host has forgotten its votes, so it gets a new seat.
-type Seat struct {
+type RaftServer struct {
 	ID    string
 	Host  HostID
 	Votes bool

@@ -29,7 +29,7 @@ type Candidate struct {
 // Choose returns the hosts that should vote if the leader chooses them, or nil for no change. There
 // are three voters, or five in a large cluster, in different fault domains if possible. A voter that
 // has been gone for voterLostFor is replaced. Four become three. Each call makes one change.
-func (s Seats) Choose(now time.Time, all []Candidate) []ft.HostID {
+func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	known := map[ft.HostID]Candidate{}
 	domains := map[ft.Domain]bool{}
 	var free []Candidate // hosts that could become voters
@@ -81,7 +81,7 @@ func (s Seats) Choose(now time.Time, all []Candidate) []ft.HostID {
 
 // without returns the voters except the one that is needed least: one that is lost, or in the same fault domain as
 // another.
-func (s Seats) without(known map[ft.HostID]Candidate, in map[ft.Domain]int) []ft.HostID {
+func (s VoterSet) without(known map[ft.HostID]Candidate, in map[ft.Domain]int) []ft.HostID {
 	need := func(h ft.HostID) int {
 		switch c, ok := known[h]; {
 		case h == s.Self:

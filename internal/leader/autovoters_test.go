@@ -35,7 +35,7 @@ func TestChoose(t *testing.T) {
 		{"five of many", "a b c", "a:1 b:2 c:3 d:4 e:5 f:6 g:7 h:8 i:9 j:10", "a b c d e"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			s := Seats{Self: "a", Hosts: map[ft.HostID]ft.LedgerOf{}}
+			s := VoterSet{Self: "a", Hosts: map[ft.HostID]ft.LedgerOf{}}
 			for _, h := range strings.Fields(tt.want) {
 				s.Want = append(s.Want, ft.HostID(h))
 			}

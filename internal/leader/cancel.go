@@ -32,7 +32,7 @@ func (d *decision) cancel() {
 // neverLeft closes the intent of a cancelled run if its order cannot be under way: this leader has not
 // sent it, and the source, which does not know it, would refuse one from an earlier leader.
 func (d *decision) neverLeft(m ft.Move, source *ft.HostView, id string) bool {
-	if _, sent := d.state.Sent[id]; d.run.Cancel == nil || sent || source.Fence < d.view.Leadership.Term {
+	if _, sent := d.state.Sent[id]; d.run.Cancel == nil || sent || source.HighestTerm < d.view.Leadership.Term {
 		return false
 	}
 	d.result(m, ft.MoveFailed, codeCancelled, fmt.Sprintf("%s, before its order left", cancelled(d.run.Cancel)))

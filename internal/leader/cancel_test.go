@@ -144,7 +144,7 @@ func TestCancelAfterABrokenBatch(t *testing.T) {
 	if len(actions) < 2 || actions[0].Order == nil {
 		t.Fatalf("actions %+v, want orders", actions)
 	}
-	w.state = w.state.Undone(next)
+	w.state = w.state.Interrupted(next)
 	w.cancels(false)
 	w.hosts["host-e"].fence = 0
 	w.after(resendAfter)

@@ -37,8 +37,8 @@ const (
 	// goneFor is how long a primary must be reported as not running before its secondary takes over: two
 	// reports.
 	goneFor = 10 * time.Second
-	// haltFor is how long the primary's host may take to halt its guest in a drill.
-	haltFor = 30 * time.Second
+	// pauseWithin is how long the primary's host may take to halt its guest in a drill.
+	pauseWithin = 30 * time.Second
 )
 
 func (s FailoverSettings) fenceAfter() time.Duration {
@@ -174,7 +174,7 @@ func (d *decision) promoted(h *ft.HostView, f ft.Failover) bool {
 	if !h.Known || g == nil || g.Pair == nil || g.Pair.Role != ft.RolePrimary || g.Pair.Replication == nil || g.Pair.Replication.Generation != f.Generation {
 		return false
 	}
-	waits := g.Health != nil && (g.Health.Stands || g.Health.Protection == ft.ProtectionDegraded && g.Health.For >= 3*haltEvery)
+	waits := g.Health != nil && (g.Health.Stands || g.Health.Protection == ft.ProtectionDegraded && g.Health.For >= 3*pauseAgain)
 	return g.State == ft.GuestRunning || g.Stopped == ft.StopPaused || f.Switch && (!g.State.Active() || waits)
 }
 
@@ -197,16 +197,16 @@ func (d *decision) maybeAsked(f ft.Failover) bool {
 // halt asks the primary's host to halt its guest for a drill, or to move it to its copy. There is no time limit for copying
 // memory, nor for a primary whose secondary may be about to serve.
 func (d *decision) halt(f ft.Failover) {
-	if !f.Switch && !d.maybeAsked(f) && d.ago(f.At) >= haltFor {
-		d.endFailover(f, ft.FailoverFailed, fmt.Sprintf("%s has not paused its guest within %v", f.From, haltFor))
+	if !f.Switch && !d.maybeAsked(f) && d.ago(f.At) >= pauseWithin {
+		d.endFailover(f, ft.FailoverFailed, fmt.Sprintf("%s has not paused its guest within %v", f.From, pauseWithin))
 		return
 	}
-	if at, ok := d.state.Halts[f.Pair]; ok && d.now.Sub(at) < haltEvery {
+	if at, ok := d.state.Halts[f.Pair]; ok && d.now.Sub(at) < pauseAgain {
 		return
 	}
 	halts := map[string]time.Time{f.Pair: d.now}
 	for p, at := range d.state.Halts {
-		if p != f.Pair && d.now.Sub(at) < haltFor {
+		if p != f.Pair && d.now.Sub(at) < pauseWithin {
 			halts[p] = at
 		}
 	}
@@ -215,11 +215,11 @@ func (d *decision) halt(f ft.Failover) {
 	if f.Switch {
 		r.Request.To = f.To
 	}
-	d.actions = append(d.actions, Action{Halt: r})
+	d.actions = append(d.actions, Action{Pause: r})
 }
 
-// haltEvery is the time after which a halt is requested again.
-const haltEvery = 2 * time.Second
+// pauseAgain is the time after which a halt is requested again.
+const pauseAgain = 2 * time.Second
 
 // halted reports whether the primary in a drill is paused and no longer in COLO, or must have been
 // halted because its host is lost.

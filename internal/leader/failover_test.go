@@ -114,7 +114,7 @@ func TestNoFailover(t *testing.T) {
 			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 		}, "still waits"},
 		{"the primary went on alone long ago", func(w *world) {
-			w.commit(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 			w.dies("host-e")
 		}, "is over"},
 		{"no quorum", func(w *world) { w.dies("host-e"); w.quorum = false }, "no quorum"},
@@ -284,7 +284,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 		},
 		"is over, because the primary continued alone": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
-			w.commit(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
 		"the guest is shut off there:": func(w *world) { w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
 	} {
@@ -510,7 +510,7 @@ func TestPlannedFailover(t *testing.T) {
 	begin(w)
 	w.want("halt web at host-e")
 	w.want()
-	w.after(haltEvery)
+	w.after(pauseAgain)
 	w.want("halt web at host-e")
 	// It is still in COLO: the next checkpoint would resume it.
 	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State = ft.GuestPaused })
@@ -523,7 +523,7 @@ func TestPlannedFailover(t *testing.T) {
 	w = webWorld(t, FailoverConfirm)
 	begin(w)
 	w.want("halt web at host-e")
-	w.after(haltFor)
+	w.after(pauseWithin)
 	w.want("failover-result web host-e -> host-b failed")
 	if record := w.ledger.ServeRecord("web"); record.Generation != 0 {
 		t.Errorf("record %+v: want its secondary as good as before", record)

@@ -7,11 +7,11 @@ import (
 	"ftagent/internal/ft"
 )
 
-// haltedAfter returns how long a host must have been silent before another half of its guests may serve,
+// pausedAfter returns how long a host must have been silent before another half of its guests may serve,
 // even if an operator insists. By then, its agent has halted the guests if it is alive. If the host has
 // reported an armed watchdog, that has reset the host in case the agent could not. A host that this leader
 // has never heard may have one, whether or not the leader itself has, even if no other host has heard of it.
-func (s State) haltedAfter(v *ft.View, h ft.HostID) time.Duration {
+func (s State) pausedAfter(v *ft.View, h ft.HostID) time.Duration {
 	reset := s.Settings.Failover.ResetAfter
 	if hv := v.Host(h); hv != nil && (hv.Stamp != (ft.Stamp{}) || hv.ResetAfter > 0) {
 		reset = hv.ResetAfter
@@ -21,7 +21,7 @@ func (s State) haltedAfter(v *ft.View, h ft.HostID) time.Duration {
 
 // lostAfter is haltedAfter if nobody insists.
 func (s State) lostAfter(v *ft.View, h ft.HostID) time.Duration {
-	return max(s.Settings.Failover.promoteAfter(), s.haltedAfter(v, h))
+	return max(s.Settings.Failover.promoteAfter(), s.pausedAfter(v, h))
 }
 
 // StartsAfter returns how long a host will have been silent when its mirrored guests can start elsewhere, if it is lost
@@ -42,7 +42,7 @@ func (s Settings) NeedsOperator(hv *ft.HostView) bool {
 
 // tooEarly returns why a lost host has not been silent for long enough, and how long that still applies.
 func (j *evidence) tooEarly() (unsafe, insist string, wait time.Duration) {
-	silence, halted, lost := j.silence(), j.s.haltedAfter(j.v, j.primaryHost), j.s.lostAfter(j.v, j.primaryHost)
+	silence, halted, lost := j.silence(), j.s.pausedAfter(j.v, j.primaryHost), j.s.lostAfter(j.v, j.primaryHost)
 	heard := fmt.Sprintf("%s was last heard %v ago", j.primaryHost, silence.Round(time.Second))
 	switch {
 	case silence < halted:

@@ -17,8 +17,8 @@ func isReplica(g *ft.Guest) bool {
 	return ofOneGuest(*g) && g.Pair.Role == ft.RoleSecondary && (g.Health == nil || !g.Health.Runs)
 }
 
-// isHalted reports whether a domain is a paused primary, which continues only if the ledger allows it.
-func isHalted(g *ft.Guest) bool {
+// isPausedPrimary reports whether a domain is a paused primary, which continues only if the ledger allows it.
+func isPausedPrimary(g *ft.Guest) bool {
 	return ofOneGuest(*g) && g.Pair.Role == ft.RolePrimary && g.State == ft.GuestPaused
 }
 
@@ -45,16 +45,16 @@ func rival(v *ft.View, w ft.ServeRecord, f ft.Failover) ft.HostID {
 		if at == f.To || at == f.From && f.Planned {
 			return true
 		}
-		return isHalted(&s.guest) && (at == f.From || w.Stale(at, s.generation()))
+		return isPausedPrimary(&s.guest) && (at == f.From || w.Stale(at, s.generation()))
 	})
 }
 
-// twiceAfter is how much later than the first sighting two hosts must both report a guest again before it counts as running
+// splitBrainAfter is how much later than the first sighting two hosts must both report a guest again before it counts as running
 // twice. At the end of a live migration, the destination may report before the source does.
-const twiceAfter = 2 * time.Second
+const splitBrainAfter = 2 * time.Second
 
-// findTwice raises an alarm for each guest that runs on several hosts, in a pair or not.
-func (d *decision) findTwice() {
+// findSplitBrain raises an alarm for each guest that runs on several hosts, in a pair or not.
+func (d *decision) findSplitBrain() {
 	first, twice := map[string]*ft.HostView{}, map[string][]*ft.HostView{}
 	for i := range d.view.Hosts {
 		hv := &d.view.Hosts[i]
@@ -64,7 +64,7 @@ func (d *decision) findTwice() {
 		for j := range hv.Guests {
 			g := &hv.Guests[j]
 			switch {
-			case !g.State.Active() || g.State == ft.GuestIncoming || isReplica(g) || isHalted(g):
+			case !g.State.Active() || g.State == ft.GuestIncoming || isReplica(g) || isPausedPrimary(g):
 			case first[g.UUID] == nil:
 				first[g.UUID] = hv
 			default:
@@ -72,25 +72,25 @@ func (d *decision) findTwice() {
 			}
 		}
 	}
-	before := d.state.Twice
-	d.state.Twice, d.state.Alarms = map[string]time.Time{}, nil
+	before := d.state.SplitBrain
+	d.state.SplitBrain, d.state.Alarms = map[string]time.Time{}, nil
 	for uuid, more := range twice {
 		since, known := before[uuid]
 		if !known {
 			since = d.now
 		}
-		d.state.Twice[uuid] = since
+		d.state.SplitBrain[uuid] = since
 		hosts := append([]*ft.HostView{first[uuid]}, more...)
-		if !slices.ContainsFunc(hosts, func(hv *ft.HostView) bool { return d.now.Sub(since)-hv.Age < twiceAfter }) {
-			d.alarmTwice(uuid, hosts)
+		if !slices.ContainsFunc(hosts, func(hv *ft.HostView) bool { return d.now.Sub(since)-hv.Age < splitBrainAfter }) {
+			d.alarmSplitBrain(uuid, hosts)
 		}
 	}
 	slices.SortFunc(d.state.Alarms, func(a, b ft.Alarm) int { return cmp.Compare(a.Text, b.Text) })
 }
 
-// alarmTwice adds the alarm for a guest, unless the view has one for its pair.
-func (d *decision) alarmTwice(uuid string, hosts []*ft.HostView) {
-	a := ft.Alarm{Code: ft.AlarmTwice, Host: hosts[0].Host}
+// alarmSplitBrain adds the alarm for a guest, unless the view has one for its pair.
+func (d *decision) alarmSplitBrain(uuid string, hosts []*ft.HostView) {
+	a := ft.Alarm{Code: ft.AlarmSplitBrain, Host: hosts[0].Host}
 	var names []string
 	for _, hv := range hosts {
 		names = append(names, string(hv.Host))
@@ -98,7 +98,7 @@ func (d *decision) alarmTwice(uuid string, hosts []*ft.HostView) {
 			a.Pair = m.Name
 		}
 	}
-	if slices.ContainsFunc(d.view.Alarms, func(o ft.Alarm) bool { return o.Code == ft.AlarmTwice && o.Pair == a.Pair }) {
+	if slices.ContainsFunc(d.view.Alarms, func(o ft.Alarm) bool { return o.Code == ft.AlarmSplitBrain && o.Pair == a.Pair }) {
 		return
 	}
 	a.Text = fmt.Sprintf("%s (%s) runs on %s at once: find out which one serves its clients, and stop the other",

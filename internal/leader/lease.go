@@ -15,7 +15,7 @@ func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 	}
 	e := &ledger.Entry{Kind: ledger.EntryServe, Half: &a.Half}
 	if a.Standalone {
-		e.Kind = ledger.EntryAlone
+		e.Kind = ledger.EntryStandalone
 	}
 	return e
 }

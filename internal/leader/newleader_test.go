@@ -64,7 +64,7 @@ func TestDrillHasNoTimeLimitUnderANewLeader(t *testing.T) {
 	w.hosts["host-e"].mute = true // its libvirt does not answer
 	w.term, w.state = 4, State{}
 	w.want(begins)
-	w.after(haltFor)
+	w.after(pauseWithin)
 	w.want("halt web at host-e")
 	w.hosts["host-e"].mute = false
 	w.want("promote web at host-b")
@@ -82,7 +82,7 @@ func TestDrillEndsTwice(t *testing.T) {
 	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ledger.EntryFailoverResult {
 		t.Fatalf("%+v: want the drill to end", actions)
 	}
-	w.state = w.state.Undone(next)
+	w.state = w.state.Interrupted(next)
 	w.want("failover-result web host-e -> host-b failed")
 	if f := w.ledger.ServeRecord("web").Failover; f.Void {
 		t.Errorf("%+v: void, though the promotion was requested", f)

@@ -38,7 +38,7 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 	if is.Unsafe == "" && j.lost() {
 		is.Unsafe, is.Insist, _ = j.tooEarly()
 	}
-	is.Insist = cmp.Or(j.mayRunAlone(), is.Insist)
+	is.Insist = cmp.Or(j.mayRunStandalone(), is.Insist)
 	return is, f
 }
 
@@ -78,9 +78,9 @@ func (j *evidence) loses(since time.Time) string {
 	return text
 }
 
-// mayRunAlone returns why a guest without a current replica may still run on its lost host, or "". Neither its agent nor a
+// mayRunStandalone returns why a guest without a current replica may still run on its lost host, or "". Neither its agent nor a
 // watchdog stops such a guest, so no waiting helps.
-func (j *evidence) mayRunAlone() string {
+func (j *evidence) mayRunStandalone() string {
 	controls, hv := &j.s.Ledger.Controls, j.v.Host(j.primaryHost)
 	if !j.lost() || hv != nil && hv.Off || hv == nil && controls.Fence(j.primaryHost) != nil || controls.Forgot(j.primaryHost) {
 		return ""

@@ -9,9 +9,9 @@ import (
 	"ftagent/internal/ft"
 )
 
-// isCOLO reports whether the guests of a pair are halves of a COLO or mirrored pair. They then have
+// allOneGuest reports whether the guests of a pair are halves of a COLO or mirrored pair. They then have
 // the same UUID on several hosts, and are told apart by host, role and generation.
-func isCOLO(all []reportedHalf) bool {
+func allOneGuest(all []reportedHalf) bool {
 	return !slices.ContainsFunc(all, func(s reportedHalf) bool { return !s.guest.Pair.Mechanism.OneGuest() })
 }
 
@@ -54,8 +54,8 @@ func (s reportedHalf) inSyncWith(at ft.HostID) bool {
 	return m != nil && m.Peer.Host == at && m.State == ft.ProtectionProtected && h != nil && h.Mode == "primary"
 }
 
-// coloMaker builds a COLO pair from its halves.
-type coloMaker struct {
+// pairMaker builds a COLO pair from its halves.
+type pairMaker struct {
 	in     Inputs
 	hosts  []ft.HostView
 	name   string
@@ -66,7 +66,7 @@ type coloMaker struct {
 // pair builds a pair from its halves. It ignores a primary that is out of date by the ledger, and a
 // secondary that is fenced, still waits for its primary, or belongs to an earlier generation. It
 // returns alarms for halves that were left behind.
-func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
+func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	p := ft.Pair{Name: c.name, Mechanism: c.record.Guest.Settings.Mechanism}
 	if len(all) > 0 {
 		p.Mechanism = all[0].guest.Pair.Mechanism
@@ -118,16 +118,16 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 		colo.Protection.RestartAfter, colo.Protection.Shared = m.DiskGiB > 0, len(m.Shared) > 0 && m.Copied() == 0
 	}
 	note := c.record.Guest
-	colo.Resume = note.Restored && note.Protected() && primary != nil && p.Secondary == nil
+	colo.Resync = note.Restored && note.Protected() && primary != nil && p.Secondary == nil
 	colo.Protection.RestorePoints, colo.Protection.Left = restorePoints(all, primary)
 	colo.Protection.EmptyDrives = emptyDrives(primary, secondary)
 	if s := suspension(primary); s != nil && p.Secondary == nil {
-		if colo.Resume = s.Over(c.in.Now); !colo.Resume {
+		if colo.Resync = s.Over(c.in.Now); !colo.Resync {
 			p.Suspended, colo.Protection.Suspended = s.String(), s
 		}
 	}
-	if s := c.unmarked(all); s != nil {
-		colo.Protection.Reason, colo.Unmarked = unmarkedReason(s), true
+	if s := c.lostMetadata(all); s != nil {
+		colo.Protection.Reason, colo.LostMetadata = lostMetadataReason(s), true
 	} else if at := c.shutOff(all); primary == nil && at != "" {
 		colo.Protection.Reason = fmt.Sprintf("its guest is shut off on %s", at)
 	} else if at := c.deletedOn(secondary); primary == nil && at != "" {
@@ -135,19 +135,19 @@ func (c coloMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 		if h := secondary.guest.Health; h != nil && h.Mode == "secondary" || secondary.atRest(c.record) { // it is complete
 			colo.Protection.Reason += fmt.Sprintf(": ftctl failover %s --force starts it from its copy on %s", c.name, secondary.host.Host)
 		}
-	} else if primary == nil && secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMark) != "" {
-		colo.Protection.Reason, colo.Unmarked = "its guest has lost ftagent's metadata: ftctl protect "+c.name+" writes them again", true
+	} else if primary == nil && secondary != nil && activeOn(&ft.View{Hosts: c.hosts}, secondary.guest.UUID, hasMetadata) != "" {
+		colo.Protection.Reason, colo.LostMetadata = "its guest has lost ftagent's metadata: ftctl protect "+c.name+" writes them again", true
 	}
-	alarms := c.leftOver(stale, all, secondary, suspension(primary) != nil || colo.Resume || colo.Unmarked)
+	alarms := c.leftOver(stale, all, secondary, suspension(primary) != nil || colo.Resync || colo.LostMetadata)
 	return p, colo, append(alarms, c.noLink(primary, secondary)...)
 }
 
-// unmarked returns the pair's guest if it is to be protected and has lost its metadata, or nil.
-func (c coloMaker) unmarked(all []reportedHalf) *reportedHalf {
+// lostMetadata returns the pair's guest if it is to be protected and has lost its metadata, or nil.
+func (c pairMaker) lostMetadata(all []reportedHalf) *reportedHalf {
 	if !c.record.Guest.Protected() {
 		return nil
 	}
-	return unmarked(c.hosts, c.record, all)
+	return withoutMetadata(c.hosts, c.record, all)
 }
 
 // suspension returns that of a guest's mirroring, or nil.
@@ -159,7 +159,7 @@ func suspension(primary *reportedHalf) *ft.Suspension {
 }
 
 // shutOff returns the host that has the primary's definition but does not run it, or "".
-func (c coloMaker) shutOff(all []reportedHalf) ft.HostID {
+func (c pairMaker) shutOff(all []reportedHalf) ft.HostID {
 	for _, s := range all {
 		if s.guest.Pair.Role == ft.RolePrimary && !s.guest.State.Active() && s.host.State == ft.StateAlive && !c.record.Stale(s.host.Host, s.generation()) {
 			return s.host.Host
@@ -169,7 +169,7 @@ func (c coloMaker) shutOff(all []reportedHalf) ft.HostID {
 }
 
 // deletedOn returns the host of a secondary's primary if it is alive and does not have the guest any more, or "".
-func (c coloMaker) deletedOn(secondary *reportedHalf) ft.HostID {
+func (c pairMaker) deletedOn(secondary *reportedHalf) ft.HostID {
 	if secondary == nil || secondary.guest.Pair.Replication == nil {
 		return ""
 	}
@@ -184,8 +184,8 @@ func (c coloMaker) deletedOn(secondary *reportedHalf) ft.HostID {
 // ended reports whether the pair no longer exists. Then only obsolete secondaries are left, and either the ledger has no
 // record of the pair and none of them runs, or their guest is an ordinary one. A host that was lost when the pair ended
 // keeps such a secondary until it is back.
-func (c coloMaker) ended(all []reportedHalf) bool {
-	if c.unmarked(all) != nil {
+func (c pairMaker) ended(all []reportedHalf) bool {
+	if c.lostMetadata(all) != nil {
 		return false
 	}
 	over, runs := true, false
@@ -198,10 +198,10 @@ func (c coloMaker) ended(all []reportedHalf) bool {
 	return over && (c.record.Count == 0 && !runs || !c.record.Guest.Protected() && c.ordinary(all[0].guest.UUID))
 }
 
-func hasMark(s reportedHalf) bool { return s.guest.Pair != nil }
+func hasMetadata(s reportedHalf) bool { return s.guest.Pair != nil }
 
 // ordinary reports whether a host that is alive has the guest itself, in no pair.
-func (c coloMaker) ordinary(uuid string) bool {
+func (c pairMaker) ordinary(uuid string) bool {
 	return slices.ContainsFunc(c.hosts, func(h ft.HostView) bool {
 		g := h.Guest(uuid)
 		return h.State == ft.StateAlive && g != nil && g.Pair == nil
@@ -210,7 +210,7 @@ func (c coloMaker) ordinary(uuid string) bool {
 
 // primaries returns the active primaries, and separately those that are out of date by the ledger. A
 // primary on an alive host hides the last known one on a host that is not alive.
-func (c coloMaker) primaries(all []reportedHalf) (primaries, stale []reportedHalf) {
+func (c pairMaker) primaries(all []reportedHalf) (primaries, stale []reportedHalf) {
 	for _, s := range all {
 		if s.guest.Pair.Role != ft.RolePrimary || !s.guest.State.Active() || s.guest.State == ft.GuestIncoming {
 			continue
@@ -230,7 +230,7 @@ func (c coloMaker) primaries(all []reportedHalf) (primaries, stale []reportedHal
 
 // secondary returns the secondary that the primary names, or else the newest one. It returns nil if no
 // secondary protects the pair or could do so.
-func (c coloMaker) secondary(all []reportedHalf, primary *reportedHalf) *reportedHalf {
+func (c pairMaker) secondary(all []reportedHalf, primary *reportedHalf) *reportedHalf {
 	var best *reportedHalf
 	down := primary == nil || primary.host.State != ft.StateAlive // else the guest leaves a replica that has no process
 	for i := range all {
@@ -258,7 +258,7 @@ func (c coloMaker) secondary(all []reportedHalf, primary *reportedHalf) *reporte
 }
 
 // before orders two secondaries: first the one that the primary names, then the newest.
-func (c coloMaker) before(a, b, primary *reportedHalf) int {
+func (c pairMaker) before(a, b, primary *reportedHalf) int {
 	named := func(s *reportedHalf) int {
 		m := (*ft.Replication)(nil)
 		if primary != nil {
@@ -272,7 +272,7 @@ func (c coloMaker) before(a, b, primary *reportedHalf) int {
 // named returns the secondary that a primary in COLO names although no host reports it. Its host may
 // be silent, or may have reported earlier than the primary. Old or missing information never means
 // that there is none.
-func (c coloMaker) named(primary reportedHalf) *ft.Half {
+func (c pairMaker) named(primary reportedHalf) *ft.Half {
 	m, h := primary.guest.Pair.Replication, primary.guest.Health
 	if m == nil || m.Peer.Host == "" || m.Generation == 0 || primary.host.State != ft.StateAlive {
 		return nil
@@ -287,7 +287,7 @@ func (c coloMaker) named(primary reportedHalf) *ft.Half {
 }
 
 // protection returns what the primary's host reports, as long as that host is heard.
-func (c coloMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out ft.PairProtection) {
+func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out ft.PairProtection) {
 	switch {
 	case primary == nil:
 		out.Reason = "its primary is seen on no host"
@@ -325,7 +325,7 @@ func (c coloMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 
 // leftOver returns alarms for halves that are out of date. During a move, and while the pair waits for its next
 // secondary, some are normal.
-func (c coloMaker) leftOver(stale, all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
+func (c pairMaker) leftOver(stale, all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedHalf, why string) {
 		out = append(out, ft.Alarm{

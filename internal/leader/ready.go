@@ -23,7 +23,7 @@ func (s reportedHalf) ready() bool { return s.unready() == "" }
 
 // checked returns the protection of a pair, given what its primary's host claims. That host knows only that it writes to the
 // secondary.
-func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHalf) ft.PairProtection {
+func (c pairMaker) checked(is ft.PairProtection, primary, secondary *reportedHalf) ft.PairProtection {
 	if primary == nil || primary.guest.Pair.Replication == nil {
 		return is
 	}
@@ -45,7 +45,7 @@ func (c coloMaker) checked(is ft.PairProtection, primary, secondary *reportedHal
 
 // lostReplica returns what has become of the replica that a mirrored guest still relies on, if the replica's host says that it
 // is lost, or "". The pair keeps its secondary until the guest has left it, so nothing is planned because of this.
-func (c coloMaker) lostReplica(primary reportedHalf) string {
+func (c pairMaker) lostReplica(primary reportedHalf) string {
 	at, h := primary.guest.Pair.Replication.Peer.Host, primary.guest.Health
 	hv := (&ft.View{Hosts: c.hosts}).Host(at)
 	if primary.guest.Pair.Mechanism != ft.MechanismMirror || !tells(hv) || c.record.Failing() {
@@ -66,7 +66,7 @@ func (c coloMaker) lostReplica(primary reportedHalf) string {
 }
 
 // noLink returns an alarm if a primary runs on a bridge or interface that has no link.
-func (c coloMaker) noLink(primary, secondary *reportedHalf) []ft.Alarm {
+func (c pairMaker) noLink(primary, secondary *reportedHalf) []ft.Alarm {
 	if primary == nil || primary.host.State != ft.StateAlive || len(primary.guest.NoLink) == 0 {
 		return nil
 	}

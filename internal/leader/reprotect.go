@@ -19,7 +19,7 @@ const reprotectEvery = time.Minute
 // operator.
 func (d *decision) reprotect() {
 	every := d.state.Settings.Auto.On || d.state.Settings.Failover.Mode == FailoverAuto
-	resumed := d.resumed()
+	resumed := d.resyncs()
 	if !every && len(resumed) == 0 || d.run != nil || d.begun || d.busy() ||
 		d.paused() != "" || d.state.Brake != nil || d.view.Unsettled != "" || d.now.Before(d.state.ReprotectNext) {
 		return
@@ -44,14 +44,14 @@ func (d *decision) reprotect() {
 	d.begin(plan, names, ft.Run{By: AutoBy})
 }
 
-// resumed returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
+// resyncs returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
 // plan. While a move is open, the view shows its pair with a secondary. If the move fails, the pair must not count
 // as one more, or it would be tried again without a pause: so it is remembered until it is protected, or suspended again.
-func (d *decision) resumed() map[string]bool {
-	all, known, before := map[string]bool{}, map[string]bool{}, d.state.Resumed
+func (d *decision) resyncs() map[string]bool {
+	all, known, before := map[string]bool{}, map[string]bool{}, d.state.Resyncs
 	for _, c := range d.view.Protected {
 		switch p := c.Protection; {
-		case c.Resume:
+		case c.Resync:
 			all[c.Pair], known[c.Pair] = true, true
 			if !before[c.Pair] {
 				d.state.ReprotectNext = time.Time{}
@@ -60,7 +60,7 @@ func (d *decision) resumed() map[string]bool {
 			known[c.Pair] = true
 		}
 	}
-	d.state.Resumed = known
+	d.state.Resyncs = known
 	return all
 }
 
@@ -75,7 +75,7 @@ func (d *decision) unprotected(of map[string]bool) []string {
 			continue
 		}
 		c := d.view.ProtectedPair(pair.Name)
-		_, restoring := d.state.Marked[pair.Name]
+		_, restoring := d.state.Restoring[pair.Name]
 		w := d.state.Ledger.ServeRecord(pair.Name)
 		if c != nil && c.Protection.Generation > w.Guest.Began && !restoring && !w.Failing() {
 			out = append(out, pair.Name)

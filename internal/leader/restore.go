@@ -15,10 +15,10 @@ import (
 // its replica, and its agent does not know that it should tell the leader. So the ledger keeps a note of each protected guest.
 // From it the leader outdates the replica, writes the metadata again, and makes a new replica, in this order.
 
-// Mark asks a host to write the metadata of a guest.
-type Mark struct {
-	Guest ft.Half
-	Mark  ft.PairMark
+// Restore asks a host to write the metadata of a guest.
+type Restore struct {
+	Guest    ft.Half
+	Metadata ft.PairMark
 }
 
 // Overtaken reports whether a request to restore a guest's metadata comes too late: it has them, and an order may be using them.
@@ -26,9 +26,9 @@ func Overtaken(mark, have *ft.PairMark) bool {
 	return mark != nil && mark.Replication != nil && have != nil && have.Role == mark.Role && have.Replication != nil && have.Replication.Generation >= mark.Replication.Generation
 }
 
-// unmarked returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
+// withoutMetadata returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
 // not the guest.
-func unmarked(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *reportedHalf {
+func withoutMetadata(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *reportedHalf {
 	home, uuid := w.Host, w.UUID
 	for _, s := range halves {
 		if s.guest.Pair.Role == ft.RolePrimary && !w.Stale(s.host.Host, s.generation()) {
@@ -48,8 +48,8 @@ func unmarked(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *rep
 	return nil
 }
 
-// unmarkedReason says what happens to a guest that is to be protected, and has no metadata.
-func unmarkedReason(s *reportedHalf) string {
+// lostMetadataReason says what happens to a guest that is to be protected, and has no metadata.
+func lostMetadataReason(s *reportedHalf) string {
 	if s.guest.PairError != "" {
 		return fmt.Sprintf("ftagent's metadata of its guest on %s are malformed", s.host.Host)
 	}
@@ -62,12 +62,12 @@ func (d *decision) noteGuests() {
 		return
 	}
 	marked := map[string]time.Time{}
-	for pair, at := range d.state.Marked {
+	for pair, at := range d.state.Restoring {
 		if d.now.Sub(at) < resendAfter {
 			marked[pair] = at
 		}
 	}
-	d.state.Marked = marked
+	d.state.Restoring = marked
 	var changes []ft.NoteChange
 	first := len(d.actions)
 	for _, c := range d.view.Protected {
@@ -103,7 +103,7 @@ func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
 			return &halves[i]
 		}
 	}
-	return unmarked(d.view.Hosts, w, halves)
+	return withoutMetadata(d.view.Hosts, w, halves)
 }
 
 // lostMetadata reports whether a guest's metadata are missing, or older than its newest replica, whose generation it returns.
@@ -147,13 +147,13 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	at := guest.host.Host
 	if newest > w.Generation {
-		d.propose(ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
+		d.propose(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return
 	}
 	if !w.Guest.Protected() || !tells(guest.host) || guest.guest.PairError != "" || openMove(d.run, w.Pair) != nil {
 		return
 	}
-	if _, sent := d.state.Marked[w.Pair]; sent {
+	if _, sent := d.state.Restoring[w.Pair]; sent {
 		return
 	}
 	mark := w.Guest.Settings.Primary(w.Pair, newest)
@@ -162,8 +162,8 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 			mark.Replication.Peer.Host = s.host.Host // so that its images are used again, or removed
 		}
 	}
-	d.state.Marked[w.Pair] = d.now
-	d.actions = append(d.actions, Action{Mark: &Mark{Guest: *halfOf(*guest), Mark: mark}})
+	d.state.Restoring[w.Pair] = d.now
+	d.actions = append(d.actions, Action{Restore: &Restore{Guest: *halfOf(*guest), Metadata: mark}})
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a

@@ -16,7 +16,7 @@ func (d *decision) settle(m ft.Move, r ft.MoveRun) {
 	case pair == nil:
 		return
 	case pair.Mechanism.OneGuest() && pair.Primary != nil:
-		d.settleCOLO(m, r, *pair)
+		d.settleProtected(m, r, *pair)
 		return
 	case pair.Secondary == nil:
 		return

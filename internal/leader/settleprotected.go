@@ -9,10 +9,10 @@ import (
 // carrier returns the host that carries out a move of the run.
 func (d *decision) carrier(m ft.Move) ft.HostID { return d.run.Carrier(m) }
 
-// settleCOLO determines the outcome of an open intent for a COLO pair. Its carrier, the primary's
+// settleProtected determines the outcome of an open intent for a COLO pair. Its carrier, the primary's
 // host, takes part in every step. Its report of a failure is therefore enough. Its report of success
 // counts once the secondary is seen to protect.
-func (d *decision) settleCOLO(m ft.Move, r ft.MoveRun, pair ft.Pair) {
+func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 	carrier := d.view.Host(d.carrier(m))
 	if carrier == nil {
 		if d.away(m) || d.forgot(d.carrier(m)) {

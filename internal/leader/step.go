@@ -84,13 +84,13 @@ type State struct {
 	Waiting []Waiting
 	// ReprotectNext is when another plan may be made for pairs without a secondary.
 	ReprotectNext time.Time
-	// Resumed are the pairs that get a secondary in any mode, until they have it.
-	Resumed map[string]bool
-	// Marked is when this leader last asked for a guest's metadata to be written again, by pair.
-	Marked map[string]time.Time
-	// Twice is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
-	Twice  map[string]time.Time
-	Alarms []ft.Alarm
+	// Resyncs are the pairs that get a secondary in any mode, until they have it.
+	Resyncs map[string]bool
+	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
+	Restoring map[string]time.Time
+	// SplitBrain is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
+	SplitBrain map[string]time.Time
+	Alarms     []ft.Alarm
 
 	// Auto is the status of the automatic mode.
 	Auto ft.AutoStatus
@@ -98,10 +98,10 @@ type State struct {
 	Held string
 }
 
-// Undone returns the state after a batch of actions was interrupted. next is the state that the batch
+// Interrupted returns the state after a batch of actions was interrupted. next is the state that the batch
 // belonged to. What may have been sent stays recorded, in the term of that batch: the next Step would otherwise take it for
 // the memory of an earlier term, and drop it. Everything else is decided again.
-func (s State) Undone(next State) State {
+func (s State) Interrupted(next State) State {
 	s = s.in(next.Term)
 	s.Of, s.Sent, s.Aborted = next.Of, next.Sent, next.Aborted
 	s.Promoted, s.Halts = next.Promoted, next.Halts
@@ -125,8 +125,8 @@ type Action struct {
 	Order   *ft.Order     // send to Order.Carrier; the intent is committed
 	Abort   *Abort        // send to Abort.Source
 	Promote *HalfRequest  // ask a host to promote its secondary; the failover is committed
-	Halt    *HalfRequest  // ask a host to halt its primary, for a drill
-	Mark    *Mark         // ask a host to write a guest's metadata again; its replicas are outdated
+	Pause   *HalfRequest  // ask a host to halt its primary, for a drill
+	Restore *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
 }
@@ -162,7 +162,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.watch()
 	d.resume()
 	d.welcome()
-	d.findTwice()
+	d.findSplitBrain()
 	d.noteGuests()
 	d.failovers()
 	d.promotions()

@@ -305,8 +305,8 @@ func TestGuestSeenTwiceFreezesItsPair(t *testing.T) {
 	if p := ft.PairByName(v.Snapshot.Pairs, "vm-1"); !strings.Contains(p.Conflict, "runs on both host-b and host-c") {
 		t.Errorf("conflict %q, want it to name both hosts", p.Conflict)
 	}
-	if len(v.Alarms) != 1 || v.Alarms[0].Code != ft.AlarmTwice {
-		t.Errorf("alarms %v, want one %s", v.Alarms, ft.AlarmTwice)
+	if len(v.Alarms) != 1 || v.Alarms[0].Code != ft.AlarmSplitBrain {
+		t.Errorf("alarms %v, want one %s", v.Alarms, ft.AlarmSplitBrain)
 	}
 	w.now = w.now.Add(time.Hour)
 	w.want()

@@ -140,7 +140,7 @@ func TestAFailoverOutlastsARebootOfItsNewHost(t *testing.T) {
 func seeding(g *ft.Guest) { g.Pair.Replication.State = ft.ProtectionSeeding }
 
 func (w *world) alone(generation int) {
-	e := ledger.Entry{Kind: ledger.EntryAlone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
+	e := ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: generation}}
 	e.At = w.now
 	w.commit(e)
 }

@@ -44,7 +44,7 @@ func TestASuspendedGuestRaisesNoAlarm(t *testing.T) {
 		t.Errorf("%+v, %+v", v.Alarms, v.Protected)
 	}
 	g.Pair.Replication.Suspended = &ft.Suspension{}
-	if v := BuildView(s.in); !v.Protected[0].Resume || v.Snapshot.Pairs[0].Suspended != "" {
+	if v := BuildView(s.in); !v.Protected[0].Resync || v.Snapshot.Pairs[0].Suspended != "" {
 		t.Errorf("it is over: %+v", v.Protected)
 	}
 }

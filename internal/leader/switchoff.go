@@ -50,20 +50,20 @@ func (d *decision) switchOffs() {
 	d.state.SwitchingOff, d.state.TriedOff = map[ft.HostID]offAttempt{}, map[ft.HostID]offAttempt{}
 	for _, is := range d.state.Ledger.Controls.SwitchOffs {
 		h := ft.HostID(is.Target)
-		d.goOnSwitchingOff(is, under[h].known(is.Attempt, d.now), failed[h].known(is.Attempt, d.now))
+		d.continueSwitchOff(is, under[h].known(is.Attempt, d.now), failed[h].known(is.Attempt, d.now))
 	}
 	if !d.maySwitchOff() {
 		return
 	}
 	for _, h := range d.atStake(d.state.Settings.Failover.HasFence) {
-		if d.state.Ledger.Controls.SwitchOff(h.host) == nil && d.unheard(h.host) && !d.tooManyOff() {
+		if d.state.Ledger.Controls.SwitchOff(h.host) == nil && d.silentForLong(h.host) && !d.tooManyOff() {
 			d.beginSwitchOff(h.host, 1, fmt.Sprintf("it is lost, and %s could continue elsewhere", few(slices.Concat(h.guests, h.standbys), switchOffNames)))
 		}
 	}
 }
 
-// goOnSwitchingOff continues a committed attempt, starts another one, or gives up.
-func (d *decision) goOnSwitchingOff(is ft.SwitchOff, under, failed offAttempt) {
+// continueSwitchOff continues a committed attempt, starts another one, or gives up.
+func (d *decision) continueSwitchOff(is ft.SwitchOff, under, failed offAttempt) {
 	h := ft.HostID(is.Target)
 	if !is.Running {
 		d.state.TriedOff[h] = failed // a new leader waits for the full delay
@@ -72,7 +72,7 @@ func (d *decision) goOnSwitchingOff(is ft.SwitchOff, under, failed offAttempt) {
 	switch {
 	case why != "":
 		d.propose(ledger.Entry{Kind: ledger.EntryFenceResult, Target: is.Target, Attempt: is.Attempt, Abort: true, Detail: why})
-	case !d.maySwitchOff() || !d.unheard(h): // later
+	case !d.maySwitchOff() || !d.silentForLong(h): // later
 	case is.Running:
 		d.state.SwitchingOff[h] = under
 		d.actions = append(d.actions, Action{SwitchOff: &SwitchOff{h, is.Attempt}})
@@ -93,9 +93,9 @@ func (d *decision) maySwitchOff() bool {
 	return f.Mode == FailoverAuto && f.HasFence != nil && d.paused() == "" && d.state.Brake == nil
 }
 
-// unheard reports whether a host has been silent for so long that its agent, if alive, has halted its
+// silentForLong reports whether a host has been silent for so long that its agent, if alive, has halted its
 // guests. Before that, they may still be running well.
-func (d *decision) unheard(h ft.HostID) bool {
+func (d *decision) silentForLong(h ft.HostID) bool {
 	return d.state.SilenceOf(d.now, d.view, h) >= d.state.Settings.Failover.fenceAfter()
 }
 

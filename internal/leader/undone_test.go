@@ -14,15 +14,15 @@ func TestFirstBatchOfATermIsInterrupted(t *testing.T) {
 	w.want("promote web at host-b") // the old leader has asked the secondary to serve
 	w.hosts["host-e"].mute = true   // its libvirt does not answer
 	w.term, w.state = 4, State{}
-	w.after(haltFor)
+	w.after(pauseWithin)
 
 	w.state.Ledger, w.state.Settings = w.ledger.Clone(), w.with
 	next, actions := Step(w.now, w.state, w.view())
 	if len(actions) == 0 || actions[0].Propose == nil || actions[0].Propose.Kind != ledger.EntryFailover {
 		t.Fatalf("%+v: want the new leader to take the failover over", actions)
 	}
-	w.commit(*actions[0].Propose)  // committed,
-	w.state = w.state.Undone(next) // but Propose timed out, or a later entry of the batch failed
+	w.commit(*actions[0].Propose)       // committed,
+	w.state = w.state.Interrupted(next) // but Propose timed out, or a later entry of the batch failed
 
 	w.step()
 	if f := w.ledger.ServeRecord("web").Failover; f.Phase != ft.FailoverIntent {

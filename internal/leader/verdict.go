@@ -211,7 +211,7 @@ func (j *evidence) behind() string {
 		return "" // the connection ended with the guest
 	}
 	apart := j.secondary.apart()
-	silence, heard := j.unheard()
+	silence, heard := j.knownSilence()
 	if m := j.secondary.guest.Pair.Replication; m != nil && m.Copied() == 0 || apart <= silence+j.s.Settings.Failover.fenceAfter() {
 		return ""
 	}
@@ -237,10 +237,10 @@ func (j *evidence) unwatched() string {
 	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, j.primaryHost)
 }
 
-// unheard returns how long the primary's host has certainly been silent, and whether this leader has ever heard it. One that
+// knownSilence returns how long the primary's host has certainly been silent, and whether this leader has ever heard it. One that
 // it has not heard since it leads may have reported to an earlier leader until then. Of one that the membership has forgotten,
 // nothing is known.
-func (j *evidence) unheard() (silence time.Duration, heard bool) {
+func (j *evidence) knownSilence() (silence time.Duration, heard bool) {
 	hv := j.v.Host(j.primaryHost)
 	switch {
 	case hv != nil && hv.Stamp != (ft.Stamp{}):
@@ -296,14 +296,14 @@ func (j *evidence) elsewhere() ft.HostID {
 		return "" // no need to search the cluster: see serving
 	}
 	return activeOn(j.v, j.secondary.guest.UUID, func(s reportedHalf) bool {
-		return j.primary != nil && s.host == j.primary.host || isHalted(&s.guest) && j.record.Stale(s.host.Host, s.generation())
+		return j.primary != nil && s.host == j.primary.host || isPausedPrimary(&s.guest) && j.record.Stale(s.host.Host, s.generation())
 	})
 }
 
 // serving returns why the primary may still be serving.
 func (j *evidence) serving(running bool) string {
 	hv := j.v.Host(j.primaryHost)
-	silence, _ := j.unheard()
+	silence, _ := j.knownSilence()
 	switch {
 	case hv == nil && j.primaryHost == "":
 		return "it is not known on which host its primary runs"

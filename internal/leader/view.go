@@ -159,7 +159,7 @@ func unlabelled(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 // withLost adds the pairs that are in the ledger but not reported by any host, as long as some host
 // has not reported its guests. Pairs that were lost as a whole must not vanish from the count.
 func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
-	if !unheard(hosts) {
+	if !someUnreported(hosts) {
 		return pairs
 	}
 	seen := make(map[string]bool, len(pairs))
@@ -183,9 +183,9 @@ func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
 	return pairs
 }
 
-// unheard reports whether some host has never reported its guests to this leader. A half that is not
+// someUnreported reports whether some host has never reported its guests to this leader. A half that is not
 // seen may then be there.
-func unheard(hosts []ft.HostView) bool {
+func someUnreported(hosts []ft.HostView) bool {
 	return slices.ContainsFunc(hosts, func(h ft.HostView) bool { return !h.Known })
 }
 
@@ -232,7 +232,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		hv.Known = r.Report.GuestsKnown
 		hv.Stamp = r.Report.Availability.Stamp
 		hv.Age, hv.Driver, hv.Metrics, hv.ResetAfter = now.Sub(r.At), r.Report.Driver, r.Report.Metrics, r.Report.ResetAfter
-		hv.Fence = r.Report.HighestTerm
+		hv.HighestTerm = r.Report.HighestTerm
 		hv.Guests, hv.Orders = r.Report.Guests, r.Report.Orders
 	}
 	return h, hv
@@ -291,7 +291,7 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Ala
 	var names []string
 	var alarms []ft.Alarm
 	missing := "" // why a secondary that is not seen may still exist
-	if unheard(hosts) {
+	if someUnreported(hosts) {
 		missing = "its secondary is seen on no host that this leader has heard"
 	}
 	seats := map[string][]reportedHalf{}
@@ -322,7 +322,7 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Ala
 		}
 	}
 	for _, w := range in.Records {
-		if seats[w.Pair] == nil && w.Guest.Protected() && unmarked(hosts, w, nil) != nil {
+		if seats[w.Pair] == nil && w.Guest.Protected() && withoutMetadata(hosts, w, nil) != nil {
 			names = append(names, w.Pair)
 		}
 	}
@@ -331,8 +331,8 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Ala
 	var colo []ft.PairView
 	for _, n := range names {
 		var p ft.Pair
-		if isCOLO(seats[n]) {
-			maker := coloMaker{in, hosts, n, ft.ServeRecordOf(in.Records, n), openMove(in.Run, n)}
+		if allOneGuest(seats[n]) {
+			maker := pairMaker{in, hosts, n, ft.ServeRecordOf(in.Records, n), openMove(in.Run, n)}
 			if maker.ended(seats[n]) {
 				continue
 			}
@@ -352,7 +352,7 @@ func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Ala
 		if p.Conflict != "" {
 			code := ft.AlarmRoles
 			if p.SplitBrain {
-				code = ft.AlarmTwice
+				code = ft.AlarmSplitBrain
 			}
 			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("pair %s is frozen: %s", n, p.Conflict)})
 		}

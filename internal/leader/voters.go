@@ -10,11 +10,11 @@ import (
 // learnt is how many entries behind the leader's ledger a host may be when it gets its vote.
 const learnt = 64
 
-// Seats is what the leader knows about the voters.
-type Seats struct {
+// VoterSet is what the leader knows about the voters.
+type VoterSet struct {
 	Self ft.HostID
-	Now  []ft.Seat   // the seats in raft's configuration
-	Want []ft.HostID // the hosts that should vote
+	Now  []ft.RaftServer // the seats in raft's configuration
+	Want []ft.HostID     // the hosts that should vote
 	// Hosts are the alive hosts that have reported, with the state of their ledgers.
 	Hosts map[ft.HostID]ft.LedgerOf
 	Index uint64 // index of the leader's ledger
@@ -22,9 +22,9 @@ type Seats struct {
 	Cannot map[ft.HostID]string
 }
 
-// SeatStep is the next change to the voters; the zero value means none. Wait is what the leader is
+// VoterChange is the next change to the voters; the zero value means none. Wait is what the leader is
 // waiting for.
-type SeatStep struct {
+type VoterChange struct {
 	Invite   ft.HostID // this host gets a seat, and starts to learn the ledger
 	Vote     string    // this seat has learned the ledger, and gets its vote
 	Remove   string    // this seat is removed
@@ -34,15 +34,15 @@ type SeatStep struct {
 
 // Next returns the next change towards the wanted voters. New hosts are added before others are
 // removed. A change is made only if the hosts that are there will still be a majority afterwards.
-func (s Seats) Next() SeatStep {
+func (s VoterSet) Next() VoterChange {
 	wait := ""
 	for _, h := range s.Want {
 		of, there := s.Hosts[h]
 		seats := s.of(h)
-		at := slices.IndexFunc(seats, func(seat ft.Seat) bool { return seat.ID == of.Seat })
+		at := slices.IndexFunc(seats, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID })
 		switch {
 		case !there:
-			if !slices.ContainsFunc(seats, func(seat ft.Seat) bool { return seat.Votes }) {
+			if !slices.ContainsFunc(seats, func(seat ft.RaftServer) bool { return seat.Votes }) {
 				wait = fmt.Sprintf("%s is not there", h)
 			}
 		case of.CanApply() < ft.LedgerNewest:
@@ -52,14 +52,14 @@ func (s Seats) Next() SeatStep {
 		case at < 0 && s.Cannot[h] != "": // other hosts may get theirs
 			wait = fmt.Sprintf("%s cannot vote yet: %s", h, s.Cannot[h])
 		case at < 0:
-			return SeatStep{Invite: h}
+			return VoterChange{Invite: h}
 		case seats[at].Votes:
 		case of.Index+learnt < s.Index:
 			wait = fmt.Sprintf("%s is getting the ledger", h)
 		case !s.bears(seats[at].ID, 1):
 			wait = fmt.Sprintf("if %s voted, too few of the voters would be alive", h)
 		default:
-			return SeatStep{Vote: seats[at].ID}
+			return VoterChange{Vote: seats[at].ID}
 		}
 	}
 	own := false
@@ -72,16 +72,16 @@ func (s Seats) Next() SeatStep {
 		case seat.Votes && !s.bears(seat.ID, -1):
 			wait = fmt.Sprintf("without %s, too few of the voters would be alive", seat.Host)
 		default:
-			return SeatStep{Remove: seat.ID}
+			return VoterChange{Remove: seat.ID}
 		}
 	}
 	if own && wait == "" {
-		return SeatStep{HandOver: true}
+		return VoterChange{HandOver: true}
 	}
-	return SeatStep{Wait: wait}
+	return VoterChange{Wait: wait}
 }
 
-func (s Seats) votes() (n int) {
+func (s VoterSet) votes() (n int) {
 	for _, seat := range s.Now {
 		if seat.Votes {
 			n++
@@ -90,30 +90,30 @@ func (s Seats) votes() (n int) {
 	return n
 }
 
-func (s Seats) of(h ft.HostID) []ft.Seat {
-	return slices.DeleteFunc(slices.Clone(s.Now), func(seat ft.Seat) bool { return seat.Host != h })
+func (s VoterSet) of(h ft.HostID) []ft.RaftServer {
+	return slices.DeleteFunc(slices.Clone(s.Now), func(seat ft.RaftServer) bool { return seat.Host != h })
 }
 
 // over reports whether a seat should be removed, because its host should not vote or votes through
 // another seat. A seat that is being replaced stays, if possible, until its successors have their
 // votes.
-func (s Seats) over(seat ft.Seat) bool {
+func (s VoterSet) over(seat ft.RaftServer) bool {
 	if !slices.Contains(s.Want, seat.Host) {
 		return true
 	}
 	of, there := s.Hosts[seat.Host]
-	return there && of.Seat != seat.ID && slices.ContainsFunc(s.Now, func(o ft.Seat) bool { return o.ID == of.Seat && o.Votes })
+	return there && of.ServerID != seat.ID && slices.ContainsFunc(s.Now, func(o ft.RaftServer) bool { return o.ID == of.ServerID && o.Votes })
 }
 
 // there reports whether a seat's host is alive, still has the seat and can vote. Older agents do not
 // report their seat.
-func (s Seats) there(seat ft.Seat) bool {
+func (s VoterSet) there(seat ft.RaftServer) bool {
 	of, ok := s.Hosts[seat.Host]
-	return ok && of.Hurt == "" && (of.Seat == seat.ID || of.CanApply() < ft.LedgerNewest)
+	return ok && of.Hurt == "" && (of.ServerID == seat.ID || of.CanApply() < ft.LedgerNewest)
 }
 
 // Spares reports whether the other voters that are there are still a majority without a host.
-func (s Seats) Spares(h ft.HostID) bool {
+func (s VoterSet) Spares(h ft.HostID) bool {
 	voters, there := 0, 0
 	for _, seat := range s.Now {
 		if seat.Votes {
@@ -128,7 +128,7 @@ func (s Seats) Spares(h ft.HostID) bool {
 
 // bears reports whether the voters that are there are a majority after a seat gets its vote (1) or is
 // removed (-1).
-func (s Seats) bears(id string, change int) bool {
+func (s VoterSet) bears(id string, change int) bool {
 	voters, there := change, 0
 	for _, seat := range s.Now {
 		if seat.Votes {

@@ -11,16 +11,16 @@ import (
 
 // seatWorld carries out what Next returns, as raft and the hosts would.
 type seatWorld struct {
-	Seats
+	VoterSet
 	t     *testing.T
 	story []string
 }
 
 func seated(t *testing.T, voters ...ft.HostID) *seatWorld {
-	w := &seatWorld{t: t, Seats: Seats{Self: voters[0], Index: 1000, Hosts: map[ft.HostID]ft.LedgerOf{}, Want: voters}}
+	w := &seatWorld{t: t, VoterSet: VoterSet{Self: voters[0], Index: 1000, Hosts: map[ft.HostID]ft.LedgerOf{}, Want: voters}}
 	for _, v := range voters {
-		w.Now = append(w.Now, ft.Seat{ID: string(v), Host: v, Votes: true})
-		w.Hosts[v] = ft.LedgerOf{Applies: ft.LedgerNewest, Seat: string(v), Index: 1000}
+		w.Now = append(w.Now, ft.RaftServer{ID: string(v), Host: v, Votes: true})
+		w.Hosts[v] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: string(v), Index: 1000}
 	}
 	return w
 }
@@ -37,12 +37,12 @@ func (w *seatWorld) run() string {
 	w.t.Helper()
 	for range 30 {
 		step := w.Next()
-		at := func(id string) int { return slices.IndexFunc(w.Now, func(s ft.Seat) bool { return s.ID == id }) }
+		at := func(id string) int { return slices.IndexFunc(w.Now, func(s ft.RaftServer) bool { return s.ID == id }) }
 		switch {
 		case step.Invite != "":
 			id := fmt.Sprintf("%s/%d", step.Invite, len(w.story))
-			w.Hosts[step.Invite] = ft.LedgerOf{Applies: ft.LedgerNewest, Seat: id, Index: 1000}
-			w.Now = append(w.Now, ft.Seat{ID: id, Host: step.Invite})
+			w.Hosts[step.Invite] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: id, Index: 1000}
+			w.Now = append(w.Now, ft.RaftServer{ID: id, Host: step.Invite})
 			w.story = append(w.story, "+"+string(step.Invite))
 		case step.Vote != "":
 			w.Now[at(step.Vote)].Votes = true

@@ -180,13 +180,13 @@ func (w *world) step() []string {
 			said = append(said, fmt.Sprintf("switch %s off %d", a.SwitchOff.Host, a.SwitchOff.Attempt))
 			continue
 		}
-		if a.Mark != nil {
-			said = append(said, fmt.Sprintf("mark %s at %s", a.Mark.Mark.Name, a.Mark.Guest.Host))
-			w.marks = append(w.marks, a.Mark.Mark)
+		if a.Restore != nil {
+			said = append(said, fmt.Sprintf("mark %s at %s", a.Restore.Metadata.Name, a.Restore.Guest.Host))
+			w.marks = append(w.marks, a.Restore.Metadata)
 			continue
 		}
-		if a.Halt != nil {
-			said = append(said, fmt.Sprintf("halt %s at %s", a.Halt.Request.Pair, a.Halt.At))
+		if a.Pause != nil {
+			said = append(said, fmt.Sprintf("halt %s at %s", a.Pause.Request.Pair, a.Pause.At))
 			continue
 		}
 		if a.Abort != nil {
@@ -214,7 +214,7 @@ func describe(e ledger.Entry) string {
 		}
 		return text
 	case ledger.EntryUnset, ledger.EntryCancel, ledger.EntryPlan, ledger.EntryPause, ledger.EntryResume, ledger.EntryCordon, ledger.EntryUncordon, ledger.EntryDrain,
-		ledger.EntryUndrain, ledger.EntryObserved, ledger.EntryServe, ledger.EntryAlone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryHostBack,
+		ledger.EntryUndrain, ledger.EntryObserved, ledger.EntryServe, ledger.EntryStandalone, ledger.EntryForget, ledger.EntryForgetHost, ledger.EntryHostBack,
 		ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryMaintain, ledger.EntryNotified, ledger.EntryVoters:
 	case ledger.EntryFence:
 		return fmt.Sprintf("fence %s %d", e.Target, e.Attempt)

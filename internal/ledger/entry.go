@@ -27,7 +27,7 @@ const (
 	EntryUndrain                  // Target is no longer drained
 	EntryObserved                 // the status of Pairs has changed; Summary is the new total
 	EntryServe                    // Half, a COLO primary, may serve
-	EntryAlone                    // Half serves, and no secondary up to its generation may be promoted
+	EntryStandalone               // Half serves, and no secondary up to its generation may be promoted
 	EntryOffer                    // Failover is possible, if an operator wants it
 	EntryFailover                 // the secondary of Failover will be promoted
 	EntryFailoverResult           // the outcome of Failover

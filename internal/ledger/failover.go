@@ -22,7 +22,7 @@ func (l *Ledger) serving(e Entry) error {
 	case e.Kind == EntryForget:
 		l.forget(e.Target)
 		return nil
-	case (e.Kind == EntryServe || e.Kind == EntryAlone) && e.Half != nil:
+	case (e.Kind == EntryServe || e.Kind == EntryStandalone) && e.Half != nil:
 		return l.serve(e)
 	case (e.Kind == EntryOffer || e.Kind == EntryFailover || e.Kind == EntryFailoverResult) && e.Failover != nil:
 		return l.failOver(e)
@@ -63,7 +63,7 @@ func (l *Ledger) serve(e Entry) error {
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
 	w.Count++
 	switch {
-	case e.Kind == EntryAlone:
+	case e.Kind == EntryStandalone:
 		l.outdate(&w, h.Generation, e.At)
 	case bound: // everything before this generation is over, fenced or not
 		w.Bound, w.Generation = h.Generation, max(w.Generation, h.Generation-1)

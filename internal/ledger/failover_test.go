@@ -14,7 +14,7 @@ import (
 func said(kind EntryKind, host ft.HostID, generation int, count uint64, phase ft.FailoverPhase) Entry {
 	e := Entry{Kind: kind, Term: 3, Leader: "host-l", Stamped: ft.Stamped{At: time.Unix(1000, 0).UTC()}}
 	switch kind {
-	case EntryServe, EntryAlone:
+	case EntryServe, EntryStandalone:
 		e.Half = &ft.LeaseHolder{Pair: "web", UUID: "u", Host: host, Generation: generation}
 	default:
 		e.Failover = &ft.Failover{Pair: "web", Domain: "web", UUID: "u", From: "host-a", To: host, Generation: generation, Count: count, Phase: phase}
@@ -25,7 +25,7 @@ func said(kind EntryKind, host ft.HostID, generation int, count uint64, phase ft
 // Which entries about a pair may follow each other: two hosts must never both be allowed to serve it.
 func TestServeRecord(t *testing.T) {
 	serve := func(h ft.HostID, g int) Entry { return said(EntryServe, h, g, 0, 0) }
-	alone := func(h ft.HostID, g int) Entry { return said(EntryAlone, h, g, 0, 0) }
+	alone := func(h ft.HostID, g int) Entry { return said(EntryStandalone, h, g, 0, 0) }
 	bound := func(h ft.HostID, g int, count uint64) Entry {
 		e := said(EntryServe, h, g, 0, 0)
 		e.Half.Bound, e.Half.Count = true, count
@@ -102,7 +102,7 @@ func TestAFailedOverPrimaryIsStale(t *testing.T) {
 	}
 	apply(true, said(EntryServe, "host-a", 1, 0, 0))
 	apply(true, over("host-a", "host-b", 1)...)
-	apply(false, said(EntryServe, "host-a", 3, 0, 0), said(EntryAlone, "host-a", 3, 0, 0))
+	apply(false, said(EntryServe, "host-a", 3, 0, 0), said(EntryStandalone, "host-a", 3, 0, 0))
 	apply(true, over("host-b", "host-c", 2)...)
 	apply(false, said(EntryServe, "host-a", 3, 0, 0), said(EntryServe, "host-b", 9, 0, 0))
 	apply(true, over("host-c", "host-a", 4)...)
@@ -119,7 +119,7 @@ func TestAPrimaryIsBoundAndFreed(t *testing.T) {
 	}{
 		{"bound", nil, 3},
 		{"free", []Entry{said(EntryServe, "host-a", 3, 0, 0)}, 0},
-		{"alone", []Entry{said(EntryAlone, "host-a", 3, 0, 0)}, 0},
+		{"alone", []Entry{said(EntryStandalone, "host-a", 3, 0, 0)}, 0},
 		{"failed over", []Entry{said(EntryFailover, "host-b", 3, 1, 0)}, 0},
 	} {
 		var l Ledger

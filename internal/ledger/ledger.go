@@ -96,7 +96,7 @@ func (l *Ledger) apply(e Entry) error {
 		l.observe(e)
 		l.noteGuests(e)
 		return nil
-	case EntryServe, EntryAlone, EntryOffer, EntryFailover, EntryFailoverResult, EntryForget:
+	case EntryServe, EntryStandalone, EntryOffer, EntryFailover, EntryFailoverResult, EntryForget:
 		return l.serving(e)
 	case EntryIntent, EntryResult, EntryEnd, EntryCancel:
 		return l.advance(e)

@@ -15,8 +15,8 @@ func fates(o *ft.Outage, f *ft.FailoverTerms) (all []string) {
 	}
 	if o.NoQuorum {
 		all = append(all, "nothing takes over, because the remaining voters are no majority")
-		add(o.StartAgain+o.GoOn+o.Promote+o.Wait, "guests whose other half could take over")
-		add(o.Halted, "mirrored guests on other hosts that are paused")
+		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guests whose other half could take over")
+		add(o.Paused, "mirrored guests on other hosts that are paused")
 	} else {
 		again, on := "can be started again from their copies", "can go on"
 		if f != nil && f.Mode == "auto" {
@@ -24,7 +24,7 @@ func fates(o *ft.Outage, f *ft.FailoverTerms) (all []string) {
 		}
 		add(o.StartAgain-o.Confirm, "mirrored guests that "+again)
 		add(o.Confirm, "mirrored guests that wait for you to confirm that their hosts are off")
-		add(o.GoOn, "COLO guests that "+on)
+		add(o.Continue, "COLO guests that "+on)
 		add(o.Promote, "replicated pairs that can be promoted")
 		add(o.Wait, "replicated pairs that wait for you")
 	}

@@ -319,7 +319,7 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 		ms := p.GuestMiB()*1000/bandwidth + switchOver
 		text := fmt.Sprintf("%.1f s", float64(ms)/1000)
 		if p.Strict {
-			m.StandsMS = ms
+			m.PausedMS = ms
 			m.Reason += "; never unprotected, its guest pauses for about " + text
 			continue
 		}

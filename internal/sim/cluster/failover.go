@@ -43,14 +43,14 @@ func (l *lead) promote(h leader.HalfRequest) {
 }
 
 // restore asks a host to write the metadata of a guest that has lost them (agent.lead.restore).
-func (l *lead) restore(m leader.Mark) {
-	l.a.s.trace.add("%s: %s on %s gets its metadata again, generation %d", l.a.name, m.Mark.Name, m.Guest.Host, m.Mark.Replication.Generation)
+func (l *lead) restore(m leader.Restore) {
+	l.a.s.trace.add("%s: %s on %s gets its metadata again, generation %d", l.a.name, m.Metadata.Name, m.Guest.Host, m.Metadata.Replication.Generation)
 	callLong(l.a, l.a.s.host(m.Guest.Host), "mark", haltTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.run(context.Background(), "mark", func(ctx context.Context) {
 			g, err := b.kvm.Guest(ctx, m.Guest.UUID)
-			if err == nil && !leader.Overtaken(&m.Mark, g.Pair) {
+			if err == nil && !leader.Overtaken(&m.Metadata, g.Pair) {
 				b.watch.Anew(g.UUID)
-				err = b.kvm.SetPair(ctx, g.UUID, &m.Mark)
+				err = b.kvm.SetPair(ctx, g.UUID, &m.Metadata)
 			}
 			b.kick()
 			reply(struct{}{}, err)

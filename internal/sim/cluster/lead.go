@@ -201,11 +201,11 @@ func (l *lead) do(next leader.State, actions []leader.Action) {
 		case act.Promote != nil:
 			l.promote(*act.Promote)
 			continue
-		case act.Halt != nil:
-			l.pause(*act.Halt)
+		case act.Pause != nil:
+			l.pause(*act.Pause)
 			continue
-		case act.Mark != nil:
-			l.restore(*act.Mark)
+		case act.Restore != nil:
+			l.restore(*act.Restore)
 			continue
 		}
 		if l.mayWrite(*act.Propose) != nil {

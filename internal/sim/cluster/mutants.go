@@ -244,7 +244,7 @@ func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader
 
 // undone returns the leader's state after a batch was interrupted. A broken one keeps the term from before the batch.
 func (b Mutants) undone(was, next leader.State) leader.State {
-	is := was.Undone(next)
+	is := was.Interrupted(next)
 	if b.Undone {
 		is.Term = was.Term
 	}

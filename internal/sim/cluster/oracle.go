@@ -152,7 +152,7 @@ func (s *Sim) entryCommitted(e ledger.Entry) {
 		s.trace.add("committed: %v of %s", e.Kind, run.Name())
 	case ledger.EntryFailover, ledger.EntryFailoverResult, ledger.EntryOffer:
 		s.failoverCommitted(e)
-	case ledger.EntryAlone, ledger.EntryServe:
+	case ledger.EntryStandalone, ledger.EntryServe:
 		s.trace.add("committed: %v of %s on %s, generation %d", e.Kind, e.Half.Pair, e.Half.Host, e.Half.Generation)
 	case ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryHostBack:
 		s.trace.add("committed: %v %s, attempt %d: %s", e.Kind, e.Target, e.Attempt, e.Detail)

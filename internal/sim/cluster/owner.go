@@ -211,5 +211,5 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 // alarmsSplitBrain reports whether ftctl status shows a split brain.
 func (l *lead) alarmsSplitBrain() bool {
 	v, _ := l.view()
-	return slices.ContainsFunc(slices.Concat(v.Alarms, l.newest.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmTwice })
+	return slices.ContainsFunc(slices.Concat(v.Alarms, l.newest.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain })
 }

@@ -40,13 +40,13 @@ type voter struct {
 
 type logEntry struct {
 	term  ft.Term
-	e     *ledger.Entry // nil: the first entry of a leader's term, or a change of the seats
-	seats []ft.Seat     // who votes or learns from here on
-	at    int           // length of the log up to the entry that last changed them
+	e     *ledger.Entry   // nil: the first entry of a leader's term, or a change of the seats
+	seats []ft.RaftServer // who votes or learns from here on
+	at    int             // length of the log up to the entry that last changed them
 }
 
 // seats returns who votes or learns, according to the newest entry of a log, and the length of the log up to the change.
-func seats(log []logEntry) ([]ft.Seat, int) {
+func seats(log []logEntry) ([]ft.RaftServer, int) {
 	if len(log) == 0 {
 		return nil, 0
 	}
@@ -121,7 +121,7 @@ func (v *voter) tick() {
 }
 
 // others returns the other voters, and how many votes are a majority.
-func (v *voter) others() (all []ft.Seat, majority int) {
+func (v *voter) others() (all []ft.RaftServer, majority int) {
 	now, _ := seats(v.log)
 	n := 0
 	for _, seat := range now {
@@ -138,7 +138,7 @@ func (v *voter) others() (all []ft.Seat, majority int) {
 // votes reports whether a seat has a vote, according to a log.
 func votes(log []logEntry, seat string) bool {
 	all, _ := seats(log)
-	return slices.ContainsFunc(all, func(o ft.Seat) bool { return o.ID == seat && o.Votes })
+	return slices.ContainsFunc(all, func(o ft.RaftServer) bool { return o.ID == seat && o.Votes })
 }
 
 // lease reports whether a majority has answered recently. With a long lease, a leader may believe for a while that it

@@ -208,7 +208,7 @@ func (s *Sim) act(f []string) string {
 		now, _ := seats(leader.a.voter.log)
 		is := ""
 		for _, h := range s.hosts {
-			if slices.ContainsFunc(now, func(o ft.Seat) bool { return o.Host == h.name && o.Votes }) {
+			if slices.ContainsFunc(now, func(o ft.RaftServer) bool { return o.Host == h.name && o.Votes }) {
 				is += " " + string(h.name)
 			}
 		}

@@ -186,7 +186,7 @@ func (h *host) released() bool {
 		return true
 	}
 	all, _ := seats(h.voter.log)
-	return h.votes() && slices.EqualFunc(all, h.s.first, func(seat ft.Seat, o *host) bool { return seat.Votes && seat.ID == string(o.name) })
+	return h.votes() && slices.EqualFunc(all, h.s.first, func(seat ft.RaftServer, o *host) bool { return seat.Votes && seat.ID == string(o.name) })
 }
 
 // notify makes a leader write an entry that older agents do not know.
@@ -282,7 +282,7 @@ func changeVoters(s *Sim) bool {
 	return true
 }
 
-func of(now leader.Seats, h ft.HostID) string { return now.Hosts[h].Seat }
+func of(now leader.VoterSet, h ft.HostID) string { return now.Hosts[h].ServerID }
 
 // damageLedger destroys a voter's copy of the ledger. It then needs a new seat.
 func damageLedger(s *Sim) bool {
@@ -340,11 +340,11 @@ func (s *Sim) strikeVoters() {
 }
 
 // seats returns what a leader knows about the voters, or makes it count every one of them as alive.
-func (b Mutants) seats(now leader.Seats) leader.Seats {
+func (b Mutants) seats(now leader.VoterSet) leader.VoterSet {
 	if b.Majority {
 		for _, seat := range now.Now {
 			if _, there := now.Hosts[seat.Host]; !there {
-				now.Hosts[seat.Host] = ft.LedgerOf{Applies: ft.LedgerNewest, Seat: seat.ID, Index: now.Index}
+				now.Hosts[seat.Host] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: seat.ID, Index: now.Index}
 			}
 		}
 	}
@@ -369,7 +369,7 @@ func (p *operator) settleVoters(l *lead) bool {
 // votersOpen returns what is still to do about the voters, or "".
 func (s *Sim) votersOpen(l *lead) string {
 	now := l.seatsNow()
-	if step := now.Next(); step != (leader.SeatStep{}) {
+	if step := now.Next(); step != (leader.VoterChange{}) {
 		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Now, now.Want, step)
 	}
 	for _, seat := range now.Now {

@@ -25,9 +25,9 @@ func (h *host) votes() bool { return h.voter != nil && h.voter.seat != "" }
 
 // begin gives the first voters their seats.
 func (s *Sim) beginLedger() {
-	var all []ft.Seat
+	var all []ft.RaftServer
 	for _, h := range s.first {
-		all = append(all, ft.Seat{ID: string(h.name), Host: h.name, Votes: true})
+		all = append(all, ft.RaftServer{ID: string(h.name), Host: h.name, Votes: true})
 	}
 	log := []logEntry{{seats: all, at: 1}}
 	older := 0.0
@@ -85,16 +85,16 @@ func (a *agent) ledgerOf() (of ft.LedgerOf) {
 	}
 	of.Applies = ft.LedgerNewest
 	if v := a.voter; a.votes() {
-		of.Seat, of.Has, of.Index, of.Stored = v.seat, v.ledger.Version, uint64(v.applied), uint64(len(v.log))
+		of.ServerID, of.Has, of.Index, of.Stored = v.seat, v.ledger.Version, uint64(v.applied), uint64(len(v.log))
 	}
 	return of
 }
 
 // seatsNow returns what this leader knows about the voters (agent.seats.now).
-func (l *lead) seatsNow() leader.Seats {
+func (l *lead) seatsNow() leader.VoterSet {
 	v := l.a.voter
 	now, _ := seats(v.log)
-	is := leader.Seats{Self: l.a.name, Now: now, Want: v.ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.applied)}
+	is := leader.VoterSet{Self: l.a.name, Now: now, Want: v.ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.applied)}
 	if len(is.Want) == 0 {
 		for _, seat := range now {
 			is.Want = append(is.Want, seat.Host)
@@ -107,8 +107,8 @@ func (l *lead) seatsNow() leader.Seats {
 			continue
 		}
 		of := r.Report.Ledger
-		if at, gone := l.given[of.Seat]; gone && l.a.s.now-at < givenFor {
-			of.Seat = ""
+		if at, gone := l.given[of.ServerID]; gone && l.a.s.now-at < givenFor {
+			of.ServerID = ""
 		}
 		is.Hosts[h] = of
 	}
@@ -135,7 +135,7 @@ func (l *lead) arrange() {
 	l.a.after(seatTimeout, "seats time out", func() { done(errTimeout) })
 	now := l.seatsNow()
 	step := now.Next()
-	if step != (leader.SeatStep{}) {
+	if step != (leader.VoterChange{}) {
 		s.trace.add("%s: voters: %+v", l.a.name, step)
 	}
 	switch {
@@ -145,12 +145,12 @@ func (l *lead) arrange() {
 				done(err)
 				return
 			}
-			v.change(ft.Seat{ID: seat, Host: step.Invite}, true, done)
+			v.change(ft.RaftServer{ID: seat, Host: step.Invite}, true, done)
 		})
 	case step.Vote != "":
-		v.change(ft.Seat{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
+		v.change(ft.RaftServer{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
 	case step.Remove != "":
-		v.change(ft.Seat{ID: step.Remove}, false, done)
+		v.change(ft.RaftServer{ID: step.Remove}, false, done)
 	case step.HandOver:
 		done(v.handOver(""))
 	default:
@@ -161,8 +161,8 @@ func (l *lead) arrange() {
 	}
 }
 
-func hostOf(all []ft.Seat, id string) ft.HostID {
-	return all[slices.IndexFunc(all, func(o ft.Seat) bool { return o.ID == id })].Host
+func hostOf(all []ft.RaftServer, id string) ft.HostID {
+	return all[slices.IndexFunc(all, func(o ft.RaftServer) bool { return o.ID == id })].Host
 }
 
 // takeSeat asks a host to take a seat, or to give one up (agent.backend.TakeSeat).
@@ -185,7 +185,7 @@ func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
 }
 
 // renew asks the other voters whether they still have their seats. Then it makes a host give up its own (agent.seats.renew).
-func (l *lead) renew(now leader.Seats, h ft.HostID) {
+func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 	asked := 1
 	next := func() {
 		if asked--; asked > 0 || !now.Spares(h) || !l.leading() {
@@ -213,26 +213,26 @@ func (l *lead) renew(now leader.Seats, h ft.HostID) {
 }
 
 // dismiss tells a host that has lost its seat for good to leave, and otherwise chooses voters (agent.seats.dismiss).
-func (l *lead) dismiss(now leader.Seats, done func(error)) {
+func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
 	v := l.a.voter
 	_, at := seats(v.log)
 	for _, h := range l.a.s.hosts {
 		of := now.Hosts[h.name]
-		if of.Seat == "" || slices.ContainsFunc(now.Now, func(seat ft.Seat) bool { return seat.ID == of.Seat }) {
+		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
 			continue
 		}
 		if v.commit < at || !v.settled() { // the removal must be committed
 			done(errUnknown)
 			return
 		}
-		l.takeSeat(h.name, of.Seat, func(_ string, err error) { done(err) })
+		l.takeSeat(h.name, of.ServerID, func(_ string, err error) { done(err) })
 		return
 	}
 	l.choose(now, done)
 }
 
 // choose changes the voters, if the leader is to choose them by itself (agent.seats.choose).
-func (l *lead) choose(now leader.Seats, done func(error)) {
+func (l *lead) choose(now leader.VoterSet, done func(error)) {
 	if !l.a.voter.ledger.AutoVoters {
 		done(nil)
 		return
@@ -254,14 +254,14 @@ func (l *lead) choose(now leader.Seats, done func(error)) {
 }
 
 // change adds, changes or removes a seat, on the leader (consensus.Change). raft makes one change after the other.
-func (v *voter) change(seat ft.Seat, in bool, done func(error)) {
+func (v *voter) change(seat ft.RaftServer, in bool, done func(error)) {
 	all, at := seats(v.log)
 	if !v.leads || v.commit < v.noop || v.commit < at {
 		done(errNotLeader)
 		return
 	}
 	seat.Votes = seat.Votes || votes(v.log, seat.ID)
-	next := slices.DeleteFunc(slices.Clone(all), func(o ft.Seat) bool { return o.ID == seat.ID })
+	next := slices.DeleteFunc(slices.Clone(all), func(o ft.RaftServer) bool { return o.ID == seat.ID })
 	if in {
 		next = append(next, seat)
 		if _, known := v.acked[seat.ID]; !known {
@@ -298,8 +298,8 @@ func (v *voter) handOver(to ft.HostID) error {
 }
 
 // checkSeats is called when a leader changes the seats: enough of the voters must be there afterwards.
-func (s *Sim) checkSeats(v *voter, was, next []ft.Seat) {
-	count := func(all []ft.Seat) (there, voters int) {
+func (s *Sim) checkSeats(v *voter, was, next []ft.RaftServer) {
+	count := func(all []ft.RaftServer) (there, voters int) {
 		for _, seat := range all {
 			if !seat.Votes {
 				continue
