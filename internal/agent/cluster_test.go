@@ -127,6 +127,7 @@ func newCluster(t *testing.T) *cluster {
 		t: t, net: memnet.New(rand.New(rand.NewPCG(5, 6))), sim: virtsim.NewCluster(copySpeed), dir: t.TempDir(),
 		log: &lines{}, voters: "ace", policy: oneTry, nodes: map[string]*node{}, ends: map[ft.HostID]time.Time{},
 	}
+	c.sim.OnDataLoss(func(host ft.HostID, text string) { t.Errorf("%s: %s", host, text) })
 	c.net.SetAll(memnet.Link{Delay: time.Millisecond})
 	var err error
 	if c.ca, err = apitest.NewCA(c.dir); err != nil {
@@ -152,6 +153,7 @@ func (c *cluster) machine(letter string, i int) *node {
 	}
 	n.device = &fakeWatchdog{n: n}
 	n.Host = c.sim.Add(n.name, ft.NodeFacts{Hypervisor: "in memory"})
+	n.SetAddress(n.ip)
 	for p, halves := range placement {
 		for r, role := range []ft.Role{ft.RolePrimary, ft.RoleSecondary} {
 			if halves[r] == letter {

@@ -16,8 +16,6 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
-	"ftagent/internal/sockdiag"
-	"ftagent/internal/virt"
 	"ftagent/internal/wire"
 )
 
@@ -72,24 +70,6 @@ type coloWatch interface {
 	Hung() ([]string, error)
 }
 
-// coloSim is a hypervisor in memory that simulates COLO pairs itself.
-type coloSim interface {
-	coloSecondaries
-	coloWatch
-	Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error
-	Halt(ctx context.Context, uuid string) error
-	GoOn(ctx context.Context, uuid string) error
-	End(ctx context.Context, uuid string) error
-	Read(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error)
-	Free(func(ctx context.Context, uuid string, mark ft.PairMark) error)
-}
-
-// simulated returns the parts for a simulation.
-func simulated(s coloSim, free func(ctx context.Context, uuid string, mark ft.PairMark) error) *coloParts {
-	s.Free(free)
-	return &coloParts{halves: s, engine: s, watch: s, halt: s.Halt, goOn: s.GoOn, end: s.End, read: s.Read}
-}
-
 // guardedHost adapts this host to the guard.
 type guardedHost struct{ guests *guestAPI }
 
@@ -121,58 +101,22 @@ func (h guardedHost) Obsolete(uuid string, generation int) {
 	h.guests.colo.watch.Obsolete(uuid, generation)
 }
 
-// coloLibvirt adapts libvirt to package colo.
-type coloLibvirt struct{ *virt.Client }
-
-func (h coloLibvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
-	m, err := h.OpenMonitor(ctx, uuid)
-	if err != nil {
-		return nil, err
-	}
-	return m, nil
-}
-
-func (h coloLibvirt) ReadSpec(doc string) (protect.Definition, error) {
-	d, err := h.Client.ReadSpec(doc)
-	if err != nil {
-		return nil, err
-	}
-	return d, nil
-}
-
-// coloHypervisor returns the hypervisor in the form that package colo needs, if it has one.
-func coloHypervisor(h Hypervisor) protect.Hypervisor {
-	switch h := h.(type) {
-	case *virt.Client:
-		return coloLibvirt{h}
-	case protect.Hypervisor:
-		return h
-	}
-	return nil
-}
-
 func (a *Agent) buildCOLO() (err error) {
+	m := a.machine()
+	if m == nil {
+		return nil
+	}
+	hv := m.libvirt
 	a.guard = &guard{
 		host: a.host, hv: guardedHost{a.guests}, fenceAfter: a.cfg.Failover.FenceAfter, ask: a.askLeader, report: a.reportSoon.kick,
 		log: a.component("guard"), halves: map[string]*guardedPrimary{},
 	}
 	a.handovers = newHandovers(a.guests.hypervisor, a.leave(), a.guard)
-	if s, ok := a.o.Hypervisor.(interface{ COLO() any }); ok {
-		if sim, ok := s.COLO().(coloSim); ok {
-			a.colo = simulated(sim, func(ctx context.Context, uuid string, m ft.PairMark) error { return a.guard.free(ctx, uuid, m, false) })
-			return nil
-		}
-	}
-	hv := coloHypervisor(a.o.Hypervisor)
-	if hv == nil {
-		a.guard, a.handovers = nil, nil
-		return nil
-	}
 	if a.guard.boot, err = readBoot(a.cfg.Cluster.DataDir); err != nil {
 		return err
 	}
-	if a.cfg.Failover.Watchdog != "" {
-		a.guard.last = lastContact{file: filepath.Join(filepath.Dir(a.cfg.API.Socket), "contact"), clock: sinceBoot}
+	if m.contactFile != "" {
+		a.guard.last = lastContact{file: m.contactFile, clock: sinceBoot}
 	}
 	a.guard.waits = a.secondaryWaits
 	c := a.cfg.COLO
@@ -189,7 +133,7 @@ func (a *Agent) buildCOLO() (err error) {
 		at: address, start: hv.Start,
 		end: func(ctx context.Context, uuid string) error { return protect.Retire(ctx, hv, uuid) },
 		read: func(ctx context.Context, uuid string, kind ft.Mechanism) (ft.GuestSpec, error) {
-			if kind == ft.MechanismMirror && a.cfg.Protect.TLS {
+			if kind == ft.MechanismMirror && m.tls {
 				if _, err := protect.Identity(); err != nil {
 					return ft.GuestSpec{}, err
 				}
@@ -203,16 +147,12 @@ func (a *Agent) buildCOLO() (err error) {
 	}
 	var identity func() (string, error)
 	var agent *tls.Config // otherwise anybody on this host could read the disks meanwhile
-	if a.cfg.Protect.TLS {
+	if m.tls {
 		identity, agent = protect.Identity, a.keys.clientTLS
 	}
 	var halves *protect.Secondaries
 	var finish, calm func(ctx context.Context, uuid string) error
 	if address != "" {
-		var isolate func(needed bool) error
-		if c.Bridge == ft.COLOBridge {
-			isolate = protect.Isolate
-		}
 		parts.kept = &keptImages{
 			file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: a.component("colo"),
 			unused: func(ctx context.Context, image string) (bool, error) { return protect.Unused(ctx, hv, image) },
@@ -220,7 +160,7 @@ func (a *Agent) buildCOLO() (err error) {
 		parts.kept.load()
 		halves, err = protect.NewSecondaries(protect.SecondariesOptions{
 			Kept: func(image string) { parts.kept.set(image, true) },
-			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: isolate, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: m.isolate, Free: m.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
 			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
 			Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),
 		})
@@ -247,17 +187,17 @@ func (a *Agent) buildCOLO() (err error) {
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },
 		Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
-		Silent: a.silent, Connections: sockdiag.Connections, Unanswered: sockdiag.Unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
+		Silent: a.silent, Connections: m.connections, Unanswered: m.unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
 		Free: func(ctx context.Context, uuid string, m ft.PairMark) error { return a.guard.free(ctx, uuid, m, true) },
 	})
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, sockdiag.Kill) }
+	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, m.sever) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
 		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
-		Silent: a.silent, Sever: sockdiag.Kill,
+		Silent: a.silent, Sever: m.sever,
 		Free: a.guard.freeForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.handovers.mayLeave,
 		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
 	})

@@ -32,8 +32,8 @@ func withWebAs(t *testing.T, kind ft.Mechanism, more string, f func(t *testing.T
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.policy = oneTry + more
 		web := guest("web", ft.RolePrimary)
-		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), &ft.PairMark{Mechanism: kind}
-		c.nodes["f"].Pair(web, c.nodes["b"].Host)
+		web.Name, web.UUID, web.Pair = "web", uuidOf("web"), nil
+		c.nodes["f"].Start(web)
 		stop := make(chan struct{})
 		done := make(chan struct{})
 		go func() {
@@ -55,9 +55,31 @@ func withWebAs(t *testing.T, kind ft.Mechanism, more string, f func(t *testing.T
 		defer func() { close(stop); <-done }()
 		c.start(everyone)
 		c.settled("a", 6)
+		c.protect("web", kind, "host-b")
 		c.within(10*time.Second, "web is protected", func() error { return c.protection("a", ft.ProtectionProtected) })
 		f(t, c)
 	})
+}
+
+// protect does what ftctl protect does: it gives a running guest a secondary on a host.
+func (c *cluster) protect(guest string, kind ft.Mechanism, on ft.HostID) {
+	c.t.Helper()
+	ask := c.nodes["a"].client
+	if _, err := ask.Protect(c.t.Context(), wire.ProtectRequest{Guest: guest, Kind: kind, To: on}); err != nil {
+		c.t.Fatal(err)
+	}
+	var plan ft.Plan
+	c.within(time.Minute, "there is a plan for its secondary", func() (err error) {
+		plan, err = ask.Propose(c.t.Context(), wire.PlanRequest{Protect: &wire.ProtectWish{Pair: guest, Host: on}})
+		if err == nil && len(plan.Moves) != 1 {
+			err = fmt.Errorf("%+v", plan)
+		}
+		return err
+	})
+	c.apply("a", plan)
+	if rv := c.ended("a", time.Minute); rv.Run.Outcome != ft.RunDone {
+		c.t.Fatalf("%v, %+v", rv.Run.Outcome, rv.Run.Moves)
+	}
 }
 
 // confirms has an operator start web from its copy, as soon as the leader allows that: nobody knows that its host is off.

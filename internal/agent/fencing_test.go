@@ -67,7 +67,8 @@ func TestAFencedHostIsOff(t *testing.T) {
 		if is := c.fenced("b", "host-f"); is.Phase != ft.FenceOff || is.State != ft.StateDead || len(is.Guests) > 0 {
 			t.Errorf("%+v, want it off", is)
 		}
-		c.within(5*time.Second, "web serves on host-b", func() error { return c.serves("b") })
+		// This device is faster than the secondary, which misses its primary after checkpoint_delay + hang_after.
+		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 		s, err := cl.Status(t.Context())
 		if err != nil || s.Controls == nil || len(s.Controls.Fenced) != 1 || s.Controls.Fenced[0].Reason != "it hangs" || !strings.HasPrefix(s.Controls.Fenced[0].By, "ann") {
 			t.Errorf("%v: %+v, want who has switched host-f off, and why", err, s.Controls)

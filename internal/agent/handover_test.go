@@ -22,6 +22,7 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 		t.Fatal(err)
 	}
 	withWebAnd(t, fmt.Sprintf("[group]\nprograms = %q\n", dir), func(t *testing.T, c *cluster) {
+		c.bound() // until then the primary asks the leader, and pauses for any failover that it hears of
 		cl := c.nodes["a"].client
 		if err := cl.SetGroup(t.Context(), ft.GroupSet{Name: "db", Members: []string{"web", "vm-1p"}}); err != nil {
 			t.Fatal(err)

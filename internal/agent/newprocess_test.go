@@ -19,9 +19,7 @@ func withVhost(t *testing.T, f func(t *testing.T, c *cluster)) {
 		g := guest("shop", ft.RolePrimary)
 		g.Name, g.UUID, g.Pair = "shop", uuidOf("shop"), nil
 		c.nodes["f"].Start(g)
-		if err := c.nodes["f"].COLO().(virtsim.COLO).Vhost(g.UUID); err != nil {
-			t.Fatal(err)
-		}
+		c.nodes["f"].UseVhost(g.UUID)
 		c.start(everyone)
 		c.settled("a", 6)
 		f(t, c)

@@ -53,7 +53,7 @@ var layers = map[string]string{
 	"sim/cluster":       "leader lease ledger livemigrate planner protect qmp sim/qemusim wire",
 	"sim/memnet":        "",
 	"sim/qemusim":       "qmp wire",
-	"sim/virtsim":       "wire",
+	"sim/virtsim":       "protect sim/qemusim",
 	"snapshot":          "",
 	"sockdiag":          "",
 	"text":              "",

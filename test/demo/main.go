@@ -245,6 +245,7 @@ func build(dir string, pairs int) ([]*agent.Agent, string, error) {
 		if err != nil {
 			return nil, "", err
 		}
+		address := fmt.Sprintf("127.0.0.%d", i+1) // of its simulated QEMUs
 		text := fmt.Sprintf(`
 [host]
 name = %q
@@ -267,11 +268,13 @@ bind = "127.0.0.1:%d"
 socket = %q
 [metrics]
 bind = "127.0.0.1:%d"
+[colo]
+address = %q
 [tls]
 ca = %q
 cert = %q
 key = %q
-`, name, i/2+1, ports[0], filepath.Join(dir, string(name)), ports[2*i], ports[2*i+1], filepath.Join(dir, string(c)+".sock"), ports[2*len(hosts)+i], ca.File(), cert, priv)
+`, name, i/2+1, ports[0], filepath.Join(dir, string(name)), ports[2*i], ports[2*i+1], filepath.Join(dir, string(c)+".sock"), ports[2*len(hosts)+i], address, ca.File(), cert, priv)
 		if i == len(hosts)-1 {
 			text += fmt.Sprintf("[page]\nbind = %q\n", page)
 		}
@@ -280,6 +283,7 @@ key = %q
 			return nil, "", err
 		}
 		h := sim.Add(name, ft.NodeFacts{Hypervisor: "in memory"})
+		h.SetAddress(address)
 		// Guests without a pair take half of each host: a large one and a small one.
 		h.Start(guest("other-"+string(c), nil, ft.Resources{CPU: 12, MemoryMiB: 24576, DiskGiB: 120, NICMbps: 1200}))
 		h.Start(guest("web-"+string(c), nil, ft.Resources{CPU: 2, MemoryMiB: 4096, DiskGiB: 20, NICMbps: 200}))

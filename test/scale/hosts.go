@@ -149,6 +149,7 @@ func newAgent(dir string, i, hosts int, sim *virtsim.Cluster, key []byte, net *a
 		return nil, err
 	}
 	h := sim.Add(hostName(i), ft.NodeFacts{Hypervisor: "in memory"})
+	h.SetAddress(address(i))
 	demand := ft.Resources{CPU: 2, MemoryMiB: 4096, DiskGiB: 40, NICMbps: 200}
 	for k := range guestsEach / 3 {
 		for kind, role := range []ft.Role{ft.RolePrimary, ft.RoleSecondary, 0} {

@@ -85,20 +85,8 @@ func (x *half) hangs() bool { return x.qemu() != nil && x.qemu().Deaf() }
 // deaf reports whether its monitor does not answer now.
 func (x *half) deaf() bool { return x.late || x.hangs() }
 
-// serves reports whether the guest really answers its clients here. While its packets are compared, its answers are
-// held back until a secondary has sent the same ones.
-func (x *half) serves() bool {
-	q := x.qemu()
-	if q == nil || !x.at.up || q.Run != "running" || q.Deaf() || q.Stalled || q.Mode == "secondary" && x.isolated() {
-		return false
-	}
-	return !q.Compared() || q.InLockStep()
-}
-
-// isolated reports whether its network interfaces are on the bridge for secondaries.
-func (x *half) isolated() bool {
-	return x.dom.Live != nil && x.dom.Live.NICs[0].Bridge == ft.COLOBridge
-}
+// serves reports whether the guest really answers its clients here.
+func (x *half) serves() bool { return x.at.up && x.dom.Serves() }
 
 // inSync reports whether checkpoints are possible, or for a mirrored half whether writes go to a replica.
 func (x *half) inSync() bool {

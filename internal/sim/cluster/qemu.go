@@ -144,7 +144,7 @@ func (l libvirt) StartWaiting(ctx context.Context, uuid string, disks ...string)
 // Connect attaches a secondary to the guest's network. Clients hear it from then on.
 func (l libvirt) Connect(ctx context.Context, uuid, doc string) error {
 	x := l.a.half(uuid)
-	first := x != nil && x.isolated()
+	first := x != nil && x.dom.Isolated()
 	err := l.Host.Connect(ctx, uuid, doc)
 	if err == nil && first {
 		l.a.s.checkPromoted(x)

@@ -29,6 +29,9 @@ type Definition struct {
 	Media     []ft.Medium          `json:",omitempty"`
 	Chain     bool                 `json:",omitempty"` // it names a backing chain for its disks
 	Other     string               `json:",omitempty"` // anything else that a user has defined
+	Group     *ft.GroupMark        `json:",omitempty"` // the metadata of its group
+	Demand    ft.Resources         `json:",omitzero"`
+	CopyGiB   int64                `json:",omitempty"`
 }
 
 // NIC is a network interface.
@@ -59,6 +62,15 @@ func Ordinary(uuid, name string, disks, nics int) Definition {
 func (d Definition) InTheOldWay() Definition {
 	d.Arguments = true
 	d.Disks = []ft.DiskSpec{{Device: "vd0", Image: d.Disks[0].Image, Format: d.Disks[0].Format}}
+	return d
+}
+
+// WithVhost returns the guest with virtio interfaces that use vhost, or whose packets QEMU handles.
+func (d Definition) WithVhost(on bool) Definition {
+	d.NICs = slices.Clone(d.NICs)
+	for i, n := range d.NICs {
+		d.NICs[i].VHost, d.NICs[i].InQEMU = on && n.Virtio, !on && n.Virtio
+	}
 	return d
 }
 

@@ -153,6 +153,29 @@ func (h *Host) End(uuid string) {
 	h.ends(d)
 }
 
+// Crash ends all QEMUs, as a power failure does. Definitions and images stay.
+func (h *Host) Crash() {
+	for _, uuid := range sorted(h.domains) {
+		if h.domains[uuid].QEMU != nil {
+			h.End(uuid)
+		}
+	}
+}
+
+// Remove ends a guest, and deletes its definition and its images.
+func (h *Host) Remove(uuid string) {
+	d := h.domains[uuid]
+	if d == nil {
+		return
+	}
+	for _, k := range d.Definition().Disks {
+		delete(h.Images, k.Image)
+	}
+	h.End(uuid)
+	delete(h.domains, uuid)
+	h.changed()
+}
+
 // Sever ends the connections of this host's QEMUs to ports of an address, like protect.Sever.
 func (h *Host) Sever(address string, ports ...int) {
 	h.w.mu.Lock()
@@ -220,9 +243,25 @@ func (d *Domain) Mark() *ft.PairMark { return d.Definition().Pair }
 // State returns the guest's state as libvirt reports it.
 func (d *Domain) State() ft.GuestState { return d.guest().State }
 
+// Isolated reports whether the guest's network interfaces are on the bridge for COLO secondaries.
+func (d *Domain) Isolated() bool { return d.Live != nil && d.Live.NICs[0].Bridge == ft.COLOBridge }
+
+// Serves reports whether the guest answers its clients. While COLO compares its packets, they are held back until a secondary has
+// sent the same ones.
+func (d *Domain) Serves() bool {
+	q := d.QEMU
+	if q == nil || q.Run != "running" || q.Deaf() || q.Stalled {
+		return false
+	}
+	if q.Mode == "secondary" && d.Isolated() {
+		return false
+	}
+	return !q.Compared() || q.InLockStep()
+}
+
 func (d *Domain) guest() ft.Guest {
 	def := d.Definition()
-	g := ft.Guest{UUID: def.UUID, Name: def.Name, State: ft.GuestShutOff, Pair: def.Pair, Sources: def.sources()}
+	g := ft.Guest{UUID: def.UUID, Name: def.Name, State: ft.GuestShutOff, Pair: def.Pair, Group: def.Group, Demand: def.Demand, CopyGiB: def.CopyGiB, Sources: def.sources()}
 	for _, k := range def.Disks {
 		g.Disks = append(g.Disks, k.Target)
 	}
@@ -241,10 +280,11 @@ func (d *Domain) guest() ft.Guest {
 	return g
 }
 
-var errNoGuest = errors.New("no such guest")
+// ErrNoGuest means that the host has no guest with this UUID.
+var ErrNoGuest = errors.New("no such guest")
 
 // IsNoGuest reports whether an error means that there is no such guest.
-func (h *Host) IsNoGuest(err error) bool { return errors.Is(err, errNoGuest) }
+func (h *Host) IsNoGuest(err error) bool { return errors.Is(err, ErrNoGuest) }
 
 // call records a call that changes something, and returns the error to fail with.
 func (h *Host) call(format string, a ...any) error {
@@ -270,7 +310,7 @@ func (h *Host) on(ctx context.Context, uuid string, do func(*Domain) error) erro
 	defer h.w.mu.Unlock()
 	d := h.domains[uuid]
 	if d == nil {
-		return errNoGuest
+		return ErrNoGuest
 	}
 	return do(d)
 }
@@ -422,10 +462,7 @@ func (h *Host) SetAutostart(ctx context.Context, uuid string, on bool) error {
 // SetVhost sets whether the virtio interfaces of a definition may use vhost.
 func (h *Host) SetVhost(doc string, on bool) (string, error) {
 	d, err := Read(doc)
-	for i := range d.NICs {
-		d.NICs[i].VHost, d.NICs[i].InQEMU = on && d.NICs[i].Virtio, !on && d.NICs[i].Virtio
-	}
-	return d.Doc(), err
+	return d.WithVhost(on).Doc(), err
 }
 
 // Define creates or replaces a definition.

@@ -100,6 +100,20 @@ func (h *Host) Connections(address string, port int) (all []uint64, err error) {
 	return all, nil
 }
 
+// Unanswered reports whether a QEMU of this host has an NBD connection to a port of a host that it does not reach.
+func (h *Host) Unanswered(address string, port int) (bool, error) {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	for _, q := range h.qemus() {
+		for _, n := range q.nodes {
+			if n.remote != nil && n.port == port && n.remote.host.Address == address && !h.w.reaches(q, n.remote) {
+				return true, nil
+			}
+		}
+	}
+	return false, nil
+}
+
 // connects returns the number of a new connection.
 func (w *World) connects() uint64 {
 	w.links++

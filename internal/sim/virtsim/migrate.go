@@ -18,15 +18,15 @@ const copySteps = 20
 
 // Migrate migrates a guest as the destination's Script says. Like libvirt's call, it returns at the end.
 func (h *Host) Migrate(ctx context.Context, m ft.Migration) error {
-	g, dest, script, err := h.begin(ctx, m)
+	j, dest, script, err := h.begin(ctx, m)
 	if err != nil {
 		return err
 	}
-	err = h.copy(ctx, g, script)
-	if err == nil && h.breaks(g, dest) {
+	err = h.copy(ctx, j, script)
+	if err == nil && h.breaks(j, dest) {
 		return errPostCopy
 	}
-	h.finish(g, dest, script, err)
+	h.finish(j, dest, script, err)
 	if script.LoseAnswer {
 		return ErrUnknownOutcome
 	}
@@ -37,70 +37,71 @@ var errPostCopy = errors.New("migration of the guest failed in post-copy phase")
 
 // breaks reports whether the connection of a post-copy migration breaks now. The guest then runs at its destination,
 // and its job stays.
-func (h *Host) breaks(g *guest, dest *Host) bool {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+func (h *Host) breaks(j *job, dest *Host) bool {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	select {
-	case <-g.job.switched:
+	case <-j.switched:
 	default:
 		return false
 	}
-	if g.job.broken = dest.script.BreakPostCopy > 0; !g.job.broken {
+	if j.broken = dest.script.BreakPostCopy > 0; !j.broken {
 		return false
 	}
 	dest.script.BreakPostCopy--
-	g.State, dest.guests[g.UUID].State = ft.GuestIncoming, ft.GuestRunning
+	h.kvm.Domain(j.guest.UUID).QEMU.Run, dest.kvm.Domain(j.guest.UUID).QEMU.Run = "inmigrate", "running"
 	return true
 }
 
-func (h *Host) begin(ctx context.Context, m ft.Migration) (*guest, *Host, Script, error) {
+func (h *Host) begin(ctx context.Context, m ft.Migration) (*job, *Host, Script, error) {
 	if err := h.enter(ctx); err != nil {
 		return nil, nil, Script{}, err
 	}
-	defer h.c.mu.Unlock()
+	defer h.c.world.Unlock()
 	h.starts = append(h.starts, m)
-	g := h.guests[m.UUID]
+	d, j := h.kvm.Domain(m.UUID), h.jobs[m.UUID]
 	var dest *Host
 	if u, err := url.Parse(m.DestURI); err == nil {
 		dest = h.c.hosts[ft.HostID(u.Host)]
 	}
 	switch {
-	case g == nil:
+	case d == nil:
 		return nil, nil, Script{}, fmt.Errorf("%s on %s: %w", m.UUID, h.name, ErrNoGuest)
 	case dest == nil:
 		return nil, nil, Script{}, fmt.Errorf("unable to connect to %s", m.DestURI)
-	case m.Resume && g.job != nil && g.job.broken:
-		return g, dest, dest.script, nil
+	case m.Resume && j != nil && j.broken:
+		return j, dest, dest.script, nil
 	case m.Resume:
-		return nil, nil, Script{}, fmt.Errorf("post-copy migration of guest %s has not failed", g.Name)
-	case g.job != nil:
+		return nil, nil, Script{}, fmt.Errorf("post-copy migration of guest %s has not failed", d.Definition().Name)
+	case j != nil:
 		return nil, nil, Script{}, errors.New("another migration job is already running for the guest")
 	case dest.script.Refuse != nil:
 		return nil, nil, Script{}, dest.script.Refuse
 	case dest.script.NoPostCopy && m.PostCopy:
 		return nil, nil, Script{}, errors.New("internal error: unable to execute QEMU command 'migrate-set-capabilities': Postcopy is not supported")
-	case dest.guests[m.UUID] != nil:
-		return nil, nil, Script{}, fmt.Errorf("guest %s exists on %s already", g.Name, dest.name)
+	case dest.kvm.Domain(m.UUID) != nil:
+		return nil, nil, Script{}, fmt.Errorf("guest %s exists on %s already", d.Definition().Name, dest.name)
 	}
-	g.job = &job{total: uint64(g.Demand.MemoryMiB) << 20, started: time.Now(), abort: make(chan struct{}), inQEMU: m.InQEMU, postCopy: m.PostCopy, switched: make(chan struct{})}
-	arriving := g.Guest
-	arriving.State = ft.GuestIncoming
-	dest.guests[m.UUID] = &guest{Guest: arriving}
-	dest.changed()
-	return g, dest, dest.script, nil
+	j = &job{
+		guest: d.Definition(), state: d.State(), total: uint64(d.Definition().Demand.MemoryMiB) << 20, started: time.Now(),
+		abort: make(chan struct{}), inQEMU: m.InQEMU, postCopy: m.PostCopy, switched: make(chan struct{}),
+	}
+	h.jobs[m.UUID] = j
+	dest.place(*j.guest, ft.GuestIncoming)
+	return j, dest, dest.script, nil
 }
 
-func (h *Host) copy(ctx context.Context, g *guest, script Script) error {
-	step := time.Duration(float64(g.job.total>>20) / float64(h.c.speed) / copySteps * float64(time.Second))
+func (h *Host) copy(ctx context.Context, j *job, script Script) error {
+	step := time.Duration(float64(j.total>>20) / float64(h.c.speed) / copySteps * float64(time.Second))
 	tick := time.NewTicker(max(time.Millisecond, step))
 	defer tick.Stop()
 	for n := uint64(1); n <= copySteps || script.Stall; n++ {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-g.job.abort:
+		case <-j.abort:
 			return errors.New("operation aborted: migration out: canceled by client")
-		case <-g.job.switched:
+		case <-j.switched:
 			wait := time.NewTimer(h.postCopyTakes)
 			defer wait.Stop()
 			<-wait.C // an abort has no effect
@@ -110,31 +111,29 @@ func (h *Host) copy(ctx context.Context, g *guest, script Script) error {
 		if script.Break != nil && n > copySteps/2 {
 			return script.Break
 		}
-		h.c.mu.Lock()
-		g.job.done = min(g.job.total, g.job.total*n/copySteps)
-		h.c.mu.Unlock()
+		h.c.world.Lock()
+		j.done = min(j.total, j.total*n/copySteps)
+		h.c.world.Unlock()
 	}
 	return nil
 }
 
-func (h *Host) finish(g *guest, dest *Host, script Script, err error) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
-	vhost := g.vhost && !g.job.inQEMU
-	g.job = nil
-	if err != nil {
-		delete(dest.guests, g.UUID)
-	} else {
-		arrived := g.Guest
-		if arrived.State == ft.GuestIncoming { // a post-copy migration that was resumed
-			arrived.State = ft.GuestRunning
-		}
-		dest.guests[g.UUID] = &guest{Guest: arrived, vhost: vhost}
-		if !script.KeepSource {
-			delete(h.guests, g.UUID)
-		}
-		h.c.moves = append(h.c.moves, fmt.Sprintf("%s %s -> %s", g.Name, h.name, dest.name))
-	}
+func (h *Host) finish(j *job, dest *Host, script Script, err error) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	def := *j.guest
+	delete(h.jobs, def.UUID)
 	h.changed()
-	dest.changed()
+	if err != nil {
+		dest.kvm.Remove(def.UUID)
+		return
+	}
+	if j.inQEMU {
+		def = def.WithVhost(false)
+	}
+	dest.place(def, j.state)
+	if !script.KeepSource {
+		h.kvm.Remove(def.UUID)
+	}
+	h.c.moves = append(h.c.moves, fmt.Sprintf("%s %s -> %s", def.Name, h.name, dest.name))
 }

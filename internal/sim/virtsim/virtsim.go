@@ -1,7 +1,7 @@
-// Package virtsim is a hypervisor in memory, whose migrations can be scripted to fail.
+// Package virtsim is a hypervisor in memory for whole agents, whose migrations can be scripted to fail.
 //
-// A Cluster simulates the machines and the network between them. Each Host has the methods of virt.Client. The demo and
-// the tests use it.
+// A Cluster simulates the machines and the network between them. Each Host has the methods of virt.Client. Its guests run in
+// qemusim, on the real clock, so the agent's own drivers protect them. The demo and the tests use it.
 package virtsim
 
 import (
@@ -10,14 +10,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
 )
 
 // ErrNoGuest means that the host does not have a guest with this uuid.
-var ErrNoGuest = errors.New("no such guest")
+var ErrNoGuest = qemusim.ErrNoGuest
 
 // ErrSilent is the error of every call to a frozen host.
 var ErrSilent = errors.New("hypervisor does not answer")
@@ -27,7 +27,7 @@ var ErrUnknownOutcome = errors.New("connection lost: the outcome of the migratio
 
 // Cluster is a set of hosts between which guests can migrate.
 type Cluster struct {
-	mu    sync.Mutex
+	world *qemusim.World // its lock also guards the cluster and its hosts
 	hosts map[ft.HostID]*Host
 	// speed is how much memory a migration copies per second.
 	speed ft.MiB
@@ -36,7 +36,13 @@ type Cluster struct {
 
 // NewCluster makes a cluster whose migrations copy this much memory per second.
 func NewCluster(speed ft.MiB) *Cluster {
-	return &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed)}
+	c := &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed)}
+	c.world = &qemusim.World{
+		Time:    wallClock{began: time.Now(), speed: c.speed},
+		Reaches: func(a, b ft.HostID) bool { return !c.hosts[a].unlinked && !c.hosts[b].unlinked },
+		Changed: func(h *qemusim.Host) { c.hosts[h.Name].changed() },
+	}
+	return c
 }
 
 // Host is one hypervisor. Use Cluster.Add to make one.
@@ -44,15 +50,14 @@ type Host struct {
 	name          ft.HostID
 	c             *Cluster
 	facts         ft.NodeFacts
-	guests        map[string]*guest
+	kvm           *qemusim.Host   // has the guests
+	jobs          map[string]*job // outgoing migrations, by UUID
 	changes       chan struct{}
 	frozen        bool
 	unlinked      bool // from the QEMU processes on all other hosts
-	free          func(ctx context.Context, uuid string, mark ft.PairMark) error
 	script        Script
 	starts        []ft.Migration
-	stubborn      int   // how many more aborts are refused
-	startError    error // of promoted guests
+	stubborn      int // how many more aborts are refused
 	needs         map[string]ft.GuestNeeds
 	offer         ft.HostOffer
 	noPostCopy    bool
@@ -78,15 +83,10 @@ type Script struct {
 	KeepSource bool
 }
 
-type guest struct {
-	ft.Guest
-	autostart bool // not migrated with the guest, as in libvirt
-	vhost     bool // its packets bypass QEMU
-	job       *job
-	colo      coloHalf
-}
-
+// job is an outgoing migration.
 type job struct {
+	guest       *qemusim.Definition
+	state       ft.GuestState // of the guest when it began
 	total, done uint64
 	started     time.Time
 	abort       chan struct{}
@@ -107,27 +107,28 @@ func (j *job) end() {
 
 // Add adds a host to the cluster.
 func (c *Cluster) Add(name ft.HostID, facts ft.NodeFacts) *Host {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	h := &Host{name: name, c: c, facts: facts, guests: map[string]*guest{}, needs: map[string]ft.GuestNeeds{}, changes: make(chan struct{}, 1)}
+	c.world.Lock()
+	defer c.world.Unlock()
+	h := &Host{name: name, c: c, facts: facts, kvm: c.world.Host(name, ""), jobs: map[string]*job{}, needs: map[string]ft.GuestNeeds{}, changes: make(chan struct{}, 1)}
+	h.kvm.Answers = h.Ping
 	c.hosts[name] = h
 	return h
 }
 
 // Moves returns the switch-overs so far: "vm-1s host-b -> host-c".
 func (c *Cluster) Moves() []string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.world.Lock()
+	defer c.world.Unlock()
 	return slices.Clone(c.moves)
 }
 
 // Where returns the hosts on which a guest is active, sorted by name.
 func (c *Cluster) Where(uuid string) []ft.HostID {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.world.Lock()
+	defer c.world.Unlock()
 	var out []ft.HostID
 	for n, h := range c.hosts {
-		if g := h.guests[uuid]; g != nil && g.State.Active() && g.State != ft.GuestIncoming {
+		if d := h.kvm.Domain(uuid); d != nil && d.State().Active() && d.State() != ft.GuestIncoming {
 			out = append(out, n)
 		}
 	}
@@ -135,75 +136,88 @@ func (c *Cluster) Where(uuid string) []ft.HostID {
 	return out
 }
 
-// Start defines a guest and starts it.
+// Start defines a guest with one disk and one network interface, in place of any with its UUID. Without a state, it runs.
 func (h *Host) Start(g ft.Guest) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
-	if g.State == ft.GuestUnknown {
-		g.State = ft.GuestRunning
-	}
-	h.guests[g.UUID] = &guest{Guest: g}
-	h.changed()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	def := qemusim.Ordinary(g.UUID, g.Name, 1, 1)
+	def.Pair, def.Group, def.Demand, def.CopyGiB = g.Pair, g.Group, g.Demand, g.CopyGiB
+	h.place(def, g.State)
 }
 
-// Remove removes a guest, and ends its migration.
-func (h *Host) Remove(uuid string) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
-	if g := h.guests[uuid]; g != nil && g.job != nil {
-		g.job.end()
+// place replaces a guest by one in this state. The cluster's lock is held.
+func (h *Host) place(def qemusim.Definition, state ft.GuestState) {
+	h.kvm.Remove(def.UUID)
+	d := h.kvm.Run(def)
+	switch state {
+	case ft.GuestPaused:
+		d.QEMU.Run = "paused"
+	case ft.GuestIncoming:
+		d.QEMU.Run = "inmigrate"
+	case ft.GuestShutOff:
+		h.kvm.End(def.UUID)
+	default:
 	}
-	delete(h.guests, uuid)
-	h.changed()
+}
+
+// Remove removes a guest with its images, and ends its migration.
+func (h *Host) Remove(uuid string) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	if j := h.jobs[uuid]; j != nil {
+		j.end()
+	}
+	delete(h.jobs, uuid)
+	h.kvm.Remove(uuid)
 }
 
 // Freeze makes the hypervisor stop answering, or answer again.
 func (h *Host) Freeze(on bool) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.frozen = on
 	h.changed()
 }
 
 // Next sets how migrations to this host behave from now on.
 func (h *Host) Next(s Script) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.script = s
 }
 
 // RefuseAborts makes the hypervisor refuse the next aborts of jobs.
 func (h *Host) RefuseAborts(n int) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.stubborn = n
 }
 
 // RefusePostCopy makes the hypervisor refuse to switch migrations to post-copy.
 func (h *Host) RefusePostCopy() {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.noPostCopy = true
 }
 
 // SlowPostCopy sets how long the rest of a guest's memory takes after the switch to post-copy.
 func (h *Host) SlowPostCopy(by time.Duration) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.postCopyTakes = by
 }
 
 // Starts returns how many migrations this host was asked to start.
 func (h *Host) Starts() int {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	return len(h.starts)
 }
 
 // Asked returns the migrations that this host was asked to start.
 func (h *Host) Asked() []ft.Migration {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	return slices.Clone(h.starts)
 }
 
@@ -231,25 +245,25 @@ func (h *Host) enter(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	h.c.mu.Lock()
+	h.c.world.Lock()
 	if h.frozen {
-		h.c.mu.Unlock()
+		h.c.world.Unlock()
 		return fmt.Errorf("%s: %w", h.name, ErrSilent)
 	}
 	return nil
 }
 
 // find takes the lock, and returns a guest.
-func (h *Host) find(ctx context.Context, uuid string) (*guest, error) {
+func (h *Host) find(ctx context.Context, uuid string) (*qemusim.Domain, error) {
 	if err := h.enter(ctx); err != nil {
 		return nil, err
 	}
-	g := h.guests[uuid]
-	if g == nil {
-		h.c.mu.Unlock()
+	d := h.kvm.Domain(uuid)
+	if d == nil {
+		h.c.world.Unlock()
 		return nil, fmt.Errorf("%s on %s: %w", uuid, h.name, ErrNoGuest)
 	}
-	return g, nil
+	return d, nil
 }
 
 // Ping fails while the host is frozen.
@@ -257,7 +271,7 @@ func (h *Host) Ping(ctx context.Context) error {
 	if err := h.enter(ctx); err != nil {
 		return err
 	}
-	h.c.mu.Unlock()
+	h.c.world.Unlock()
 	return nil
 }
 
@@ -266,82 +280,65 @@ func (h *Host) Facts(ctx context.Context) (ft.NodeFacts, error) {
 	if err := h.enter(ctx); err != nil {
 		return ft.NodeFacts{}, err
 	}
-	defer h.c.mu.Unlock()
+	defer h.c.world.Unlock()
 	return h.facts, nil
 }
 
 // Guests returns the guests sorted by name.
 func (h *Host) Guests(ctx context.Context) ([]ft.Guest, error) {
-	if err := h.enter(ctx); err != nil {
-		return nil, err
-	}
-	defer h.c.mu.Unlock()
-	out := make([]ft.Guest, 0, len(h.guests))
-	for _, g := range h.guests {
-		out = append(out, g.told())
-	}
-	slices.SortFunc(out, func(a, b ft.Guest) int { return cmp.Compare(a.Name, b.Name) })
-	return out, nil
+	all, err := h.kvm.Guests(ctx)
+	slices.SortStableFunc(all, func(a, b ft.Guest) int { return cmp.Compare(a.Name, b.Name) })
+	return all, err
 }
 
 // Guest returns one guest.
 func (h *Host) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
-	g, err := h.find(ctx, uuid)
-	if err != nil {
-		return ft.Guest{}, err
+	g, err := h.kvm.Guest(ctx, uuid)
+	if errors.Is(err, ErrNoGuest) {
+		err = fmt.Errorf("%s on %s: %w", uuid, h.name, err)
 	}
-	defer h.c.mu.Unlock()
-	return g.told(), nil
+	return g, err
 }
 
-// SetPair marks a guest, or unmarks it.
+// SetPair writes the metadata of a guest's pair, or removes them.
 func (h *Host) SetPair(ctx context.Context, uuid string, m *ft.PairMark) error {
-	g, err := h.find(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	defer h.c.mu.Unlock()
-	g.Pair, g.PairError = m, ""
-	h.changed()
-	return nil
+	return h.kvm.SetPair(ctx, uuid, m)
 }
 
-// SetGroup marks a guest as a member of a group, or unmarks it.
+// SetGroup writes the metadata of a guest's group, or removes them.
 func (h *Host) SetGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
-	g, err := h.find(ctx, uuid)
+	d, err := h.find(ctx, uuid)
 	if err != nil {
 		return err
 	}
-	defer h.c.mu.Unlock()
-	g.Group, g.GroupError = m, ""
+	defer h.c.world.Unlock()
+	for _, def := range []*qemusim.Definition{d.Config, d.Live} {
+		if def != nil {
+			def.Group = m
+		}
+	}
 	h.changed()
 	return nil
 }
 
-// SetAutostart sets whether a guest starts with its host.
+// SetAutostart sets whether a guest starts with its host. As in libvirt, that is not migrated with the guest.
 func (h *Host) SetAutostart(ctx context.Context, uuid string, on bool) error {
-	g, err := h.find(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	defer h.c.mu.Unlock()
-	g.autostart = on
-	return nil
+	return h.kvm.SetAutostart(ctx, uuid, on)
 }
 
 // Job returns the progress of the guest's outgoing migration.
 func (h *Host) Job(ctx context.Context, uuid string) (ft.Progress, bool, error) {
-	g, err := h.find(ctx, uuid)
-	if err != nil {
+	if _, err := h.find(ctx, uuid); err != nil {
 		return ft.Progress{}, false, err
 	}
-	defer h.c.mu.Unlock()
-	if g.job == nil {
+	defer h.c.world.Unlock()
+	j := h.jobs[uuid]
+	if j == nil {
 		return ft.Progress{}, false, nil
 	}
 	return ft.Progress{
-		Elapsed: time.Since(g.job.started), TotalBytes: g.job.total, DoneBytes: g.job.done,
-		RemainingBytes: g.job.total - g.job.done, Iteration: 1, BytesPerSecond: uint64(h.c.speed) << 20, Broken: g.job.broken,
+		Elapsed: time.Since(j.started), TotalBytes: j.total, DoneBytes: j.done,
+		RemainingBytes: j.total - j.done, Iteration: 1, BytesPerSecond: uint64(h.c.speed) << 20, Broken: j.broken,
 	}, true, nil
 }
 
@@ -350,43 +347,46 @@ func (h *Host) StartPostCopy(ctx context.Context, uuid string) error {
 	if err := h.enter(ctx); err != nil {
 		return err
 	}
-	defer h.c.mu.Unlock()
-	g := h.guests[uuid]
+	defer h.c.world.Unlock()
+	j := h.jobs[uuid]
 	switch {
-	case g == nil || g.job == nil:
+	case j == nil:
 		return errors.New("post-copy can only be started while outgoing migration is in progress")
-	case !g.job.postCopy || h.noPostCopy:
+	case !j.postCopy || h.noPostCopy:
 		return errors.New("switching to post-copy requires migration to be started with VIR_MIGRATE_POSTCOPY flag")
 	}
 	select {
-	case <-g.job.switched:
+	case <-j.switched:
 	default:
-		close(g.job.switched)
+		close(j.switched)
 	}
 	return nil
 }
 
 // Needs returns what was set with SetNeeds.
 func (h *Host) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) {
-	g, err := h.find(ctx, uuid)
+	d, err := h.find(ctx, uuid)
 	if err != nil {
 		return ft.GuestNeeds{}, err
 	}
-	defer h.c.mu.Unlock()
+	defer h.c.world.Unlock()
 	n := h.needs[uuid]
-	n.Autostart = g.autostart
-	n.MemoryMiB, n.Machine, n.Arch, n.VirtType = g.Demand.MemoryMiB, "sim", "sim", "sim"
+	n.Autostart = d.Autostart
+	n.MemoryMiB, n.Machine, n.Arch, n.VirtType = d.Definition().Demand.MemoryMiB, "sim", "sim", "sim"
 	if n.Versions == (ft.Versions{}) {
 		n.Versions = ft.Versions{Libvirt: 9000000, QEMU: 7002000}
 	}
 	return n, nil
 }
 
-// SetNeeds sets the needs of a guest on this host.
+// SetNeeds sets the needs of a guest on this host. If they name a version of QEMU, the running guest has that one.
 func (h *Host) SetNeeds(uuid string, n ft.GuestNeeds) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.needs[uuid] = n
+	if d, v := h.kvm.Domain(uuid), int(n.Versions.QEMU); v != 0 && d != nil && d.QEMU != nil {
+		d.QEMU.Version = [3]int{v / 1000000, v / 1000 % 1000, v % 1000}
+	}
 }
 
 // Offer returns what was set with SetOffer. By default the versions fit, and there is nothing else.
@@ -394,7 +394,7 @@ func (h *Host) Offer(ctx context.Context, _ ft.GuestNeeds) (ft.HostOffer, error)
 	if err := h.enter(ctx); err != nil {
 		return ft.HostOffer{}, err
 	}
-	defer h.c.mu.Unlock()
+	defer h.c.world.Unlock()
 	o := h.offer
 	o.PortsAll, o.PortsFree, o.Unable = 64, 64, h.facts.Unable
 	if o.Versions == (ft.Versions{}) {
@@ -405,15 +405,15 @@ func (h *Host) Offer(ctx context.Context, _ ft.GuestNeeds) (ft.HostOffer, error)
 
 // SetUnable sets which kinds of pairs the host says that it cannot run.
 func (h *Host) SetUnable(u ft.Unable) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.facts.Unable = u
 }
 
 // SetOffer sets what the host has for incoming guests.
 func (h *Host) SetOffer(o ft.HostOffer) {
-	h.c.mu.Lock()
-	defer h.c.mu.Unlock()
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
 	h.offer = o
 }
 
@@ -422,13 +422,13 @@ func (h *Host) AbortJob(ctx context.Context, uuid string) error {
 	if err := h.enter(ctx); err != nil {
 		return err
 	}
-	defer h.c.mu.Unlock()
+	defer h.c.world.Unlock()
 	if h.stubborn > 0 {
 		h.stubborn--
 		return errors.New("cannot acquire state change lock")
 	}
-	if g := h.guests[uuid]; g != nil && g.job != nil {
-		g.job.end()
+	if j := h.jobs[uuid]; j != nil {
+		j.end()
 	}
 	return nil
 }

@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/sockdiag"
+	"ftagent/internal/virt"
+)
+
+// machine is what protected guests need of their host: its libvirt, and its kernel's sockets and bridges.
+type machine struct {
+	libvirt     protect.Hypervisor
+	sever       func(address string, ports ...int) error
+	connections func(address string, port int) ([]uint64, error)
+	unanswered  func(address string, port int) (bool, error)
+	portFree    func(port int) bool     // nil: found out by listening on it
+	isolate     func(needed bool) error // nil: the bridge for COLO secondaries is not ours to make
+	tls         bool                    // QEMUs encrypt replication, and the agent reads their exports
+	contactFile string                  // keeps the last contact with a leader across a crash; empty: nothing does
+}
+
+// simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
+type simulatedHost interface {
+	Libvirt() protect.Hypervisor
+	Sever(address string, ports ...int) error
+	Connections(address string, port int) ([]uint64, error)
+	Unanswered(address string, port int) (bool, error)
+}
+
+// machine returns this host; nil if it can have no protected guests. The drivers of a simulated host touch no real socket or bridge.
+func (a *Agent) machine() *machine {
+	switch h := a.o.Hypervisor.(type) {
+	case *virt.Client:
+		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, tls: a.cfg.Protect.TLS}
+		if a.cfg.COLO.Bridge == ft.COLOBridge {
+			m.isolate = protect.Isolate
+		}
+		if a.cfg.Failover.Watchdog != "" {
+			m.contactFile = filepath.Join(filepath.Dir(a.cfg.API.Socket), "contact")
+		}
+		return m
+	case simulatedHost:
+		return &machine{libvirt: h.Libvirt(), sever: h.Sever, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
+	}
+	return nil
+}
+
+// protectLibvirt adapts libvirt to package protect.
+type protectLibvirt struct{ *virt.Client }
+
+func (h protectLibvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
+	m, err := h.OpenMonitor(ctx, uuid)
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
+func (h protectLibvirt) ReadSpec(doc string) (protect.Definition, error) {
+	d, err := h.Client.ReadSpec(doc)
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}

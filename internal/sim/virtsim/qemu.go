@@ -1,0 +1,130 @@
+package virtsim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/sim/qemusim"
+)
+
+// What protected guests need of a host: its QEMUs, and the connections between them. No real socket is involved.
+
+// wallClock makes QEMUs run on the clock of package time, which is a fake one in a synctest bubble.
+type wallClock struct {
+	began time.Time
+	speed ft.MiB
+}
+
+func (c wallClock) Now() time.Duration { return time.Since(c.began) }
+
+func (wallClock) After(_ *qemusim.QEMU, d time.Duration, _ string, do func()) { time.AfterFunc(d, do) }
+
+// CopyDisk takes as long as a migration of the guest.
+func (c wallClock) CopyDisk(q *qemusim.QEMU) time.Duration {
+	memory := q.Host().Domain(q.UUID()).Definition().Demand.MemoryMiB
+	return time.Duration(memory) * time.Second / time.Duration(c.speed)
+}
+
+// CopyMemory takes a fraction of that, because the guest is unprotected meanwhile.
+func (c wallClock) CopyMemory(q *qemusim.QEMU) time.Duration { return c.CopyDisk(q) / copySteps }
+
+// OnDataLoss sets the function that is called when a command to a QEMU would make its guest lose data.
+func (c *Cluster) OnDataLoss(f func(host ft.HostID, text string)) {
+	c.world.Lock()
+	defer c.world.Unlock()
+	c.world.Wrong = func(q *qemusim.QEMU, text string) { f(q.Host().Name, text) }
+}
+
+// Serving returns the hosts on which a guest answers its clients, sorted by name. Two are a split brain.
+func (c *Cluster) Serving(uuid string) []ft.HostID {
+	c.world.Lock()
+	defer c.world.Unlock()
+	var out []ft.HostID
+	for name, h := range c.hosts {
+		if d := h.kvm.Domain(uuid); d != nil && d.Serves() {
+			out = append(out, name)
+		}
+	}
+	slices.Sort(out)
+	return out
+}
+
+// SetAddress sets the address at which other QEMUs reach those of this host. A host needs one to have secondaries: the one that
+// its agent names for them (colo.address).
+func (h *Host) SetAddress(address string) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Address = address
+}
+
+// Crash ends all guests of the host, as a power failure does. Their definitions and images stay.
+func (h *Host) Crash() {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Crash()
+}
+
+// Unlink cuts the host off from the QEMUs on all other hosts, or reconnects it.
+func (h *Host) Unlink(on bool) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.unlinked = on
+}
+
+// FailStarts makes guests fail to start with this error; nil: they start again.
+func (h *Host) FailStarts(err error) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Fail["start"] = err
+}
+
+// UseVhost restarts a guest with network interfaces that use vhost.
+func (h *Host) UseVhost(uuid string) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.place(h.kvm.Domain(uuid).Definition().WithVhost(true), ft.GuestRunning)
+}
+
+// Sever kills the connections of this host's QEMUs to ports of an address.
+func (h *Host) Sever(address string, ports ...int) error {
+	h.kvm.Sever(address, ports...)
+	return nil
+}
+
+// Connections returns the connections of this host's QEMUs to a port of an address or, without an address, those to a port here.
+func (h *Host) Connections(address string, port int) ([]uint64, error) {
+	return h.kvm.Connections(address, port)
+}
+
+// Unanswered reports whether what this host's QEMUs send to a port of an address does not arrive.
+func (h *Host) Unanswered(address string, port int) (bool, error) {
+	return h.kvm.Unanswered(address, port)
+}
+
+// Libvirt returns the host as package protect uses it.
+func (h *Host) Libvirt() protect.Hypervisor { return libvirt{h.kvm} }
+
+type libvirt struct{ *qemusim.Host }
+
+func (libvirt) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
+
+func (l libvirt) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
+	s, err := l.Session(ctx, uuid)
+	if err != nil {
+		return nil, err
+	}
+	return session{s}, nil
+}
+
+// session reaches QEMU through libvirt, so it fails while the host is frozen.
+type session struct{ *qemusim.Session }
+
+func (s session) QMP(ctx context.Context, command string, args, reply any) error {
+	if err := s.Host().Answers(ctx); err != nil {
+		return err
+	}
+	return s.Session.QMP(ctx, command, args, reply)
+}
