@@ -28,7 +28,7 @@ type COLO struct {
 // Protect is [protect].
 type Protect struct {
 	Kind string // colo or mirror: for guests that ftctl protect names without --kind
-	TLS  bool   // copies of disks are encrypted
+	TLS  bool   // disk replication is encrypted
 }
 
 // Failover is [failover].

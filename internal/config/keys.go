@@ -94,7 +94,7 @@ func (c *Config) keys() []key {
 		{"migration.timeout_per_gib", "time limit for each GiB of memory and copied storage", duration(&c.Migration.TimeoutPerGiB, time.Second, 24*time.Hour)},
 		{"migration.stall_timeout", "a migration that sends nothing for this time is aborted", duration(&c.Migration.StallTimeout, 5*time.Second, 24*time.Hour)},
 
-		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a second copy in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
+		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a secondary in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 
 		{"colo.mode", "while a move copies memory, the guest runs unprotected (available) or is paused (strict)", choice(&c.COLO.Mode, "available", "strict")},

@@ -15,7 +15,7 @@ const endsNow = 3 * 24 * time.Hour
 var kinds = map[string]struct{ name, renew string }{
 	"ca":     {"the cluster's authority", "run ftctl ca rotate on the host that has the CA, to replace it"},
 	"cert":   {"the host's certificate", "run ftctl ca renew on the host that has the CA. Normally a timer does this daily: systemctl status ftagent-certificates.timer"},
-	"qemu":   {"QEMU's certificate, for copies of disks,", "run ftctl ca renew on the host that has the CA, then ftctl ca install here; or use ftctl ca issue HOST --libvirt"},
+	"qemu":   {"QEMU's certificate, for disk replication,", "run ftctl ca renew on the host that has the CA, then ftctl ca install here; or use ftctl ca issue HOST --libvirt"},
 	"key":    {"the host's private key", "ftctl ca issue HOST makes a new one"},
 	"gossip": {"the gossip key", "copy it from another host: all hosts need the same key"},
 }

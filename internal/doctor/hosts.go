@@ -147,17 +147,17 @@ func cpus(r *round) []Finding {
 
 func hooks(r *round) (all []Finding) {
 	f := Finding{
-		"hook", Note, "", "", "It refuses ordinary migrations (virsh migrate) of halves of COLO pairs, which would destroy the pair. With SELinux it also lets QEMU write a secondary's extra disk files.",
+		"hook", Note, "", "", "It refuses ordinary migrations (virsh migrate) of protected guests, which would destroy the pair. With SELinux it also lets QEMU write a secondary's extra disk files.",
 		"install the package ftagent, or copy packaging/libvirt/ftagent-hook there, and restart libvirtd",
 	}
-	var without []ft.HostID // hosts without the hook and without halves of COLO pairs, for which a note is enough
+	var without []ft.HostID // hosts without the hook and without protected halves, for which a note is enough
 	path := ""
 	for _, c := range r.found {
 		switch {
 		case !c.Hook.Missing:
 		case c.ProtectedHalves > 0:
 			f.Severity, f.Host = Warning, c.Host
-			f.What = fmt.Sprintf("libvirt's hook %s is not there; halves of COLO pairs here: %d", c.Hook.Path, c.ProtectedHalves)
+			f.What = fmt.Sprintf("libvirt's hook %s is not there; protected halves here: %d", c.Hook.Path, c.ProtectedHalves)
 			all = append(all, f)
 		default:
 			without, path = append(without, c.Host), c.Hook.Path
@@ -184,7 +184,7 @@ func severs(r *round) (all []Finding) {
 		if c.ProtectedHalves > 0 && c.Sever != "" {
 			all = append(all, Finding{
 				"sever", Warning, c.Host, "the agent cannot end connections of QEMU: " + c.Sever,
-				"If a host fails while a COLO pair is copied to it, the guest may hang for a quarter of an hour. A COLO failover may hang for ever.",
+				"If a host fails while a guest is being replicated to it, the guest may hang for a quarter of an hour. A COLO failover may hang for ever.",
 				"give the agent CAP_NET_ADMIN, as the packaged unit does",
 			})
 		}

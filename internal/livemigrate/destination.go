@@ -98,7 +98,7 @@ func (d *Destination) Reserve(ctx context.Context, r wire.ReservationRequest) (w
 }
 
 // Keep makes sure that an order has room for the secondary that is about to be made here. Its reservation may have ended,
-// because an order waits for as long as its guest is halted. Then the order is judged as if it had just come.
+// because an order waits for as long as its guest is paused. Then the order is judged as if it had just come.
 func (d *Destination) Keep(ctx context.Context, o ft.Order) error {
 	if d.keep(o) {
 		return nil

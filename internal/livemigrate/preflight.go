@@ -89,7 +89,7 @@ func (e *Executor) needs(ctx context.Context, o ft.Order, g ft.Guest) (*ft.Guest
 	if o.Pair.Mechanism.OneGuest() {
 		n.Blockers = nil
 	}
-	if o.Pair.Mechanism == ft.MechanismMirror {
+	if o.Pair.Mechanism.Has(ft.DiskReplica) {
 		n.Disks = slices.DeleteFunc(n.Disks, copiedElsewhere)
 		for i, d := range n.Disks { // no copy is made on NFS or the like
 			n.Disks[i].Copy = d.Copy && d.Inode == 0
@@ -117,7 +117,7 @@ func (e *Executor) comesAlong(ctx context.Context, file string) bool {
 	return sum != ""
 }
 
-// copiedElsewhere reports whether a disk is a block device that is copied. The host of a mirrored guest's copy chooses
+// copiedElsewhere reports whether a disk is a block device that is copied. The host of a mirrored guest's replica chooses
 // the place itself: a volume with that path, or a file.
 func copiedElsewhere(d ft.DiskNeed) bool { return d.Copy && strings.HasPrefix(d.Path, "/dev/") }
 
@@ -162,9 +162,9 @@ func (d *Destination) judge(ctx context.Context, r wire.ReservationRequest, gues
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerWithin)
 	defer cancel()
-	asked, colo := *r.Needs, r.Order.Pair.Mechanism == ft.MechanismCOLO
+	asked, lockStep := *r.Needs, r.Order.Pair.Mechanism.Has(ft.LockStep)
 	var overlays []ft.DiskNeed
-	if colo {
+	if lockStep {
 		overlays = overlaysOf(asked.Disks)
 		asked.Disks = slices.Concat(asked.Disks, overlays)
 	}
@@ -179,7 +179,7 @@ func (d *Destination) judge(ctx context.Context, r wire.ReservationRequest, gues
 	if has.Unable.Why(r.Order.Pair.Mechanism) != "" { // first: nothing else would help
 		list = slices.Insert(list, 0, ft.Check{Code: ft.RefusedVersion, Result: ft.CheckFails, Host: d.o.Host, Text: "it " + has.Unable.Text()})
 	}
-	if colo {
+	if lockStep {
 		c := &checks{host: d.o.Host}
 		c.overlays(overlays, has)
 		list = append(list, c.list...)

@@ -18,7 +18,7 @@ func (h needy) Needs(context.Context, string) (ft.GuestNeeds, error) {
 	return ft.GuestNeeds{Disks: h.disks, Reads: h.reads}, nil
 }
 
-// The host of a mirrored guest's copy needs no storage pool for a block device, because it chooses the place itself.
+// The host of a mirrored guest's replica needs no storage pool for a block device, because it chooses the place itself.
 // libvirt's own migrations do need one.
 func TestBlockDevicesOfAMirroredGuest(t *testing.T) {
 	for kind, want := range map[ft.Mechanism]int{ft.MechanismMirror: 2, ft.MechanismReplicated: 3} {

@@ -19,15 +19,15 @@ func refuse(code, format string, a ...any) *ft.Refusal {
 func JudgeHalves(o ft.Order) error {
 	named := func(h *ft.Half) bool { return h != nil && h.UUID != "" }
 	primary, secondary := named(o.Pair.Primary), named(o.Pair.Secondary)
-	colo := o.Pair.Mechanism.OneGuest()
+	oneGuest := o.Pair.Mechanism.OneGuest()
 	switch {
-	case o.Move.Unpaired && (primary || !secondary || colo || o.Move.From == "" || o.Move.To == ""):
+	case o.Move.Unpaired && (primary || !secondary || oneGuest || o.Move.From == "" || o.Move.To == ""):
 		return refuse(ft.RefusedNotSecondary, "order %s moves a guest that is in no pair: it must name the guest and both hosts, and no primary", o.ID)
 	case o.Move.Unpaired:
 		return nil
-	case !primary || !secondary && !colo || !secondary && o.Move.From != "":
+	case !primary || !secondary && !oneGuest || !secondary && o.Move.From != "":
 		return refuse(ft.RefusedNotSecondary, "order %s does not name both halves of %s", o.ID, o.Move.Pair)
-	case o.Move.To == "" && (!colo || o.Move.From == ""):
+	case o.Move.To == "" && (!oneGuest || o.Move.From == ""):
 		return refuse(ft.RefusedDestination, "order %s has no destination", o.ID)
 	}
 	return nil
@@ -89,7 +89,7 @@ func JudgeDestinationAtSource(host ft.HostID, o ft.Order, d Directory) error {
 // secondary. A secondary is always refused.
 func JudgeCarried(host ft.HostID, o ft.Order, g ft.Guest, found bool) error {
 	want := o.Pair.Primary
-	staysPaused := g.State == ft.GuestPaused && o.Pair.Mechanism == ft.MechanismMirror // COLO would resume it
+	staysPaused := g.State == ft.GuestPaused && o.Pair.Mechanism.Has(ft.DiskReplica) // COLO would resume it
 	switch {
 	case !found:
 		return refuse(ft.RefusedNotHere, "%s (%s) is not on %s", want.Domain, want.UUID, host)

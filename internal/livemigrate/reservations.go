@@ -67,7 +67,7 @@ func (b *Reservations) Again(now time.Time, o ft.Order, free ft.Resources, guest
 func Takes(r wire.ReservationRequest) ft.Resources {
 	d := r.Guest.Demand
 	d.HugeMiB = inHugePages(r)
-	if r.Order.Pair.Mechanism == ft.MechanismCOLO {
+	if r.Order.Pair.Mechanism.Has(ft.LockStep) {
 		return d.OfSecondary()
 	}
 	return d

@@ -125,7 +125,7 @@ var table = []metric{
 			}
 		}},
 	{name: "ftagent_pair_copy_lag_seconds", labels: []string{"pair"},
-		help: "How far the secondary is behind: time since the last checkpoint of a COLO pair, or since a mirrored guest's copy was cut off; 0: up to date.",
+		help: "How far the secondary is behind: time since the last checkpoint of a COLO pair, or since a mirrored guest's replica was cut off; 0: up to date.",
 		ofCluster: func(c *Cluster, put put) {
 			for name, lag := range c.Lags {
 				put(lag.Seconds(), name)

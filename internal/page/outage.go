@@ -18,9 +18,9 @@ func fates(o *ft.Outage, f *ft.FailoverTerms) (all []string) {
 		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guests whose other half could take over")
 		add(o.Paused, "mirrored guests on other hosts that are paused")
 	} else {
-		again, on := "can be started again from their copies", "can go on"
+		again, on := "can be started again from their replicas", "can go on"
 		if f != nil && f.Mode == "auto" {
-			again, on = "start again from their copies", "go on"
+			again, on = "start again from their replicas", "go on"
 		}
 		add(o.StartAgain-o.Confirm, "mirrored guests that "+again)
 		add(o.Confirm, "mirrored guests that wait for you to confirm that their hosts are off")

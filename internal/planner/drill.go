@@ -108,7 +108,7 @@ type DrillSummary struct {
 	Pairs         int `json:"pairs"`          // all pairs of the cluster
 	Unharmed      int `json:"unharmed"`       // pairs that lose nothing
 	LosePrimary   int `json:"lose_primary"`   // pairs whose secondary takes over
-	LoseSecondary int `json:"lose_secondary"` // pairs whose primary runs on alone
+	LoseSecondary int `json:"lose_secondary"` // pairs whose primary runs on standalone
 	// Pairs that run nowhere any more: both halves failed, or the only one.
 	Lost            int     `json:"lost"`
 	LostUnprotected int     `json:"lost_unprotected"`  // pairs among these that had one half only
@@ -280,7 +280,7 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 	out.Summary.Unharmed = len(c.t.Rows) - len(pairs)
 	for _, p := range orphans {
 		if c.sec[p] >= 0 {
-			c.unseat(p)
+			c.unassign(p)
 		}
 	}
 	for _, p := range pairs {

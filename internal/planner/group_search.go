@@ -37,7 +37,7 @@ type groupSearch struct {
 
 // groupGuest is a guest that may be moved.
 type groupGuest struct {
-	group, seat int // for a member: its group and its index in groupSearch.at; group -1: not a member
+	group, slot int // for a member: its group and its index in groupSearch.at; group -1: not a member
 	member      int
 	pair        int // the pair whose secondary it is; -1: none
 	need        ft.Resources
@@ -56,7 +56,7 @@ func newGroupSearch(t *fdmatrix.Table, o Options) *groupSearch {
 			if h < 0 {
 				continue
 			}
-			x := groupGuest{group: g, seat: len(at), member: i, pair: -1, need: group.Members[i].Demand, data: group.Members[i].MoveMiB()}
+			x := groupGuest{group: g, slot: len(at), member: i, pair: -1, need: group.Members[i].Demand, data: group.Members[i].MoveMiB()}
 			at = append(at, h)
 			if group.Members[i].Pair != "" {
 				if x.pair = w.grouped(&group.Members[i]); x.pair < 0 || !w.mayMove(x.pair) {
@@ -95,9 +95,9 @@ func (m *groupSearch) harm(g int) int { return m.judge.Harm(&m.groups[g], m.at[g
 // harmAt returns the harm of a member's group if the member were on another host.
 func (m *groupSearch) harmAt(i, host int) int {
 	x := &m.guests[i]
-	m.at[x.group][x.seat] = host
+	m.at[x.group][x.slot] = host
 	harm := m.harm(x.group)
-	m.at[x.group][x.seat] = m.here[i]
+	m.at[x.group][x.slot] = m.here[i]
 	return harm
 }
 
@@ -111,7 +111,7 @@ func (m *groupSearch) put(i, to int) {
 		m.w.free[to] = m.w.free[to].Sub(x.need)
 	}
 	if x.group >= 0 {
-		m.at[x.group][x.seat] = to
+		m.at[x.group][x.slot] = to
 		m.groups[x.group].Members[x.member].Host = m.w.s.Hosts[to].Name
 	}
 	m.here[i] = to

@@ -10,7 +10,7 @@ import (
 func carriedOut(t *fdmatrix.Table, hops []hop) int {
 	after := dependencies(t, hops)
 	order := byTail(t, hops, after)
-	x := &execution{seats: newWaves(t), hops: hops, waits: make([]int, len(hops)), next: make([][]int, len(hops)), rank: make([]int, len(hops))}
+	x := &execution{slots: newWaves(t), hops: hops, waits: make([]int, len(hops)), next: make([][]int, len(hops)), rank: make([]int, len(hops))}
 	for n, i := range order {
 		x.rank[i] = n
 		x.waits[i] = len(after[i])
@@ -34,7 +34,7 @@ func carriedOut(t *fdmatrix.Table, hops []hop) int {
 
 // execution simulates a plan.
 type execution struct {
-	seats   *waves // all in wave 0
+	slots   *waves // all in wave 0
 	hops    []hop
 	rank    []int // per hop: its index in the list
 	waits   []int // per hop: the number of hops that it still waits for
@@ -47,15 +47,15 @@ type execution struct {
 func (x *execution) start(t *fdmatrix.Table) {
 	wait := x.ready[:0]
 	for n, i := range x.ready {
-		if x.seats.total[0] >= x.seats.limits.Cluster {
+		if x.slots.total[0] >= x.slots.limits.Cluster {
 			wait = append(wait, x.ready[n:]...)
 			break
 		}
-		if !x.seats.room(x.hops[i], 0) {
+		if !x.slots.room(x.hops[i], 0) {
 			wait = append(wait, i)
 			continue
 		}
-		x.seats.take(x.hops[i], 0, 1)
+		x.slots.take(x.hops[i], 0, 1)
 		r := run{x.now + duration(t, x.hops[i].pair), i}
 		at, _ := slices.BinarySearchFunc(x.running, r, func(a, b run) int { return a.end - b.end })
 		x.running = slices.Insert(x.running, at, r)
@@ -67,7 +67,7 @@ func (x *execution) end() {
 	r := x.running[0]
 	x.running = slices.Delete(x.running, 0, 1)
 	x.now = r.end
-	x.seats.take(x.hops[r.hop], 0, -1)
+	x.slots.take(x.hops[r.hop], 0, -1)
 	for _, i := range x.next[r.hop] {
 		if x.waits[i]--; x.waits[i] == 0 {
 			at, _ := slices.BinarySearchFunc(x.ready, i, func(a, b int) int { return x.rank[a] - x.rank[b] })

@@ -34,7 +34,7 @@ type timing struct {
 	rank     []int32
 	blocks   []int32
 	next     [][]int32
-	seats    [4][]int
+	slots    [4][]int
 	ready    []int32
 	going    []run
 	cause    []int32 // per move: the move whose end let it start; -1: none
@@ -79,8 +79,8 @@ func newTiming(w *world, moves []step) (*timing, []stop) {
 	x.deps, x.next = make([][]int, n), make([][]int32, n)
 	x.end, x.tail, x.keys = make([]int, n), make([]int, n), make([]int, n)
 	x.order, x.rank, x.blocks, x.cause = make([]int32, n), make([]int32, n), make([]int32, n), make([]int32, n)
-	for k := range x.seats {
-		x.seats[k] = make([]int, hosts) // there are no more domains than hosts
+	for k := range x.slots {
+		x.slots[k] = make([]int, hosts) // there are no more domains than hosts
 	}
 	return x, seq
 }
@@ -205,8 +205,8 @@ func (x *timing) rankByTail(seq []stop) {
 
 // run simulates the plan: at any time, the first move in the order that can start does so.
 func (x *timing) run(seq []stop) int {
-	for k := range x.seats {
-		clear(x.seats[k])
+	for k := range x.slots {
+		clear(x.slots[k])
 	}
 	copy(x.at, x.from)
 	x.ready, x.going = x.ready[:0], x.going[:0]
@@ -225,7 +225,7 @@ func (x *timing) run(seq []stop) int {
 				break
 			}
 			m := seq[i]
-			if !x.seat(x.at[m.who], m.to, 1) {
+			if !x.assign(x.at[m.who], m.to, 1) {
 				wait = append(wait, i)
 				continue
 			}
@@ -246,7 +246,7 @@ func (x *timing) run(seq []stop) int {
 		now, ended = r.end, int32(r.hop)
 		x.end[r.hop] = now
 		m := seq[r.hop]
-		x.seat(x.at[m.who], m.to, -1)
+		x.assign(x.at[m.who], m.to, -1)
 		x.at[m.who] = m.to
 		for _, i := range x.next[r.hop] {
 			if x.blocks[i]--; x.blocks[i] == 0 {
@@ -260,19 +260,19 @@ func (x *timing) run(seq []stop) int {
 	}
 }
 
-// seat takes a slot under every limit, or with n < 0 returns it. false: a limit is reached.
-func (x *timing) seat(from, to int32, n int) bool {
+// assign takes a slot under every limit, or with n < 0 returns it. false: a limit is reached.
+func (x *timing) assign(from, to int32, n int) bool {
 	places := [4]int{hostOut: int(from), hostIn: int(to), domainOut: x.domain[from], domainIn: x.domain[to]}
 	if n > 0 {
 		for k, at := range places {
-			if x.limits[k] > 0 && at >= 0 && x.seats[k][at] >= x.limits[k] {
+			if x.limits[k] > 0 && at >= 0 && x.slots[k][at] >= x.limits[k] {
 				return false
 			}
 		}
 	}
 	for k, at := range places {
 		if at >= 0 {
-			x.seats[k][at] += n
+			x.slots[k][at] += n
 		}
 	}
 	return true

@@ -14,14 +14,14 @@ type waves struct {
 	of     []int       // per hop: its wave, from 1
 	full   int         // all waves up to this one have reached the cluster's limit
 	total  map[int]int // per wave: its number of hops
-	seats  map[seat]int
+	slots  map[slot]int
 }
 
-// seat combines a wave, a kind of limit, and a host or domain in one integer, because maps with integer keys
+// slot combines a wave, a kind of limit, and a host or domain in one integer, because maps with integer keys
 // are fast.
-type seat uint64
+type slot uint64
 
-func seatOf(wave, what, at int) seat { return seat(wave)<<34 | seat(what)<<32 | seat(uint32(at)) }
+func slotOf(wave, what, at int) slot { return slot(wave)<<34 | slot(what)<<32 | slot(uint32(at)) }
 
 // The kinds of limits.
 const (
@@ -34,7 +34,7 @@ const (
 func newWaves(t *fdmatrix.Table) *waves {
 	l := t.Snapshot.Policy.Limits
 	return &waves{limits: l, each: [4]*int{hostOut: &l.HostOut, hostIn: &l.HostIn, domainOut: l.DomainOut, domainIn: l.DomainIn},
-		domain: t.Policy().Of, total: map[int]int{}, seats: map[seat]int{}}
+		domain: t.Policy().Of, total: map[int]int{}, slots: map[slot]int{}}
 }
 
 func (v *waves) add(h hop, after []int) {
@@ -57,7 +57,7 @@ func (v *waves) take(h hop, wave, n int) {
 	v.total[wave] += n
 	for what, at := range v.places(h) {
 		if v.each[what] != nil {
-			v.seats[seatOf(wave, what, at)] += n
+			v.slots[slotOf(wave, what, at)] += n
 		}
 	}
 }
@@ -71,7 +71,7 @@ func (v *waves) room(h hop, wave int) bool {
 		return false
 	}
 	for what, at := range v.places(h) {
-		if most := v.each[what]; most != nil && v.seats[seatOf(wave, what, at)] >= *most {
+		if most := v.each[what]; most != nil && v.slots[slotOf(wave, what, at)] >= *most {
 			return false
 		}
 	}

@@ -174,11 +174,11 @@ func (w *world) heed(g goal, o Options) bool {
 		return false
 	}
 	x := w.protect(o.Protect)
-	if len(x.seats) == 0 {
+	if len(x.slots) == 0 {
 		return false
 	}
 	s := w.snapshot()
-	for p, h := range x.seats {
+	for p, h := range x.slots {
 		half := *s.Pairs[p].Primary
 		half.Host = s.Hosts[h].Name
 		s.Pairs[p].Secondary = &half
@@ -188,7 +188,7 @@ func (w *world) heed(g goal, o Options) bool {
 	then.optimal(g)
 	first, heeded := len(w.hops), false
 	for _, h := range then.hops {
-		if _, isNew := x.seats[h.pair]; isNew {
+		if _, isNew := x.slots[h.pair]; isNew {
 			if to, said := w.rather[h.pair]; !said || to != h.to {
 				w.rather[h.pair], heeded = h.to, true
 			}

@@ -159,7 +159,7 @@ const (
 )
 
 // others returns the best places other than the chosen one, at most o.Others.
-func (x *placer) others(hosts []seatPrice, taken [2]int, o PlaceOptions) []PlacedPair {
+func (x *placer) others(hosts []hostPrice, taken [2]int, o PlaceOptions) []PlacedPair {
 	primaries := hosts
 	if o.COLO {
 		primaries = x.candidates(first)
@@ -174,7 +174,7 @@ func (x *placer) others(hosts []seatPrice, taken [2]int, o PlaceOptions) []Place
 }
 
 // candidates returns the hosts that can take a half, cheapest first, then the others.
-func (x *placer) candidates(half int) []seatPrice {
+func (x *placer) candidates(half int) []hostPrice {
 	return byPrice(x.t.Snapshot.Hosts, func(h int) (ft.Exclusion, string) { return x.verdict(half, h) }, func(h int) float64 { return x.price(half, h) })
 }
 
@@ -203,15 +203,15 @@ func (x *placer) takes(half, h int) bool {
 // alike returns a function for pairs whose halves have the same size. Each call returns the place of the next
 // pair. The places are chosen so that as many of the n pairs as possible get one.
 func (x *placer) alike(n int) func() ([2]int, bool) {
-	seats := x.countSeats(n)
-	left := min(n, seats.pairs())
+	slots := x.countSlots(n)
+	left := min(n, slots.pairs())
 	return func() ([2]int, bool) {
 		if left == 0 {
 			return [2]int{}, false
 		}
-		two := x.two(seats.scarce(left))
+		two := x.two(slots.scarce(left))
 		for _, h := range two {
-			seats.take(x.of[h])
+			slots.take(x.of[h])
 		}
 		left--
 		return two, true
@@ -289,8 +289,8 @@ func (x *placer) cheapest(half int, in func(domain int) bool) (best int, low flo
 // best returns the n best combinations of a primary's and a secondary's host in different fault domains. For
 // these, it is enough to look at the n best hosts of each domain, and at n+1 domains. If the halves are
 // alike, the better host gets the primary.
-func (x *placer) best(primaries, secondaries []seatPrice, n int, alike bool) [][2]int {
-	few := func(hosts []seatPrice) (out []seatPrice) {
+func (x *placer) best(primaries, secondaries []hostPrice, n int, alike bool) [][2]int {
+	few := func(hosts []hostPrice) (out []hostPrice) {
 		taken := map[int]int{}
 		for _, s := range hosts {
 			d := x.of[s.host]
@@ -340,12 +340,12 @@ func (x *placer) place(at [2]int) PlacedPair {
 	}
 }
 
-func (x *placer) verdicts(hosts []seatPrice) []Candidate {
+func (x *placer) verdicts(hosts []hostPrice) []Candidate {
 	return candidates(x.t, x.apart, hosts, func(h int) ft.Resources { return x.c.left[h].resources() })
 }
 
 // whyNone says why no two hosts can take a pair, and names the smallest change that would help.
-func (x *placer) whyNone(hosts []seatPrice) (reason, remedy string) {
+func (x *placer) whyNone(hosts []hostPrice) (reason, remedy string) {
 	layer := x.t.Layer(x.apart.Level)
 	in, there := -1, -1 // the only domain with room, and a host in it
 	for _, s := range hosts {

@@ -43,9 +43,9 @@ type Options struct {
 	// Protect says which COLO pairs without a secondary get one. The approaches swap and move use it only
 	// with ProtectOptions.Only, because they fix violations of the separation only.
 	Protect ProtectOptions
-	// Seats names the preferred host for a pair's new secondary. If that host cannot take it, or if the pair
+	// Preferred names the preferred host for a pair's new secondary. If that host cannot take it, or if the pair
 	// is not listed, the secondary goes where it leaves the load most even.
-	Seats map[string]ft.HostID
+	Preferred map[string]ft.HostID
 	// Groups names the groups to repair; nil: all. Members of others move only as secondaries of their pairs.
 	// No move makes any group worse, listed or not.
 	Groups []string
@@ -103,7 +103,7 @@ func planPairs(s ft.Snapshot, o Options) (ft.Plan, error) {
 	}
 	var x *protection
 	if o.Protect.Only || plan.Approach == ft.ApproachOptimal {
-		w.prefer(o.Seats)
+		w.prefer(o.Preferred)
 		x = w.protect(o.Protect)
 		plan.Moves = x.moves(plan.Moves)
 	}
@@ -211,12 +211,12 @@ func (o ProtectOptions) check(s ft.Snapshot) error {
 
 // then returns the table of the cluster after the plan.
 func (w *world) then(x *protection) *fdmatrix.Table {
-	if len(w.hops) == 0 && (x == nil || len(x.seats) == 0) {
+	if len(w.hops) == 0 && (x == nil || len(x.slots) == 0) {
 		return w.t
 	}
 	s := w.snapshot()
 	if x != nil {
-		for p, h := range x.seats {
+		for p, h := range x.slots {
 			s.Pairs[p].Secondary = &ft.Half{Domain: w.s.Pairs[p].Primary.Domain, Host: w.s.Hosts[h].Name}
 		}
 	}

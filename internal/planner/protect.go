@@ -29,7 +29,7 @@ func (o ProtectOptions) wants(pair string) bool {
 type protection struct {
 	w       *world
 	o       ProtectOptions
-	seats   map[int]int        // by pair: the host of its new secondary
+	slots   map[int]int        // by pair: the host of its new secondary
 	whyNot  map[int]ft.Problem // by pair: why it gets none
 	sure    *scene             // with the room that is free regardless of which moves have ended
 	later   *scene             // with the room that is free when all moves have ended
@@ -45,7 +45,7 @@ type protection struct {
 // however long the moves take. The secondary also waits for the moves of pairs that share a rule with it,
 // because the choice of host depends on where those end.
 func (w *world) protect(o ProtectOptions) *protection {
-	x := &protection{w: w, o: o, seats: map[int]int{}, whyNot: map[int]ft.Problem{}}
+	x := &protection{w: w, o: o, slots: map[int]int{}, whyNot: map[int]ft.Problem{}}
 	var pairs []int
 	for p := range w.sec {
 		if w.lacksSecondary(p) && o.wants(w.s.Pairs[p].Name) {
@@ -68,13 +68,13 @@ func (w *world) protect(o ProtectOptions) *protection {
 		return cmp.Or(cmp.Compare(w.data(q), w.data(p)), cmp.Compare(p, q))
 	})
 	for more := true; more; { // a pair that a rule kept off every host may find one after another pair did
-		seated := len(x.seats)
+		assigned := len(x.slots)
 		for _, p := range pairs {
-			if _, has := x.seats[p]; !has && (seated == 0 || len(w.rules.of[p]) > 0) {
-				x.seat(p, pairs)
+			if _, has := x.slots[p]; !has && (assigned == 0 || len(w.rules.of[p]) > 0) {
+				x.assign(p, pairs)
 			}
 		}
-		more = len(x.seats) > seated
+		more = len(x.slots) > assigned
 	}
 	return x
 }
@@ -94,7 +94,7 @@ func (w *world) sceneWith(left []amounts) *scene {
 	return c
 }
 
-func (x *protection) seat(p int, all []int) {
+func (x *protection) assign(p int, all []int) {
 	if why := x.w.s.Pairs[p].Suspended; why != "" {
 		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl backup %s --end ends that", x.w.s.Pairs[p].Name)}
 		return
@@ -117,10 +117,10 @@ func (x *protection) seat(p int, all []int) {
 		return
 	}
 	delete(x.whyNot, p)
-	x.seats[p] = h
+	x.slots[p] = h
 	x.leaning = append(x.leaning, p)
-	x.sure.seat(p, h)
-	x.later.seat(p, h)
+	x.sure.assign(p, h)
+	x.later.assign(p, h)
 }
 
 // heeded returns the preferred host of the new secondary (see heed and prefer), if it can take it. -1: none.
@@ -219,7 +219,7 @@ func (x *protection) moves(moves []ft.Move) []ft.Move {
 		v.take(hop{from: host[m.From], to: host[m.To]}, m.Wave, 1)
 	}
 	for _, p := range x.leaning {
-		pair, h := &w.s.Pairs[p], x.seats[p]
+		pair, h := &w.s.Pairs[p], x.slots[p]
 		after := x.after(p, h, moves)
 		v.add(hop{pair: p, from: w.t.Rows[p].Primary, to: h}, after)
 		m := ft.Move{
@@ -245,7 +245,7 @@ func (x *protection) moves(moves []ft.Move) []ft.Move {
 func (x *protection) after(p, h int, moves []ft.Move) []int {
 	w := x.w
 	demand, room := w.need[p], w.s.Hosts[h].Free
-	for q, at := range x.seats { // the order does not matter for a sum
+	for q, at := range x.slots { // the order does not matter for a sum
 		if at == h && q != p {
 			demand = demand.Add(w.need[q])
 		}
@@ -294,7 +294,7 @@ func (x *protection) step(moves []ft.Move, last [][]int) (ft.PlanStep, bool) {
 
 // count adds the new secondaries to a matrix.
 func (x *protection) count(cells [][]int) {
-	for p, h := range x.seats {
+	for p, h := range x.slots {
 		x.w.t.Count(cells, x.w.t.Rows[p].Primary, h, 1)
 	}
 }
@@ -337,7 +337,7 @@ func (w *world) unprotect(name string) ([]ft.Move, error) {
 	pair := &w.s.Pairs[p]
 	switch {
 	case !pair.Mechanism.OneGuest():
-		return nil, fmt.Errorf("pair %s is %v: only a COLO pair is ended so; ftctl pair unset %s takes the mark from its guests", name, pair.Mechanism, name)
+		return nil, fmt.Errorf("pair %s is %v: only a mirrored guest or a COLO pair is unprotected; ftctl pair unset %s removes the metadata of its guests", name, pair.Mechanism, name)
 	case pair.Conflict != "":
 		return nil, fmt.Errorf("pair %s is frozen: %s", name, pair.Conflict)
 	case pair.Primary == nil:

@@ -14,24 +14,24 @@ func (d *drill) protect(pairs []int) {
 	c := d.c
 	order := slices.Clone(pairs)
 	slices.SortFunc(order, func(p, q int) int { return cmp.Or(cmp.Compare(d.size[q], d.size[p]), cmp.Compare(p, q)) })
-	left := d.seatAll(order, false)
+	left := d.assignAll(order, false)
 	if left == 0 {
 		return
 	}
-	best := d.unseatAll(order)
+	best := d.unassignAll(order)
 	hosts := d.choices(order)
 	narrow, smallest := slices.Clone(order), slices.Clone(order)
 	slices.SortStableFunc(narrow, func(p, q int) int { return hosts[p] - hosts[q] })
 	slices.Reverse(smallest)
 	for _, other := range [][]int{narrow, smallest} {
-		n := d.seatAll(other, true)
-		if seats := d.unseatAll(order); n < left {
-			left, best = n, seats
+		n := d.assignAll(other, true)
+		if slots := d.unassignAll(order); n < left {
+			left, best = n, slots
 		}
 	}
 	for i, p := range order {
 		if best[i] >= 0 {
-			c.seat(p, best[i])
+			c.assign(p, best[i])
 		}
 	}
 	looks := wayLooks
@@ -73,17 +73,17 @@ func (d *drill) makeWay(p int, all []int, depth int, looks *int) bool {
 			if !c.w.need[p].Fits(c.left[h].resources().Add(c.w.need[q])) {
 				continue
 			}
-			c.unseat(q)
-			c.seat(p, h)
+			c.unassign(q)
+			c.assign(p, h)
 			if to := c.choose(q, true, all); to >= 0 {
-				c.seat(q, to)
+				c.assign(q, to)
 				return true
 			}
 			if depth > 1 && d.makeWay(q, all, depth-1, looks) {
 				return true
 			}
-			c.unseat(p)
-			c.seat(q, h)
+			c.unassign(p)
+			c.assign(q, h)
 		}
 	}
 	return false
@@ -116,10 +116,10 @@ func (d *drill) choices(pairs []int) map[int]int {
 	return out
 }
 
-func (d *drill) seatAll(order []int, tight bool) (left int) {
+func (d *drill) assignAll(order []int, tight bool) (left int) {
 	for _, p := range order {
 		if h := d.c.choose(p, tight, order); h >= 0 {
-			d.c.seat(p, h)
+			d.c.assign(p, h)
 		} else {
 			left++
 		}
@@ -127,12 +127,12 @@ func (d *drill) seatAll(order []int, tight bool) (left int) {
 	return left
 }
 
-// unseatAll removes the new secondaries and returns the hosts on which they were; -1: none.
-func (d *drill) unseatAll(order []int) []int {
+// unassignAll removes the new secondaries and returns the hosts on which they were; -1: none.
+func (d *drill) unassignAll(order []int) []int {
 	were := make([]int, len(order))
 	for i, p := range order {
 		if were[i] = d.c.sec[p]; were[i] >= 0 {
-			d.c.unseat(p)
+			d.c.unassign(p)
 		}
 	}
 	return were

@@ -54,8 +54,8 @@ func SecondaryHosts(s ft.Snapshot, pairs []string, guests []ft.Pair) (map[string
 }
 
 // prefer sets the preferred hosts of new secondaries, as chosen earlier by SecondaryHosts.
-func (w *world) prefer(seats map[string]ft.HostID) {
-	if len(seats) == 0 {
+func (w *world) prefer(slots map[string]ft.HostID) {
+	if len(slots) == 0 {
 		return
 	}
 	w.preferred = true
@@ -64,7 +64,7 @@ func (w *world) prefer(seats map[string]ft.HostID) {
 		at[w.s.Hosts[h].Name] = h
 	}
 	for p := range w.s.Pairs {
-		if h, there := at[seats[w.s.Pairs[p].Name]]; there {
+		if h, there := at[slots[w.s.Pairs[p].Name]]; there {
 			w.rather[p] = h
 		}
 	}

@@ -24,7 +24,7 @@ func toBe(name string, on ft.HostID, memory int64) ft.Pair {
 	return ft.Pair{Name: name, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Domain: name, Host: on}, Demand: ft.Resources{CPU: 1, MemoryMiB: memory}}
 }
 
-func TestSeats(t *testing.T) {
+func TestSecondaryHosts(t *testing.T) {
 	tests := []struct {
 		name   string
 		s      ft.Snapshot
@@ -57,17 +57,17 @@ func TestSeats(t *testing.T) {
 			}
 			var nobody []string
 			for _, g := range tt.guests {
-				seat := got[g.Name]
-				if seat.Host == "" {
+				slot := got[g.Name]
+				if slot.Host == "" {
 					nobody = append(nobody, g.Name)
-					if seat.Why == "" {
+					if slot.Why == "" {
 						t.Errorf("%s gets no place, and nobody says why", g.Name)
 					}
 					continue
 				}
-				taken[seat.Host] += g.Demand.MemoryMiB
-				if hosts[seat.Host].Labels.Rack == hosts[g.Primary.Host].Labels.Rack {
-					t.Errorf("%s on %s gets %s, in the same rack", g.Name, g.Primary.Host, seat.Host)
+				taken[slot.Host] += g.Demand.MemoryMiB
+				if hosts[slot.Host].Labels.Rack == hosts[g.Primary.Host].Labels.Rack {
+					t.Errorf("%s on %s gets %s, in the same rack", g.Name, g.Primary.Host, slot.Host)
 				}
 			}
 			for h, n := range taken {
@@ -83,13 +83,13 @@ func TestSeats(t *testing.T) {
 }
 
 // A secondary goes to the host that was chosen for it, unless that has no room or a rule forbids it.
-func TestSeatsAreKept(t *testing.T) {
+func TestPreferredHostsAreKept(t *testing.T) {
 	s := racksOf(8192, 8192, 32768, 8192, 8192, 1024)
 	s.Pairs = []ft.Pair{toBe("a", "h1", 4096), toBe("b", "h1", 4096), toBe("c", "h1", 4096)}
 	s.Rules = []ft.Rule{{Name: "apart", Type: ft.RuleAntiAffinity, Members: []string{"a", "c"}, Level: ft.LevelHost}}
 	plan, err := planner.Plan(s, planner.Options{
-		Protect: planner.ProtectOptions{Pairs: []string{"a", "b", "c"}, Only: true},
-		Seats:   map[string]ft.HostID{"a": "h4", "b": "h6", "c": "h4"},
+		Protect:   planner.ProtectOptions{Pairs: []string{"a", "b", "c"}, Only: true},
+		Preferred: map[string]ft.HostID{"a": "h4", "b": "h6", "c": "h4"},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -29,11 +29,11 @@ const newProcessesMost = 8
 // until somebody deletes them.
 func NewProcesses(s ft.Snapshot, guest ft.Pair, wish wire.MigrateWish) (all []NewProcess, why string, err error) {
 	home := guest.Primary.Host
-	type seat struct {
+	type slot struct {
 		host ft.HostID
 		left float64
 	}
-	var seats []seat
+	var slots []slot
 	for _, h := range s.Hosts {
 		no := ""
 		_, closed := h.Closed()
@@ -53,12 +53,12 @@ func NewProcesses(s ft.Snapshot, guest ft.Pair, wish wire.MigrateWish) (all []Ne
 			why = cmp.Or(why, no)
 			continue
 		}
-		seats = append(seats, seat{h.Name, s.Policy.Weights.RA(h.Free.Sub(guest.Demand))})
+		slots = append(slots, slot{h.Name, s.Policy.Weights.RA(h.Free.Sub(guest.Demand))})
 	}
-	slices.SortFunc(seats, func(a, b seat) int {
+	slices.SortFunc(slots, func(a, b slot) int {
 		return cmp.Or(cmp.Compare(b.left, a.left), text.CompareNatural(a.host, b.host))
 	})
-	for i, c := range seats[:min(len(seats), newProcessesMost)] {
+	for i, c := range slots[:min(len(slots), newProcessesMost)] {
 		then, no, err := secondaryAfter(s, guest, c.host, wish)
 		if err != nil {
 			return nil, "", err
@@ -113,7 +113,7 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, via ft.HostID, wish wire.Migra
 }
 
 // AfterNewProcess returns the snapshot in which the secondary of a guest is planned. If the last run has migrated the guest for it,
-// the guest's old images are still on the host that it has left, and in the way of a copy.
+// the guest's old images are still on the host that it has left, and in the way of a replica.
 func AfterNewProcess(s ft.Snapshot, last *ft.Run, pair string) ft.Snapshot {
 	p := ft.PairByName(s.Pairs, pair)
 	if last == nil || p == nil || p.Primary == nil || p.CopyGiB == 0 {

@@ -36,14 +36,14 @@ func newScene(t *fdmatrix.Table) *scene {
 	return c
 }
 
-// seat puts a pair's secondary on a host; unseat removes it.
-func (c *scene) seat(p, h int) {
+// assign puts a pair's secondary on a host; unassign removes it.
+func (c *scene) assign(p, h int) {
 	x := loadOf(c.w.need[p])
 	c.take(h, &x)
 	c.sec[p] = h
 }
 
-func (c *scene) unseat(p int) {
+func (c *scene) unassign(p int) {
 	x := loadOf(c.w.need[p])
 	c.give(c.sec[p], &x)
 	c.sec[p] = -1

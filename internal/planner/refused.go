@@ -24,8 +24,8 @@ type Candidate struct {
 	Why      string       `json:"why,omitempty"` // why it may not, in a few words with the numbers
 }
 
-// seatPrice is the verdict on a host, and its price if it can take the half.
-type seatPrice struct {
+// hostPrice is the verdict on a host, and its price if it can take the half.
+type hostPrice struct {
 	host  int
 	e     ft.Exclusion
 	why   string
@@ -34,23 +34,23 @@ type seatPrice struct {
 
 // byPrice returns the hosts that can take a half, cheapest first, then the others by name. Hosts of one price are in natural
 // order, in which the planner takes them.
-func byPrice(hosts []ft.Host, verdict func(h int) (ft.Exclusion, string), price func(h int) float64) []seatPrice {
-	out := make([]seatPrice, len(hosts))
+func byPrice(hosts []ft.Host, verdict func(h int) (ft.Exclusion, string), price func(h int) float64) []hostPrice {
+	out := make([]hostPrice, len(hosts))
 	for h := range out {
-		s := seatPrice{host: h}
+		s := hostPrice{host: h}
 		if s.e, s.why = verdict(h); s.e == ft.ExcludedNot {
 			s.price = price(h)
 		}
 		out[h] = s
 	}
-	slices.SortFunc(out, func(a, b seatPrice) int {
+	slices.SortFunc(out, func(a, b hostPrice) int {
 		return cmp.Or(cmp.Compare(min(a.e, 1), min(b.e, 1)), cmp.Compare(a.price, b.price), cmp.Compare(a.host, b.host))
 	})
 	return out
 }
 
 // candidates converts the result of byPrice for output.
-func candidates(t *fdmatrix.Table, need fdmatrix.Need, hosts []seatPrice, free func(h int) ft.Resources) []Candidate {
+func candidates(t *fdmatrix.Table, need fdmatrix.Need, hosts []hostPrice, free func(h int) ft.Resources) []Candidate {
 	layer, out := t.Layer(need.Level), make([]Candidate, len(hosts))
 	for i, s := range hosts {
 		left := free(s.host)

@@ -25,9 +25,9 @@ func OptionsOf(policy ft.Policy, r wire.PlanRequest) (Options, error) {
 	}
 	if len(r.ProtectAll) > 0 {
 		o.Protect = ProtectOptions{Only: true}
-		o.Seats = make(map[string]ft.HostID, len(r.ProtectAll))
+		o.Preferred = make(map[string]ft.HostID, len(r.ProtectAll))
 		for _, p := range r.ProtectAll {
-			o.Protect.Pairs, o.Seats[p.Pair] = append(o.Protect.Pairs, p.Pair), p.Host
+			o.Protect.Pairs, o.Preferred[p.Pair] = append(o.Protect.Pairs, p.Pair), p.Host
 		}
 	}
 	if r.Even > 0 && r.Approach == nil {

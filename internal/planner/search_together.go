@@ -53,7 +53,7 @@ func (w *world) leadTo(rule int, m *measure) []step {
 	var bestData int64
 	bestLoad := 0.0
 	for _, d := range domains {
-		moves, fit := w.seatTogether(members, r, d, inside[d], m)
+		moves, fit := w.assignTogether(members, r, d, inside[d], m)
 		if fit && len(moves) > 0 && (best == nil || len(moves) <= len(best)) && w.rules.kept(before) && w.countAstray(rule) < now {
 			data, load := int64(0), m.of(w.free)
 			for _, s := range moves {
@@ -71,9 +71,9 @@ func (w *world) leadTo(rule int, m *measure) []step {
 	return best
 }
 
-// seatTogether moves the members of a rule to hosts of one domain, unless they are already there and may
+// assignTogether moves the members of a rule to hosts of one domain, unless they are already there and may
 // stay. It reports whether it found a host for each.
-func (w *world) seatTogether(members []int, r *rule, domain int, hosts []int, m *measure) (moves []step, fit bool) {
+func (w *world) assignTogether(members []int, r *rule, domain int, hosts []int, m *measure) (moves []step, fit bool) {
 	for _, p := range members {
 		from := w.sec[p]
 		if from < 0 || r.of[from] == domain && !w.misplaced(p) {

@@ -73,8 +73,8 @@ func TestAPlanSaysThatNoHostCanRunASecondary(t *testing.T) {
 			t.Errorf("got %q, want %q in it", u.Reason, want)
 		}
 	}
-	if seats, err := planner.SecondaryHosts(s, []string{"alone"}, nil); err != nil || !strings.Contains(seats["alone"].Why, want) {
-		t.Errorf("for many guests: %+v, %v", seats, err)
+	if slots, err := planner.SecondaryHosts(s, []string{"alone"}, nil); err != nil || !strings.Contains(slots["alone"].Why, want) {
+		t.Errorf("for many guests: %+v, %v", slots, err)
 	}
 }
 

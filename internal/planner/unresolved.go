@@ -33,7 +33,7 @@ func (w *world) unresolved(a ft.Approach, x *protection, then *fdmatrix.Table) [
 		}
 		problem := w.explain(p, w.fixed(p), a)
 		if x != nil {
-			if _, seated := x.seats[p]; seated {
+			if _, assigned := x.slots[p]; assigned {
 				if problem, broken := left(then, p); broken && !x.o.Only {
 					problem.Pair = w.s.Pairs[p].Name
 					out = append(out, problem)

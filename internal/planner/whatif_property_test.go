@@ -183,23 +183,23 @@ func checkOutcome(t *rapid.T, e planner.Explanation, plan ft.Plan) {
 	}
 }
 
-// seating is the problem that a drill solves: pairs that need a new secondary, and the free resources of the
+// assignment is the problem that a drill solves: pairs that need a new secondary, and the free resources of the
 // hosts.
-type seating struct {
+type assignment struct {
 	n    byName
 	down map[ft.HostID]bool
 	runs map[string]ft.HostID // per pair: the host where it keeps running
 	free map[ft.HostID]ft.Resources
 }
 
-func (x *seating) may(pair string, host ft.HostID) bool {
+func (x *assignment) may(pair string, host ft.HostID) bool {
 	p, h := x.n.pairs[pair], x.n.hosts[host]
 	level := p.Level(x.n.s.Policy)
 	return !x.down[host] && h.Open() && separate(h, x.n.hosts[x.runs[pair]], level) && p.Demand.Fits(x.free[host])
 }
 
 // most tries every combination and returns how many of the pairs can get a secondary at the same time.
-func (x *seating) most(pairs []string) int {
+func (x *assignment) most(pairs []string) int {
 	if len(pairs) == 0 {
 		return 0
 	}
@@ -219,7 +219,7 @@ func (x *seating) most(pairs []string) int {
 // A drill counts the halves on the failed hosts correctly, and a COLO secondary that takes over frees its
 // cache. Each new secondary has room and is in another fault domain. No other choice gives more pairs a
 // secondary, and with the room that is reported as missing, all pairs that more room can help get one.
-func TestDrillAgainstEverySeating(t *testing.T) {
+func TestDrillAgainstEveryAssignment(t *testing.T) {
 	cases, short := 0, 0
 	for seed := range uint64(4000) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
@@ -241,7 +241,7 @@ func TestDrillAgainstEverySeating(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		x := seating{named(s), map[ft.HostID]bool{victim: true}, map[string]ft.HostID{}, map[ft.HostID]ft.Resources{}}
+		x := assignment{named(s), map[ft.HostID]bool{victim: true}, map[string]ft.HostID{}, map[ft.HostID]ft.Resources{}}
 		for name, h := range x.n.hosts {
 			x.free[name] = h.Free
 		}
@@ -262,7 +262,7 @@ func TestDrillAgainstEverySeating(t *testing.T) {
 			}
 		}
 		best := x.most(survivors)
-		seated := 0
+		assigned := 0
 		for _, p := range r.Pairs {
 			if p.RunsOn != x.runs[p.Pair] {
 				t.Fatalf("seed %d: %+v, want that it runs on %q", seed, p, x.runs[p.Pair])
@@ -274,15 +274,15 @@ func TestDrillAgainstEverySeating(t *testing.T) {
 				t.Fatalf("seed %d: %+v: it may not stand there", seed, p)
 			}
 			x.free[p.NewSecondary] = x.free[p.NewSecondary].Sub(x.n.pairs[p.Pair].Demand)
-			seated++
+			assigned++
 		}
-		if seated != r.Summary.ProtectedAgain || len(survivors)-seated != r.Summary.NotProtected {
-			t.Fatalf("seed %d: %d of %d seated, summary %+v", seed, seated, len(survivors), r.Summary)
+		if assigned != r.Summary.ProtectedAgain || len(survivors)-assigned != r.Summary.NotProtected {
+			t.Fatalf("seed %d: %d of %d assigned, summary %+v", seed, assigned, len(survivors), r.Summary)
 		}
 		if len(survivors) > 1 {
 			cases++
-			if seated < best {
-				t.Errorf("seed %d: %d are seated, %d could be", seed, seated, best)
+			if assigned < best {
+				t.Errorf("seed %d: %d are assigned, %d could be", seed, assigned, best)
 			}
 		}
 		if len(r.MissingOn) == 0 {
@@ -399,10 +399,10 @@ func TestPlaceAllThatFit(t *testing.T) {
 	short := 0
 	for seed := range uint64(2000) {
 		rnd := rand.New(rand.NewPCG(seed, 6))
-		s, seats := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}, make([]int, 2+rnd.IntN(3))
-		for h := range len(seats) + rnd.IntN(3) {
-			rack, n := h%len(seats), rnd.IntN(5)
-			seats[rack] += n
+		s, slots := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}, make([]int, 2+rnd.IntN(3))
+		for h := range len(slots) + rnd.IntN(3) {
+			rack, n := h%len(slots), rnd.IntN(5)
+			slots[rack] += n
 			room := ft.Resources{CPU: int64(2*n + rnd.IntN(2)), MemoryMiB: 100, DiskGiB: 100, NICMbps: 100}
 			s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprint("h", h)), Labels: ft.Labels{Rack: fmt.Sprint("r", rack)}, Free: room, Capacity: room.Add(ft.Resources{CPU: int64(rnd.IntN(9))})})
 		}
@@ -411,9 +411,9 @@ func TestPlaceAllThatFit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		most := mostPairs(seats)
+		most := mostPairs(slots)
 		if want := min(copies, most); len(p.Places) != want || (want < copies) != (p.Remedy != "") {
-			t.Fatalf("seed %d: %d of %d copies have a place, want %d; racks have room for %v halves; remedy %q", seed, len(p.Places), copies, want, seats, p.Remedy)
+			t.Fatalf("seed %d: %d of %d copies have a place, want %d; racks have room for %v halves; remedy %q", seed, len(p.Places), copies, want, slots, p.Remedy)
 		}
 		if most < copies {
 			short++
@@ -424,20 +424,20 @@ func TestPlaceAllThatFit(t *testing.T) {
 	}
 }
 
-// mostPairs tries all ways to put pairs into seats of different domains.
-func mostPairs(seats []int) int {
+// mostPairs tries all ways to put pairs into slots of different domains.
+func mostPairs(slots []int) int {
 	most := 0
-	for a := range seats {
+	for a := range slots {
 		for b := range a {
-			if seats[a] > 0 && seats[b] > 0 {
-				seats[a]--
-				seats[b]--
-				if n := 1 + mostPairs(seats); n > most {
+			if slots[a] > 0 && slots[b] > 0 {
+				slots[a]--
+				slots[b]--
+				if n := 1 + mostPairs(slots); n > most {
 					most = n
 				}
-				seats[a]++
-				seats[b]++
-				if most == sum(seats)/2 {
+				slots[a]++
+				slots[b]++
+				if most == sum(slots)/2 {
 					return most
 				}
 			}

@@ -99,7 +99,7 @@ func TestExplainWithWishes(t *testing.T) {
 // already down. No new secondary breaks an anti-affinity rule, or an affinity rule whose other members are
 // all in one domain.
 func TestDrillWithRules(t *testing.T) {
-	seated := 0
+	assigned := 0
 	for seed := range uint64(1500 * *moreTruth) {
 		rnd := rand.New(rand.NewPCG(seed, 43))
 		s, _ := wished(rnd)
@@ -156,7 +156,7 @@ func TestDrillWithRules(t *testing.T) {
 				continue
 			}
 			want.ProtectedAgain++
-			seated++
+			assigned++
 			then[p] = r.hosts[line.NewSecondary]
 			s := float64(r.s.Pairs[p].Demand.MemoryMiB + 1024*r.s.Pairs[p].CopyGiB)
 			longest, all = max(longest, s), all+s
@@ -186,8 +186,8 @@ func TestDrillWithRules(t *testing.T) {
 			}
 		}
 	}
-	if seated < 300 {
-		t.Errorf("only %d new secondaries: that shows little", seated)
+	if assigned < 300 {
+		t.Errorf("only %d new secondaries: that shows little", assigned)
 	}
 }
 

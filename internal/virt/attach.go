@@ -12,7 +12,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// The process of a copy has the guest's disks on shared storage only when the guest moves there. That process may end while the guest
+// A replica's process has the guest's disks on shared storage only when the guest moves there. That process may end while the guest
 // stays where it is. libvirt would then give the files to root, on all hosts. So it is told to leave their labels alone.
 
 // Attachable returns the guest's disks for StartWaiting; none if it has none on shared storage. Of the others only the names and the

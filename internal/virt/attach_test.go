@@ -77,7 +77,7 @@ func TestOverlaysOfWhatAGuestHasLeft(t *testing.T) {
 	}
 }
 
-// The process of a copy has the guest's disks in the guest's order, so that it boots from the same one. The copies stay where they are.
+// A replica's process has the guest's disks in the guest's order, so that it boots from the same one. The copies stay where they are.
 func TestSharedDisksKeepTheirPlaces(t *testing.T) {
 	g, err := readDefinition(guestWith(t, nil, nfsDisk+localDisk+cephDisk), someStorage)
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// Names in QEMU for the objects that a COLO pair adds. Both halves use the same names, because a promoted secondary is
+// Names in QEMU for the objects that protection adds. Both halves use the same names, because a promoted secondary is
 // the next primary.
 const (
 	firstQuorum  = "colo-disk0" // the guest's first disk
@@ -24,8 +24,8 @@ const (
 	coloRewriter = "rew0"
 )
 
-// Definition is a guest's definition with what COLO needs to know. The definition of a secondary is made from that
-// of its primary.
+// Definition is a guest's definition with what its protection needs to know. The definition of a secondary is made from
+// that of its primary.
 type Definition struct {
 	guest       ft.GuestSpec
 	d           libvirtxml.Domain    // without our arguments
@@ -39,10 +39,10 @@ type Definition struct {
 	inArguments bool                    // its disk is defined in QEMU's arguments: see coloargs.go
 }
 
-// Guest returns what COLO needs to know about the guest.
+// Guest returns what its protection needs to know about the guest.
 func (g *Definition) Guest() ft.GuestSpec { return g.guest }
 
-// ReadSpec parses the definition of an ordinary guest, or of a COLO half. The error lists everything that COLO does not
+// ReadSpec parses the definition of an ordinary guest, or of a protected half. The error lists what protection does not
 // support in this guest.
 func ReadSpec(doc string) (*Definition, error) { return readDefinition(doc, sharing{}) }
 
@@ -133,7 +133,7 @@ func (g *Definition) readDisks() (errs []error) {
 	return errs
 }
 
-// refusedDisk lists what COLO does not support in a disk.
+// refusedDisk lists what protection does not support in a disk.
 func (g *Definition) refusedDisk(x *libvirtxml.DomainDisk, k ft.DiskSpec) (why []string) {
 	for _, no := range []struct {
 		there bool
@@ -239,7 +239,7 @@ func (g *Definition) Secondary(mark ft.PairMark, home *wire.OriginalDomain, isol
 	if !ports.Valid() || net.ParseIP(address) == nil || isolated == "" {
 		return "", fmt.Errorf("secondary of %s: address %q, ports %+v, bridge %q: want an IP address, four ports and a bridge", g.d.Name, address, ports, isolated)
 	}
-	if mark.Mechanism == ft.MechanismMirror {
+	if mark.Mechanism.Has(ft.DiskReplica) {
 		thin, devices := *g, *g.d.Devices
 		devices.Disks, devices.Controllers = withDiscard(devices.Disks), withoutThreads(devices.Controllers)
 		thin.d.Devices = &devices
@@ -267,7 +267,7 @@ func withoutThreads(all []libvirtxml.DomainController) []libvirtxml.DomainContro
 	return all
 }
 
-// withDiscard lets QEMU free the parts of raw images that are written with zeros. Otherwise the copy of a sparse disk
+// withDiscard lets QEMU free the parts of raw images that are written with zeros. Otherwise the replica of a sparse disk
 // would take the disk's full size.
 func withDiscard(disks []libvirtxml.DomainDisk) []libvirtxml.DomainDisk {
 	disks = slices.Clone(disks)
@@ -368,7 +368,7 @@ func without(m *libvirtxml.DomainMetadata, spaces ...string) (string, error) {
 	return kept.String(), nil
 }
 
-// Mark returns the part of the COLO mark that follows from the guest's definition, and is the same in both halves. The
+// Mark returns the part of the replication metadata that follows from the guest's definition, and is the same in both halves. The
 // rest depends on the pair.
 func (g *Definition) Mark() ft.Replication {
 	m := ft.Replication{Disk: firstQuorum, Local: exportName}

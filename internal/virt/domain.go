@@ -225,7 +225,7 @@ func addSat(a, b uint64) uint64 {
 
 func clamp(v uint64) int64 { return int64(min(v, math.MaxInt64)) }
 
-// guestState translates virDomainGetState. For paused guests, stateIfMoving tells an incoming copy from a guest that is
+// guestState translates virDomainGetState. For paused guests, stateIfMoving tells an incoming migration from a guest that is
 // just leaving.
 func guestState(state int32, active bool) ft.GuestState {
 	switch libvirtState(state) {

@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	// groupSpace is the XML namespace of a group's mark. It is not the one of pairs, because agents that do not know
+	// groupSpace is the XML namespace of a group's metadata. It is not the one of pairs, because agents that do not know
 	// groups would take the element for a malformed pair.
 	groupSpace  = "https://ftagent.org/xmlns/group/1"
 	groupPrefix = "ftgroup"
 )
 
-// groupXML is the mark of a group. Additions of newer versions are ignored.
+// groupXML is the metadata of a group. Additions of newer versions are ignored.
 type groupXML struct {
 	XMLName xml.Name    `xml:"group"`
 	Name    string      `xml:"name,attr"`
@@ -34,7 +34,7 @@ type memberXML struct {
 	Name   string `xml:",chardata"`
 }
 
-// parseGroup parses the mark of a group in the content of a domain's <metadata>; nil if there is none.
+// parseGroup parses the metadata of a group in the content of a domain's <metadata>; nil if there is none.
 func parseGroup(metadata string) (m *ft.GroupMark, err error) {
 	if !strings.Contains(metadata, groupSpace) {
 		return nil, nil
@@ -78,7 +78,7 @@ func formatGroup(m *ft.GroupMark) (string, error) {
 	return string(b), err
 }
 
-// SetGroup writes the mark of a group into a guest's metadata, as SetPair does for a pair; nil removes it.
+// SetGroup writes the metadata of a group into a guest's metadata, as SetPair does for a pair; nil removes it.
 func (c *Client) SetGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
 	var text libvirt.OptString // empty: remove
 	if m != nil {

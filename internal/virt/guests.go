@@ -227,7 +227,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	var local uint64
 	for _, k := range d.disks {
-		if p := d.mark.pair; p != nil && p.Mechanism == ft.MechanismMirror {
+		if p := d.mark.pair; p != nil && p.Mechanism.Has(ft.DiskReplica) {
 			g.Disks = append(g.Disks, k.target)
 		}
 		if !pools.disk(k) && !c.wasOnClusterFS(pools.fileOf(k)) {
@@ -243,17 +243,17 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	return g
 }
 
-// pausedHalfState returns the state of a COLO half that libvirt calls paused. During a checkpoint, several times a second,
+// pausedHalfState returns the state of a protected half that libvirt calls paused. During a checkpoint, several times a second,
 // libvirt reports a pause without a reason: that counts as running. Otherwise the half waits for its primary, or
-// somebody or an error has stopped it. The copy of a mirrored guest never runs: it counts as paused when it is
+// somebody or an error has stopped it. The replica of a mirrored guest never runs: it counts as paused when it is
 // complete.
 func pausedHalfState(reason int32, m *ft.PairMark) ft.GuestState {
 	switch libvirt.DomainPausedReason(reason) {
 	case libvirt.DomainPausedStartingUp:
 		return ft.GuestIncoming
 	case libvirt.DomainPausedUser:
-		whole := m.Mechanism == ft.MechanismMirror && m.Replication.State == ft.ProtectionProtected
-		if m.Role == ft.RoleSecondary && !whole { // it was started in this state: see StartWaiting
+		inSync := m.Mechanism.Has(ft.DiskReplica) && m.Replication.State == ft.ProtectionProtected
+		if m.Role == ft.RoleSecondary && !inSync { // it was started in this state: see StartWaiting
 			return ft.GuestIncoming
 		}
 		return ft.GuestPaused

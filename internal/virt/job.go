@@ -152,7 +152,7 @@ func (s job) progress() ft.Progress {
 const maxMilliseconds = int64(1<<63-1) / int64(time.Millisecond)
 
 // stateIfMoving returns the state of a guest that libvirt calls paused. During a migration this can be either end, with
-// the same reason: the destination has a copy that waits (incoming), and the source is at the switch-over (still
+// the same reason: the destination has a process that waits (incoming), and the source is at the switch-over (still
 // running). The job tells which it is. If that call gets no answer, our own list of outgoing migrations does.
 func (c *Client) stateIfMoving(ctx context.Context, s seen) ft.GuestState {
 	if libvirt.DomainState(s.state) != libvirt.DomainPaused {

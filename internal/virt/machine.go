@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// A guest's devices, CPUs and memory can change while it runs. A migration to the process of its copy needs the same ones
+// A guest's devices, CPUs and memory can change while it runs. A migration to the process of its replica needs the same ones
 // there.
 
 // machineXML is what a migration must find on both sides.
@@ -46,7 +46,7 @@ type machineXML struct {
 }
 
 // machineOf returns a digest of a running guest's devices with their addresses, its CPUs and its memory. It leaves out
-// disks on shared storage, which the process of a copy does not have, and what may change without a new device: media,
+// disks on shared storage, which the process of a replica does not have, and what may change without a new device: media,
 // images, networks and the balloon.
 func machineOf(doc string, shared []string) (string, error) {
 	var x machineXML

@@ -26,13 +26,13 @@ type mark struct {
 // markUUID is the attribute with that UUID. Whoever clones a guest copies its metadata, too.
 const markUUID = "uuid"
 
-// isOf reports whether the mark is that of the guest with this UUID, not of one that it was cloned from.
+// isOf reports whether the metadata is that of the guest with this UUID, not of one that it was cloned from.
 func (m mark) isOf(uuid string) bool { return m.uuid == "" || strings.EqualFold(m.uuid, uuid) }
 
 // formatMarkOf returns the element for the guest with this UUID. Agents of the released version would report the UUID as
 // something unknown, but have no mirrored guests.
 func formatMarkOf(uuid string, p ft.PairMark, newer newerXML) (string, error) {
-	if p.Mechanism == ft.MechanismMirror {
+	if p.Mechanism.Has(ft.DiskReplica) {
 		newer.Attrs = append(slices.Clip(newer.Attrs), xml.Attr{Name: xml.Name{Local: markUUID}, Value: uuid})
 	}
 	return formatMark(p, newer)
@@ -139,7 +139,7 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 	}
 	errs = append(errs, inside...)
 	if c.seen && !p.Mechanism.OneGuest() {
-		errs = append(errs, errors.New("it has a state, a generation or something inside: only a pair of mechanism colo has"))
+		errs = append(errs, errors.New("it has a state, a generation or something inside: only a pair of mechanism mirror or colo has"))
 	}
 	if len(errs) > 0 {
 		return mark{}, joinLine(errs)
@@ -239,7 +239,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 	return string(b), err
 }
 
-// checkMark returns an error if parseMark would not accept the mark.
+// checkMark returns an error if parseMark would not accept the metadata.
 func checkMark(p ft.PairMark) error {
 	var errs []error
 	if err := ft.CheckName(p.Name); err != nil {
@@ -252,7 +252,7 @@ func checkMark(p ft.PairMark) error {
 		errs = append(errs, err)
 	}
 	if p.Replication != nil && !p.Mechanism.OneGuest() {
-		errs = append(errs, fmt.Errorf("a pair of mechanism %v has no state of COLO", p.Mechanism))
+		errs = append(errs, fmt.Errorf("a pair of mechanism %v has no replication state", p.Mechanism))
 	}
 	if p.Separation != ft.LevelUnset {
 		if err := new(ft.Level).UnmarshalText([]byte(p.Separation.String())); err != nil {

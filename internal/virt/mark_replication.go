@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// replicationReader collects the additional data in the pair element of a COLO half while it is read.
+// replicationReader collects the additional data in the pair element of a protected half while it is read.
 type replicationReader struct {
 	mark  ft.Replication
 	seen  bool
@@ -200,7 +200,7 @@ func (c *replicationReader) element(d *xml.Decoder, e xml.StartElement) error {
 	return err
 }
 
-// inside returns the elements for the mark of a COLO half, without unknown values.
+// inside returns the elements for the metadata of a protected half, without unknown values.
 func inside(m *ft.Replication) (x replicationXML) {
 	if m == nil {
 		return x

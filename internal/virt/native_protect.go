@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// The calls that only COLO pairs need.
+// The calls that only mirrored guests and COLO pairs need.
 
 func (l *nativeLink) QEMUDomainMonitorCommand(dom libvirt.Domain, command string, flags uint32) (answer string, err error) {
 	err = l.domain(dom, func(d *lib.Domain) (err error) {

@@ -17,10 +17,10 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// filesPool is the storage pool for copies of block devices that this host has no storage for.
+// filesPool is the storage pool for replicas of block devices that this host has no storage for.
 const filesPool = "default"
 
-// PlaceDisks returns the definition of a copy with its disks where this host can have them. A block device is copied to
+// PlaceDisks returns the definition of a replica with its disks where this host can have them. A block device is copied to
 // a volume with the same path if a storage pool has that directory, such as an LVM volume group. Otherwise it becomes a
 // file in the pool "default".
 func (c *Client) PlaceDisks(ctx context.Context, doc string) (string, error) {
@@ -94,7 +94,7 @@ func (c *Client) DisksAsIn(doc, here string) (string, error) {
 	return withNVRAM(doc, nvramOf(there))
 }
 
-// sharedIn returns the disks that a definition's mark says are on shared storage, and whether it is a secondary's.
+// sharedIn returns the disks that a definition's metadata says are on shared storage, and whether it is a secondary's.
 func sharedIn(d *libvirtxml.Domain) (shared []string, secondary bool) {
 	if d.Metadata == nil {
 		return nil, false

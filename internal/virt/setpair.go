@@ -10,8 +10,8 @@ import (
 )
 
 // SetPair writes the guest's pair metadata: to the running guest if it is active, and to its definition if it has one.
-// nil removes it. Malformed metadata is replaced. The metadata of a COLO pair says where the other half is, so it can
-// only be replaced by that of another COLO pair, or when the guest is unprotected.
+// nil removes it. Malformed metadata is replaced. The metadata of a protected guest says where the other half is, so it can
+// only be replaced by that of another protected half, or when the guest is unprotected.
 func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 	if p != nil {
 		if err := checkMark(*p); err != nil {
@@ -42,7 +42,7 @@ func (c *Client) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error
 	})
 }
 
-// affects returns the mark that will be replaced, and which of the guest's two definitions exist. It returns an error
+// affects returns the metadata that will be replaced, and which of the guest's two definitions exist. It returns an error
 // if data would be lost (virDomainGetXMLDesc, virDomainIsActive, virDomainIsPersistent).
 func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (replaced, error) {
 	r, err := call(ctx, k, "look at guest "+dom.Name, func(lv link) (r replaced, err error) {
@@ -52,7 +52,7 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 		}
 		d, err := parseDomain(doc)
 		if r.mark = d.mark; err == nil && losesReplication(r.pair, p) {
-			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its pair metadata holds a COLO pair's state: end that first, with ftctl unprotect"}
+			return r, libvirt.Error{Code: uint32(libvirt.ErrOperationInvalid), Message: "its pair metadata holds the state of its protection: end that first, with ftctl unprotect"}
 		}
 		return r, nil
 	})
@@ -63,13 +63,13 @@ func affects(ctx context.Context, k *conn, dom libvirt.Domain, p *ft.PairMark) (
 	return r, err
 }
 
-// replaced is a mark, and the definitions that have it.
+// replaced is a guest's metadata, and the definitions that have it.
 type replaced struct {
 	mark
 	in libvirt.DomainModificationImpact
 }
 
-// losesReplication reports whether the new mark would lose where the other half of a COLO pair is.
+// losesReplication reports whether the new metadata would lose where the other half of a protected guest is.
 func losesReplication(old, p *ft.PairMark) bool {
 	return old != nil && old.Replication != nil && old.Replication.State != ft.ProtectionUnprotected && (p == nil || p.Replication == nil)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // A mirrored guest may have disks on storage that other hosts use, too. They are not copied. Which ones these are is
-// decided when the pair is made, and recorded in its mark.
+// decided when the pair is made, and recorded in its metadata.
 
 // ReadSpec is the function of that name, with what is known about this host's storage.
 func (c *Client) ReadSpec(doc string) (*Definition, error) {
@@ -78,7 +78,7 @@ func isRemote(n *libvirtxml.DomainDiskSourceNetwork) bool {
 	return true
 }
 
-// decided returns the mark of a guest if it says which disks are shared; nil: its pair was not made yet.
+// decided returns the metadata of a guest if it says which disks are shared; nil: its pair was not made yet.
 func decided(uuid string, m *libvirtxml.DomainMetadata) *ft.Replication {
 	if m == nil {
 		return nil
@@ -159,7 +159,7 @@ func sourceOf(x *libvirtxml.DomainDisk) []string {
 	return nil
 }
 
-// shared names the guest's disks on shared storage. A secondary's definition does not have them, but its mark does.
+// shared names the guest's disks on shared storage. A secondary's definition does not have them, but its metadata does.
 func (g *Definition) shared() (names []string) {
 	if g.mark != nil {
 		return g.mark.Shared

@@ -13,7 +13,7 @@ import (
 const sizesTimeout = 2 * time.Second
 
 // sizesAgain is when a guest is asked again that did not report the sizes of all its disks because it was busy, such as
-// an incoming copy.
+// an incoming migration.
 const sizesAgain = 5 * time.Second
 
 // measure queries outdated disk sizes, pools and file systems (virConnectGetAllDomainStats with VIR_DOMAIN_STATS_BLOCK and NOWAIT, on

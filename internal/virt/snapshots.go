@@ -93,7 +93,7 @@ func (c *Client) addRestorePoints(ctx context.Context, k *conn, all []seen, gues
 
 // cachedPoints returns what libvirt said last, and whether it is time to ask again.
 func (c *Client) cachedPoints(g ft.Guest) (last *ft.RestorePoints, due bool) {
-	if g.Pair == nil || g.Pair.Mechanism != ft.MechanismMirror {
+	if g.Pair == nil || !g.Pair.Mechanism.Has(ft.Suspendable) {
 		return nil, false
 	}
 	c.mu.Lock()

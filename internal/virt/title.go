@@ -16,7 +16,7 @@ const titlePrefix = "ftagent: "
 // titleOf tells people that a paused domain is not their guest.
 func titleOf(guest string, mark ft.PairMark) string {
 	what := "COLO secondary"
-	if mark.Mechanism == ft.MechanismMirror {
+	if mark.Mechanism.Has(ft.DiskReplica) {
 		what = "replica"
 	}
 	return fmt.Sprintf("%s%s of %s, which runs on %s; do not resume, start or edit it", titlePrefix, what, guest, mark.Replication.Peer.Host)

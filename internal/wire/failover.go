@@ -6,7 +6,7 @@ import "ftagent/internal/ft"
 type LeaseRequest struct {
 	Half ft.LeaseHolder `json:"half"`
 	// Standalone says that it runs without a secondary. No secondary up to its generation may ever be promoted,
-	// so it need not halt when it loses the leader.
+	// so it need not pause when it loses the leader.
 	Standalone bool `json:"alone,omitempty"`
 	// Down says that it does not serve, so nothing is written to the ledger. A primary asks whether it is
 	// out of date; a secondary asks whether it is the one being promoted.
@@ -27,10 +27,10 @@ type FailoverRequest struct {
 	Force bool `json:"force,omitempty"`
 	// Outdated allows an outdated replica of a mirrored guest, if there is no current one.
 	Outdated bool `json:"outdated,omitempty"`
-	// Drill fails over a pair whose primary is serving. The primary is halted first.
+	// Drill fails over a pair whose primary is serving. The primary is paused first.
 	Drill bool `json:"drill,omitempty"`
-	// Switch makes the two halves trade places while the guest keeps running: for a mirrored guest, only
-	// its memory is sent to the copy's host. For a COLO pair it is a drill.
+	// Switch asks for a switchover: the halves swap roles while the guest keeps running: for a mirrored guest, only
+	// its memory is sent to the replica's host. For a COLO pair it is a drill.
 	Switch bool   `json:"switch,omitempty"`
 	Reason string `json:"reason,omitempty"`
 	By     string `json:"by,omitempty"`
@@ -40,7 +40,7 @@ type FailoverRequest struct {
 type FailoverView struct {
 	Pair       string             `json:"pair"`                 // the pair's name
 	Mode       string             `json:"mode"`                 // `off`, `confirm` or `auto` (failover.mode)
-	Protection *ft.PairProtection `json:"protection,omitempty"` // how well a COLO pair is protected now
+	Protection *ft.PairProtection `json:"protection,omitempty"` // how well the guest is protected now
 	Record     ft.ServeRecord     `json:"word"`                 // the leader's record of the pair
 	// To is the host that it could be failed over to; empty: there is none.
 	To     ft.HostID `json:"to,omitempty"`
@@ -61,7 +61,7 @@ type FailoverView struct {
 	Job string `json:"job,omitempty"`
 }
 
-// ProtectRequest asks the leader to make a running guest the primary of a new COLO pair without a
+// ProtectRequest asks the leader to make a running guest the primary of a new pair without a
 // secondary. A plan then creates the secondary.
 type ProtectRequest struct {
 	Guest string `json:"guest"` // its libvirt name, which becomes the pair's name; or the name of an existing pair
@@ -80,7 +80,7 @@ type ProtectRequest struct {
 	By    string `json:"by,omitempty"`
 }
 
-// Protecting is a guest that is the primary of a COLO pair, or could become one.
+// Protecting is a guest that is the primary of a mirrored or COLO pair, or could become one.
 type Protecting struct {
 	Pair    string       `json:"pair"`              // the pair's name, which is the guest's
 	Kind    ft.Mechanism `json:"kind,omitzero"`     // the kind of pair that it is in, or will be

@@ -34,7 +34,7 @@ func (v FailoverView) Refusal(r FailoverRequest) error {
 	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe == "":
 		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", r.Pair, v.Outdated.Loses))
 	case v.Unsafe != "":
-		return refused(v.Unsafe, "--force does not help: two copies could serve, or the only one left is incomplete")
+		return refused(v.Unsafe, "--force does not help: it could cause a split brain, or the only replica is incomplete")
 	case r.Force:
 		return nil
 	case v.Insist != "":

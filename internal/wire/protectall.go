@@ -5,7 +5,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ProtectAllRequest asks which guests without a pair can get a copy on another host, and on which one.
+// ProtectAllRequest asks which guests without a pair can get a replica on another host, and on which one.
 // It changes nothing.
 type ProtectAllRequest struct {
 	// Target is where the guests run: a host, or a fault domain as rack=NAME; empty: anywhere.
@@ -24,22 +24,22 @@ type ProtectAllRequest struct {
 type ProtectAll struct {
 	Version int           `json:"version"`
 	Guests  []Protectable `json:"guests"` // the guests, by name, then by host
-	Limits  ft.Limits     `json:"limits"` // how many copies are made at the same time
+	Limits  ft.Limits     `json:"limits"` // how many replicas are made at the same time
 }
 
 // ProtectAllVersion is the version that this program writes.
 const ProtectAllVersion = 1
 
-// Protectable is a guest without a copy on another host.
+// Protectable is a guest without a replica on another host.
 type Protectable struct {
 	Guest  string       `json:"guest"`        // the guest's name in libvirt
 	Host   ft.HostID    `json:"host"`         // the host on which it runs
 	Domain ft.Domain    `json:"fault_domain"` // fault domain of that host
 	Kind   ft.Mechanism `json:"kind"`         // the kind of pair planned for it
-	// `can`: there is a host for its copy; `cannot`: there is none; `off`: it is not running; `protected`:
+	// `can`: there is a host for its replica; `cannot`: there is none; `off`: it is not running; `protected`:
 	// done; `failed`: the attempt failed; `left`: not started.
 	State Prospect `json:"state"`
-	// The host for its copy, chosen with the needs of all the other guests taken into account.
+	// The host for its replica, chosen with the needs of all the other guests taken into account.
 	To        ft.HostID `json:"to,omitempty"`
 	ToDomain  ft.Domain `json:"to_fault_domain,omitempty"` // the fault domain of that host
 	MemoryMiB int64     `json:"memory_mib"`                // the guest's memory in MiB
@@ -58,7 +58,7 @@ type Prospect uint8
 
 // The prospects of a guest.
 const (
-	ProspectCan       Prospect = iota // there is a host for its copy
+	ProspectCan       Prospect = iota // there is a host for its replica
 	ProspectCannot                    // there is none; see Why
 	ProspectOff                       // it is not running
 	ProspectProtected                 // done

@@ -33,7 +33,7 @@ type PlanRequest struct {
 	// Even moves as few secondaries as needed to bring the used shares of the hosts' memory within this
 	// distance of each other, 0 to 1. 0: none.
 	Even float64 `json:"even,omitempty"`
-	// Protect limits the plan to creating the secondary of one COLO pair, and Unprotect to ending one
+	// Protect limits the plan to creating the secondary of one protected guest, and Unprotect to ending one
 	// pair.
 	Protect   *ProtectWish `json:"protect,omitempty"`
 	Unprotect string       `json:"unprotect,omitempty"`
@@ -47,7 +47,7 @@ type PlanRequest struct {
 	By    string     `json:"by,omitempty"` // user@host, for the ledger
 }
 
-// ProtectWish asks for a secondary for a COLO pair.
+// ProtectWish asks for a secondary for a protected guest.
 type ProtectWish struct {
 	Pair string    `json:"pair"`
 	Host ft.HostID `json:"host,omitempty"` // empty: the planner chooses

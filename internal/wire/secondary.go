@@ -13,10 +13,10 @@ type CreateSecondary struct {
 	// the released version rejects a request with this field, because it would build a different machine.
 	Sizes []uint64        `json:"sizes,omitempty"`
 	Home  *OriginalDomain `json:"home,omitempty"` // set and rejected in the same cases as Sizes
-	// Peer is the name in the certificate of the primary's QEMU; only that QEMU may write to the copy of a
+	// Peer is the name in the certificate of the primary's QEMU; only that QEMU may write to the replica of a
 	// mirrored guest. Empty: the stream is not encrypted.
 	Peer string `json:"peer,omitempty"`
-	// Since is the generation of a mirrored guest's earlier copy on that host. Its images are reused, and
+	// Since is the generation of a mirrored guest's earlier replica on that host. Its images are reused, and
 	// only later changes are sent. 0: there is none, or it is not known.
 	Since int `json:"since,omitempty"`
 	// Shared are the guest's disks that are not copied. The host must see the same ones.
@@ -37,7 +37,7 @@ type OriginalDomain struct {
 type Endpoint struct {
 	Address string   `json:"address"`
 	Ports   ft.Ports `json:"ports"`
-	Since   int      `json:"since,omitempty"` // as in CreateSecondary, if that copy was found
+	Since   int      `json:"since,omitempty"` // as in CreateSecondary, if that replica was found
 	// Old says that the images are from before, and may differ from the guest's disks anywhere.
 	Old bool `json:"old,omitempty"`
 }
@@ -71,18 +71,18 @@ type SecondaryRef struct {
 	Kind ft.Mechanism `json:"kind,omitzero"`
 	// Promotion is set for a replicated pair, which is promoted by its own program.
 	Promotion *ft.Promotion `json:"promotion,omitempty"`
-	// To is the host with the copy of a mirrored guest, where the guest continues instead of being halted.
+	// To is the host with the replica of a mirrored guest, where the guest continues instead of being paused.
 	To ft.HostID `json:"to,omitempty"`
 }
 
-// TPMState gives the host of a mirrored guest's copy the state of the guest's TPM, with which the guest
+// TPMState gives the host of a mirrored guest's replica the state of the guest's TPM, with which the guest
 // would start there.
 type TPMState struct {
 	SecondaryRef
 	State []byte `json:"state"`
 }
 
-// SwitchoverRequest asks the host with a mirrored guest's copy to take over the running guest: first for an
+// SwitchoverRequest asks the host with a mirrored guest's replica to take over the running guest: first for an
 // address to send its memory to, then, once the memory has arrived, to resume it. It is safe to
 // repeat.
 type SwitchoverRequest struct {
@@ -91,13 +91,13 @@ type SwitchoverRequest struct {
 	Named bool   `json:"named,omitempty"` // as CreateSecondary.Named
 	// Sent says that all of its memory was sent, and that it has not run since.
 	Sent bool `json:"sent,omitempty"`
-	// Back is where the disks on the old host can be written; from now on they are the copy. Nil: the
+	// Back is where the disks on the old host can be written; from now on they are the replica. Nil: the
 	// guest does not resume yet.
 	Back *Endpoint `json:"back,omitempty"`
-	// Unlike says that those disks lack some of the guest's writes, so they are not a copy.
+	// Unlike says that those disks lack some of the guest's writes, so they are not in sync.
 	Unlike bool            `json:"unlike,omitempty"`
 	Home   *OriginalDomain `json:"home,omitempty"` // the guest as its user defined it
-	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the copy does not have them, and
+	// Attach are the guest's disks on shared storage, as libvirt's XML. The process of the replica does not have them, and
 	// needs them for the memory. The names of its other disks are among them, for the order.
 	Attach []string `json:"attach,omitempty"`
 }

@@ -114,4 +114,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The certificate of {{ $labels.instance }} ({{ $labels.certificate }}) expires in {{ $value | humanizeDuration }}
-          description: After that, migrations and new copies to and from this host fail. Run ftctl ca renew on the host that has the CA; see "Certificates and keys" in access.md.
+          description: After that, migrations and new replicas to and from this host fail. Run ftctl ca renew on the host that has the CA; see "Certificates and keys" in access.md.

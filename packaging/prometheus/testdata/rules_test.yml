@@ -136,7 +136,7 @@ tests:
           - exp_labels: {severity: warning, cluster: c1, instance: a, certificate: host}
             exp_annotations:
               summary: The certificate of a (host) expires in 9d 22h 55m 0s
-              description: After that, migrations and new copies to and from this host fail. Run ftctl ca renew on the host that has the CA; see "Certificates and keys" in access.md.
+              description: After that, migrations and new replicas to and from this host fail. Run ftctl ca renew on the host that has the CA; see "Certificates and keys" in access.md.
       - {eval_time: 80m, alertname: FtagentNoLeader}
       - {eval_time: 80m, alertname: FtagentHostDead}
       - {eval_time: 80m, alertname: FtagentPairUnprotected}
