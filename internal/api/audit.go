@@ -77,7 +77,7 @@ func (q *inquiry) end(w *writer) {
 	}
 	c := callerFrom(q.r.Context())
 	what, by, reason := q.what()
-	if strings.HasPrefix(what, ledger.EntryMaintain.String()+" ") && unchanged(w) {
+	if verb, _, _ := strings.Cut(what, " "); verb == ledger.EntryMaintain.String() && unchanged(w) {
 		return // ftctl only says, every few minutes, that it is still working on the maintenance
 	}
 	rec := wire.AuditRecord{ID: q.id, At: time.Now(), Who: c.by(by), Host: q.s.o.Host, From: q.from, What: what, Reason: reason}
@@ -226,33 +226,4 @@ func (h *heard) Read(b []byte) (int, error) {
 	n, err := h.ReadCloser.Read(b)
 	_, _ = h.head.Write(b[:n]) // never fails
 	return n, err
-}
-
-// auditRoutes are the audit logs of this agent, and of all hosts.
-func (s *Server) auditRoutes() {
-	b := s.o.Backend
-	s.handle("GET /v1/audit", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		f, err := filterOf(r)
-		if err != nil {
-			return nil, err
-		}
-		return b.Audit(r.Context(), f.Since)
-	})
-	s.handle("GET /v1/audit/hosts", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		f, err := filterOf(r)
-		if err != nil {
-			return nil, err
-		}
-		return b.AuditRound(r.Context(), f.Since)
-	})
-}
-
-// Audit returns the changes that the agent was asked to make in this last period; 0: all that are stored.
-func (c *Client) Audit(ctx context.Context, since time.Duration) (a wire.Audit, err error) {
-	return a, c.call(ctx, http.MethodGet, "/v1/audit?"+query(wire.EventFilter{Since: since}), nil, &a)
-}
-
-// AuditRound makes an agent ask all hosts for their audit logs.
-func (c *Client) AuditRound(ctx context.Context, since time.Duration) (a wire.Audit, err error) {
-	return a, c.call(ctx, http.MethodGet, "/v1/audit/hosts?"+query(wire.EventFilter{Since: since}), nil, &a)
 }

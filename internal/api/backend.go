@@ -9,15 +9,20 @@ import (
 	"ftagent/internal/wire"
 )
 
-// Backend is what an agent answers with. Its errors become faults: a *ft.Fault is sent as it is, a *ft.Refusal as a
-// refused one, any other as a failed one. Arguments have been checked to be well-formed JSON without unknown fields,
-// and nothing more.
+// Backend is what an agent answers with, by who calls. Its errors become faults: a *ft.Fault is sent as it is, a
+// *ft.Refusal as a refused one, any other as a failed one. Arguments are well-formed JSON, and nothing more is checked.
 type Backend interface {
-	// Version describes this agent.
+	Local
+	Operator
+	FromLeader
+	FromHost
+}
+
+// Local are the requests of operators, and of agents on their behalf, that each agent answers itself. They need no leader.
+type Local interface {
 	Version(ctx context.Context) wire.VersionInfo
-	// Checkup checks this agent's host, and the connections from it to each host in to.
+	// Checkup checks this agent's host, and the connections from it to each host in to. Checkups asks every host.
 	Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, error)
-	// Checkups asks every host for its checkup. Any agent can do it, without a leader.
 	Checkups(ctx context.Context) (wire.Round, error)
 	// Audit returns the changes that this agent was asked to make in this last period; 0: all that are stored.
 	// AuditRound asks every host.
@@ -30,18 +35,28 @@ type Backend interface {
 	TakeCertificate(ctx context.Context, c wire.HostCertificate) error
 	// TakeTrust installs the trust here and on every host, and returns the hosts that do not have it yet.
 	TakeTrust(ctx context.Context, t wire.SignedTrust) (wire.KeyRound, error)
-	// ChangeKeyring is called on the leader only. It returns when the change waits for hosts or is complete.
-	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
-	// ShareKeys takes whatever peer has that is newer, and returns the result.
-	ShareKeys(ctx context.Context, peer ft.HostID, k wire.SharedKeys) (wire.SharedKeys, error)
+	// Recovery says what Recover would do. Recover makes this host the only voter.
+	Recovery(ctx context.Context) (wire.Recovery, error)
+	Recover(ctx context.Context) error
+	Guest(ctx context.Context, uuid string) (ft.Guest, error)
+	// Hung returns the protected guests of this host whose QEMU does not answer.
+	Hung(ctx context.Context) ([]string, error)
+}
 
-	// The following methods are for operators, and are called on the leader only.
-
+// Operator are the requests of operators that the leader answers. Other agents forward them.
+type Operator interface {
 	Status(ctx context.Context) (ft.Status, error)
 	Snapshot(ctx context.Context) (ft.Snapshot, error)
+	History(ctx context.Context) (wire.History, error)
+	// Events yields the events in the ledger, and with Follow also new ones, until ctx ends. An error is the last
+	// element.
+	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
+
 	Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error)
 	// Plan returns a plan as it was proposed, whether it was applied or not.
 	Plan(ctx context.Context, id string) (ft.Plan, error)
+	// Plans lists the plans that may be applied, and the runs.
+	Plans(ctx context.Context) (wire.PlanList, error)
 	// Apply returns when the run is in the ledger, not when it has ended.
 	Apply(ctx context.Context, id string, r wire.ApplyRequest) error
 	// Run returns a run. The id "current" means the running one, or else the last one.
@@ -49,92 +64,83 @@ type Backend interface {
 	// Follow yields the run now and at each change, for the last time when it has ended. An error is the last element.
 	// It ends soon after ctx does.
 	Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error]
-	// Plans lists the plans that may be applied, and the runs.
-	Plans(ctx context.Context) (wire.PlanList, error)
-	// Operate returns when the operator's request is in the ledger.
-	Operate(ctx context.Context, o wire.Operation) (wire.Operated, error)
-	// Events yields the events in the ledger, and with Follow also new ones, until ctx ends. An error is the last
-	// element.
-	Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error]
-	History(ctx context.Context) (wire.History, error)
-	Leader(ctx context.Context) (wire.LeaderInfo, error)
-	// Transfer returns when another host leads, as far as this host knows.
-	Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderInfo, error)
 	// Preflight returns the objections to a move, without making it.
 	Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflight, error)
+	// Operate returns when the operator's request is in the ledger.
+	Operate(ctx context.Context, o wire.Operation) (wire.Operated, error)
+
 	SetPair(ctx context.Context, p wire.PairSet) error
 	UnsetPair(ctx context.Context, name string) error
 	SetGroup(ctx context.Context, g ft.GroupSet) error
 	UnsetGroup(ctx context.Context, name string) error
-
-	// The following methods are for hosts. peer has proved its name. The backend decides whether it leads, or is a
-	// member at all.
-
-	// TakeReport receives only reports of peer itself.
-	TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error
-	// TakeOrder receives only orders that name peer as the leader.
-	TakeOrder(ctx context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error)
-	// AbortOrder aborts an order of this host. It receives only requests that name peer as the leader.
-	AbortOrder(ctx context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error)
-	// CheckOrder makes the checks of an order, and CheckArrival those of a reservation. They change nothing, and return
-	// all results. They receive only requests that name peer as the leader, and as the source.
-	CheckOrder(ctx context.Context, peer ft.HostID, o ft.Order) ([]ft.Check, error)
-	CheckArrival(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
-	// Reserve receives only requests that name peer as the source.
-	Reserve(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) (wire.Reservation, error)
-	Release(ctx context.Context, peer ft.HostID, orderID string) error
-	// BuildSecondary receives only requests for orders that peer carries out. The others receive only those that name
-	// peer as the sender.
-	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
-	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
-	FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
-	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
-	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
-	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
-	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
-	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
-	// TakeProbe opens a port for a moment. It receives only requests that name peer as the sender.
-	TakeProbe(ctx context.Context, peer ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error)
-	// StartFailover returns when the failover is in the ledger, not when it has ended.
-	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
-	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
-	// Suspend returns when libvirt can work on the guest's disks. SuspendGuest receives only requests that name peer as
-	// the sender.
-	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
-	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
 	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)
 	// ProtectAll returns which guests can be protected, and where. It changes nothing.
 	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
+	// Suspend returns when libvirt can work on the guest's disks.
+	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	// StartFailover returns when the failover is in the ledger, not when it has ended.
+	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
+	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
 	// Fence returns when switching the host off has begun; Fencing returns the result. A test returns with the answers
 	// of the devices.
 	Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error)
 	Fencing(ctx context.Context, h ft.HostID) (wire.FenceView, error)
-	// TestNotify sends a test notification.
-	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
+
+	Leader(ctx context.Context) (wire.LeaderInfo, error)
+	// Transfer returns when another host leads, as far as this host knows.
+	Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderInfo, error)
 	Voters(ctx context.Context) (wire.Voters, error)
 	// ChangeVoters returns when the change is in the ledger.
 	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
-	// Recovery says what Recover would do. Recover makes this host the only voter.
-	Recovery(ctx context.Context) (wire.Recovery, error)
-	Recover(ctx context.Context) error
-	// TakeSeat receives only orders that name peer as the leader.
+	// ChangeKeyring returns when the change waits for hosts or is complete.
+	ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error)
+	TestNotify(ctx context.Context, r wire.NotifyTest) ([]wire.NotifyResult, error)
+}
+
+// FromLeader are the leader's requests to a host. peer has proved its name, and is the sender that the request names.
+// The backend checks that it leads.
+type FromLeader interface {
+	TakeOrder(ctx context.Context, peer ft.HostID, o ft.Order) (ft.OrderStatus, error)
+	AbortOrder(ctx context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error)
+	// CheckOrder makes the checks of an order. It changes nothing, and returns all results.
+	CheckOrder(ctx context.Context, peer ft.HostID, o ft.Order) ([]ft.Check, error)
 	TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error)
-	// RunFence receives only orders that name peer as the leader. It returns immediately.
+	// RunFence returns immediately.
 	RunFence(ctx context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error)
-	// MayServe receives only questions about primaries of peer. HaltPrimary and ReadGuest receive only requests that
-	// name peer as the sender.
-	MayServe(ctx context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error)
-	HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReadGuest(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
-	// Guest is called by hosts and operators.
-	Guest(ctx context.Context, uuid string) (ft.Guest, error)
-	// Hung returns the protected guests of this host whose QEMU does not answer.
-	Hung(ctx context.Context) ([]string, error)
+	HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
+	// SetGuestPair and SetGuestGroup write the metadata of a guest of this host, live and persistent; nil removes it.
+	SetGuestPair(ctx context.Context, peer ft.HostID, domain string, metadata *ft.PairMark) error
+	SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, metadata *ft.GroupMark) error
+}
+
+// FromHost are the requests of any host, to the leader or to another host. peer has proved its name, and is the sender
+// that the request names. The backend checks that it is a member.
+type FromHost interface {
+	// To the leader.
+	TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error
+	MayServe(ctx context.Context, peer ft.HostID, a wire.LeaseRequest) (wire.LeaseAnswer, error)
+
+	// To the destination of a move. CheckArrival makes the checks of Reserve, changes nothing, and returns all results.
+	CheckArrival(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) ([]ft.Check, error)
+	Reserve(ctx context.Context, peer ft.HostID, r wire.ReservationRequest) (wire.Reservation, error)
+	Release(ctx context.Context, peer ft.HostID, orderID string) error
 	// Autostart makes a guest that has moved to this host start with it.
 	Autostart(ctx context.Context, peer ft.HostID, uuid string) error
-	// SetGuestPair writes the metadata of a guest of this host, live and
-	// persistent; nil removes it.
-	SetGuestPair(ctx context.Context, peer ft.HostID, domain string, mark *ft.PairMark) error
-	// SetGuestGroup does the same with the mark of a group.
-	SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, mark *ft.GroupMark) error
+
+	// Between the hosts of a protected guest.
+	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
+	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
+	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
+	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
+
+	// TakeProbe opens a port for a moment.
+	TakeProbe(ctx context.Context, peer ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error)
+	// ShareKeys takes whatever peer has that is newer, and returns the result.
+	ShareKeys(ctx context.Context, peer ft.HostID, k wire.SharedKeys) (wire.SharedKeys, error)
 }

@@ -89,6 +89,20 @@ func newClient(o Options, where func() (string, error)) *Client {
 // Close closes the connections that are not in use.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
+// ask is call for a request with an answer.
+func ask[A any](ctx context.Context, c *Client, method, path string, in any) (answer A, err error) {
+	err = c.call(ctx, method, path, in, &answer)
+	return answer, err
+}
+
+func get[A any](ctx context.Context, c *Client, path string) (A, error) {
+	return ask[A](ctx, c, http.MethodGet, path, nil)
+}
+
+func post[A any](ctx context.Context, c *Client, path string, in any) (A, error) {
+	return ask[A](ctx, c, http.MethodPost, path, in)
+}
+
 // call sends in, unless it is nil, and decodes the answer into out, unless that is nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)

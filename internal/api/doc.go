@@ -4,47 +4,8 @@
 // CA. Any agent forwards requests for the leader to the leader. Hosts use TCP with mutual TLS, and prove their names.
 // raft shares the TCP port by ALPN. This is the only package that knows net/http.
 //
-// The table routes has the role that each endpoint requires, and its name in the audit log.
-//
-// Endpoints for operators, with JSON in and out. The leader answers all that are not about the agent itself:
-//
-//	GET    /v1/version                 ft.VersionInfo of the agent that is asked
-//	GET    /v1/clock                   ft.Clock of that agent's host
-//	GET    /v1/checkup                 ft.Checkup of that agent's host; ?to=HOST (repeatable): probe that host too
-//	GET    /v1/checkups                ft.Round: the checkups of all hosts, which that agent asks
-//	GET    /v1/audit                   ft.Audit: the changes that this agent was asked to make; ?since_s=N
-//	GET    /v1/audit/hosts             ft.Audit: the same of all hosts
-//	GET    /v1/keys                    ft.HostKeys: that agent's certificate, with a request for the next one
-//	GET    /v1/keys/hosts              ft.KeyRound: the same of all hosts
-//	PUT    /v1/keys/certificate        ft.HostCertificate: the new certificate for such a request, for any host
-//	PUT    /v1/keys/trust              ft.SignedTrust -> ft.KeyRound: to all hosts; returns those that lack it
-//	POST   /v1/keys/ring               ft.KeyringRequest -> ft.KeyringChange; on the leader
-//	GET    /v1/status                  ft.Status
-//	GET    /v1/snapshot                ft.Snapshot
-//	POST   /v1/plans                   ft.PlanRequest -> ft.Plan, stored for apply
-//	GET    /v1/plans                   ft.PlanList
-//	GET    /v1/plans/{id}/proposal     ft.Plan
-//	POST   /v1/plans/{id}/apply        ft.ApplyRequest
-//	GET    /v1/plans/{id|current}      ft.RunView
-//	GET    /v1/plans/{id}/events       stream of ft.RunView until the run has ended
-//	POST   /v1/operations              ft.Operation -> ft.Operated: pause, resume, cordon, uncordon, drain, undrain, cancel
-//	POST   /v1/fences                  ft.FenceRequest -> ft.FenceView: switches a host off, or tests its fence devices
-//	GET    /v1/fences/{host}           ft.FenceView
-//	POST   /v1/suspensions             ft.SuspendRequest -> ft.Suspension: suspends the mirroring of a guest, or ends that
-//	POST   /v1/fences/run              ft.FenceOrder -> ft.FenceOutcome: a voter switches a host off for the leader
-//	GET    /v1/events                  stream of ft.Event; ?after=SEQ&since_s=N&kind=K&follow=true, or Last-Event-ID
-//	GET    /v1/history                 ft.History
-//	GET    /v1/leader                  ft.LeaderInfo
-//	POST   /v1/leader                  ft.TransferRequest -> ft.LeaderInfo
-//	GET    /metrics                    metrics of the agent, in Prometheus' text format
-//	GET    /v1/voters                  ft.Voters
-//	GET    /v1/recovery                ft.Recovery of the agent that is asked
-//	POST   /v1/recovery                makes it the only voter; on its unix socket only
-//	POST   /v1/voters                  ft.VotersChange -> ft.Voters
-//	PUT    /v1/pairs/{name}            ft.PairSet
-//	DELETE /v1/pairs/{name}
-//	PUT    /v1/groups/{name}           ft.GroupSet
-//	DELETE /v1/groups/{name}
+// Backend lists the requests by who sends them. The tables of routes give each its path, the role that it requires and its
+// name in the audit log: local.go and operator.go for operators, hosts.go for hosts.
 //
 // A request that fails is answered with an ft.Fault.
 package api

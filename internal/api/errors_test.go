@@ -103,7 +103,7 @@ func TestWhatCurlSees(t *testing.T) {
 		{name: "accepted", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, code: 202},
 		{name: "nothing to say", method: "DELETE", path: "/v1/pairs/vm-1", code: 204},
 		{name: "unknown field", method: "POST", path: "/v1/plans", body: `{"aproach":"swap"}`, code: 400,
-			want: `{"code":"input","error":"request: unknown field \"aproach\""}`},
+			want: `{"code":"input","error":"request: unknown field \"aproach\"","field":"aproach"}`},
 		{name: "bad enum", method: "POST", path: "/v1/plans", body: `{"approach":"quick"}`, code: 400,
 			want: `{"code":"input","error":"request: \"quick\" is not a valid approach: want auto, swap, move, optimal"}`},
 		{name: "no JSON", method: "POST", path: "/v1/plans", body: `approach`, code: 400, want: `{"code":"input","error":"request: invalid character`},

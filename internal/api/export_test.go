@@ -4,7 +4,9 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"testing"
 
 	"ftagent/internal/ft"
@@ -20,8 +22,8 @@ type Route struct {
 // Routes returns all endpoints of a server.
 func Routes(t *testing.T, s *Server) (all []Route) {
 	t.Helper()
-	for _, p := range s.patterns {
-		all = append(all, Route{p, routes[p].role})
+	for _, p := range slices.Sorted(maps.Keys(s.routes)) {
+		all = append(all, Route{p, s.routes[p].role})
 	}
 	return all
 }

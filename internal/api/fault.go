@@ -59,6 +59,9 @@ func ofAnswer(name string, code int, body []byte) error {
 	if f.Cause == "" {
 		f.Cause = releasedCause(&f)
 	}
+	if f.Field == "" {
+		f.Field = releasedField(&f)
+	}
 	if f.Refusal != nil {
 		return &refused{fault: &f}
 	}

@@ -1,115 +1,114 @@
 package api
 
 import (
+	"cmp"
+	"context"
 	"net/http"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
 
-// hostRoutes are the endpoints between agents. A body claims to come from a host, and the connection must prove it
-// before the backend gets the request.
-func (s *Server) hostRoutes() {
-	b := s.o.Backend
-	s.handle("POST /v1/reports", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		rep, err := decodeKnown[ft.Report](w, r, reportMax)
-		if err != nil {
+// The paths under /v1/colo serve mirrored guests, too.
+const (
+	reportsPath = "/v1/reports"
+	receivePath = "/v1/colo/receive"
+	// An older agent would ignore the disks to attach, so requests with some have their own path.
+	receiveAttachingPath = "/v1/colo/receive-attaching"
+)
+
+// leaderRoutes are the endpoints of FromLeader.
+func leaderRoutes(b FromLeader) map[string]action {
+	leader := func(q ft.Order) ft.HostID { return q.Leader }
+	return map[string]action{
+		"POST /v1/orders":       sentBy(b.TakeOrder, leader),
+		"POST /v1/checks/order": sentBy(b.CheckOrder, leader),
+		"POST /v1/seat":         sentBy(b.TakeSeat, func(q wire.SeatOrder) ft.HostID { return q.Leader }),
+		"POST /v1/fences/run":   sentBy(b.RunFence, func(q wire.FenceOrder) ft.HostID { return q.By }),
+		"POST /v1/colo/read":    sentBy(b.ReadGuest, refBy),
+		"POST /v1/colo/halt":    sentBy(noAnswer(b.HaltPrimary), refBy),
+		"POST /v1/colo/promote": sentBy(noAnswer(b.PromoteSecondary), refBy),
+		"POST /v1/colo/suspend": sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
+
+		"POST /v1/orders/{id}/abort": withBody(lenient, func(r *http.Request, q wire.OrderAbort) (any, error) {
+			if err := cmp.Or(sameName("the abort of order", q.ID, r.PathValue("id")), callerFrom(r.Context()).prove(q.Leader)); err != nil {
+				return nil, err
+			}
+			return b.AbortOrder(r.Context(), q.Leader, q)
+		}),
+		"PUT /v1/guests/{domain}/pair": hostOnly(withBody(lenient, func(r *http.Request, q *ft.PairMark) (any, error) {
+			if q != nil && (q.Name == "" || q.Role == ft.RoleUnset) {
+				return nil, inputFault("pair metadata of %s: name and role are needed; null removes the metadata", r.PathValue("domain"))
+			}
+			return nil, b.SetGuestPair(r.Context(), sender(r), r.PathValue("domain"), q)
+		})),
+		"PUT /v1/guests/{uuid}/group": hostOnly(withBody(lenient, func(r *http.Request, q *ft.GroupMark) (any, error) {
+			return nil, b.SetGuestGroup(r.Context(), sender(r), r.PathValue("uuid"), q)
+		})),
+	}
+}
+
+// hostRoutes are the endpoints of FromHost.
+func hostRoutes(b FromHost) map[string]action {
+	source := func(q wire.ReservationRequest) ft.HostID { return q.Source }
+	receive := sentBy(b.ReceiveGuest, func(q wire.SwitchoverRequest) ft.HostID { return q.By })
+	digests := func(ctx context.Context, peer ft.HostID, q wire.DigestRequest) (wire.Digests, error) {
+		sums, err := b.ImageSums(ctx, peer, q)
+		return wire.Digests{Sums: sums}, err
+	}
+	return map[string]action{
+		"POST " + reportsPath:          sentBy(noAnswer(b.TakeReport), func(q ft.Report) ft.HostID { return q.Availability.Host }),
+		"POST /v1/colo/may":            sentBy(b.MayServe, func(q wire.LeaseRequest) ft.HostID { return q.Half.Host }),
+		"POST /v1/checks/arrival":      sentBy(b.CheckArrival, source),
+		"POST /v1/reservations":        sentBy(b.Reserve, source),
+		"POST /v1/colo/build":          sentBy(b.BuildSecondary, func(q wire.CreateSecondary) ft.HostID { return q.Order.Carrier() }),
+		"POST /v1/colo/drop":           sentBy(noAnswer(b.DropSecondary), refBy),
+		"POST /v1/colo/fence":          sentBy(noAnswer(b.FenceSecondary), refBy),
+		"POST " + receivePath:          receive,
+		"POST " + receiveAttachingPath: receive,
+		"POST /v1/colo/tpm":            sentBy(noAnswer(b.StoreTPM), func(q wire.TPMState) ft.HostID { return q.By }),
+		"POST /v1/colo/medium":         sentBy(b.Medium, func(q wire.MediumRequest) ft.HostID { return q.By }),
+		"POST /v1/colo/sums":           sentBy(digests, func(q wire.DigestRequest) ft.HostID { return q.By }),
+		"POST /v1/visits":              sentBy(b.TakeProbe, func(q wire.ProbeRequest) ft.HostID { return q.From }),
+
+		"DELETE /v1/reservations/{id...}": hostOnly(func(r *http.Request) (any, error) {
+			return nil, b.Release(r.Context(), sender(r), r.PathValue("id"))
+		}),
+		"PUT /v1/guests/{uuid}/autostart": hostOnly(func(r *http.Request) (any, error) {
+			return nil, b.Autostart(r.Context(), sender(r), r.PathValue("uuid"))
+		}),
+		"POST /v1/keys/shared": hostOnly(withBody(lenient, func(r *http.Request, q wire.SharedKeys) (any, error) {
+			return b.ShareKeys(r.Context(), sender(r), q)
+		})),
+	}
+}
+
+// sentBy is the action for a request whose body names the host that sends it. The connection must prove that name.
+func sentBy[Q, A any](do func(context.Context, ft.HostID, Q) (A, error), from func(Q) ft.HostID) action {
+	return withBody(lenient, func(r *http.Request, q Q) (any, error) {
+		if err := callerFrom(r.Context()).prove(from(q)); err != nil {
 			return nil, err
 		}
-		peer := rep.Availability.Host
-		if err := callerFrom(r.Context()).prove(peer); err != nil {
-			return nil, err
-		}
-		return nil, b.TakeReport(r.Context(), peer, rep)
-	})
-	s.handle("POST /v1/orders", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		o, err := decodeKnown[ft.Order](w, r, bodyMax)
-		if err != nil {
-			return nil, err
-		}
-		if err := callerFrom(r.Context()).prove(o.Leader); err != nil {
-			return nil, err
-		}
-		return b.TakeOrder(r.Context(), o.Leader, o)
-	})
-	s.handle("POST /v1/orders/{id}/abort", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		a, err := decodeKnown[wire.OrderAbort](w, r, bodyMax)
-		if err != nil {
-			return nil, err
-		}
-		if id := r.PathValue("id"); a.ID != id {
-			return nil, inputFault("the abort of order %q is sent to the address of %q", a.ID, id)
-		}
-		if err := callerFrom(r.Context()).prove(a.Leader); err != nil {
-			return nil, err
-		}
-		return b.AbortOrder(r.Context(), a.Leader, a)
-	})
-	s.handle("POST /v1/checks/order", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		o, err := decodeKnown[ft.Order](w, r, bodyMax)
-		if err != nil {
-			return nil, err
-		}
-		if err := callerFrom(r.Context()).prove(o.Leader); err != nil {
-			return nil, err
-		}
-		return b.CheckOrder(r.Context(), o.Leader, o)
-	})
-	s.handle("POST /v1/checks/arrival", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[wire.ReservationRequest](w, r, bodyMax)
-		if err != nil {
-			return nil, err
-		}
-		if err := callerFrom(r.Context()).prove(req.Source); err != nil {
-			return nil, err
-		}
-		return b.CheckArrival(r.Context(), req.Source, req)
-	})
-	s.handle("POST /v1/reservations", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		req, err := decodeKnown[wire.ReservationRequest](w, r, bodyMax)
-		if err != nil {
-			return nil, err
-		}
-		if err := callerFrom(r.Context()).prove(req.Source); err != nil {
-			return nil, err
-		}
-		return b.Reserve(r.Context(), req.Source, req)
-	})
-	s.handle("DELETE /v1/reservations/{id...}", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		peer, err := callerFrom(r.Context()).host()
-		if err != nil {
-			return nil, err
-		}
-		return nil, b.Release(r.Context(), peer, r.PathValue("id"))
-	})
-	s.coloRoutes()
-	s.failoverRoutes()
-	s.suspendRoutes()
-	s.handle("GET /v1/guests/{uuid}", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		return b.Guest(r.Context(), r.PathValue("uuid"))
-	})
-	s.handle("GET /v1/colo/hung", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		return b.Hung(r.Context())
-	})
-	s.handle("PUT /v1/guests/{uuid}/autostart", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		peer, err := callerFrom(r.Context()).host()
-		if err != nil {
-			return nil, err
-		}
-		return nil, b.Autostart(r.Context(), peer, r.PathValue("uuid"))
-	})
-	s.handle("PUT /v1/guests/{domain}/pair", func(w http.ResponseWriter, r *http.Request) (any, error) {
-		peer, err := callerFrom(r.Context()).host()
-		if err != nil {
-			return nil, err
-		}
-		mark, err := decodeKnown[*ft.PairMark](w, r, bodyMax) // null: no mark
-		if err != nil {
-			return nil, err
-		}
-		if mark != nil && (mark.Name == "" || mark.Role == ft.RoleUnset) {
-			return nil, inputFault("pair mark of %s: name and role are needed; null removes the mark", r.PathValue("domain"))
-		}
-		return nil, b.SetGuestPair(r.Context(), peer, r.PathValue("domain"), mark)
+		return do(r.Context(), from(q), q)
 	})
 }
+
+func refBy(q wire.SecondaryRef) ft.HostID { return q.By }
+
+// noAnswer is noResult for a request of a host.
+func noAnswer[Q any](do func(context.Context, ft.HostID, Q) error) func(context.Context, ft.HostID, Q) (any, error) {
+	return func(ctx context.Context, peer ft.HostID, q Q) (any, error) { return nil, do(ctx, peer, q) }
+}
+
+// hostOnly guards a request that names its sender only in a header. The connection must prove that name.
+func hostOnly(do action) action {
+	return func(r *http.Request) (any, error) {
+		if _, err := callerFrom(r.Context()).host(); err != nil {
+			return nil, err
+		}
+		return do(r)
+	}
+}
+
+// sender returns the sender that hostOnly has checked.
+func sender(r *http.Request) ft.HostID { return callerFrom(r.Context()).says }

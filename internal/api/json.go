@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/snapshot"
 )
 
@@ -22,44 +23,49 @@ func encode(v any) ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// decode reads an operator's request. It refuses unknown keys: without them, the request would do something else than
-// was asked for.
-func decode[T any](w http.ResponseWriter, r *http.Request, limit int64) (v T, err error) {
-	body, err := decodeKnown[json.RawMessage](w, r, limit)
-	if err != nil {
-		return v, err
+// strict decodes an operator's request into v. It refuses unknown keys: without them, the request would do something else
+// than was asked for.
+func strict(r *http.Request, v any) error {
+	var body json.RawMessage
+	if err := lenient(r, &body); err != nil {
+		return err
 	}
-	if err := snapshot.UnmarshalStrict(body, &v); err != nil {
-		return v, badRequest(err)
+	if err := snapshot.UnmarshalStrict(body, v); err != nil {
+		f := badRequest(err)
+		f.Field = snapshot.UnknownKey(body, v)
+		return f
 	}
-	return v, nil
+	return nil
 }
 
-// decodeKnown reads a host's request. The host may be newer than this one, so unknown keys are ignored. Anything that
+// lenient decodes a host's request into v. The host may be newer than this one, so unknown keys are ignored. Anything that
 // must not be ignored has its own path, which older agents refuse.
-func decodeKnown[T any](w http.ResponseWriter, r *http.Request, limit int64) (T, error) {
-	var v T
-	d := json.NewDecoder(http.MaxBytesReader(w, r.Body, limit))
-	err := d.Decode(&v)
+func lenient(r *http.Request, v any) error {
+	limit := int64(bodyMax)
+	if r.URL.Path == reportsPath {
+		limit = reportMax
+	}
+	d := json.NewDecoder(http.MaxBytesReader(nil, r.Body, limit))
+	err := d.Decode(v)
 	if err == nil {
 		if _, more := d.Token(); !errors.Is(more, io.EOF) {
 			err = errors.New("more than one JSON value")
 		}
 	}
 	if err == nil {
-		return v, nil
+		return nil
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		// If the connection is closed while the client is still sending, the client may lose the answer.
 		_, _ = io.CopyN(io.Discard, r.Body, reportMax)
-		return v, inputFault("request is longer than %d MiB", limit>>20)
+		return inputFault("request is longer than %d MiB", limit>>20)
 	}
 	if errors.Is(err, io.EOF) {
-		return v, inputFault("request has no body: want JSON")
+		return inputFault("request has no body: want JSON")
 	}
-	return v, badRequest(err)
+	return badRequest(err)
 }
 
-func badRequest(err error) error {
-	return inputFault("request: %s", strings.TrimPrefix(err.Error(), "json: "))
+func badRequest(err error) *ft.Fault {
+	return &ft.Fault{Code: ft.FaultInput, Text: "request: " + strings.TrimPrefix(err.Error(), "json: ")}
 }

@@ -15,37 +15,29 @@ import (
 
 // askRoom sends a reservation request to an agent that may be older, and refuses unknown keys. Keys that only describe
 // the guest and its needs in more detail may be missing: the request is repeated without them, as older agents send it.
-func (c *Client) askRoom(ctx context.Context, path string, r wire.ReservationRequest, out any) error {
-	err := c.call(ctx, http.MethodPost, path, r, out)
-	var body map[string]any
-	for {
-		key := ft.UnknownField(err)
-		if key == "" {
-			return err
-		}
-		if body == nil {
-			b, err := encode(r)
-			if err != nil {
-				return err
-			}
-			d := json.NewDecoder(bytes.NewReader(b))
-			d.UseNumber()
-			if err := d.Decode(&body); err != nil {
-				return err
-			}
-		}
-		if !drop(body["guest"], key) && !drop(body["needs"], key) {
-			return err
-		}
-		err = c.call(ctx, http.MethodPost, path, body, out)
+func askRoom[A any](ctx context.Context, c *Client, path string, r wire.ReservationRequest) (A, error) {
+	answer, err := post[A](ctx, c, path, r)
+	if ft.UnknownField(err) == "" {
+		return answer, err
 	}
+	var body map[string]any
+	b, _ := encode(r) // it was just sent
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	if err := d.Decode(&body); err != nil {
+		return answer, err
+	}
+	for key := ft.UnknownField(err); key != "" && (drop(body["guest"], key) || drop(body["needs"], key)); key = ft.UnknownField(err) {
+		answer, err = post[A](ctx, c, path, body)
+	}
+	return answer, err
 }
 
 // Report sends this host's report to the leader. A leader of the released version refuses a report with a mirrored
-// guest. It would then count the host as silent, and the host would halt its guests. So such a leader is told that
+// guest. It would then count the host as silent, and the host would pause its guests. So such a leader is told that
 // these guests are in no pair, and it leaves them alone.
 func (c *Client) Report(ctx context.Context, r ft.Report) error {
-	err := c.call(ctx, http.MethodPost, "/v1/reports", r, nil)
+	err := c.call(ctx, http.MethodPost, reportsPath, r, nil)
 	if !knowsNoMirrors(err) {
 		return err
 	}
@@ -56,7 +48,7 @@ func (c *Client) Report(ctx context.Context, r ft.Report) error {
 			g.Pair, g.Health = nil, nil
 		}
 	}
-	return c.call(ctx, http.MethodPost, "/v1/reports", r, nil)
+	return c.call(ctx, http.MethodPost, reportsPath, r, nil)
 }
 
 // userAgent tells our programs from those of the released version, which send net/http's own.
@@ -65,7 +57,7 @@ const userAgent = "ftagent"
 func isReleased(r *http.Request) bool { return strings.HasPrefix(r.UserAgent(), "Go-http-client/") }
 
 // releasedKinds changes an answer for the released programs, which refuse it as a whole if a pair is of a kind that they
-// do not know. They take a mirrored pair for a COLO pair: both have one guest that goes on elsewhere.
+// do not know. They take a mirrored pair for a COLO pair: both have one guest that continues elsewhere.
 func releasedKinds(answer []byte) []byte {
 	answer = mirrored.ReplaceAll(answer, []byte(`"mechanism":"colo"`))
 	return unknownKind.ReplaceAll(answer, []byte(`"mechanism":"replicated"`))

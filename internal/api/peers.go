@@ -100,6 +100,26 @@ func (p *Peers) Autostart(ctx context.Context, at ft.HostID, uuid string) error 
 	return p.To(at).Autostart(ctx, uuid)
 }
 
+// BuildSecondary asks a host for a secondary that waits for its primary.
+func (p *Peers) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
+	return p.To(at).BuildSecondary(ctx, b)
+}
+
+// DropSecondary makes a host remove one of its secondaries.
+func (p *Peers) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).DropSecondary(ctx, r)
+}
+
+// FenceSecondary outdates a secondary: its host will never promote it.
+func (p *Peers) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).FenceSecondary(ctx, r)
+}
+
+// PromoteSecondary makes a secondary of a host the serving guest.
+func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).PromoteSecondary(ctx, r)
+}
+
 // Close closes the connections that are not in use.
 func (p *Peers) Close() {
 	p.mu.Lock()

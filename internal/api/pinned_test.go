@@ -110,8 +110,9 @@ var callers = map[string]any{
 func TestPinned(t *testing.T) {
 	f := golden.Open(t)
 	f.Answer("fault", new(ft.Fault))
-	for _, route := range slices.Sorted(maps.Keys(routes)) {
-		if route == "/" || route == metricsPath { // no JSON
+	s := &Server{o: ServerOptions{Backend: struct{ Backend }{}}}
+	for _, route := range slices.Sorted(maps.Keys(s.allRoutes())) {
+		if route == "/" { // no JSON
 			continue
 		}
 		if callers[route] == nil {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"errors"
+	"regexp"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -35,6 +36,16 @@ func releasedCause(f *ft.Fault) ft.Cause {
 		if f.Code == r.code && strings.Contains(f.Text, r.phrase) {
 			return r.cause
 		}
+	}
+	return ""
+}
+
+var unknownField = regexp.MustCompile(`unknown field "([^"]+)"`)
+
+// releasedField returns the key that an agent has refused because it does not know it; empty for any other fault.
+func releasedField(f *ft.Fault) string {
+	if key := unknownField.FindStringSubmatch(f.Text); key != nil && f.Code == ft.FaultInput {
+		return key[1]
 	}
 	return ""
 }

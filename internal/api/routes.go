@@ -1,104 +1,115 @@
 package api
 
 import (
+	"context"
+	"fmt"
+	"maps"
 	"net/http"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
 
-// route describes an endpoint.
+// route is an endpoint.
 type route struct {
 	// role is the minimum role of a person or a program. AccessNone means that the endpoint is for hosts, which prove
 	// their names.
 	role wire.Access
 	// does says for the audit log what a person or a program changes with it; empty: nothing.
-	does string
+	does  string
+	serve http.HandlerFunc
 }
 
 // operation stands for what the request itself says that it does.
 const operation = "operation"
 
-// routes lists every endpoint by its pattern.
-var routes = map[string]route{
-	"/":                               {role: wire.AccessViewer},
-	metricsPath:                       {role: wire.AccessViewer},
-	"GET /v1/audit":                   {role: wire.AccessViewer},
-	"GET /v1/audit/hosts":             {role: wire.AccessViewer},
-	"GET /v1/checkup":                 {role: wire.AccessViewer},
-	"GET /v1/checkups":                {role: wire.AccessViewer},
-	"GET /v1/clock":                   {role: wire.AccessViewer},
-	"GET /v1/colo/hung":               {role: wire.AccessViewer},
-	"GET /v1/events":                  {role: wire.AccessViewer},
-	"GET /v1/failovers/{pair}":        {role: wire.AccessViewer},
-	"GET /v1/fences/{host}":           {role: wire.AccessViewer},
-	"GET /v1/guests/{uuid}":           {role: wire.AccessViewer},
-	"GET /v1/history":                 {role: wire.AccessViewer},
-	"GET /v1/keys":                    {role: wire.AccessViewer},
-	"GET /v1/keys/hosts":              {role: wire.AccessViewer},
-	"GET /v1/leader":                  {role: wire.AccessViewer},
-	"GET /v1/plans":                   {role: wire.AccessViewer},
-	"GET /v1/plans/{id}":              {role: wire.AccessViewer},
-	"GET /v1/plans/{id}/events":       {role: wire.AccessViewer},
-	"GET /v1/plans/{id}/proposal":     {role: wire.AccessViewer},
-	"GET /v1/recovery":                {role: wire.AccessViewer},
-	"GET /v1/snapshot":                {role: wire.AccessViewer},
-	"GET /v1/status":                  {role: wire.AccessViewer},
-	"GET /v1/version":                 {role: wire.AccessViewer},
-	"GET /v1/voters":                  {role: wire.AccessViewer},
-	"POST /v1/preflight":              {role: wire.AccessViewer},
-	"POST /v1/protections/all":        {role: wire.AccessViewer},
-	"POST /v1/plans":                  {role: wire.AccessOperator, does: "make a plan"},
-	"POST /v1/plans/{id}/apply":       {role: wire.AccessOperator, does: "apply plan"},
-	"POST /v1/operations":             {role: wire.AccessOperator, does: operation},
-	"POST /v1/leader":                 {role: wire.AccessOperator, does: "hand leadership over"},
-	"POST /v1/notify/test":            {role: wire.AccessOperator, does: "notify test"},
-	"POST /v1/failovers":              {role: wire.AccessOperator, does: "failover"},
-	"POST /v1/suspensions":            {role: wire.AccessOperator, does: "suspend mirroring"},
-	"POST /v1/fences":                 {role: wire.AccessAdmin, does: "fence"},
-	"POST /v1/protections":            {role: wire.AccessAdmin, does: "protect"},
-	"PUT /v1/pairs/{name}":            {role: wire.AccessAdmin, does: "pair set"},
-	"DELETE /v1/pairs/{name}":         {role: wire.AccessAdmin, does: "pair unset"},
-	"PUT /v1/groups/{name}":           {role: wire.AccessAdmin, does: "group set"},
-	"DELETE /v1/groups/{name}":        {role: wire.AccessAdmin, does: "group unset"},
-	"POST /v1/voters":                 {role: wire.AccessAdmin, does: "voters"},
-	"POST /v1/recovery":               {role: wire.AccessAdmin, does: "recover: continue as the only voter"},
-	"POST /v1/keys/ring":              {role: wire.AccessAdmin, does: "change the gossip key"},
-	"PUT /v1/keys/certificate":        {role: wire.AccessAdmin, does: "give a certificate"},
-	"PUT /v1/keys/trust":              {role: wire.AccessAdmin, does: "change whose certificates count"},
-	"DELETE /v1/reservations/{id...}": {},
-	"POST /v1/checks/arrival":         {},
-	"POST /v1/checks/order":           {},
-	"POST /v1/colo/build":             {},
-	"POST /v1/colo/drop":              {},
-	"POST /v1/colo/fence":             {},
-	"POST /v1/colo/halt":              {},
-	"POST /v1/colo/may":               {},
-	"POST /v1/colo/medium":            {},
-	"POST /v1/colo/promote":           {},
-	"POST /v1/colo/read":              {},
-	"POST /v1/colo/receive":           {},
-	"POST /v1/colo/receive-attaching": {},
-	"POST /v1/colo/sums":              {},
-	"POST /v1/colo/suspend":           {},
-	"POST /v1/colo/tpm":               {},
-	"POST /v1/fences/run":             {},
-	"POST /v1/keys/shared":            {},
-	"POST /v1/orders":                 {},
-	"POST /v1/orders/{id}/abort":      {},
-	"POST /v1/reports":                {},
-	"POST /v1/reservations":           {},
-	"POST /v1/seat":                   {},
-	"POST /v1/visits":                 {},
-	"PUT /v1/guests/{domain}/pair":    {},
-	"PUT /v1/guests/{uuid}/autostart": {},
-	"PUT /v1/guests/{uuid}/group":     {},
+// action answers a request. A nil body is an empty answer, and []byte is JSON already.
+type action func(r *http.Request) (body any, err error)
+
+// allRoutes returns every endpoint by its pattern.
+func (s *Server) allRoutes() map[string]route {
+	all := s.localRoutes(s.o.Backend)
+	maps.Copy(all, s.operatorRoutes(s.o.Backend))
+	for _, hosts := range []map[string]action{leaderRoutes(s.o.Backend), hostRoutes(s.o.Backend)} {
+		for pattern, do := range hosts {
+			all[pattern] = route{role: wire.AccessNone, serve: s.here(do)}
+		}
+	}
+	if s.o.Metrics != nil {
+		all[metricsPath] = route{role: wire.AccessViewer, serve: s.metrics}
+	}
+	all["/"] = route{role: wire.AccessViewer, serve: s.here(noEndpoint)}
+	return all
 }
 
-// on registers the handler for a pattern, which must be in the table.
-func (s *Server) on(pattern string, do http.HandlerFunc) {
-	if _, ok := routes[pattern]; !ok {
-		panic("api: " + pattern + " is not in the table of routes") // every test would fail
+func noEndpoint(r *http.Request) (any, error) {
+	return nil, &ft.Fault{
+		Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: fmt.Sprintf("no such endpoint: %s %s", r.Method, r.URL.Path),
+		Hint: "is this agent older than what asks it? compare ftctl version",
 	}
-	s.patterns = append(s.patterns, pattern)
-	s.mux.HandleFunc(pattern, do)
+}
+
+// here answers on this host, whoever leads.
+func (s *Server) here(do action) http.HandlerFunc {
+	return limited(func(w http.ResponseWriter, r *http.Request) {
+		body, err := do(r)
+		s.answer(w, body, err)
+	})
+}
+
+// onLeader answers on the leader: here, or by forwarding the request.
+func (s *Server) onLeader(do action) http.HandlerFunc {
+	return limited(func(w http.ResponseWriter, r *http.Request) {
+		if !s.passOn(w, r) {
+			s.here(do)(w, r)
+		}
+	})
+}
+
+// limited ends the work on a request after handlerTimeout.
+func limited(serve http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), handlerTimeout)
+		defer cancel()
+		serve(w, r.WithContext(ctx))
+	}
+}
+
+// withBody is the action for every request with a body: read decodes it, and do answers.
+func withBody[Q any](read func(*http.Request, any) error, do func(*http.Request, Q) (any, error)) action {
+	return func(r *http.Request) (any, error) {
+		var q Q
+		if err := read(r, &q); err != nil {
+			return nil, err
+		}
+		return do(r, q)
+	}
+}
+
+// noArgs is the action for a method that takes nothing from the request.
+func noArgs[A any](do func(context.Context) (A, error)) action {
+	return func(r *http.Request) (any, error) { return do(r.Context()) }
+}
+
+// byPath is the action for a method that takes a segment of the path.
+func byPath[S ~string, A any](name string, do func(context.Context, S) (A, error)) action {
+	return func(r *http.Request) (any, error) { return do(r.Context(), S(r.PathValue(name))) }
+}
+
+// byBody is the action for a method that takes the body.
+func byBody[Q, A any](read func(*http.Request, any) error, do func(context.Context, Q) (A, error)) action {
+	return withBody(read, func(r *http.Request, q Q) (any, error) { return do(r.Context(), q) })
+}
+
+// noResult gives a method without a result an empty answer.
+func noResult[Q any](do func(context.Context, Q) error) func(context.Context, Q) (any, error) {
+	return func(ctx context.Context, q Q) (any, error) { return nil, do(ctx, q) }
+}
+
+// sameName returns an error if the body of a request names something else than its path.
+func sameName(what, inBody, inPath string) error {
+	if inBody != inPath {
+		return inputFault("%s %q is sent to the address of %q", what, inBody, inPath)
+	}
+	return nil
 }

@@ -44,12 +44,11 @@ type ServerOptions struct {
 
 // Server answers the API of one agent.
 type Server struct {
-	o    ServerOptions
-	log  zerolog.Logger
-	http *stdlog.Logger // for the messages of net/http
-	mux  *http.ServeMux
-	// patterns are those that were registered.
-	patterns []string
+	o      ServerOptions
+	log    zerolog.Logger
+	http   *stdlog.Logger // for the messages of net/http
+	mux    *http.ServeMux
+	routes map[string]route // by pattern
 }
 
 // NewServer checks the options and registers the endpoints.
@@ -68,21 +67,10 @@ func NewServer(o ServerOptions) (*Server, error) {
 		return nil, fmt.Errorf("api server options: %w", errors.Join(errs...))
 	}
 	s := &Server{o: o, log: o.Log, http: stdlog.New(quiet{o.Log}, "", 0), mux: http.NewServeMux()}
-	s.operatorRoutes()
-	s.groupRoutes()
-	s.hostRoutes()
-	s.fenceRoutes()
-	s.voterRoutes()
-	s.auditRoutes()
-	if o.Metrics != nil {
-		s.on(metricsPath, s.metrics)
+	s.routes = s.allRoutes()
+	for pattern, r := range s.routes {
+		s.mux.Handle(pattern, r.serve)
 	}
-	s.handle("/", func(_ http.ResponseWriter, r *http.Request) (any, error) {
-		return nil, &ft.Fault{
-			Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: fmt.Sprintf("no such endpoint: %s %s", r.Method, r.URL.Path),
-			Hint: "is this agent older than what asks it? compare ftctl version",
-		}
-	})
 	return s, nil
 }
 
@@ -154,7 +142,7 @@ func (s *Server) handler(local bool) http.Handler {
 		w := &writer{ResponseWriter: rw, released: isReleased(r)}
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, s.callerOf(r, local)))
 		_, pattern := s.mux.Handler(r)
-		is := routes[pattern]
+		is := s.routes[pattern]
 		q, r := s.inquire(w, r, is.does)
 		defer q.end(w)
 		defer s.recovered(w, r)
@@ -194,9 +182,6 @@ func (s *Server) recovered(w *writer, r *http.Request) {
 	s.answer(w, nil, &ft.Fault{Code: ft.FaultFailed, Text: "internal error in the agent: see its log"})
 }
 
-// action handles a request. A nil body is an empty answer, and []byte is JSON already.
-type action func(w http.ResponseWriter, r *http.Request) (body any, err error)
-
 // accepted is the body of the answer to a request that has begun but not ended.
 type accepted struct{}
 
@@ -205,30 +190,6 @@ type begun struct{ body any }
 
 // headerBegun tells the agent that forwarded a request that the leader has only begun to carry it out.
 const headerBegun = "X-Ftagent-Begun"
-
-// handle answers on this host, whoever leads.
-func (s *Server) handle(pattern string, do action) {
-	s.on(pattern, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), handlerTimeout)
-		defer cancel()
-		body, err := do(w, r.WithContext(ctx))
-		s.answer(w, body, err)
-	})
-}
-
-// leaders answers on the leader: here, or by forwarding the request.
-func (s *Server) leaders(pattern string, do action) {
-	s.on(pattern, func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), handlerTimeout)
-		defer cancel()
-		r = r.WithContext(ctx)
-		if s.passOn(w, r) {
-			return
-		}
-		body, err := do(w, r)
-		s.answer(w, body, err)
-	})
-}
 
 func (s *Server) answer(w http.ResponseWriter, body any, err error) {
 	code := http.StatusOK

@@ -48,7 +48,7 @@ func LoadTLS(ca, cert, key string, host ft.HostID) (server, client *tls.Config, 
 // old ones stay in use.
 //
 // Expired certificates do not separate hosts: a member of the cluster is accepted even if its certificate has expired,
-// because its guests are halted when nobody hears it.
+// because its guests are paused when nobody hears it.
 func NewTLS(o TLSOptions) (server, client *tls.Config, err error) {
 	id := &identity{o: o}
 	if o.Read == nil {

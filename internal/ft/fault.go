@@ -2,7 +2,6 @@ package ft
 
 import (
 	"errors"
-	"regexp"
 
 	"ftagent/internal/enum"
 )
@@ -61,22 +60,23 @@ type Fault struct {
 	Refusal *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
 	// What is wrong, for programs: `unsettled`, `in-plan` or `catching-up`: the same request may be granted later;
 	// `no-pair`; `no-endpoint`: the agent is older than the request.
-	Cause Cause `json:"cause,omitempty"`
+	Cause Cause  `json:"cause,omitempty"`
+	Field string `json:"field,omitempty"` // the key of the request that the agent does not know
 }
 
 func (f *Fault) Error() string { return f.Text }
 
-var unknownField = regexp.MustCompile(`unknown field "([^"]+)"`)
+// HasCode reports whether err is a fault with this code.
+func HasCode(err error, code FaultCode) bool {
+	f, ok := errors.AsType[*Fault](err)
+	return ok && f.Code == code
+}
 
 // UnknownField returns the key because of which an agent older than its caller rejected a request, or
 // "" if err is another error.
 func UnknownField(err error) string {
-	var f *Fault
-	if !errors.As(err, &f) || f.Code != FaultInput {
-		return ""
-	}
-	if key := unknownField.FindStringSubmatch(f.Text); key != nil {
-		return key[1]
+	if f, ok := errors.AsType[*Fault](err); ok {
+		return f.Field
 	}
 	return ""
 }

@@ -157,7 +157,7 @@ func (w *world) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateS
 		}
 	}
 	if w.first == at && b.Sizes != nil {
-		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`}
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
 	}
 	b.Named = b.Named && !w.hosts[at].older && !w.hosts[b.Mark.Replication.Peer.Host].older
 	place, err := h.Build(ctx, b)

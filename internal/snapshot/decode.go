@@ -72,6 +72,15 @@ func UnmarshalStrict(data []byte, v any) error {
 	return json.Unmarshal(data, v, jsonv1.DefaultOptionsV1(), json.RejectUnknownMembers(true), strictEnums)
 }
 
+// UnknownKey returns the key for which UnmarshalStrict has rejected data; empty if it had another reason.
+func UnknownKey(data []byte, v any) string {
+	err := json.Unmarshal(data, v, jsonv1.DefaultOptionsV1(), json.RejectUnknownMembers(true), strictEnums, jsonv1.ReportErrorsWithLegacySemantics(false))
+	if e, ok := errors.AsType[*json.SemanticError](err); ok && errors.Is(e.Err, json.ErrUnknownName) {
+		return e.JSONPointer.LastToken()
+	}
+	return ""
+}
+
 // The wire types use pointers where a missing value matters. A null counts as missing.
 type snapshotWire struct {
 	Version *int64 `json:"version"`
