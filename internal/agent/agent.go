@@ -24,6 +24,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
 	"ftagent/internal/hostinfo"
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/metrics"
 	"ftagent/internal/promote"
@@ -101,10 +102,10 @@ type Agent struct {
 	destination *livemigrate.Destination
 	probePorts  *probePorts // nil: there is no real network to probe
 	peers       *peers
-	colo        *coloParts // nil: the hypervisor does not support COLO pairs
-	guard       *guard     // of this host's primaries; nil if colo is nil
+	colo        *coloParts    // nil: the hypervisor does not support COLO pairs
+	leases      *lease.Keeper // of this host's primaries; nil if colo is nil
 	promotions  *promote.Runner
-	handovers   *handovers // nil on a host without COLO
+	switchovers *switchovers // nil on a host without COLO
 	server      *api.Server
 	audit       *audit.Log
 	metrics     *metrics.Metrics
@@ -113,7 +114,7 @@ type Agent struct {
 	reporter    *reporter
 	lead        *lead
 	wakeLead    signal
-	watchdog    *hostWatchdog // nil: no watchdog is configured
+	watchdog    *lease.Watchdog // nil: no watchdog is configured
 	fenceHelp   *fenceHelp
 }
 
@@ -223,11 +224,10 @@ func (a *Agent) buildHost() (err error) {
 	if err := a.buildPromotions(); err != nil {
 		return err
 	}
-	a.guests.colo, a.guests.guard, a.guests.handovers, a.guests.promotions = a.colo, a.guard, a.handovers, a.promotions
-	a.watchdog = a.buildWatchdog()
+	a.guests.colo, a.guests.leases, a.guests.switchovers, a.guests.promotions = a.colo, a.leases, a.switchovers, a.promotions
 	var coloMoves livemigrate.Mechanism
 	if a.colo != nil {
-		coloMoves = guardedMechanism{a.colo.engine, a.guard}
+		coloMoves = leasedOrders{a.colo.engine, a.leases}
 	}
 	a.executor, err = livemigrate.New(livemigrate.Options{
 		Host: a.host, Hypervisor: a.o.Hypervisor, Peers: a.peers, Directory: a, Terms: a.terms, Journal: journal, NoGuest: a.o.Hypervisor.IsNoGuest,
@@ -297,7 +297,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"promotions", a.promotions.Run},
 	}
 	if a.colo != nil {
-		parts = append(parts, part{"colo", a.colo.watch.Run}, part{"guard", a.guard.Run})
+		parts = append(parts, part{"colo", a.colo.watch.Run}, part{"guard", a.leases.Run})
 	}
 	if a.colo != nil && a.colo.keepTPMs != nil {
 		parts = append(parts, part{"TPMs", a.colo.keepTPMs})
@@ -314,8 +314,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.watchdog != nil {
 		parts = append(parts, part{"watchdog", a.watchdog.Run})
 	}
-	if a.handovers != nil {
-		parts = append(parts, part{"handovers", a.handovers.Run})
+	if a.switchovers != nil {
+		parts = append(parts, part{"switchovers", a.switchovers.Run})
 	}
 	if a.probePorts != nil {
 		parts = append(parts, part{"probe ports", a.probePorts.Run})
@@ -368,7 +368,7 @@ func (a *Agent) runParts(asked context.Context, parts []part) (err error) {
 	case <-asked.Done():
 	case err = <-failed:
 	}
-	a.watchdog.goodbye() // before the other parts stop: it needs them
+	a.watchdog.Shutdown(ctx) // before the other parts stop: it needs them
 	cancel()
 	wg.Wait()
 	a.peers.Close()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
@@ -70,55 +69,19 @@ type coloWatch interface {
 	Hung() ([]string, error)
 }
 
-// guardedHost adapts this host to the guard.
-type guardedHost struct{ guests *guestAPI }
-
-func (h guardedHost) Guests(ctx context.Context) ([]ft.Guest, error) {
-	return h.guests.hypervisor.Guests(ctx)
-}
-
-func (h guardedHost) SetPair(ctx context.Context, uuid string, mark *ft.PairMark) error {
-	return h.guests.hypervisor.SetPair(ctx, uuid, mark)
-}
-
-func (h guardedHost) Halt(ctx context.Context, uuid string) error {
-	return h.guests.colo.halt(ctx, uuid)
-}
-func (h guardedHost) GoOn(ctx context.Context, uuid string) error {
-	return h.guests.colo.goOn(ctx, uuid)
-}
-func (h guardedHost) End(ctx context.Context, uuid string) error { return h.guests.colo.end(ctx, uuid) }
-func (h guardedHost) Start(ctx context.Context, uuid string) error {
-	return h.guests.colo.start(ctx, uuid)
-}
-func (h guardedHost) Hold(uuid string) func() { return h.guests.colo.watch.Hold(uuid) }
-
-func (h guardedHost) Health(uuid string) (ft.ReplicationHealth, bool) {
-	return h.guests.colo.watch.Health(uuid)
-}
-
-func (h guardedHost) Obsolete(uuid string, generation int) {
-	h.guests.colo.watch.Obsolete(uuid, generation)
-}
-
 func (a *Agent) buildCOLO() (err error) {
 	m := a.machine()
 	if m == nil {
 		return nil
 	}
 	hv := m.libvirt
-	a.guard = &guard{
-		host: a.host, hv: guardedHost{a.guests}, fenceAfter: a.cfg.Failover.FenceAfter, ask: a.askLeader, report: a.reportSoon.kick,
-		log: a.component("guard"), halves: map[string]*guardedPrimary{},
-	}
-	a.handovers = newHandovers(a.guests.hypervisor, a.leave(), a.guard)
-	if a.guard.boot, err = readBoot(a.cfg.Cluster.DataDir); err != nil {
+	bootID, err := lease.BootID()
+	if err != nil {
 		return err
 	}
-	if m.contactFile != "" {
-		a.guard.last = lastContact{file: m.contactFile, clock: sinceBoot}
+	if err := a.buildLeases(bootID, m.contactDir); err != nil {
+		return err
 	}
-	a.guard.waits = a.secondaryWaits
 	c := a.cfg.COLO
 	settings := protect.Settings{
 		CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter,
@@ -187,8 +150,10 @@ func (a *Agent) buildCOLO() (err error) {
 		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
 		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },
 		Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
-		Silent: a.silent, Connections: m.connections, Unanswered: m.unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: a.guard.boot.id},
-		Free: func(ctx context.Context, uuid string, m ft.PairMark) error { return a.guard.free(ctx, uuid, m, true) },
+		Silent: a.silent, Connections: m.connections, Unanswered: m.unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
+		Free: func(ctx context.Context, uuid string, m ft.PairMark) error {
+			return a.leases.Confirm(ctx, uuid, m, true)
+		},
 	})
 	if err != nil {
 		return err
@@ -196,16 +161,16 @@ func (a *Agent) buildCOLO() (err error) {
 	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, m.sever) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
-		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.guard.isHalted,
+		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.leases.Paused,
 		Silent: a.silent, Sever: m.sever,
-		Free: a.guard.freeForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.handovers.mayLeave,
+		Free: a.leases.ConfirmForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.switchovers.mayLeave,
 		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
 	})
 	if err != nil {
 		return err
 	}
 	if halves != nil {
-		a.handovers.toCopy = engine.Switch
+		a.switchovers.run = engine.Switch
 	}
 	parts.engine, parts.unset, parts.halt, parts.goOn, parts.suspend = engine, engine.End, engine.Halt, engine.GoOn, engine.Suspend
 	parts.keepTPMs, parts.medium = engine.KeepTPMs, engine.Medium
@@ -239,13 +204,6 @@ func (a *Agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 	}
 	g, err := a.peers.Guest(ctx, at, uuid)
 	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
-}
-
-// secondaryWaits reports whether a secondary on another host can take over.
-func (a *Agent) secondaryWaits(ctx context.Context, at ft.HostID, uuid string) bool {
-	g, err := a.peers.Guest(ctx, at, uuid)
-	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Replication != nil && !g.Pair.Replication.Outdated &&
-		g.Health != nil && g.Health.Mode == "secondary"
 }
 
 // silentWithin limits how long to wait for a host's kernel to answer.
@@ -374,7 +332,10 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 // stillWanted asks the leader whether the failover for this promotion is still under way. An agent that was suspended
 // for a while finds old requests in its queue: nobody waits for them, and their failovers were given up.
 func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
-	until := b.guard.permits()
+	var until time.Time
+	if b.leases != nil {
+		until = b.leases.Until()
+	}
 	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.host, Generation: r.Generation})
 	switch {
 	case err != nil:
@@ -394,7 +355,7 @@ func (b *guestAPI) record(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord
 
 // askAbout asks the leader about a half of this host that does not serve.
 func (b *guestAPI) askAbout(ctx context.Context, s ft.LeaseHolder) (wire.LeaseAnswer, error) {
-	quick, cancel := context.WithTimeout(ctx, leader.GuardTimeout)
+	quick, cancel := context.WithTimeout(ctx, lease.CallTimeout)
 	defer cancel()
 	return b.askLeader(quick, wire.LeaseRequest{Half: s, Down: true})
 }
@@ -406,7 +367,7 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 	}
 	there, err := b.colo.receive(protect.NeedsPermission(ctx), r)
 	if r.Back != nil && err == nil {
-		b.guard.hands(r.UUID)
+		b.leases.Acquire(r.UUID)
 		b.reportSoon.kick()
 	}
 	return there, err

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/audit"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/promote"
 	"ftagent/internal/wire"
 )
@@ -35,7 +36,7 @@ type hostAPI struct {
 	place      *placeNow
 	promotions *promote.Runner
 	leave      *promote.Leave
-	watchdog   *hostWatchdog // nil: no watchdog is configured
+	watchdog   *lease.Watchdog // nil: no watchdog is configured
 	keys       *keysAPI
 	audit      *audit.Log
 	peers      *peers

@@ -363,7 +363,7 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a wire.LeaseReques
 // HaltPrimary halts a primary of this host for a drill, or hands it to its copy, for the leader. A member of a group is
 // paused some time after this has returned, if its application allows it.
 func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
-	if b.guard == nil {
+	if b.leases == nil {
 		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
 	}
 	if err := b.terms.Admit(r.Term); err != nil {
@@ -373,10 +373,10 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.Secon
 		return err
 	}
 	if r.To != "" {
-		if b.handovers.toCopy == nil {
+		if b.switchovers.run == nil {
 			return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.host)}
 		}
-		return b.handovers.begin(ctx, r)
+		return b.switchovers.begin(ctx, r)
 	}
 	g, err := b.hypervisor.Guest(ctx, r.UUID)
 	if err != nil {
@@ -388,20 +388,8 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.Secon
 	if !g.State.Active() {
 		return nil
 	}
-	if g.Group != nil && !b.guard.isHalted(r.UUID) {
-		return b.handovers.begin(ctx, r) // its application is asked first, which may take long
+	if g.Group != nil && !b.leases.Paused(r.UUID) {
+		return b.switchovers.begin(ctx, r) // its application is asked first, which may take long
 	}
-	return b.guard.haltFor(ctx, g)
-}
-
-// askLeader asks the leader whether a primary of this host may serve.
-func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-	l := a.leadership()
-	switch l.Leader {
-	case "":
-		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
-	case a.host:
-		return leaderAPI{a.lead}.MayServe(ctx, a.host, q)
-	}
-	return a.peers.To(l.Leader).MayServe(ctx, q)
+	return b.leases.PauseForDrill(ctx, g)
 }

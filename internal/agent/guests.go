@@ -5,6 +5,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/promote"
 	"ftagent/internal/wire"
@@ -19,8 +20,8 @@ type guestAPI struct {
 	reportSoon signal
 	log        zerolog.Logger
 	// The following are as in Agent.
-	colo       *coloParts
-	guard      *guard
-	handovers  *handovers
-	promotions *promote.Runner
+	colo        *coloParts
+	leases      *lease.Keeper
+	switchovers *switchovers
+	promotions  *promote.Runner
 }

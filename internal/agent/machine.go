@@ -19,7 +19,7 @@ type machine struct {
 	portFree    func(port int) bool     // nil: found out by listening on it
 	isolate     func(needed bool) error // nil: the bridge for COLO secondaries is not ours to make
 	tls         bool                    // QEMUs encrypt replication, and the agent reads their exports
-	contactFile string                  // keeps the last contact with a leader across a crash; empty: nothing does
+	contactDir  string                  // keeps the last contact with a leader across a crash; empty: nothing does
 }
 
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
@@ -39,7 +39,7 @@ func (a *Agent) machine() *machine {
 			m.isolate = protect.Isolate
 		}
 		if a.cfg.Failover.Watchdog != "" {
-			m.contactFile = filepath.Join(filepath.Dir(a.cfg.API.Socket), "contact")
+			m.contactDir = filepath.Dir(a.cfg.API.Socket)
 		}
 		return m
 	case simulatedHost:

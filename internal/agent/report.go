@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 )
 
@@ -24,8 +25,8 @@ type reporter struct {
 	place      *placeNow
 	executor   *livemigrate.Executor
 	terms      *livemigrate.TermGate
-	watchdog   *hostWatchdog // nil: no watchdog is configured
-	full       func() string // why this host cannot write to its disk
+	watchdog   *lease.Watchdog // nil: no watchdog is configured
+	full       func() string   // why this host cannot write to its disk
 	health     *health
 	peers      *peers
 	lead       *lead
@@ -116,7 +117,7 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
 		return false
 	case l.Leader == r.host:
 		if r.lead.take(rep) == nil {
-			r.guests.guard.heard(sent)
+			r.renew(sent)
 		}
 		return true
 	}
@@ -127,8 +128,15 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
 		r.log.Debug().Err(err).Str("leader", string(l.Leader)).Msg("the leader did not receive the report")
 		return false
 	}
-	r.guests.guard.heard(sent)
+	r.renew(sent)
 	return true
+}
+
+// renew renews the leases of this host, because a leader has accepted a report that was sent at this time.
+func (r *reporter) renew(sent time.Time) {
+	if r.guests.leases != nil {
+		r.guests.leases.Renew(sent)
+	}
 }
 
 // abandon ends a report to a dead leader as soon as another one is known.
@@ -155,7 +163,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 		return ft.Report{}, err
 	}
 	r.seq++
-	at, resetAfter := r.place.get(), r.watchdog.resetAfter()
+	at, resetAfter := r.place.get(), r.watchdog.ResetAfter()
 	return ft.Report{
 		Availability: ft.Availability{
 			Host: r.host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/virt"
 )
 
@@ -84,7 +84,7 @@ func (a *Agent) copiesThere(members []ft.Member) bool {
 
 // copiesAway returns the hosts with copies of this host's guests that are not heard.
 func (c *cluster) copiesAway(members []ft.Member) ([]ft.HostID, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), leader.GuardTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), lease.CallTimeout)
 	defer cancel()
 	guests, err := c.sole.hypervisor.Guests(ctx)
 	var peers []ft.HostID

@@ -7,6 +7,7 @@ package clock
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 )
 
@@ -98,5 +99,33 @@ func Go(ctx context.Context, work func(context.Context)) (stop func()) {
 	return func() {
 		cancel()
 		<-done
+	}
+}
+
+// WithCancel is context.WithCancel.
+func WithCancel(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c, ok := simulated(ctx); ok {
+		return c.WithTimeout(ctx, 365*24*time.Hour) // longer than any simulation
+	}
+	return context.WithCancel(ctx)
+}
+
+// All runs each piece of work concurrently, and returns when all have returned.
+func All(ctx context.Context, work []func(context.Context)) {
+	running, finish := WithCancel(ctx)
+	defer finish()
+	var done atomic.Int64
+	stops := make([]func(), len(work))
+	for i, w := range work {
+		stops[i] = Go(ctx, func(ctx context.Context) {
+			if w(ctx); done.Add(1) == int64(len(work)) {
+				finish()
+			}
+		})
+	}
+	for len(work) > 0 && Sleep(running, time.Second) == nil {
+	}
+	for _, stop := range stops {
+		stop()
 	}
 }

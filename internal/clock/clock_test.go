@@ -65,3 +65,21 @@ func TestStopWaitsForTheWork(t *testing.T) {
 		t.Error("stop has returned before the work")
 	}
 }
+
+func TestAllTakesAsLongAsTheSlowest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var work []func(context.Context)
+		for _, d := range []time.Duration{0, 2500 * time.Millisecond, time.Second} {
+			work = append(work, func(ctx context.Context) {
+				if err := clock.Sleep(ctx, d); err != nil {
+					t.Errorf("the work of %v: %v", d, err)
+				}
+			})
+		}
+		began := time.Now()
+		clock.All(t.Context(), nil)
+		if clock.All(t.Context(), work); time.Since(began) != 2500*time.Millisecond {
+			t.Errorf("took %v, want 2.5s", time.Since(began))
+		}
+	})
+}

@@ -16,14 +16,14 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
 	joins := Lease{}
 	if got := joins.Next(Observation{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != ActionNone || joins.Paused() {
-		t.Errorf("a guest that stands for a moment: duty %d, halted %v: want it let be", got, joins.Paused())
+		t.Errorf("a guest that stands for a moment: action %v, halted %v: want it let be", got, joins.Paused())
 	}
 	// It got a copy after QEMU was asked. Reporting it as alone would end that copy.
 	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: -1}
 	moved := *mark
 	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
 	if got := (&Lease{}).Next(Observation{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != ActionNone {
-		t.Errorf("a guest that has a copy just now: duty %d, want none", got)
+		t.Errorf("a guest that has a copy just now: action %v, want none", got)
 	}
 	for _, tt := range []struct {
 		name   string
@@ -45,17 +45,18 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected},
 		}}
 		if tt.known {
+			w.apply(seen)
 			w.Grant(w.Request("a", "u", *g.Pair, ActionRequest), ft.ServeRecord{Count: 1})
 		}
 		may := strings.HasSuffix(tt.name, "and may") // an order is replacing that copy
 		if may {
 			w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
 		}
-		for range standsLooks - 1 {
+		for range longPause - 1 {
 			w.Next(Observation{Guest: g, FenceAfter: 10 * time.Second, Busy: may})
 		}
 		if got := w.Next(Observation{Guest: g, FenceAfter: 10 * time.Second, Busy: may}); got != tt.want {
-			t.Errorf("%s: duty %d, want %d", tt.name, got, tt.want)
+			t.Errorf("%s: action %v, want %v", tt.name, got, tt.want)
 		}
 	}
 	// It has left its old copy for a new one, and its metadata could not be written. Then its host is cut off.
@@ -66,7 +67,7 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 		}}
 		w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
 		if got := w.Next(Observation{Guest: g, Silence: time.Minute, FenceAfter: 10 * time.Second}); got != want {
-			t.Errorf("cut off, and it writes to copy %d: duty %d, want %d", joined, got, want)
+			t.Errorf("cut off, and it writes to copy %d: action %v, want %v", joined, got, want)
 		}
 	}
 }

@@ -357,7 +357,7 @@ func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
 	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.Replication.Peer.Host != "" {
 		r, err := a.ask(ctx, a.primary(g.UUID).Request(a.name, g.UUID, *g.Pair, lease.ActionRelease))
 		if !leader.Settled(err, new(bool)) {
-			a.primary(g.UUID).Parts()
+			a.primary(g.UUID).SuspectReplica()
 		}
 		if err == nil && r.May != ft.LeaseGranted {
 			err = errors.New("the leader says: " + r.May.String())

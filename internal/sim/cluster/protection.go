@@ -144,18 +144,18 @@ func (a *agent) startProtection() {
 		panic("simulator: " + err.Error())
 	}
 	begin := func(what string, work func(context.Context)) {
-		a.after(a.s.between(0, leader.GuardEvery), what, func() { a.run(context.Background(), what, work) })
+		a.after(a.s.between(0, lease.CheckEvery), what, func() { a.run(context.Background(), what, work) })
 	}
 	begin("watch", func(ctx context.Context) { _ = a.watch.Run(ctx) }) // it ends with its agent
 	begin("guard", a.guard)
 	a.minds()
-	a.after(a.s.between(0, leader.GuardEvery), "able", a.able)
+	a.after(a.s.between(0, lease.CheckEvery), "able", a.able)
 }
 
 func (a *agent) able() {
 	a.noteAble()
 	a.noteWishes()
-	a.after(leader.GuardEvery, "able", a.able)
+	a.after(lease.CheckEvery, "able", a.able)
 }
 
 // paused reports whether the guard has paused a primary.
@@ -222,7 +222,7 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 	case alone && r.May == ft.LeaseGranted && w.Paused():
 		return errors.New("it may leave its secondary, but was paused before the leader answered")
 	case w.Paused() || r.May != ft.LeaseGranted:
-		w.Doubt()
+		w.Deny()
 		return refusal(ft.RefusedFenced, "it is failed over, or about to be")
 	}
 	if alone {
@@ -237,7 +237,7 @@ func (a *agent) free(ctx context.Context, uuid string, mark ft.PairMark, alone b
 func (a *agent) freeForOrder(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error {
 	for lost := false; ; {
 		err := a.free(ctx, uuid, mark, alone)
-		if !alone || leader.Settled(err, &lost) || threadOf(ctx).pause(ctx, leader.GuardEvery) != nil {
+		if !alone || leader.Settled(err, &lost) || threadOf(ctx).pause(ctx, lease.CheckEvery) != nil {
 			return err
 		}
 	}
@@ -268,13 +268,13 @@ func (a *agent) guard(ctx context.Context) {
 		here := map[string]bool{}
 		for _, g := range guests {
 			started = started && !a.due(g)
-			if a.due(g) && !lease.Guarded(g) {
+			if a.due(g) && !lease.Needed(g) {
 				a.startWithHost(ctx, g)
 			}
 			if lease.Stray(g) {
 				a.endStray(ctx, g)
 			}
-			if !lease.Guarded(g) && !a.joined(g) {
+			if !lease.Needed(g) && !a.joined(g) {
 				continue
 			}
 			here[g.UUID] = true
@@ -302,7 +302,7 @@ func (a *agent) guard(ctx context.Context) {
 		if guarded && a.s.now-a.contact > leader.KeepContact {
 			a.kick()
 		}
-		_ = threadOf(ctx).pause(ctx, max(time.Millisecond, began+leader.GuardEvery-a.s.now)) // it ends with its agent
+		_ = threadOf(ctx).pause(ctx, max(time.Millisecond, began+lease.CheckEvery-a.s.now)) // it ends with its agent
 	}
 }
 

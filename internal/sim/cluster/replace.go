@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
+	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 )
 
@@ -30,7 +30,7 @@ func (c *carried) carry(resumed bool) {
 func (t *replacement) carry(ctx context.Context, resumed bool) error {
 	for {
 		for t.waits() {
-			if err := threadOf(ctx).pause(ctx, leader.GuardEvery); err != nil {
+			if err := threadOf(ctx).pause(ctx, lease.CheckEvery); err != nil {
 				return err
 			}
 		}
@@ -50,7 +50,7 @@ func (t *replacement) carry(ctx context.Context, resumed bool) error {
 // has looked at the guest.
 func (t *replacement) waits() bool {
 	w := t.a.primaries[t.c.o.GuestUUID()]
-	return w != nil && (w.Paused() || !w.Seen()) || !t.a.looked
+	return w != nil && (w.Paused() || w.State() == lease.Unknown) || !t.a.looked
 }
 
 func (t *replacement) tell(st ft.OrderStatus) {

@@ -146,12 +146,11 @@ func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:
-		case !lease.Guarded(g) || g.Pair.Replication.Generation != r.Generation:
+		case !lease.Needed(g) || g.Pair.Replication.Generation != r.Generation:
 			err = refusal(ft.RefusedPrimary, "no such primary")
 		case g.State.Active():
-			b.primary(r.UUID).Plan(true)
+			b.primary(r.UUID).Drill()
 			err = b.haltPrimary(ctx, g)
-			b.primary(r.UUID).Plan(false)
 		}
 		reply(struct{}{}, err)
 	})

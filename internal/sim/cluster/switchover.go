@@ -72,7 +72,7 @@ func (a *agent) stands(ctx context.Context, uuid string) {
 	quick, cancel := within(ctx, leader.GuardTimeout)
 	defer cancel()
 	g, err := a.kvm.Guest(quick, uuid)
-	if h, known := a.watch.Health(uuid); err == nil && known && lease.Guarded(g) && h.Shown(g).State == ft.GuestPaused {
+	if h, known := a.watch.Health(uuid); err == nil && known && lease.Needed(g) && h.Shown(g).State == ft.GuestPaused {
 		a.haltGuest(ctx, g)
 	}
 }

@@ -1,15 +1,13 @@
-package agent
+package lease
 
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
 
@@ -45,20 +43,20 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 	for name, refuses := range map[string]bool{"its guest can be paused": false, "its guest cannot": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				began, dev := time.Now(), &resetting{due: time.Now().Add(lease.WatchdogTimeout)}
-				last := lastContact{file: filepath.Join(t.TempDir(), "contact"), clock: func() time.Duration { return time.Since(began) + time.Hour }}
+				began, dev := time.Now(), &resetting{due: time.Now().Add(WatchdogTimeout)}
+				last := LastContact{Store: Dir(t.TempDir()), Uptime: func() time.Duration { return time.Since(began) + time.Hour }}
 				host, _, _, _ := watchdogOf(refuses)
 				reset := dev.hasReset
 				for time.Since(began) < time.Minute && !reset() {
-					_, g, d, _ := watchdogOf(refuses)
-					g.hv, g.last, g.contact = host, last, time.Time{}
-					g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+					_, k, d, _ := watchdogOf(refuses)
+					k.o.Host, k.o.LastContact, k.contact = host, last, time.Time{}
+					k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						return wire.LeaseAnswer{}, errors.New("no leader")
 					}
-					d.open = func() (Watchdog, error) { return dev, dev.Pet(lease.WatchdogTimeoutMin) } // the kernel counts from its opening
+					d.open = func(time.Duration) (Device, error) { return dev, dev.Pet(WatchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 					var parts sync.WaitGroup
-					parts.Go(func() { _ = g.Run(ctx) })
+					parts.Go(func() { _ = k.Run(ctx) })
 					parts.Go(func() { _ = d.Run(ctx) })
 					parts.Wait()
 					crash()
@@ -76,7 +74,7 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 // An agent that starts long after a crash does not pause guests at once, because a leader may hear it in a moment.
 func TestAnOldContactDoesNotCount(t *testing.T) {
 	up := time.Hour
-	f := lastContact{file: filepath.Join(t.TempDir(), "contact"), clock: func() time.Duration { return up }}
+	f := LastContact{Store: Dir(t.TempDir()), Uptime: func() time.Duration { return up }}
 	if ago := f.read(time.Minute); ago != 0 {
 		t.Errorf("nothing was written: %v", ago)
 	}

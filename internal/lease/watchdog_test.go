@@ -1,4 +1,4 @@
-package agent
+package lease
 
 import (
 	"context"
@@ -10,8 +10,6 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/lease"
-	"ftagent/internal/virt"
 	"ftagent/internal/wire"
 )
 
@@ -21,7 +19,7 @@ type stubborn struct {
 	refuses bool
 }
 
-func (h *stubborn) Halt(context.Context, string) error {
+func (h *stubborn) Pause(context.Context, string) error {
 	if h.refuses {
 		return errors.New("QEMU does not answer")
 	}
@@ -50,17 +48,17 @@ func (d *countingWatchdog) Close() error {
 }
 
 // watchdogOf returns a host with a mirrored primary, and its watchdog.
-func watchdogOf(refuses bool) (*stubborn, *guard, *hostWatchdog, *countingWatchdog) {
+func watchdogOf(refuses bool) (*stubborn, *Keeper, *Watchdog, *countingWatchdog) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 	h := &stubborn{booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}, refuses}
-	g := &guard{
-		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	k := newKeeper(Options{
+		Host: h,
+		Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
-	}
+	})
 	dev := &countingWatchdog{}
-	return h, g, &hostWatchdog{open: func() (Watchdog, error) { return dev, nil }, guard: g, reset: lease.SelfReset{FenceAfter: g.fenceAfter}, report: func() {}, log: zerolog.Nop()}, dev
+	return h, k, NewWatchdog(k, func(time.Duration) (Device, error) { return dev, nil }, zerolog.Nop()), dev
 }
 
 // busyQEMU is a host whose guest is paused, but its QEMU still waits for a silent copy. So nobody but Halt knows it.
@@ -80,15 +78,15 @@ func TestWhenTheWatchdogIsPetted(t *testing.T) {
 	}{"its guest stands": {}, "its guest does not": {refuses: true, until: 14 * time.Second}, "its guest stands, and QEMU is busy": {busy: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h, g, d, dev := watchdogOf(tt.refuses)
+				h, k, d, dev := watchdogOf(tt.refuses)
 				if tt.busy {
-					g.hv = &busyQEMU{*h}
+					k.o.Host = &busyQEMU{*h}
 				}
 				var last time.Duration
 				for s := range 60 {
 					before := dev.pets
-					g.look(t.Context())
-					d.tend()
+					k.check(t.Context())
+					d.tend(t.Context())
 					if dev.pets > before {
 						last = time.Duration(s) * time.Second
 					}
@@ -112,13 +110,13 @@ func orElse(d, other time.Duration) time.Duration {
 // It is disarmed only when a leader has accepted a report that says so.
 func TestTheLeaderIsToldBeforeTheWatchdogIsDisarmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, g, d, dev := watchdogOf(false)
+		h, k, d, dev := watchdogOf(false)
 		turn := func(want time.Duration, closed bool) {
 			t.Helper()
 			time.Sleep(time.Second)
-			g.look(t.Context())
-			d.tend()
-			if got := d.resetAfter(); got != want || dev.closed != closed {
+			k.check(t.Context())
+			d.tend(t.Context())
+			if got := d.ResetAfter(); got != want || dev.closed != closed {
 				t.Errorf("it is said to reset after %v, closed %v; want %v, %v", got, dev.closed, want, closed)
 			}
 		}
@@ -126,14 +124,14 @@ func TestTheLeaderIsToldBeforeTheWatchdogIsDisarmed(t *testing.T) {
 		h.guest.State = ft.GuestShutOff
 		sent := time.Now()
 		turn(0, false)
-		g.heard(sent) // that report did not say it yet
+		k.Renew(sent) // that report did not say it yet
 		turn(0, false)
 		h.guest.State = ft.GuestRunning
 		turn(25*time.Second, false)
 		h.guest.State = ft.GuestShutOff
 		turn(0, false)
 		time.Sleep(time.Second)
-		g.heard(time.Now())
+		k.Renew(time.Now())
 		turn(0, true)
 	})
 }
@@ -153,19 +151,19 @@ func TestTheWatchdogWhenLibvirtHangs(t *testing.T) {
 		err    error
 		closed bool
 		pets   int
-	}{"it hangs": {errors.New("no answer in time"), false, 44}, "there is none": {virt.ErrNoSocket, true, 1}} {
+	}{"it hangs": {errors.New("no answer in time"), false, 44}, "there is none": {errNoLibvirt, true, 1}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h, g, d, dev := watchdogOf(false)
-				g.hv = &hungLibvirt{*h, tt.err}
+				h, k, d, dev := watchdogOf(false)
+				k.o.Host = &hungLibvirt{*h, tt.err}
 				d.arm()
 				for s := range 60 {
 					time.Sleep(time.Second)
 					if s < 30 {
-						g.heard(time.Now())
+						k.Renew(time.Now())
 					}
-					g.look(t.Context())
-					d.tend()
+					k.check(t.Context())
+					d.tend(t.Context())
 				}
 				if dev.closed != tt.closed || dev.pets != tt.pets {
 					t.Errorf("disarmed: %v, petted %d times; want %v, %d", dev.closed, dev.pets, tt.closed, tt.pets)

@@ -1,6 +1,7 @@
-package agent
+package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,21 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/lease"
 	"ftagent/internal/wire"
 )
+
+var errNoLibvirt = errors.New("no libvirt")
+
+// newKeeper returns a keeper whose host a leader has just heard.
+func newKeeper(o Options) *Keeper {
+	o.Name, o.FenceAfter = cmp.Or(o.Name, "host-a"), cmp.Or(o.FenceAfter, 10*time.Second)
+	o.Report, o.NoLibvirt, o.Log = func() {}, errNoLibvirt, zerolog.Nop()
+	k := NewKeeper(o)
+	k.contact = time.Now()
+	return k
+}
+
+func expire(k *Keeper) { k.with("u-1", func(p *primary) { p.Expire() }) }
 
 // standing is a host whose mirrored guest is paused: by an agent, or by somebody else.
 type standing struct {
@@ -31,9 +44,9 @@ func (h *standing) Guests(context.Context) ([]ft.Guest, error) {
 	return []ft.Guest{g}, nil
 }
 
-func (h *standing) Halt(context.Context, string) error { return nil }
+func (h *standing) Pause(context.Context, string) error { return nil }
 
-func (h *standing) GoOn(context.Context, string) error {
+func (h *standing) Resume(context.Context, string) error {
 	h.guest.State = ft.GuestRunning
 	return nil
 }
@@ -51,17 +64,17 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 			Generation: 1, State: ft.ProtectionUnprotected, Peer: ft.Peer{Host: peer},
 		}}
 		h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				if q.Standalone {
 					return wire.LeaseAnswer{}, errors.New("a failover of the pair is under way")
 				}
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
-		}
+		})
 		for range 4 { // a mirrored guest that is paused for a moment is left alone
-			g.look(t.Context())
+			k.check(t.Context())
 		}
 		if h.guest.State != want {
 			t.Errorf("with a copy on %q it is %v, want %v", peer, h.guest.State, want)
@@ -85,15 +98,15 @@ func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 		}}
 		h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}, suspended: suspended}}
 		alone := false
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				alone = alone || q.Standalone
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
-		}
+		})
 		for range 5 {
-			g.look(t.Context())
+			k.check(t.Context())
 		}
 		state, copied := ft.GuestRunning, ft.ProtectionUnprotected
 		if suspended {
@@ -128,23 +141,23 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
 		h := &flapping{standing: standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-			ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				if q.Standalone && !h.well {
 					return wire.LeaseAnswer{}, answer
 				}
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
-		}
-		g.primary("u-1").Switchover()
-		g.primary("u-1").Expire()
-		g.look(t.Context())
+		})
+		k.Acquire("u-1")
+		expire(k)
+		k.check(t.Context())
 		if h.guest.State != ft.GuestPaused {
 			t.Fatalf("%v: the guest goes on without an answer", answer)
 		}
 		h.well = true
-		g.look(t.Context())
+		k.check(t.Context())
 		if h.guest.State != ft.GuestRunning || h.guest.Pair.Replication.State != want {
 			t.Errorf("%v: it is %v, %v; want it to run, %v", answer, h.guest.State, h.guest.Pair.Replication.State, want)
 		}
@@ -155,15 +168,15 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
-	g := &guard{host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now()}
-	g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
-		g.primary("u-1").Plan(true)
-		g.primary("u-1").Expire()
+	k := newKeeper(Options{Host: h})
+	k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k.with("u-1", (*primary).Drill)
+		expire(k)
 		h.guest.State = ft.GuestPaused
 		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 	}
-	g.askFor(t.Context(), h.guest, lease.ActionBind)
-	if h.guest.State != ft.GuestPaused || !g.isHalted("u-1") {
+	k.follow(t.Context(), h.guest, ActionBind)
+	if h.guest.State != ft.GuestPaused || !k.Paused("u-1") {
 		t.Errorf("it is %v, beside the secondary that is promoted", h.guest.State)
 	}
 }
@@ -181,13 +194,14 @@ func TestAGuestWhoseMetadataDoNotNameItsCopy(t *testing.T) {
 	for _, silence := range []time.Duration{0, time.Minute} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionSeeding, Next: "host-b"}}
 		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}}
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now().Add(-silence),
-			ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				return wire.LeaseAnswer{}, errors.New("no leader")
 			},
-		}
-		g.look(t.Context())
+		})
+		k.contact = time.Now().Add(-silence)
+		k.check(t.Context())
 		if halted := h.guest.State == ft.GuestPaused; halted != (silence > 0) {
 			t.Errorf("no leader for %v: it is %v", silence, h.guest.State)
 		}
@@ -209,15 +223,15 @@ func TestALostAnswerToAnOrder(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				asked := 0
-				g := &guard{
-					host: "host-a", hv: &booted{}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				k := newKeeper(Options{
+					Host: &booted{},
+					Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						asked++
 						return wire.LeaseAnswer{May: ft.LeaseGranted}, tt.answers[asked-1]
 					},
-				}
+				})
 				mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-				if err := g.freeForOrder(t.Context(), "u-1", mark, true); !errors.Is(err, tt.want) {
+				if err := k.ConfirmForOrder(t.Context(), "u-1", mark, true); !errors.Is(err, tt.want) {
 					t.Errorf("after %d questions: %v, want %v", asked, err, tt.want)
 				}
 			})
@@ -239,17 +253,15 @@ func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
 		{"it keeps its copy", false, ft.LeaseGranted, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			g := &guard{host: "host-a", halves: map[string]*guardedPrimary{}, log: zerolog.Nop()}
-			g.ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
-				g.mu.Lock()
-				defer g.mu.Unlock()
-				g.primary("u-1").Expire()
+			k := newKeeper(Options{})
+			k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				expire(k)
 				return wire.LeaseAnswer{May: tt.may}, nil
 			}
 			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-			err := g.free(t.Context(), "u-1", mark, tt.alone)
-			if no := new(ft.Refusal); err == nil || errors.As(err, &no) != tt.refused || !g.isHalted("u-1") {
-				t.Errorf("%v, halted: %v; want an error, a refusal: %v, and the guest halted", err, g.isHalted("u-1"), tt.refused)
+			err := k.Confirm(t.Context(), "u-1", mark, tt.alone)
+			if no := new(ft.Refusal); err == nil || errors.As(err, &no) != tt.refused || !k.Paused("u-1") {
+				t.Errorf("%v, halted: %v; want an error, a refusal: %v, and the guest halted", err, k.Paused("u-1"), tt.refused)
 			}
 		})
 	}
@@ -273,16 +285,16 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.fenced}}
 			h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
-			g := &guard{
-				host: "host-b", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-				ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			k := newKeeper(Options{
+				Name: "host-b", Host: h,
+				Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 					if !q.Down || q.Half != (ft.LeaseHolder{Pair: "web", UUID: "u-1", Host: "host-b", Generation: 2}) {
 						t.Errorf("asked %+v: the ledger must not change", q)
 					}
 					return wire.LeaseAnswer{May: tt.may}, nil
 				},
-			}
-			g.look(t.Context())
+			})
+			k.check(t.Context())
 			if h.guest.State != tt.want {
 				t.Errorf("it is %v, want %v", h.guest.State, tt.want)
 			}
@@ -300,7 +312,7 @@ type busyHost struct {
 
 func (h *busyHost) Guests(context.Context) ([]ft.Guest, error) { return h.guests, nil }
 
-func (h *busyHost) Halt(ctx context.Context, uuid string) error {
+func (h *busyHost) Pause(ctx context.Context, uuid string) error {
 	h.mu.Lock()
 	if h.paused[uuid].IsZero() {
 		h.paused[uuid] = time.Now()
@@ -319,21 +331,21 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 			mark := ft.PairMark{Name: fmt.Sprint("web-", n), Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
 			h.guests = append(h.guests, ft.Guest{UUID: fmt.Sprint("u-", n), Name: mark.Name, State: ft.GuestRunning, Pair: &mark})
 		}
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(ctx context.Context, _ wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(ctx context.Context, _ wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				<-ctx.Done()
 				return wire.LeaseAnswer{}, ctx.Err()
 			},
-		}
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		began, done := time.Now(), make(chan struct{})
-		go func() { defer close(done); _ = g.Run(ctx) }()
-		time.Sleep(g.fenceAfter + lease.HaltMargin)
+		go func() { defer close(done); _ = k.Run(ctx) }()
+		time.Sleep(k.o.FenceAfter + HaltMargin)
 		cancel()
 		<-done
 		for _, guest := range h.guests {
-			if at, is := h.paused[guest.UUID]; !is || at.Sub(began) < g.fenceAfter {
+			if at, is := h.paused[guest.UUID]; !is || at.Sub(began) < k.o.FenceAfter {
 				t.Errorf("%s: paused %v, %v after the host was cut off", guest.Name, is, at.Sub(began))
 			}
 		}
@@ -342,15 +354,15 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 
 // A permission is counted from the last report that a leader has accepted, not from the agent's start.
 func TestAPermissionBeginsWithAReport(t *testing.T) {
-	start := time.Now()
-	g := &guard{fenceAfter: 10 * time.Second, contact: start}
-	if got := g.permits(); got.After(start) {
+	k := newKeeper(Options{})
+	start := k.contact
+	if got := k.Until(); got.After(start) {
 		t.Errorf("before any report, a permission would last until %v", got)
 	}
 	sent := start.Add(time.Second)
-	g.heard(sent)
-	if got := g.permits(); !got.Equal(sent.Add(g.fenceAfter)) {
-		t.Errorf("it lasts until %v, want %v", got, sent.Add(g.fenceAfter))
+	k.Renew(sent)
+	if got := k.Until(); !got.Equal(sent.Add(k.o.FenceAfter)) {
+		t.Errorf("it lasts until %v, want %v", got, sent.Add(k.o.FenceAfter))
 	}
 }
 
@@ -361,14 +373,14 @@ func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
 		return &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismMirror, Replication: &m}
 	}
 	h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
-	g := &guard{
-		host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), contact: time.Now(),
-		ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	k := newKeeper(Options{
+		Host: h,
+		Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			h.guest.Pair = half(ft.RoleSecondary)
 			return wire.LeaseAnswer{May: ft.LeaseRevoked}, nil
 		},
-	}
-	if g.look(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {
+	})
+	if k.check(t.Context()); h.guest.Pair.Role != ft.RoleSecondary || h.guest.Pair.Replication.Outdated {
 		t.Errorf("%v, %+v: want a replica that is in sync", h.guest.Pair.Role, h.guest.Pair.Replication)
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package lease
 
 import (
 	"context"
@@ -8,26 +8,24 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
 	"ftagent/internal/wire"
 )
 
 // booted is a host that has just booted, with one COLO primary.
 type booted struct {
-	guarded // for the methods that are not used here
-	guest   ft.Guest
-	starts  int
-	fails   error
+	Host   // for the methods that are not used here
+	guest  ft.Guest
+	starts int
+	fails  error
 }
 
 func (h *booted) Guests(context.Context) ([]ft.Guest, error) { return []ft.Guest{h.guest}, nil }
 
-func (h *booted) SetPair(_ context.Context, _ string, m *ft.PairMark) error {
-	h.guest.Pair = m
-	return nil
+func (h *booted) Write(_ context.Context, _ string, meta ft.PairMark, e ft.ReplicationEvent) error {
+	meta, err := meta.Apply(e)
+	h.guest.Pair = &meta
+	return err
 }
 
 func (h *booted) Start(context.Context, string) error {
@@ -38,14 +36,27 @@ func (h *booted) Start(context.Context, string) error {
 	return h.fails
 }
 
-func (h *booted) End(context.Context, string) error {
+func (h *booted) Destroy(context.Context, string) error {
 	h.guest.State = ft.GuestShutOff
 	return nil
 }
 
 func (h *booted) Health(string) (ft.ReplicationHealth, bool) { return ft.ReplicationHealth{}, false }
 func (h *booted) Hold(string) func()                         { return func() {} }
-func (h *booted) Obsolete(string, int)                       {}
+func (h *booted) Outdated(string, int)                       {}
+
+func openBoot(t *testing.T, dir string) *Boot {
+	t.Helper()
+	id, err := BootID()
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := OpenBoot(Dir(dir), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
 
 // A primary with autostart starts once after each boot, when the leader allows it, and not if its secondary can take
 // over.
@@ -80,23 +91,26 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 			h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &mark}}
 			dir := t.TempDir()
 			look := func() {
-				b, err := readBoot(dir)
-				if err != nil {
-					t.Fatal(err)
-				}
-				g := guard{
-					host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+				b := openBoot(t, dir)
+				k := newKeeper(Options{
+					Host: h, FenceAfter: CheckEvery, Boot: b,
+					Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						if tt.silent {
 							return wire.LeaseAnswer{}, errors.New("no leader")
 						}
 						return wire.LeaseAnswer{May: tt.may}, nil
 					},
-					waits: func(_ context.Context, at ft.HostID, _ string) bool { return tt.waits && at == "host-b" },
-				}
-				g.heard(time.Now())
+					Peer: func(_ context.Context, at ft.HostID, _ string) (ft.Guest, error) {
+						if !tt.waits || at != "host-b" {
+							return ft.Guest{}, errors.New("no answer")
+						}
+						secondary := mark.NewReplica("host-a", tt.generation, true)
+						return ft.Guest{State: ft.GuestRunning, Pair: &secondary, Health: &ft.ReplicationHealth{Mode: "secondary"}}, nil
+					},
+				})
+				k.Renew(time.Now())
 				for range 3 {
-					g.look(t.Context())
+					k.check(t.Context())
 				}
 			}
 			look()
@@ -130,25 +144,22 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 // Its host crashed while a secondary was being made. That secondary may be complete by then, and must not take over any
 // more once the guest has started.
 func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
-	b, err := readBoot(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := openBoot(t, t.TempDir())
 	h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &ft.PairMark{
 		Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Autostart: true, Next: "host-c"},
 	}}}
 	obsolete := 0
-	g := guard{
-		host: "host-a", hv: h, fenceAfter: leader.GuardEvery, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-		ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	k := newKeeper(Options{
+		Host: h, FenceAfter: CheckEvery, Boot: b,
+		Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			if q.Standalone && h.starts == 0 {
 				obsolete = max(obsolete, q.Half.Generation)
 			}
 			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
-	}
-	g.heard(time.Now())
-	g.look(t.Context())
+	})
+	k.Renew(time.Now())
+	k.check(t.Context())
 	const all = 102 // generation 2, and all that a move may have used
 	if h.starts != 1 || obsolete != all || h.guest.Pair.Replication.Generation != all {
 		t.Errorf("started %d times; up to generation %d is obsolete, its metadata say %d: want %d", h.starts, obsolete, h.guest.Pair.Replication.Generation, all)
@@ -169,35 +180,32 @@ func TestAGuestWhoseMetadataAreRestoredAfterABootIsStarted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h, dir := &booted{guest: ft.Guest{UUID: "u-1", Name: "web"}}, t.TempDir()
-			agent := func() *guard {
-				b, err := readBoot(dir)
-				if err != nil {
-					t.Fatal(err)
-				}
-				return &guard{
-					host: "host-a", hv: h, fenceAfter: time.Hour, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(), boot: b,
-					ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			agent := func() *Keeper {
+				b := openBoot(t, dir)
+				return newKeeper(Options{
+					Host: h, FenceAfter: time.Hour, Boot: b,
+					Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 					},
-				}
+				})
 			}
-			g := agent()
+			k := agent()
 			see := func(s ft.GuestState) {
 				h.guest.State = s
-				g.heard(time.Now())
-				g.look(t.Context())
-				g.look(t.Context())
+				k.Renew(time.Now())
+				k.check(t.Context())
+				k.check(t.Context())
 			}
 			if see(ft.GuestShutOff); tt.ran {
 				see(ft.GuestRunning)
 			}
 			if tt.restarts {
-				g = agent()
+				k = agent()
 			}
 			mark := ft.PairSettings{Mechanism: ft.MechanismMirror, Autostart: true}.Primary("web", 2)
 			h.guest.Pair = &mark
 			see(ft.GuestShutOff)
-			g = agent()
+			k = agent()
 			see(ft.GuestShutOff) // by its owner
 			if h.starts != tt.starts {
 				t.Errorf("started %d times, want %d", h.starts, tt.starts)

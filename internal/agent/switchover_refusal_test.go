@@ -13,9 +13,9 @@ import (
 func TestAnOldRefusalIsNotRepeated(t *testing.T) {
 	for age, refused := range map[time.Duration]bool{time.Second: true, time.Minute: false} {
 		synctest.Test(t, func(t *testing.T) {
-			h := newHandovers(nil, nil, nil)
+			h := &switchovers{under: map[string]bool{}, no: map[string]switchoverRefusal{}}
 			h.asked = make(chan wire.SecondaryRef, 1)
-			h.no["web"] = handoverRefusal{ft.BusyWith("web", "a backup"), time.Now().Add(-age)}
+			h.no["web"] = switchoverRefusal{ft.BusyWith("web", "a backup"), time.Now().Add(-age)}
 			if err := h.begin(t.Context(), wire.SecondaryRef{UUID: "web"}); err != nil != refused || len(h.asked) == 0 != refused {
 				t.Errorf("after %v: %v, begun: %d; want it refused: %v", age, err, len(h.asked), refused)
 			}

@@ -45,7 +45,7 @@ func TestAPrimaryIsBound(t *testing.T) {
 		{name: "alone", guest: guest(3, ft.ProtectionUnprotected, "none"), want: ActionRelease},
 		{name: "cut off", guest: in, set: func(s *Observation) { s.Silence = 10 * time.Second }, want: ActionPause},
 	} {
-		var w Lease
+		w := Lease{state: Pending}
 		w.Grant(w.Request("a", "u", *in.Pair, ActionRequest), ft.ServeRecord{Count: 1})
 		if tt.before != nil {
 			tt.before(&w)
@@ -55,7 +55,7 @@ func TestAPrimaryIsBound(t *testing.T) {
 			tt.set(&s)
 		}
 		if got := w.Next(s); got != tt.want {
-			t.Errorf("%s: duty %d, want %d", tt.name, got, tt.want)
+			t.Errorf("%s: action %v, want %v", tt.name, got, tt.want)
 		}
 	}
 	var w Lease
@@ -93,7 +93,7 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 	} {
 		var w Lease
 		if got := look(&w, tt.guest, 0); got != tt.want || w.Paused() != tt.halted {
-			t.Errorf("%s: duty %d, halted %v, want %d, %v", tt.name, got, w.Paused(), tt.want, tt.halted)
+			t.Errorf("%s: action %v, halted %v, want %v, %v", tt.name, got, w.Paused(), tt.want, tt.halted)
 		}
 	}
 	var w Lease
@@ -101,16 +101,16 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 	serve()
 	down := guest(ft.GuestShutOff, nil)
 	if got := look(&w, down, 0); got != ActionCheck || !w.Request("a", "u", *down.Pair, got).Down {
-		t.Errorf("down: duty %d, want %d", got, ActionCheck)
+		t.Errorf("down: action %v, want %v", got, ActionCheck)
 	}
 	w.Expire()
 	if look(&w, down, 0); w.Paused() {
 		t.Error("down: it counts as halted, and its order waits for ever")
 	}
 	if got := look(&w, down, time.Minute); got != ActionNone {
-		t.Errorf("down and cut off: duty %d, want %d", got, ActionNone)
+		t.Errorf("down and cut off: action %v, want %v", got, ActionNone)
 	}
 	if got := look(&w, guest(ft.GuestRunning, none), 0); got != ActionRequest {
-		t.Errorf("somebody has started it: duty %d, want %d", got, ActionRequest)
+		t.Errorf("somebody has started it: action %v, want %v", got, ActionRequest)
 	}
 }

@@ -1,11 +1,9 @@
-package agent
+package lease
 
 import (
 	"context"
 	"testing"
 	"time"
-
-	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
@@ -17,8 +15,8 @@ type counting struct {
 	halts, resumes int
 }
 
-func (h *counting) Halt(context.Context, string) error { h.halts++; return nil }
-func (h *counting) GoOn(context.Context, string) error { h.resumes++; return nil }
+func (h *counting) Pause(context.Context, string) error  { h.halts++; return nil }
+func (h *counting) Resume(context.Context, string) error { h.resumes++; return nil }
 
 // A guest that has suspended itself stays so when the leader is lost and comes back. It is paused if it wakes up meanwhile.
 func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
@@ -28,22 +26,23 @@ func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
 		}}
 		h := &counting{}
 		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &mark}, true
-		g := &guard{
-			host: "host-a", hv: h, fenceAfter: 10 * time.Second, report: func() {}, halves: map[string]*guardedPrimary{}, log: zerolog.Nop(),
-			ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		k := newKeeper(Options{
+			Host: h,
+			Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
-		}
-		g.look(t.Context())
+		})
+		k.contact = time.Time{}
+		k.check(t.Context())
 		want := 0
 		if wakes {
 			h.guest.State, h.guest.Stopped, want = ft.GuestRunning, ft.StopNone, 1
 		}
-		g.look(t.Context())
-		g.heard(time.Now())
-		g.look(t.Context())
-		if h.halts != want || h.resumes != want || g.isHalted("u-1") {
-			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; halted: %v", wakes, h.halts, h.resumes, want, g.isHalted("u-1"))
+		k.check(t.Context())
+		k.Renew(time.Now())
+		k.check(t.Context())
+		if h.halts != want || h.resumes != want || k.Paused("u-1") {
+			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; halted: %v", wakes, h.halts, h.resumes, want, k.Paused("u-1"))
 		}
 	}
 }

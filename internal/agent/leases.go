@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/lease"
+	"ftagent/internal/livemigrate"
+	"ftagent/internal/virt"
+	"ftagent/internal/watchdog"
+	"ftagent/internal/wire"
+)
+
+// Watchdog is an armed watchdog.
+type Watchdog = lease.Device
+
+// buildLeases builds the keeper of the leases, and the watchdog if one is configured. A boot empties contactDir; empty:
+// the last contact with a leader is not stored.
+func (a *Agent) buildLeases(bootID, contactDir string) error {
+	boot, err := lease.OpenBoot(lease.Dir(a.cfg.Cluster.DataDir), bootID)
+	if err != nil {
+		return err
+	}
+	o := lease.Options{
+		Name: a.host, Host: leaseHost{a.guests}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
+		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("guard"),
+	}
+	if contactDir != "" {
+		o.LastContact = lease.LastContact{Store: lease.Dir(contactDir), Uptime: lease.Uptime}
+	}
+	a.leases = lease.NewKeeper(o)
+	a.switchovers = newSwitchovers(a)
+	path := a.cfg.Failover.Watchdog
+	if path == "" {
+		return nil
+	}
+	a.watchdog = lease.NewWatchdog(a.leases, func(timeout time.Duration) (lease.Device, error) {
+		if a.o.Watchdog != nil {
+			return a.o.Watchdog(path, timeout)
+		}
+		return watchdog.Open(path, timeout)
+	}, a.component("watchdog"))
+	return nil
+}
+
+// askLeader sends a request for a lease to the leader.
+func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	l := a.leadership()
+	switch l.Leader {
+	case "":
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+	case a.host:
+		return leaderAPI{a.lead}.MayServe(ctx, a.host, q)
+	}
+	return a.peers.To(l.Leader).MayServe(ctx, q)
+}
+
+// leaseHost implements lease.Host.
+type leaseHost struct{ *guestAPI }
+
+func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.hypervisor.Guests(ctx) }
+func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.colo.start(ctx, uuid) }
+func (h leaseHost) Pause(ctx context.Context, uuid string) error   { return h.colo.halt(ctx, uuid) }
+func (h leaseHost) Resume(ctx context.Context, uuid string) error  { return h.colo.goOn(ctx, uuid) }
+func (h leaseHost) Destroy(ctx context.Context, uuid string) error { return h.colo.end(ctx, uuid) }
+func (h leaseHost) Hold(uuid string) func()                        { return h.colo.watch.Hold(uuid) }
+func (h leaseHost) Outdated(uuid string, generation int)           { h.colo.watch.Obsolete(uuid, generation) }
+
+func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.colo.watch.Health(uuid) }
+
+func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
+	meta, err := meta.Apply(e)
+	if err != nil {
+		return err
+	}
+	return h.hypervisor.SetPair(ctx, uuid, &meta)
+}
+
+// leasedOrders is a livemigrate.Mechanism whose orders run only while their guest may.
+type leasedOrders struct {
+	livemigrate.Mechanism
+	leases *lease.Keeper
+}
+
+func (m leasedOrders) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+	return m.leases.RunOrder(ctx, o.GuestUUID(), func(ctx context.Context, again bool) error {
+		return m.Mechanism.Carry(ctx, o, resumed || again, tell, stopped)
+	})
+}

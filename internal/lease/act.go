@@ -1,0 +1,207 @@
+package lease
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// outcome is what the rest of a check has to know about one guest.
+type outcome uint8
+
+const (
+	kept      outcome = iota
+	notPaused         // it must be paused, and may be running
+	mayStart          // nothing is known against starting it with this host
+)
+
+// keep does what the lease of a primary calls for.
+func (k *Keeper) keep(ctx context.Context, g ft.Guest) outcome {
+	// libvirt says that a guest runs if an agent has paused it through QEMU's monitor.
+	o := Observation{Silence: k.silence(ctx), FenceAfter: k.o.FenceAfter, Suspended: g.State == ft.GuestPaused}
+	if h, known := k.o.Host.Health(g.UUID); known {
+		g = h.Shown(g)
+	}
+	var action Action
+	k.with(g.UUID, func(p *primary) {
+		o.Guest, o.Busy = g, p.job != nil
+		p.asleep, action = g.Stopped == ft.StopSuspended, p.Next(o)
+	})
+	switch action {
+	case ActionRequest, ActionCheck, ActionBind, ActionRelease:
+		return k.follow(ctx, g, action)
+	case ActionPause:
+		if !k.pause(ctx, g) {
+			return notPaused
+		}
+	case ActionNone:
+	}
+	return kept
+}
+
+func (k *Keeper) request(uuid string, meta ft.PairMark, a Action) (q wire.LeaseRequest) {
+	k.with(uuid, func(p *primary) { q = p.Request(k.o.Name, uuid, meta, a) })
+	return q
+}
+
+func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	ctx, cancel := clock.WithTimeout(ctx, CallTimeout)
+	defer cancel()
+	return k.o.Ask(ctx, q)
+}
+
+// follow sends the request for an action to the leader, and follows the answer.
+func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
+	var before, after int
+	k.with(g.UUID, func(p *primary) { before = p.Drills() })
+	q := k.request(g.UUID, *g.Pair, action)
+	a, err := k.ask(ctx, q)
+	k.with(g.UUID, func(p *primary) { after = p.Drills() })
+	switch {
+	case err != nil || after != before:
+		k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("no valid answer from the leader about a lease: asking again")
+		if k.Paused(g.UUID) {
+			k.pause(ctx, g)
+		}
+	case a.May == ft.LeaseRevoked:
+		k.destroy(ctx, g)
+	case q.Down:
+		return mayStart
+	case a.May == ft.LeaseGranted:
+		k.grant(ctx, g, q, a.Record)
+	case a.May == ft.LeaseWait:
+		k.pause(ctx, g)
+	}
+	return kept
+}
+
+// pause lets the lease of a primary expire, and reports whether the guest is paused. It is called again and again, in case
+// something has resumed the guest.
+func (k *Keeper) pause(ctx context.Context, g ft.Guest) bool {
+	var first, asleep bool
+	var running *job
+	k.with(g.UUID, func(p *primary) {
+		first, asleep, running = p.Expire(), p.asleep, p.job
+		if p.unhold == nil {
+			p.unhold = k.o.Host.Hold(g.UUID)
+		}
+	})
+	if first {
+		k.o.Log.Warn().Str("guest", g.Name).Msg("no leader with a majority answers, or a failover is running: the guest is paused, because it may be started elsewhere")
+	}
+	if running != nil { // it would resume the guest
+		running.interrupt(ctx)
+	}
+	if asleep { // if it wakes up, the next check pauses it
+		return true
+	}
+	quick, cancel := clock.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	err := k.o.Host.Pause(quick, g.UUID)
+	if err != nil && ctx.Err() == nil {
+		k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest could not be paused: trying again")
+	} else if first {
+		k.o.Report()
+	}
+	return err == nil
+}
+
+// grant takes a lease that the leader has granted. A paused guest holds it only once it is resumed.
+func (k *Keeper) grant(ctx context.Context, g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
+	if k.Paused(g.UUID) {
+		if err := k.resume(ctx, g); err != nil {
+			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest may serve, but could not be resumed: trying again")
+			return
+		}
+		k.o.Log.Warn().Str("guest", g.Name).Msg("the leader confirms that there was no failover: the guest continues")
+		defer k.o.Report()
+	}
+	k.with(g.UUID, func(p *primary) {
+		p.Grant(q, record)
+		k.o.Host.Outdated(g.UUID, record.Generation)
+		p.endHold()
+	})
+}
+
+func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {
+	ctx, cancel := clock.WithTimeout(ctx, resumeTimeout)
+	defer cancel()
+	var release, asleep bool
+	k.with(g.UUID, func(p *primary) { release, asleep = p.MustRelease(g), p.asleep })
+	if release {
+		if err := k.outdateReplica(ctx, g); err != nil {
+			return fmt.Errorf("its replica could still be started: %w", err)
+		}
+		if err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.GoStandalone{}); err != nil {
+			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the metadata still say that the pair is protected")
+		}
+	}
+	if asleep {
+		return nil
+	}
+	return k.o.Host.Resume(ctx, g.UUID)
+}
+
+// outdateReplica has the ledger say that the replica of a paused guest may not be started. A guest that has just been
+// failed over to this host has none, and the ledger waits until it runs.
+func (k *Keeper) outdateReplica(ctx context.Context, g ft.Guest) error {
+	if lockStep(g) || g.Pair.Replication.Peer.Host == "" {
+		return nil
+	}
+	a, err := k.o.Ask(ctx, k.request(g.UUID, *g.Pair, ActionRelease))
+	if outcomeUnknown(err) {
+		k.with(g.UUID, (*primary).SuspectReplica)
+	}
+	if err != nil {
+		return fmt.Errorf("no answer from the leader: %w", err)
+	}
+	if a.May != ft.LeaseGranted {
+		return fmt.Errorf("the leader says: %v", a.May)
+	}
+	return nil
+}
+
+// destroy ends a primary that was failed over, and records that in its metadata. It is removed when the next secondary
+// is made here.
+func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
+	ctx, cancel := clock.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	if !k.unchanged(ctx, g) { // a switchover has made it the replica while the leader was asked
+		return
+	}
+	k.with(g.UUID, (*primary).Revoke)
+	log := k.o.Log.With().Str("guest", g.Name).Logger()
+	if err := k.o.Host.Destroy(ctx, g.UUID); err != nil {
+		log.Error().Err(err).Msg("an old primary could not be stopped after a failover: trying again")
+		return
+	}
+	if err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Retire{}); err != nil {
+		log.Error().Err(err).Msg("the metadata still say that it is the primary: trying again")
+		return
+	}
+	log.Warn().Int("generation", g.Pair.Replication.Generation).Msg("the pair was failed over: its old primary is stopped")
+	k.with(g.UUID, func(p *primary) {
+		p.endHold()
+		delete(k.primaries, g.UUID)
+	})
+	k.o.Report()
+}
+
+// unchanged reports whether a guest still has the role with which it was listed. If libvirt does not tell, the next check does.
+func (k *Keeper) unchanged(ctx context.Context, listed ft.Guest) bool {
+	guests, _ := k.o.Host.Guests(ctx)
+	return slices.ContainsFunc(guests, func(now ft.Guest) bool {
+		return now.UUID == listed.UUID && now.Pair != nil && now.Pair.Role == listed.Pair.Role
+	})
+}
+
+// destroyStray destroys a guest that somebody has started from its old disks, if it serves on another host.
+func (k *Keeper) destroyStray(ctx context.Context, g ft.Guest) {
+	if a, err := k.ask(ctx, k.request(g.UUID, *g.Pair, ActionCheck)); err == nil && a.May == ft.LeaseRevoked {
+		k.destroy(ctx, g)
+	}
+}

@@ -1,0 +1,76 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// autostart starts the primaries that are due after a boot, one after the other.
+func (k *Keeper) autostart(ctx context.Context, guests []ft.Guest, outcomes []outcome) {
+	if k.o.Boot == nil {
+		return
+	}
+	if err := k.o.Boot.observe(guests); err != nil {
+		k.o.Log.Warn().Err(err).Msg("it could not be stored which guests were started since this host booted: they may be started again")
+	}
+	for i, g := range guests {
+		if outcomes[i] == mayStart && k.o.Boot.due(g) {
+			k.start(ctx, g)
+		}
+	}
+}
+
+// start starts a primary without its secondary. It does not if a secondary in lock-step can take over: that has the
+// guest's memory from when the host was lost. A replica has only the disks, which are here too.
+func (k *Keeper) start(ctx context.Context, g ft.Guest) {
+	r := g.Pair.Replication
+	log := k.o.Log.With().Str("guest", g.Name).Logger()
+	if lockStep(g) && k.secondaryReady(ctx, r.Peer.Host, g.UUID) {
+		log.Warn().Str("secondary", string(r.Peer.Host)).Msg("this host has booted, but the guest is not started, because its secondary can take over: see ftctl failover")
+		return
+	}
+	if err := k.leaseToStart(ctx, g); err != nil {
+		log.Warn().Err(err).Msg("this host has booted: the guest is started as soon as the leader allows it")
+		return
+	}
+	err := k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Reboot{})
+	if err == nil {
+		err = k.o.Host.Start(ctx, g.UUID)
+	}
+	if err != nil {
+		log.Error().Err(err).Msg("the guest could not be started after the host's boot: trying again")
+		return
+	}
+	log.Info().Msg("the guest was started after the host's boot")
+	k.o.Report()
+}
+
+// secondaryReady reports whether a secondary on another host is in lock-step, and can take over.
+func (k *Keeper) secondaryReady(ctx context.Context, at ft.HostID, uuid string) bool {
+	if at == "" {
+		return false
+	}
+	g, err := k.o.Peer(ctx, at, uuid)
+	return err == nil && g.Pair != nil && ft.StateOf(ft.ServeRecord{}, *g.Pair, g.Observed(at, time.Time{})) == ft.ReplicaInSync
+}
+
+// leaseToStart has the leader confirm that a stopped primary does not run elsewhere, and outdate its secondaries. A guest
+// that has never had a secondary does not wait for a leader, but obeys one.
+func (k *Keeper) leaseToStart(ctx context.Context, g ft.Guest) error {
+	meta, err := g.Pair.Apply(ft.Reboot{})
+	if err != nil {
+		return err
+	}
+	q := k.request(g.UUID, meta, ActionRelease)
+	q.Down = true
+	switch a, err := k.ask(ctx, q); {
+	case err != nil && meta.Replication.Generation > 0:
+		return err
+	case err == nil && a.May != ft.LeaseGranted:
+		return errors.New("it serves on another host, or will soon")
+	}
+	return nil
+}

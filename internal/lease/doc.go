@@ -1,2 +1,0 @@
-// Package lease stops a primary that may no longer serve.
-package lease

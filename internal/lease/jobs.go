@@ -1,0 +1,152 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+)
+
+// job is an order or a switchover that works on a guest.
+type job struct {
+	cancel context.CancelFunc
+	done   chan struct{}
+}
+
+// interrupt cancels the job, and gives it some time to let go of the guest.
+func (j *job) interrupt(ctx context.Context) {
+	j.cancel()
+	ctx, cancel := clock.WithTimeout(ctx, interruptTimeout)
+	defer cancel()
+	for {
+		if _, err := clock.Receive(ctx, 10*time.Millisecond, j.done); err != nil {
+			return
+		}
+	}
+}
+
+// run runs work as the job of a guest, and reports whether it was interrupted.
+func (k *Keeper) run(ctx context.Context, uuid string, work func(context.Context) error) (interrupted bool, err error) {
+	inner, cancel := clock.WithCancel(ctx)
+	defer cancel()
+	j := &job{cancel: cancel, done: make(chan struct{})}
+	k.with(uuid, func(p *primary) { p.job = j })
+	err = work(inner)
+	k.with(uuid, func(p *primary) { p.job = nil })
+	close(j.done)
+	return inner.Err() != nil && ctx.Err() == nil, err
+}
+
+// RunOrder runs an order while its guest may run. If the lease expires, the order is interrupted, and run again when the
+// guest is resumed.
+func (k *Keeper) RunOrder(ctx context.Context, uuid string, order func(ctx context.Context, again bool) error) error {
+	for again := false; ; again = true {
+		for !k.mayRun(uuid) {
+			if err := clock.Sleep(ctx, CheckEvery); err != nil {
+				return err
+			}
+		}
+		if interrupted, err := k.run(ctx, uuid, func(ctx context.Context) error { return order(ctx, again) }); !interrupted {
+			return err
+		}
+	}
+}
+
+// mayRun reports whether a guest is known not to be paused. That takes a check: an earlier agent may have paused it.
+func (k *Keeper) mayRun(uuid string) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p := k.primaries[uuid]
+	return !k.newest.At.IsZero() && (p == nil || p.State() == Pending || p.State() == Held)
+}
+
+// RunSwitchover runs a switchover that the leader has ordered. It is interrupted if the lease expires.
+func (k *Keeper) RunSwitchover(ctx context.Context, uuid string, switchover func(context.Context) error) error {
+	k.Acquire(uuid) // an earlier agent may have left the guest paused in the middle of it
+	_, err := k.run(ctx, uuid, switchover)
+	return err
+}
+
+// Acquire notes that a guest holds its lease because of a switchover that the leader has ordered.
+func (k *Keeper) Acquire(uuid string) {
+	k.with(uuid, func(p *primary) {
+		p.Switchover()
+		p.endHold()
+	})
+}
+
+// ExpireIfPaused makes sure that a primary that a failed switchover has left paused is resumed only by the leader's answer.
+func (k *Keeper) ExpireIfPaused(ctx context.Context, uuid string) {
+	guests, _ := k.guests(ctx) // if libvirt does not answer, the next checks find it
+	for _, g := range guests {
+		if g.UUID != uuid || !Needed(g) {
+			continue
+		}
+		if h, known := k.o.Host.Health(uuid); known && h.Shown(g).State == ft.GuestPaused {
+			k.pause(ctx, g)
+		}
+	}
+}
+
+// PauseForDrill pauses a primary until its failover has ended. It returns an error if the guest is not paused.
+func (k *Keeper) PauseForDrill(ctx context.Context, g ft.Guest) error {
+	k.with(g.UUID, (*primary).Drill)
+	k.pause(ctx, g)
+	return k.o.Host.Pause(ctx, g.UUID)
+}
+
+// Confirm asks the leader whether a primary may serve without its secondary; with release, for good.
+//
+// After an error it must not: the secondary may have been promoted. Unless the error is a *ft.Refusal, or says that
+// nothing was changed, the ledger may also have outdated the secondary.
+func (k *Keeper) Confirm(ctx context.Context, uuid string, meta ft.PairMark, release bool) error {
+	action := ActionRequest
+	if release {
+		action = ActionRelease
+	}
+	q := k.request(uuid, meta, action)
+	a, err := k.ask(ctx, q)
+	if err != nil {
+		return fmt.Errorf("the leader has not confirmed that %s may serve without its secondary: %w", meta.Name, err)
+	}
+	k.with(uuid, func(p *primary) {
+		switch granted := a.May == ft.LeaseGranted; {
+		case granted && !p.Paused():
+			p.Grant(q, a.Record)
+			k.o.Host.Outdated(uuid, a.Record.Generation)
+		case granted && release: // not a refusal: the ledger has outdated the secondary
+			err = fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", meta.Name)
+		default:
+			p.Deny()
+			err = &ft.Refusal{Code: ft.RefusedFenced, Detail: fmt.Sprintf("%s has been failed over, or is about to be", meta.Name)}
+		}
+	})
+	return err
+}
+
+// ConfirmForOrder is Confirm for an order that has made a new secondary. Once the outcome of a release is unknown, it asks
+// until the leader answers: the order must not go back to a secondary that may be outdated.
+func (k *Keeper) ConfirmForOrder(ctx context.Context, uuid string, meta ft.PairMark, release bool) error {
+	for unknown := false; ; {
+		err := k.Confirm(ctx, uuid, meta, release)
+		unknown = unknown || outcomeUnknown(err)
+		if !release || !unknown || answered(err) || clock.Sleep(ctx, CheckEvery) != nil {
+			return err
+		}
+	}
+}
+
+// answered reports whether the leader has decided a request.
+func answered(err error) bool {
+	_, refused := errors.AsType[*ft.Refusal](err)
+	return err == nil || refused
+}
+
+// outcomeUnknown reports whether a request that has failed may have changed the ledger.
+func outcomeUnknown(err error) bool {
+	f, isFault := errors.AsType[*ft.Fault](err)
+	return !answered(err) && !(isFault && f.Undone)
+}

@@ -1,0 +1,191 @@
+package lease
+
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Observation is the result of one check of a primary.
+type Observation struct {
+	Guest ft.Guest // with its health, if that is known
+	// Silence is the time since this host sent the last report that a leader with a majority has accepted.
+	Silence    time.Duration
+	FenceAfter time.Duration
+	Suspended  bool // a user or an I/O error has paused the guest, and not an agent
+	Busy       bool // an order or a switchover works on the guest, which may already have a new secondary
+}
+
+// condition classifies an Observation. The first one that is true counts.
+type condition uint8
+
+const (
+	unclear            condition = iota // what QEMU has said so far is not enough
+	down                                // the guest has no process
+	downIsolated                        // the same, and no leader hears this host
+	isolatedStandalone                  // no leader hears this host, but all secondaries are outdated
+	isolated                            // no leader hears this host, and a secondary may be promoted
+	stalled                             // writes have waited so long for the replica that they are about to fail
+	secondaryLost                       // it runs without its secondary, which the ledger has not outdated yet
+	unbound                             // it runs in lock-step, and the ledger does not say so yet
+	steady
+)
+
+const (
+	// stableAfter is how long the health of a mirrored guest must not have changed before it is first judged. The guest
+	// is paused for a moment when a replica is attached.
+	stableAfter = 2 * time.Second
+	// longPause is in how many checks a mirrored guest must be paused before we conclude that nobody is about to resume
+	// it. Orders and some queries pause it for moments.
+	longPause = 4
+)
+
+// observe applies the events that an observation implies, and classifies it.
+func (l *Lease) observe(o Observation) condition {
+	switch {
+	case !o.Guest.State.Active():
+		l.apply(stopped)
+		if o.isolated() {
+			return downIsolated
+		}
+		return down
+	case o.healthStale() && !o.isolated():
+		return unclear
+	case l.state == Unknown && !l.judge(o):
+		return unclear
+	}
+	l.countSent(o)
+	return l.classify(o)
+}
+
+// judge finds out whether an earlier agent has paused the guest, and reports whether it could. An isolated host cannot wait.
+func (l *Lease) judge(o Observation) bool {
+	if !o.healthKnown() && !o.isolated() {
+		return false
+	}
+	l.pausedChecks++
+	switch {
+	case !o.pausedByAgent():
+		l.apply(seen)
+	case !lockStep(o.Guest) && !o.isolated() && l.pausedChecks < longPause:
+		return false
+	default:
+		l.foundPaused()
+	}
+	return true
+}
+
+// countSent notices a guest that a switchover has left paused, with an unknown outcome.
+func (l *Lease) countSent(o Observation) {
+	if h := o.Guest.Health; h == nil || !h.Sent || o.Busy || l.Paused() {
+		l.sentChecks = 0
+	} else if l.sentChecks++; l.sentChecks >= longPause {
+		l.foundPaused()
+	}
+}
+
+// foundPaused notes a pause that this keeper did not see begin. Writes to the replica may have failed since.
+func (l *Lease) foundPaused() {
+	l.apply(expired)
+	l.suspect = true
+}
+
+// classify returns the condition of a guest that has a process.
+func (l *Lease) classify(o Observation) condition {
+	generation := o.Guest.Pair.Replication.Generation
+	standalone := l.outdated >= o.newestGeneration() && !o.Busy && o.independent()
+	promotable := l.outdated < generation
+	switch {
+	case o.isolated() && standalone:
+		return isolatedStandalone
+	case o.isolated():
+		return isolated
+	case promotable && o.writesStalled():
+		return stalled
+	case promotable && o.secondaryLost():
+		return secondaryLost
+	case l.bound != generation && !o.Busy && o.inLockStep():
+		return unbound
+	}
+	return steady
+}
+
+func (o Observation) isolated() bool { return o.Silence >= o.FenceAfter }
+
+// healthStale reports whether the health is about an earlier replica. A newer one comes in a moment.
+func (o Observation) healthStale() bool {
+	h := o.Guest.Health
+	return h != nil && h.Generation != 0 && h.Generation != o.Guest.Pair.Replication.Generation
+}
+
+// healthKnown reports whether QEMU has said if the guest is paused. libvirt cannot tell.
+func (o Observation) healthKnown() bool {
+	h := o.Guest.Health
+	return h != nil && h.Mode != "" && (lockStep(o.Guest) || h.For >= stableAfter)
+}
+
+// independent reports whether the guest can run without a secondary. In lock-step it pauses at each checkpoint.
+func (o Observation) independent() bool {
+	h := o.Guest.Health
+	return h != nil && (!lockStep(o.Guest) || h.Mode == "none")
+}
+
+func (o Observation) pausedByAgent() bool {
+	return o.independent() && o.Guest.State == ft.GuestPaused && !o.Suspended
+}
+
+// newestGeneration includes a replica that is attached, but not in the metadata yet.
+func (o Observation) newestGeneration() int {
+	generation := o.Guest.Pair.Replication.Generation
+	if h := o.Guest.Health; h != nil {
+		return max(generation, h.Joined)
+	}
+	return generation
+}
+
+// writesStalled reports whether writes have waited for the replica for FenceAfter. Soon they fail, and the guest continues
+// without the replica. By then the leader must have allowed that, or the guest must be paused.
+func (o Observation) writesStalled() bool {
+	h := o.Guest.Health
+	if lockStep(o.Guest) || h == nil || h.Mode != "primary" {
+		return false
+	}
+	return h.Apart >= o.FenceAfter && o.Guest.Pair.Replication.State != ft.ProtectionUnprotected
+}
+
+// secondaryLost reports whether the guest runs without a secondary. A mirrored guest that was restarted does so whatever
+// its metadata say.
+func (o Observation) secondaryLost() bool {
+	if !o.independent() || o.Guest.State != ft.GuestRunning || o.Guest.Health.Protection != ft.ProtectionUnprotected {
+		return false
+	}
+	return !lockStep(o.Guest) || o.Guest.Pair.Replication.State == ft.ProtectionUnprotected
+}
+
+func (o Observation) inLockStep() bool {
+	h := o.Guest.Health
+	return lockStep(o.Guest) && h != nil && h.Mode == "primary" && h.Protection == ft.ProtectionProtected
+}
+
+// lockStep reports whether the secondary of a protected guest has its memory, and not only its disks.
+func lockStep(g ft.Guest) bool { return g.Pair.Mechanism.Has(ft.LockStep) }
+
+// hasRole reports whether a guest is that half of a protected guest.
+func hasRole(g ft.Guest, r ft.Role) bool {
+	return g.Pair != nil && g.Pair.Mechanism.OneGuest() && g.Pair.Replication != nil && g.Pair.Role == r
+}
+
+// Needed reports whether a guest needs a lease: it is a primary for which a secondary was made, so it may be failed over.
+func Needed(g ft.Guest) bool { return hasRole(g, ft.RolePrimary) && g.Pair.Replication.Generation > 0 }
+
+// Joined reports whether a primary writes to a replica that its metadata do not name, because they could not be written.
+// That replica's host may start it.
+func Joined(g ft.Guest, h ft.ReplicationHealth) bool {
+	return hasRole(g, ft.RolePrimary) && !lockStep(g) && h.Joined > g.Pair.Replication.Generation
+}
+
+// Stray reports whether a guest runs from outdated disks. After a failover its old host keeps them, and somebody may
+// start it there.
+func Stray(g ft.Guest) bool {
+	return hasRole(g, ft.RoleSecondary) && !lockStep(g) && g.Pair.State().Outdated() && g.State == ft.GuestRunning
+}

@@ -1,0 +1,32 @@
+package lease
+
+import (
+	"os"
+	"path/filepath"
+
+	"ftagent/internal/atomicfile"
+)
+
+// Store holds small files that outlive an agent.
+type Store interface {
+	// Read fails with fs.ErrNotExist if there is no such file.
+	Read(name string) ([]byte, error)
+	Write(name string, data []byte) error
+	Remove(name string) error
+}
+
+// Dir is a Store in a directory.
+type Dir string
+
+func (d Dir) path(name string) string { return filepath.Join(string(d), name) }
+
+// Read returns the content of a file.
+func (d Dir) Read(name string) ([]byte, error) { return os.ReadFile(d.path(name)) }
+
+// Write replaces a file as a whole.
+func (d Dir) Write(name string, data []byte) error {
+	return atomicfile.Write(d.path(name), data, 0o600)
+}
+
+// Remove deletes a file.
+func (d Dir) Remove(name string) error { return os.Remove(d.path(name)) }

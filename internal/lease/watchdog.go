@@ -1,0 +1,161 @@
+package lease
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/clock"
+)
+
+const (
+	// shutdownTimeout is how long an agent that ends waits for a leader to learn that the watchdog is disarmed.
+	shutdownTimeout = 5 * time.Second
+	// shutdownPoll is how often it looks whether one has.
+	shutdownPoll = 250 * time.Millisecond
+)
+
+// Device is an armed watchdog. It resets this host if it is not petted in time.
+type Device interface {
+	Pet(timeout time.Duration) error // the reset comes at most timeout from now
+	Close() error                    // disarms it
+}
+
+// Watchdog resets this host if a primary runs without a lease, because its Keeper cannot pause it or the agent is dead.
+// A nil *Watchdog promises nothing.
+type Watchdog struct {
+	keeper *Keeper
+	open   func(timeout time.Duration) (Device, error)
+	log    zerolog.Logger
+
+	mu     sync.Mutex
+	policy SelfReset
+	dev    Device // nil: disarmed
+	ends   bool   // the agent is ending
+	failed string // why it could not be armed
+}
+
+// NewWatchdog returns the watchdog for the leases of a keeper. open arms the device.
+func NewWatchdog(k *Keeper, open func(timeout time.Duration) (Device, error), log zerolog.Logger) *Watchdog {
+	return &Watchdog{keeper: k, open: open, log: log, policy: SelfReset{FenceAfter: k.o.FenceAfter}}
+}
+
+// ResetAfter returns the promise for this host's reports (ft.Report.ResetAfter); 0: none.
+func (w *Watchdog) ResetAfter() time.Duration {
+	if w == nil {
+		return 0
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.dev == nil {
+		return 0
+	}
+	return w.policy.Promise()
+}
+
+// Trouble returns why the watchdog is not armed although it should be; empty if all is well.
+func (w *Watchdog) Trouble() string {
+	if w == nil {
+		return ""
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failed
+}
+
+// Run arms, pets and disarms the watchdog until ctx ends.
+func (w *Watchdog) Run(ctx context.Context) error {
+	w.keeper.begin(ctx)
+	if w.policy.ArmsAtOnce(w.keeper.silence(ctx)) {
+		w.arm()
+	}
+	for clock.Sleep(ctx, PetEvery) == nil {
+		w.tend(ctx)
+	}
+	return nil
+}
+
+// Shutdown disarms the watchdog when the agent ends: an upgrade or a stop must not reset the host. The agent must still
+// send reports, so that a leader learns it first.
+func (w *Watchdog) Shutdown(ctx context.Context) {
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	w.ends = true
+	w.mu.Unlock()
+	ctx, cancel := clock.WithTimeout(ctx, shutdownTimeout)
+	defer cancel()
+	for w.tend(ctx) && clock.Sleep(ctx, shutdownPoll) == nil {
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.dev != nil {
+		w.log.Warn().Msg("no leader has learnt that the watchdog is disarmed: a split brain of this host's guests is possible")
+		w.disarm()
+	}
+}
+
+// tend does what the policy says now, and reports whether the watchdog was armed and stays so.
+func (w *Watchdog) tend(ctx context.Context) bool {
+	k := w.keeper
+	k.mu.Lock()
+	is := Lookout{Contact: k.contact, Newest: k.newest, Bare: k.noLibvirt}
+	k.mu.Unlock()
+	w.mu.Lock()
+	is.Armed, is.Ends = w.dev != nil, w.ends
+	care, urgent := w.policy.Tend(clock.Now(ctx), is)
+	if !is.Armed {
+		w.mu.Unlock()
+		if care == CareArm {
+			w.arm()
+		}
+		return false
+	}
+	defer w.mu.Unlock()
+	if urgent {
+		k.o.Report()
+	}
+	if care == CareDisarm {
+		w.disarm()
+		return false
+	}
+	if err := k.o.LastContact.write(clock.Now(ctx).Sub(is.Contact)); err != nil {
+		w.log.Warn().Err(err).Msg("the time of the last contact with a leader was not stored: if the agent crashes, this host may pause its guests too late")
+	}
+	if care == CarePet {
+		if err := w.dev.Pet(w.policy.Timeout(clock.Now(ctx), is)); err != nil {
+			w.log.Error().Err(err).Msg("the watchdog does not respond, and may reset this host")
+		}
+	}
+	return true
+}
+
+func (w *Watchdog) arm() {
+	dev, err := w.open(WatchdogTimeoutMin)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err != nil {
+		if w.failed != err.Error() {
+			w.log.Error().Err(err).Msg("the watchdog is not armed: if this host is lost, its guests start elsewhere only when an operator confirms that it is off")
+		}
+		w.failed = err.Error()
+		return
+	}
+	w.dev, w.failed = dev, ""
+	w.log.Info().Dur("timeout_ms", WatchdogTimeout).Msg("the watchdog is armed")
+	w.keeper.o.Report()
+}
+
+// disarm disarms the watchdog; w.mu is held.
+func (w *Watchdog) disarm() {
+	if err := w.dev.Close(); err != nil {
+		w.log.Error().Err(err).Msg("the watchdog could not be disarmed, and may reset this host")
+	} else {
+		w.log.Info().Msg("the watchdog is disarmed")
+	}
+	w.dev = nil
+	w.keeper.o.LastContact.forget()
+}
