@@ -131,7 +131,8 @@ func (p *protecting) run(ctx context.Context) error {
 	check.Check = true
 	is, err := cl.Protect(ctx, check)
 	if err == nil {
-		err = p.note(is.Pair, is.Notes...)
+		s, _ := cl.Status(ctx) // without it, the plan's notes follow
+		err = p.note(is.Pair, append(is.Notes, newReplicaNotes(s, is.Pair, p.wish.Host)...)...)
 	}
 	switch {
 	case err != nil:

@@ -37,9 +37,10 @@ func (p *protectAll) run(ctx context.Context, target string) error {
 		return err
 	}
 	todo := p.those(wire.ProspectCan)
+	s, _ := p.cl.Status(ctx) // without it, the hosts keep the images all the same
 	for _, g := range todo {
 		if notes, ok := p.notes.Load(g.Guest); ok {
-			if err := p.note(g.Guest, notes.([]string)...); err != nil {
+			if err := p.note(g.Guest, append(notes.([]string), newReplicaNotes(s, g.Guest, g.To)...)...); err != nil {
 				return err
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -136,7 +137,7 @@ func leftOn(p ft.PairLine, host ft.HostID) (notes []string) {
 	}
 	left := p.Protection.Left[host]
 	if left.Snapshots.Count > 0 {
-		notes = append(notes, fmt.Sprintf("its images on %s are kept, because they have its snapshots (%v), whose descriptions are saved beside them; "+
+		notes = append(notes, fmt.Sprintf("its images on %s are kept, because they have its snapshots (%v), which libvirt forgets: their descriptions are saved beside them; "+
 			"rename or delete them before it gets a replica there again", host, left.Snapshots))
 	}
 	if left.Checkpoints.Count > 0 {
@@ -168,21 +169,46 @@ func (a *app) noteRemovals(ctx context.Context, cl Cluster, plan ft.Plan) error 
 
 // noteRemoval is noteRemovals for one move. A move from no host removes the outdated replica; the zero Move ends the pair.
 func (a *app) noteRemoval(p ft.PairLine, m ft.Move) error {
+	return a.note(p.Name, removalNotes(p, m)...)
+}
+
+func removalNotes(p ft.PairLine, m ft.Move) (notes []string) {
 	if p.Protection == nil {
 		return nil
 	}
-	var hosts []ft.HostID
-	for h := range p.Protection.Left {
-		if h == m.From || m.From == "" && h != m.To {
-			hosts = append(hosts, h)
+	for _, h := range inOrder(slices.Collect(maps.Keys(p.Protection.Left))) {
+		if h == m.To {
+			notes = append(notes, unlessReused(p, h)...)
+		} else if h == m.From || m.From == "" {
+			notes = append(notes, leftOn(p, h)...)
 		}
 	}
-	for _, h := range inOrder(hosts) {
-		if err := a.note(p.Name, leftOn(p, h)...); err != nil {
-			return err
-		}
+	return notes
+}
+
+// unlessReused is leftOn for a host that may get the guest's next replica. Only that host can tell whether its images fit.
+func unlessReused(p ft.PairLine, host ft.HostID) []string {
+	notes := leftOn(p, host)
+	for i := range notes {
+		notes[i] = fmt.Sprintf("unless its old replica on %s can be resynced, %s", host, notes[i])
 	}
-	return nil
+	return notes
+}
+
+// newReplicaNotes says what a new replica does to the snapshots and checkpoints in a pair's old ones, before there is a plan. to
+// is the host that it is wanted on; empty: any.
+func newReplicaNotes(s ft.Status, pair string, to ft.HostID) (notes []string) {
+	i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == pair })
+	if i < 0 || s.Pairs[i].Protection == nil || s.Pairs[i].Secondary != nil {
+		return nil
+	}
+	if to != "" {
+		return removalNotes(s.Pairs[i], ft.Move{To: to})
+	}
+	for _, h := range inOrder(slices.Collect(maps.Keys(s.Pairs[i].Protection.Left))) {
+		notes = append(notes, unlessReused(s.Pairs[i], h)...)
+	}
+	return notes
 }
 
 // noteEmptying says what becomes of a guest's snapshots and checkpoints when these hosts are emptied: a guest leaves them behind, and

@@ -129,3 +129,21 @@ func TestMaintainSaysThatItWaitsForABackup(t *testing.T) {
 		}
 	})
 }
+
+// A new replica on a host where the guest has left restore points may have to replace the images that have them.
+func TestCommandsNameWhatANewReplicaMayRemove(t *testing.T) {
+	for _, command := range []string{"protect web --to host-b", "protect web", "protect --all", "rebalance"} {
+		for _, more := range []string{"", " --dry-run"} {
+			inTime(t, func(t *testing.T) {
+				f := withPoints()
+				f.status.Pairs[0].Secondary, f.plan.Moves[0].From, f.plan.Moves[0].To = nil, "", "host-b"
+				got := ftctl(t.Context(), f, strings.Fields(command+more)...)
+				for _, name := range []string{`snapshots ("there")`, `backup checkpoints on host-b ("sunday")`} {
+					if strings.Count(got.stdout, name) != 1 {
+						t.Errorf("%s%s does not name its %s once:\n%s", command, more, name, got.stdout)
+					}
+				}
+			})
+		}
+	}
+}
