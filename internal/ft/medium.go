@@ -30,7 +30,8 @@ const (
 func (p *PairProtection) LeftOn(host HostID) []string {
 	notes := p.RestorePoints.LeftOn(host)
 	for _, drive := range p.EmptyDrives {
-		notes = append(notes, fmt.Sprintf("its drive %s will be empty: its medium cannot be copied, and stays on %s", drive, host))
+		notes = append(notes, fmt.Sprintf("its drive %s will be empty: its medium cannot be copied, and stays on %s "+
+			"(if virsh change-media --live has inserted it, a failover boots with that of the persistent definition)", drive, host))
 	}
 	return notes
 }

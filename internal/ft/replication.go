@@ -56,7 +56,7 @@ type Replication struct {
 	// Order names the disks of a mirrored guest in the order of their quorums in QEMU. The first ones are
 	// copied (Copied); those after them were attached later, and are not copied yet.
 	Order []string `json:"order,omitempty"`
-	// Images are digests of the paths of a primary's images that have been copied completely. After a failover no
+	// Images are digests of the paths of a secondary's images, or of those of a primary that are replicated. No
 	// other image is deleted or overwritten. They are about one host's files, so no other host is told.
 	Images []string `json:"-"`
 	// Machine is a digest of the devices, CPUs and memory that a mirrored guest had when the process of

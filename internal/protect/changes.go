@@ -125,6 +125,9 @@ func (e *Engine) Update(ctx context.Context, uuid string) error {
 	if err := t.allMirrored(ctx); err != nil {
 		return err
 	}
+	if err := t.listImages(ctx); err != nil {
+		return err
+	}
 	if e.o.Replica != nil {
 		if r, err := e.o.Replica(ctx, g.Pair.Replication.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
 			e.tells(uuid, "") // its host mends it with the guest's definition, or refuses that
@@ -445,6 +448,9 @@ func (h *Secondaries) adapt(ctx context.Context, b wire.CreateSecondary, def Def
 		mark := *g.Pair
 		mark.Replication = &have
 		have.Machine, have.Order, have.Disks, have.NICs, have.NetDev, have.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
+		if another {
+			have.Images = digestsOf(def.Guest().Disks)
+		}
 		next, err := def.Secondary(mark, &home, h.o.Bridge, h.o.Address, have.Ports)
 		if err != nil {
 			return wire.Endpoint{}, err

@@ -172,6 +172,9 @@ func (h *Secondaries) trust(ctx context.Context, g ft.Guest, by client) error {
 func (h *Secondaries) resume(ctx context.Context, g ft.Guest, by client) (wire.Endpoint, error) {
 	m := g.Pair.Replication
 	place := wire.Endpoint{Address: h.o.Address, Ports: m.Ports}
+	if image, err := h.foreignImage(ctx, g.UUID); err != nil || image != "" {
+		return place, cmp.Or(err, error(refuse(ft.RefusedDisk, "the replica of %s on %s was given another image, %s", g.Name, h.o.Host, image)))
+	}
 	if err := h.o.Hypervisor.StartWaiting(ctx, g.UUID); err != nil {
 		return place, err
 	}
@@ -217,6 +220,7 @@ func (h *Secondaries) takeUp(ctx context.Context, b wire.CreateSecondary, def De
 		return found{}, err
 	}
 	defer h.used.end(m.Ports)
+	g = listing(g, def)
 	own, others, err := h.ownDisks(ctx, g)
 	if err != nil {
 		return found{}, err
@@ -288,6 +292,10 @@ func (h *Secondaries) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Gu
 		if err := h.audit(ctx, g); err != nil {
 			return err
 		}
+		runs, err := h.running(ctx, g.UUID) // it has the images that the guest starts from
+		if err != nil {
+			return err
+		}
 		if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
 			if err := hv.Quit(ctx, g.UUID); err != nil {
 				return fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
@@ -300,7 +308,7 @@ func (h *Secondaries) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Gu
 				return err
 			}
 		}
-		images = digestsOf(slices.DeleteFunc(slices.Clone(def.Guest().Disks), func(k ft.DiskSpec) bool { return !isCopied(*g.Pair.Replication, k) }))
+		images = digestsOf(slices.DeleteFunc(slices.Clone(runs.Guest().Disks), func(k ft.DiskSpec) bool { return !isCopied(*g.Pair.Replication, k) }))
 		transient, home.Transient = home.Transient, false
 		starts, home.Autostart = home.Autostart, false
 		if err := hv.GoHome(ctx, g.UUID, home); err != nil {

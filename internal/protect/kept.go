@@ -10,9 +10,10 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Only images that ftagent has made or has copied to another host are ever deleted or overwritten. A definition does not say
-// which these are: that of an old primary is its owner's, who may have given it disks that the guest never ran with, or that were
-// not copied yet. So a primary's metadata list the images that were copied. Any other image is kept, and reported.
+// Only images that ftagent has made or has replicated to another host are ever deleted or overwritten. A definition does not say
+// which these are: anybody may have given it other disks or images. So the metadata of each half list its own images
+// (Replication.Images). Any other image is kept, and reported. Released agents write no such list: it is added when the half is
+// next seen to replicate.
 
 // digestOf is what the metadata say for an image. Its path may be long, and have spaces.
 func digestOf(k ft.DiskSpec) string {
@@ -51,14 +52,13 @@ func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []f
 		return nil, nil, err
 	}
 	for _, def := range []Definition{runs, next} { // if they differ in a disk, the process has the image that was written to
-		_, noHome := def.Home(*promoted(g)) // only a definition that ftagent has made has one
 		for _, k := range def.Guest().Disks {
 			if hasImage(own, k) || hasImage(others, k) {
 				continue
 			}
 			ours := slices.Contains(m.Images, digestOf(k))
-			if noHome == nil || len(m.Images) == 0 && m.Generation > 0 { // or an older agent has protected it
-				ours = isCopied(*m, k)
+			if len(m.Images) == 0 {
+				ours = isCopied(*m, k) && h.bootsFrom(g, def, k)
 			}
 			if ours && !slices.ContainsFunc(own, func(o ft.DiskSpec) bool { return o.Target == k.Target }) {
 				own = append(own, k)
@@ -68,6 +68,88 @@ func (h *Secondaries) ownDisks(ctx context.Context, g ft.Guest) (own, others []f
 		}
 	}
 	return own, others, nil
+}
+
+// bootsFrom reports whether a secondary was made for the image of a disk: the definition that it stores for a takeover names it,
+// too. An old primary stores none.
+func (h *Secondaries) bootsFrom(g ft.Guest, def Definition, k ft.DiskSpec) bool {
+	home, err := def.Home(*promoted(g))
+	if err != nil || def.InArguments() {
+		return err == nil
+	}
+	disks, _ := h.o.Hypervisor.Disks(home.Definition) // what cannot be read names none
+	return hasImage(disks, k)
+}
+
+// listing returns an old primary with a list of images in its metadata. If it has none, its own are those at the paths of the
+// guest's present disks: the replica that took over had its paths from it.
+func listing(g ft.Guest, guest Definition) ft.Guest {
+	mark, m := *g.Pair, *g.Pair.Replication
+	if len(m.Images) == 0 && m.Generation > 0 && m.State == ft.ProtectionUnprotected {
+		m.Images = digestsOf(slices.DeleteFunc(slices.Clone(guest.Guest().Disks), func(k ft.DiskSpec) bool { return !isCopied(m, k) }))
+	}
+	mark.Replication, g.Pair = &m, &mark
+	return g
+}
+
+// foreignImage returns an image that a replica's process has, or would get if it were started now, and that is not the replica's.
+func (h *Secondaries) foreignImage(ctx context.Context, uuid string) (string, error) {
+	g, err := h.o.Hypervisor.Guest(ctx, uuid)
+	if err != nil || !isReplica(g) || len(g.Pair.Replication.Images) == 0 {
+		return "", err
+	}
+	def, err := h.running(ctx, uuid)
+	if err != nil {
+		return "", err
+	}
+	for _, k := range def.Guest().Disks {
+		if !slices.Contains(g.Pair.Replication.Images, digestOf(k)) {
+			return k.Image, nil
+		}
+	}
+	return "", nil
+}
+
+// listImages adds the list of images to the metadata of a locked replica that a released agent has made, if it still exports them.
+func (h *Secondaries) listImages(ctx context.Context, uuid string) error {
+	g, err := h.o.Hypervisor.Guest(ctx, uuid)
+	if err != nil || !isWhole(g) || len(g.Pair.Replication.Images) > 0 {
+		return err
+	}
+	if why, err := h.doubt(ctx, g); err != nil || why != "" {
+		return err
+	}
+	def, err := h.running(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Images, mark.Replication = digestsOf(def.Guest().Disks), &m
+	return h.o.Hypervisor.SetPair(ctx, uuid, &mark)
+}
+
+// listImages makes a primary's metadata list the images that QEMU replicates now. A snapshot gives a disk another one.
+func (t *orderRun) listImages(ctx context.Context) error {
+	mark, m := t.mark, *t.mark.Replication
+	disks := t.def.Guest().Disks
+	images := digestsOf(disks[:min(m.Copied(), len(disks))])
+	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
+		return nil
+	}
+	if current, _, err := t.copies(ctx); err != nil || !slices.Contains(current, m.Generation) {
+		return err // the guest was restarted, perhaps with other images
+	}
+	defer t.Engine.o.Hold(t.o.GuestUUID())()
+	g, err := t.Engine.o.Hypervisor.Guest(ctx, t.o.GuestUUID())
+	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) { // it has left its replica meanwhile
+		return err
+	}
+	m.Images, mark.Replication = images, &m
+	if err := t.Engine.o.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
+		return err
+	}
+	t.mark = mark
+	return nil
 }
 
 // isCopied reports whether a disk in the definition of a secondary is one of its primary's.

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -156,4 +157,147 @@ func TestOldImagesOutlastATimeout(t *testing.T) {
 			t.Errorf("libvirt was told to %s: want the old images used", calls)
 		}
 	})
+}
+
+// asReleased gives the guest on these hosts the metadata that a released agent writes: they list no images.
+func asReleased(hosts ...*host) {
+	for _, h := range hosts {
+		for _, d := range []*qemusim.Definition{h.dom().Config, h.dom().Live} {
+			d.Pair.Replication.Images = nil
+		}
+	}
+}
+
+const foreign = "/images/foreign.qcow2"
+
+// swapImage gives the guest's first disk another image in its persistent definition, as virsh edit does.
+func (h *host) swapImage() {
+	c := h.dom().Config
+	c.Disks = slices.Clone(c.Disks)
+	c.Disks[0].Image, h.Images[foreign], h.Version2[foreign] = foreign, true, true
+}
+
+func (h *host) wantForeignUntouched(t *testing.T) {
+	t.Helper()
+	open := h.dom() != nil && h.dom().Live != nil && h.dom().Live.Disks[0].Image == foreign
+	if !h.Images[foreign] || !h.Version2[foreign] || open {
+		t.Errorf("exists: %v, header unchanged: %v, open: %v; want the image left alone", h.Images[foreign], h.Version2[foreign], open)
+	}
+}
+
+// An image that somebody has put into a replica's definition is not deleted, not written to, and not taken for the guest's disk.
+func TestAnImageSwappedIntoAReplica(t *testing.T) {
+	for name, then := range map[string]func(replicated){
+		"removed": func(r replicated) {
+			r.x.End(guestUUID)
+			r.order("x", "")
+		},
+		"asked to listen again": func(r replicated) {
+			r.x.End(guestUUID)
+			_ = r.e.Renew(r.t.Context(), guestUUID) // refused
+		},
+		"started by hand, and asked to listen": func(r replicated) {
+			r.x.End(guestUUID)
+			_ = r.x.Start(r.t.Context(), guestUUID)
+			_ = r.e.Renew(r.t.Context(), guestUUID)
+			if offers, _ := (qemu{r.x.qemu()}).offers(r.t.Context()); offers {
+				r.t.Error("the image is exported")
+			}
+			r.x.End(guestUUID)
+		},
+		"failed over after a reboot": func(r replicated) {
+			r.x.End(guestUUID)
+			if err := r.failOver(); err == nil {
+				r.t.Error("the guest was started")
+			}
+		},
+		"failed over": func(r replicated) {
+			if err := r.failOver(); err != nil {
+				r.t.Fatal(err)
+			}
+			if got := r.x.mark().Replication.Images; !slices.Equal(got, digestsOf([]ft.DiskSpec{{Image: webImage}})) {
+				r.t.Errorf("its metadata list %v, want the image that it runs with", got)
+			}
+		},
+	} {
+		for _, released := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s, released %v", name, released), func(t *testing.T) {
+				onReplicated(t, mirrorShapes["one disk"], nil, func(r replicated) {
+					if released {
+						asReleased(r.x)
+						r.unready() // the first check after the upgrade
+					}
+					r.x.swapImage()
+					then(r)
+					r.x.wantForeignUntouched(r.t)
+				})
+			})
+		}
+	}
+}
+
+// The metadata of a released agent list no images.
+func TestImagesOfAReleasedAgent(t *testing.T) {
+	drop := func(r replicated, h *host) {
+		if err := h.halves.Drop(r.t.Context(), request(9)); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	for name, test := range map[string]func(replicated){
+		"swapped on the primary": func(r replicated) {
+			r.p.swapImage()
+			r.failedOver(r.t, r.p, r.x)
+			drop(r, r.p)
+			r.p.wantForeignUntouched(r.t)
+		},
+		"swapped on the primary, which is restarted": func(r replicated) {
+			r.p.swapImage()
+			r.p.End(guestUUID)
+			_ = r.p.Start(r.t.Context(), guestUUID)
+			_ = r.e.Update(r.t.Context(), guestUUID)
+			r.failedOver(r.t, r.p, r.x)
+			drop(r, r.p)
+			r.p.wantForeignUntouched(r.t)
+		},
+		"swapped on the replica": func(r replicated) {
+			r.x.swapImage()
+			r.x.End(guestUUID)
+			drop(r, r.x)
+			r.x.wantForeignUntouched(r.t)
+		},
+		"the replica's own are deleted": func(r replicated) {
+			r.x.End(guestUUID)
+			if drop(r, r.x); len(r.x.Images) > 0 {
+				r.t.Errorf("left: %v", r.x.Images)
+			}
+		},
+		"the primary's own are listed after the upgrade": func(r replicated) {
+			r.update()
+			r.failedOver(r.t, r.p, r.x)
+			if drop(r, r.p); len(r.p.Images) > 0 {
+				r.t.Errorf("left: %v", r.p.Images)
+			}
+		},
+		"the primary's own become the next replica": func(r replicated) {
+			r.failedOver(r.t, r.p, r.x)
+			r.protectFrom("x", "p")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onReplicated(t, mirrorShapes["one disk"], nil, func(r replicated) {
+				asReleased(r.p, r.x)
+				test(r)
+			})
+		})
+	}
+}
+
+// protectFrom gives the guest, which runs on one host, a replica on another.
+func (r replicated) protectFrom(from, to ft.HostID) {
+	r.t.Helper()
+	o := mirrorOrder("", to)
+	o.Pair.Primary.Host = from
+	if _, err := r.carry(r.t.Context(), r.t, o, false); err != nil {
+		r.t.Fatal(err)
+	}
 }

@@ -42,20 +42,47 @@ func (e *Engine) Medium(ctx context.Context, r wire.MediumRequest) (part wire.Me
 	return part, err
 }
 
-// mediaNotes names the drives of a guest that may be empty after a takeover.
+// mediaNotes names the drives of a guest that may be empty after a takeover. A switchover keeps the media that the guest runs
+// with. A failover boots it with those of its persistent definition, which virsh change-media --live does not change.
 func mediaNotes(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (notes []string, err error) {
-	all, err := mediaIn(ctx, hv, uuid, hv.RunningXML)
-	for _, m := range all {
-		if !m.Drive || m.Path == "" {
-			continue
-		}
-		if kind != ft.MechanismMirror || m.Stays {
-			notes = append(notes, fmt.Sprintf("its drive %s will be empty on another host", m.Target))
-		} else if sum, _ := hv.MediumSum(ctx, m.Path); sum == "" { // one that cannot be read is not copied either
-			notes = append(notes, fmt.Sprintf("its drive %s will be empty on a host that lacks %q: only files of up to %d MiB are copied", m.Target, m.Path, ft.MediumMax>>20))
+	live, err := mediaIn(ctx, hv, uuid, hv.RunningXML)
+	next, err2 := mediaIn(ctx, hv, uuid, hv.DomainXML)
+	add := func(when, note string) {
+		if note != "" {
+			notes = append(notes, when+note)
 		}
 	}
-	return notes, err
+	for _, m := range live {
+		i := mediumNamed(next, m.Target)
+		if kind != ft.MechanismMirror || i < 0 || next[i] == m {
+			add("", emptyDrive(ctx, hv, m, kind))
+			continue
+		}
+		add("after a switchover ", emptyDrive(ctx, hv, m, kind))
+		add("after a failover ", emptyDrive(ctx, hv, next[i], kind))
+		if m.Drive && next[i].Path == "" && !next[i].Network {
+			add("after a failover ", fmt.Sprintf("its drive %s will be empty: its persistent definition has no medium", m.Target))
+		}
+	}
+	return notes, errors.Join(err, err2)
+}
+
+// emptyDrive says where the medium of a drive will be missing, or returns an empty string.
+func emptyDrive(ctx context.Context, hv Hypervisor, m ft.Medium, kind ft.Mechanism) string {
+	if !m.Drive || m.Path == "" {
+		return ""
+	}
+	if kind != ft.MechanismMirror || m.Stays {
+		return fmt.Sprintf("its drive %s will be empty on another host", m.Target)
+	}
+	if sum, _ := hv.MediumSum(ctx, m.Path); sum != "" { // one that cannot be read is not copied either
+		return ""
+	}
+	return fmt.Sprintf("its drive %s will be empty on a host that lacks %q: only files of up to %d MiB are copied", m.Target, m.Path, ft.MediumMax>>20)
+}
+
+func mediumNamed(all []ft.Medium, target string) int {
+	return slices.IndexFunc(all, func(m ft.Medium) bool { return m.Target == target })
 }
 
 // mediaSums describes the media of a definition with their content, which a file may change under the same name.

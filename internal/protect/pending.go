@@ -35,9 +35,11 @@ func (t *orderRun) pending(ctx context.Context) error {
 	}
 	var why, more []string
 	for _, k := range next {
-		if i := diskNamed(live, k.Target); i < 0 {
+		switch i := diskNamed(live, k.Target); {
+		case t.runsWith(k) || i >= 0 && live[i].Image == k.Image:
+		case i < 0 || slices.Contains(t.mark.Replication.Shared, k.Target): // no matter, if it is on shared storage
 			more = append(more, k.Target)
-		} else if live[i].Image != k.Image && !t.runsWith(k) {
+		default:
 			why = append(why, fmt.Sprintf("%s another image, %s", k.Target, k.Image))
 		}
 	}
@@ -52,11 +54,13 @@ func (t *orderRun) pending(ctx context.Context) error {
 	return refuse(ft.RefusedDisk, "the definition of %s gives %s", t.mark.Name, strings.Join(why, until+", and ")+until)
 }
 
-// runsWith reports whether the guest had a disk with this image when the order began, or has it on shared storage.
+// runsWith reports whether the guest had a disk with this image when the order began.
 func (t *orderRun) runsWith(k ft.DiskSpec) bool {
-	all := t.def.Guest().Disks
-	i := diskNamed(all, k.Target)
-	return i >= 0 && all[i].Image == k.Image || slices.Contains(t.mark.Replication.Shared, k.Target)
+	g := t.def.Guest()
+	if i := diskNamed(g.Disks, k.Target); i >= 0 {
+		return g.Disks[i].Image == k.Image
+	}
+	return slices.ContainsFunc(g.Shared, func(s ft.SharedDisk) bool { return s.Target == k.Target && s.Path == k.Image })
 }
 
 func diskNamed(all []ft.DiskSpec, target string) int {
@@ -85,7 +89,50 @@ func (h *Secondaries) mirroredOnly(ctx context.Context, g ft.Guest, doc string) 
 			lacks = append(lacks, k.Target)
 		}
 	}
+	missing, err := h.missingReadOnly(ctx, doc)
+	loaded, err2 := hv.Media(here)
+	if err = errors.Join(err, err2); err != nil {
+		return "", nil, err
+	}
+	for _, k := range missing { // the guest gets the one that it ran with, or none
+		if i := mediumNamed(loaded, k.Target); i < 0 {
+			lacks = append(lacks, k.Target)
+		} else if doc, err = hv.WithMedia(doc, loaded[i:i+1]); err != nil {
+			return "", nil, err
+		}
+	}
 	return hv.WithoutDisks(doc, lacks)
+}
+
+// missingReadOnly returns the read-only disks of a definition whose images this host lacks. No guest starts with them.
+func (h *Secondaries) missingReadOnly(ctx context.Context, doc string) (missing []ft.Medium, err error) {
+	all, err := h.o.Hypervisor.Media(doc)
+	for _, k := range all {
+		if k.Drive || k.Path == "" {
+			continue
+		}
+		state, err := h.o.Hypervisor.FileState(ctx, k.Path)
+		if err != nil {
+			return nil, err
+		}
+		if state == ft.FileMissing {
+			missing = append(missing, k)
+		}
+	}
+	return missing, err
+}
+
+// lacksReadOnly names a read-only disk that a takeover would leave out or replace, or returns an empty string.
+func (h *Secondaries) lacksReadOnly(ctx context.Context, g ft.Guest, def Definition) (string, error) {
+	home, err := def.Home(*promoted(g))
+	if err != nil {
+		return "", err
+	}
+	missing, err := h.missingReadOnly(ctx, home.Definition)
+	if len(missing) == 0 {
+		return "", err
+	}
+	return fmt.Sprintf("%s does not exist, which the guest's persistent definition has as its read-only disk %s", missing[0].Path, missing[0].Target), nil
 }
 
 // logLeftOut logs the disks that a takeover takes out of the guest's definition.

@@ -93,3 +93,73 @@ func TestAReplicaReportsTheMediaOfItsDefinition(t *testing.T) {
 		}
 	})
 }
+
+// virsh edit gives a disk on shared storage a local file.
+func TestALocalImageForASharedDisk(t *testing.T) {
+	d, local := onShared(1), ft.DiskSpec{Target: "vdz", Image: "/images/local.raw", Format: "raw"}
+	before := func(p, x *host) { p.world.Shared, x.Images[local.Image] = map[string]bool{lunImage: true}, true }
+	onReplicated(t, d, before, func(r replicated) {
+		c := r.p.dom().Config
+		c.Disks, c.Shared = append(slices.Clone(c.Disks), local), c.Shared[1:]
+		r.wantPending(local)
+		if err := r.failOver(); err != nil {
+			r.t.Fatal(err)
+		}
+		if live := r.x.dom().Live; len(live.Disks) != 1 || !slices.Equal(live.Shared, d.Shared) {
+			r.t.Errorf("it has %+v and %+v: want the disks that it ran with", live.Disks, live.Shared)
+		}
+	})
+}
+
+// virsh attach-disk --config --mode readonly, with an image that is too large to be copied
+func TestALargeReadOnlyDiskForTheNextStart(t *testing.T) {
+	const large = "/images/large.raw"
+	seed := []ft.Medium{{Target: "vdr", Path: seedImage}}
+	for name, tt := range map[string]struct {
+		live, want []ft.Medium
+		there      bool // the replica's host has the image
+	}{
+		"a new disk":         {},
+		"another image":      {live: seed, want: seed},
+		"both hosts have it": {there: true, want: []ft.Medium{{Target: "vdr", Path: large}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := func(p, x *host) {
+				if p.Files[seedImage], p.Files[large] = "seed", qemusim.Large; tt.there {
+					x.Files[large] = qemusim.Large
+				}
+			}
+			onReplicated(t, withMedia(tt.live...), before, func(r replicated) {
+				r.p.dom().Config.Media = []ft.Medium{{Target: "vdr", Path: large}}
+				r.update()
+				if why := r.unready(); strings.Contains(why, large) == tt.there {
+					r.t.Errorf("unready: %q", why)
+				}
+				if err := r.failOver(); err != nil || !slices.Equal(r.x.dom().Live.Media, tt.want) {
+					r.t.Errorf("%v, started with %+v, want %+v", err, r.x.dom().Live.Media, tt.want)
+				}
+			})
+		})
+	}
+}
+
+// After virsh change-media --live, a switchover needs one medium and a failover another.
+func TestNotesAboutADriveWithTwoMedia(t *testing.T) {
+	const large = "/images/large.iso"
+	for _, tt := range []struct{ live, config, want string }{
+		{large, large, `its drive hdc will be empty on a host that lacks "/images/large.iso"`},
+		{large, seedImage, `after a switchover its drive hdc will be empty on a host that lacks "/images/large.iso"`},
+		{seedImage, large, `after a failover its drive hdc will be empty on a host that lacks "/images/large.iso"`},
+		{seedImage, "", "after a failover its drive hdc will be empty: its persistent definition has no medium"},
+		{"", seedImage, ""},
+	} {
+		w := newWorld(t, withMedia(ft.Medium{Target: "hdc", Path: tt.live, Drive: true}))
+		p := w.hosts["p"]
+		p.Files[seedImage], p.Files[large] = "seed", qemusim.Large
+		p.dom().Config.Media = []ft.Medium{{Target: "hdc", Path: tt.config, Drive: true}}
+		notes, err := mediaNotes(t.Context(), p, guestUUID, ft.MechanismMirror)
+		if got := strings.Join(notes, "\n"); err != nil || !strings.HasPrefix(got, tt.want) || len(notes) != min(1, len(tt.want)) {
+			t.Errorf("live %q, persistent %q: %v, %q; want %q", tt.live, tt.config, err, got, tt.want)
+		}
+	}
+}

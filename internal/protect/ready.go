@@ -178,6 +178,11 @@ func (h *Secondaries) unready(ctx context.Context, uuid string) (string, error) 
 		}
 		return "", err
 	}
+	if m := g.Pair.Replication; len(m.Images) == 0 && m.Copied() > 0 && g.State.Active() {
+		if err := h.hold(ctx, uuid, func(ctx context.Context) error { return h.listImages(ctx, uuid) }); err != nil {
+			return "", err
+		}
+	}
 	return h.lacks(ctx, g)
 }
 
@@ -215,6 +220,9 @@ func (h *Secondaries) lacks(ctx context.Context, g ft.Guest) (string, error) {
 			return fmt.Sprintf("%s does not exist", m.Path), err
 		}
 	}
+	if why, err := h.lacksReadOnly(ctx, g, def); err != nil || why != "" {
+		return why, err
+	}
 	home, err2 := h.storedHome(ctx, g, def)
 	if err = errors.Join(err, err2); err != nil || h.o.Lacks == nil {
 		return "", err
@@ -239,7 +247,13 @@ func (h *Secondaries) undefined(ctx context.Context, g ft.Guest, err error) (str
 
 // lostImage returns why an image that a replica's process exports is not the file of that name any more.
 func (h *Secondaries) lostImage(ctx context.Context, g ft.Guest) (string, error) {
-	if !isWhole(g) || !g.State.Active() {
+	if !isWhole(g) {
+		return "", nil
+	}
+	if image, err := h.foreignImage(ctx, g.UUID); err != nil || image != "" {
+		return "it was given another image, " + image, err
+	}
+	if !g.State.Active() {
 		return "", nil
 	}
 	def, err := h.running(ctx, g.UUID)

@@ -356,7 +356,7 @@ func (h *Secondaries) define(ctx context.Context, b wire.CreateSecondary, def De
 	if err != nil {
 		return err
 	}
-	m.Ports = place.Ports
+	m.Ports, m.Images = place.Ports, digestsOf(def.Guest().Disks)
 	mark := b.Mark
 	mark.Replication = m
 	if mark.Mechanism == ft.MechanismCOLO && h.o.Isolate != nil {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -135,6 +136,27 @@ func TestReadOwned(t *testing.T) {
 		}
 		if !strings.HasPrefix(got.Job, "block job backup") || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "ftctl backup") {
 			t.Errorf("job %q, notes %q: want the backup, and how to take a snapshot", got.Job, got.Notes)
+		}
+	})
+}
+
+// A new replica on a host where the guest has left snapshots stays in their images, although the guest's disks have other paths now.
+func TestANewReplicaKeepsTheSnapshotsOfItsHost(t *testing.T) {
+	onReplicated(t, mirrorShapes["one disk"], nil, func(r replicated) {
+		r.p.Snapshot(guestUUID, ".first")
+		r.p.dom().Snapshots, r.p.halves.o.Agent = []string{"first"}, withCertificate(r.t, "p")
+		if err := r.switchOver(); err != nil {
+			r.t.Fatal(err)
+		}
+		r.x.Snapshot(guestUUID, ".second")
+		for _, s := range []ft.Suspension{{Until: time.Now().Add(time.Hour)}, {}} { // this outdates the replica
+			if err := r.engine(r.t, "x").Suspend(r.t.Context(), r.request(), s); err != nil {
+				r.t.Fatal(err)
+			}
+		}
+		r.protectFrom("x", "p")
+		if d := r.p.dom(); !slices.Equal(d.Snapshots, []string{"first"}) || d.Live.Disks[0].Image != webImage+".first" {
+			r.t.Errorf("snapshots %v, replica in %s: want both as they were", d.Snapshots, d.Live.Disks[0].Image)
 		}
 	})
 }

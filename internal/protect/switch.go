@@ -346,7 +346,7 @@ func (t *orderRun) follow(ctx context.Context, a wire.SwitchoverRequest, l Link,
 	if t.mark.Role == ft.RolePrimary {
 		mark, m := t.mark, *t.mark.Replication
 		m.Peer, m.Ports = ft.Peer{Host: t.o.Move.To, Address: l.Address}, back.Ports
-		m.Outdated, m.Machine = a.Unlike, t.def.Machine()
+		m.Outdated, m.Machine, m.Images = a.Unlike, t.def.Machine(), digestsOf(t.def.Guest().Disks)
 		mark.Role, mark.Replication = ft.RoleSecondary, &m
 		if err := t.Engine.o.Hypervisor.SetPair(ctx, t.o.GuestUUID(), &mark); err != nil {
 			return err

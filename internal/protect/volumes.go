@@ -41,7 +41,8 @@ func (h *Secondaries) place(ctx context.Context, b *wire.CreateSecondary, uuid s
 }
 
 // inPlace returns a guest's definition with the images of its replica here. Only a new generation follows the guest's disks to
-// other paths, and only if these are free: after a switchover they may be those of the replica's own backing files.
+// other paths, and only if these are free: after a switchover they may be those of the replica's own backing files. A replica
+// with snapshots or checkpoints stays in its images, because they would end with it.
 func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, same bool) (string, error) {
 	hv := h.o.Hypervisor
 	here, err := hv.RunningXML(ctx, have.UUID)
@@ -60,6 +61,9 @@ func (h *Secondaries) inPlace(ctx context.Context, doc string, have ft.Guest, sa
 	_, others, err := h.ownDisks(ctx, have)
 	if err != nil || slices.ContainsFunc(ours.Guest().Disks, func(k ft.DiskSpec) bool { return hasImage(others, k) && !hasImage(theirs.Guest().Disks, k) }) {
 		return doc, err // its owner has given the disk another image, which is no replica
+	}
+	if points, err := hv.RestorePoints(ctx, have.UUID); err != nil || points != nil {
+		return stays, err
 	}
 	for i, k := range theirs.Guest().Disks {
 		if k.Image == ours.Guest().Disks[i].Image {
@@ -96,6 +100,9 @@ func (h *Secondaries) bootable(ctx context.Context, uuid string, home wire.Origi
 func (h *Secondaries) upgrade(ctx context.Context, def Definition) {
 	ctx, cancel := clock.WithTimeout(ctx, askWithin)
 	defer cancel()
+	if image, err := h.foreignImage(ctx, def.Guest().UUID); err != nil || image != "" {
+		return
+	}
 	for _, k := range def.Guest().Disks {
 		if k.Format != "qcow2" {
 			continue

@@ -76,7 +76,11 @@ func (d Definition) WithVhost(on bool) Definition {
 
 // Doc returns the document.
 func (d Definition) Doc() string {
-	b, err := json.Marshal(d)
+	doc := document{Definition: d}
+	if d.Pair != nil && d.Pair.Replication != nil {
+		doc.Images = d.Pair.Replication.Images
+	}
+	b, err := json.Marshal(doc)
 	if err != nil {
 		panic("qemusim: a definition that is no JSON: " + err.Error()) // cannot happen: strings and numbers only
 	}
@@ -84,9 +88,19 @@ func (d Definition) Doc() string {
 }
 
 // Read parses a document.
-func Read(doc string) (d Definition, err error) {
-	err = json.Unmarshal([]byte(doc), &d)
-	return d, err
+func Read(doc string) (Definition, error) {
+	var d document
+	err := json.Unmarshal([]byte(doc), &d)
+	if len(d.Images) > 0 {
+		d.Pair.Replication.Images = d.Images
+	}
+	return d.Definition, err
+}
+
+// document is a Definition with the part of its metadata that libvirt stores, but that has no JSON key.
+type document struct {
+	Definition
+	Images []string `json:",omitempty"`
 }
 
 // Guest returns what the drivers need to know about the guest.

@@ -62,6 +62,9 @@ func (*Host) DisksAsIn(doc, here string) (string, error) {
 	}
 	if there.Shared != nil && (there.Pair == nil || there.Pair.Role != ft.RoleSecondary) {
 		d.Shared = there.Shared
+		d.Disks = slices.DeleteFunc(d.Disks, func(k ft.DiskSpec) bool {
+			return slices.ContainsFunc(d.Shared, func(s ft.SharedDisk) bool { return s.Target == k.Target })
+		})
 	}
 	return d.Doc(), errors.Join(err, err2)
 }
@@ -86,7 +89,7 @@ func (*Host) WithoutDisks(doc string, targets []string) (without string, gone []
 			kept = append(kept, k)
 		}
 	}
-	d.Disks = kept
+	d.Disks, d.Media = kept, slices.DeleteFunc(d.Media, func(m ft.Medium) bool { return slices.Contains(targets, m.Target) })
 	return d.Doc(), gone, err
 }
 
