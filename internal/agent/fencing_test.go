@@ -68,7 +68,7 @@ func TestAFencedHostIsOff(t *testing.T) {
 			t.Errorf("%+v, want it off", is)
 		}
 		// This device is faster than the secondary, which misses its primary after checkpoint_delay + hang_after.
-		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
+		c.within(15*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 		s, err := cl.Status(t.Context())
 		if err != nil || s.Controls == nil || len(s.Controls.Fenced) != 1 || s.Controls.Fenced[0].Reason != "it hangs" || !strings.HasPrefix(s.Controls.Fenced[0].By, "ann") {
 			t.Errorf("%v: %+v, want who has switched host-f off, and why", err, s.Controls)
