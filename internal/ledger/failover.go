@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ErrSuperseded reports an entry about a COLO pair that contradicts a newer one. Read the ledger
+// ErrSuperseded reports an entry about a pair that contradicts a newer one. Read the ledger
 // again.
 var ErrSuperseded = errors.New("the ledger has a newer decision about the pair")
 
@@ -44,14 +44,15 @@ func (l *Ledger) setRecord(w ft.ServeRecord) {
 	l.Records = all
 }
 
-// serve lets a primary serve, or records that it runs alone for good.
+// serve lets a primary serve, or records that it runs standalone, which outdates its secondaries.
 func (l *Ledger) serve(e Entry) error {
 	h, w := e.Half, l.ServeRecord(e.Half.Pair)
 	if h.Pair == "" || h.UUID == "" || h.Host == "" {
 		return fmt.Errorf("ledger %v: it names no half", e.Kind)
 	}
 	bound := h.Bound && e.Kind == EntryServe
-	if w.Failing() || w.Stale(h.Host, h.Generation) || bound && (w.Count != h.Count || h.Generation <= w.Generation) {
+	lateBinding := bound && (w.Count != h.Count || h.Generation <= w.Generation)
+	if w.Failing() || w.Stale(h.Host, h.Generation) || lateBinding {
 		return fmt.Errorf("ledger %v of %s on %s, generation %d: %w", e.Kind, h.Pair, h.Host, h.Generation, ErrSuperseded)
 	}
 	if w.Offered && e.Kind == EntryServe {
@@ -65,86 +66,111 @@ func (l *Ledger) serve(e Entry) error {
 	switch {
 	case e.Kind == EntryStandalone:
 		l.outdate(&w, h.Generation, e.At)
-	case bound: // everything before this generation is over, fenced or not
+	case bound: // all earlier generations are outdated, whatever their metadata say
 		w.Bound, w.Generation = h.Generation, max(w.Generation, h.Generation-1)
 	}
 	l.setRecord(w)
 	return nil
 }
 
-// failOver offers, starts, takes over or ends a failover.
+// failOver offers, begins or ends a failover.
 func (l *Ledger) failOver(e Entry) error {
 	f := *e.Failover
-	w := l.ServeRecord(f.Pair)
 	if f.Pair == "" || f.UUID == "" || f.To == "" || f.Generation < 1 {
 		return fmt.Errorf("ledger %v: it names no secondary", e.Kind)
 	}
-	now := w.Failover
-	same := now != nil && now.Phase == ft.FailoverIntent && now.To == f.To && now.Generation == f.Generation
-	no := fmt.Errorf("ledger %v of %s to %s, generation %d: %w", e.Kind, f.Pair, f.To, f.Generation, ErrSuperseded)
-	ev := ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To}
-	switch e.Kind {
-	case EntryOffer:
-		if w.Offered || w.Failing() || w.Count != f.Count {
-			return nil // already offered, or out of date
+	w := l.ServeRecord(f.Pair)
+	open := w.Failing() && w.Failover.To == f.To && w.Failover.Generation == f.Generation
+	current := !w.Failing() && w.Count == f.Count // nothing has happened since it was decided
+	switch {
+	case e.Kind == EntryOffer:
+		if current && !w.Offered {
+			l.offerFailover(e, w)
 		}
-		w.Offered, w.Replicated = true, f.Replicated
-		ev.Text = fmt.Sprintf("%s can be failed over to %s: ftctl failover %s", f.Pair, f.To, f.Pair)
-		if f.Detail != "" {
-			ev.Text += " (" + f.Detail + ")"
-		}
-	case EntryFailover:
-		switch {
-		case same && e.Term > now.Term: // another leader takes over
-			f = *now
-			f.Term = e.Term
-			w.Failover = &f
-			l.setRecord(w)
-			return nil
-		case w.Failing(), w.Count != f.Count, f.Generation <= w.Generation:
-			return no
-		}
-		f.Phase, f.Term, f.Stamped, f.Ended = ft.FailoverIntent, e.Term, e.Stamped, time.Time{}
-		w.UUID, w.Offered, w.Bound, w.Failover, w.Replicated = f.UUID, false, 0, &f, f.Replicated
-		w.Count++
-		ev.Outcome, ev.Text = ft.OutcomeBegun, fmt.Sprintf("failover of %s%s to %s begins", f.Pair, f.Whence(), f.To)
-		if f.Switch {
-			ev.Text = fmt.Sprintf("%s moves from %s to %s, the host of its copy", f.Pair, f.From, f.To)
-		}
+	case e.Kind == EntryFailover && open && e.Term > w.Failover.Term: // another leader continues it
+		f = *w.Failover
+		f.Term, w.Failover = e.Term, &f
+		l.setRecord(w)
+	case e.Kind == EntryFailover && current && f.Generation > w.Generation:
+		l.beginFailover(e, w)
+	case e.Kind == EntryFailoverResult && open && f.End() != ft.EndOpen:
+		l.endFailover(e, w)
 	default:
-		if !same || f.Phase == ft.FailoverIntent {
-			return no
-		}
-		ended := *now
-		ended.Phase, ended.Detail, ended.Void, ended.Swapped, ended.Ended = f.Phase, f.Detail, f.Void, f.Swapped, e.At
-		ended.Refused = f.Refused
-		w.Failover = &ended
-		w.Count++
-		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Pair, f.To, f.Detail)
-		if !f.Void && !f.Swapped { // a failed promotion may have got half-way
-			l.outdate(&w, f.Generation, e.At)
-		}
-		if f.Phase == ft.FailoverDone {
-			w.Host = f.To
-			if l.Version >= ft.LedgerNewest && !now.Replicated { // voters of the released version do not know it
-				w.FormerPrimaries = slices.DeleteFunc(slices.Clone(w.FormerPrimaries), func(h ft.HostID) bool { return h == f.To || h == now.From })
-				if now.From != "" && now.From != f.To {
-					w.FormerPrimaries = append(w.FormerPrimaries, now.From)
-				}
-			}
-			if f.Swapped {
-				w.Served = f.Generation
-			}
-			ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s serves on %s after a failover%s", f.Pair, f.To, now.Whence())
-		}
-		if now.Switch {
-			ev.Text = fmt.Sprintf("%s stays on %s: %s", f.Pair, now.From, f.Detail)
-			if f.Phase == ft.FailoverDone {
-				ev.Text = fmt.Sprintf("%s continues on %s without a restart; its copy is now on %s", f.Pair, f.To, now.From)
-			}
-		}
+		return fmt.Errorf("ledger %v of %s to %s, generation %d: %w", e.Kind, f.Pair, f.To, f.Generation, ErrSuperseded)
+	}
+	return nil
+}
+
+func (l *Ledger) offerFailover(e Entry, w ft.ServeRecord) {
+	f := e.Failover
+	w.Offered, w.Replicated = true, f.Replicated
+	l.setRecord(w)
+	text := fmt.Sprintf("%s can be failed over to %s: ftctl failover %s", f.Pair, f.To, f.Pair)
+	if f.Detail != "" {
+		text += " (" + f.Detail + ")"
+	}
+	l.event(e, ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To, Text: text})
+}
+
+func (l *Ledger) beginFailover(e Entry, w ft.ServeRecord) {
+	f := *e.Failover
+	f.Phase, f.Term, f.Stamped, f.Ended = ft.FailoverIntent, e.Term, e.Stamped, time.Time{}
+	w.UUID, w.Offered, w.Bound, w.Failover, w.Replicated = f.UUID, false, 0, &f, f.Replicated
+	w.Count++
+	l.setRecord(w)
+	l.event(e, failoverEvent(f))
+}
+
+func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
+	end := e.Failover.End()
+	f := w.Failover.WithEnd(end, e.Failover.Detail)
+	f.Refused, f.Ended = e.Failover.Refused, e.At
+	w.Failover = &f
+	w.Count++
+	switch end {
+	case ft.EndPromoted:
+		l.outdate(&w, f.Generation, e.At)
+		l.servesOn(&w, f)
+	case ft.EndSwapped:
+		w.Served = f.Generation
+		l.servesOn(&w, f)
+	case ft.EndFailed:
+		l.outdate(&w, f.Generation, e.At)
+	case ft.EndVoid, ft.EndOpen:
 	}
 	l.setRecord(w)
-	l.event(e, ev)
-	return nil
+	l.event(e, failoverEvent(f))
+}
+
+// servesOn makes the target of a failover the pair's host, and its source a former primary.
+func (l *Ledger) servesOn(w *ft.ServeRecord, f ft.Failover) {
+	w.Host = f.To
+	if l.Version < ft.LedgerNewest || f.Replicated { // voters of the released version do not know former primaries
+		return
+	}
+	w.FormerPrimaries = slices.DeleteFunc(slices.Clone(w.FormerPrimaries), func(h ft.HostID) bool { return h == f.To || h == f.From })
+	if f.From != "" && f.From != f.To {
+		w.FormerPrimaries = append(w.FormerPrimaries, f.From)
+	}
+}
+
+// failoverEvent returns the event for a failover that has just begun or ended.
+func failoverEvent(f ft.Failover) ft.Event {
+	ev := ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To}
+	var switchover string
+	switch f.Phase {
+	case ft.FailoverIntent:
+		ev.Outcome, ev.Text = ft.OutcomeBegun, fmt.Sprintf("failover of %s%s to %s begins", f.Pair, f.Whence(), f.To)
+		switchover = fmt.Sprintf("%s moves from %s to %s, the host of its replica", f.Pair, f.From, f.To)
+	case ft.FailoverDone:
+		ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s serves on %s after a failover%s", f.Pair, f.To, f.Whence())
+		switchover = fmt.Sprintf("%s continues on %s without a restart; its replica is now on %s", f.Pair, f.To, f.From)
+	case ft.FailoverFailed:
+		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Pair, f.To, f.Detail)
+		switchover = fmt.Sprintf("%s stays on %s: %s", f.Pair, f.From, f.Detail)
+	}
+	if f.Kind() == ft.FailoverSwitchover {
+		ev.Text = switchover
+	}
+	return ev
 }

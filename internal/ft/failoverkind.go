@@ -1,0 +1,73 @@
+package ft
+
+// FailoverKind is the way in which a failover makes the secondary take over. The ledger stores it in several fields of Failover.
+type FailoverKind uint8
+
+// The kinds of failovers.
+const (
+	FailoverAfterLoss  FailoverKind = iota // the primary is lost, and a secondary that is in sync is promoted
+	FailoverLastResort                     // the primary is lost, and an operator starts the guest from an outdated replica
+	FailoverDrill                          // the primary serves, and is paused before its secondary is promoted
+	FailoverSwitchover                     // the running guest moves to its replica's host
+	FailoverByProgram                      // the pair's own program promotes the secondary of a replicated pair
+)
+
+// Kind returns the kind of the failover.
+func (f Failover) Kind() FailoverKind {
+	switch {
+	case f.Replicated:
+		return FailoverByProgram
+	case f.Switch:
+		return FailoverSwitchover
+	case f.Planned:
+		return FailoverDrill
+	case f.Outdated > 0:
+		return FailoverLastResort
+	}
+	return FailoverAfterLoss
+}
+
+// Planned reports whether a failover of this kind begins while the primary serves.
+func (k FailoverKind) Planned() bool { return k == FailoverDrill || k == FailoverSwitchover }
+
+// FailoverEnd is how a failover has ended, and what that means for the secondary's generation. The ledger stores it in
+// Phase, Void and Swapped.
+type FailoverEnd uint8
+
+// The ends of a failover.
+const (
+	EndOpen     FailoverEnd = iota // it is under way
+	EndPromoted                    // the secondary serves; all other halves up to its generation are outdated
+	EndSwapped                     // the secondary serves, and the former primary is its replica, of the same generation
+	EndFailed                      // the secondary does not serve, and is outdated: its promotion may have got half-way
+	EndVoid                        // the secondary does not serve, and stays what it was
+)
+
+// End returns how the failover has ended.
+func (f Failover) End() FailoverEnd {
+	switch {
+	case f.Phase == FailoverIntent:
+		return EndOpen
+	case f.Phase == FailoverDone && f.Swapped:
+		return EndSwapped
+	case f.Phase == FailoverDone:
+		return EndPromoted
+	case f.Void:
+		return EndVoid
+	}
+	return EndFailed
+}
+
+// WithEnd returns the failover with an end. detail says why it has failed.
+func (f Failover) WithEnd(end FailoverEnd, detail string) Failover {
+	switch end {
+	case EndOpen:
+		f.Phase = FailoverIntent
+	case EndPromoted, EndSwapped:
+		f.Phase = FailoverDone
+	case EndFailed, EndVoid:
+		f.Phase = FailoverFailed
+	}
+	f.Void, f.Swapped, f.Detail = end == EndVoid, end == EndSwapped, detail
+	return f
+}
