@@ -17,7 +17,7 @@ func TestADeletedGuestLeavesItsCopy(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		c.within(10*time.Second, "the pair's reason", func() error {
-			if p, err := c.pairLine("a"); err != nil || p.Protection.Reason != "its guest was deleted on host-f: ftctl failover web --force starts it from its copy on host-b" {
+			if p, err := c.pairLine("a"); err != nil || p.Protection.Reason != "its guest was deleted on host-f: ftctl failover web --force starts it from its replica on host-b" {
 				return fmt.Errorf("%+v, %w", p.Protection, err)
 			}
 			return nil
@@ -48,7 +48,7 @@ func TestADeletedGuestStartsFromItsCopy(t *testing.T) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		time.Sleep(time.Minute)
 		_, err := c.nodes["a"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web"})
-		wantFault(t, "without --force", err, ft.FaultRefused, "it was deleted on host-f; its copy on host-b has everything that it wrote until")
+		wantFault(t, "without --force", err, ft.FaultRefused, "it was deleted on host-f; its replica on host-b has everything that it wrote until")
 		if _, err := c.nodes["a"].client.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true}); err != nil {
 			t.Fatal(err)
 		}

@@ -44,15 +44,7 @@ func (l *lead) promote(ctx context.Context, h leader.HalfRequest) {
 func (l *lead) fails(h leader.HalfRequest, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failures == nil {
-		l.failures = map[string]leader.PromotionFailed{}
-	}
-	is := l.failures[h.Request.Pair]
-	if is.Count != h.Count {
-		is = leader.PromotionFailed{Count: h.Count}
-	}
-	is.Times, is.Detail = is.Times+1, err.Error()
-	l.failures[h.Request.Pair] = is
+	l.replies = l.replies.Failed(h, err)
 }
 
 // abandons reports whether a half may not begin to serve, because its failover is being given up.
@@ -66,10 +58,7 @@ func (l *lead) abandons(w ft.ServeRecord, h ft.LeaseHolder) bool {
 func (l *lead) unresolved(w ft.ServeRecord) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !w.Failing() {
-		return ""
-	}
-	return l.newest.Unresolved[w.Pair]
+	return l.newest.Attempt(w).Waits
 }
 
 // trouble returns why the guest of a failover that is under way does not run yet; empty: nothing has failed.
@@ -79,20 +68,14 @@ func (l *lead) trouble(w ft.ServeRecord) string {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if is := l.failures[w.Pair]; w.Failing() && is.Count == w.Failover.Count {
-		return is.Detail
-	}
-	return ""
+	return l.replies.LastError(w)
 }
 
 // refuses remembers a definite refusal for the next Step.
 func (l *lead) refuses(h leader.HalfRequest, no *ft.Refusal) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.refused == nil {
-		l.refused = map[string]leader.PromotionRefused{}
-	}
-	l.refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Code: no.Code, Detail: no.Detail}
+	l.replies = l.replies.Refused(h, no)
 }
 
 // halt tells the host of a primary to halt it, or to hand it to its copy. Reports show when it is paused or gone.

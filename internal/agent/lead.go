@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -45,8 +44,7 @@ type lead struct {
 	urgent       bool                   // a report has news that cannot wait for the next look
 	watchers     map[chan struct{}]bool // each has room for one element
 	newest       leader.State           // of the newest Step
-	refused      map[string]leader.PromotionRefused
-	failures     map[string]leader.PromotionFailed // by pair
+	replies      leader.Replies
 	fences       map[ft.HostID]*fencing
 	shown        map[ft.HostID]*x509.Certificate // the certificates that hosts have used for their reports
 	ending       []ft.Alarm                      // for the certificates that expire soon
@@ -191,7 +189,7 @@ func (l *lead) reign(ctx context.Context) (ft.Term, bool) {
 	l.mu.Lock()
 	l.term, l.reports, l.alive = term, map[ft.HostID]leader.Received{}, nil
 	l.held, l.brake, l.auto, l.confirmed = "", "", ft.AutoStatus{}, false
-	l.newest, l.refused, l.failures = leader.State{}, nil, nil
+	l.newest, l.replies = leader.State{}, nil
 	l.dropFences()
 	l.mu.Unlock()
 	l.log.Info().Uint64("term", uint64(term)).Msg("leading")
@@ -291,7 +289,7 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 		return state
 	}
 	l.mu.Lock()
-	state.Refused, state.Failures = maps.Clone(l.refused), maps.Clone(l.failures)
+	state.Replies = l.replies
 	l.mu.Unlock()
 	next, actions := leader.Step(time.Now(), state, view)
 	l.mu.Lock()

@@ -128,7 +128,7 @@ type Guest struct {
 
 // Takes returns the resources that an active guest uses on its host.
 func (g Guest) Takes() Resources {
-	if g.Pair != nil && g.Pair.Mechanism == MechanismCOLO && g.Pair.Role == RoleSecondary {
+	if g.Pair != nil && g.Pair.Mechanism.Has(LockStep) && g.Pair.Role == RoleSecondary {
 		return g.Demand.OfSecondary()
 	}
 	return g.Demand

@@ -81,3 +81,11 @@ type NoteChange struct {
 	UUID string    `json:"uuid"`
 	Note GuestNote `json:"note"`
 }
+
+// Restored is Primary for a guest that has lost its metadata. They name the host of its outdated replica, if there is one, so
+// that the images there are used again, or removed.
+func (s PairSettings) Restored(pair string, generation int, replica HostID) PairMark {
+	m := s.Primary(pair, generation)
+	m.Replication.Peer.Host = replica
+	return m
+}

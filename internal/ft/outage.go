@@ -119,7 +119,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 		if p.Primary == nil || dead[p.Primary.Host] {
 			continue
 		}
-		halts := p.Mechanism == MechanismMirror && p.Secondary != nil && p.Protection.takesOver()
+		halts := p.Mechanism.Has(DiskReplica) && p.Secondary != nil && p.Protection.takesOver()
 		mirrored += btoi(halts)
 		at, lost := in[p.Primary.Host]
 		if !lost {
@@ -135,13 +135,13 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 		switch {
 		case !other || !p.Protection.takesOver() || p.Protection != nil && p.Protection.Unready != "":
 			o.Down++
-		case p.Mechanism == MechanismMirror:
+		case p.Mechanism.Has(DiskReplica):
 			if wait := waits[p.Primary.Host]; o.StartAgain == 0 || wait < o.StartAgainS {
 				o.StartAgainS = wait
 			}
 			o.StartAgain++
 			o.Confirm += btoi(p.Confirm)
-		case p.Mechanism == MechanismCOLO:
+		case p.Mechanism.Has(LockStep):
 			o.Continue++
 		case p.Promotes:
 			o.Promote++
@@ -199,7 +199,7 @@ func (g *GroupLine) outages(out []Outage, in map[HostID]int) {
 // takesOver reports whether the secondary can take over with all of the primary's data. If p is nil,
 // nothing speaks against it.
 func (p *PairProtection) takesOver() bool {
-	return p == nil || p.State == ProtectionProtected || p.State == ProtectionMoving || p.State == ProtectionDegraded
+	return p == nil || p.State.State().HasReplica()
 }
 
 // WorstOutage returns the outage of the fault domain with the worst effect, among the domains at the

@@ -133,7 +133,7 @@ var mechanismNames = enum.Names{"replicated", "colo", "mirror", "unknown"}
 
 // OneGuest reports whether both halves are the same guest, with one UUID. The primary's host then
 // creates the secondary, which is never migrated.
-func (m Mechanism) OneGuest() bool { return m == MechanismCOLO || m == MechanismMirror }
+func (m Mechanism) OneGuest() bool { return m.Has(LockStep) || m.Has(DiskReplica) }
 
 func (m Mechanism) String() string { return mechanismNames.Text(int(m)) }
 
@@ -206,7 +206,7 @@ func (p *Pair) GuestMiB() int64 { return p.Demand.MemoryMiB - p.CacheMiB }
 // MoveMiB returns how much a move of the secondary copies: the guest's memory, and storage that is not
 // shared. The copy of a mirrored guest has no memory.
 func (p *Pair) MoveMiB() int64 {
-	if p.Mechanism == MechanismMirror {
+	if p.Mechanism.Has(DiskReplica) {
 		return 1024 * p.CopyGiB
 	}
 	return p.GuestMiB() + 1024*p.CopyGiB

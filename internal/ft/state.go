@@ -107,7 +107,7 @@ func primaryState(record ServeRecord, m PairMark, seen Observation) ReplicationS
 	switch {
 	case record.Stale(seen.Host, r.Generation):
 		return Superseded
-	case record.Failing() && record.Failover.Switch:
+	case record.Failing() && record.Failover.Kind() == FailoverSwitchover:
 		return Switching
 	case record.Failing():
 		return FailingOver

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -108,7 +109,7 @@ func TestNoFailover(t *testing.T) {
 		{"the secondary is fenced", func(w *world) {
 			w.dies("host-e")
 			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), fencedHalf)
-		}, "fenced"},
+		}, "is outdated"},
 		{"the secondary was never in COLO", func(w *world) {
 			w.dies("host-e")
 			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
@@ -116,7 +117,7 @@ func TestNoFailover(t *testing.T) {
 		{"the primary went on alone long ago", func(w *world) {
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 			w.dies("host-e")
-		}, "is over"},
+		}, "is outdated, because"},
 		{"no quorum", func(w *world) { w.dies("host-e"); w.quorum = false }, "no quorum"},
 		{"the secondary's host is silent", func(w *world) {
 			w.hosts["host-b"].silent = true
@@ -282,7 +283,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 			w.hosts["host-e"].drop(uuidOf("web"))
 			w.hosts["host-c"].guests = append(w.hosts["host-c"].guests, ft.Guest{UUID: uuidOf("web"), Name: "web", State: ft.GuestRunning})
 		},
-		"is over, because the primary continued alone": func(w *world) {
+		"is outdated, because the primary continued standalone": func(w *world) {
 			w.hosts["host-e"].drop(uuidOf("web"))
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
@@ -303,13 +304,13 @@ func TestFailoverOfAMirror(t *testing.T) {
 	w.want()
 	w.after(time.Hour)
 	w.want()
-	if v := w.view(); len(w.state.Offers) > 0 || Judge(w.now, w.state, &v, "web").Unsafe != "" || !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "it was deleted on host-e; its copy on host-b has everything") {
+	if v := w.view(); len(w.state.Offers) > 0 || Judge(w.now, w.state, &v, "web").Unsafe != "" || !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "it was deleted on host-e; its replica on host-b has everything") {
 		t.Errorf("deleted: %+v, want it with --force, and nobody told", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
-	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "has everything that it wrote until the copy's process ended") {
+	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "has everything that it wrote until the replica's process ended") {
 		t.Errorf("deleted, and its copy has stopped: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto)
@@ -404,7 +405,7 @@ func TestFailoverAfterARefusedSwitch(t *testing.T) {
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Term: w.term, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
 	}})
-	w.state.Refused = map[string]PromotionRefused{"web": {Generation: 3, Term: w.term, Detail: "its memory cannot be sent"}}
+	w.refuses("web", "its memory cannot be sent")
 	w.want("failover-result web host-e -> host-b failed")
 	w.dies("host-e")
 	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror)
@@ -420,7 +421,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.after(20 * time.Second)
 		w.want(begins)
 		w.want("promote web at host-b")
-		w.state.Refused = map[string]PromotionRefused{"web": {Generation: 3, Term: 3, Count: w.ledger.ServeRecord("web").Failover.Count, Detail: "no"}}
+		w.refuses("web", "no")
 		w.want("failover-result web host-e -> host-b failed")
 		w.after(time.Minute)
 		w.want() // and it is not repeated
@@ -431,8 +432,9 @@ func TestFailoverThatFails(t *testing.T) {
 		w.after(20 * time.Second)
 		w.want(begins)
 		w.want("promote web at host-b")
-		count := w.ledger.ServeRecord("web").Failover.Count
-		w.state.Failures = map[string]PromotionFailed{"web": {Count: count, Times: 20, Detail: "no network"}}
+		for range 20 {
+			w.state.Replies = w.state.Replies.Failed(w.requestOf("web"), errors.New("no network"))
+		}
 		off := func(g *ft.Guest) { g.State = ft.GuestShutOff }
 		w.coloHalf("host-b", ft.RolePrimary, 3, off)
 		w.after(time.Hour)
@@ -624,4 +626,15 @@ func TestAPausedPrimaryKeepsWaiting(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}
+}
+
+// requestOf returns a request of a pair's open failover.
+func (w *world) requestOf(pair string) HalfRequest {
+	f := w.ledger.ServeRecord(pair).Failover
+	return HalfRequest{Count: f.Count, Request: wire.SecondaryRef{Term: w.term, Pair: pair, Generation: f.Generation}}
+}
+
+// refuses lets a host refuse a pair's open failover.
+func (w *world) refuses(pair, detail string) {
+	w.state.Replies = w.state.Replies.Refused(w.requestOf(pair), &ft.Refusal{Detail: detail})
 }

@@ -24,6 +24,15 @@ func (s State) lostAfter(v *ft.View, h ft.HostID) time.Duration {
 	return max(s.Settings.Failover.promoteAfter(), s.pausedAfter(v, h))
 }
 
+// lostFor reports whether a host is dead, and has not been heard by this leader for so long that no guest there can still be
+// serving.
+func (d *decision) lostFor(h ft.HostID) bool {
+	if hv := d.view.Host(h); hv != nil && hv.State != ft.StateDead {
+		return false
+	}
+	return d.state.SilenceOf(d.now, d.view, h) >= d.state.lostAfter(d.view, h)
+}
+
 // StartsAfter returns how long a host will have been silent when its mirrored guests can start elsewhere, if it is lost
 // now. If it leads, the next leader has never heard it.
 func (s Settings) StartsAfter(v *ft.View, h ft.HostID) time.Duration {

@@ -17,6 +17,9 @@ func isReplica(g *ft.Guest) bool {
 	return ofOneGuest(*g) && g.Pair.Role == ft.RoleSecondary && (g.Health == nil || !g.Health.Runs)
 }
 
+// isPrimary reports whether a domain exists and has the metadata of a primary.
+func isPrimary(g *ft.Guest) bool { return g != nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary }
+
 // isPausedPrimary reports whether a domain is a paused primary, which continues only if the ledger allows it.
 func isPausedPrimary(g *ft.Guest) bool {
 	return ofOneGuest(*g) && g.Pair.Role == ft.RolePrimary && g.State == ft.GuestPaused
@@ -38,11 +41,11 @@ func activeOn(v *ft.View, uuid string, except func(reportedHalf) bool) ft.HostID
 }
 
 // rival returns a host on which the guest would run beside the one that a failover starts, or "". The primary of a drill is
-// halted by the drill itself.
+// paused by the drill itself.
 func rival(v *ft.View, w ft.ServeRecord, f ft.Failover) ft.HostID {
 	return activeOn(v, f.UUID, func(s reportedHalf) bool {
 		at := s.host.Host
-		if at == f.To || at == f.From && f.Planned {
+		if at == f.To || at == f.From && f.Kind().Planned() {
 			return true
 		}
 		return isPausedPrimary(&s.guest) && (at == f.From || w.Stale(at, s.generation()))

@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"errors"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -10,7 +12,7 @@ import (
 // earlier failover decision then finds the entry and is stopped. It returns nil if the half is the one
 // being promoted, which may serve, or if it is not running and only needs the answer of Superseded.
 func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
-	if a.Down || w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation && !a.Standalone {
+	if a.Down || isTarget(w, a.Half) && !a.Standalone {
 		return nil
 	}
 	e := &ledger.Entry{Kind: ledger.EntryServe, Half: &a.Half}
@@ -18,6 +20,11 @@ func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 		e.Kind = ledger.EntryStandalone
 	}
 	return e
+}
+
+// isTarget reports whether a half is the one that an open failover promotes.
+func isTarget(w ft.ServeRecord, h ft.LeaseHolder) bool {
+	return w.Failing() && w.Failover.To == h.Host && w.Failover.Generation == h.Generation
 }
 
 // Superseded returns the answer to a primary whose entry the ledger has rejected, based on the pair's
@@ -30,9 +37,9 @@ func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 //
 // A primary that asked to be bound and was rejected may serve as before.
 func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
-	if a.Down && w.Failing() && w.Failover.To == a.Half.Host && w.Failover.Generation == a.Half.Generation {
+	if a.Down && isTarget(w, a.Half) {
 		at := v.Host(a.Half.Host)
-		return ft.LeaseGranted, at != nil && at.State != ft.StateDead && (w.Failover.Switch || rival(v, w, *w.Failover) == "")
+		return ft.LeaseGranted, at != nil && at.State != ft.StateDead && (w.Failover.Kind() == ft.FailoverSwitchover || rival(v, w, *w.Failover) == "")
 	}
 	if a.Half.Bound && !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return ft.LeaseGranted, true
@@ -67,5 +74,34 @@ func servedBy(v *ft.View, host ft.HostID, uuid string) bool {
 		return false
 	}
 	g := hv.Guest(uuid)
-	return g != nil && g.State == ft.GuestRunning && g.Pair != nil && g.Pair.Role == ft.RolePrimary
+	return isPrimary(g) && g.State == ft.GuestRunning
+}
+
+// Settled reports whether a primary that has asked to leave its secondary need not ask again. If an answer
+// was lost, which it notes in lost, the ledger may have outdated the secondary. From then on only the
+// leader's own answer settles the question.
+func Settled(err error, lost *bool) bool {
+	no, f := new(ft.Refusal), new(ft.Fault)
+	if err == nil || errors.As(err, &no) {
+		return true
+	}
+	*lost = *lost || !errors.As(err, &f) || !f.Undone
+	return !*lost
+}
+
+// KeepsWaiting reports whether a primary that asks whether it may serve is paused and stays so. Then the
+// answer needs no entry in the ledger. A paused primary asks every second, for as long as its failover is
+// under way or the host that took over is lost.
+func KeepsWaiting(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) bool {
+	mayServe := !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation)
+	if a.Standalone || a.Down || mayServe {
+		return false
+	}
+	hv := v.Host(a.Half.Host)
+	if hv == nil || !hv.Known {
+		return false
+	}
+	g := hv.Guest(a.Half.UUID)
+	may, ok := Superseded(w, a, v)
+	return g != nil && g.State == ft.GuestPaused && ok && may == ft.LeaseWait
 }

@@ -51,7 +51,7 @@ func TestAnHeirThatIsLostMayHaveWritten(t *testing.T) {
 			w.primary(func(g *ft.Guest) { g.State = ft.GuestPaused })
 			w.after(time.Hour)
 			w.want()
-			if why := w.state.Unresolved["web"]; !strings.Contains(why, "host-b was lost when it was about to start web") || !strings.Contains(why, "type ftctl forget host-b") {
+			if why := w.state.Attempts["web"].Waits; !strings.Contains(why, "host-b was lost when it was about to start web") || !strings.Contains(why, "type ftctl forget host-b") {
 				t.Errorf("%s: %q: want why it waits, and what to do", tt.name, why)
 			}
 			w.hosts["host-b"].mute = false
@@ -59,8 +59,8 @@ func TestAnHeirThatIsLostMayHaveWritten(t *testing.T) {
 			w.want(tt.want...)
 			w.after(15 * time.Second)
 			w.want(tt.later...)
-			if len(w.state.Unresolved) > 0 {
-				t.Errorf("%s: %v", tt.name, w.state.Unresolved)
+			if why := w.state.Attempts["web"].Waits; why != "" {
+				t.Errorf("%s: %v", tt.name, why)
 			}
 		}
 	}

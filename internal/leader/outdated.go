@@ -8,9 +8,6 @@ import (
 	"ftagent/internal/ft"
 )
 
-// unseenGenerations is more than the generations that hosts which are not heard may have made.
-const unseenGenerations = 100
-
 // JudgeOutdated returns the outdated replica from which an operator could start a mirrored guest, and the failover that does
 // so. It returns nil if there is none, or if a host that is not dead has a current one.
 //
@@ -18,8 +15,7 @@ const unseenGenerations = 100
 // new generation, which outdates everything else that is left of the guest.
 func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.OutdatedReplica, ft.Failover) {
 	halves := halvesOf(v, pair)
-	j := evidence{now: now, s: s, v: v, record: s.Ledger.ServeRecord(pair), pair: pair}
-	j.look(halves)
+	j := gather(now, s, v, pair, halves)
 	if j.secondary != nil && j.secondary.host.State != ft.StateDead {
 		return nil, ft.Failover{}
 	}
@@ -31,10 +27,10 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 	for _, h := range halves {
 		f.Generation = max(f.Generation, h.generation())
 	}
-	f.Generation += unseenGenerations
+	f.Generation += ft.UnseenGenerations // hosts that are not heard may have made more
 	is := &ft.OutdatedReplica{Host: f.To, Since: j.record.OutdatedAt(f.Outdated)}
 	is.Loses = j.loses(is.Since)
-	is.Unsafe = cmp.Or(j.serving(j.primary != nil && j.primary.guest.State.Active()), j.notNow())
+	is.Unsafe = cmp.Or(j.serving(), j.notNow())
 	if is.Unsafe == "" && j.lost() {
 		is.Unsafe, is.Insist, _ = j.tooEarly()
 	}
@@ -45,14 +41,7 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 // newestOutdated returns the outdated replica that lacks the fewest writes, or nil.
 func (j *evidence) newestOutdated(halves []reportedHalf) (best *reportedHalf) {
 	for i, s := range halves {
-		m := s.guest.Pair
-		if !m.WasComplete() || !hasTold(s.host) || s.host.Host == j.primaryHost || s.generation() == 0 {
-			continue
-		}
-		if m.WasPrimary() && s.guest.State.Active() || s.guest.State.Active() && !isReplica(&s.guest) {
-			continue // it must be destroyed first
-		}
-		if m.Role == ft.RolePrimary && !j.record.Stale(s.host.Host, s.generation()) {
+		if !j.isLastResort(s) {
 			continue
 		}
 		if best == nil || cmp.Or(cmp.Compare(s.generation(), best.generation()), cmp.Compare(one(s.ready()), one(best.ready()))) > 0 {
@@ -60,6 +49,19 @@ func (j *evidence) newestOutdated(halves []reportedHalf) (best *reportedHalf) {
 		}
 	}
 	return best
+}
+
+// isLastResort reports whether an operator could start the guest from the disks of a half.
+func (j *evidence) isLastResort(s reportedHalf) bool {
+	state := s.state(j.record)
+	switch {
+	case !s.has(ft.DiskReplica) || !state.WasInSync() || s.generation() == 0:
+		return false
+	case !hasTold(s.host) || s.host.Host == j.primaryHost:
+		return false
+	}
+	// A process in which the guest itself may have run must be destroyed first.
+	return !s.guest.State.Active() || state != ft.FormerPrimary && isReplica(&s.guest)
 }
 
 // loses says what is lost if the guest starts from an outdated replica.
@@ -82,7 +84,8 @@ func (j *evidence) loses(since time.Time) string {
 // watchdog stops such a guest, so no waiting helps.
 func (j *evidence) mayRunStandalone() string {
 	controls, hv := &j.s.Ledger.Controls, j.v.Host(j.primaryHost)
-	if !j.lost() || hv != nil && hv.Off || hv == nil && controls.Fence(j.primaryHost) != nil || controls.Forgot(j.primaryHost) {
+	off := hv != nil && hv.Off || hv == nil && controls.Fence(j.primaryHost) != nil
+	if !j.lost() || off || controls.Forgot(j.primaryHost) {
 		return ""
 	}
 	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", j.primaryHost, j.primaryHost)

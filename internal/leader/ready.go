@@ -28,7 +28,7 @@ func (c pairMaker) checked(is ft.PairProtection, primary, secondary *reportedHal
 		return is
 	}
 	m := primary.guest.Pair.Replication
-	if primary.guest.Pair.Mechanism == ft.MechanismMirror && m.State == ft.ProtectionSeeding && m.Next != "" && primary.host.State == ft.StateAlive {
+	if primary.has(ft.DiskReplica) && primary.stored() == ft.Syncing && m.Next != "" && primary.alive() {
 		is.State, is.Reason = ft.ProtectionSeeding, fmt.Sprintf("its replica on %s is not in sync yet", m.Next)
 	}
 	switch {
@@ -48,7 +48,7 @@ func (c pairMaker) checked(is ft.PairProtection, primary, secondary *reportedHal
 func (c pairMaker) lostReplica(primary reportedHalf) string {
 	at, h := primary.guest.Pair.Replication.Peer.Host, primary.guest.Health
 	hv := (&ft.View{Hosts: c.hosts}).Host(at)
-	if primary.guest.Pair.Mechanism != ft.MechanismMirror || !tells(hv) || c.record.Failing() {
+	if !primary.has(ft.DiskReplica) || !tells(hv) || c.record.Failing() {
 		return ""
 	}
 	if h != nil && hv.Age > primary.host.Age+h.For {
@@ -57,8 +57,8 @@ func (c pairMaker) lostReplica(primary reportedHalf) string {
 	switch g := hv.Guest(primary.guest.UUID); {
 	case g == nil || g.Pair == nil:
 		return fmt.Sprintf("its replica on %s is gone", at)
-	case reportedHalf{hv, *g}.fenced():
-		return fmt.Sprintf("its replica on %s is fenced", at)
+	case g.Pair.State().Outdated():
+		return fmt.Sprintf("its replica on %s is outdated", at)
 	case !g.State.Active():
 		return fmt.Sprintf("its replica on %s has stopped", at)
 	}

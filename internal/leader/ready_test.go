@@ -77,7 +77,7 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 // The guest's host needs some seconds to notice what the replica's host has found.
 func TestALostReplicaDoesNotProtect(t *testing.T) {
 	for want, lose := range map[string]func(*world){
-		"its replica on host-b is fenced":   func(w *world) { w.replica(fencedHalf) },
+		"its replica on host-b is outdated": func(w *world) { w.replica(fencedHalf) },
 		"its replica on host-b has stopped": func(w *world) { w.replica(func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }) },
 		"its replica on host-b is gone": func(w *world) {
 			h := w.hosts["host-b"]
@@ -106,7 +106,7 @@ func TestARefusalForAMirroredGuestDoesNotSpeakOfCOLO(t *testing.T) {
 	w := mirrorWorld(t, FailoverAuto)
 	w.replica(fencedHalf)
 	w.loses()
-	if got, want := w.verdict().Unsafe, "it has no current replica: that on host-b is fenced"; got != want {
+	if got, want := w.verdict().Unsafe, "it has no current replica: that on host-b is outdated"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

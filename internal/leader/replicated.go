@@ -10,69 +10,25 @@ import (
 	"ftagent/internal/ledger"
 )
 
-// This file is only about replicated pairs. For mirrored guests and COLO pairs, see failover.go.
-
-// AskedFor is the first and the last time at which something was requested.
-type AskedFor struct{ First, Last time.Time }
+// This file is only about replicated pairs. For mirrored guests and COLO pairs, see verdict.go and promotion.go.
 
 // promotionLimit is how long the outcome of a promotion may stay open. The host's own limit,
 // promotion.timeout, is shorter.
 const promotionLimit = time.Hour + 5*time.Minute
 
-// promotions goes through the replicated pairs whose primary is not seen running. As for COLO pairs,
-// it carries out open failovers, and starts, offers or delays others.
-func (d *decision) promotions() {
-	if !d.view.Quorum {
-		d.state.Absent, d.state.Asked = nil, nil
-		return
-	}
-	asked := map[string]AskedFor{}
-	for _, w := range d.state.Ledger.Records {
-		if at, ok := d.state.Asked[w.Pair]; ok && w.Replicated && w.Failing() {
-			asked[w.Pair] = at
-		}
-	}
-	d.state.Asked = asked
-	for _, w := range d.state.Ledger.Records {
-		switch {
-		case !w.Replicated:
-		case w.Failing():
-			d.carryPromotion(*w.Failover)
-		default:
-			d.backAgain(w)
-		}
-	}
-	d.lostPrimaries()
-}
-
-// lostPrimaries starts or offers a failover, depending on the mode, for each pair whose primary is not
-// seen running.
-func (d *decision) lostPrimaries() {
-	hosts := make(map[ft.HostID]*ft.HostView, len(d.view.Hosts))
+// lostPrimaries returns the replicated pairs that have a secondary, and whose primary is not seen running.
+func (d *decision) lostPrimaries() (lost []*ft.Pair) {
+	alive := make(map[ft.HostID]bool, len(d.view.Hosts))
 	for i := range d.view.Hosts {
-		hosts[d.view.Hosts[i].Host] = &d.view.Hosts[i]
+		alive[d.view.Hosts[i].Host] = d.view.Hosts[i].State == ft.StateAlive
 	}
-	absent := map[string]time.Time{}
-	var lost []*ft.Pair
 	for i := range d.view.Snapshot.Pairs {
 		p := &d.view.Snapshot.Pairs[i]
-		if p.Mechanism.OneGuest() || p.Secondary == nil || p.Primary != nil && hosts[p.Primary.Host].State == ft.StateAlive {
-			continue
-		}
-		lost = append(lost, p)
-		if at := hosts[lastPrimary(d.state, p)]; p.Primary == nil && at != nil && tells(at) {
-			absent[p.Name] = d.now
-			if since, ok := d.state.Absent[p.Name]; ok {
-				absent[p.Name] = since
-			}
+		if !p.Mechanism.OneGuest() && p.Secondary != nil && (p.Primary == nil || !alive[p.Primary.Host]) {
+			lost = append(lost, p)
 		}
 	}
-	d.state.Absent = absent
-	for _, p := range lost {
-		if record := d.state.Ledger.ServeRecord(p.Name); !record.Failing() {
-			d.offer(judgeReplicated(d.now, d.state, d.view, p), record)
-		}
-	}
+	return lost
 }
 
 // tells reports whether a host currently reports its guests.
@@ -101,7 +57,7 @@ func lastPrimary(s State, p *ft.Pair) ft.HostID {
 	return x.Primary
 }
 
-// judgeReplicated is Judge for a replicated pair. Both halves are running guests, and nothing halts a
+// judgeReplicated is Judge for a replicated pair. Both halves are running guests, and nothing pauses a
 // primary that is not heard, so it must be known to be off. If that is not known, an operator can
 // confirm having checked.
 func judgeReplicated(now time.Time, s State, v *ft.View, p *ft.Pair) (is Verdict) {
@@ -161,7 +117,7 @@ func stillServes(now time.Time, s State, p *ft.Pair, at *ft.HostView) string {
 	case !tells(at):
 		return fmt.Sprintf("%s is alive, but does not report its guests", at.Host)
 	}
-	if since, ok := s.Absent[p.Name]; !ok || now.Sub(since) < goneFor {
+	if since, ok := s.Gone[p.Name]; !ok || now.Sub(since) < goneFor {
 		return fmt.Sprintf("its primary has just disappeared from %s: try again in some seconds", at.Host)
 	}
 	return ""
@@ -173,7 +129,7 @@ func notOff(s State, from ft.HostID, at *ft.HostView) string {
 	switch {
 	case from == "":
 		return "it is not known where its primary ran: " + look
-	case at != nil && (at.Off || at.State == ft.StateAlive) || at == nil && s.Ledger.Controls.Fence(from) != nil:
+	case at != nil && (at.Off || at.State == ft.StateAlive), at == nil && s.Ledger.Controls.Fence(from) != nil:
 		return ""
 	case at != nil && at.Left:
 		return fmt.Sprintf("the agent of %s was stopped, and its guests may still run: start the agent, or switch the host off (ftctl fence %s)", from, from)
@@ -206,34 +162,20 @@ func (d *decision) backAgain(w ft.ServeRecord) {
 	d.propose(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: p.Primary.UUID, Host: p.Primary.Host}})
 }
 
-// carryPromotion completes an open failover of a replicated pair. The host runs the promotion once,
-// and returns the same outcome no matter how often it is asked, and by whom.
-func (d *decision) carryPromotion(f ft.Failover) {
-	if f.Term != d.view.Leadership.Term {
-		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
-		return
-	}
-	asked, again := d.state.Asked[f.Pair]
-	no := d.state.Refused[f.Pair]
-	switch {
+// continueReplicated takes the next step in the failover of a replicated pair. The host runs the promotion once, and returns
+// the same outcome no matter how often it is asked, and by whom.
+func (d *decision) continueReplicated(f ft.Failover, a *Attempt) {
+	switch no := d.state.Replies.refusal(f); {
 	case d.leadsNow(f):
-		d.endFailover(f, ft.FailoverDone, "")
-	case no.refuses(f):
-		f.Refused = no.Code
-		d.endFailover(f, ft.FailoverFailed, no.Detail)
+		d.succeed(f)
+	case no != nil:
+		d.refused(f, a, no)
 	case d.lostFor(f.To):
-		d.endFailover(f, ft.FailoverFailed, fmt.Sprintf("%s is lost, too", f.To))
-	case again && d.now.Sub(asked.First) >= promotionLimit:
-		d.endFailover(f, ft.FailoverFailed, fmt.Sprintf("%s has not reported a result within %v", f.To, promotionLimit))
-	case !again || d.now.Sub(asked.Last) >= resendAfter:
-		if !again {
-			asked.First = d.now
-		}
-		asked.Last = d.now
-		d.state.Asked[f.Pair] = asked
-		r := d.request(f, f.To)
-		r.Request.Promotion = f.Promotion()
-		d.actions = append(d.actions, Action{Promote: r})
+		d.fail(f, a, fmt.Sprintf("%s is lost, too", f.To))
+	case !a.FirstAsked.IsZero() && d.now.Sub(a.FirstAsked) >= promotionLimit:
+		d.fail(f, a, fmt.Sprintf("%s has not reported a result within %v", f.To, promotionLimit))
+	default:
+		d.askToPromote(f, a)
 	}
 }
 
@@ -244,7 +186,7 @@ func (d *decision) leadsNow(f ft.Failover) bool {
 		return false
 	}
 	g := to.Guest(f.UUID)
-	return g != nil && g.State.Active() && g.Pair != nil && g.Pair.Name == f.Pair && g.Pair.Role == ft.RolePrimary
+	return isPrimary(g) && g.State.Active() && g.Pair.Name == f.Pair
 }
 
 // withoutOld removes the old primaries from a replicated pair's halves, and returns alarms for those

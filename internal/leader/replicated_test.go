@@ -175,7 +175,7 @@ func TestPromotionThatFails(t *testing.T) {
 	w.fenced("host-c")
 	w.want(vm3Begins)
 	w.want(vm3Asked)
-	w.state.Refused = map[string]PromotionRefused{"vm-3": {Generation: 1, Term: w.term, Count: w.ledger.ServeRecord("vm-3").Failover.Count, Detail: "exit status 1: no standby"}}
+	w.refuses("vm-3", "exit status 1: no standby")
 	w.want("failover-result vm-3 host-c -> host-e failed")
 	w.want(vm3Offer)
 	w.after(time.Hour)

@@ -22,8 +22,11 @@ type Restore struct {
 }
 
 // Overtaken reports whether a request to restore a guest's metadata comes too late: it has them, and an order may be using them.
-func Overtaken(mark, have *ft.PairMark) bool {
-	return mark != nil && mark.Replication != nil && have != nil && have.Role == mark.Role && have.Replication != nil && have.Replication.Generation >= mark.Replication.Generation
+func Overtaken(want, have *ft.PairMark) bool {
+	if want == nil || want.Replication == nil || have == nil || have.Replication == nil {
+		return false
+	}
+	return have.Role == want.Role && have.Replication.Generation >= want.Replication.Generation
 }
 
 // withoutMetadata returns the guest of a pair if its host reports it without metadata, or nil. A definition on any other host is
@@ -31,10 +34,10 @@ func Overtaken(mark, have *ft.PairMark) bool {
 func withoutMetadata(hosts []ft.HostView, w ft.ServeRecord, halves []reportedHalf) *reportedHalf {
 	home, uuid := w.Host, w.UUID
 	for _, s := range halves {
-		if s.guest.Pair.Role == ft.RolePrimary && !w.Stale(s.host.Host, s.generation()) {
+		if isPrimary(&s.guest) && s.state(w) != ft.Superseded {
 			return nil
 		}
-		if w.Host == "" && s.guest.Pair.Replication != nil && !s.fenced() {
+		if w.Host == "" && s.guest.Pair.Replication != nil && !s.stored().Outdated() {
 			home, uuid = s.guest.Pair.Replication.Peer.Host, s.guest.UUID
 		}
 	}
@@ -61,13 +64,13 @@ func (d *decision) noteGuests() {
 	if !d.view.Quorum {
 		return
 	}
-	marked := map[string]time.Time{}
+	restoring := map[string]time.Time{}
 	for pair, at := range d.state.Restoring {
 		if d.now.Sub(at) < resendAfter {
-			marked[pair] = at
+			restoring[pair] = at
 		}
 	}
-	d.state.Restoring = marked
+	d.state.Restoring = restoring
 	var changes []ft.NoteChange
 	first := len(d.actions)
 	for _, c := range d.view.Protected {
@@ -84,7 +87,7 @@ func (d *decision) noteGuests() {
 		if lost {
 			d.restore(w, guest, newest)
 		} else {
-			delete(marked, w.Pair)
+			delete(restoring, w.Pair)
 		}
 	}
 	if len(changes) > 0 { // first, because a note may come from a replica that is outdated next
@@ -110,7 +113,7 @@ func (d *decision) guestOf(w ft.ServeRecord) *reportedHalf {
 func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest int, lost bool) {
 	newest = max(w.Generation, w.Guest.Generation)
 	for _, s := range d.halves(w.Pair) {
-		if guest.guest.Pair == nil || s.complete() {
+		if guest.guest.Pair == nil || s.stored().CanTakeOver() {
 			newest = max(newest, s.generation())
 		}
 	}
@@ -118,9 +121,9 @@ func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest i
 	if m == nil {
 		return newest, true
 	}
-	alone := m.Mechanism == ft.MechanismMirror && h != nil && h.Mode == "none"
+	standalone := guest.has(ft.DiskReplica) && h != nil && h.Mode == "none"
 	moving := m.Replication.Next != "" || openMove(d.run, w.Pair) != nil
-	return newest, alone && !moving && tells(guest.host) && guest.generation() < newest
+	return newest, standalone && !moving && tells(guest.host) && guest.generation() < newest
 }
 
 // noteOf returns what the ledger should say about a guest.
@@ -131,11 +134,11 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 	}
 	if m := guest.guest.Pair; m != nil && !lost {
 		n.Generation, n.Settings = max(n.Generation, m.Replication.Generation), m.Settings()
-		n.Restored = n.Restored && m.Replication.State != ft.ProtectionProtected
+		n.Restored = n.Restored && m.State() != ft.Protected
 		return n
 	}
 	for _, s := range d.halves(w.Pair) {
-		if n.Generation == 0 && !s.fenced() && s.generation() > w.Generation { // no leader has made a note yet
+		if n.Generation == 0 && !s.stored().Outdated() && s.generation() > w.Generation { // no leader has made a note yet
 			n.Generation, n.Settings = s.generation(), s.guest.Pair.Settings()
 		}
 	}
@@ -156,14 +159,14 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	if _, sent := d.state.Restoring[w.Pair]; sent {
 		return
 	}
-	mark := w.Guest.Settings.Primary(w.Pair, newest)
+	var replica ft.HostID
 	for _, s := range d.halves(w.Pair) {
-		if s.complete() && s.generation() == newest {
-			mark.Replication.Peer.Host = s.host.Host // so that its images are used again, or removed
+		if s.stored().CanTakeOver() && s.generation() == newest {
+			replica = s.host.Host
 		}
 	}
 	d.state.Restoring[w.Pair] = d.now
-	d.actions = append(d.actions, Action{Restore: &Restore{Guest: *halfOf(*guest), Metadata: mark}})
+	d.actions = append(d.actions, Action{Restore: &Restore{Guest: *halfOf(*guest), Metadata: w.Guest.Settings.Restored(w.Pair, newest, replica)}})
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
@@ -177,7 +180,7 @@ func Urgent(before, now ft.Report) bool {
 		all := map[string]news{}
 		for _, g := range r.Guests {
 			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
-				all[g.UUID] = news{g.Stop(), reportedHalf{guest: g}.generation()}
+				all[g.UUID] = news{g.Stop(), generationOf(&g)}
 			}
 		}
 		return all

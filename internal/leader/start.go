@@ -104,7 +104,7 @@ func (d *decision) manyUnprotected(m ft.Move) bool {
 // COLO pair that is not strict.
 func (d *decision) unprotects(m ft.Move) bool {
 	p := d.pairOfRun(m.Pair)
-	return p != nil && p.Mechanism == ft.MechanismCOLO && !p.Strict && m.From != "" && m.To != ""
+	return p != nil && p.Mechanism.Has(ft.LockStep) && !p.Strict && m.From != "" && m.To != ""
 }
 
 func one(b bool) int {

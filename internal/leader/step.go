@@ -57,24 +57,12 @@ type State struct {
 
 	// Leads is since when this leader has had a quorum without interruption.
 	Leads time.Time
-	// Gone is since when the host of a COLO or mirrored primary has reported that it is not running.
+	// Gone is since when the host of a primary has reported that it is not running, by pair.
 	Gone map[string]time.Time
-	// Promoted are the promotions of secondaries that were requested, or may have been, by pair.
-	Promoted map[string]PromotionAsked
-	// Halts is when this leader last asked for the halt of a primary, by pair.
-	Halts map[string]time.Time
-	// Absent is since when the host of a replicated pair's primary has reported that it is not running.
-	Absent map[string]time.Time
-	// Asked is when this leader asked for the promotion of a replicated pair, by pair.
-	Asked map[string]AskedFor
-	// Refused has the hosts' definite refusals to promote a secondary. The agent fills it in.
-	Refused map[string]PromotionRefused
-	// Failures has the errors of other promotions, by pair. The agent fills it in.
-	Failures map[string]PromotionFailed
-	// Abandoned is since when no half of a pair may be promoted, because its failover is being given up.
-	Abandoned map[string]time.Time
-	// Unresolved is why a failover stays open although its new host is lost, by pair.
-	Unresolved map[string]string
+	// Attempts has the open failovers, by pair.
+	Attempts map[string]Attempt
+	// Replies are the hosts' refusals and errors. The agent fills them in.
+	Replies Replies
 	// Offers are the pairs that can be failed over now.
 	Offers []Verdict
 	// SwitchingOff are the current attempts to switch hosts off. TriedOff are the failed ones.
@@ -104,7 +92,7 @@ type State struct {
 func (s State) Interrupted(next State) State {
 	s = s.in(next.Term)
 	s.Of, s.Sent, s.Aborted = next.Of, next.Sent, next.Aborted
-	s.Promoted, s.Halts = next.Promoted, next.Halts
+	s.Attempts = next.Attempts
 	return s
 }
 
@@ -114,18 +102,18 @@ func (s State) in(term ft.Term) State {
 	if s.Term == term {
 		return s
 	}
-	return State{Term: term, Ledger: s.Ledger, Settings: s.Settings, Refused: s.Refused, Failures: s.Failures}
+	return State{Term: term, Ledger: s.Ledger, Settings: s.Settings, Replies: s.Replies}
 }
 
 // Action is something that the agent must do for the leader, in order. If an entry cannot be
 // committed, the rest of the batch is dropped, and the next Step starts from what was committed, with
-// State.Undone.
+// State.Interrupted.
 type Action struct {
 	Propose *ledger.Entry // commit to the ledger
 	Order   *ft.Order     // send to Order.Carrier; the intent is committed
 	Abort   *Abort        // send to Abort.Source
 	Promote *HalfRequest  // ask a host to promote its secondary; the failover is committed
-	Pause   *HalfRequest  // ask a host to halt its primary, for a drill
+	Pause   *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
@@ -165,7 +153,6 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.findSplitBrain()
 	d.noteGuests()
 	d.failovers()
-	d.promotions()
 	d.waits()
 	d.state.Held = cmp.Or(d.paused(), d.view.Unsettled, d.braked())
 	if d.run != nil {
@@ -186,27 +173,6 @@ type HalfRequest struct {
 	At      ft.HostID
 	Request wire.SecondaryRef
 	Count   uint64 // of the failover
-}
-
-// PromotionAsked records a failover whose secondary may have been asked to serve.
-type PromotionAsked struct {
-	Count uint64    // of the failover: it says nothing about later ones
-	At    time.Time // when this leader last asked; zero: only an earlier leader may have asked
-	Lost  bool      // its host was lost since then
-}
-
-// PromotionRefused is a definite refusal: the half does not serve.
-type PromotionRefused struct {
-	Generation int
-	Term       ft.Term
-	Count      uint64 // of the failover: it says nothing about later ones
-	Code       string // one of ft.Refused…
-	Detail     string
-}
-
-// refuses reports whether the refusal is about this failover.
-func (r PromotionRefused) refuses(f ft.Failover) bool {
-	return r.Generation == f.Generation && r.Term == f.Term && r.Count == f.Count
 }
 
 // decision is the state of one call of Step.

@@ -18,7 +18,7 @@ func (j *evidence) stop() (ft.Stop, time.Time) {
 		return note.Stopped, note.Since
 	}
 	stop := j.primary.guest.Stop()
-	if !j.mirror() { // an older agent does not say whether the primary has crashed, after which its secondary must take over
+	if !j.fromDisks() { // an older agent does not say whether the primary has crashed, after which its secondary must take over
 		stop = j.primary.guest.Stopped
 	}
 	if stop != note.Stopped {
@@ -38,7 +38,7 @@ func (j *evidence) stopped() string {
 		text += " at " + j.date(since)
 	}
 	switch {
-	case !j.mirror():
+	case !j.fromDisks():
 		return text + ", and a failover makes it run"
 	case stop == ft.StopShutOff || stop == ft.StopDestroyed:
 		return text + ", and a failover starts it"

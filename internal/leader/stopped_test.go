@@ -218,7 +218,7 @@ func TestARefusedLastResortOutdatesNothing(t *testing.T) {
 	w.loses()
 	_, f := w.outdated()
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
-	w.state.Refused = map[string]PromotionRefused{"web": {Generation: f.Generation, Term: w.term, Count: f.Count, Detail: "too old"}}
+	w.refuses("web", "too old")
 	w.want("failover-result web host-e -> host-b failed")
 	if r := w.ledger.ServeRecord("web"); r.Generation != 0 {
 		t.Errorf("%+v", r)

@@ -162,8 +162,7 @@ func (d *decision) atStake(which func(ft.HostID) bool) []lostHost {
 		return nil
 	}
 	for _, c := range d.view.Protected {
-		j := evidence{now: d.now, s: d.state, v: d.view, record: d.state.Ledger.ServeRecord(c.Pair), pair: c.Pair}
-		j.look(d.halves(c.Pair))
+		j := d.evidence(c.Pair)
 		if h := of(j.primaryHost); h != nil && j.secondary != nil && !j.bound() && cmp.Or(j.notNow(), j.behind(), j.stopped()) == "" {
 			h.guests = append(h.guests, c.Pair)
 		}

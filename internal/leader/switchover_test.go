@@ -58,7 +58,7 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 // A switchover has failed with a copy on both hosts. The connection that is left between them does not mean that the guest runs.
 func TestFailoverBetweenTwoCopies(t *testing.T) {
 	w := beginSwitchover(t)
-	w.state.Refused = map[string]PromotionRefused{"web": {Generation: 3, Term: w.term, Detail: "it has stopped"}}
+	w.refuses("web", "it has stopped")
 	w.step()
 	w.step()
 	w.after(2 * goneFor)

@@ -172,8 +172,8 @@ func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
 			continue
 		}
 		p := ft.Pair{Name: x.Pair, Unseen: "no host that this leader has heard has it"}
-		if slices.ContainsFunc(in.Records, func(w ft.ServeRecord) bool { return w.Pair == x.Pair && !w.Replicated }) {
-			p.Mechanism = ft.MechanismCOLO
+		if i, ok := ft.ServeRecordIndex(in.Records, x.Pair); ok && !in.Records[i].Replicated {
+			p.Mechanism = cmp.Or(in.Records[i].Guest.Settings.Mechanism, ft.MechanismCOLO) // without a note, the older kind
 		}
 		pairs = append(pairs, p)
 	}
@@ -275,12 +275,6 @@ func unsettled(in Inputs, silent []string) string {
 		return fmt.Sprintf("hosts came or went less than %v ago", in.Settle)
 	}
 	return ""
-}
-
-// reportedHalf is a guest of a pair, on a host that reports it.
-type reportedHalf struct {
-	host  *ft.HostView
-	guest ft.Guest
 }
 
 const ownDiskText = "the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its copy: ftctl switch %s"

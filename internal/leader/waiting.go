@@ -112,7 +112,7 @@ func (j *evidence) uncertain() string {
 	}
 	text := fmt.Sprintf("First check whether %s has power, and whether %s answers its clients: if the agent is dead, the guest may still run. If %s has a fence device, use ftctl fence %s to be certain",
 		j.primaryHost, j.pair, j.primaryHost, j.primaryHost)
-	if j.mirror() && j.s.Settings.Failover.Mode == FailoverAuto {
+	if j.fromDisks() && j.s.Settings.Failover.Mode == FailoverAuto {
 		text += ": the leader then starts " + j.pair
 	}
 	return text

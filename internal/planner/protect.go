@@ -313,7 +313,7 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 	bandwidth := cmp.Or(s.Policy.COLOBandwidthMiB, ft.DefaultCOLOBandwidthMiB)
 	for i := range moves {
 		m, p := &moves[i], pairs[moves[i].Pair]
-		if p.Mechanism != ft.MechanismCOLO || m.From == "" || m.To == "" {
+		if !p.Mechanism.Has(ft.LockStep) || m.From == "" || m.To == "" {
 			continue
 		}
 		ms := p.GuestMiB()*1000/bandwidth + switchOver

@@ -140,7 +140,7 @@ func PlanNewProcess(s ft.Snapshot, guest ft.Pair, p NewProcess) (ft.Plan, error)
 	}
 	home, name := guest.Primary.Host, guest.Primary.Domain
 	why := fmt.Sprintf("%s gets a new QEMU process, which carries its packets itself; then its secondary can go to %s", name, p.Secondary)
-	if guest.Mechanism == ft.MechanismMirror {
+	if guest.Mechanism.Has(ft.SharedDisks) {
 		why = fmt.Sprintf("both hosts see its disks; then its secondary goes to %s", p.Secondary)
 	}
 	plan.Moves = []ft.Move{{

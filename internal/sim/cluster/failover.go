@@ -61,17 +61,12 @@ func (l *lead) restore(m leader.Restore) {
 // refuses remembers a definite refusal for the next Step.
 func (l *lead) refuses(h leader.HalfRequest, no *ft.Refusal) {
 	l.a.s.trace.add("%s: %s refuses for %s: %v", l.a.name, h.At, h.Request.Pair, no)
-	l.refused[h.Request.Pair] = leader.PromotionRefused{Generation: h.Request.Generation, Term: h.Request.Term, Count: h.Count, Code: no.Code, Detail: no.Detail}
+	l.replies = l.replies.Refused(h, no)
 }
 
 // fails remembers why a guest could not be started on its new host.
 func (l *lead) fails(h leader.HalfRequest, err error) {
-	is := l.failures[h.Request.Pair]
-	if is.Count != h.Count {
-		is = leader.PromotionFailed{Count: h.Count}
-	}
-	is.Times, is.Detail = is.Times+1, err.Error()
-	l.failures[h.Request.Pair] = is
+	l.replies = l.replies.Failed(h, err)
 }
 
 // pause asks the host of a primary to pause it, or to hand it to its replica.
@@ -266,7 +261,7 @@ func (p *operator) rescue(l *lead) bool {
 	s := p.s
 	wait := slices.ContainsFunc(l.a.voter.ledger.Records, ft.ServeRecord.Failing) || s.backsUp()
 	for _, w := range l.a.voter.ledger.Records {
-		if l.newest.Unresolved[w.Pair] != "" && w.Failing() && s.host(w.Failover.To).gone {
+		if l.newest.Attempt(w).Waits != "" && s.host(w.Failover.To).gone {
 			p.forsake(l, w.Failover.To)
 		}
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -14,23 +13,22 @@ var errStale = errors.New("not the newest report")
 
 // lead is what a voter's agent does while it leads. It corresponds to agent.lead, but uses events.
 type lead struct {
-	a        *agent
-	term     ft.Term // the term in which we lead and have settled; 0: we do not lead
-	reports  map[ft.HostID]leader.Received
-	alive    map[ft.HostID]bool
-	since    time.Time
-	state    leader.State
-	newest   leader.State // of the newest Step, also if its batch is not committed
-	failures map[string]leader.PromotionFailed
-	lost     map[ft.HostID]time.Duration // for the checks: since when hosts are silent
-	refused  map[string]leader.PromotionRefused
-	looked   int               // commit index at the last look
-	at       time.Duration     // time of the last look
-	busy     bool              // a batch of actions is in progress
-	off      map[ft.HostID]int // the hosts that this batch wants to be off, by attempt
-	fences   map[ft.HostID]*fencing
-	urgent   bool // a report has news that cannot wait for the next look
-	awake    bool // a look is planned
+	a       *agent
+	term    ft.Term // the term in which we lead and have settled; 0: we do not lead
+	reports map[ft.HostID]leader.Received
+	alive   map[ft.HostID]bool
+	since   time.Time
+	state   leader.State
+	newest  leader.State // of the newest Step, also if its batch is not committed
+	replies leader.Replies
+	lost    map[ft.HostID]time.Duration // for the checks: since when hosts are silent
+	looked  int                         // commit index at the last look
+	at      time.Duration               // time of the last look
+	busy    bool                        // a batch of actions is in progress
+	off     map[ft.HostID]int           // the hosts that this batch wants to be off, by attempt
+	fences  map[ft.HostID]*fencing
+	urgent  bool // a report has news that cannot wait for the next look
+	awake   bool // a look is planned
 
 	arranging bool                     // the voters are being changed
 	given     map[string]time.Duration // when hosts were told to give up their seats
@@ -79,7 +77,7 @@ func (l *lead) look() {
 		}
 		l.term, l.reports, l.alive = v.term, map[ft.HostID]leader.Received{}, nil
 		l.lost, l.newest = nil, leader.State{}
-		l.refused, l.failures = map[string]leader.PromotionRefused{}, map[string]leader.PromotionFailed{}
+		l.replies = nil
 		l.dropFences()
 		l.reigns, l.aligned = l.a.s.now, 0
 		l.a.s.settledTerm(l)
@@ -166,11 +164,11 @@ func (l *lead) step() {
 	l.looked, l.at, l.urgent = v.commit, s.now, false
 	state := l.state
 	state.Ledger, state.Settings = v.ledger.Clone(), s.shape.settings
-	state.Refused, state.Failures = maps.Clone(l.refused), maps.Clone(l.failures)
+	state.Replies = l.replies
 	view, in := l.view()
 	next, actions := s.o.Mutants.step(l, in, state, view)
 	for _, w := range v.ledger.Records {
-		if w.Failing() && l.newest.Abandoned[w.Pair].IsZero() && !next.Abandoned[w.Pair].IsZero() {
+		if w.Failing() && l.newest.Attempt(w).Abandoned.IsZero() && !next.Attempt(w).Abandoned.IsZero() {
 			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
 		}
 	}

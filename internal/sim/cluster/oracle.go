@@ -266,7 +266,7 @@ func (s *Sim) failoverCommitted(e ledger.Entry) {
 		s.fig.Failovers = append(s.fig.Failovers, s.now-s.truth.failing[f.Pair])
 	case e.Kind == ledger.EntryFailoverResult:
 		s.fig.count("(failovers failed)")
-		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Abandoned[f.Pair].IsZero() {
+		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Attempts[f.Pair].Abandoned.IsZero() {
 			s.fig.count(countGivenUp)
 		}
 		if f.Void && s.guest(f.UUID).protected.asked == f.Count+1 {

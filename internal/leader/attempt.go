@@ -1,0 +1,94 @@
+package leader
+
+import (
+	"maps"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Attempt is what this leader remembers of an open failover. The ledger has the failover itself.
+type Attempt struct {
+	Count uint64 // of the failover: the attempt says nothing about later ones
+	// MaybeAsked says that the secondary may have been asked to serve, by this leader or an earlier one.
+	MaybeAsked bool
+	// FirstAsked and LastAsked are when this leader asked for that; zero: it has not.
+	FirstAsked, LastAsked time.Time
+	// PauseAsked is when it last asked the primary's host to pause the guest, or to switch it over.
+	PauseAsked time.Time
+	// TargetLost says that the secondary's host was lost after it may have been asked.
+	TargetLost bool
+	// Waits is why the failover stays open although that host is lost; empty: it does not.
+	Waits string
+	// Abandoned is since when no half may be promoted, because the failover is being given up; zero: it is not.
+	Abandoned time.Time
+}
+
+// Attempt returns what this leader remembers of a pair's open failover. It is empty if none is open.
+func (s State) Attempt(w ft.ServeRecord) Attempt {
+	if a := s.Attempts[w.Pair]; w.Failing() && a.Count == w.Failover.Count {
+		return a
+	}
+	return Attempt{}
+}
+
+// Abandons reports whether a half may not begin to serve, because its failover is being given up.
+func (s State) Abandons(w ft.ServeRecord, h ft.LeaseHolder) bool {
+	return !s.Attempt(w).Abandoned.IsZero() && w.Failover.To == h.Host
+}
+
+// Replies are the errors with which hosts have answered the requests of failovers, by pair. They arrive between Steps, so the
+// agent collects them. The methods return a new map, and accept nil.
+type Replies map[string]reply
+
+type reply struct {
+	count      uint64 // these two identify the failover
+	generation int
+	refusal    *ft.Refusal // the half does not serve
+	refusedIn  ft.Term
+	failures   int // requests after which the guest may serve all the same
+	lastError  string
+}
+
+// Refused records a definite refusal of a request.
+func (r Replies) Refused(h HalfRequest, no *ft.Refusal) Replies {
+	return r.with(h, func(is *reply) { is.refusal, is.refusedIn = no, h.Request.Term })
+}
+
+// Failed records an error with which a secondary could not be promoted.
+func (r Replies) Failed(h HalfRequest, err error) Replies {
+	return r.with(h, func(is *reply) { is.failures, is.lastError = is.failures+1, err.Error() })
+}
+
+// LastError returns why the guest of a pair's open failover could not be started; empty: nothing has failed.
+func (r Replies) LastError(w ft.ServeRecord) string {
+	if !w.Failing() {
+		return ""
+	}
+	return r.to(*w.Failover).lastError
+}
+
+func (r Replies) with(h HalfRequest, change func(*reply)) Replies {
+	is := r.to(ft.Failover{Pair: h.Request.Pair, Count: h.Count, Generation: h.Request.Generation})
+	change(&is)
+	all := Replies{}
+	maps.Copy(all, r)
+	all[h.Request.Pair] = is
+	return all
+}
+
+// to returns the replies to the requests of one failover.
+func (r Replies) to(f ft.Failover) reply {
+	if is := r[f.Pair]; is.count == f.Count && is.generation == f.Generation {
+		return is
+	}
+	return reply{count: f.Count, generation: f.Generation}
+}
+
+// refusal returns the definite refusal of a failover in its present term, or nil.
+func (r Replies) refusal(f ft.Failover) *ft.Refusal {
+	if is := r.to(f); is.refusedIn == f.Term {
+		return is.refusal
+	}
+	return nil
+}

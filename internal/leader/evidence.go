@@ -1,0 +1,127 @@
+package leader
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// evidence is what is known about a mirrored guest or a COLO pair whose primary may be lost.
+type evidence struct {
+	now    time.Time
+	s      State
+	v      *ft.View
+	record ft.ServeRecord
+	pair   string
+
+	primary     *reportedHalf // the primary that is not superseded, as last reported
+	secondary   *reportedHalf // the best of the secondaries that can take over
+	secondaries []reportedHalf
+	primaryHost ft.HostID
+}
+
+// gather finds the primary and the target of a failover among the halves of a pair.
+func gather(now time.Time, s State, v *ft.View, pair string, halves []reportedHalf) *evidence {
+	j := &evidence{now: now, s: s, v: v, record: s.Ledger.ServeRecord(pair), pair: pair}
+	for i := range halves {
+		h := &halves[i]
+		switch state := h.state(j.record); {
+		case h.guest.Pair.Role == ft.RoleSecondary:
+			j.secondaries = append(j.secondaries, *h)
+			if state.CanTakeOver() && (j.secondary == nil || j.betterTarget(*h, *j.secondary)) {
+				j.secondary = h
+			}
+		case h.guest.Pair.Role == ft.RolePrimary && state != ft.Superseded:
+			if j.primary == nil || likelierPrimary(*h, *j.primary) {
+				j.primary = h
+			}
+		}
+	}
+	switch {
+	case j.primary != nil:
+		j.primaryHost = j.primary.host.Host
+	case j.secondary != nil:
+		j.primaryHost = j.secondary.metadata().Peer.Host
+	default:
+		j.primaryHost = j.record.Host
+	}
+	return j
+}
+
+// likelierPrimary prefers a primary that is active, and then the report of a host that is alive to the last one of a lost host.
+func likelierPrimary(a, b reportedHalf) bool {
+	return cmp.Or(cmp.Compare(one(!a.guest.State.Active()), one(!b.guest.State.Active())), cmp.Compare(a.host.State, b.host.State)) < 0
+}
+
+// betterTarget reports whether a secondary has more of the guest's state than another one. After a failover in the middle of a
+// move, a replica with a higher generation may be left that was not written to since. Of two that have the same, one that is ready
+// comes first.
+func (j *evidence) betterTarget(a, b reportedHalf) bool {
+	if a.has(ft.DiskReplica) && a.alive() && b.alive() {
+		runs := a.guest.State.Active()
+		if runs != b.guest.State.Active() {
+			return runs // of the other, nobody knows since when it was not written to
+		}
+		if later := b.apart() - a.apart(); later.Abs() > j.s.Settings.Failover.fenceAfter() {
+			return later > 0
+		}
+		if a.ready() != b.ready() {
+			return a.ready()
+		}
+	}
+	return cmp.Or(cmp.Compare(a.generation(), b.generation()), cmp.Compare(b.host.State, a.host.State)) > 0
+}
+
+// primaryActive reports whether the primary had a process when its host last reported.
+func (j *evidence) primaryActive() bool { return j.primary != nil && j.primary.guest.State.Active() }
+
+// fromDisks reports whether a failover would boot the guest from a replica of its disks.
+func (j *evidence) fromDisks() bool { return j.secondary.has(ft.DiskReplica) }
+
+// bound reports whether the primary is bound to this secondary.
+func (j *evidence) bound() bool {
+	return j.record.Bound == j.secondary.generation() && j.record.Host == j.primaryHost && j.record.Bound > 0
+}
+
+// lost reports whether the primary's host is lost. Then only time can tell that its guest is halted.
+func (j *evidence) lost() bool {
+	hv := j.v.Host(j.primaryHost)
+	return hv == nil || hv.State != ft.StateAlive
+}
+
+// silence returns how long this leader has not heard the primary's host.
+func (j *evidence) silence() time.Duration { return j.s.SilenceOf(j.now, j.v, j.primaryHost) }
+
+// SilenceOf returns how long this leader has had a quorum and not heard a host. For a host that was
+// switched off, it returns the maximum duration.
+func (s State) SilenceOf(now time.Time, v *ft.View, h ft.HostID) time.Duration {
+	if s.Leads.IsZero() {
+		return 0
+	}
+	since := s.Leads
+	if hv := v.Host(h); hv != nil && hv.Off {
+		return math.MaxInt64 // it can never be heard
+	}
+	if hv := v.Host(h); hv != nil && hv.Stamp != (ft.Stamp{}) {
+		if heard := now.Add(-hv.Age); heard.After(since) {
+			since = heard
+		}
+	}
+	return now.Sub(since)
+}
+
+// knownSilence returns how long the primary's host has certainly been silent, and whether this leader has ever heard it. One that
+// it has not heard since it leads may have reported to an earlier leader until then. Of one that the membership has forgotten,
+// nothing is known.
+func (j *evidence) knownSilence() (silence time.Duration, heard bool) {
+	hv := j.v.Host(j.primaryHost)
+	switch {
+	case hv != nil && hv.Stamp != (ft.Stamp{}):
+		return hv.Age, true
+	case hv == nil || j.s.Leads.IsZero():
+		return 0, false
+	}
+	return j.now.Sub(j.s.Leads), false
+}

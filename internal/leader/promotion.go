@@ -1,0 +1,172 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
+
+// pauseAgain is the time after which a pause or a switchover is requested again.
+const pauseAgain = 2 * time.Second
+
+// continueAttempts takes the next step of each open failover, and forgets those that have ended. Their entries are committed, so
+// requests may be sent, more than once if necessary. It goes by the ledger: the view lacks a pair whose hosts this leader has
+// never heard.
+func (d *decision) continueAttempts() {
+	attempts := map[string]Attempt{}
+	for _, w := range d.state.Ledger.Records {
+		if !w.Failing() {
+			continue
+		}
+		f, a := *w.Failover, d.state.Attempt(w)
+		a.Count, a.Waits = f.Count, ""
+		switch {
+		case !d.view.Quorum:
+			a.FirstAsked = time.Time{} // the time limit counts only while results can be recorded
+		case f.Term != d.view.Leadership.Term: // it is an earlier leader's
+			a = Attempt{Count: f.Count, MaybeAsked: true}
+			d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
+		case f.Kind() == ft.FailoverByProgram:
+			d.continueReplicated(f, &a)
+		default:
+			d.continueFailover(f, &a)
+		}
+		attempts[w.Pair] = a
+	}
+	d.state.Attempts = attempts
+}
+
+// continueFailover takes the next step in the failover of a mirrored guest or a COLO pair. DESIGN.md has these cases as a table.
+func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
+	kind, no := f.Kind(), d.state.Replies.refusal(f)
+	switch {
+	case promoted(d.view.Host(f.To), f):
+		d.succeed(f)
+	case no != nil:
+		d.refused(f, a, no)
+	case d.mustAwaitTarget(f, a):
+		a.TargetLost, a.Waits = true, lostTargetText(f)
+	case d.lostFor(f.To) && d.letGo(f): // if it was promoted, it has paused its guest by now, so the primary may continue
+		d.fail(f, a, fmt.Sprintf("%s is lost, too", f.To))
+	case kind == ft.FailoverSwitchover && d.lostFor(f.From): // the replica is then started as for any lost host
+		d.fail(f, a, fmt.Sprintf("%s is lost", f.From))
+	case kind == ft.FailoverSwitchover, kind == ft.FailoverDrill && a.LastAsked.IsZero() && !d.primaryPaused(f):
+		d.askToPause(f, a)
+	case d.givesUp(f, a):
+	default:
+		d.askToPromote(f, a)
+	}
+}
+
+// promoted reports whether the target's host reports that its half has taken over.
+func promoted(to *ft.HostView, f ft.Failover) bool {
+	if to == nil || !to.Known {
+		return false
+	}
+	g := to.Guest(f.UUID)
+	if !isPrimary(g) || generationOf(g) != f.Generation {
+		return false
+	}
+	if g.State == ft.GuestRunning || g.Stopped == ft.StopPaused { // it serves, unless its owner has paused it since
+		return true
+	}
+	// After a switchover the guest may have stopped or be stuck there already. It is the primary all the same, and it cannot
+	// leave its replica until the switchover has ended.
+	return f.Kind() == ft.FailoverSwitchover && (!g.State.Active() || stuck(g.Health))
+}
+
+// stuck reports whether an agent has paused a primary, or its replica has been in trouble for a while.
+func stuck(h *ft.ReplicationHealth) bool {
+	return h != nil && (h.Stands || h.Protection == ft.ProtectionDegraded && h.For >= 3*pauseAgain)
+}
+
+// askToPromote asks the target's host to promote its secondary, unless it has just been asked.
+func (d *decision) askToPromote(f ft.Failover, a *Attempt) {
+	if a.FirstAsked.IsZero() {
+		a.FirstAsked = d.now
+	}
+	if d.now.Sub(a.LastAsked) < resendAfter {
+		return
+	}
+	a.MaybeAsked, a.LastAsked = true, d.now
+	r := d.request(f, f.To)
+	if f.Kind() == ft.FailoverByProgram {
+		r.Request.Promotion = f.Promotion()
+	}
+	d.actions = append(d.actions, Action{Promote: r})
+}
+
+// askToPause asks the primary's host to pause its guest for a drill, or to switch it over. There is no time limit for sending
+// memory, nor for a primary whose secondary may be about to serve.
+func (d *decision) askToPause(f ft.Failover, a *Attempt) {
+	drill := f.Kind() == ft.FailoverDrill
+	if drill && !a.MaybeAsked && d.ago(f.At) >= pauseWithin {
+		d.fail(f, a, fmt.Sprintf("%s has not paused its guest within %v", f.From, pauseWithin))
+		return
+	}
+	if d.now.Sub(a.PauseAsked) < pauseAgain {
+		return
+	}
+	a.PauseAsked = d.now
+	r := d.request(f, f.From)
+	if !drill {
+		r.Request.To = f.To
+	}
+	d.actions = append(d.actions, Action{Pause: r})
+}
+
+// primaryPaused reports whether the primary in a drill is paused and out of lock-step, or must be because its host is lost.
+func (d *decision) primaryPaused(f ft.Failover) bool {
+	from := d.view.Host(f.From)
+	if from == nil || from.State != ft.StateAlive {
+		return d.lostFor(f.From)
+	}
+	g := from.Guest(f.UUID)
+	if !from.Known || g == nil || !g.State.Active() {
+		return from.Known
+	}
+	return g.State == ft.GuestPaused && g.Health != nil && g.Health.Mode == "none"
+}
+
+func (d *decision) request(f ft.Failover, at ft.HostID) *HalfRequest {
+	return &HalfRequest{At: at, Count: f.Count, Request: wire.SecondaryRef{
+		Term: d.view.Leadership.Term, By: d.view.Leadership.Leader, Pair: f.Pair, UUID: f.UUID, Generation: f.Generation, Outdated: f.Outdated,
+	}}
+}
+
+// succeed ends a failover whose target serves.
+func (d *decision) succeed(f ft.Failover) {
+	end := ft.EndPromoted
+	if f.Kind() == ft.FailoverSwitchover {
+		end = ft.EndSwapped
+	}
+	d.endFailover(f, end, "")
+}
+
+// fail ends a failover whose target does not serve. A secondary that may have been asked to serve is outdated then. Only the
+// two hosts of a switchover know whether the guest has moved, so the ledger decides nothing about its halves.
+func (d *decision) fail(f ft.Failover, a *Attempt, why string) {
+	end := ft.EndFailed
+	if kind := f.Kind(); kind == ft.FailoverSwitchover || kind == ft.FailoverDrill && !a.MaybeAsked {
+		end = ft.EndVoid
+	}
+	d.endFailover(f, end, why)
+}
+
+// refused is fail after a host's definite refusal. That of an outdated replica must not cost the guest a current one, whose host
+// may come back.
+func (d *decision) refused(f ft.Failover, a *Attempt, no *ft.Refusal) {
+	if f.Refused = no.Code; f.Kind() == ft.FailoverLastResort {
+		d.endFailover(f, ft.EndVoid, no.Detail)
+		return
+	}
+	d.fail(f, a, no.Detail)
+}
+
+func (d *decision) endFailover(f ft.Failover, end ft.FailoverEnd, detail string) {
+	f = f.WithEnd(end, detail)
+	d.propose(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &f})
+}
