@@ -39,6 +39,11 @@ func TestADefinitionDescribesTheReplica(t *testing.T) {
 			t.Errorf("%s: %v: want %s and not %s:\n%s", test.name, err, test.want, test.not, doc)
 		}
 	}
+	primary, local := replicaMark(), with("/srv/nfs/web.qcow2", "/images/local.qcow2").Replace(nfsDisk)
+	primary.Role = ft.RolePrimary
+	if doc, err := c.DisksAsIn(guestWith(t, nil, local), guestWith(t, primary, nfsDisk)); err != nil || !strings.Contains(doc, "/srv/nfs/web.qcow2") {
+		t.Errorf("%v: want the shared disk that the guest runs with, not a local file:\n%s", err, doc)
+	}
 	uefi := func(file string) string {
 		return strings.Replace(guestWith(t, nil, localDisk), "<devices>", "<os><nvram>"+file+"</nvram></os><devices>", 1)
 	}
