@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
@@ -38,7 +37,7 @@ func (a *agent) noteAble() {
 		h.ableSince, h.unheard = s.now, s.now
 		return
 	}
-	if s.now-h.ableAt > 3*leader.GuardEvery/2 {
+	if s.now-h.ableAt > 3*lease.CheckEvery/2 {
 		h.ableSince, h.unheard = s.now, s.now
 	}
 	h.ableAt = s.now
@@ -56,7 +55,7 @@ func (a *agent) noteAble() {
 // couldPause reports whether the agent has been able to act for long enough. A restarted agent does not know when a
 // leader last heard it, and counts from its start.
 func (h *host) couldPause() bool {
-	return h.agent != nil && h.s.now-h.ableAt <= 3*leader.GuardEvery/2 && h.s.now-h.ableSince > ableFor &&
+	return h.agent != nil && h.s.now-h.ableAt <= 3*lease.CheckEvery/2 && h.s.now-h.ableSince > ableFor &&
 		h.s.now-h.agent.began > h.s.shape.settings.Failover.FenceAfter+ableFor
 }
 
@@ -71,7 +70,7 @@ func (s *Sim) checkPause(a *agent, x *half) {
 	a.noteAble()
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
 	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.Switch &&
-		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*leader.GuardEvery) {
+		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*lease.CheckEvery) {
 		// Its writes wait for its replica, and the ledger lets it leave that replica only after the switchover, of whose
 		// end its host learns with the next answer of the leader.
 		s.fig.count("(excused: paused in a switchover whose new host does not answer)")
@@ -277,17 +276,6 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 		text += fmt.Sprintf("%s: %v %v %s, generation %d, %v; ", x.at.name, x.metadata().Role, x.d.state, x.mode(), c.Generation, c.State)
 	}
 	return text
-}
-
-// duty returns the duty from protect.SelfHalt, or from a broken one.
-func (b Mutants) duty(w *lease.Lease, s lease.Observation) lease.Action {
-	switch {
-	case b.Lease:
-		s.Silence = 0
-	case b.Heard:
-		s.Silence += s.FenceAfter - time.Second
-	}
-	return w.Next(s)
 }
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as

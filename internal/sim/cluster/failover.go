@@ -14,7 +14,7 @@ import (
 
 const (
 	promoteTimeout = 10 * time.Second
-	haltTimeout    = 15 * time.Second
+	pauseTimeout   = 15 * time.Second
 )
 
 // promote asks the host of a secondary to promote it (agent.lead.promote).
@@ -45,7 +45,7 @@ func (l *lead) promote(h leader.HalfRequest) {
 // restore asks a host to write the metadata of a guest that has lost them (agent.lead.restore).
 func (l *lead) restore(m leader.Restore) {
 	l.a.s.trace.add("%s: %s on %s gets its metadata again, generation %d", l.a.name, m.Metadata.Name, m.Guest.Host, m.Metadata.Replication.Generation)
-	callLong(l.a, l.a.s.host(m.Guest.Host), "mark", haltTimeout, func(b *agent, reply func(struct{}, error)) {
+	callLong(l.a, l.a.s.host(m.Guest.Host), "mark", pauseTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.run(context.Background(), "mark", func(ctx context.Context) {
 			g, err := b.kvm.Guest(ctx, m.Guest.UUID)
 			if err == nil && !leader.Overtaken(&m.Metadata, g.Pair) {
@@ -71,7 +71,7 @@ func (l *lead) fails(h leader.HalfRequest, err error) {
 
 // pause asks the host of a primary to pause it, or to hand it to its replica.
 func (l *lead) pause(h leader.HalfRequest) {
-	callLong(l.a, l.a.s.host(h.At), "halt", haltTimeout, func(b *agent, reply func(struct{}, error)) { b.haltFor(l.a.host, h.Request, reply) },
+	callLong(l.a, l.a.s.host(h.At), "pause", pauseTimeout, func(b *agent, reply func(struct{}, error)) { b.pauseFor(l.a.host, h.Request, reply) },
 		func(_ struct{}, err error) {
 			if no, ok := errors.AsType[*ft.Refusal](err); ok && h.Request.To != "" && no.Code != ft.RefusedStaleTerm {
 				l.refuses(h, no)

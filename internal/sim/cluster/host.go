@@ -32,7 +32,8 @@ type host struct {
 	domains  []*domain     // by UUID
 	frozen   bool          // libvirt does not answer
 	starting bool          // libvirt is being restarted
-	starts   bool          // it has booted, and has guests to start
+	boots    int           // how often it has been booted again
+	tmpfs    files         // emptied by a boot
 	noStart  time.Duration // until when guests do not start from their replicas here
 	kvm      *qemusim.Host // libvirt and QEMU of its COLO and mirrored guests
 	monitors []*monitor    // connections to their QEMUs
@@ -44,6 +45,7 @@ type host struct {
 	voter   *voter // nil: it has never voted
 	old     bool   // its agent is of the released version
 	links   links
+	disk    files
 
 	dog   watchdog
 	fled  bool          // its agent ended while no leader heard it, and disarmed the watchdog
@@ -52,6 +54,7 @@ type host struct {
 	// For the checks: when the agent was last able to act, since when it has been able without interruption, and when
 	// no leader last heard it.
 	ableAt, ableSince, unheard time.Duration
+	renewed                    time.Duration // when the last report was sent that a leader has accepted
 	lostSeat                   time.Duration // when its copy of the ledger was damaged
 	seen                       ft.Term       // the highest term in any message to its agent, counted by the checks themselves
 }

@@ -250,7 +250,7 @@ func (h *host) crash() {
 		}
 	}
 	h.domains = kept
-	h.eaten, h.starts = ft.Resources{}, true
+	h.eaten, h.boots, h.tmpfs = ft.Resources{}, h.boots+1, files{}
 	s.truth.dirty(h)
 	s.net.changed()
 }

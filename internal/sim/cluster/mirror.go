@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"ftagent/internal/ft"
@@ -286,15 +285,14 @@ func (l libvirt) Start(ctx context.Context, uuid string) error {
 // start makes the operator start a mirrored guest that is shut off: where the leader suggests it, or where the guest
 // last served if it has no replica that could be started.
 func (p *operator) start(l *lead, g *guest) bool {
-	is, _, record := l.judge(g.protected.pair)
+	is, v, record := l.judge(g.protected.pair)
 	at := is.Failover.From
 	switch {
 	case record.Failing():
 		return false
 	case is.Failover.To == "":
 		at = cmp.Or(record.Host, at) // the ledger has no record of a guest that ended early
-	case !strings.Contains(is.Unsafe, "virsh start") && !strings.Contains(is.Unsafe, "is not heard"):
-		// The replica's host is lost.
+	case !suggestsStart(&v, is):
 		return false
 	}
 	if at == "" {
@@ -310,63 +308,18 @@ func (p *operator) start(l *lead, g *guest) bool {
 	return h.kvm.Start(context.Background(), g.uuid) == nil
 }
 
-// due reports whether a guest must be started with this host (agent.boot).
-func (h *host) due(g ft.Guest) bool {
-	return h.starts && g.Pair != nil && g.Pair.Role == ft.RolePrimary && g.Pair.Replication != nil && g.Pair.Replication.Autostart && !g.State.Active()
-}
-
-// startWithHost starts a primary whose host has booted (agent.guard.start).
-func (a *agent) startWithHost(ctx context.Context, g ft.Guest) {
-	mark := protect.Restarted(*g.Pair)
-	m := *mark.Replication
-	if mark.Mechanism == ft.MechanismCOLO && m.Generation > 0 && m.Peer.Host != "" && a.waits(ctx, m.Peer.Host, g.UUID) {
-		return
+// suggestsStart reports whether the leader refuses a failover because the guest is shut off on a live host, or because the host of
+// its replica is lost.
+func suggestsStart(v *ft.View, is leader.Verdict) bool {
+	from, to := v.Host(is.Failover.From), v.Host(is.Failover.To)
+	switch {
+	case is.Unsafe == "":
+		return false
+	case to == nil || to.State != ft.StateAlive || !to.Fresh:
+		return true
+	case from == nil || from.State != ft.StateAlive:
+		return false
 	}
-	q := a.primary(g.UUID).Request(a.name, g.UUID, mark, lease.ActionRelease)
-	q.Down = true
-	quick, cancel := within(ctx, leader.GuardTimeout)
-	r, err := a.ask(quick, q)
-	cancel()
-	if err != nil && m.Generation > 0 || err == nil && r.May != ft.LeaseGranted {
-		return
-	}
-	m.State, mark.Replication = ft.ProtectionUnprotected, &m
-	err = a.kvm.SetPair(ctx, g.UUID, &mark)
-	if err == nil {
-		err = a.kvm.Start(ctx, g.UUID)
-	}
-	if x := a.half(g.UUID); err == nil && x != nil {
-		if x.procs.booted = x.qemu(); x.life != x.d.g.protected.life {
-			x.life = a.s.lives(x) // as in serve
-		}
-	}
-	a.s.trace.add("%s: %s is started with its host: %v", a.name, g.Name, err)
-	a.s.fig.count("(primaries started with their host)")
-	a.kick()
-}
-
-// waits reports whether a secondary on another host can take over (agent.secondaryWaits).
-func (a *agent) waits(ctx context.Context, at ft.HostID, uuid string) bool {
-	g, err := request(ctx, a.s.host(at), "waits", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
-	return err == nil && g.State.Active() && g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Replication != nil && !g.Pair.Replication.Outdated &&
-		g.Health != nil && g.Health.Mode == "secondary"
-}
-
-// leaveBehind records that a primary continues without its secondary (agent.guard.leaveBehind).
-func (a *agent) leaveBehind(ctx context.Context, g ft.Guest) error {
-	if g.Pair.Mechanism == ft.MechanismMirror && g.Pair.Replication.Peer.Host != "" {
-		r, err := a.ask(ctx, a.primary(g.UUID).Request(a.name, g.UUID, *g.Pair, lease.ActionRelease))
-		if !leader.Settled(err, new(bool)) {
-			a.primary(g.UUID).SuspectReplica()
-		}
-		if err == nil && r.May != ft.LeaseGranted {
-			err = errors.New("the leader says: " + r.May.String())
-		}
-		if err != nil {
-			return err
-		}
-	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.State, mark.Replication = ft.ProtectionUnprotected, &m
-	return a.kvm.SetPair(ctx, g.UUID, &mark)
+	g := from.Guest(is.Failover.UUID)
+	return g != nil && !g.State.Active()
 }

@@ -328,12 +328,23 @@ func promotionFirst(v ft.View, acts []leader.Action) (out []leader.Action) {
 	return out
 }
 
-// permission returns until when a secondary may be promoted.
-func (b Mutants) permission(until time.Time) time.Time {
+// fenceAfter returns the failover.fence_after of the lease keepers.
+func (b Mutants) fenceAfter(configured time.Duration) time.Duration {
+	switch {
+	case b.Lease:
+		return 24 * time.Hour
+	case b.Heard:
+		return time.Second
+	}
+	return configured
+}
+
+// permission returns until when a secondary may be promoted, given what the keeper says.
+func (b Mutants) permission(until time.Time, fenceAfter time.Duration) time.Time {
 	if b.Permission {
 		return until.Add(time.Hour)
 	}
-	return until
+	return until.Add(fenceAfter - b.fenceAfter(fenceAfter)) // a broken keeper is another mutant
 }
 
 // watchdogTimeout returns when a watchdog that nobody pets resets its host.

@@ -4,12 +4,10 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 )
 
-// replacement is an order of a COLO or mirrored pair in progress on its primary's host. protect.Engine carries it out. If the
-// guest must be paused, the order is interrupted (agent.guardedMechanism).
+// replacement is an order that makes, moves or removes a secondary, in progress on the host of its primary.
 type replacement struct {
 	c     *carried
 	a     *agent
@@ -28,29 +26,12 @@ func (c *carried) carry(resumed bool) {
 }
 
 func (t *replacement) carry(ctx context.Context, resumed bool) error {
-	for {
-		for t.waits() {
-			if err := threadOf(ctx).pause(ctx, lease.CheckEvery); err != nil {
-				return err
-			}
-		}
-		inner, done := t.a.carries(ctx, t.c.o.GuestUUID())
+	return t.a.leases.RunOrder(ctx, t.c.o.GuestUUID(), func(ctx context.Context, again bool) error {
 		t.on = true
-		err := t.a.engine.Carry(inner, t.c.o, resumed, t.tell, t.stopped)
+		err := t.a.engine.Carry(ctx, t.c.o, resumed || again, t.tell, t.stopped)
 		t.on = false
-		done()
-		if !inner.over {
-			return err
-		}
-		resumed = true
-	}
-}
-
-// waits reports whether the guest is paused or may be. An earlier agent may have paused it, so an order waits until the guard
-// has looked at the guest.
-func (t *replacement) waits() bool {
-	w := t.a.primaries[t.c.o.GuestUUID()]
-	return w != nil && (w.Paused() || w.State() == lease.Unknown) || !t.a.looked
+		return err
+	})
 }
 
 func (t *replacement) tell(st ft.OrderStatus) {

@@ -56,7 +56,10 @@ func (a *agent) report() {
 				a.reportAt(s.now + min(next, leader.ReportAgain))
 				return
 			}
-			a.contact, a.accepted = max(a.contact, sent), max(a.accepted, sent)
+			if a.leases != nil {
+				a.renewed = max(a.renewed, sent)
+				a.leases.Renew(epoch.Add(sent))
+			}
 		})
 	})
 }
@@ -65,8 +68,8 @@ func (a *agent) observe() ft.Report {
 	h := a.host
 	a.seq++
 	r := ft.Report{
-		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.resetAfter()},
-		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.resetAfter(),
+		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.watchdog.ResetAfter()},
+		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
 	if h.frozen {
 		r.Availability.Hypervisor = "libvirt does not answer within 5s"

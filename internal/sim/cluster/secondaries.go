@@ -113,7 +113,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 
 // stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
 func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
-	until := protect.PermittedUntil(epoch.Add(b.accepted), b.s.shape.settings.Failover.FenceAfter)
+	until := b.s.o.Mutants.permission(b.leases.Until(), b.s.shape.settings.Failover.FenceAfter)
 	w, err := b.ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
 	switch {
 	case err != nil:
@@ -121,7 +121,7 @@ func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 	case w.May != ft.LeaseGranted && !b.s.o.Mutants.Promotion:
 		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
 	}
-	protect.Permit(ctx, b.s.o.Mutants.permission(until))
+	protect.Permit(ctx, until)
 	return nil
 }
 
@@ -131,8 +131,8 @@ func (s *Sim) lives(x *half) int {
 	return x.d.g.protected.life
 }
 
-// haltFor pauses a primary for a drill, or hands it to its replica (agent.guestAPI.HaltPrimary).
-func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
+// pauseFor pauses a primary for a drill, or hands it to its replica (agent.guestAPI.HaltPrimary).
+func (b *agent) pauseFor(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)
 		return
@@ -141,7 +141,7 @@ func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		reply(struct{}{}, b.beginSwitchover(r))
 		return
 	}
-	b.run(context.Background(), "halt", func(ctx context.Context) {
+	b.run(context.Background(), "pause", func(ctx context.Context) {
 		threadOf(ctx).guest = b.s.guest(r.UUID)
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
@@ -149,8 +149,8 @@ func (b *agent) haltFor(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		case !lease.Needed(g) || g.Pair.Replication.Generation != r.Generation:
 			err = refusal(ft.RefusedPrimary, "no such primary")
 		case g.State.Active():
-			b.primary(r.UUID).Drill()
-			err = b.haltPrimary(ctx, g)
+			b.mustPause[r.UUID] = b.s.now
+			err = b.leases.PauseForDrill(ctx, g)
 		}
 		reply(struct{}{}, err)
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -85,7 +86,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 		}
 		b.run(context.Background(), "suspend", func(ctx context.Context) {
 			threadOf(ctx).guest = g
-			ctx, cancel := within(ctx, suspendTimeout)
+			ctx, cancel := clock.WithTimeout(ctx, suspendTimeout)
 			defer cancel()
 			err := b.engine.Suspend(ctx, r, is)
 			s.trace.add("%s: suspension of %s for %v: %v", b.name, g.name, d, err)

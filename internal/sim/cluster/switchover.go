@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
@@ -45,36 +44,17 @@ func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
 	a.run(context.Background(), "switch", func(ctx context.Context) {
 		threadOf(ctx).guest = a.s.guest(r.UUID)
 		a.s.fig.count(countSwitchRuns)
-		a.hands(r.UUID)
-		inner, done := a.carries(ctx, r.UUID)
-		err := a.s.o.Mutants.switches(a)(inner, r)
-		done()
+		err := a.leases.RunSwitchover(ctx, r.UUID, func(ctx context.Context) error { return a.s.o.Mutants.switches(a)(ctx, r) })
 		a.s.trace.add("%s: switch of %s to %s: %v", a.name, r.Pair, r.To, err)
 		delete(a.switchovers, r.UUID)
 		if no, stays := errors.AsType[*ft.Refusal](err); stays {
 			a.switchovers[r.UUID] = switchover{no: no, at: a.s.now}
-			a.stands(ctx, r.UUID)
+			a.mustPause[r.UUID] = a.s.now + lease.CallTimeout
+			a.leases.ExpireIfPaused(ctx, r.UUID)
 		}
 		a.kick()
 	})
 	return nil
-}
-
-// hands notes that a guest may run until it has been handed to its replica (agent.guard.hands).
-func (a *agent) hands(uuid string) {
-	w := a.primary(uuid)
-	w.Switchover()
-	w.letGo()
-}
-
-// stands makes sure that a primary that was found paused is resumed only when the leader confirms it (agent.guard.stands).
-func (a *agent) stands(ctx context.Context, uuid string) {
-	quick, cancel := within(ctx, leader.GuardTimeout)
-	defer cancel()
-	g, err := a.kvm.Guest(quick, uuid)
-	if h, known := a.watch.Health(uuid); err == nil && known && lease.Needed(g) && h.Shown(g).State == ft.GuestPaused {
-		a.haltGuest(ctx, g)
-	}
 }
 
 // receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
@@ -93,7 +73,7 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequ
 			}
 			there, err := b.halves.Receive(protect.NeedsPermission(ctx), r)
 			if r.Back != nil && err == nil {
-				b.hands(r.UUID)
+				b.leases.Acquire(r.UUID)
 				b.kick()
 			}
 			reply(there, err)

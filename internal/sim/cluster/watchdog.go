@@ -1,14 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"time"
 
-	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 )
-
-// goodbyeTimeout is that of the agent.
-const goodbyeTimeout = 5 * time.Second
 
 // watchdog is the device that resets a host. It continues when the agent dies, or the host hangs.
 type watchdog struct {
@@ -17,8 +14,6 @@ type watchdog struct {
 	// timeout is how long after a pet it resets the host. open: an agent's process holds the device.
 	timeout time.Duration
 	open    bool
-	// contact is what the agent stores while it is armed: when a leader last accepted a report (agent.lastContact).
-	contact time.Duration
 	// promised is for the checks: the last report that a leader has accepted says that it is armed.
 	promised bool
 }
@@ -52,82 +47,42 @@ func (h *host) releaseWatchdog() {
 	}
 }
 
-// lastContact returns the last contact with a leader that counts for an agent that starts.
-func (h *host) lastContact() time.Duration {
-	limit := lease.ResetsAfter(h.s.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
-	if at := h.dog.contact; h.dog.armed && at > 0 && h.s.now-at <= limit && !h.s.o.Mutants.Crashes {
-		return at
-	}
-	return h.s.now
-}
-
 // resetsBefore reports whether the host's watchdog has promised to reset it before writes fail that wait for a replica since then. If a
 // leader has heard the host for long after that, writes may fail first. Then no leader starts the replica by itself.
 func (h *host) resetsBefore(parted time.Duration) bool {
-	return h.dog.promised && h.dog.contact-parted <= h.s.shape.settings.Failover.FenceAfter
+	return h.dog.promised && h.renewed-parted <= h.s.shape.settings.Failover.FenceAfter
 }
 
-// minds makes an agent look after its host's watchdog (agent.hostWatchdog).
-func (a *agent) minds() {
-	a.reset = lease.SelfReset{FenceAfter: a.s.shape.settings.Failover.FenceAfter}
-	if !a.s.shape.watchdogs {
-		return
-	}
-	if a.reset.ArmsAtOnce(a.s.now - a.contact) {
-		a.pet(lease.WatchdogTimeoutMin)
-	}
-	var tick func()
-	tick = func() {
-		a.tendWatchdog()
-		a.after(lease.PetEvery, "pets its watchdog", tick)
-	}
-	a.after(lease.PetEvery, "pets its watchdog", tick)
+// armWatchdog opens the host's watchdog for lease.Watchdog.
+func (a *agent) armWatchdog(timeout time.Duration) (lease.Device, error) {
+	a.pet(timeout)
+	return openWatchdog{a}, nil
 }
 
-// tendWatchdog does what is needed now, and reports whether the watchdog is armed.
-func (a *agent) tendWatchdog() bool {
-	now, is := epoch.Add(a.s.now), lease.Lookout{Armed: a.dog.armed, Ends: a.ends, Contact: epoch.Add(a.contact), Newest: a.newest}
-	care, report := a.reset.Tend(now, is)
-	if report || care == lease.CareArm {
-		a.kick()
-	}
-	if a.dog.armed {
-		a.dog.contact = a.contact
-	}
-	switch care {
-	case lease.CareArm:
-		a.pet(lease.WatchdogTimeoutMin)
-	case lease.CarePet:
-		a.pet(a.reset.Timeout(now, is))
-	case lease.CareDisarm:
-		a.dog = watchdog{}
-	case lease.CareNone:
-	}
-	return a.dog.armed
+type openWatchdog struct{ a *agent }
+
+func (d openWatchdog) Pet(timeout time.Duration) error {
+	d.a.pet(timeout)
+	return nil
 }
 
-// resetAfter is what the agent's reports say about the watchdog.
-func (a *agent) resetAfter() time.Duration {
-	if !a.dog.armed {
-		return 0
-	}
-	return a.reset.Promise()
+func (d openWatchdog) Close() error {
+	h := d.a.host
+	h.fled = h.fled || d.a.ends && h.dog.promised // no leader was reached, so this is not guaranteed to be safe
+	h.dog = watchdog{}
+	return nil
 }
 
 // quit stops the agent in an orderly way: it first disarms the watchdog.
 func (h *host) quit(then func()) {
-	a, until := h.agent, h.s.now+goodbyeTimeout
+	a := h.agent
 	a.ends = true
-	var tick func()
-	tick = func() {
-		if a.tendWatchdog() && h.s.now < until {
-			a.after(leader.ReportGap, "says goodbye", tick)
-			return
-		}
-		h.fled = h.fled || h.dog.armed // no leader was reached, so this is not guaranteed to be safe
-		h.dog = watchdog{}
-		h.stopAgent(true)
-		then()
-	}
-	a.after(0, "says goodbye", tick)
+	a.start(0, "says goodbye", func(ctx context.Context) error {
+		a.watchdog.Shutdown(ctx)
+		a.after(0, "agent ends", func() {
+			h.stopAgent(true)
+			then()
+		})
+		return nil
+	})
 }

@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"context"
+	"io/fs"
+	"strconv"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/lease"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// newKeeper returns the product's lease keeper for an agent that starts.
+func (a *agent) newKeeper() *lease.Keeper {
+	s := a.s
+	boot, err := lease.OpenBoot(a.disk, strconv.Itoa(a.boots))
+	if err != nil {
+		panic("simulator: " + err.Error())
+	}
+	o := lease.Options{
+		Name: a.name, Host: leaseHost{a}, FenceAfter: s.o.Mutants.fenceAfter(s.shape.settings.Failover.FenceAfter),
+		Ask: a.ask, Report: a.kick, Boot: boot, Peer: a.guestOn, Log: a.log(),
+	}
+	if !s.o.Mutants.Crashes {
+		o.LastContact = lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return s.now }}
+	}
+	return lease.NewKeeper(o)
+}
+
+// ask sends a request for a lease to the leader, which answers from the ledger.
+func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	l := a.leadership()
+	if l.Leader == "" {
+		return wire.LeaseAnswer{}, errNotLeader
+	}
+	r, err := request(ctx, a.s.host(l.Leader), "lease", lease.CallTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.mayServe(q, reply) })
+	if err == nil && r.May == ft.LeaseWait {
+		a.mustPause[q.Half.UUID] = a.s.now
+	}
+	return r, err
+}
+
+// confirmation asks the leader whether a primary may serve without its secondary; with release, for good.
+type confirmation = func(ctx context.Context, uuid string, meta ft.PairMark, release bool) error
+
+// confirm counts the secondaries that are released. A mutant asks nobody.
+func (a *agent) confirm(ask confirmation) confirmation {
+	return func(ctx context.Context, uuid string, meta ft.PairMark, release bool) error {
+		if a.s.o.Mutants.Unconfirmed {
+			return nil
+		}
+		err := ask(ctx, uuid, meta, release)
+		if err == nil && release {
+			a.s.fig.count("(secondaries released)")
+		}
+		return err
+	}
+}
+
+// leaseHost implements lease.Host, and tells the checks what the keeper does.
+type leaseHost struct{ a *agent }
+
+func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error)  { return h.a.kvm.Guests(ctx) }
+func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.a.watch.Health(uuid) }
+func (h leaseHost) Pause(ctx context.Context, uuid string) error    { return h.a.engine.Halt(ctx, uuid) }
+
+func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
+	return protect.Retire(ctx, libvirt{h.a.kvm, h.a}, uuid)
+}
+
+func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
+	meta, err := meta.Apply(e)
+	if err != nil {
+		return err
+	}
+	return h.a.kvm.SetPair(ctx, uuid, &meta)
+}
+
+// Hold is called once when a pause begins.
+func (h leaseHost) Hold(uuid string) (release func()) {
+	a := h.a
+	a.s.fig.count("(primaries paused)")
+	if x := a.half(uuid); x != nil && x.qemu() != nil && x.qemu().Run == "running" && a.s.now > a.mustPause[uuid] {
+		a.s.checkPause(a, x)
+	}
+	return a.watch.Hold(uuid)
+}
+
+func (h leaseHost) Resume(ctx context.Context, uuid string) error {
+	err := h.a.engine.GoOn(ctx, uuid)
+	if x := h.a.half(uuid); err == nil && x != nil {
+		h.a.s.fig.count("(paused primaries that were resumed)")
+		x.revive()
+	}
+	return err
+}
+
+func (h leaseHost) Start(ctx context.Context, uuid string) error {
+	err := h.a.kvm.Start(ctx, uuid)
+	if x := h.a.half(uuid); err == nil && x != nil {
+		h.a.s.fig.count("(primaries started with their host)")
+		x.procs.booted = x.qemu()
+		x.revive()
+	}
+	return err
+}
+
+// Outdated is called with each lease that is granted. A guest that its owner has started is legitimate from then on.
+func (h leaseHost) Outdated(uuid string, generation int) {
+	a := h.a
+	a.watch.Obsolete(uuid, generation)
+	x := a.half(uuid)
+	if x == nil || x.qemu() == nil || x.procs.byHand != x.qemu() {
+		return
+	}
+	if g := x.d.g.protected; a.s.truth.ledger.ServeRecord(g.pair).Host == a.name {
+		if x.procs.byHand = nil; x.revive() {
+			g.wish = wish{}
+		}
+	}
+}
+
+// revive makes a half the guest again, as after a failover that has failed. It reports whether that is new.
+func (x *half) revive() bool {
+	if x.life == x.d.g.protected.life {
+		return false
+	}
+	x.life = x.s.lives(x)
+	return true
+}
+
+// files implements lease.Store.
+type files map[string][]byte
+
+func (f files) Read(name string) ([]byte, error) {
+	if data, ok := f[name]; ok {
+		return data, nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+func (f files) Write(name string, data []byte) error {
+	f[name] = data
+	return nil
+}
+
+func (f files) Remove(name string) error {
+	delete(f, name)
+	return nil
+}
