@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"errors"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -75,18 +73,6 @@ func servedBy(v *ft.View, host ft.HostID, uuid string) bool {
 	}
 	g := hv.Guest(uuid)
 	return isPrimary(g) && g.State == ft.GuestRunning
-}
-
-// Settled reports whether a primary that has asked to leave its secondary need not ask again. If an answer
-// was lost, which it notes in lost, the ledger may have outdated the secondary. From then on only the
-// leader's own answer settles the question.
-func Settled(err error, lost *bool) bool {
-	no, f := new(ft.Refusal), new(ft.Fault)
-	if err == nil || errors.As(err, &no) {
-		return true
-	}
-	*lost = *lost || !errors.As(err, &f) || !f.Undone
-	return !*lost
 }
 
 // KeepsWaiting reports whether a primary that asks whether it may serve is paused and stays so. Then the

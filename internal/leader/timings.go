@@ -26,17 +26,4 @@ const (
 	ReportTimeout = 3 * time.Second
 	// ReportAgain is the delay before a report that did not arrive is repeated.
 	ReportAgain = time.Second
-
-	// GuardEvery is how often a host checks its primaries. Together with the time that a halt takes, it is
-	// well below the margin between fence_after and promote_after.
-	GuardEvery = time.Second
-	// GuardTimeout is the time limit for each of these checks, and for each halt.
-	GuardTimeout = 3 * time.Second
-	// KeepContact is the maximum time between two reports of a host with protected primaries. The answer
-	// tells the host that a leader with a majority hears it.
-	KeepContact = 2 * time.Second
-	// GoOnTimeout is the time limit for letting a guest continue without its secondary.
-	GoOnTimeout = 10 * time.Second
-	// CarryEnds is how long a running order may take to release a guest that must be halted.
-	CarryEnds = 4 * time.Second
 )
