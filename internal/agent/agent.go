@@ -12,10 +12,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
 
 	"ftagent/internal/api"
 	"ftagent/internal/audit"
@@ -125,7 +125,7 @@ func New(o Options) (*Agent, error) {
 	}
 	c := o.Config
 	a := &Agent{
-		cluster: &cluster{host: c.Host.Name, configured: c.Cluster.Voters, sole: soleVoter{hypervisor: o.Hypervisor}}, fenceDevices: fenceDevices{c}, o: o, cfg: c, log: o.Log,
+		fenceDevices: fenceDevices{c}, o: o, cfg: c, log: o.Log,
 		health: newHealth(c.Libvirt.Timeout), reportSoon: newSignal(), wakeLead: newSignal(),
 	}
 	a.place.set(a.labelsAndCordon(c))
@@ -136,13 +136,16 @@ func New(o Options) (*Agent, error) {
 	if a.terms, err = a.openTerms(); err != nil {
 		return nil, err
 	}
-	if a.identity, err = openIdentity(c.Cluster.DataDir, slices.Equal(a.listed(), []ft.HostID{a.host}), a.component("cluster")); err != nil {
+	a.cluster, err = OpenCluster(ClusterOptions{
+		Host: c.Host.Name, Voters: c.Cluster.Voters, Joins: len(c.Cluster.Join) > 0, DataDir: c.Cluster.DataDir, Guests: o.Hypervisor.Guests, Log: a.component("cluster"),
+	})
+	if err != nil {
 		return nil, err
 	}
 	if a.keys, err = openKeys(a.cluster, c, o.Keys, a.log); err != nil {
 		return nil, err
 	}
-	a.sole.met = a.keys.contacts.hosts(a.host)
+	a.Met = a.keys.contacts.hosts(a.host)
 	for _, build := range []func() error{a.buildConsensus, a.buildGossip, a.buildHost, a.buildLead, a.buildServer} {
 		if err := build(); err != nil {
 			return nil, err
@@ -179,7 +182,7 @@ func (a *Agent) buildGossip() (err error) {
 	o := gossip.Options{
 		Host: a.host, Bind: a.cfg.Gossip.Bind, Advertise: a.reach.Gossip, Keys: a.keys.ring().Keys, Join: a.cfg.Cluster.Join,
 		PeersFile: filepath.Join(a.cfg.Cluster.DataDir, "peers"),
-		API:       a.reach.API, Labels: a.place.get().labels, Version: a.o.Version, Epoch: a.o.Epoch, Cluster: cmp.Or(a.voter.Cluster(), a.identity.get()), HasLedger: a.voter.Cluster() != "", Voters: a.listed(), Log: a.component("gossip"),
+		API:       a.reach.API, Labels: a.place.get().labels, Version: a.o.Version, Epoch: a.o.Epoch, Cluster: cmp.Or(a.voter.Cluster(), a.get()), HasLedger: a.voter.Cluster() != "", Voters: a.listed(), Log: a.component("gossip"),
 	}
 	if a.o.Net != nil {
 		o.Transport = a.o.Net.Gossip
@@ -210,7 +213,7 @@ func (a *Agent) buildHost() (err error) {
 		return err
 	}
 	a.guests = &guestAPI{cluster: a.cluster, hypervisor: a.o.Hypervisor, terms: a.terms, askLeader: a.askLeader, reportSoon: a.reportSoon, log: a.log}
-	to := api.PeersOptions{Self: a.host, Cluster: a.identity.get, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
+	to := api.PeersOptions{Self: a.host, Cluster: a.get, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
 	if a.peers, err = newPeers(to, a.guests); err != nil {
 		return err
 	}
@@ -277,7 +280,7 @@ func (a *Agent) buildServer() (err error) {
 	c := a.cfg.API
 	a.server, err = api.NewServer(api.ServerOptions{
 		Host: a.host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record,
-		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Cluster: a.identity.get, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
+		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Cluster: a.get, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	return err
 }
@@ -351,26 +354,23 @@ type part struct {
 }
 
 // runParts runs the parts until ctx ends or one of them fails, and waits for all of them.
-func (a *Agent) runParts(asked context.Context, parts []part) (err error) {
+func (a *Agent) runParts(asked context.Context, parts []part) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(asked))
 	defer cancel()
 	a.log.Info().Str("host", string(a.host)).Str("version", a.o.Version).Bool("votes", a.voter.Seat() != "").Msg("agent runs")
-	var wg sync.WaitGroup
-	failed := make(chan error, len(parts))
+	all, ending := errgroup.WithContext(asked)
 	for _, p := range parts {
-		wg.Go(func() {
-			if err := p.run(ctx); err != nil && ctx.Err() == nil {
-				failed <- fmt.Errorf("%s: %w", p.name, err)
+		all.Go(func() error {
+			if err := p.run(ctx); err != nil && ending.Err() == nil {
+				return fmt.Errorf("%s: %w", p.name, err)
 			}
+			return nil
 		})
 	}
-	select {
-	case <-asked.Done():
-	case err = <-failed:
-	}
+	<-ending.Done()
 	a.watchdog.Shutdown(ctx) // before the other parts stop: it needs them
 	cancel()
-	wg.Wait()
+	err := all.Wait()
 	a.peers.Close()
 	_ = a.audit.Close() // each record was written when it was made
 	a.log.Info().Msg("agent has stopped; guests and running migrations continue")

@@ -51,7 +51,7 @@ func (b leaderAPI) leading() (*lead, error) {
 
 // Version describes this agent.
 func (b *hostAPI) Version(ctx context.Context) wire.VersionInfo {
-	v := wire.VersionInfo{Version: b.version, Host: b.host, Driver: b.hypervisor.Driver(), Leadership: b.leadership(), Cluster: b.identity.get(), Ledger: b.ledgerOf()}
+	v := wire.VersionInfo{Version: b.version, Host: b.host, Driver: b.hypervisor.Driver(), Leadership: b.leadership(), Cluster: b.get(), Ledger: b.ledgerOf()}
 	if f, err := b.hypervisor.Facts(ctx); err != nil {
 		v.Hypervisor = err.Error()
 	} else {

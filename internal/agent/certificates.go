@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // certificatesNamed limits how many hosts are named for one day.
@@ -65,11 +66,11 @@ func certificateAlarm(shown map[ft.HostID]*x509.Certificate, now time.Time) []ft
 	var parts []string
 	for _, day := range slices.Sorted(maps.Keys(days)) {
 		hosts := days[day]
-		text := listOf(hosts[:min(len(hosts), certificatesNamed)])
+		named := text.List(hosts[:min(len(hosts), certificatesNamed)])
 		if more := len(hosts) - certificatesNamed; more > 0 {
-			text += fmt.Sprintf(" and %d more", more)
+			named += fmt.Sprintf(" and %d more", more)
 		}
-		parts = append(parts, day+" ("+text+")")
+		parts = append(parts, day+" ("+named+")")
 	}
 	return []ft.Alarm{{
 		Code: ft.AlarmCertificate,

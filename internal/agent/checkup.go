@@ -36,7 +36,7 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, er
 	at := b.place.get()
 	c := wire.Checkup{
 		Host: b.host, Version: b.version, Driver: b.hypervisor.Driver(), CPU: hostinfo.CPUModel(b.info.root), Labels: at.labels,
-		Voters: b.voters(), Votes: len(b.voter.Voters()) > 0, Leadership: b.leadership(), Cluster: b.identity.get(), TLS: b.cfg.TLS.On(), Level: b.cfg.Policy.Separation, Settings: digest(b.cfg),
+		Voters: b.voters(), Votes: len(b.voter.Voters()) > 0, Leadership: b.leadership(), Cluster: b.get(), TLS: b.cfg.TLS.On(), Level: b.cfg.Policy.Separation, Settings: digest(b.cfg),
 		SharedPaths: b.cfg.Libvirt.SharedPaths, Files: b.ownFiles(),
 		Failover: b.cfg.Failover.Mode, FencesItself: b.cfg.Failover.Fence, Watchdog: b.watchdog != nil, WatchdogError: b.watchdog.Trouble(),
 	}

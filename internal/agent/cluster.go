@@ -1,9 +1,13 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"sync/atomic"
+	"time"
+
+	"github.com/rs/zerolog"
 
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
@@ -14,11 +18,30 @@ import (
 type cluster struct {
 	host       ft.HostID
 	configured []ft.HostID // cluster.voters of this host's configuration
-	identity   *identity
-	gossip     *gossip.Gossip
-	voter      *consensus.Consensus
-	sole       soleVoter
-	recovers   atomic.Bool // an operator is making this host the only voter
+	*identity
+	Met      []ft.HostID // the other hosts that this one knew in its last run
+	gossip   *gossip.Gossip
+	voter    *consensus.Consensus
+	sole     soleVoter
+	recovers atomic.Bool // an operator is making this host the only voter
+}
+
+// ClusterOptions are what a host knows before it has heard any other.
+type ClusterOptions struct {
+	Host    ft.HostID
+	Voters  []ft.HostID // cluster.voters
+	Joins   bool        // cluster.join is set
+	DataDir string
+	// Guests lists the guests of this host.
+	Guests func(context.Context) ([]ft.Guest, error)
+	Log    zerolog.Logger
+}
+
+// OpenCluster reads the ID of this host's cluster. Gossip and Voter depend on it, so the caller sets them afterwards.
+func OpenCluster(o ClusterOptions) (c *cluster, err error) {
+	c = &cluster{host: o.Host, configured: o.Voters, sole: soleVoter{guests: o.Guests, joins: o.Joins, started: time.Now(), log: o.Log}}
+	c.identity, err = openIdentity(o.DataDir, slices.Equal(c.listed(), []ft.HostID{o.Host}), o.Log)
+	return c, err
 }
 
 // Member returns a host as membership sees it (livemigrate.Directory).
@@ -82,7 +105,7 @@ func (c *cluster) speaksRaft(names []string) bool {
 	voters := slices.Concat(c.voters(), c.listed())
 	return slices.ContainsFunc(names, func(n string) bool {
 		m, ok := c.Member(ft.HostID(n))
-		return slices.Contains(voters, ft.HostID(n)) || ok && m.HasLedger && m.Cluster == c.identity.get()
+		return slices.Contains(voters, ft.HostID(n)) || ok && m.HasLedger && m.Cluster == c.get()
 	})
 }
 

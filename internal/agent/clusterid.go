@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // identity is the id of the cluster to which this host belongs, as stored on disk. A leader of another cluster is
@@ -47,8 +48,8 @@ func (i *identity) get() ft.ClusterID {
 	return i.id
 }
 
-// note stores the id of this host's cluster when it has been learnt.
-func (i *identity) note(id ft.ClusterID) {
+// note_ stores the id of this host's cluster when it has been learnt.
+func (i *identity) note_(id ft.ClusterID) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if id == "" || id == i.id {
@@ -81,7 +82,7 @@ func (i *identity) stay(id ft.ClusterID) {
 // birth returns the id for a ledger that has none. The voters may have begun a new ledger while other hosts still know
 // the cluster's id.
 func (c *cluster) birth() ft.ClusterID {
-	was := c.identity.get()
+	was := c.get()
 	for _, m := range c.gossip.Members() {
 		if m.State != ft.StateDead && slices.Contains(c.voters(), m.Host) && (was == "" || m.Cluster.Succeeds(was)) {
 			was = m.Cluster
@@ -94,12 +95,12 @@ func (c *cluster) birth() ft.ClusterID {
 func (c *cluster) noteCluster() {
 	if c.voter.Seat() != "" {
 		id := c.voter.Cluster()
-		c.identity.note(id)
-		c.gossip.SetCluster(c.identity.get(), id != "")
+		c.note_(id)
+		c.gossip.SetCluster(c.get(), id != "")
 		return
 	}
-	c.identity.note(c.gossip.LeaderOf())
-	c.gossip.SetCluster(c.identity.get(), false)
+	c.note_(c.gossip.LeaderOf())
+	c.gossip.SetCluster(c.get(), false)
 }
 
 // noLeader returns the reason why no leader is known, or nil if this host cannot tell.
@@ -108,18 +109,18 @@ func (c *cluster) noLeader() error {
 		return err
 	}
 	if err := c.voter.Hurt(); err != nil {
-		text := fmt.Sprintf("no leader is known, and the ledger of %s cannot be used: %v", c.host, err)
+		why := fmt.Sprintf("no leader is known, and the ledger of %s cannot be used: %v", c.host, err)
 		if c.lostAll() {
 			if missing := c.missing(); len(missing) > 0 {
 				return &ft.Fault{
-					Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; not heard: %s", text, listOf(missing)), Undone: true,
+					Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; not heard: %s", why, text.List(missing)), Undone: true,
 					Hint: c.reconnect(),
 				}
 			}
-			return &ft.Fault{Code: ft.FaultUnavailable, Text: text, Undone: true, Hint: "there is no other copy: ftagent recover begins a new one"}
+			return &ft.Fault{Code: ft.FaultUnavailable, Text: why, Undone: true, Hint: "there is no other copy: ftagent recover begins a new one"}
 		}
 		return &ft.Fault{
-			Code: ft.FaultUnavailable, Text: text, Undone: true,
+			Code: ft.FaultUnavailable, Text: why, Undone: true,
 			Hint: "it gets a new copy when a majority of the other voters is up; if it does not, ftctl voters replace on one of these; see \"Change the voters\" in man 7 ftagent",
 		}
 	}

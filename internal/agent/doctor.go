@@ -16,8 +16,6 @@ import (
 const (
 	// roundTimeout limits a round. It is shorter than the client's timeout, and than that of the API for one request.
 	roundTimeout = 15 * time.Second
-	// roundAtOnce limits how many hosts are asked at the same time.
-	roundAtOnce = 32
 	// visitsEach limits how many hosts each host probes: the next ones by name. In a large cluster, probing every
 	// connection would be too much.
 	visitsEach = 16
@@ -76,20 +74,6 @@ func (b *hostAPI) Checkups(ctx context.Context) (wire.Round, error) {
 	})
 	status.Wait()
 	return r, nil
-}
-
-// askEach calls ask for every host, for at most roundAtOnce at the same time, and returns when all have answered.
-func askEach[T any](hosts []T, ask func(*T)) {
-	var asked sync.WaitGroup
-	turn := make(chan struct{}, roundAtOnce)
-	for i := range hosts {
-		asked.Go(func() {
-			turn <- struct{}{}
-			defer func() { <-turn }()
-			ask(&hosts[i])
-		})
-	}
-	asked.Wait()
 }
 
 // examine asks one host.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -83,7 +84,7 @@ func (b leaderAPI) Transfer(ctx context.Context, r wire.TransferRequest) (wire.L
 	case r.To == b.host:
 		return b.Leader(ctx)
 	case r.To != "" && !slices.Contains(voters, r.To):
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + listOf(voters)}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + text.List(voters)}
 	case len(voters) == 1:
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
 	case r.To != "" && (!known || m.State != ft.StateAlive || m.Left):
@@ -107,15 +108,4 @@ func (b leaderAPI) Transfer(ctx context.Context, r wire.TransferRequest) (wire.L
 		case <-changed:
 		}
 	}
-}
-
-func listOf(hosts []ft.HostID) string {
-	var s string
-	for i, h := range hosts {
-		if i > 0 {
-			s += ", "
-		}
-		s += string(h)
-	}
-	return s
 }

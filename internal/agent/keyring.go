@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -64,7 +65,7 @@ func (b *keysAPI) allKnowKeys(ctx context.Context) error {
 	}
 	if len(old) > 0 {
 		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("agents are too old for this: %s: nothing was changed", listOf(old)),
+			Code: ft.FaultRefused, Text: fmt.Sprintf("agents are too old for this: %s: nothing was changed", text.List(old)),
 			Hint: "upgrade them first",
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 )
 
 // alignAgain is the minimum time between two entries that align the ledgers. By then every voter has reported its new
@@ -97,12 +98,12 @@ func (l *lead) mayWrite(e ledger.Entry) error {
 	switch {
 	case len(is.older) > 0:
 		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"
-		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", listOf(is.older))
+		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", text.List(is.older))
 	case committed.Version >= e.Needs():
 		return nil
 	case len(is.unheard) > 0:
 		no.Hint = fmt.Sprintf("try again when it is back, or after it has been away for %v", unheardFor)
-		no.Text = fmt.Sprintf("whether every voter could keep this in the ledger is not known: the agent of %s has not been heard", listOf(is.unheard))
+		no.Text = fmt.Sprintf("whether every voter could keep this in the ledger is not known: the agent of %s has not been heard", text.List(is.unheard))
 	}
 	return no
 }

@@ -10,14 +10,6 @@ import (
 	"ftagent/internal/virt"
 )
 
-// silentLibvirt is a hypervisor that cannot list its guests.
-type silentLibvirt struct {
-	Hypervisor
-	err error
-}
-
-func (h silentLibvirt) Guests(context.Context) ([]ft.Guest, error) { return nil, h.err }
-
 // The first host of a cluster may have no libvirt. It leads after some seconds. If libvirt only hangs or restarts, the
 // host waits: its guests may have copies on other hosts.
 func TestTheFirstHostHasNoLibvirt(t *testing.T) {
@@ -33,7 +25,7 @@ func TestTheFirstHostHasNoLibvirt(t *testing.T) {
 		{errors.New("no answer in time"), 30 * time.Second, false},
 		{errors.New("no answer in time"), 2 * time.Minute, true},
 	} {
-		a := &Agent{cluster: &cluster{sole: soleVoter{hypervisor: silentLibvirt{err: tt.err}}}, health: &health{start: time.Now().Add(-tt.up)}}
+		a := &cluster{sole: soleVoter{started: time.Now().Add(-tt.up), guests: func(context.Context) ([]ft.Guest, error) { return nil, tt.err }}}
 		if got := a.copiesThere(nil); got != tt.want {
 			t.Errorf("%v, up for %v: may begin %v, want %v", tt.err, tt.up, got, tt.want)
 		}

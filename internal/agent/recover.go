@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -30,7 +31,7 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
 	is := wire.Recovery{Host: b.host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
-	begins := own.ServerID == "" && (b.sole.waitsFor() != nil || b.lostAll()) // a new ledger
+	begins := own.ServerID == "" && (b.LedgerLost()) // a new ledger
 	if is.Refused = b.continues(others, begins); is.Refused != "" {
 		return is, nil, others
 	}
@@ -78,7 +79,7 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	case l.Leader != "":
 		is.Refused = fmt.Sprintf("%s is the leader: nothing is lost", l.Leader)
 	case len(able) >= ft.Majority(len(voters)):
-		is.Refused = fmt.Sprintf("%s are up, which is a majority of the %d voters: they will elect a leader", listOf(able), len(voters))
+		is.Refused = fmt.Sprintf("%s are up, which is a majority of the %d voters: they will elect a leader", text.List(able), len(voters))
 	}
 	return is, seats, others
 }
@@ -131,11 +132,11 @@ func (b voterAPI) Recover(ctx context.Context) error {
 	}
 	if own := b.voter.Seat(); own == "" {
 		b.log.Warn().Interface("missing", is.Missing).Msg("an operator lets this host begin a new ledger alone")
-		was, err := b.above(cmp.Or(b.voter.Cluster(), b.identity.get()), others)
+		was, err := b.above(cmp.Or(b.voter.Cluster(), b.get()), others)
 		if err != nil {
 			return err
 		}
-		b.identity.note(was) // the new ledger succeeds it
+		b.note_(was) // the new ledger succeeds it
 		return b.voter.Begin()
 	}
 	was := b.voter.Cluster()

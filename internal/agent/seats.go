@@ -376,7 +376,7 @@ func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder
 	if err := b.terms.Admit(o.Term); err != nil {
 		return wire.SeatAnswer{}, err
 	}
-	if own := b.identity.get(); own.Apart(o.Cluster) {
+	if own := b.get(); own.Apart(o.Cluster) {
 		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.host, own)}
 	}
 	if !b.others {
@@ -387,10 +387,42 @@ func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder
 			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.host), Hint: "see ftctl voters"}
 		}
 		defer b.recovering.Unlock()
-		b.identity.stay(o.Cluster)
+		b.stay(o.Cluster)
 		return wire.SeatAnswer{}, b.voter.Leave(ctx, o.Leave)
 	}
 	seat, err := b.voter.Sit(ctx, o.Cluster)
 	b.reportSoon.kick() // the leader continues when it knows the seat
 	return wire.SeatAnswer{Seat: seat}, err
+}
+
+// giveWay ends the ledger that this host has begun alone, and that nobody has used, when it hears the cluster's. If two
+// hosts have begun one, the one whose id sorts first keeps it. This host must lead: until then it may not have read its
+// whole ledger.
+func (s *seats) giveWay(ctx context.Context) error {
+	seat, own := s.voter.Seat(), s.voter.Cluster()
+	if only := []ft.HostID{s.host}; !s.others || own == "" || !slices.Equal(s.listed(), only) || !slices.Equal(s.voter.Voters(), only) || !s.ledgerOf().Unused {
+		return nil
+	}
+	for _, m := range s.gossip.Members() {
+		if m.Host == s.host || m.State != ft.StateAlive || !m.HasLedger || !own.Apart(m.Cluster) {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(ctx, seatTimeout)
+		defer cancel()
+		is, err := s.peers.To(m.Host).Version(ctx) // only a host with a certificate of this cluster answers
+		if err != nil {
+			return err
+		}
+		if is.Ledger.ServerID == "" || is.Ledger.Unused && own < m.Cluster || !s.ledgerOf().Unused {
+			continue
+		}
+		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")
+		if err := s.voter.Leave(ctx, seat); err != nil {
+			return err
+		}
+		s.stay(m.Cluster)
+		s.gossip.Join(m.Cluster, is.Leadership)
+		return nil
+	}
+	return nil
 }

@@ -8,8 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/ft"
-	"ftagent/internal/lease"
+	"ftagent/internal/text"
 	"ftagent/internal/virt"
 )
 
@@ -25,12 +27,16 @@ const (
 	// libvirtWithin is the same if the host has no socket of libvirt: at boot libvirt starts before the agent, and a new host
 	// may have none. If there is a socket, libvirt may just restart.
 	libvirtWithin = 5 * time.Second
+	// guestsTimeout limits one question to libvirt.
+	guestsTimeout = 3 * time.Second
 )
 
 // soleVoter is what a host that is to be the only voter waits for before it begins a ledger.
 type soleVoter struct {
-	hypervisor Hypervisor
-	met        []ft.HostID // the other hosts that this one knew in its last run
+	guests  func(context.Context) ([]ft.Guest, error)
+	joins   bool // the configuration names hosts to join
+	started time.Time
+	log     zerolog.Logger
 
 	away atomic.Pointer[[]ft.HostID] // the hosts with copies of its guests that are not there; nil: none
 }
@@ -44,12 +50,12 @@ func (s *soleVoter) waitsFor() []ft.HostID {
 
 // mayBegin reports whether this host, which has no ledger, may begin one with the other hosts of its list. It may not
 // if the cluster has a ledger already: then the leader gives this host a seat, if it is to vote.
-func (a *Agent) mayBegin() bool {
-	listed, here := a.listed(), 0
-	members := a.gossip.Members()
+func (c *cluster) mayBegin() bool {
+	listed, here := c.listed(), 0
+	members := c.gossip.Members()
 	for _, m := range members {
 		if m.HasLedger {
-			a.sole.away.Store(nil)
+			c.sole.away.Store(nil)
 			return false
 		}
 		if m.State != ft.StateDead && slices.Contains(listed, m.Host) {
@@ -57,7 +63,7 @@ func (a *Agent) mayBegin() bool {
 		}
 	}
 	if len(listed) == 1 {
-		if len(a.cfg.Cluster.Join) > 0 && len(members) == 1 && time.Since(a.health.start) < beginAlone || !a.copiesThere(members) {
+		if c.sole.joins && len(members) == 1 && time.Since(c.sole.started) < beginAlone || !c.copiesThere(members) {
 			return false
 		}
 	}
@@ -65,28 +71,28 @@ func (a *Agent) mayBegin() bool {
 }
 
 // copiesThere reports whether all hosts are there that have copies of this host's guests.
-func (a *Agent) copiesThere(members []ft.Member) bool {
-	away, err := a.copiesAway(members)
+func (c *cluster) copiesThere(members []ft.Member) bool {
+	away, err := c.copiesAway(members)
 	switch {
 	case errors.Is(err, virt.ErrNoSocket):
-		return time.Since(a.health.start) >= libvirtWithin
+		return time.Since(c.sole.started) >= libvirtWithin
 	case err != nil:
-		return time.Since(a.health.start) >= guestsWithin
+		return time.Since(c.sole.started) >= guestsWithin
 	case len(away) == 0:
-		a.sole.away.Store(nil)
+		c.sole.away.Store(nil)
 		return true
 	}
-	if a.sole.away.Swap(&away) == nil {
-		a.log.Error().Interface("copies_on", away).Msg("this host has no ledger, and its guests have copies on other hosts: it does not lead itself until they are there")
+	if c.sole.away.Swap(&away) == nil {
+		c.sole.log.Error().Interface("copies_on", away).Msg("this host has no ledger, and its guests have copies on other hosts: it does not lead itself until they are there")
 	}
 	return false
 }
 
 // copiesAway returns the hosts with copies of this host's guests that are not heard.
 func (c *cluster) copiesAway(members []ft.Member) ([]ft.HostID, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), lease.CallTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), guestsTimeout)
 	defer cancel()
-	guests, err := c.sole.hypervisor.Guests(ctx)
+	guests, err := c.sole.guests(ctx)
 	var peers []ft.HostID
 	for _, g := range guests {
 		if g.Pair != nil && g.Pair.Replication != nil && g.Pair.Replication.Peer.Host != "" {
@@ -110,12 +116,15 @@ func (c *cluster) unheard(hosts []ft.HostID, members []ft.Member) []ft.HostID {
 func (c *cluster) missing() []ft.HostID {
 	members := c.gossip.Members()
 	all, _ := c.copiesAway(members) // if libvirt does not answer, these are among the hosts that it has met
-	all = append(append(all, c.sole.met...), c.listed()...)
+	all = append(append(all, c.Met...), c.listed()...)
 	for _, m := range members {
 		all = append(all, m.Host)
 	}
 	return c.unheard(all, members)
 }
+
+// LedgerLost reports whether only an operator can let this host begin a new ledger.
+func (c *cluster) LedgerLost() bool { return c.sole.waitsFor() != nil || c.lostAll() }
 
 // lostAll reports whether this host's copy of the ledger is damaged, and no host that it hears has another one.
 func (c *cluster) lostAll() bool {
@@ -136,39 +145,7 @@ func (c *cluster) alone() error {
 	}
 	return &ft.Fault{
 		Code: ft.FaultUnavailable, Undone: true,
-		Text: fmt.Sprintf("no leader is known: %s has lost its ledger, and its guests may run on %s, which is not heard", c.host, listOf(away)),
+		Text: fmt.Sprintf("no leader is known: %s has lost its ledger, and its guests may run on %s, which is not heard", c.host, text.List(away)),
 		Hint: c.reconnect(),
 	}
-}
-
-// giveWay ends the ledger that this host has begun alone, and that nobody has used, when it hears the cluster's. If two
-// hosts have begun one, the one whose id sorts first keeps it. This host must lead: until then it may not have read its
-// whole ledger.
-func (s *seats) giveWay(ctx context.Context) error {
-	seat, own := s.voter.Seat(), s.voter.Cluster()
-	if only := []ft.HostID{s.host}; !s.others || own == "" || !slices.Equal(s.listed(), only) || !slices.Equal(s.voter.Voters(), only) || !s.ledgerOf().Unused {
-		return nil
-	}
-	for _, m := range s.gossip.Members() {
-		if m.Host == s.host || m.State != ft.StateAlive || !m.HasLedger || !own.Apart(m.Cluster) {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(ctx, seatTimeout)
-		defer cancel()
-		is, err := s.peers.To(m.Host).Version(ctx) // only a host with a certificate of this cluster answers
-		if err != nil {
-			return err
-		}
-		if is.Ledger.ServerID == "" || is.Ledger.Unused && own < m.Cluster || !s.ledgerOf().Unused {
-			continue
-		}
-		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")
-		if err := s.voter.Leave(ctx, seat); err != nil {
-			return err
-		}
-		s.identity.stay(m.Cluster)
-		s.gossip.Join(m.Cluster, is.Leadership)
-		return nil
-	}
-	return nil
 }

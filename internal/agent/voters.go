@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -94,7 +95,7 @@ func (l *lead) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 	want := slices.Clone(now.Want)
 	for _, h := range c.Remove {
 		if !slices.Contains(want, h) {
-			return nil, input("%s is not a voter: the voters are %s", h, listOf(now.Want))
+			return nil, input("%s is not a voter: the voters are %s", h, text.List(now.Want))
 		}
 		want = slices.DeleteFunc(want, func(o ft.HostID) bool { return o == h })
 	}
@@ -131,7 +132,7 @@ func (l *lead) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 	case there < ft.Majority(len(want)) && l.late(now, want...) != nil:
 		return nil, l.late(now, want...)
 	case there < ft.Majority(len(want)):
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("only %[2]d of %[1]s would be up, which is not a majority", listOf(want), there), Hint: "first start the agents of the others, or choose hosts that are alive"}
+		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("only %[2]d of %[1]s would be up, which is not a majority", text.List(want), there), Hint: "first start the agents of the others, or choose hosts that are alive"}
 	}
 	return want, nil
 }

@@ -1,0 +1,19 @@
+package agent
+
+import "golang.org/x/sync/errgroup"
+
+// askedAtOnce limits how many hosts are asked at the same time.
+const askedAtOnce = 32
+
+// askEach calls ask for every host, for some at the same time, and returns when all have answered.
+func askEach[T any](hosts []T, ask func(*T)) {
+	var asked errgroup.Group
+	asked.SetLimit(askedAtOnce)
+	for i := range hosts {
+		asked.Go(func() error {
+			ask(&hosts[i])
+			return nil
+		})
+	}
+	_ = asked.Wait() // none fails
+}
