@@ -26,6 +26,7 @@ import (
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/membership"
 	"ftagent/internal/metrics"
 	"ftagent/internal/promote"
 	"ftagent/internal/wire"
@@ -85,7 +86,7 @@ type Network struct {
 
 // Agent is everything that runs on one host.
 type Agent struct {
-	*cluster
+	*membership.Cluster
 	fenceDevices
 	o           Options
 	cfg         *config.Config
@@ -136,16 +137,16 @@ func New(o Options) (*Agent, error) {
 	if a.terms, err = a.openTerms(); err != nil {
 		return nil, err
 	}
-	a.cluster, err = OpenCluster(ClusterOptions{
+	a.Cluster, err = membership.Open(membership.Options{
 		Host: c.Host.Name, Voters: c.Cluster.Voters, Joins: len(c.Cluster.Join) > 0, DataDir: c.Cluster.DataDir, Guests: o.Hypervisor.Guests, Log: a.component("cluster"),
 	})
 	if err != nil {
 		return nil, err
 	}
-	if a.keys, err = openKeys(a.cluster, c, o.Keys, a.log); err != nil {
+	if a.keys, err = openKeys(a.Cluster, c, o.Keys, a.log); err != nil {
 		return nil, err
 	}
-	a.Met = a.keys.contacts.hosts(a.host)
+	a.Met = a.keys.contacts.hosts(a.Host)
 	for _, build := range []func() error{a.buildConsensus, a.buildGossip, a.buildHost, a.buildLead, a.buildServer} {
 		if err := build(); err != nil {
 			return nil, err
@@ -180,14 +181,14 @@ func (a *Agent) buildGossip() (err error) {
 	}
 	a.log.Info().Str("gossip", a.reach.Gossip).Str("api", a.reach.API).Str("why", a.reach.Why).Msg("other hosts reach this one")
 	o := gossip.Options{
-		Host: a.host, Bind: a.cfg.Gossip.Bind, Advertise: a.reach.Gossip, Keys: a.keys.ring().Keys, Join: a.cfg.Cluster.Join,
+		Host: a.Host, Bind: a.cfg.Gossip.Bind, Advertise: a.reach.Gossip, Keys: a.keys.ring().Keys, Join: a.cfg.Cluster.Join,
 		PeersFile: filepath.Join(a.cfg.Cluster.DataDir, "peers"),
-		API:       a.reach.API, Labels: a.place.get().labels, Version: a.o.Version, Epoch: a.o.Epoch, Cluster: cmp.Or(a.voter.Cluster(), a.get()), HasLedger: a.voter.Cluster() != "", Voters: a.listed(), Log: a.component("gossip"),
+		API:       a.reach.API, Labels: a.place.get().labels, Version: a.o.Version, Epoch: a.o.Epoch, Cluster: cmp.Or(a.Voter.Cluster(), a.ID()), HasLedger: a.Voter.Cluster() != "", Voters: a.ConfiguredVoters(), Log: a.component("gossip"),
 	}
 	if a.o.Net != nil {
 		o.Transport = a.o.Net.Gossip
 	}
-	a.gossip, err = gossip.New(o)
+	a.Gossip, err = gossip.New(o)
 	return err
 }
 
@@ -196,14 +197,14 @@ var ErrNameTaken = gossip.ErrNameTaken
 
 func (a *Agent) buildConsensus() (err error) {
 	o := consensus.Options{
-		Host: a.host, Voters: a.listed(), MayBegin: a.mayBegin, TermAtLeast: a.terms.Highest,
+		Host: a.Host, Voters: a.ConfiguredVoters(), MayBegin: a.MayBegin, TermAtLeast: a.terms.Highest,
 		Dir: filepath.Join(a.cfg.Cluster.DataDir, "raft"), Full: a.fullDisk, Log: a.component("consensus"),
 	}
 	if a.keys.serverTLS != nil {
 		a.raft = &raftNet{resolve: a.resolve, dial: a.dialer(), tls: a.keys.clientTLS}
 		o.Stream = a.raft
 	}
-	a.voter, err = consensus.New(o)
+	a.Voter, err = consensus.New(o)
 	return err
 }
 
@@ -212,8 +213,8 @@ func (a *Agent) buildHost() (err error) {
 	if a.info, err = a.newHost(); err != nil {
 		return err
 	}
-	a.guests = &guestAPI{cluster: a.cluster, hypervisor: a.o.Hypervisor, terms: a.terms, askLeader: a.askLeader, reportSoon: a.reportSoon, log: a.log}
-	to := api.PeersOptions{Self: a.host, Cluster: a.get, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
+	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, terms: a.terms, askLeader: a.askLeader, reportSoon: a.reportSoon, log: a.log}
+	to := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
 	if a.peers, err = newPeers(to, a.guests); err != nil {
 		return err
 	}
@@ -233,7 +234,7 @@ func (a *Agent) buildHost() (err error) {
 		coloMoves = leasedOrders{a.colo.engine, a.leases}
 	}
 	a.executor, err = livemigrate.New(livemigrate.Options{
-		Host: a.host, Hypervisor: a.o.Hypervisor, Peers: a.peers, Directory: a, Terms: a.terms, Journal: journal, NoGuest: a.o.Hypervisor.IsNoGuest,
+		Host: a.Host, Hypervisor: a.o.Hypervisor, Peers: a.peers, Directory: a, Terms: a.terms, Journal: journal, NoGuest: a.o.Hypervisor.IsNoGuest,
 		Migration: ft.Migration{
 			BandwidthMiB: int64(c.Migration.Bandwidth), DowntimeMax: c.Migration.DowntimeMax,
 			AutoConverge: c.Migration.AutoConverge, ConvergeInitial: c.Migration.AutoConvergeInitial, ConvergeIncrement: c.Migration.AutoConvergeIncrement,
@@ -249,7 +250,7 @@ func (a *Agent) buildHost() (err error) {
 	}
 	a.peers.executor = a.executor
 	a.destination, err = livemigrate.NewDestination(livemigrate.DestinationOptions{
-		Host: a.host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
+		Host: a.Host, Observer: a.info, Directory: a, Terms: a.terms, Cordoned: func() bool { return a.place.get().cordoned },
 		Reservation: wire.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
 		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"),
 	})
@@ -279,8 +280,8 @@ func (a *Agent) buildServer() (err error) {
 	}
 	c := a.cfg.API
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record,
-		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Cluster: a.get, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
+		Host: a.Host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record,
+		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	return err
 }
@@ -294,7 +295,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	parts := []part{
 		{"hypervisor", a.o.Hypervisor.Run},
-		{"gossip", a.gossip.Run},
+		{"gossip", a.Gossip.Run},
 		{"livemigrate", a.executor.Run},
 		{"reporter", a.reporter.Run},
 		{"promotions", a.promotions.Run},
@@ -339,7 +340,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		parts = append(parts, part{"metrics", a.serveMetrics})
 	}
 	parts = append(parts, part{"api", func(ctx context.Context) error { return a.server.Serve(ctx, unix, http) }})
-	parts = append(parts, part{"consensus", a.voter.Run}, part{"leader", a.lead.Run}, part{"voters", a.seats.Run}, part{"fence", a.fenceHelp.Run}, part{"notify", newNotifier(a.cfg.Notify, a.lead, a.log).Run})
+	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run}, part{"voters", a.seats.Run}, part{"fence", a.fenceHelp.Run}, part{"notify", newNotifier(a.cfg.Notify, a.lead, a.log).Run})
 	if a.cfg.Page.Bind != "" {
 		parts = append(parts, part{"page", a.servePage})
 	}
@@ -357,7 +358,7 @@ type part struct {
 func (a *Agent) runParts(asked context.Context, parts []part) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(asked))
 	defer cancel()
-	a.log.Info().Str("host", string(a.host)).Str("version", a.o.Version).Bool("votes", a.voter.Seat() != "").Msg("agent runs")
+	a.log.Info().Str("host", string(a.Host)).Str("version", a.o.Version).Bool("votes", a.Voter.Seat() != "").Msg("agent runs")
 	all, ending := errgroup.WithContext(asked)
 	for _, p := range parts {
 		all.Go(func() error {
@@ -378,7 +379,7 @@ func (a *Agent) runParts(asked context.Context, parts []part) error {
 }
 
 func (a *Agent) listen() (*api.Listener, error) {
-	o := api.ListenOptions{Addr: a.cfg.API.Bind, TLS: a.keys.serverTLS, AllowRaft: a.speaksRaft, Log: a.component("api")}
+	o := api.ListenOptions{Addr: a.cfg.API.Bind, TLS: a.keys.serverTLS, AllowRaft: a.SpeaksRaft, Log: a.component("api")}
 	if a.o.Net == nil {
 		return api.Listen(o)
 	}
@@ -398,7 +399,7 @@ func (a *Agent) listenLocal() (net.Listener, error) {
 
 // leaderless returns the reason why there is no leader, if this host knows it.
 func (a *Agent) leaderless() error {
-	if why := a.full(); why != "" && slices.Contains(a.voters(), a.host) {
+	if why := a.full(); why != "" && slices.Contains(a.VoterHosts(), a.Host) {
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known, and " + why, Undone: true}
 	}
 	return nil
@@ -406,11 +407,11 @@ func (a *Agent) leaderless() error {
 
 // leaderAddress implements api.ServerOptions.Leader.
 func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, self bool, err error) {
-	l := a.leadership()
+	l := a.Leadership()
 	if l.Leader == "" {
-		return "", "", false, cmp.Or(a.leaderless(), a.noLeader())
+		return "", "", false, cmp.Or(a.leaderless(), a.NoLeader())
 	}
-	if l.Leader == a.host {
+	if l.Leader == a.Host {
 		if !a.lead.leading() {
 			return "", "", false, a.leaderless() // not settled yet, or deposed and gossip has not noticed
 		}

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/audit"
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/wire"
 )
 
@@ -43,8 +44,8 @@ func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (wire.Aud
 		return is, err
 	}
 	var mu sync.Mutex
-	askEach(b.gossip.Members(), func(m *ft.Member) {
-		if m.Host == b.host || m.Left {
+	membership.AskEach(b.Gossip.Members(), func(m *ft.Member) {
+		if m.Host == b.Host || m.Left {
 			return
 		}
 		theirs, err := wire.Audit{}, error(&ft.Fault{Code: ft.FaultUnavailable, Text: "it is away"})

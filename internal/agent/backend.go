@@ -27,11 +27,11 @@ type backend struct {
 
 func newBackend(a *Agent) *backend {
 	voter := voterAPI{
-		cluster: a.cluster, fenceDevices: a.fenceDevices, terms: a.terms, others: a.raft != nil, help: a.fenceHelp,
+		Cluster: a.Cluster, fenceDevices: a.fenceDevices, terms: a.terms, others: a.raft != nil, help: a.fenceHelp,
 		peers: a.peers, reportSoon: a.reportSoon, recovering: new(sync.Mutex), log: a.log,
 	}
 	host := &hostAPI{
-		cluster: a.cluster, fenceDevices: a.fenceDevices, cfg: a.cfg, version: a.o.Version, hypervisor: a.o.Hypervisor, info: a.info,
+		Cluster: a.Cluster, fenceDevices: a.fenceDevices, cfg: a.cfg, version: a.o.Version, hypervisor: a.o.Hypervisor, info: a.info,
 		place: &a.place, promotions: a.promotions, leave: a.leave(), watchdog: a.watchdog, keys: a.keys, audit: a.audit, peers: a.peers, leader: leaderAPI{a.lead},
 		probePorts: a.probePorts,
 	}
@@ -51,7 +51,7 @@ func (b leaderAPI) leading() (*lead, error) {
 
 // Version describes this agent.
 func (b *hostAPI) Version(ctx context.Context) wire.VersionInfo {
-	v := wire.VersionInfo{Version: b.version, Host: b.host, Driver: b.hypervisor.Driver(), Leadership: b.leadership(), Cluster: b.get(), Ledger: b.ledgerOf()}
+	v := wire.VersionInfo{Version: b.version, Host: b.Host, Driver: b.hypervisor.Driver(), Leadership: b.Leadership(), Cluster: b.ID(), Ledger: b.LedgerState()}
 	if f, err := b.hypervisor.Facts(ctx); err != nil {
 		v.Hypervisor = err.Error()
 	} else {
@@ -66,7 +66,7 @@ func (b leaderAPI) Status(context.Context) (ft.Status, error) {
 	if err != nil {
 		return ft.Status{}, err
 	}
-	return l.status(l.view(), l.voter.Ledger()), nil
+	return l.status(l.view(), l.Voter.Ledger()), nil
 }
 
 // status evaluates a view. People, checks and metrics all use its result.
@@ -119,7 +119,7 @@ func (b leaderAPI) Run(_ context.Context, id string) (wire.RunView, error) {
 	if err != nil {
 		return wire.RunView{}, err
 	}
-	run := b.voter.Ledger().Run
+	run := b.Voter.Ledger().Run
 	if run == nil || id != "current" && run.Plan.ID != id {
 		text := fmt.Sprintf("plan %q has not been applied", id)
 		if id == "current" {
@@ -215,7 +215,7 @@ func (b moveAPI) Autostart(ctx context.Context, peer ft.HostID, uuid string) err
 		return err
 	}
 	if g.Group == nil && (g.Pair == nil || g.Pair.Role != ft.RoleSecondary) && !b.destination.CameFrom(peer, uuid) {
-		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: fmt.Sprintf("%s on %s did not come from %s, which does not decide about it", g.Name, b.guests.host, peer)}
+		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: fmt.Sprintf("%s on %s did not come from %s, which does not decide about it", g.Name, b.guests.Host, peer)}
 	}
 	return b.guests.hypervisor.SetAutostart(ctx, uuid, true)
 }

@@ -39,7 +39,7 @@ func (l *lead) certificates(members []ft.Member, now time.Time) []ft.Alarm {
 		return l.ending
 	}
 	if own := l.keys.certificate(); own != nil {
-		l.shown[l.host] = own
+		l.shown[l.Host] = own
 	}
 	shown := map[ft.HostID]*x509.Certificate{}
 	for _, m := range members {

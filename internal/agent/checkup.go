@@ -35,12 +35,12 @@ const credentialsEnv = "CREDENTIALS_DIRECTORY"
 func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, error) {
 	at := b.place.get()
 	c := wire.Checkup{
-		Host: b.host, Version: b.version, Driver: b.hypervisor.Driver(), CPU: hostinfo.CPUModel(b.info.root), Labels: at.labels,
-		Voters: b.voters(), Votes: len(b.voter.Voters()) > 0, Leadership: b.leadership(), Cluster: b.get(), TLS: b.cfg.TLS.On(), Level: b.cfg.Policy.Separation, Settings: digest(b.cfg),
+		Host: b.Host, Version: b.version, Driver: b.hypervisor.Driver(), CPU: hostinfo.CPUModel(b.info.root), Labels: at.labels,
+		Voters: b.VoterHosts(), Votes: len(b.Voter.Voters()) > 0, Leadership: b.Leadership(), Cluster: b.ID(), TLS: b.cfg.TLS.On(), Level: b.cfg.Policy.Separation, Settings: digest(b.cfg),
 		SharedPaths: b.cfg.Libvirt.SharedPaths, Files: b.ownFiles(),
 		Failover: b.cfg.Failover.Mode, FencesItself: b.cfg.Failover.Fence, Watchdog: b.watchdog != nil, WatchdogError: b.watchdog.Trouble(),
 	}
-	for _, m := range b.gossip.Members() {
+	for _, m := range b.Gossip.Members() {
 		if m.State == ft.StateAlive {
 			c.Sees = append(c.Sees, m.Host)
 		}
@@ -85,10 +85,10 @@ func (b *hostAPI) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, er
 	c.Leaves, c.LeaveErrors = b.leave.All()
 	c.OverlaysDenied = hostinfo.OverlaysDenied(b.info.root)
 	var fences sync.WaitGroup
-	if b.voter.Seat() != "" { // only a leader uses them
+	if b.Voter.Seat() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.askFences(ctx, to) })
 	}
-	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.host, Guests: b.queries(ctx, guests), Secondary: copies(b.cfg, c.ProtectedHalves)})
+	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.Host, Guests: b.queries(ctx, guests), Secondary: copies(b.cfg, c.ProtectedHalves)})
 	fences.Wait()
 	return c, nil
 }

@@ -123,7 +123,7 @@ func (a *Agent) buildCOLO() (err error) {
 		parts.kept.load()
 		halves, err = protect.NewSecondaries(protect.SecondariesOptions{
 			Kept: func(image string) { parts.kept.set(image, true) },
-			Host: a.host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: m.isolate, Free: m.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+			Host: a.Host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: m.isolate, Free: m.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
 			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
 			Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),
 		})
@@ -161,7 +161,7 @@ func (a *Agent) buildCOLO() (err error) {
 	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, m.sever) }
 	engine, err = protect.NewEngine(protect.EngineOptions{
 		Identity: identity,
-		Host:     a.host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.leases.Paused,
+		Host:     a.Host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.leases.Paused,
 		Silent: a.silent, Sever: m.sever,
 		Free: a.leases.ConfirmForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.switchovers.mayLeave,
 		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
@@ -212,7 +212,7 @@ const silentWithin = 700 * time.Millisecond
 // silent reports whether a host is unreachable: membership does not see it, and its kernel does not answer our
 // connection either. If only the agent is gone, the guests still run and the kernel refuses the connection.
 func (a *Agent) silent(ctx context.Context, at ft.HostID) bool {
-	m, known := a.gossip.Member(at)
+	m, known := a.Gossip.Member(at)
 	if !known || m.State == ft.StateAlive || m.Left {
 		return false
 	}
@@ -250,7 +250,7 @@ func (b *guestAPI) withCOLO(guests []ft.Guest) []ft.Guest {
 // halves returns the part that makes and promotes secondaries here, after checking the request's term.
 func (b *guestAPI) halves(term ft.Term) (coloSecondaries, error) {
 	if b.colo == nil || b.colo.halves == nil {
-		return nil, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no secondary of a COLO pair: see colo.address", b.host)}
+		return nil, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no secondary of a COLO pair: see colo.address", b.Host)}
 	}
 	return b.colo.halves, b.terms.Admit(term)
 }
@@ -290,7 +290,7 @@ func (b *guestAPI) secondary(ctx context.Context, peer ft.HostID, r wire.Seconda
 
 // maySay allows only the leader and the primary's host, as named in the secondary's own metadata.
 func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
-	if b.leadership().Leader == peer {
+	if b.Leadership().Leader == peer {
 		return nil
 	}
 	g, err := b.hypervisor.Guest(ctx, r.UUID)
@@ -301,7 +301,7 @@ func (b *guestAPI) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryR
 		return err
 	}
 	if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Replication.Peer.Host != peer {
-		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s on %s does not belong to a primary on %s", g.Name, b.host, peer)}
+		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s on %s does not belong to a primary on %s", g.Name, b.Host, peer)}
 	}
 	return nil
 }
@@ -315,7 +315,7 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 	if err != nil {
 		return err
 	}
-	if err := b.onlyLeader(peer, "promotes"); err != nil {
+	if err := b.OnlyLeader(peer, "promotes"); err != nil {
 		return err
 	}
 	defer b.reportSoon.kick() // if the permission has ended, the next one lasts longer
@@ -336,12 +336,12 @@ func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 	if b.leases != nil {
 		until = b.leases.Until()
 	}
-	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.host, Generation: r.Generation})
+	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.Host, Generation: r.Generation})
 	switch {
 	case err != nil:
-		return fmt.Errorf("whether %s is to be promoted on %s still: %w", r.Pair, b.host, err)
+		return fmt.Errorf("whether %s is to be promoted on %s still: %w", r.Pair, b.Host, err)
 	case a.May != ft.LeaseGranted:
-		return &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.host, r.Generation)}
+		return &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.Host, r.Generation)}
 	}
 	protect.Permit(ctx, until)
 	return nil
@@ -392,7 +392,7 @@ func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestR
 // forCopy checks that a peer may ask for something that concerns a copy of a guest's disks here.
 func (b *guestAPI) forCopy(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.colo == nil || b.colo.receive == nil {
-		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.host)}
+		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.Host)}
 	}
 	if err := b.terms.Admit(r.Term); err != nil {
 		return err

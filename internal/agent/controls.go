@@ -60,7 +60,7 @@ func (l *lead) setControl(ctx context.Context, o wire.Operation) (wire.Operated,
 	if err != nil {
 		return wire.Operated{}, input("%v: %v", o.Do, err)
 	}
-	list, word := kindOf(l.voter.Ledger().Controls, o.Do)
+	list, word := kindOf(l.Voter.Ledger().Controls, o.Do)
 	if i := slices.IndexFunc(list, func(s ft.Control) bool { return s.Target == target }); i >= 0 {
 		return wire.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, word, since(list[i].Stamped))}, nil
 	}
@@ -85,7 +85,7 @@ func since(s ft.Stamped) string {
 // endControl ends a control. For a drain it also cancels the run. The leader then makes a new plan for the other drains.
 func (l *lead) endControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	v := l.view()
-	list, word := kindOf(l.voter.Ledger().Controls, o.Do)
+	list, word := kindOf(l.Voter.Ledger().Controls, o.Do)
 	target, err := setTarget(list, v.Snapshot, o.Target)
 	if err != nil {
 		return wire.Operated{}, input("%v: %v", o.Do, err)
@@ -106,7 +106,7 @@ func (l *lead) endControl(ctx context.Context, o wire.Operation) (wire.Operated,
 		}
 		return is, nil
 	}
-	if run := l.voter.Ledger().Run; run != nil && run.Outcome == ft.RunRunning && slices.Contains(run.Drain, target) {
+	if run := l.Voter.Ledger().Run; run != nil && run.Outcome == ft.RunRunning && slices.Contains(run.Drain, target) {
 		if o.Reason == "" {
 			o.Reason = "the drain of " + target + " is aborted"
 		}
@@ -117,7 +117,7 @@ func (l *lead) endControl(ctx context.Context, o wire.Operation) (wire.Operated,
 		}
 		is.Changed = is.Changed || ended.Changed
 		is.Note = strings.Join([]string{ended.Text, ended.Note}, "; ")
-		if now := l.voter.Ledger(); len(now.Controls.Drains) > 0 && !now.Run.HoldsDrains(now.Controls) {
+		if now := l.Voter.Ledger(); len(now.Controls.Drains) > 0 && !now.Run.HoldsDrains(now.Controls) {
 			is.Note += "; the other drains go on with a new plan"
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
+	"ftagent/internal/membership"
 	"ftagent/internal/promote"
 	"ftagent/internal/wire"
 )
@@ -25,7 +26,7 @@ const (
 
 // hostAPI describes and checks this host, and asks the other hosts for the same.
 type hostAPI struct {
-	*cluster
+	*membership.Cluster
 	fenceDevices
 	cfg        *config.Config
 	version    string
@@ -46,9 +47,9 @@ type hostAPI struct {
 func (b *hostAPI) Checkups(ctx context.Context) (wire.Round, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	r := wire.Round{Version: 1, By: b.host, At: time.Now()}
+	r := wire.Round{Version: 1, By: b.Host, At: time.Now()}
 	var alive []ft.HostID
-	for _, m := range b.gossip.Members() {
+	for _, m := range b.Gossip.Members() {
 		if m.Left {
 			continue // it has left the cluster
 		}
@@ -65,7 +66,7 @@ func (b *hostAPI) Checkups(ctx context.Context) (wire.Round, error) {
 			r.Status = &s
 		}
 	})
-	askEach(r.Hosts, func(h *wire.RoundAnswer) {
+	membership.AskEach(r.Hosts, func(h *wire.RoundAnswer) {
 		if h.State == ft.StateDead {
 			h.Error = "it is not asked"
 			return
@@ -80,7 +81,7 @@ func (b *hostAPI) Checkups(ctx context.Context) (wire.Round, error) {
 func (b *hostAPI) examine(ctx context.Context, h *wire.RoundAnswer, to []ft.HostID) {
 	var c wire.Checkup
 	var err error
-	if h.Host == b.host {
+	if h.Host == b.Host {
 		c, err = b.Checkup(ctx, to)
 		h.Clock = new(time.Duration(0))
 	} else {
@@ -101,9 +102,9 @@ func (b *hostAPI) examine(ctx context.Context, h *wire.RoundAnswer, to []ft.Host
 
 // leadersStatus asks the leader for its status.
 func (b *hostAPI) leadersStatus(ctx context.Context) (ft.Status, error) {
-	l := b.leadership()
+	l := b.Leadership()
 	switch l.Leader {
-	case b.host:
+	case b.Host:
 		return b.leader.Status(ctx)
 	case "":
 		return ft.Status{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known"}

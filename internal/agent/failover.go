@@ -99,7 +99,7 @@ func (l *lead) unaccepted(what string, h leader.HalfRequest, err error) {
 // failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for guests that run twice.
 func (l *lead) failoverAlarms() []ft.Alarm {
 	var out []ft.Alarm
-	for _, w := range l.voter.Ledger().Records {
+	for _, w := range l.Voter.Ledger().Records {
 		f := w.Failover
 		if why := l.unresolved(w); why != "" {
 			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: w.Pair, Text: why})
@@ -149,7 +149,7 @@ func (l *lead) judge(pair string) (j judged, err error) {
 	l.mu.Lock()
 	state := l.newest
 	l.mu.Unlock()
-	state.Ledger, state.Settings = l.voter.Ledger(), l.settings()
+	state.Ledger, state.Settings = l.Voter.Ledger(), l.settings()
 	p, record := leader.Judge(time.Now(), state, v, pair), state.Ledger.ServeRecord(pair)
 	j.verdict, j.is = p, wire.FailoverView{
 		Pair: pair, Mode: l.cfg.Failover.Mode, Record: record,
@@ -271,7 +271,7 @@ func unprotectedCause(p ft.Protection) ft.Cause {
 
 // groupQuiet returns an error while another member of the pair's group may pause for a moment.
 func (b leaderAPI) groupQuiet(s *ft.Snapshot, pair string) error {
-	p, ledger := ft.PairByName(s.Pairs, pair), b.voter.Ledger()
+	p, ledger := ft.PairByName(s.Pairs, pair), b.Voter.Ledger()
 	if p == nil || p.Primary == nil {
 		return nil
 	}
@@ -283,7 +283,7 @@ func (b leaderAPI) groupQuiet(s *ft.Snapshot, pair string) error {
 
 // quiet returns an error if a move of the pair is under way or still to come.
 func (b leaderAPI) quiet(pair string) error {
-	run := b.voter.Ledger().Run
+	run := b.Voter.Ledger().Run
 	if run == nil || run.Outcome != ft.RunRunning {
 		return nil
 	}
@@ -302,7 +302,7 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a wire.LeaseReques
 	if err != nil {
 		return wire.LeaseAnswer{}, err
 	}
-	record := func() ft.ServeRecord { ledger := b.voter.Ledger(); return ledger.ServeRecord(a.Half.Pair) }
+	record := func() ft.ServeRecord { ledger := b.Voter.Ledger(); return ledger.ServeRecord(a.Half.Pair) }
 	if a.Standalone && a.Down { // it would be started with its host
 		v := l.view()
 		if at := leader.ServedElsewhere(&v, a.Half); at != "" {
@@ -347,17 +347,17 @@ func (b leaderAPI) MayServe(ctx context.Context, _ ft.HostID, a wire.LeaseReques
 // paused some time after this has returned, if its application allows it.
 func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.leases == nil {
-		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
+		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.Host)}
 	}
 	if err := b.terms.Admit(r.Term); err != nil {
 		return err
 	}
-	if err := b.onlyLeader(peer, "halts a primary"); err != nil {
+	if err := b.OnlyLeader(peer, "halts a primary"); err != nil {
 		return err
 	}
 	if r.To != "" {
 		if b.switchovers.run == nil {
-			return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.host)}
+			return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no copy of a guest's disks: see colo.address", b.Host)}
 		}
 		return b.switchovers.begin(ctx, r)
 	}
@@ -366,7 +366,7 @@ func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.Secon
 		return err
 	}
 	if m := g.Pair; m == nil || m.Name != r.Pair || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.Generation != r.Generation {
-		return &ft.Refusal{Code: ft.RefusedPrimary, Detail: fmt.Sprintf("%s on %s is not the primary of %s of generation %d", g.Name, b.host, r.Pair, r.Generation)}
+		return &ft.Refusal{Code: ft.RefusedPrimary, Detail: fmt.Sprintf("%s on %s is not the primary of %s of generation %d", g.Name, b.Host, r.Pair, r.Generation)}
 	}
 	if !g.State.Active() {
 		return nil

@@ -33,7 +33,7 @@ func takeovers(pairs []ft.PairLine, v *ft.View, s leader.Settings) {
 func (l *lead) failoverTerms(n int) *ft.FailoverTerms {
 	f := l.cfg.Failover
 	return &ft.FailoverTerms{
-		Mode: f.Mode, LostAfterS: gossip.LostAfter(n).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.voters(),
+		Mode: f.Mode, LostAfterS: gossip.LostAfter(n).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
 		Fence: f.Mode == "auto" && l.fencesItself() != nil,
 	}
 }

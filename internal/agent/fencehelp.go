@@ -106,11 +106,11 @@ func (b voterAPI) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder)
 	if err := b.terms.Admit(o.Term); err != nil {
 		return wire.FenceOutcome{}, err
 	}
-	if err := b.onlyLeader(peer, "has hosts switched off"); err != nil {
+	if err := b.OnlyLeader(peer, "has hosts switched off"); err != nil {
 		return wire.FenceOutcome{}, err
 	}
-	if o.Host == b.host || len(b.devices(o.Host)) == 0 {
-		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.host, o.Host)}
+	if o.Host == b.Host || len(b.devices(o.Host)) == 0 {
+		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.Host, o.Host)}
 	}
 	return b.help.ask(o), nil
 }
@@ -121,9 +121,9 @@ func (l *lead) off(ctx context.Context, h ft.HostID) (by string, err error) {
 		return by, nil
 	}
 	errs := []error{err}
-	for _, v := range l.voters() {
+	for _, v := range l.VoterHosts() {
 		m, ok := l.Member(v)
-		if !ok || v == h || v == l.host || m.State != ft.StateAlive || m.Left || ctx.Err() != nil {
+		if !ok || v == h || v == l.Host || m.State != ft.StateAlive || m.Left || ctx.Err() != nil {
 			continue
 		}
 		if by, err = l.offBy(ctx, v, h); err == nil {
@@ -137,7 +137,7 @@ func (l *lead) off(ctx context.Context, h ft.HostID) (by string, err error) {
 // offBy tells another voter to switch a host off.
 func (l *lead) offBy(ctx context.Context, v, h ft.HostID) (by string, err error) {
 	l.mu.Lock()
-	o := wire.FenceOrder{ID: fmt.Sprintf("%d/%d", l.term, time.Now().UnixNano()), Host: h, Term: l.term, By: l.host}
+	o := wire.FenceOrder{ID: fmt.Sprintf("%d/%d", l.term, time.Now().UnixNano()), Host: h, Term: l.term, By: l.Host}
 	l.mu.Unlock()
 	tick := time.NewTicker(helpAsk)
 	defer tick.Stop()

@@ -91,7 +91,7 @@ func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, erro
 	if hv == nil {
 		return wire.FenceView{}, noHost(&v, h)
 	}
-	is := wire.FenceView{Host: h, State: hv.State, By: b.host, Devices: []ft.FenceDevice{}}
+	is := wire.FenceView{Host: h, State: hv.State, By: b.Host, Devices: []ft.FenceDevice{}}
 	for _, d := range b.devices(h) {
 		is.Devices = append(is.Devices, ft.FenceDevice{Agent: d.Agent})
 	}
@@ -99,12 +99,12 @@ func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, erro
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched off: %s", h, why), Hint: hint}
 	}
 	switch {
-	case h == b.host:
+	case h == b.Host:
 		is.Refused = refused("it is the leader, and cannot switch off its own host", "choose another leader with ftctl leader transfer, then try again")
-	case !b.majorityWithout(h):
+	case !b.MajorityWithout(h):
 		is.Refused = refused("without it there is no majority of the voters, so its guests could not start elsewhere", "start the agents of the other voters: ftctl doctor names them")
 	case len(is.Devices) == 0:
-		is.Refused = refused(fmt.Sprintf("the leader %s has no fence device for it", b.host), "add a [[fence]] to ftagent.toml on all voters")
+		is.Refused = refused(fmt.Sprintf("the leader %s has no fence device for it", b.Host), "add a [[fence]] to ftagent.toml on all voters")
 	}
 	for _, g := range hv.Guests {
 		if !g.State.Active() || hv.Off {
@@ -121,7 +121,7 @@ func (b leaderAPI) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, erro
 	defer l.mu.Unlock()
 	if f := l.fences[h]; f != nil {
 		is.Phase, is.Detail = f.phase, f.detail
-		if ledger := b.voter.Ledger(); f.phase == ft.FenceOff && ledger.Controls.Fence(h) == nil {
+		if ledger := b.Voter.Ledger(); f.phase == ft.FenceOff && ledger.Controls.Fence(h) == nil {
 			is.Phase, is.Detail = ft.FenceFailed, f.detail+" has said that it is off, and it was heard since: ftctl events --kind operator says more"
 		}
 	}
@@ -217,7 +217,7 @@ func (l *lead) newestStamp(h ft.HostID) ft.Stamp {
 	l.mu.Lock()
 	newest := l.reports[h].Report.Availability.Stamp
 	l.mu.Unlock()
-	for _, a := range l.gossip.Availabilities() {
+	for _, a := range l.Gossip.Availabilities() {
 		if a.Host == h && a.Stamp.Newer(newest) {
 			newest = a.Stamp
 		}

@@ -20,7 +20,7 @@ const forgetAfter = time.Minute
 // forget accepts an operator's statement that a host is gone for good. The leader stops waiting for what only that host
 // could tell.
 func (l *lead) forget(ctx context.Context, o wire.Operation) (wire.Operated, error) {
-	committed, h := l.voter.Ledger(), ft.HostID(o.Target)
+	committed, h := l.Voter.Ledger(), ft.HostID(o.Target)
 	if i := slices.IndexFunc(committed.Controls.Forgotten, func(s ft.Control) bool { return s.Target == o.Target }); i >= 0 {
 		return wire.Operated{Target: o.Target, Text: fmt.Sprintf("%s is forgotten already%s", h, since(committed.Controls.Forgotten[i].Stamped))}, nil
 	}
@@ -31,7 +31,7 @@ func (l *lead) forget(ctx context.Context, o wire.Operation) (wire.Operated, err
 		return wire.Operated{}, unwritten(err, o.Target+" is forgotten")
 	}
 	is := wire.Operated{Changed: true, Target: o.Target, Text: fmt.Sprintf("%s is forgotten: nothing waits for it any more", h)}
-	is.Note = strings.Join(append(l.waitingFor(l.voter.Ledger(), h), l.votes(h)...), "\n")
+	is.Note = strings.Join(append(l.waitingFor(l.Voter.Ledger(), h), l.votes(h)...), "\n")
 	return is, nil
 }
 
@@ -55,7 +55,7 @@ func (l *lead) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 	l.mu.Unlock()
 	if long := max(forgetAfter, l.cfg.Failover.PromoteAfter); silence < long {
 		return &ft.Fault{
-			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have been heard %v ago: a host can be forgotten when %s, which leads, has not heard it for %v", h, silence.Round(time.Second), l.host, long),
+			Code: ft.FaultRefused, Text: fmt.Sprintf("%s may have been heard %v ago: a host can be forgotten when %s, which leads, has not heard it for %v", h, silence.Round(time.Second), l.Host, long),
 			Hint: fmt.Sprintf("try again in %v", (long - silence).Round(time.Second)),
 		}
 	}
@@ -84,7 +84,7 @@ func (l *lead) waitingFor(ledger ledger.Ledger, h ft.HostID) (lines []string) {
 
 // votes says what else the operator must do if the host is a voter.
 func (l *lead) votes(h ft.HostID) []string {
-	if !slices.Contains(l.voters(), h) {
+	if !slices.Contains(l.VoterHosts(), h) {
 		return nil
 	}
 	return []string{fmt.Sprintf("%s is a voter, and still counts as one that is down: ftctl voters replace %s NEW", h, h)}

@@ -200,7 +200,7 @@ func (p *peers) setGroup(ctx context.Context, at ft.HostID, uuid string, m *ft.G
 
 // SetGuestGroup writes the metadata of a guest of this host, for the leader.
 func (b *guestAPI) SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, m *ft.GroupMark) error {
-	if err := b.onlyLeader(peer, "marks guests"); err != nil {
+	if err := b.OnlyLeader(peer, "marks guests"); err != nil {
 		return err
 	}
 	return b.setGuestGroup(ctx, uuid, m)
@@ -214,7 +214,7 @@ type groupMarker interface {
 func (b *guestAPI) setGuestGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
 	h, can := b.hypervisor.(groupMarker)
 	if !can { // such as one from tests with agents of several versions
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the hypervisor of %s keeps no marks of groups", b.host)}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the hypervisor of %s keeps no marks of groups", b.Host)}
 	}
 	defer b.reportSoon.kick()
 	return h.SetGroup(ctx, uuid, m)

@@ -7,13 +7,14 @@ import (
 
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/membership"
 	"ftagent/internal/promote"
 	"ftagent/internal/wire"
 )
 
 // guestAPI is what other hosts, and the leader, do with the guests of this host.
 type guestAPI struct {
-	*cluster
+	*membership.Cluster
 	hypervisor Hypervisor
 	terms      *livemigrate.TermGate
 	askLeader  func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)

@@ -45,8 +45,8 @@ func (a *Agent) Alive() bool {
 // Summary returns the agent's state in one line, for `systemctl status`.
 func (a *Agent) Summary() string {
 	var parts []string
-	switch l := a.leadership(); {
-	case l.Leader == a.host:
+	switch l := a.Leadership(); {
+	case l.Leader == a.Host:
 		parts = append(parts, fmt.Sprintf("leads (term %d)", l.Term))
 	case l.Leader != "":
 		parts = append(parts, fmt.Sprintf("leader %s (term %d)", l.Leader, l.Term))

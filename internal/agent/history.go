@@ -22,7 +22,7 @@ func (b leaderAPI) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.
 		}
 		changed, done := l.watch()
 		defer done()
-		if all := b.voter.Ledger().Events; len(all) == 0 || all[len(all)-1].Seq < f.After {
+		if all := b.Voter.Ledger().Events; len(all) == 0 || all[len(all)-1].Seq < f.After {
 			f.After = 0
 		}
 		for {
@@ -31,7 +31,7 @@ func (b leaderAPI) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.
 				return
 			}
 			now := time.Now()
-			for _, e := range b.voter.Ledger().Events {
+			for _, e := range b.Voter.Ledger().Events {
 				if f.Wants(e, now) && !yield(e, nil) {
 					return
 				}
@@ -54,7 +54,7 @@ func (b leaderAPI) History(context.Context) (wire.History, error) {
 	if _, err := b.leading(); err != nil {
 		return wire.History{}, err
 	}
-	ledger := b.voter.Ledger()
+	ledger := b.Voter.Ledger()
 	h := wire.History{Now: time.Now(), Record: ledger.Record, Runs: append([]ft.RunSummary{}, ledger.History...)}
 	if ledger.Run != nil {
 		h.Runs = append(h.Runs, ledger.Run.Summary())
@@ -67,7 +67,7 @@ func (b leaderAPI) Leader(context.Context) (wire.LeaderInfo, error) {
 	if _, err := b.leading(); err != nil {
 		return wire.LeaderInfo{}, err
 	}
-	return wire.LeaderInfo{Leadership: b.leadership(), Voters: b.voter.Voters()}, nil
+	return wire.LeaderInfo{Leadership: b.Leadership(), Voters: b.Voter.Voters()}, nil
 }
 
 // transferTimeout limits the wait for the new leader. raft takes some tenths of a second.
@@ -79,14 +79,14 @@ func (b leaderAPI) Transfer(ctx context.Context, r wire.TransferRequest) (wire.L
 	if err != nil {
 		return wire.LeaderInfo{}, err
 	}
-	voters := b.voter.Voters()
+	voters := b.Voter.Voters()
 	switch m, known := b.Member(r.To); {
-	case r.To == b.host:
+	case r.To == b.Host:
 		return b.Leader(ctx)
 	case r.To != "" && !slices.Contains(voters, r.To):
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + text.List(voters)}
 	case len(voters) == 1:
-		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
+		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.Host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
 	case r.To != "" && (!known || m.State != ft.StateAlive || m.Left):
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive: it cannot lead", Hint: "see ftctl hosts"}
 	}
@@ -94,12 +94,12 @@ func (b leaderAPI) Transfer(ctx context.Context, r wire.TransferRequest) (wire.L
 	defer cancel()
 	changed, done := l.watch()
 	defer done()
-	if err := b.voter.Transfer(ctx, r.To); err != nil {
+	if err := b.Voter.Transfer(ctx, r.To); err != nil {
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error(), Hint: "who leads: ftctl leader"}
 	}
 	l.log.Info().Str("to", string(r.To)).Str("by", r.By).Msg("leadership is handed over")
 	for {
-		if now := b.voter.Leadership(); now.Leader != "" && now.Leader != b.host {
+		if now := b.Voter.Leadership(); now.Leader != "" && now.Leader != b.Host {
 			return wire.LeaderInfo{Leadership: now, Voters: voters}, nil
 		}
 		select {

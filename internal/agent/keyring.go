@@ -26,7 +26,7 @@ func (b *keysAPI) takeRing(k wire.Keyring) error {
 		return err
 	}
 	b.log.Info().Uint64("number", k.Number).Int("keys", len(k.Keys)).Msg("the gossip keys have changed")
-	return b.gossip.SetKeys(k.Keys)
+	return b.Gossip.SetKeys(k.Keys)
 }
 
 // ChangeKeyring begins a change of the gossip key, or continues one that has begun.

@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/pki"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
@@ -23,7 +24,7 @@ import (
 
 // keysAPI keeps this host's certificates and the cluster's gossip keys, and shares them with the other hosts.
 type keysAPI struct {
-	*cluster
+	*membership.Cluster
 	gossipKeys [][]byte   // of the configuration
 	store      *pki.Store // nil: no certificates
 	contacts   *contacts
@@ -57,17 +58,17 @@ func HasIdentity(c *config.Config) bool {
 }
 
 // openKeys opens the store with this host's certificate and the authorities that it trusts.
-func openKeys(in *cluster, c *config.Config, gossipKeys [][]byte, log zerolog.Logger) (*keysAPI, error) {
-	b := &keysAPI{cluster: in, gossipKeys: gossipKeys, contacts: openContacts(c.Cluster.DataDir, log), log: log}
+func openKeys(in *membership.Cluster, c *config.Config, gossipKeys [][]byte, log zerolog.Logger) (*keysAPI, error) {
+	b := &keysAPI{Cluster: in, gossipKeys: gossipKeys, contacts: openContacts(c.Cluster.DataDir, log), log: log}
 	if !c.TLS.On() {
 		return b, nil
 	}
 	var err error
-	if b.store, err = pki.OpenStore(in.host, pki.Files{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key}, c.Cluster.DataDir); err != nil {
+	if b.store, err = pki.OpenStore(in.Host, pki.Files{CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key}, c.Cluster.DataDir); err != nil {
 		log.Error().Err(err).Msg("certificate of this host: the files in [tls] are used, because they are newer")
 	}
 	b.serverTLS, b.clientTLS, err = api.NewTLS(api.TLSOptions{
-		CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key, Read: b.credentials, Host: in.host, Member: in.isMember, Withdrawn: b.withdrawn,
+		CA: c.TLS.CA, Cert: c.TLS.Cert, Key: c.TLS.Key, Read: b.credentials, Host: in.Host, Member: in.IsMember, Withdrawn: b.withdrawn,
 	})
 	return b, err
 }
@@ -113,7 +114,7 @@ func (b *keysAPI) behind() string {
 			continue
 		}
 		cert, err := fs.ReadFile(b.root, f.cert)
-		if err == nil && pki.IsFor(cert, b.host, c.CA) && !(bytes.Equal(ca, c.CA) && bytes.Equal(cert, c.Cert)) {
+		if err == nil && pki.IsFor(cert, b.Host, c.CA) && !(bytes.Equal(ca, c.CA) && bytes.Equal(cert, c.Cert)) {
 			late = append(late, "/"+path.Dir(f.cert))
 		}
 	}
@@ -131,10 +132,10 @@ func (b *keysAPI) KeyRound(ctx context.Context) (wire.KeyRound, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	r := wire.KeyRound{Trust: b.store.Trust()}
-	for _, m := range b.gossip.Members() {
+	for _, m := range b.Gossip.Members() {
 		r.Hosts = append(r.Hosts, wire.KeyAnswer{Host: m.Host, State: m.State})
 	}
-	askEach(r.Hosts, func(h *wire.KeyAnswer) {
+	membership.AskEach(r.Hosts, func(h *wire.KeyAnswer) {
 		if h.State == ft.StateDead {
 			h.Error = "it is away"
 			return
@@ -150,7 +151,7 @@ func (b *keysAPI) KeyRound(ctx context.Context) (wire.KeyRound, error) {
 }
 
 func (b *keysAPI) keysOf(ctx context.Context, h ft.HostID) (wire.HostKeys, error) {
-	if h == b.host {
+	if h == b.Host {
 		return b.Keys(ctx)
 	}
 	return b.peers.To(h).Keys(ctx)
@@ -158,7 +159,7 @@ func (b *keysAPI) keysOf(ctx context.Context, h ft.HostID) (wire.HostKeys, error
 
 // TakeCertificate starts to use a new certificate, or forwards it to the host that it is for.
 func (b *keysAPI) TakeCertificate(ctx context.Context, c wire.HostCertificate) error {
-	if c.Host != b.host {
+	if c.Host != b.Host {
 		if _, ok := b.Member(c.Host); !ok {
 			return input("certificate: %q is not a host", c.Host)
 		}

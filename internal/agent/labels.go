@@ -43,7 +43,7 @@ func (n *placeNow) set(p place) {
 // apply at the next start.
 func (a *Agent) Reload(c *config.Config) error {
 	p := a.labelsAndCordon(c)
-	if err := a.gossip.SetLabels(p.labels); err != nil {
+	if err := a.Gossip.SetLabels(p.labels); err != nil {
 		return err
 	}
 	a.place.set(p)

@@ -15,12 +15,13 @@ import (
 	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
+	"ftagent/internal/membership"
 	"ftagent/internal/metrics"
 )
 
 // lead is what this host does while it leads. It exists on voters only.
 type lead struct {
-	*cluster
+	*membership.Cluster
 	fenceDevices
 	cfg        *config.Config
 	peers      *peers
@@ -56,7 +57,7 @@ type lead struct {
 
 func newLead(a *Agent) *lead {
 	return &lead{
-		cluster: a.cluster, fenceDevices: a.fenceDevices, cfg: a.cfg, peers: a.peers, metrics: a.metrics, reportSoon: a.reportSoon,
+		Cluster: a.Cluster, fenceDevices: a.fenceDevices, cfg: a.cfg, peers: a.peers, metrics: a.metrics, reportSoon: a.reportSoon,
 		full: a.full, keys: a.keys, log: a.component("leader"), wake: a.wakeLead,
 		watchers: map[chan struct{}]bool{}, fences: map[ft.HostID]*fencing{}, shown: map[ft.HostID]*x509.Certificate{},
 	}
@@ -79,9 +80,9 @@ func (l *lead) Run(ctx context.Context) error {
 			return nil
 		case <-l.wake:
 			counted = false // a report does not change the membership
-		case <-l.voter.Changed():
+		case <-l.Voter.Changed():
 			look = true // an operator may have changed something
-		case <-l.gossip.Changed():
+		case <-l.Gossip.Changed():
 		case <-tick.C:
 		}
 		if term, ok := l.reign(ctx); ok {
@@ -90,7 +91,7 @@ func (l *lead) Run(ctx context.Context) error {
 			}
 			l.align(ctx, term)
 			l.beginFences(ctx, &orders)
-			ledger := l.voter.Ledger()
+			ledger := l.Voter.Ledger()
 			// Building a view costs O(hosts and pairs), and reports arrive all the time.
 			confirmed := l.takeConfirmation()
 			if l.takeUrgent() || look || confirmed || running(ledger) || time.Since(looked) >= leader.LookEvery {
@@ -163,7 +164,7 @@ func (l *lead) autoStatus() *ft.AutoStatus {
 // reign reports whether we lead. It settles a new term first: everything that earlier leaders committed must be in our
 // ledger before we act on it.
 func (l *lead) reign(ctx context.Context) (ft.Term, bool) {
-	leads, term := l.voter.IsLeader()
+	leads, term := l.Voter.IsLeader()
 	l.mu.Lock()
 	known := l.term
 	if !leads {
@@ -182,7 +183,7 @@ func (l *lead) reign(ctx context.Context) (ft.Term, bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
-	if err := l.voter.Settle(ctx); err != nil {
+	if err := l.Voter.Settle(ctx); err != nil {
 		l.log.Warn().Err(err).Msg("leadership not settled yet")
 		return 0, false
 	}
@@ -194,7 +195,7 @@ func (l *lead) reign(ctx context.Context) (ft.Term, bool) {
 	l.mu.Unlock()
 	l.log.Info().Uint64("term", uint64(term)).Msg("leading")
 	l.reigns = time.Now()
-	l.gossip.SetLeadership(ft.Leadership{Leader: l.host, Term: term})
+	l.Gossip.SetLeadership(ft.Leadership{Leader: l.Host, Term: term})
 	l.reportSoon.kick()
 	return term, true
 }
@@ -209,7 +210,7 @@ func (l *lead) leading() bool {
 // take stores a host's report if it is the newest one. A nil error tells the host that a leader with quorum has just
 // heard it: its COLO primaries need not halt, and none of them is failed over for a while.
 func (l *lead) take(r ft.Report) error {
-	if !l.voter.HasQuorum() {
+	if !l.Voter.HasQuorum() {
 		return errNotLeading
 	}
 	l.mu.Lock()
@@ -230,20 +231,20 @@ func (l *lead) take(r ft.Report) error {
 
 // view returns what this leader knows now.
 func (l *lead) view() ft.View {
-	members := l.gossip.Members()
-	ledger := l.voter.Ledger()
+	members := l.Gossip.Members()
+	ledger := l.Voter.Ledger()
 	in := leader.Inputs{
 		Now: time.Now(), Policy: l.cfg.Policy.Policy, Members: members, Settle: leader.SettleFor, MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
-		Quorum: l.voter.HasQuorum(), Run: ledger.Run, Record: ledger.Record, Controls: ledger.Controls, Rules: l.cfg.Rules, Alarms: slices.Concat(l.gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.keyAlarms()),
+		Quorum: l.Voter.HasQuorum(), Run: ledger.Run, Record: ledger.Record, Controls: ledger.Controls, Rules: l.cfg.Rules, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.keyAlarms()),
 		Records: ledger.Records, COLOStrict: l.cfg.COLO.Mode == "strict",
 	}
 	in.Policy.COLOBandwidthMiB, in.Policy.BandwidthMiB = int64(l.cfg.COLO.Bandwidth), int64(l.cfg.Migration.Bandwidth)
-	for _, h := range l.gossip.Availabilities() {
+	for _, h := range l.Gossip.Availabilities() {
 		in.Availabilities = append(in.Availabilities, h.Availability)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	in.Leadership = ft.Leadership{Leader: l.host, Term: l.term}
+	in.Leadership = ft.Leadership{Leader: l.Host, Term: l.term}
 	in.MembersSince = l.noteMembers(members, in.Now)
 	for _, r := range l.reports {
 		in.Reports = append(in.Reports, r)
@@ -260,7 +261,7 @@ func (l *lead) holds(v *ft.View) string {
 
 // countMembers notes who is alive even if nobody asks for a view. Otherwise the first view would show all hosts as new.
 func (l *lead) countMembers() {
-	members := l.gossip.Members()
+	members := l.Gossip.Members()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.noteMembers(members, time.Now())
@@ -334,7 +335,7 @@ func (l *lead) step(ctx context.Context, orders *sync.WaitGroup, state leader.St
 func (l *lead) propose(ctx context.Context, e ledger.Entry) error {
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
-	return l.voter.Propose(ctx, e)
+	return l.Voter.Propose(ctx, e)
 }
 
 func (l *lead) logEntry(e ledger.Entry) {

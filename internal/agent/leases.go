@@ -23,7 +23,7 @@ func (a *Agent) buildLeases(bootID, contactDir string) error {
 		return err
 	}
 	o := lease.Options{
-		Name: a.host, Host: leaseHost{a.guests}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
+		Name: a.Host, Host: leaseHost{a.guests}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
 		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("guard"),
 	}
 	if contactDir != "" {
@@ -46,12 +46,12 @@ func (a *Agent) buildLeases(bootID, contactDir string) error {
 
 // askLeader sends a request for a lease to the leader.
 func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-	l := a.leadership()
+	l := a.Leadership()
 	switch l.Leader {
 	case "":
 		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
-	case a.host:
-		return leaderAPI{a.lead}.MayServe(ctx, a.host, q)
+	case a.Host:
+		return leaderAPI{a.lead}.MayServe(ctx, a.Host, q)
 	}
 	return a.peers.To(l.Leader).MayServe(ctx, q)
 }

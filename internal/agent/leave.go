@@ -6,5 +6,5 @@ import "ftagent/internal/promote"
 func (a *Agent) leave() *promote.Leave {
 	inGuests, _ := a.o.Hypervisor.(promote.GuestAgent) // a hypervisor in memory has none
 	c := a.cfg.Group
-	return &promote.Leave{Host: a.host, Programs: c.Programs, InGuest: c.InGuest, Guests: inGuests, Timeout: c.Timeout}
+	return &promote.Leave{Host: a.Host, Programs: c.Programs, InGuest: c.InGuest, Guests: inGuests, Timeout: c.Timeout}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/planner"
 	"ftagent/internal/wire"
 )
@@ -102,7 +103,7 @@ func (l *lead) objections(ctx context.Context, v *ft.View, plan ft.Plan, guests 
 	for i, m := range plan.Moves {
 		all[i] = asked{move: m, guest: &guests[slices.IndexFunc(guests, func(g planner.Leaver) bool { return g.Guest.Name == m.Pair })]}
 	}
-	askEach(all, func(q *asked) {
+	membership.AskEach(all, func(q *asked) {
 		o := question(v, q.guest.Guest, q.move)
 		o.Level, o.Keys = ft.LevelHost, nil // the plan has kept pairs and groups apart
 		list, err := l.peers.preflight(ctx, o)

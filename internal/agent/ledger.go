@@ -16,7 +16,7 @@ func (l *lead) write(ctx context.Context, e ledger.Entry) error {
 	l.mu.Lock()
 	e.Term = l.term
 	l.mu.Unlock()
-	e.Leader, e.At = l.host, time.Now().Truncate(time.Millisecond)
+	e.Leader, e.At = l.Host, time.Now().Truncate(time.Millisecond)
 	if err := l.mayWrite(e); err != nil {
 		return err
 	}

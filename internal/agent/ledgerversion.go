@@ -29,13 +29,13 @@ type ledgers struct {
 }
 
 func (l *lead) ledgers(own ledger.Ledger) (is ledgers) {
-	voters := l.voter.Voters()
+	voters := l.Voter.Voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, v := range voters {
 		r, heard := l.reports[v]
 		switch of := r.Report.Ledger; {
-		case v == l.host:
+		case v == l.Host:
 		case !heard:
 			is.unheard = append(is.unheard, v)
 		case time.Since(r.At) >= unheardFor: // treated like one that this leader has never heard
@@ -53,7 +53,7 @@ func (l *lead) ledgers(own ledger.Ledger) (is ledgers) {
 // align raises the ledger to the newest version as soon as every voter can apply it. It also aligns the ledgers again
 // when a voter has come back from an older agent.
 func (l *lead) align(ctx context.Context, term ft.Term) {
-	own := l.voter.Ledger()
+	own := l.Voter.Ledger()
 	is := l.ledgers(own)
 	if len(is.older) > 0 || len(is.unheard) > 0 && time.Since(l.reigns) < unheardFor || time.Since(l.aligned) < alignAgain {
 		return
@@ -63,7 +63,7 @@ func (l *lead) align(ctx context.Context, term ft.Term) {
 	if is.ahead != "" {
 		l.aligned = time.Now()
 		l.log.Warn().Str("to", string(is.ahead)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
-		if err := l.voter.Transfer(ctx, is.ahead); err != nil {
+		if err := l.Voter.Transfer(ctx, is.ahead); err != nil {
 			l.log.Warn().Err(err).Msg("leadership not handed over")
 		}
 		return
@@ -71,14 +71,14 @@ func (l *lead) align(ctx context.Context, term ft.Term) {
 	if own.Version >= ft.LedgerNewest && own.Cluster != "" && !is.behind {
 		return
 	}
-	e := ledger.Entry{Term: term, Leader: l.host, Version: ft.LedgerNewest, Target: string(l.birth())}
+	e := ledger.Entry{Term: term, Leader: l.Host, Version: ft.LedgerNewest, Target: string(l.NewID())}
 	e.At = time.Now().Truncate(time.Millisecond)
-	if err := l.voter.Align(ctx, e); err != nil {
+	if err := l.Voter.Align(ctx, e); err != nil {
 		l.log.Warn().Err(err).Msg("ledger not raised")
 		return
 	}
 	l.aligned = time.Now()
-	l.noteCluster()
+	l.LearnID()
 	l.log.Info().Int("version", e.Version).Msg("every voter has the same ledger, of the newest version")
 }
 
@@ -89,7 +89,7 @@ func (l *lead) mayWrite(e ledger.Entry) error {
 	if e.Needs() <= ft.LedgerReleased {
 		return nil
 	}
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
 		return nil
 	}
@@ -110,13 +110,13 @@ func (l *lead) mayWrite(e ledger.Entry) error {
 
 // olderVoters returns alarms for the voters that keep the ledger from its newest version.
 func (l *lead) olderVoters() (out []ft.Alarm) {
-	for _, h := range l.ledgers(l.voter.Ledger()).older {
+	for _, h := range l.ledgers(l.Voter.Ledger()).older {
 		l.mu.Lock()
 		version := l.reports[h].Report.Version
 		l.mu.Unlock()
 		out = append(out, ft.Alarm{
 			Code: ft.AlarmVersion, Host: h,
-			Text: fmt.Sprintf("it is a voter, and its agent (%s) is older than that of %s: newer features such as mirrored guests and fencing are not available until you upgrade ftagent there", version, l.host),
+			Text: fmt.Sprintf("it is a voter, and its agent (%s) is older than that of %s: newer features such as mirrored guests and fencing are not available until you upgrade ftagent there", version, l.Host),
 		})
 	}
 	return out

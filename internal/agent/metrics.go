@@ -67,15 +67,15 @@ func metricsAddress(bind, api string) string {
 
 // sample returns this agent's metrics.
 func (a *Agent) sample(context.Context) metrics.Sample {
-	s := metrics.Sample{Version: a.o.Version, Term: a.leadership().Term, Certificates: a.keys.certificateEnds()}
+	s := metrics.Sample{Version: a.o.Version, Term: a.Leadership().Term, Certificates: a.keys.certificateEnds()}
 	if last := a.health.last.Load(); last != nil {
 		s.LibvirtUp = last.Availability.Hypervisor == ""
 		if last.GuestsKnown {
 			s.Guests = active(last.Guests)
 		}
 	}
-	if a.voter.Seat() != "" {
-		s.Voter = &metrics.Voter{Quorum: a.voter.HasQuorum(), LedgerVersion: max(a.voter.Ledger().Version, ft.LedgerReleased)}
+	if a.Voter.Seat() != "" {
+		s.Voter = &metrics.Voter{Quorum: a.Voter.HasQuorum(), LedgerVersion: max(a.Voter.Ledger().Version, ft.LedgerReleased)}
 	}
 	if a.lead.leading() {
 		s.Leads, s.Cluster = true, a.lead.sample()
@@ -123,7 +123,7 @@ func (b *keysAPI) certificateEnds() map[string]time.Time {
 // sample returns the leader's metrics of the cluster, all from one view.
 func (l *lead) sample() *metrics.Cluster {
 	begun := time.Now()
-	v, ledger := l.view(), l.voter.Ledger()
+	v, ledger := l.view(), l.Voter.Ledger()
 	c := &metrics.Cluster{
 		Status: l.status(v, ledger), Lags: map[string]time.Duration{}, NPlusOne: map[string]bool{},
 		Held: ledger.Run != nil && ledger.Run.Outcome == ft.RunRunning && l.holds(&v) != "",

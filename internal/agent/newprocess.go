@@ -47,7 +47,7 @@ func (l *lead) newProcess(ctx context.Context, v *ft.View, guest ft.Pair, wish w
 		o := question(v, asMoved(guest), ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, From: guest.Primary.Host, To: p.Via, Kind: ft.KindMove, Unpaired: true})
 		list, err := l.peers.preflight(ctx, o)
 		if ft.UnknownField(err) != "" {
-			return p, fmt.Errorf("ftagent on %s is older than on %s: upgrade it", o.Move.From, l.host)
+			return p, fmt.Errorf("ftagent on %s is older than on %s: upgrade it", o.Move.From, l.Host)
 		}
 		if err != nil {
 			return p, fmt.Errorf("preflight on %s: %w", o.Move.From, err)

@@ -92,7 +92,7 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		committed := n.told(c.Name)
 		m, told := r.news(wrong, committed, time.Now())
 		if len(m.Began)+len(m.Over) > 0 {
-			m.By, m.Cluster = n.lead.host, string(n.lead.voter.Ledger().Cluster)
+			m.By, m.Cluster = n.lead.Host, string(n.lead.Voter.Ledger().Cluster)
 			if err := r.deliver(m, committed, func(m notify.Message) error { return n.send(ctx, target(c), m) }); err != nil {
 				n.log.Warn().Err(err).Str("notify", c.Name).Str("title", m.Title).Dur("again_in", wait).Msg("the notification was not sent")
 				next, wait = wait, min(2*wait, notifyAgainMax)
@@ -122,7 +122,7 @@ func target(c config.Notify) notify.Target {
 
 // told returns the conditions that a target was notified of.
 func (n *notifier) told(name string) []string {
-	for _, t := range n.lead.voter.Ledger().Notified {
+	for _, t := range n.lead.Voter.Ledger().Notified {
 		if t.Target == name {
 			return t.Keys
 		}
@@ -243,7 +243,7 @@ func (b leaderAPI) TestNotify(ctx context.Context, r wire.NotifyTest) (out []wir
 		return nil, err
 	}
 	is := ft.Condition{Key: "test/ftctl/notify", Kind: "test", Text: strings.TrimSpace("this is a test, and nothing is wrong " + byWhom(r.By))}
-	m := notify.Message{Version: 1, By: b.host, At: time.Now().UTC(), Title: is.Text, Began: []ft.Condition{is}, Over: []string{}}
+	m := notify.Message{Version: 1, By: b.Host, At: time.Now().UTC(), Title: is.Text, Began: []ft.Condition{is}, Over: []string{}}
 	m.Labelled = map[string][]string{is.Key: nil}
 	for _, c := range b.cfg.Notify {
 		if r.Name != "" && r.Name != c.Name {
@@ -256,7 +256,7 @@ func (b leaderAPI) TestNotify(ctx context.Context, r wire.NotifyTest) (out []wir
 		out = append(out, result)
 	}
 	if len(out) == 0 && r.Name != "" {
-		return nil, input("notify: %q is not the name of a [[notify]] on %s", r.Name, b.host)
+		return nil, input("notify: %q is not the name of a [[notify]] on %s", r.Name, b.Host)
 	}
 	return out, nil
 }

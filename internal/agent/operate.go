@@ -58,7 +58,7 @@ func (l *lead) pause(ctx context.Context, o wire.Operation) (wire.Operated, erro
 	if o.ForS < 0 || o.ForS > int64(pauseMax/time.Second) {
 		return wire.Operated{}, input("pause for %d s: want more than 0 and at most %v; without a time the pause lasts until somebody resumes", o.ForS, pauseMax)
 	}
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	if why := paused(committed, now); why != "" && o.ForS == 0 && o.Reason == "" {
 		return wire.Operated{Text: why + " (already)"}, nil
 	}
@@ -94,7 +94,7 @@ func underWay(run *ft.Run, until string) string {
 }
 
 func (l *lead) resume(ctx context.Context, o wire.Operation) (wire.Operated, error) {
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	brake := l.confirm()
 	if committed.Controls.Pause == nil && brake != "" {
 		return wire.Operated{Changed: true, Text: "resumed, though " + brake}, nil
@@ -121,7 +121,7 @@ func (l *lead) maintain(ctx context.Context, o wire.Operation) (wire.Operated, e
 	if err := m.Check(); err != nil {
 		return wire.Operated{}, input("maintain: %v", err)
 	}
-	was := l.voter.Ledger().Controls.Maintenance
+	was := l.Voter.Ledger().Controls.Maintenance
 	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: m, Stamped: stamp(o)}); err != nil {
 		if errors.Is(err, ledger.ErrMaintenance) {
 			return wire.Operated{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: err.Error() + ": see ftctl maintain status"}
@@ -133,7 +133,7 @@ func (l *lead) maintain(ctx context.Context, o wire.Operation) (wire.Operated, e
 
 // cancel ends a plan. undrain is the drain whose end is the reason; empty: an operator cancels the plan itself.
 func (l *lead) cancel(ctx context.Context, o wire.Operation, undrain string) (wire.Operated, error) {
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	run := committed.Run
 	if follows := leader.MayFollow(run, l.settings(), time.Now()); follows && (o.Target == "" || o.Target == run.Plan.ID) {
 		return l.endPlan(ctx, o, run, undrain)
@@ -151,8 +151,8 @@ func (l *lead) cancel(ctx context.Context, o wire.Operation, undrain string) (wi
 		return is, nil
 	}
 	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Abort: o.Abort, Target: undrain, Stamped: stamp(o)})
-	if now := l.voter.Ledger().Run; err != nil && now != nil && now.Name() == run.Name() && now.Outcome != ft.RunRunning {
-		return notRunning(l.voter.Ledger(), run.Plan.ID) // it has ended meanwhile
+	if now := l.Voter.Ledger().Run; err != nil && now != nil && now.Name() == run.Name() && now.Outcome != ft.RunRunning {
+		return notRunning(l.Voter.Ledger(), run.Plan.ID) // it has ended meanwhile
 	}
 	if err != nil {
 		return wire.Operated{}, unwritten(err, "the plan is cancelled")
@@ -164,7 +164,7 @@ func (l *lead) cancel(ctx context.Context, o wire.Operation, undrain string) (wi
 // endPlan makes sure that no other plan follows one that has ended incomplete.
 func (l *lead) endPlan(ctx context.Context, o wire.Operation, run *ft.Run, undrain string) (wire.Operated, error) {
 	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Target: undrain, Stamped: stamp(o)})
-	if now := l.voter.Ledger().Run; err != nil && now != nil && now.Name() != run.Name() {
+	if now := l.Voter.Ledger().Run; err != nil && now != nil && now.Name() != run.Name() {
 		o.Target = ""
 		return l.cancel(ctx, o, undrain) // the plan that follows has begun meanwhile
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/page"
 	"ftagent/internal/wire"
 )
@@ -39,7 +40,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := page.Options{Host: a.host, Source: pageSource{a.cluster, leaderAPI{a.lead}, a.peers}, Token: token, Names: a.ownNames()}
+	o := page.Options{Host: a.Host, Source: pageSource{a.Cluster, leaderAPI{a.lead}, a.peers}, Token: token, Names: a.ownNames()}
 	if !a.cfg.Page.Local() {
 		o.TLS = a.keys.serverTLS.Clone()
 		ca, err := a.keys.store.Authorities()
@@ -56,7 +57,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 
 // ownNames returns the names under which a browser may use this host.
 func (a *Agent) ownNames() []string {
-	names := append([]string{string(a.host)}, a.cfg.Page.Names...)
+	names := append([]string{string(a.Host)}, a.cfg.Page.Names...)
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, name)
 	}
@@ -72,16 +73,16 @@ func (a *Agent) listenPage(ctx context.Context) (net.Listener, error) {
 
 // pageSource asks the leader, on whichever host it is.
 type pageSource struct {
-	*cluster
+	*membership.Cluster
 	lead  leaderAPI
 	peers *peers
 }
 
 func (s pageSource) leader() (page.Source, error) {
-	switch l := s.leadership(); l.Leader {
+	switch l := s.Leadership(); l.Leader {
 	case "":
 		return nil, errors.New("none is known")
-	case s.host:
+	case s.Host:
 		return s.lead, nil
 	default:
 		return s.peers.To(l.Leader), nil

@@ -42,7 +42,7 @@ func (b leaderAPI) SetPair(ctx context.Context, p wire.PairSet) error {
 		return input("both halves are on %s: the halves of a pair run on two hosts", p.Primary.Host)
 	}
 	v := l.view()
-	committed := b.voter.Ledger()
+	committed := b.Voter.Ledger()
 	record := committed.ServeRecord(p.Name)
 	if record.Failing() {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("a failover of %s to %s is under way", p.Name, record.Failover.To), Hint: "see ftctl events --kind failover"}
@@ -168,7 +168,7 @@ func (b leaderAPI) UnsetPair(ctx context.Context, name string) error {
 			}
 		}
 	}
-	record := l.voter.Ledger().Record
+	record := l.Voter.Ledger().Record
 	_, recorded := record.Status(name)
 	if len(halves) == 0 && !over && !recorded {
 		return noPair(&v, name)
@@ -205,7 +205,7 @@ func (l *lead) endCopies(ctx context.Context, v *ft.View, pair string) error {
 			}
 		}
 	}
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	if last.Generation <= committed.ServeRecord(pair).Generation {
 		return nil
 	}
@@ -238,7 +238,7 @@ func (l *lead) strike(ctx context.Context, pair string) error {
 	for clean := 0; clean < 2; {
 		v := l.view()
 		p := ft.PairByName(v.Snapshot.Pairs, pair)
-		record := l.voter.Ledger().Record
+		record := l.Voter.Ledger().Record
 		if _, recorded := record.Status(pair); p != nil && p.Unseen == "" {
 			clean = 0
 		} else if recorded {
@@ -260,7 +260,7 @@ func (l *lead) strike(ctx context.Context, pair string) error {
 
 // SetGuestPair writes the metadata of a guest of this host, for the leader.
 func (b *guestAPI) SetGuestPair(ctx context.Context, peer ft.HostID, domain string, mark *ft.PairMark) error {
-	if err := b.onlyLeader(peer, "marks guests"); err != nil {
+	if err := b.OnlyLeader(peer, "marks guests"); err != nil {
 		return err
 	}
 	return b.setGuestPair(ctx, domain, mark)
@@ -286,5 +286,5 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, mark *ft.Pai
 			return b.hypervisor.SetPair(ctx, g.UUID, mark)
 		}
 	}
-	return input("no guest %q on %s", domain, b.host)
+	return input("no guest %q on %s", domain, b.Host)
 }

@@ -51,7 +51,7 @@ func (b leaderAPI) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, er
 	}
 	var plan ft.Plan
 	if r.Protect != nil && r.Protect.Host == "" {
-		plan, err = planner.Plan(planner.AfterNewProcess(v.Snapshot, l.voter.Ledger().Run, r.Protect.Pair), o)
+		plan, err = planner.Plan(planner.AfterNewProcess(v.Snapshot, l.Voter.Ledger().Run, r.Protect.Pair), o)
 	}
 	if err == nil && len(plan.Moves) == 0 { // only that host is left, and somebody may have deleted the images
 		plan, err = planner.Plan(v.Snapshot, o)
@@ -89,7 +89,7 @@ func settled(v *ft.View) error {
 
 // keep stores a plan, unless it is stored already. Its id is derived from its content.
 func (l *lead) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r wire.PlanRequest) error {
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	if len(plan.Moves) == 0 || committed.Stored(plan.ID) != nil {
 		return nil
 	}
@@ -110,7 +110,7 @@ func (b leaderAPI) Plans(context.Context) (wire.PlanList, error) {
 	if _, err := b.leading(); err != nil {
 		return wire.PlanList{}, err
 	}
-	ledger := b.voter.Ledger()
+	ledger := b.Voter.Ledger()
 	list := wire.PlanList{Stored: append([]ft.StoredPlan{}, ledger.Plans...), History: ledger.History}
 	if ledger.Run != nil {
 		sum := ledger.Run.Summary()
@@ -124,7 +124,7 @@ func (b leaderAPI) Plan(_ context.Context, id string) (ft.Plan, error) {
 	if _, err := b.leading(); err != nil {
 		return ft.Plan{}, err
 	}
-	ledger := b.voter.Ledger()
+	ledger := b.Voter.Ledger()
 	if p := ledger.Stored(id); p != nil {
 		return p.Plan, nil
 	}
@@ -144,7 +144,7 @@ func (b leaderAPI) Apply(ctx context.Context, id string, r wire.ApplyRequest) er
 	if err != nil {
 		return err
 	}
-	committed := b.voter.Ledger()
+	committed := b.Voter.Ledger()
 	p := committed.Stored(id)
 	if p == nil {
 		return unknownPlan(id)
@@ -155,7 +155,7 @@ func (b leaderAPI) Apply(ctx context.Context, id string, r wire.ApplyRequest) er
 	run := &ft.Run{Plan: p.Plan, Pairs: p.Pairs, By: r.By, Drain: p.Drain}
 	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryRun, Stamped: ft.Stamped{By: r.By}, Run: run}); err != nil {
 		if errors.Is(err, ledger.ErrBusy) {
-			return busy(l.voter.Ledger().Run)
+			return busy(l.Voter.Ledger().Run)
 		}
 		return unwritten(err, "the plan starts")
 	}

@@ -49,7 +49,7 @@ func (b *hostAPI) probeHosts(ctx context.Context, to []ft.HostID, ask wire.Probe
 	var out sync.WaitGroup
 	for i, h := range to {
 		all[i].To = h
-		if h == b.host {
+		if h == b.Host {
 			all[i].Agent = "it is this host"
 			continue
 		}
@@ -128,7 +128,7 @@ func (b *hostAPI) judgeProbe(ctx context.Context, n ft.GuestNeeds) []ft.Check {
 	defer cancel()
 	has, err := b.info.Offer(ctx, n)
 	if err != nil {
-		return []ft.Check{{Code: ft.RefusedHypervisor, Result: ft.CheckWarning, Host: b.host, Text: err.Error()}}
+		return []ft.Check{{Code: ft.RefusedHypervisor, Result: ft.CheckWarning, Host: b.Host, Text: err.Error()}}
 	}
-	return livemigrate.JudgeNeeds(b.host, n, has)
+	return livemigrate.JudgeNeeds(b.Host, n, has)
 }

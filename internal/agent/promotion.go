@@ -16,7 +16,7 @@ import (
 func (a *Agent) buildPromotions() (err error) {
 	inGuests, _ := a.o.Hypervisor.(promote.GuestAgent) // a hypervisor in memory has none
 	a.promotions, err = promote.New(promote.Options{
-		Host: a.host, Programs: a.cfg.Promotion.Programs, Timeout: a.cfg.Promotion.Timeout,
+		Host: a.Host, Programs: a.cfg.Promotion.Programs, Timeout: a.cfg.Promotion.Timeout,
 		Memory:  filepath.Join(a.cfg.Cluster.DataDir, "promotions"),
 		InGuest: a.cfg.Promotion.InGuest, Guests: inGuests,
 		Done: a.guests.promoted, Changed: func() { a.reportSoon.kick(); a.wakeLead.kick() }, Log: a.component("promote"),
@@ -53,19 +53,19 @@ func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire
 	if err := b.terms.Admit(r.Term); err != nil {
 		return err
 	}
-	if err := b.onlyLeader(peer, "promotes"); err != nil {
+	if err := b.OnlyLeader(peer, "promotes"); err != nil {
 		return err
 	}
 	g, err := b.hypervisor.Guest(ctx, r.UUID)
 	if err != nil {
 		if b.hypervisor.IsNoGuest(err) {
-			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s has no guest %s", b.host, r.UUID)}
+			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s has no guest %s", b.Host, r.UUID)}
 		}
 		return err
 	}
 	m := g.Pair
 	if m == nil || m.Name != r.Pair || m.Mechanism.OneGuest() {
-		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: fmt.Sprintf("%s on %s does not belong to the replicated pair %s", g.Name, b.host, r.Pair)}
+		return &ft.Refusal{Code: ft.RefusedNotSecondary, Detail: fmt.Sprintf("%s on %s does not belong to the replicated pair %s", g.Name, b.Host, r.Pair)}
 	}
 	if m.Role == ft.RolePrimary {
 		b.reportSoon.kick() // it is the wanted one
@@ -74,7 +74,7 @@ func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire
 	is, known := b.promotions.Known(g.UUID, r.Promotion.ID)
 	if !known {
 		if g.State != ft.GuestRunning {
-			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s on %s is %v", g.Name, b.host, g.State)}
+			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s on %s is %v", g.Name, b.Host, g.State)}
 		}
 		if err := b.stillWanted(ctx, r); err != nil {
 			return err

@@ -90,7 +90,7 @@ func (b leaderAPI) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Pro
 // may still have a secondary of the same guest: beginAgain returns its generation, makes it obsolete, and the new pair
 // counts on from there.
 func (l *lead) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest) (before int, err error) {
-	committed, pair := l.voter.Ledger(), ft.PairName(g.Name)
+	committed, pair := l.Voter.Ledger(), ft.PairName(g.Name)
 	w := committed.ServeRecord(pair)
 	if w.UUID == g.UUID && !w.Replicated {
 		before = max(w.Generation, w.Served, w.Guest.Generation)
@@ -116,7 +116,7 @@ func (l *lead) restore(ctx context.Context, m leader.Restore) {
 
 // endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
 func (l *lead) endProtection(ctx context.Context, v *ft.View, pair string) error {
-	committed := l.voter.Ledger()
+	committed := l.Voter.Ledger()
 	w := committed.ServeRecord(pair)
 	if w.Count == 0 || w.Replicated {
 		return nil
@@ -240,7 +240,7 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 	read, err := l.peers.readGuest(ctx, host, req)
 	switch {
 	case ft.UnknownField(err) == "kind":
-		return read, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s and does not support %v pairs: upgrade it", host, l.host, kind)}
+		return read, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s and does not support %v pairs: upgrade it", host, l.Host, kind)}
 	case err != nil:
 		return read, fmt.Errorf("guest %s on %s: %w", g.Name, host, err)
 	}
@@ -250,10 +250,10 @@ func (l *lead) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.G
 // ReadGuest says what the definition of a guest of this host means for COLO.
 func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
 	if b.colo == nil {
-		return ft.GuestSpec{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.host)}
+		return ft.GuestSpec{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no COLO pair", b.Host)}
 	}
 	if c, ok := b.hypervisor.(*virt.Client); ok { // the guest's QEMU need not be the one that this host reports about
-		if no := c.UnableFor(ctx, r.UUID).Refusal(b.host, cmp.Or(r.Kind, ft.MechanismCOLO)); no != nil {
+		if no := c.UnableFor(ctx, r.UUID).Refusal(b.Host, cmp.Or(r.Kind, ft.MechanismCOLO)); no != nil {
 			return ft.GuestSpec{}, no
 		}
 	}

@@ -60,7 +60,7 @@ func (h *host) noLink(g ft.Guest) []string {
 // Medium answers the host of a guest's replica about one of the guest's read-only images.
 func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
 	if b.colo == nil || b.colo.medium == nil {
-		return wire.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
+		return wire.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.Host)}
 	}
 	return b.colo.medium(ctx, r)
 }

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
@@ -22,21 +23,21 @@ func (b voterAPI) Recovery(ctx context.Context) (wire.Recovery, error) {
 
 // recovery also returns the seats of the other voters that can be reached, and all hosts that are heard.
 func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]string, []otherHost) {
-	voters, own, seats := b.voter.Voters(), b.ledgerOf(), map[ft.HostID]string{}
-	for _, seat := range b.voter.Seats() {
+	voters, own, seats := b.Voter.Voters(), b.LedgerState(), map[ft.HostID]string{}
+	for _, seat := range b.Voter.Seats() {
 		if seat.Votes {
 			seats[seat.Host] = seat.ID
 		}
 	}
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
-	is := wire.Recovery{Host: b.host, There: []ft.HostID{}, Missing: []ft.HostID{}}
+	is := wire.Recovery{Host: b.Host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
 	begins := own.ServerID == "" && (b.LedgerLost()) // a new ledger
 	if is.Refused = b.continues(others, begins); is.Refused != "" {
 		return is, nil, others
 	}
 	if begins {
-		is.There, is.Missing = append(is.There, b.host), append(is.Missing, b.missing()...)
+		is.There, is.Missing = append(is.There, b.Host), append(is.Missing, b.Missing()...)
 		for _, o := range others {
 			if o.err != nil { // it may be recovered itself
 				is.Missing = append(is.Missing, o.Host)
@@ -44,11 +45,11 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 		}
 		return is, nil, others
 	}
-	if events := b.voter.Ledger().Events; len(events) > 0 {
+	if events := b.Voter.Ledger().Events; len(events) > 0 {
 		is.Newest = events[len(events)-1].At
 	}
 	for _, v := range voters {
-		if v == b.host {
+		if v == b.Host {
 			is.There, able = append(is.There, v), append(able, v)
 			delete(seats, v)
 			continue
@@ -73,9 +74,9 @@ func (b voterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 			seats[v] = of.Ledger.ServerID
 		}
 	}
-	switch l := b.voter.Leadership(); {
-	case own.ServerID == "" || !slices.Contains(voters, b.host):
-		is.Refused = fmt.Sprintf("%s is not a voter: run this on a remaining voter", b.host)
+	switch l := b.Voter.Leadership(); {
+	case own.ServerID == "" || !slices.Contains(voters, b.Host):
+		is.Refused = fmt.Sprintf("%s is not a voter: run this on a remaining voter", b.Host)
 	case l.Leader != "":
 		is.Refused = fmt.Sprintf("%s is the leader: nothing is lost", l.Leader)
 	case len(able) >= ft.Majority(len(voters)):
@@ -96,19 +97,19 @@ func (b voterAPI) askOthers(ctx context.Context) []otherHost {
 	ctx, cancel := context.WithTimeout(ctx, seatTimeout/2) // the operator's program waits for seatTimeout
 	defer cancel()
 	var all []otherHost
-	for _, m := range b.gossip.Members() {
-		if m.Host != b.host && m.State != ft.StateDead {
+	for _, m := range b.Gossip.Members() {
+		if m.Host != b.Host && m.State != ft.StateDead {
 			all = append(all, otherHost{Member: m})
 		}
 	}
-	askEach(all, func(o *otherHost) { o.is, o.err = b.peers.To(o.Host).Version(ctx) })
+	membership.AskEach(all, func(o *otherHost) { o.is, o.err = b.peers.To(o.Host).Version(ctx) })
 	return all
 }
 
 // continues returns why this host must not be recovered, because another one continues the cluster or is about to; "" if
 // none does.
 func (b voterAPI) continues(others []otherHost, begins bool) string {
-	own := b.voter.Cluster()
+	own := b.Voter.Cluster()
 	for _, o := range others {
 		switch {
 		case o.is.Ledger.Recovering:
@@ -124,33 +125,33 @@ func (b voterAPI) continues(others []otherHost, begins bool) string {
 func (b voterAPI) Recover(ctx context.Context) error {
 	b.recovering.Lock() // until then no other host can make this one delete its copy
 	defer b.recovering.Unlock()
-	b.recovers.Store(true) // before the others are asked: of two hosts at least one hears of the other
-	defer b.recovers.Store(false)
+	b.Recovering.Store(true) // before the others are asked: of two hosts at least one hears of the other
+	defer b.Recovering.Store(false)
 	is, seats, others := b.recovery(ctx)
 	if is.Refused != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: is.Refused, Undone: true}
 	}
-	if own := b.voter.Seat(); own == "" {
+	if own := b.Voter.Seat(); own == "" {
 		b.log.Warn().Interface("missing", is.Missing).Msg("an operator lets this host begin a new ledger alone")
-		was, err := b.above(cmp.Or(b.voter.Cluster(), b.get()), others)
+		was, err := b.above(cmp.Or(b.Voter.Cluster(), b.ID()), others)
 		if err != nil {
 			return err
 		}
-		b.note_(was) // the new ledger succeeds it
-		return b.voter.Begin()
+		b.SetID(was) // the new ledger succeeds it
+		return b.Voter.Begin()
 	}
-	was := b.voter.Cluster()
+	was := b.Voter.Cluster()
 	newest, err := b.above(was, others)
 	if err != nil {
 		return err
 	}
 	for h, seat := range seats {
-		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.host, Term: b.terms.Highest(), Cluster: was, Leave: seat}); err != nil {
+		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.Host, Term: b.terms.Highest(), Cluster: was, Leave: seat}); err != nil {
 			return fmt.Errorf("%s keeps its part of the old ledger: %w", h, err)
 		}
 	}
 	b.log.Warn().Interface("missing", is.Missing).Msg("an operator has made this host the only voter")
-	if err := b.voter.Recover(ctx, ft.NewClusterID(newest)); err != nil {
+	if err := b.Voter.Recover(ctx, ft.NewClusterID(newest)); err != nil {
 		return err
 	}
 	b.reportSoon.kick()

@@ -10,11 +10,12 @@ import (
 	"ftagent/internal/leader"
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/membership"
 )
 
 // reporter observes this host. It tells all hosts its availability, and the leader its guests and orders.
 type reporter struct {
-	*cluster
+	*membership.Cluster
 	interval   time.Duration // between two reports if nothing changes
 	version    string
 	epoch      uint64
@@ -37,7 +38,7 @@ type reporter struct {
 
 func newReporter(a *Agent) *reporter {
 	return &reporter{
-		cluster: a.cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metrics: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
+		Cluster: a.Cluster, interval: a.cfg.Cluster.Interval, version: a.o.Version, epoch: a.o.Epoch, metrics: metricsAddress(a.cfg.Metrics.Bind, a.reach.API),
 		hypervisor: a.o.Hypervisor, info: a.info, guests: a.guests, place: &a.place, executor: a.executor, terms: a.terms, watchdog: a.watchdog, full: a.full,
 		health: a.health, peers: a.peers, lead: a.lead, soon: a.reportSoon, log: a.component("report"),
 	}
@@ -67,13 +68,13 @@ func (r *reporter) Run(ctx context.Context) error {
 		}
 		// This is checked in every round: a report to a dead leader takes its whole timeout, and the next one must not
 		// go there again.
-		if l := r.leadership(); l != told {
+		if l := r.Leadership(); l != told {
 			told, dirty = l, true
 			r.followTerm(l)
 		}
-		if told != passedOn && confirmed(r.voter, told) { // for the hosts that do not vote
+		if told != passedOn && membership.ConfirmedLeader(r.Voter, told) { // for the hosts that do not vote
 			passedOn = told
-			r.gossip.SetLeadership(told)
+			r.Gossip.SetLeadership(told)
 		}
 		if !dirty || time.Since(last) < leader.ReportGap {
 			continue // the next tick tries again
@@ -108,14 +109,14 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
 		return false // ctx has ended
 	}
 	r.health.note(rep)
-	r.noteCluster()
-	if err := r.gossip.Publish(rep.Availability); err != nil {
+	r.LearnID()
+	if err := r.Gossip.Publish(rep.Availability); err != nil {
 		r.log.Warn().Err(err).Msg("availability not published")
 	}
 	switch {
 	case l.Leader == "":
 		return false
-	case l.Leader == r.host:
+	case l.Leader == r.Host:
 		if r.lead.take(rep) == nil {
 			r.renew(sent)
 		}
@@ -143,7 +144,7 @@ func (r *reporter) renew(sent time.Time) {
 func (r *reporter) abandon(ctx context.Context, cancel context.CancelFunc, l ft.Leadership) {
 	look := time.NewTicker(leader.ReportGap)
 	defer look.Stop()
-	for r.leadership() == l {
+	for r.Leadership() == l {
 		select {
 		case <-ctx.Done():
 			return
@@ -166,13 +167,13 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	at, resetAfter := r.place.get(), r.watchdog.ResetAfter()
 	return ft.Report{
 		Availability: ft.Availability{
-			Host: r.host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},
+			Host: r.Host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},
 			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter,
 		},
 		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withCOLO(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
 		HighestTerm: fence, Cordoned: at.cordoned, Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
-		Full: r.full(), ResetAfter: resetAfter, Ledger: r.ledgerOf(), Unable: seen.Unable,
+		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,
 		KeptImages: r.guests.keptImages(),
 	}, nil
 }

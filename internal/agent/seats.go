@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/membership"
 	"ftagent/internal/wire"
 )
 
@@ -28,7 +29,7 @@ const (
 
 // seats makes the right hosts voters while this host leads.
 type seats struct {
-	*cluster
+	*membership.Cluster
 	others bool // other hosts can vote: this one has a certificate
 	cfg    *config.Config
 	peers  *peers
@@ -59,7 +60,7 @@ const givenFor = 30 * time.Second
 
 func newSeats(a *Agent) *seats {
 	s := &seats{
-		cluster: a.cluster, others: a.raft != nil, cfg: a.cfg, peers: a.peers, lead: a.lead,
+		Cluster: a.Cluster, others: a.raft != nil, cfg: a.cfg, peers: a.peers, lead: a.lead,
 		log: a.component("voters"), kicks: newSignal(), doing: make(chan string, 1), given: map[string]time.Time{},
 		refused: map[ft.HostID]refusedSeat{},
 	}
@@ -138,12 +139,12 @@ func (s *seats) raise(ctx context.Context) error {
 	}
 	s.above = time.Time{}
 	s.log.Warn().Str("host", string(at)).Uint64("term", uint64(term)).Uint64("seen", uint64(highest)).Msg("a host has seen a higher term elsewhere, and refuses orders: the voters continue above it")
-	return s.voter.RaiseTerm(ctx, highest)
+	return s.Voter.RaiseTerm(ctx, highest)
 }
 
 // now returns what this leader knows about the voters.
 func (s *seats) now() leader.VoterSet {
-	is := leader.VoterSet{Self: s.host, Now: s.voter.Seats(), Want: s.voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.voter.Applied(), Cannot: map[ft.HostID]string{}}
+	is := leader.VoterSet{Self: s.Host, Now: s.Voter.Seats(), Want: s.Voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
 	if len(is.Want) == 0 {
 		for _, seat := range is.Now {
 			is.Want = append(is.Want, seat.Host)
@@ -168,12 +169,12 @@ func (s *seats) now() leader.VoterSet {
 			is.Cannot[h] = no.why
 		}
 	}
-	is.Hosts[s.host] = s.ledgerOf()
+	is.Hosts[s.Host] = s.LedgerState()
 	return is
 }
 
 func (s *seats) look(ctx context.Context) {
-	committed := s.voter.Ledger()
+	committed := s.Voter.Ledger()
 	if !s.others || committed.Version < ft.LedgerNewest || committed.Cluster == "" {
 		s.say("")
 		return // an older voter could not follow
@@ -184,7 +185,7 @@ func (s *seats) look(ctx context.Context) {
 	}
 	if len(committed.Voters) == 0 {
 		if listed := s.newlyListed(now); listed != nil {
-			if err := s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.host)}}); err != nil {
+			if err := s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.Host)}}); err != nil {
 				s.log.Warn().Err(err).Msg("the configured voters are not active yet")
 			}
 			return
@@ -197,18 +198,18 @@ func (s *seats) look(ctx context.Context) {
 	case step.Invite != "":
 		var is wire.SeatAnswer
 		if is, err = s.peers.To(step.Invite).TakeSeat(ctx, s.order(committed, "")); err == nil {
-			err = s.voter.Change(ctx, is.Seat, consensus.SeatLearns)
+			err = s.Voter.Change(ctx, is.Seat, consensus.SeatLearns)
 		} else {
 			s.lead.mu.Lock()
 			s.refused[step.Invite] = refusedSeat{time.Now(), err.Error()}
 			s.lead.mu.Unlock()
 		}
 	case step.Vote != "":
-		err = s.voter.Change(ctx, step.Vote, consensus.SeatVotes)
+		err = s.Voter.Change(ctx, step.Vote, consensus.SeatVotes)
 	case step.Remove != "":
-		err = s.voter.Change(ctx, step.Remove, consensus.SeatGoes)
+		err = s.Voter.Change(ctx, step.Remove, consensus.SeatGoes)
 	case step.HandOver:
-		err = s.voter.Transfer(ctx, "")
+		err = s.Voter.Transfer(ctx, "")
 	default:
 		if err = s.dismiss(ctx, committed, now); err == nil {
 			err = s.choose(ctx, committed, now)
@@ -224,7 +225,7 @@ func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.
 	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg.Cluster.AutoVoters
 	lost := map[ft.HostID]time.Time{}
 	var all []leader.Candidate
-	members := s.gossip.Members()
+	members := s.Gossip.Members()
 	for _, h := range now.Want { // after a restart of this agent it does not know the hosts that are lost
 		if !slices.ContainsFunc(members, func(m ft.Member) bool { return m.Host == h }) {
 			members = append(members, ft.Member{Host: h, State: ft.StateDead})
@@ -255,7 +256,7 @@ func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.
 // newlyListed returns the voters of the configuration if they differ from the present ones and are all alive; otherwise nil.
 // It is used once, if the list was changed before anybody has set the voters with ftctl.
 func (s *seats) newlyListed(now leader.VoterSet) []ft.HostID {
-	listed := slices.Clone(s.listed())
+	listed := slices.Clone(s.ConfiguredVoters())
 	slices.Sort(listed)
 	if slices.Equal(listed, now.Want) {
 		return nil
@@ -274,7 +275,7 @@ func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.Vo
 		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
 			continue
 		}
-		if err := s.voter.Settle(ctx); err != nil { // makes sure that the removal is committed
+		if err := s.Voter.Settle(ctx); err != nil { // makes sure that the removal is committed
 			return err
 		}
 		if _, err := s.peers.To(h).TakeSeat(ctx, s.order(ledger, of.ServerID)); err != nil {
@@ -290,7 +291,7 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 	defer s.renewing.Unlock()
 	now := s.asked(ctx, s.now(), h)
 	of := now.Hosts[h]
-	late := s.lead.late(now, s.voter.Voters()...)
+	late := s.lead.late(now, s.Voter.Voters()...)
 	switch {
 	case of.ServerID == "":
 		return nil // it has none, and gets one by itself
@@ -298,8 +299,8 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 		return late
 	case !now.Spares(h):
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("without %s, too few voters would be up", h), Hint: "see ftctl voters"}
-	case h == s.host:
-		if err := s.voter.Transfer(ctx, ""); err != nil {
+	case h == s.Host:
+		if err := s.Voter.Transfer(ctx, ""); err != nil {
 			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s leads, and cannot hand over: %v", h, err), Hint: "ftctl leader transfer HOST, then try again"}
 		}
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has handed leadership over, so that it can be replaced", h), Hint: "try again", Undone: true}
@@ -309,7 +310,7 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 	s.lead.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, seatTimeout)
 	defer cancel()
-	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.voter.Ledger(), of.ServerID))
+	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.Voter.Ledger(), of.ServerID))
 	if no := new(ft.Fault); errors.As(err, &no) && no.Code == ft.FaultRefused {
 		s.lead.mu.Lock()
 		delete(s.given, of.ServerID) // it keeps its seat
@@ -325,11 +326,11 @@ func (s *seats) asked(ctx context.Context, now leader.VoterSet, except ft.HostID
 	defer cancel()
 	var all []otherHost
 	for _, seat := range now.Now {
-		if _, there := now.Hosts[seat.Host]; there && seat.Votes && seat.Host != s.host && seat.Host != except {
+		if _, there := now.Hosts[seat.Host]; there && seat.Votes && seat.Host != s.Host && seat.Host != except {
 			all = append(all, otherHost{Member: ft.Member{Host: seat.Host}})
 		}
 	}
-	askEach(all, func(o *otherHost) { o.is, o.err = s.peers.To(o.Host).Version(ctx) })
+	membership.AskEach(all, func(o *otherHost) { o.is, o.err = s.peers.To(o.Host).Version(ctx) })
 	for _, o := range all {
 		if now.Hosts[o.Host] = o.is.Ledger; o.err != nil {
 			delete(now.Hosts, o.Host)
@@ -341,7 +342,7 @@ func (s *seats) asked(ctx context.Context, now leader.VoterSet, except ft.HostID
 func (s *seats) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
-	return wire.SeatOrder{Leader: s.host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
+	return wire.SeatOrder{Leader: s.Host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
 }
 
 func describe(s leader.VoterChange) string {
@@ -360,7 +361,7 @@ func describe(s leader.VoterChange) string {
 
 // voterAPI answers the leader as one of the voters.
 type voterAPI struct {
-	*cluster
+	*membership.Cluster
 	fenceDevices
 	terms      *livemigrate.TermGate
 	others     bool // other hosts can vote: this one has a certificate
@@ -376,21 +377,21 @@ func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder
 	if err := b.terms.Admit(o.Term); err != nil {
 		return wire.SeatAnswer{}, err
 	}
-	if own := b.get(); own.Apart(o.Cluster) {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.host, own)}
+	if own := b.ID(); own.Apart(o.Cluster) {
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
 	}
 	if !b.others {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.host), Hint: "set [tls] in its ftagent.toml"}
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
 	}
 	if o.Leave != "" {
 		if !b.recovering.TryLock() {
-			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.host), Hint: "see ftctl voters"}
+			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.Host), Hint: "see ftctl voters"}
 		}
 		defer b.recovering.Unlock()
-		b.stay(o.Cluster)
-		return wire.SeatAnswer{}, b.voter.Leave(ctx, o.Leave)
+		b.KeepID(o.Cluster)
+		return wire.SeatAnswer{}, b.Voter.Leave(ctx, o.Leave)
 	}
-	seat, err := b.voter.Sit(ctx, o.Cluster)
+	seat, err := b.Voter.Sit(ctx, o.Cluster)
 	b.reportSoon.kick() // the leader continues when it knows the seat
 	return wire.SeatAnswer{Seat: seat}, err
 }
@@ -399,12 +400,12 @@ func (b voterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder
 // hosts have begun one, the one whose id sorts first keeps it. This host must lead: until then it may not have read its
 // whole ledger.
 func (s *seats) giveWay(ctx context.Context) error {
-	seat, own := s.voter.Seat(), s.voter.Cluster()
-	if only := []ft.HostID{s.host}; !s.others || own == "" || !slices.Equal(s.listed(), only) || !slices.Equal(s.voter.Voters(), only) || !s.ledgerOf().Unused {
+	seat, own := s.Voter.Seat(), s.Voter.Cluster()
+	if only := []ft.HostID{s.Host}; !s.others || own == "" || !slices.Equal(s.ConfiguredVoters(), only) || !slices.Equal(s.Voter.Voters(), only) || !s.LedgerState().Unused {
 		return nil
 	}
-	for _, m := range s.gossip.Members() {
-		if m.Host == s.host || m.State != ft.StateAlive || !m.HasLedger || !own.Apart(m.Cluster) {
+	for _, m := range s.Gossip.Members() {
+		if m.Host == s.Host || m.State != ft.StateAlive || !m.HasLedger || !own.Apart(m.Cluster) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, seatTimeout)
@@ -413,15 +414,15 @@ func (s *seats) giveWay(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if is.Ledger.ServerID == "" || is.Ledger.Unused && own < m.Cluster || !s.ledgerOf().Unused {
+		if is.Ledger.ServerID == "" || is.Ledger.Unused && own < m.Cluster || !s.LedgerState().Unused {
 			continue
 		}
 		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")
-		if err := s.voter.Leave(ctx, seat); err != nil {
+		if err := s.Voter.Leave(ctx, seat); err != nil {
 			return err
 		}
-		s.stay(m.Cluster)
-		s.gossip.Join(m.Cluster, is.Leadership)
+		s.KeepID(m.Cluster)
+		s.Gossip.Join(m.Cluster, is.Leadership)
 		return nil
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
+	"ftagent/internal/membership"
 	"ftagent/internal/pki"
 	"ftagent/internal/wire"
 )
@@ -43,7 +44,7 @@ func (b *keysAPI) share(ctx context.Context) error {
 				wait = shareEvery
 			}
 		}
-		b.contacts.keep(b.gossip.Members())
+		b.contacts.keep(b.Gossip.Members())
 		if b.lead.leading() && b.ring().Step != wire.KeySettled {
 			b.changeKey(ctx, nil)
 		}
@@ -53,13 +54,13 @@ func (b *keysAPI) share(ctx context.Context) error {
 // others returns the live hosts except this one. While gossip knows nobody, it returns those of the last run: a host
 // that was away while the gossip key changed reaches them with its certificate.
 func (b *keysAPI) others() (all []ft.HostID) {
-	for _, m := range b.gossip.Members() {
-		if m.State == ft.StateAlive && m.Host != b.host {
+	for _, m := range b.Gossip.Members() {
+		if m.State == ft.StateAlive && m.Host != b.Host {
 			all = append(all, m.Host)
 		}
 	}
 	if len(all) == 0 {
-		all = b.contacts.hosts(b.host)
+		all = b.contacts.hosts(b.Host)
 	}
 	return all
 }
@@ -124,8 +125,8 @@ func (b *keysAPI) TakeTrust(ctx context.Context, t wire.SignedTrust) (wire.KeyRo
 // spread shares the settings with every host, and returns the hosts that could not be reached.
 func (b *keysAPI) spread(ctx context.Context) (missing wire.KeyRound) {
 	var mu sync.Mutex
-	askEach(b.gossip.Members(), func(m *ft.Member) {
-		if m.Host == b.host {
+	membership.AskEach(b.Gossip.Members(), func(m *ft.Member) {
+		if m.Host == b.Host {
 			return
 		}
 		is := wire.KeyAnswer{Host: m.Host, State: m.State, Error: "it is away"}

@@ -45,7 +45,7 @@ func (b leaderAPI) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspe
 	}}
 	switch err = l.peers.suspend(ctx, p.Primary.Host, ask); {
 	case api.IsTooOld(err):
-		return s, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s: upgrade it", p.Primary.Host, b.host)}
+		return s, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s: upgrade it", p.Primary.Host, b.Host)}
 	case err != nil:
 		return s, fmt.Errorf("%s on %s: %w", r.Pair, p.Primary.Host, err)
 	}
@@ -64,12 +64,12 @@ func (p *peers) suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplica
 // SuspendGuest suspends, extends or ends the mirroring of a guest of this host, for the leader.
 func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error {
 	if b.colo == nil || b.colo.suspend == nil {
-		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.host)}
+		return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.Host)}
 	}
 	if err := b.terms.Admit(r.Term); err != nil {
 		return err
 	}
-	if err := b.onlyLeader(peer, "suspends the mirroring of a guest"); err != nil {
+	if err := b.OnlyLeader(peer, "suspends the mirroring of a guest"); err != nil {
 		return err
 	}
 	defer b.reportSoon.kick()

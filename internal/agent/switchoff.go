@@ -17,7 +17,7 @@ func (f fenceDevices) fencesItself() func(ft.HostID) bool {
 // does not want any more, because the host is heard again or somebody has paused; the devices may have received their
 // command by then. Fences that an operator asked for are left alone.
 func (l *lead) fenceItself(wanted map[ft.HostID]int) {
-	ledger := l.voter.Ledger()
+	ledger := l.Voter.Ledger()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for h, f := range l.fences {

@@ -23,7 +23,7 @@ func (b leaderAPI) Voters(context.Context) (wire.Voters, error) {
 
 func (l *lead) voterList() wire.Voters {
 	now, v := l.seats.now(), l.view()
-	is := wire.Voters{Version: 1, Leader: l.host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
+	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
 	hosts := slices.Clone(now.Want)
 	votes := 0
 	for _, seat := range now.Now {
@@ -35,7 +35,7 @@ func (l *lead) voterList() wire.Voters {
 	is.Needed = ft.Majority(votes)
 	slices.Sort(hosts)
 	for _, h := range slices.Compact(hosts) {
-		one := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.host, Wanted: slices.Contains(now.Want, h)}
+		one := wire.Voter{Host: h, State: ft.StateDead, Leads: h == l.Host, Wanted: slices.Contains(now.Want, h)}
 		if m, ok := l.Member(h); ok {
 			one.State, one.Domain = m.State, m.Labels.Domain(h, l.cfg.Policy.Separation)
 		}
@@ -89,7 +89,7 @@ func (b leaderAPI) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.
 // wanted returns the hosts that are to vote after a change, or an error if the change is not allowed.
 func (l *lead) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 	if !l.seats.others {
-		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.host), Hint: "ftctl cluster init creates a cluster"}
+		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.Host), Hint: "ftctl cluster init creates a cluster"}
 	}
 	now := l.seats.now()
 	want := slices.Clone(now.Want)
@@ -143,7 +143,7 @@ func (l *lead) late(now leader.VoterSet, hosts ...ft.HostID) error {
 	for _, h := range hosts {
 		if m, known := l.Member(h); known && m.State == ft.StateAlive && !m.Left {
 			if _, there := now.Hosts[h]; !there {
-				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.host), Hint: "try again", Undone: true}
+				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.Host), Hint: "try again", Undone: true}
 			}
 		}
 	}

@@ -19,7 +19,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 var layers = map[string]string{
 	"cmd/ftagent":       "agent build config virt",
 	"cmd/ftctl":         "build ctl",
-	"agent":             "api atomicfile audit config consensus fdmatrix fence gossip hostinfo leader lease ledger livemigrate metrics notify page pki planner promote protect sockdiag virt watchdog wire",
+	"agent":             "api atomicfile audit config consensus fdmatrix fence gossip hostinfo leader lease ledger livemigrate membership metrics notify page pki planner promote protect sockdiag virt watchdog wire",
 	"api":               "connlimit ledger snapshot wire",
 	"api/apitest":       "",
 	"atomicfile":        "",
@@ -42,6 +42,7 @@ var layers = map[string]string{
 	"lease":             "atomicfile wire",
 	"ledger":            "",
 	"livemigrate":       "atomicfile wire",
+	"membership":        "atomicfile consensus gossip virt",
 	"metrics":           "",
 	"notify":            "",
 	"page":              "connlimit wire",

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import "ftagent/internal/ft"
 
@@ -8,10 +8,10 @@ type raftView interface {
 	Stored() (ft.Term, uint64)
 }
 
-// confirmed reports whether a voter may tell others that l leads. During an election, a late heartbeat makes raft name the
+// ConfirmedLeader reports whether a voter may tell others that l leads. During an election, a late heartbeat makes raft name the
 // old leader with the new term, until the new leader's first entry arrives. Gossip could keep that for the whole term, and
 // hosts that do not vote would report to the wrong host.
-func confirmed(voter raftView, l ft.Leadership) bool {
+func ConfirmedLeader(voter raftView, l ft.Leadership) bool {
 	if l.Leader == "" {
 		return false
 	}

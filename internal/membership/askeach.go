@@ -1,12 +1,12 @@
-package agent
+package membership
 
 import "golang.org/x/sync/errgroup"
 
 // askedAtOnce limits how many hosts are asked at the same time.
 const askedAtOnce = 32
 
-// askEach calls ask for every host, for some at the same time, and returns when all have answered.
-func askEach[T any](hosts []T, ask func(*T)) {
+// AskEach calls ask for every host, for some at the same time, and returns when all have answered.
+func AskEach[T any](hosts []T, ask func(*T)) {
 	var asked errgroup.Group
 	asked.SetLimit(askedAtOnce)
 	for i := range hosts {

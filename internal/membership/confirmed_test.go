@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"testing"
@@ -27,7 +27,7 @@ func TestOnlyAConfirmedLeaderIsPassedOn(t *testing.T) {
 		{"no leader", raftSays{"", 8, 8}, "", false},
 		{"no voter", raftSays{}, "host-e", false},
 	} {
-		if got := confirmed(tt.raft, ft.Leadership{Leader: tt.heard, Term: 8}); got != tt.want {
+		if got := ConfirmedLeader(tt.raft, ft.Leadership{Leader: tt.heard, Term: 8}); got != tt.want {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"context"
@@ -25,8 +25,8 @@ func TestTheFirstHostHasNoLibvirt(t *testing.T) {
 		{errors.New("no answer in time"), 30 * time.Second, false},
 		{errors.New("no answer in time"), 2 * time.Minute, true},
 	} {
-		a := &cluster{sole: soleVoter{started: time.Now().Add(-tt.up), guests: func(context.Context) ([]ft.Guest, error) { return nil, tt.err }}}
-		if got := a.copiesThere(nil); got != tt.want {
+		a := &Cluster{sole: soleVoter{started: time.Now().Add(-tt.up), guests: func(context.Context) ([]ft.Guest, error) { return nil, tt.err }}}
+		if got := a.replicasHeard(nil); got != tt.want {
 			t.Errorf("%v, up for %v: may begin %v, want %v", tt.err, tt.up, got, tt.want)
 		}
 	}

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"context"
@@ -14,10 +14,6 @@ import (
 	"ftagent/internal/text"
 	"ftagent/internal/virt"
 )
-
-// The first host of a cluster is the only voter in its configuration, even when others vote years later. If it loses its
-// ledger, it looks to itself like the first host of a new cluster. It must not lead itself then: the other hosts may
-// start its guests from their copies.
 
 const (
 	// beginAlone is how long a host that is to be the only voter listens for a cluster that it was told to join.
@@ -48,11 +44,11 @@ func (s *soleVoter) waitsFor() []ft.HostID {
 	return nil
 }
 
-// mayBegin reports whether this host, which has no ledger, may begin one with the other hosts of its list. It may not
+// MayBegin reports whether this host, which has no ledger, may begin one with the other hosts of its list. It may not
 // if the cluster has a ledger already: then the leader gives this host a seat, if it is to vote.
-func (c *cluster) mayBegin() bool {
-	listed, here := c.listed(), 0
-	members := c.gossip.Members()
+func (c *Cluster) MayBegin() bool {
+	listed, here := c.ConfiguredVoters(), 0
+	members := c.Gossip.Members()
 	for _, m := range members {
 		if m.HasLedger {
 			c.sole.away.Store(nil)
@@ -63,16 +59,16 @@ func (c *cluster) mayBegin() bool {
 		}
 	}
 	if len(listed) == 1 {
-		if c.sole.joins && len(members) == 1 && time.Since(c.sole.started) < beginAlone || !c.copiesThere(members) {
+		if c.sole.joins && len(members) == 1 && time.Since(c.sole.started) < beginAlone || !c.replicasHeard(members) {
 			return false
 		}
 	}
 	return here >= ft.Majority(len(listed))
 }
 
-// copiesThere reports whether all hosts are there that have copies of this host's guests.
-func (c *cluster) copiesThere(members []ft.Member) bool {
-	away, err := c.copiesAway(members)
+// replicasHeard reports whether all hosts are there that have copies of this host's guests.
+func (c *Cluster) replicasHeard(members []ft.Member) bool {
+	away, err := c.replicasUnheard(members)
 	switch {
 	case errors.Is(err, virt.ErrNoSocket):
 		return time.Since(c.sole.started) >= libvirtWithin
@@ -88,8 +84,8 @@ func (c *cluster) copiesThere(members []ft.Member) bool {
 	return false
 }
 
-// copiesAway returns the hosts with copies of this host's guests that are not heard.
-func (c *cluster) copiesAway(members []ft.Member) ([]ft.HostID, error) {
+// replicasUnheard returns the hosts with copies of this host's guests that are not heard.
+func (c *Cluster) replicasUnheard(members []ft.Member) ([]ft.HostID, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), guestsTimeout)
 	defer cancel()
 	guests, err := c.sole.guests(ctx)
@@ -103,20 +99,20 @@ func (c *cluster) copiesAway(members []ft.Member) ([]ft.HostID, error) {
 }
 
 // unheard returns those of these hosts that are not heard, by name.
-func (c *cluster) unheard(hosts []ft.HostID, members []ft.Member) []ft.HostID {
+func (c *Cluster) unheard(hosts []ft.HostID, members []ft.Member) []ft.HostID {
 	hosts = slices.DeleteFunc(slices.Clone(hosts), func(h ft.HostID) bool {
-		return h == c.host || slices.ContainsFunc(members, func(m ft.Member) bool { return m.Host == h && m.State != ft.StateDead })
+		return h == c.Host || slices.ContainsFunc(members, func(m ft.Member) bool { return m.Host == h && m.State != ft.StateDead })
 	})
 	slices.Sort(hosts)
 	return slices.Compact(hosts)
 }
 
-// missing returns the hosts that are not heard and may be the rest of this host's cluster: they may have its ledger, and
+// Missing returns the hosts that are not heard and may be the rest of this host's cluster: they may have its ledger, and
 // may run its guests.
-func (c *cluster) missing() []ft.HostID {
-	members := c.gossip.Members()
-	all, _ := c.copiesAway(members) // if libvirt does not answer, these are among the hosts that it has met
-	all = append(append(all, c.Met...), c.listed()...)
+func (c *Cluster) Missing() []ft.HostID {
+	members := c.Gossip.Members()
+	all, _ := c.replicasUnheard(members) // if libvirt does not answer, these are among the hosts that it has met
+	all = append(append(all, c.Met...), c.ConfiguredVoters()...)
 	for _, m := range members {
 		all = append(all, m.Host)
 	}
@@ -124,28 +120,28 @@ func (c *cluster) missing() []ft.HostID {
 }
 
 // LedgerLost reports whether only an operator can let this host begin a new ledger.
-func (c *cluster) LedgerLost() bool { return c.sole.waitsFor() != nil || c.lostAll() }
+func (c *Cluster) LedgerLost() bool { return c.sole.waitsFor() != nil || c.lostAll() }
 
 // lostAll reports whether this host's copy of the ledger is damaged, and no host that it hears has another one.
-func (c *cluster) lostAll() bool {
-	return c.voter.Hurt() != nil && c.voter.Seat() == "" &&
-		!slices.ContainsFunc(c.gossip.Members(), func(m ft.Member) bool { return m.Host != c.host && m.State != ft.StateDead && m.HasLedger })
+func (c *Cluster) lostAll() bool {
+	return c.Voter.Hurt() != nil && c.Voter.Seat() == "" &&
+		!slices.ContainsFunc(c.Gossip.Members(), func(m ft.Member) bool { return m.Host != c.Host && m.State != ft.StateDead && m.HasLedger })
 }
 
 // reconnect is the hint for a host whose guests may run elsewhere.
-func (c *cluster) reconnect() string {
-	return fmt.Sprintf("reconnect %s to its cluster; if the other hosts are off and gone for good, run ftagent recover there", c.host)
+func (c *Cluster) reconnect() string {
+	return fmt.Sprintf("reconnect %s to its cluster; if the other hosts are off and gone for good, run ftagent recover there", c.Host)
 }
 
 // alone returns why this host does not begin a ledger, or nil.
-func (c *cluster) alone() error {
+func (c *Cluster) alone() error {
 	away := c.sole.waitsFor()
-	if away == nil || c.voter.Seat() != "" {
+	if away == nil || c.Voter.Seat() != "" {
 		return nil
 	}
 	return &ft.Fault{
 		Code: ft.FaultUnavailable, Undone: true,
-		Text: fmt.Sprintf("no leader is known: %s has lost its ledger, and its guests may run on %s, which is not heard", c.host, text.List(away)),
+		Text: fmt.Sprintf("no leader is known: %s has lost its ledger, and its guests may run on %s, which is not heard", c.Host, text.List(away)),
 		Hint: c.reconnect(),
 	}
 }

@@ -1,4 +1,4 @@
-package agent
+package membership
 
 import (
 	"errors"
@@ -42,14 +42,14 @@ func openIdentity(dir string, alone bool, log zerolog.Logger) (*identity, error)
 	return i, nil
 }
 
-func (i *identity) get() ft.ClusterID {
+func (i *identity) ID() ft.ClusterID {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id
 }
 
-// note_ stores the id of this host's cluster when it has been learnt.
-func (i *identity) note_(id ft.ClusterID) {
+// SetID stores the id of this host's cluster when it has been learnt.
+func (i *identity) SetID(id ft.ClusterID) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	if id == "" || id == i.id {
@@ -69,8 +69,8 @@ func (i *identity) keep(id ft.ClusterID) error {
 	return atomicfile.Write(i.path, []byte(id+"\n"), 0o600)
 }
 
-// stay stores the id even if this host has begun its ledger alone, because it does not vote any more.
-func (i *identity) stay(id ft.ClusterID) {
+// KeepID stores the id even if this host has begun its ledger alone, because it does not vote any more.
+func (i *identity) KeepID(id ft.ClusterID) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	i.alone, i.id = false, id
@@ -79,39 +79,39 @@ func (i *identity) stay(id ft.ClusterID) {
 	}
 }
 
-// birth returns the id for a ledger that has none. The voters may have begun a new ledger while other hosts still know
+// NewID returns the id for a ledger that has none. The voters may have begun a new ledger while other hosts still know
 // the cluster's id.
-func (c *cluster) birth() ft.ClusterID {
-	was := c.get()
-	for _, m := range c.gossip.Members() {
-		if m.State != ft.StateDead && slices.Contains(c.voters(), m.Host) && (was == "" || m.Cluster.Succeeds(was)) {
+func (c *Cluster) NewID() ft.ClusterID {
+	was := c.ID()
+	for _, m := range c.Gossip.Members() {
+		if m.State != ft.StateDead && slices.Contains(c.VoterHosts(), m.Host) && (was == "" || m.Cluster.Succeeds(was)) {
 			was = m.Cluster
 		}
 	}
 	return ft.NewClusterID(was)
 }
 
-// noteCluster learns this host's cluster id from its own ledger, or from the leader that it follows.
-func (c *cluster) noteCluster() {
-	if c.voter.Seat() != "" {
-		id := c.voter.Cluster()
-		c.note_(id)
-		c.gossip.SetCluster(c.get(), id != "")
+// LearnID learns this host's cluster id from its own ledger, or from the leader that it follows.
+func (c *Cluster) LearnID() {
+	if c.Voter.Seat() != "" {
+		id := c.Voter.Cluster()
+		c.SetID(id)
+		c.Gossip.SetCluster(c.ID(), id != "")
 		return
 	}
-	c.note_(c.gossip.LeaderOf())
-	c.gossip.SetCluster(c.get(), false)
+	c.SetID(c.Gossip.LeaderOf())
+	c.Gossip.SetCluster(c.ID(), false)
 }
 
-// noLeader returns the reason why no leader is known, or nil if this host cannot tell.
-func (c *cluster) noLeader() error {
+// NoLeader returns the reason why no leader is known, or nil if this host cannot tell.
+func (c *Cluster) NoLeader() error {
 	if err := c.alone(); err != nil {
 		return err
 	}
-	if err := c.voter.Hurt(); err != nil {
-		why := fmt.Sprintf("no leader is known, and the ledger of %s cannot be used: %v", c.host, err)
+	if err := c.Voter.Hurt(); err != nil {
+		why := fmt.Sprintf("no leader is known, and the ledger of %s cannot be used: %v", c.Host, err)
 		if c.lostAll() {
-			if missing := c.missing(); len(missing) > 0 {
+			if missing := c.Missing(); len(missing) > 0 {
 				return &ft.Fault{
 					Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; not heard: %s", why, text.List(missing)), Undone: true,
 					Hint: c.reconnect(),
@@ -124,7 +124,7 @@ func (c *cluster) noLeader() error {
 			Hint: "it gets a new copy when a majority of the other voters is up; if it does not, ftctl voters replace on one of these; see \"Change the voters\" in man 7 ftagent",
 		}
 	}
-	for _, alarm := range c.gossip.Conflicts() {
+	for _, alarm := range c.Gossip.Conflicts() {
 		if alarm.Code == ft.AlarmCluster {
 			return &ft.Fault{
 				Code: ft.FaultUnavailable, Text: "no leader is known; " + alarm.Text, Undone: true,
