@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -15,6 +16,8 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/wire"
 )
 
@@ -92,6 +95,7 @@ func (a *Agent) buildCOLO() (err error) {
 	if err != nil {
 		return err
 	}
+	drivers := protect.Drivers{} // filled below
 	parts := &coloParts{
 		at: address, start: hv.Start,
 		end: func(ctx context.Context, uuid string) error { return protect.Retire(ctx, hv, uuid) },
@@ -101,11 +105,12 @@ func (a *Agent) buildCOLO() (err error) {
 					return ft.GuestSpec{}, err
 				}
 			}
-			g, err := protect.Read(ctx, hv, uuid, kind)
+			kind = cmp.Or(kind, ft.MechanismCOLO) // the first release names none
+			g, err := drivers.Read(ctx, hv, uuid, kind)
 			if err != nil {
 				return g, err
 			}
-			return protect.ReadOwned(ctx, hv, g, kind)
+			return drivers.ReadOwned(ctx, hv, g, kind)
 		},
 	}
 	var identity func() (string, error)
@@ -114,7 +119,7 @@ func (a *Agent) buildCOLO() (err error) {
 		identity, agent = protect.Identity, a.keys.clientTLS
 	}
 	var halves *protect.Secondaries
-	var finish, calm func(ctx context.Context, uuid string) error
+	var replicas *mirror.Replicas
 	if address != "" {
 		parts.kept = &keptImages{
 			file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: a.component("colo"),
@@ -122,35 +127,31 @@ func (a *Agent) buildCOLO() (err error) {
 		}
 		parts.kept.load()
 		halves, err = protect.NewSecondaries(protect.SecondariesOptions{
-			Kept: func(image string) { parts.kept.set(image, true) },
-			Host: a.Host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Isolate: m.isolate, Free: m.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
-			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Record: a.guests.record, Agent: agent,
-			Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),
+			Drivers: drivers, Kept: func(image string) { parts.kept.set(image, true) },
+			Host: a.Host, Hypervisor: hv, Address: address, Bridge: c.Bridge, Free: m.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+			Record: a.guests.record,
+			Room:   func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) }, Log: a.component("colo"),
 		})
 		if err != nil {
 			return err
 		}
-		finish, calm = halves.Finish, halves.Calm
-		parts.halves, parts.receive, parts.storeTPM, parts.sums = halves, halves.Receive, halves.StoreTPM, halves.Sums
-		parts.check = func(ctx context.Context) error { return halves.Run(ctx, a.reportSoon.kick) }
+		replicas = mirror.NewReplicas(halves, mirror.ReplicaOptions{
+			HoldWrites: settings.HoldWrites, Identity: identity, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.stillWanted, Agent: agent,
+		})
+		parts.halves, parts.receive, parts.storeTPM, parts.sums = halves, replicas.Receive, replicas.StoreTPM, replicas.Sums
+		parts.check = func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }
 	}
 	parts.ready = func(g *ft.Guest) {
 		if g.NoLink = a.info.noLink(*g); halves != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
-			g.Unready = halves.Unready(g.UUID)
-			if drives, known := halves.Loaded(g.UUID); known {
+			g.Unready = replicas.Unready(g.UUID)
+			if drives, known := replicas.Loaded(g.UUID); known {
 				g.Loaded = drives
 			}
 		}
 	}
-	var engine *protect.Engine
 	watch, err := protect.NewWatch(protect.WatchOptions{
-		Finish:     finish,
-		Calm:       calm,
-		Hangs:      (&hung{ask: a.peers.Hung}).Hangs,
-		Renew:      func(ctx context.Context, uuid string) error { return engine.Renew(ctx, uuid) },
-		Update:     func(ctx context.Context, uuid string) error { return engine.Update(ctx, uuid) },
-		Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
-		Silent: a.silent, Connections: m.connections, Unanswered: m.unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
+		Drivers: drivers, Hypervisor: hv, Settings: settings, Vouches: a.vouches, OnChange: a.reportSoon.kick, Log: a.component("colo"),
+		Silent: a.silent,
 		Free: func(ctx context.Context, uuid string, m ft.PairMark) error {
 			return a.leases.Confirm(ctx, uuid, m, true)
 		},
@@ -158,22 +159,27 @@ func (a *Agent) buildCOLO() (err error) {
 	if err != nil {
 		return err
 	}
-	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { watch.Unblock(r, m.sever) }
-	engine, err = protect.NewEngine(protect.EngineOptions{
-		Identity: identity,
-		Host:     a.Host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.leases.Paused,
+	parts.watch, parts.unblock = watch, func(r wire.SecondaryRef) { colo.Unblock(r, watch.Metadata(r.UUID), m.sever, a.component("colo")) }
+	engine, err := protect.NewEngine(protect.EngineOptions{
+		Drivers: drivers, Host: a.Host, Hypervisor: hv, Peers: a.peers, Settings: settings, Hold: watch.Hold, Lost: watch.Lost, Halted: a.leases.Paused,
 		Silent: a.silent, Sever: m.sever,
-		Free: a.leases.ConfirmForOrder, Term: a.terms.Highest, Secondaries: halves, Receive: a.peers.receiveGuest, MayLeave: a.switchovers.mayLeave,
-		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums, Log: a.component("colo"),
+		Free: a.leases.ConfirmForOrder, Term: a.terms.Highest,
+		Log: a.component("colo"),
 	})
 	if err != nil {
 		return err
 	}
+	mirrors := mirror.New(engine, mirror.Options{
+		Replicas: replicas, Identity: identity, Receive: a.peers.receiveGuest, MayLeave: a.switchovers.mayLeave,
+		Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Agent: agent, Sums: a.peers.imageSums,
+		Hangs: (&hung{ask: a.peers.Hung}).Hangs, Connections: m.connections, Unanswered: m.unanswered, Links: copyLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
+	})
+	drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirrors, colo.New(halves, m.isolate)
 	if halves != nil {
-		a.switchovers.run = engine.Switch
+		a.switchovers.run = mirrors.Switch
 	}
-	parts.engine, parts.unset, parts.halt, parts.goOn, parts.suspend = engine, engine.End, engine.Halt, engine.GoOn, engine.Suspend
-	parts.keepTPMs, parts.medium = engine.KeepTPMs, engine.Medium
+	parts.engine, parts.unset, parts.halt, parts.goOn, parts.suspend = engine, engine.End, engine.Halt, engine.GoOn, mirrors.Suspend
+	parts.keepTPMs, parts.medium = mirrors.KeepTPMs, mirrors.Medium
 	a.colo = parts
 	return nil
 }
@@ -324,7 +330,7 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 		return err
 	}
 	if unblock := b.colo.unblock; unblock != nil {
-		defer time.AfterFunc(protect.UnblockAfter, func() { unblock(r) }).Stop()
+		defer time.AfterFunc(colo.UnblockAfter, func() { unblock(r) }).Stop()
 	}
 	return h.Promote(ctx, r)
 }

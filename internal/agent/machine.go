@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
 	"ftagent/internal/sockdiag"
 	"ftagent/internal/virt"
 )
@@ -36,7 +37,7 @@ func (a *Agent) machine() *machine {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, tls: a.cfg.Protect.TLS}
 		if a.cfg.COLO.Bridge == ft.COLOBridge {
-			m.isolate = protect.Isolate
+			m.isolate = colo.Isolate
 		}
 		if a.cfg.Failover.Watchdog != "" {
 			m.contactDir = filepath.Dir(a.cfg.API.Socket)

@@ -11,14 +11,14 @@ import (
 // has taken over: its host may be lost before the leader hears of it, and then the old primary goes on. A guest gets its
 // setting back when its pair ends.
 
-// takeAutostart turns off libvirt's autostart for the guest and records in the mark that it was on.
-func (t *orderRun) takeAutostart(ctx context.Context) error {
-	hv, uuid := t.Engine.o.Hypervisor, t.o.GuestUUID()
+// TakeAutostart turns off libvirt's autostart for the guest and records in the mark that it was on.
+func (t *Job) TakeAutostart(ctx context.Context) error {
+	hv, uuid := t.Hypervisor, t.Order.GuestUUID()
 	home, err := hv.Home(ctx, uuid)
 	if err != nil || !home.Autostart {
 		return err
 	}
-	if err := t.write(ctx, func(m *ft.Replication) { m.Autostart = true }); err != nil {
+	if err := t.Write(ctx, func(m *ft.Replication) { m.Autostart = true }); err != nil {
 		return err
 	}
 	return hv.SetAutostart(ctx, uuid, false)
@@ -40,8 +40,8 @@ func Retire(ctx context.Context, hv Hypervisor, uuid string) error {
 	return hv.SetAutostart(ctx, uuid, false)
 }
 
-// spent is more than the generations that a move uses. It takes another one whenever an agent was stopped while it copied.
-const spent = 100
+// Spent is more than the generations that a move uses. It takes another one whenever an agent was stopped while it copied.
+const Spent = 100
 
 // Restarted returns the metadata with which a primary asks to start after its host has booted. A secondary that was
 // being made may have become complete just before. So its generation counts as used, and the leader records that it is
@@ -49,7 +49,7 @@ const spent = 100
 func Restarted(mark ft.PairMark) ft.PairMark {
 	m := *mark.Replication
 	if m.Next != "" {
-		m.Generation += spent
+		m.Generation += Spent
 	}
 	mark.Replication = &m
 	return mark

@@ -1,4 +1,4 @@
-package protect
+package protect_test
 
 import (
 	"fmt"
@@ -7,31 +7,33 @@ import (
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
 // libvirt does not start the halves of a pair with their hosts. Once the pair has ended, in whatever way, it starts the
 // guest again.
 func TestAutostartIsTakenAndGivenBack(t *testing.T) {
-	for name, end := range map[string]func(*testing.T, *world) error{
-		"by an order": func(t *testing.T, w *world) error {
-			_, err := w.carry(t.Context(), t, coloOrder("x", ""), false)
+	for name, end := range map[string]func(*testing.T, *protecttest.World) error{
+		"by an order": func(t *testing.T, w *protecttest.World) error {
+			_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false)
 			return err
 		},
-		"by hand": func(t *testing.T, w *world) error {
-			return w.engine(t, "p").End(t.Context(), w.hosts["p"].guest(t))
+		"by hand": func(t *testing.T, w *protecttest.World) error {
+			return w.Engine(t, "p").End(t.Context(), w.Hosts["p"].Described(t))
 		},
-		"by hand, shut off": func(t *testing.T, w *world) error {
-			w.hosts["p"].End(guestUUID)
-			return w.engine(t, "p").End(t.Context(), w.hosts["p"].guest(t))
+		"by hand, shut off": func(t *testing.T, w *protecttest.World) error {
+			w.Hosts["p"].End(protecttest.GuestUUID)
+			return w.Engine(t, "p").End(t.Context(), w.Hosts["p"].Described(t))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newWorld(t, shapes["several of both"])
-				p := w.hosts["p"].dom()
+				w := protecttest.NewWorld(t, protecttest.Shapes["several of both"])
+				p := w.Hosts["p"].Dom()
 				p.Autostart = true
-				if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
+				if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				if p.Autostart || !p.Mark().Replication.Autostart {
@@ -54,38 +56,38 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 		kind  string
 		shape qemusim.Definition
 		order func(from, to ft.HostID) ft.Order
-	}{{"COLO", shapes["several of both"], coloOrder}, {"mirrored", mirrorShapes["one disk"], mirrorOrder}}
+	}{{"COLO", protecttest.Shapes["several of both"], protecttest.COLOOrder}, {"mirrored", protecttest.MirrorShapes["one disk"], protecttest.MirrorOrder}}
 	for _, tt := range tests {
 		for _, over := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, takes over: %v", tt.kind, over), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					w := newWorld(t, tt.shape)
-					at := w.hosts["p"]
-					at.dom().Config = nil
-					if _, err := w.carry(t.Context(), t, tt.order("", "x"), false); err != nil {
+					w := protecttest.NewWorld(t, tt.shape)
+					at := w.Hosts["p"]
+					at.Dom().Config = nil
+					if _, err := w.Carry(t.Context(), t, tt.order("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					end := tt.order("x", "")
 					if over {
-						at.End(guestUUID)
-						if at = w.hosts["x"]; at.halves.Promote(t.Context(), request(1)) != nil {
+						at.End(protecttest.GuestUUID)
+						if at = w.Hosts["x"]; at.Secondaries.Promote(t.Context(), protecttest.Request(1)) != nil {
 							t.Fatal("not promoted")
 						}
 						end = tt.order("", "")
 						end.Pair.Primary.Host = "x"
 					}
 					for _, when := range []string{"in the pair", "after it"} {
-						if d := at.dom(); d.QEMU == nil || d.Config != nil {
+						if d := at.Dom(); d.QEMU == nil || d.Config != nil {
 							t.Errorf("%s: runs: %v, has a definition for its next start: %+v", when, d.QEMU != nil, d.Config)
 						}
 						if when == "in the pair" {
-							if _, err := w.carry(t.Context(), t, end, false); err != nil {
+							if _, err := w.Carry(t.Context(), t, end, false); err != nil {
 								t.Fatal(err)
 							}
 						}
 					}
-					if at.dom().Mark() != nil {
-						t.Errorf("it is still marked: %+v", at.dom().Mark())
+					if at.Dom().Mark() != nil {
+						t.Errorf("it is still marked: %+v", at.Dom().Mark())
 					}
 				})
 			})
@@ -96,26 +98,26 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 // A guest that has taken over, and was given up, is not started with its host any more.
 func TestAGuestThatIsOverDoesNotStartWithItsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, mirrorShapes["one disk"])
-		w.hosts["p"].dom().Autostart = true
-		if _, err := w.carry(t.Context(), t, mirrorOrder("", "x"), false); err != nil {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		w.Hosts["p"].Dom().Autostart = true
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
-		w.hosts["p"].End(guestUUID)
-		x := w.hosts["x"]
-		if err := x.halves.Promote(t.Context(), request(1)); err != nil {
+		w.Hosts["p"].End(protecttest.GuestUUID)
+		x := w.Hosts["x"]
+		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
 			t.Fatal(err)
 		}
-		if x.dom().Autostart || !x.mark().Replication.Autostart {
-			t.Errorf("libvirt starts it with its host: %v, its mark says %v: want the agent to ask first", x.dom().Autostart, x.mark().Replication.Autostart)
+		if x.Dom().Autostart || !x.Metadata().Replication.Autostart {
+			t.Errorf("libvirt starts it with its host: %v, its mark says %v: want the agent to ask first", x.Dom().Autostart, x.Metadata().Replication.Autostart)
 		}
 		for range 2 { // it may be repeated
-			if err := Retire(t.Context(), x, guestUUID); err != nil {
+			if err := protect.Retire(t.Context(), x, protecttest.GuestUUID); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if x.dom().QEMU != nil || x.dom().Autostart {
-			t.Errorf("runs: %v, starts with its host: %v", x.dom().QEMU != nil, x.dom().Autostart)
+		if x.Dom().QEMU != nil || x.Dom().Autostart {
+			t.Errorf("runs: %v, starts with its host: %v", x.Dom().QEMU != nil, x.Dom().Autostart)
 		}
 	})
 }
@@ -125,15 +127,15 @@ func TestOverlaysGoAfterAPromotion(t *testing.T) {
 	for name, next := range map[string]ft.HostID{"protected again": "y", "ended": ""} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := protectedAs(t, qemusim.Ordinary(guestUUID, "web", 2, 1))
-				x := w.hosts["x"]
-				w.hosts["p"].End(guestUUID)
-				if err := x.halves.Promote(t.Context(), request(1)); err != nil {
+				w := protecttest.ProtectedAs(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1))
+				x := w.Hosts["x"]
+				w.Hosts["p"].End(protecttest.GuestUUID)
+				if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
 					t.Fatal(err)
 				}
-				o := coloOrder("", next)
+				o := protecttest.COLOOrder("", next)
 				o.Pair.Primary.Host = "x"
-				if _, err := w.carry(t.Context(), t, o, false); err != nil {
+				if _, err := w.Carry(t.Context(), t, o, false); err != nil {
 					t.Fatal(err)
 				}
 				for image := range x.Images {

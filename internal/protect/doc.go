@@ -1,7 +1,2 @@
-// Package protect drives COLO and mirrored pairs over QMP: it gives a guest a secondary, moves the pair from one secondary
-// to another, ends a pair, promotes a secondary, and reports the health of each half.
-//
-// The command sequences come from QEMU's docs/COLO-FT.txt and from measurements on Debian's QEMU 7.2, with two changes.
-// The secondary's disk is a plain NBD child of the quorum, which accepts writes at once. And the filters stay off until
-// COLO runs, so that the guest keeps serving while its memory is copied.
+// Package protect runs the life cycle of protected guests on one host, through a driver for each kind of pair.
 package protect

@@ -15,21 +15,21 @@ type foresight struct {
 
 // The queries with which each change of the disks begins.
 const (
-	queryThreads = "query-iothreads"
-	queryDevices = "query-block"
-	queryGraph   = "x-debug-query-block-graph"
+	QueryThreads = "query-iothreads"
+	QueryDevices = "query-block"
+	QueryGraph   = "x-debug-query-block-graph"
 )
 
-// foreseeing returns the same Primary for the next pause of the guest, which must follow at once.
-func (p *Primary) foreseeing(ctx context.Context) *Primary {
-	f := foresight{p.q.m, map[string]json.RawMessage{}}
-	for _, query := range []string{queryThreads, queryDevices, queryGraph} {
+// Prefetched returns the same Primary for the next pause of the guest, which must follow at once.
+func (p *Primary) Prefetched(ctx context.Context) *Primary {
+	f := foresight{p.QEMU.Monitor, map[string]json.RawMessage{}}
+	for _, query := range []string{QueryThreads, QueryDevices, QueryGraph} {
 		var answer json.RawMessage
 		if f.Monitor.QMP(ctx, query, nil, &answer) == nil { // otherwise it is asked during the pause
 			f.answers[query] = answer
 		}
 	}
-	return &Primary{qemu{f}}
+	return &Primary{QEMU{f}}
 }
 
 // QMP runs a command, or answers it itself.
@@ -38,8 +38,8 @@ func (f foresight) QMP(ctx context.Context, command string, args, reply any) err
 		return json.Unmarshal(answer, reply)
 	}
 	if command != "stop" && command != "qom-get" && !strings.HasPrefix(command, "query-") { // it may change the disks
-		delete(f.answers, queryDevices)
-		delete(f.answers, queryGraph)
+		delete(f.answers, QueryDevices)
+		delete(f.answers, QueryGraph)
 	}
 	return f.Monitor.QMP(ctx, command, args, reply)
 }

@@ -125,6 +125,18 @@ type Hypervisor interface {
 	Identity(ctx context.Context, path string) (string, error)
 }
 
-func refuse(code, format string, a ...any) *ft.Refusal {
+func Refuse(code, format string, a ...any) *ft.Refusal {
 	return &ft.Refusal{Code: code, Detail: fmt.Sprintf(format, a...)}
+}
+
+// Snapshotter is the part of libvirt that knows a guest's snapshots and backups.
+type Snapshotter interface {
+	// RestorePoints returns the snapshots and backup checkpoints of a guest; nil: it has none.
+	RestorePoints(ctx context.Context, uuid string) (*ft.RestorePoints, error)
+	// RunningJob names the job that libvirt carries out for a guest, such as "a backup"; empty: there is none.
+	RunningJob(ctx context.Context, uuid string) (string, error)
+	// SnapshotsBelowQuorum reports whether libvirt can take an internal snapshot of a mirrored guest.
+	SnapshotsBelowQuorum(ctx context.Context) (bool, error)
+	// SpareImage reports whether an image of a guest belongs to a snapshot. If so, it saves what libvirt would forget with the guest.
+	SpareImage(ctx context.Context, uuid, image, format string) (bool, error)
 }

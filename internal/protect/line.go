@@ -28,20 +28,20 @@ func (l *line) QMP(ctx context.Context, command string, args, reply any) error {
 		return nil
 	}
 	err := l.Session.QMP(ctx, command, args, reply)
-	if !answered(err) {
+	if !Answered(err) {
 		return unheardError{err}
 	}
 	return err
 }
 
-// unheard reports whether an error says nothing about QEMU, but only that we did not hear from it.
-func unheard(err error) bool {
+// OutcomeUnknown reports whether an error says nothing about QEMU, but only that we did not hear from it.
+func OutcomeUnknown(err error) bool {
 	return errors.Is(err, qmp.ErrSessionEnded) || errors.As(err, new(unheardError))
 }
 
-// open opens the order's only session with QEMU, and its events.
-func (t *orderRun) open(ctx context.Context) error {
-	s, err := t.Engine.o.Hypervisor.OpenSession(ctx, t.o.GuestUUID())
+// Reconnect opens the order's only session with QEMU, and its events.
+func (t *Job) Reconnect(ctx context.Context) error {
+	s, err := t.Hypervisor.OpenSession(ctx, t.Order.GuestUUID())
 	if err != nil {
 		return err
 	}
@@ -50,45 +50,66 @@ func (t *orderRun) open(ctx context.Context) error {
 		s.Close()
 		return err
 	}
-	if t.s == nil {
-		t.s = &line{halted: t.halted}
-		t.p = NewPrimary(t.s)
+	if t.Session == nil {
+		t.Session = &line{halted: t.halted}
+		t.p = NewPrimary(t.Session)
 	} else {
-		t.s.Close()
+		t.Session.Close()
 	}
-	t.s.Session, t.events = s, events
+	t.Session.Session, t.Events = s, events
 	return nil
 }
 
-// insist repeats work that may be repeated, until QEMU is heard.
-func (t *orderRun) insist(ctx context.Context, work func() error) error {
+// Retry repeats work that may be repeated, until QEMU is heard.
+func (t *Job) Retry(ctx context.Context, work func() error) error {
 	for began := clock.Now(ctx); ; {
 		err := work()
-		if !unheard(err) || clock.Now(ctx).Sub(began) >= hearsWithin || clock.Sleep(ctx, lookAgain) != nil {
+		if !OutcomeUnknown(err) || clock.Now(ctx).Sub(began) >= ReconnectWithin || clock.Sleep(ctx, LookAgain) != nil {
 			return err
 		}
-		if err := t.open(ctx); err != nil {
-			t.log.Warn().Err(err).Msg("no session with QEMU")
+		if err := t.Reconnect(ctx); err != nil {
+			t.Log.Warn().Err(err).Msg("no session with QEMU")
 		}
 	}
 }
 
-// hearsWithin is how long a copy may continue in QEMU without our hearing of it. libvirtd restarts in that time.
-const hearsWithin = 30 * time.Second
+// ReconnectWithin is how long a copy may continue in QEMU without our hearing of it. libvirtd restarts in that time.
+const ReconnectWithin = 30 * time.Second
 
-// unheardMax is how often that may happen in one copy of memory.
-const unheardMax = 5
-
-// goesOn waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
-// copy memory to the new secondary, or is in COLO with it.
-func (t *orderRun) goesOn(ctx context.Context, next target, err error) bool {
-	if ctx.Err() != nil || !unheard(err) {
-		return false
+// AwaitEvent waits for an event of one kind, or for about d.
+func (t *Job) AwaitEvent(ctx context.Context, d time.Duration, kind string) error {
+	for {
+		e, err := qmp.NextEvent(ctx, d, t.Events)
+		t.sees(e)
+		if err != nil || e.Event == "" || e.Event == kind {
+			return err
+		}
 	}
-	t.log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
-	ctx, cancel := clock.WithTimeout(ctx, hearsWithin)
-	defer cancel()
-	f, err := t.lookAfter(ctx, next, t.mark.Replication.Generation)
-	step := Decide(f)
-	return err == nil && f.New == next.generation && (step == StepSeed || step == StepProtect)
+}
+
+// DrainEvents discards events that have already arrived.
+func (t *Job) DrainEvents() {
+	for {
+		select {
+		case e, ok := <-t.Events:
+			if !ok {
+				return
+			}
+			t.sees(e)
+		default:
+			return
+		}
+	}
+}
+
+// Answered reports whether an error is QEMU's own answer. If so, asking again does not help.
+func Answered(err error) bool {
+	no := new(qmp.Error)
+	return err == nil || errors.As(err, &no)
+}
+
+func (t *Job) sees(e qmp.Event) {
+	if t.OnEvent != nil {
+		t.OnEvent(e)
+	}
 }

@@ -1,4 +1,4 @@
-package protect
+package protect_test
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -38,22 +39,22 @@ func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
 		{ft.StageCleaning, 0, 2 * time.Second},
 	} {
 		t.Run(fmt.Sprint(tt.stage, " after ", tt.after, " for ", tt.away), func(t *testing.T) {
-			inEachShape(t, func(t *testing.T, d qemusim.Definition) {
+			protecttest.InEachShape(t, func(t *testing.T, d qemusim.Definition) {
 				synctest.Test(t, func(t *testing.T) {
-					w := protectedAs(t, d)
+					w := protecttest.ProtectedAs(t, d)
 					w.Begin(bubbleTime{time.Now()})
-					p, q := &restarting{host: w.hosts["p"]}, w.primary()
+					p, q := &protecttest.Restarting{Host: w.Hosts["p"]}, w.Primary()
 					before := len(q.Said)
-					e := w.engine(t, "p")
-					e.o.Hypervisor = p
+					e := w.Engine(t, "p")
+					e.Hypervisor = p
 					var once sync.Once
 					var restarts sync.WaitGroup
-					err := e.Carry(t.Context(), coloOrder("x", "y"), false, func(s ft.OrderStatus) {
+					err := e.Carry(t.Context(), protecttest.COLOOrder("x", "y"), false, func(s ft.OrderStatus) {
 						if s.Stage == tt.stage {
 							once.Do(func() {
 								restarts.Go(func() {
 									time.Sleep(tt.after)
-									p.restart(tt.away)
+									p.Restart(tt.away)
 								})
 							})
 						}
@@ -62,7 +63,7 @@ func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					w.wantProtectedOn(t, "y")
+					w.WantProtectedOn(t, "y")
 					times := map[string]int{}
 					for _, said := range q.Said[before:] {
 						command, _, _ := strings.Cut(said, " ")

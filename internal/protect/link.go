@@ -29,67 +29,56 @@ type Link struct {
 	Old        bool // the copy begins with images that are not known to be like the disks anywhere
 }
 
-// linkOf returns the link in a guest's metadata. It is enough to remove the link.
-func linkOf(uuid string, m ft.Replication) Link {
+// LinkOf returns the link in a guest's metadata. It is enough to remove the link.
+func LinkOf(uuid string, m ft.Replication) Link {
 	return Link{UUID: uuid, Generation: m.Generation, Disks: max(m.Copied(), len(m.Order)), NICs: make([]ft.NICSpec, max(1, m.NICs))}
 }
 
-// quorumOf names the quorum of a disk, counted from 0.
-func quorumOf(disk int) string { return quorums + strconv.Itoa(disk) }
+// QuorumOf names the quorum of a disk, counted from 0.
+func QuorumOf(disk int) string { return quorums + strconv.Itoa(disk) }
 
 const quorums = "colo-disk"
 
-// diskOf is the inverse of quorumOf.
-func diskOf(quorum string) (disk int, is bool) {
+// DiskOf is the inverse of quorumOf.
+func DiskOf(quorum string) (disk int, is bool) {
 	text, is := strings.CutPrefix(quorum, quorums)
 	disk, err := strconv.Atoi(text)
 	return disk, is && err == nil
 }
 
-// exportOf names what a secondary exports of a disk: its image. ownName adds the guest to the name of an export. If another
+// ExportOf names what a secondary exports of a disk: its image. ownName adds the guest to the name of an export. If another
 // guest's secondary listens on the port later, a primary that reconnects asks for a name that is not there.
 //
 // Older agents know only the names without the guest.
-func exportOf(disk int) string { return "parent" + strconv.Itoa(disk) }
+func ExportOf(disk int) string { return "parent" + strconv.Itoa(disk) }
 
-func ownName(uuid, export string) string { return uuid + "." + export }
+func OwnName(uuid, export string) string { return uuid + "." + export }
 
-// nth returns the ID of an object for the nth disk or interface. The first one has no suffix.
-func nth(id string, n int) string {
+// Nth returns the ID of an object for the nth disk or interface. The first one has no suffix.
+func Nth(id string, n int) string {
 	if n == 0 {
 		return id
 	}
 	return id + "." + strconv.Itoa(n)
 }
 
-// each yields the numbers of the disks that the link is about.
-func (l Link) each() iter.Seq[int] {
+// EachDisk yields the numbers of the disks that the link is about.
+func (l Link) EachDisk() iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for n := l.First; n < l.Disks && yield(n); n++ {
 		}
 	}
 }
 
-func (l Link) id(name string) string { return name + strconv.Itoa(l.Generation) }
+func (l Link) ID(name string) string { return name + strconv.Itoa(l.Generation) }
 
-// node and job name the copy of a disk and the job that makes it.
-func (l Link) node(disk int) string { return nth(l.id("nbd"), disk) }
+// Node and job name the copy of a disk and the job that makes it.
+func (l Link) Node(disk int) string { return Nth(l.ID("nbd"), disk) }
 
-func (l Link) job(disk int) string { return nth(l.id("resync"), disk) }
+func (l Link) Job(disk int) string { return Nth(l.ID("resync"), disk) }
 
-// isCopy reports whether a node is the copy of a disk, not one of this host's own nodes.
-func isCopy(node string) bool { return strings.HasPrefix(node, "nbd") }
-
-// filters lists the filters in the order in which they are switched on: incoming packets must be compared before
-// outgoing ones are let through.
-func (l Link) filters() (all []string) {
-	for _, name := range []string{"ri", "m", "ro"} {
-		for n := range l.NICs {
-			all = append(all, nth(l.id(name), n))
-		}
-	}
-	return all
-}
+// IsReplicaNode reports whether a node is the copy of a disk, not one of this host's own nodes.
+func IsReplicaNode(node string) bool { return strings.HasPrefix(node, "nbd") }
 
 // remote returns the address and ports that a generation's connections go to.
 func (l Link) remote() (address string, ports []int) {
@@ -97,4 +86,37 @@ func (l Link) remote() (address string, ports []int) {
 		return "", nil
 	}
 	return l.Address, l.Ports.All()
+}
+
+// VariablesExport is the name of the NBD export for that file.
+const VariablesExport = "vars"
+
+const Views = "view"
+
+// Connections returns the number of connections to the copies of the disks.
+func (l Link) Connections() int { return max(1, l.Disks) }
+
+// GenerationOf returns the generation at the end of an ID that begins with name, or 0 if the ID is not ours.
+func GenerationOf(id, name string) int {
+	id, _, _ = strings.Cut(id, ".") // the suffix of a further disk or interface
+	text, ok := strings.CutPrefix(id, name)
+	g, err := strconv.Atoi(text)
+	if !ok || err != nil {
+		return 0
+	}
+	return g
+}
+
+// Earlier returns the link of the copy that is brought up to date.
+func (l Link) Earlier() Link {
+	l.Generation = l.Since
+	return l
+}
+
+// Nodes returns the block nodes that are connected to the secondary.
+func (l Link) Nodes() (all []string) {
+	for n := range l.Connections() {
+		all = append(all, l.Node(n))
+	}
+	return all
 }

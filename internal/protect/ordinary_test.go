@@ -1,8 +1,9 @@
-package protect
+package protect_test
 
 import (
 	"testing"
 
+	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -10,22 +11,22 @@ import (
 // off.
 func TestAPairOfTheFirstVersionEndsAsAnOrdinaryGuest(t *testing.T) {
 	for _, runs := range []bool{true, false} {
-		w := newWorld(t, one.InTheOldWay())
-		p := w.hosts["p"]
-		if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
+		w := protecttest.NewWorld(t, one.InTheOldWay())
+		p := w.Hosts["p"]
+		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		if runs {
-			if _, err := w.carry(t.Context(), t, coloOrder("x", ""), false); err != nil {
+			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
 				t.Fatal(err)
 			}
 		} else {
-			p.End(guestUUID)
-			if err := w.engine(t, "p").End(t.Context(), p.guest(t)); err != nil {
+			p.End(protecttest.GuestUUID)
+			if err := w.Engine(t, "p").End(t.Context(), p.Described(t)); err != nil {
 				t.Fatal(err)
 			}
 		}
-		doc, err := p.DomainXML(t.Context(), guestUUID)
+		doc, err := p.DomainXML(t.Context(), protecttest.GuestUUID)
 		if err != nil {
 			t.Fatal(err)
 		}

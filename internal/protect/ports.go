@@ -13,19 +13,19 @@ import (
 
 // Place returns free ports of this host, for a guest with this number of network interfaces.
 func (h *Secondaries) Place(ctx context.Context, nics int) (wire.Endpoint, error) {
-	guests, err := h.o.Hypervisor.Guests(ctx)
+	guests, err := h.Hypervisor.Guests(ctx)
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
-	free := h.o.Free
+	free := h.Free
 	if free == nil {
-		free = canListen(ctx, h.o.Address)
+		free = canListen(ctx, h.Address)
 	}
 	h.used.giving.Lock()
 	defer h.used.giving.Unlock()
-	ports, err := freePorts(h.used.last(h.o.PortFirst, h.o.PortLast), nics, guests, free)
+	ports, err := freePorts(h.used.last(h.PortFirst, h.PortLast), nics, guests, free)
 	h.used.end(ports) // it takes a moment until somebody listens on them, and the next caller must get others
-	return wire.Endpoint{Address: h.o.Address, Ports: ports}, err
+	return wire.Endpoint{Address: h.Address, Ports: ports}, err
 }
 
 // freePorts picks the first unused ones of these ports: four, and two for each further network interface. No secondary on this
@@ -48,7 +48,7 @@ func freePorts(ports []int, nics int, guests []ft.Guest, free func(port int) boo
 		}
 	}
 	if len(got) < want {
-		return ft.Ports{}, refuse(ft.RefusedRoom, "fewer than %d free ports from %d to %d: widen colo.ports", want, slices.Min(ports), slices.Max(ports))
+		return ft.Ports{}, Refuse(ft.RefusedRoom, "fewer than %d free ports from %d to %d: widen colo.ports", want, slices.Min(ports), slices.Max(ports))
 	}
 	return ft.Ports{Migrate: got[0], Mirror: got[1], Compare: got[2], NBD: got[3], More: got[4:len(got):len(got)]}, nil
 }

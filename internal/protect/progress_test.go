@@ -1,25 +1,26 @@
-package protect
+package protect_test
 
 import (
 	"testing"
 	"testing/synctest"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
 // Disks may take hours to copy. What is shown of a move meanwhile is its Progress.
 func TestTheCopyOfTheDisksIsProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, qemusim.Ordinary(guestUUID, "web", 1, 1))
+		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
 		var most ft.Progress
 		tell := func(s ft.OrderStatus) {
 			if s.Stage == ft.StageMirroring && s.Progress.Fraction() > most.Fraction() {
 				most = s.Progress
 			}
 		}
-		o := coloOrder("", "x")
-		if err := w.engine(t, o.Pair.Primary.Host).Carry(t.Context(), o, false, tell, func() *ft.Refusal { return nil }); err != nil {
+		o := protecttest.COLOOrder("", "x")
+		if err := w.Engine(t, o.Pair.Primary.Host).Carry(t.Context(), o, false, tell, func() *ft.Refusal { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if most.Fraction() == 0 || most.DoneBytes == 0 {

@@ -1,33 +1,35 @@
 package protect
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/qmp"
 )
 
-// Read returns what COLO needs to know about a guest that runs here. It changes nothing. A *ft.Refusal lists everything
+// Read returns what a driver needs to know about a guest that runs here. It changes nothing. A *ft.Refusal lists everything
 // that prevents protection of this guest.
-func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g ft.GuestSpec, err error) {
+func (d Drivers) Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g ft.GuestSpec, err error) {
+	driver, err := d.For(kind)
+	if err != nil {
+		return g, err
+	}
 	doc, err := hv.RunningXML(ctx, uuid)
 	if err != nil {
 		return g, err
 	}
 	def, err := hv.ReadSpec(doc)
 	if err != nil {
-		return g, refuse(ft.RefusedMechanism, "%v", err)
+		return g, Refuse(ft.RefusedMechanism, "%v", err)
 	}
 	g = def.Guest()
 	if def.InArguments() {
 		return g, nil
 	}
-	if err := cmp.Or(fits(g, kind), canKeepStep(g, kind)); err != nil {
-		return g, err
-	}
-	if _, err := identified(ctx, hv, g); err != nil {
+	if err := fits(g, kind); err != nil {
 		return g, err
 	}
 	s, err := hv.OpenSession(ctx, uuid)
@@ -35,53 +37,103 @@ func Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.Mechanism) (g
 		return g, err
 	}
 	defer s.Close()
-	p := NewPrimary(s)
-	if _, err := p.q.disksOf(ctx, g.Disks); err != nil || kind == ft.MechanismMirror {
+	if g, err = driver.Check(ctx, hv, s, g); err != nil {
 		return g, err
 	}
-	if err := canCOLO(ctx, s); err != nil {
-		return g, err
-	}
-	g.Why, err = p.Bypassed(ctx, g.NICs)
-	g.Restart = g.Why != ""
+	_, err = QEMU{s}.DisksOf(ctx, g.Disks)
 	return g, err
 }
 
 // fits refuses a guest that gets no new pair of this kind.
 func fits(g ft.GuestSpec, kind ft.Mechanism) error {
 	if why := g.Unfit.Why(kind); why != "" {
-		return refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
+		return Refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
 	}
 	return nil
 }
 
-// isUnknownCommand reports whether QEMU does not have a command.
-func isUnknownCommand(err error) bool {
+// IsUnknownCommand reports whether QEMU does not have a command.
+func IsUnknownCommand(err error) bool {
 	no, refused := errors.AsType[*qmp.Error](err)
 	return refused && no.Class == "CommandNotFound"
 }
 
-// canKeepStep refuses COLO for a guest that cannot run on two hosts at once.
-func canKeepStep(g ft.GuestSpec, kind ft.Mechanism) error {
-	if g.NoLockStep == "" || kind == ft.MechanismMirror {
-		return nil
+// ReadOwned adds to the result of Read what the guest's owner has made or has running, and what protection changes for them.
+func (d Drivers) ReadOwned(ctx context.Context, hv Hypervisor, g ft.GuestSpec, kind ft.Mechanism) (_ ft.GuestSpec, err error) {
+	driver, err := d.For(kind)
+	if err != nil {
+		return g, err
 	}
-	return refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s; or have its disks mirrored: ftctl protect --kind mirror", g.Name, g.NoLockStep)
+	if g.RestorePoints, err = hv.RestorePoints(ctx, g.UUID); err != nil {
+		return g, err
+	}
+	s, err := hv.OpenSession(ctx, g.UUID)
+	if err != nil {
+		return g, err
+	}
+	defer s.Close()
+	if g.Job, err = OwnersJob(ctx, hv, NewPrimary(s), g.UUID); err != nil {
+		return g, err
+	}
+	g.Notes, err = driver.Notes(ctx, hv, g)
+	return g, err
 }
 
-// canCOLO refuses a QEMU without COLO, and a version whose COLO is known to be broken.
-func canCOLO(ctx context.Context, m Monitor) error {
-	if err := m.QMP(ctx, "query-colo-status", nil, nil); isUnknownCommand(err) {
-		return refuse(ft.RefusedMechanism, "its QEMU was built without COLO: have its disks mirrored instead, with ftctl protect --kind mirror")
-	} else if err != nil {
+// OwnersJob names what libvirt does with a guest for its owner; empty: nothing.
+func OwnersJob(ctx context.Context, hv Hypervisor, p *Primary, uuid string) (string, error) {
+	if name, err := hv.RunningJob(ctx, uuid); name != "" || err != nil {
+		return name, err
+	}
+	id, err := p.ForeignJob(ctx)
+	if id == "" {
+		return "", err
+	}
+	return "block job " + id, nil
+}
+
+// IdentifyShared returns the disks on shared storage with their identities on this host.
+func IdentifyShared(ctx context.Context, hv Hypervisor, g ft.GuestSpec) ([]ft.SharedDisk, error) {
+	all := slices.Clone(g.Shared)
+	for i := range all {
+		d := &all[i]
+		if d.Path == "" {
+			continue
+		}
+		var err error
+		if d.Identity, err = hv.Identity(ctx, d.Path); err != nil {
+			return nil, Refuse(ft.RefusedDisk, "disk %s of %s is on shared storage, but other hosts could not check whether they see the same one: %v", d.Target, g.Name, err)
+		}
+	}
+	return all, nil
+}
+
+// ForeignJob returns the id of a block job that runs and is not ours; empty: there is none.
+func (p *Primary) ForeignJob(ctx context.Context) (first string, err error) {
+	all, err := p.Jobs(ctx)
+	for id, j := range all {
+		ours := GenerationOf(id, "resync") > 0 || strings.HasPrefix(id, VariablesExport)
+		runs := slices.Contains([]string{"backup", "commit", "mirror", "stream"}, j.Type) && j.Status != "concluded" && j.Status != "null"
+		if runs && !ours && (first == "" || id < first) {
+			first = id
+		}
+	}
+	return first, err
+}
+
+// CheckNoJob refuses if libvirt works on the guest's disks, such as for a backup: their nodes must not be moved then.
+func (p *Primary) CheckNoJob(ctx context.Context) error {
+	id, err := p.ForeignJob(ctx)
+	if id == "" {
 		return err
 	}
-	var is ft.QEMUVersion
-	if err := m.QMP(ctx, "query-version", nil, &is); err != nil {
-		return err
+	return Refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
+}
+
+// MediaIn returns the media in one of a guest's definitions.
+func MediaIn(ctx context.Context, hv Hypervisor, uuid string, definition func(context.Context, string) (string, error)) ([]ft.Medium, error) {
+	doc, err := definition(ctx, uuid)
+	if err != nil {
+		return nil, err
 	}
-	if why := ft.COLOFlaw(is.Number()); why != "" {
-		return refuse(ft.RefusedVersion, "%s", why)
-	}
-	return nil
+	return hv.Media(doc)
 }

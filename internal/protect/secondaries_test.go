@@ -1,10 +1,9 @@
-package protect
+package protect_test
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,40 +14,20 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
 
 // one is a guest with a disk and a network interface.
-var one = shapes["a disk and a network interface"]
-
-func buildRequest(d qemusim.Definition, generation int) wire.CreateSecondary {
-	m := d.Mark()
-	m.Generation, m.State, m.Peer = generation, ft.ProtectionSeeding, ft.Peer{Host: "p"}
-	b := wire.CreateSecondary{
-		Mark:       ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &m},
-		Definition: d.Doc(),
-	}
-	if d.Arguments {
-		b.ImageBytes = 1 << 20
-		return b
-	}
-	for range d.Disks {
-		b.Sizes = append(b.Sizes, 1<<20)
-	}
-	b.Home = &wire.OriginalDomain{Definition: d.Doc(), Autostart: true}
-	return b
-}
-
-func request(generation int) wire.SecondaryRef {
-	return wire.SecondaryRef{Term: 3, By: "p", Pair: "web", UUID: guestUUID, Generation: generation}
-}
+var one = protecttest.Shapes["a disk and a network interface"]
 
 func TestBuildIsTheSameAgain(t *testing.T) {
-	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
-		w := newWorld(t, d)
-		x := w.hosts["x"]
-		first, err := x.halves.Build(t.Context(), buildRequest(d, 1))
+	protecttest.InEachShape(t, func(t *testing.T, d qemusim.Definition) {
+		w := protecttest.NewWorld(t, d)
+		x := w.Hosts["x"]
+		first, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -59,14 +38,14 @@ func TestBuildIsTheSameAgain(t *testing.T) {
 		if diff := cmp.Diff(first, want, cmpopts.EquateEmpty()); diff != "" {
 			t.Errorf("-got +want:\n%s", diff)
 		}
-		q, calls := x.qemu(), len(x.Calls)
-		again, err := x.halves.Build(t.Context(), buildRequest(d, 1))
-		if diff := cmp.Diff(again, want, cmpopts.EquateEmpty()); err != nil || diff != "" || x.qemu() != q || len(x.Calls) != calls {
+		q, calls := x.QEMU(), len(x.Calls)
+		again, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1))
+		if diff := cmp.Diff(again, want, cmpopts.EquateEmpty()); err != nil || diff != "" || x.QEMU() != q || len(x.Calls) != calls {
 			t.Errorf("asked again: %+v, %v, calls %v", again, err, x.Calls[calls:])
 		}
 		// One that was only defined is made again.
-		x.End(guestUUID)
-		if _, err := x.halves.Build(t.Context(), buildRequest(d, 1)); err != nil || x.qemu() == nil || len(x.Images) != 3*len(d.Disks) {
+		x.End(protecttest.GuestUUID)
+		if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1)); err != nil || x.QEMU() == nil || len(x.Images) != 3*len(d.Disks) {
 			t.Errorf("defined only: %v, images %v", err, x.Images)
 		}
 	})
@@ -75,10 +54,10 @@ func TestBuildIsTheSameAgain(t *testing.T) {
 // If an agent is stopped before any command to a secondary's QEMU, the next agent completes the secondary or makes a
 // new one.
 func TestBuildGoesOn(t *testing.T) {
-	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
+	protecttest.InEachShape(t, func(t *testing.T, d qemusim.Definition) {
 		for n := 0; ; n++ {
-			w := newWorld(t, d)
-			x := w.hosts["x"]
+			w := protecttest.NewWorld(t, d)
+			x := w.Hosts["x"]
 			i := 0
 			w.Started = func(q *qemusim.QEMU) {
 				q.Before = func(command string) {
@@ -91,7 +70,7 @@ func TestBuildGoesOn(t *testing.T) {
 					}
 				}
 			}
-			_, err := x.halves.Build(t.Context(), buildRequest(d, 1))
+			_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1))
 			if i <= n {
 				if err != nil || n < 4 {
 					t.Errorf("stopped before none of %d commands: %v", i, err)
@@ -99,74 +78,74 @@ func TestBuildGoesOn(t *testing.T) {
 				return
 			}
 			w.Started, x.Fail = nil, map[string]error{}
-			x.qemu().Hangs, x.qemu().Before = false, nil
-			if _, err := x.halves.Build(t.Context(), buildRequest(d, 1)); err != nil {
+			x.QEMU().Hangs, x.QEMU().Before = false, nil
+			if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1)); err != nil {
 				t.Errorf("stopped before command %d, asked again: %v", n, err)
 			}
-			if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
+			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 				t.Errorf("stopped before command %d, then protected: %v", n, err)
 			}
-			w.wantProtectedOn(t, "x")
+			w.WantProtectedOn(t, "x")
 		}
 	})
 }
 
 func TestBuildLeavesNothingWhenItFails(t *testing.T) {
-	for _, call := range []string{"define", "start", "create " + webImage, "create " + webImage + ".hidden"} {
-		w := newWorld(t, one)
-		x := w.hosts["x"]
+	for _, call := range []string{"define", "start", "create " + protecttest.WebImage, "create " + protecttest.WebImage + ".hidden"} {
+		w := protecttest.NewWorld(t, one)
+		x := w.Hosts["x"]
 		x.Fail = map[string]error{call: errors.New("no")}
-		if _, err := x.halves.Build(t.Context(), buildRequest(one, 1)); err == nil {
+		if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1)); err == nil {
 			t.Errorf("%s fails: no error", call)
 		}
-		if x.dom() != nil && call != "define" || len(x.Images) > 0 {
-			t.Errorf("%s fails: left %+v, %v", call, x.dom(), x.Images)
+		if x.Dom() != nil && call != "define" || len(x.Images) > 0 {
+			t.Errorf("%s fails: left %+v, %v", call, x.Dom(), x.Images)
 		}
 	}
 }
 
 // Room is needed where an order makes a secondary, not for one that runs, nor on the way back to the old host.
 func TestBuildNeedsRoom(t *testing.T) {
-	w := newWorld(t, one)
-	x := w.hosts["x"]
-	no := refuse(ft.RefusedRoom, "no room")
+	w := protecttest.NewWorld(t, one)
+	x := w.Hosts["x"]
+	no := protect.Refuse(ft.RefusedRoom, "no room")
 	var room error = no
-	x.halves.o.Room = func(_ context.Context, o ft.Order) error {
-		if o.ID != coloOrder("", "x").ID {
+	x.Secondaries.Room = func(_ context.Context, o ft.Order) error {
+		if o.ID != protecttest.COLOOrder("", "x").ID {
 			t.Errorf("asked about %+v", o)
 		}
 		return room
 	}
-	if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); !errors.Is(err, no) || x.dom() != nil || len(x.Images) > 0 {
-		t.Errorf("without room: %v, %+v, images %v: want nothing made", err, x.dom(), x.Images)
+	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); !errors.Is(err, no) || x.Dom() != nil || len(x.Images) > 0 {
+		t.Errorf("without room: %v, %+v, images %v: want nothing made", err, x.Dom(), x.Images)
 	}
 	room = nil
-	b := buildRequest(one, 2)
-	b.Order = coloOrder("", "x")
-	if _, err := x.halves.Build(t.Context(), b); err != nil {
+	b := protecttest.BuildRequest(one, 2)
+	b.Order = protecttest.COLOOrder("", "x")
+	if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
 		t.Fatal(err)
 	}
 	room = no
-	if _, err := x.halves.Build(t.Context(), b); err != nil {
+	if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
 		t.Errorf("asked again: %v", err)
 	}
-	x.End(guestUUID)
-	if _, err := x.halves.Build(t.Context(), b); !errors.Is(err, no) {
+	x.End(protecttest.GuestUUID)
+	if _, err := x.Secondaries.Build(t.Context(), b); !errors.Is(err, no) {
 		t.Errorf("it has ended, and others have its room: %v", err)
 	}
-	b.Order = coloOrder("x", "y")
-	if _, err := x.halves.Build(t.Context(), b); err != nil {
+	b.Order = protecttest.COLOOrder("x", "y")
+	if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
 		t.Errorf("on the way back: %v", err)
 	}
 }
 
 // The isolated bridge exists before a secondary is defined, and until the last one has ended or was promoted.
 func TestBridgeIsThereWhileItIsNeeded(t *testing.T) {
-	w := newWorld(t, one)
-	x := w.hosts["x"]
+	w := protecttest.NewWorld(t, one)
+	x := w.Hosts["x"]
 	there := false
-	x.halves.o.Isolate = func(needed bool) error {
-		if !needed && x.dom() != nil && x.mark().Role == ft.RoleSecondary {
+	x.COLO.Isolate = func(needed bool) error {
+		if !needed && x.Dom() != nil && x.Metadata().Role == ft.RoleSecondary {
 			t.Error("the bridge is removed under a secondary")
 		}
 		there = needed
@@ -177,29 +156,29 @@ func TestBridgeIsThereWhileItIsNeeded(t *testing.T) {
 			t.Error("a secondary starts without its bridge")
 		}
 	}
-	if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil || !there {
+	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
 		t.Fatalf("protected: %v, the bridge exists: %v", err, there)
 	}
-	if _, err := w.carry(t.Context(), t, coloOrder("x", ""), false); err != nil || there {
+	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil || there {
 		t.Fatalf("ended: %v, the bridge exists: %v", err, there)
 	}
-	if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil || !there {
+	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
 		t.Fatalf("protected again: %v, the bridge exists: %v", err, there)
 	}
-	w.hosts["p"].End(guestUUID)
-	if err := x.halves.Promote(t.Context(), request(x.mark().Replication.Generation)); err != nil || there {
+	w.Hosts["p"].End(protecttest.GuestUUID)
+	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(x.Metadata().Replication.Generation)); err != nil || there {
 		t.Errorf("promoted: %v, the bridge exists: %v", err, there)
 	}
 
-	y := w.hosts["y"]
-	y.halves.o.Isolate = func(bool) error { return errors.New("not permitted") }
-	if _, err := y.halves.Build(t.Context(), buildRequest(one, 1)); err == nil || y.dom() != nil || len(y.Images) > 0 {
-		t.Errorf("without a bridge: %v, %+v, %v: want nothing made", err, y.dom(), y.Images)
+	y := w.Hosts["y"]
+	y.COLO.Isolate = func(bool) error { return errors.New("not permitted") }
+	if _, err := y.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1)); err == nil || y.Dom() != nil || len(y.Images) > 0 {
+		t.Errorf("without a bridge: %v, %+v, %v: want nothing made", err, y.Dom(), y.Images)
 	}
 }
 
 // lateImages answers late whether an image exists.
-type lateImages struct{ Hypervisor }
+type lateImages struct{ protect.Hypervisor }
 
 func (l lateImages) HasImage(ctx context.Context, image string) (bool, error) {
 	there, err := l.Hypervisor.HasImage(ctx, image)
@@ -211,20 +190,20 @@ func (l lateImages) HasImage(ctx context.Context, image string) (bool, error) {
 // and the other's image stays.
 func TestTwoImagesOfOneName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, one)
-		x := w.hosts["x"]
-		x.halves.o.Hypervisor = lateImages{x.halves.o.Hypervisor}
+		w := protecttest.NewWorld(t, one)
+		x := w.Hosts["x"]
+		x.Secondaries.Hypervisor = lateImages{x.Secondaries.Hypervisor}
 		other := one
 		other.UUID = "other"
 		results := make(chan error, 2)
 		for _, d := range []qemusim.Definition{one, other} {
 			go func() {
-				_, err := x.halves.Build(t.Context(), buildRequest(d, 1))
+				_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1))
 				results <- err
 			}()
 		}
 		first, second := <-results, <-results
-		if first != nil || second == nil || !strings.Contains(second.Error(), "it is not touched") || !x.Images[webImage] {
+		if first != nil || second == nil || !strings.Contains(second.Error(), "it is not touched") || !x.Images[protecttest.WebImage] {
 			t.Errorf("got %v and %v, images %v: want one refused, and the other's images", first, second, x.Images)
 		}
 	})
@@ -260,15 +239,15 @@ func TestWhatIsNotTouched(t *testing.T) {
 		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4, Peer: ft.Peer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedFenced},
 		{"one that was never in COLO", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3}), "none", "", "", ft.RefusedNotSecondary},
 	} {
-		place := func() (*host, *qemusim.QEMU) {
-			x := newWorld(t, one).hosts["x"]
+		place := func() (*protecttest.Host, *qemusim.QEMU) {
+			x := protecttest.NewWorld(t, one).Hosts["x"]
 			d := one
 			d.Pair, d.Waits, d.Back = tt.mark, tt.mode == "none", &wire.OriginalDomain{Definition: one.Doc()}
 			q := x.Run(d).QEMU
 			q.Mode = tt.mode
 			return x, q
 		}
-		check := func(what, code string, x *host, q *qemusim.QEMU, err error) {
+		check := func(what, code string, x *protecttest.Host, q *qemusim.QEMU, err error) {
 			t.Helper()
 			if code == "" {
 				if err != nil {
@@ -276,20 +255,20 @@ func TestWhatIsNotTouched(t *testing.T) {
 				}
 				return
 			}
-			wantCode(t, err, code)
-			if x.dom() == nil || x.qemu() != q || !x.Images[webImage] || len(q.Said) > 0 || x.mark() != tt.mark {
-				t.Errorf("%s: %s touched it: %+v, said %v", tt.name, what, x.dom(), q.Said)
+			protecttest.WantCode(t, err, code)
+			if x.Dom() == nil || x.QEMU() != q || !x.Images[protecttest.WebImage] || len(q.Said) > 0 || x.Metadata() != tt.mark {
+				t.Errorf("%s: %s touched it: %+v, said %v", tt.name, what, x.Dom(), q.Said)
 			}
 		}
 		x, q := place()
-		_, err := x.halves.Build(t.Context(), buildRequest(one, 3))
+		_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 3))
 		check("build", tt.code, x, q, err)
 		x, q = place()
-		check("drop", tt.drop, x, q, x.halves.Drop(t.Context(), request(3)))
+		check("drop", tt.drop, x, q, x.Secondaries.Drop(t.Context(), protecttest.Request(3)))
 		x, q = place()
-		check("fence", tt.drop, x, q, x.halves.Fence(t.Context(), request(3)))
+		check("fence", tt.drop, x, q, x.Secondaries.Fence(t.Context(), protecttest.Request(3)))
 		x, q = place()
-		check("promote", tt.promote, x, q, x.halves.Promote(t.Context(), request(3)))
+		check("promote", tt.promote, x, q, x.Secondaries.Promote(t.Context(), protecttest.Request(3)))
 	}
 }
 
@@ -301,42 +280,42 @@ func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 		err      error
 		made     bool
 	}{{2, nil, true}, {1, nil, false}, {2, errors.New("no leader"), false}} {
-		x := newWorld(t, one).hosts["x"]
+		x := protecttest.NewWorld(t, one).Hosts["x"]
 		d := one
 		d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2, Peer: ft.Peer{Host: "y"}}}
 		d.Back = &wire.OriginalDomain{Definition: one.Doc()}
 		x.Run(d).QEMU.Mode = "secondary"
-		x.halves.o.Record = func(_ context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
-			if want := (ft.LeaseHolder{Pair: "web", UUID: guestUUID, Host: "x", Generation: 2}); s != want {
+		x.Secondaries.Record = func(_ context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
+			if want := (ft.LeaseHolder{Pair: "web", UUID: protecttest.GuestUUID, Host: "x", Generation: 2}); s != want {
 				t.Errorf("asked about %+v, want %+v", s, want)
 			}
-			return ft.ServeRecord{Pair: "web", UUID: guestUUID, Host: "p", Generation: tt.ruledOut}, tt.err
+			return ft.ServeRecord{Pair: "web", UUID: protecttest.GuestUUID, Host: "p", Generation: tt.ruledOut}, tt.err
 		}
-		_, err := x.halves.Build(t.Context(), buildRequest(one, 3))
+		_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 3))
 		if !tt.made {
-			wantCode(t, err, ft.RefusedClash)
+			protecttest.WantCode(t, err, ft.RefusedClash)
 		}
-		if got := x.mark().Replication.Generation; (got == 3) != tt.made {
+		if got := x.Metadata().Replication.Generation; (got == 3) != tt.made {
 			t.Errorf("ruled out up to %d (%v): generation %d is there, %v", tt.ruledOut, tt.err, got, err)
 		}
 	}
 }
 
 func TestAnImageOfSomebodyElseStays(t *testing.T) {
-	w := newWorld(t, one)
-	x := w.hosts["x"]
-	x.Images[webImage] = true
-	_, err := x.halves.Build(t.Context(), buildRequest(one, 1))
-	wantCode(t, err, ft.RefusedClash)
-	if !x.Images[webImage] || x.dom() != nil {
-		t.Errorf("images %v, domain %+v", x.Images, x.dom())
+	w := protecttest.NewWorld(t, one)
+	x := w.Hosts["x"]
+	x.Images[protecttest.WebImage] = true
+	_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1))
+	protecttest.WantCode(t, err, ft.RefusedClash)
+	if !x.Images[protecttest.WebImage] || x.Dom() != nil {
+		t.Errorf("images %v, domain %+v", x.Images, x.Dom())
 	}
 }
 
 // A promotion can be stopped before any step, and requested again. The guest then has its user's definition, and is the
 // primary of the next pair.
 func TestPromoteGoesOn(t *testing.T) {
-	inEachShape(t, func(t *testing.T, d qemusim.Definition) {
+	protecttest.InEachShape(t, func(t *testing.T, d qemusim.Definition) {
 		for n := range 8 {
 			synctest.Test(t, func(t *testing.T) { promoteGoesOn(t, d, n) })
 		}
@@ -344,14 +323,14 @@ func TestPromoteGoesOn(t *testing.T) {
 }
 
 func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
-	w := newWorld(t, d)
-	w.hosts["p"].dom().Autostart = true
-	if _, err := w.carry(t.Context(), t, coloOrder("", "x"), false); err != nil {
+	w := protecttest.NewWorld(t, d)
+	w.Hosts["p"].Dom().Autostart = true
+	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
-	x := w.hosts["x"]
-	w.hosts["p"].End(guestUUID) // its host lost power
-	q, i := x.qemu(), 0
+	x := w.Hosts["x"]
+	w.Hosts["p"].End(protecttest.GuestUUID) // its host lost power
+	q, i := x.QEMU(), 0
 	q.Before = func(command string) {
 		if qemusim.Changes(command) {
 			if i == n {
@@ -360,15 +339,15 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 			i++
 		}
 	}
-	_ = x.halves.Promote(t.Context(), request(1)) // either answer is fine
+	_ = x.Secondaries.Promote(t.Context(), protecttest.Request(1)) // either answer is fine
 	q.Before, q.Fail = nil, map[string]string{}
 	for range 2 {
-		if err := x.halves.Promote(t.Context(), request(1)); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
 			t.Fatalf("%d: %v", n, err)
 		}
 	}
-	m, dom := x.mark(), x.dom()
-	if q.Run != "running" || q.Mode != "none" || x.qemu() != q {
+	m, dom := x.Metadata(), x.Dom()
+	if q.Run != "running" || q.Mode != "none" || x.QEMU() != q {
 		t.Errorf("%d: %s, %s: want a guest that serves", n, q.Run, q.Mode)
 	}
 	for i, nic := range d.NICs {
@@ -383,17 +362,17 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 		t.Errorf("%d: metadata %+v", n, m)
 	}
 
-	o := coloOrder("", "y")
+	o := protecttest.COLOOrder("", "y")
 	o.Pair.Primary.Host = "x"
-	if _, err := w.carry(t.Context(), t, o, false); err != nil {
+	if _, err := w.Carry(t.Context(), t, o, false); err != nil {
 		t.Fatalf("%d: protected again: %v", n, err)
 	}
-	if s := w.hosts["y"].qemu(); q.With != s || !q.Replicated(s) {
+	if s := w.Hosts["y"].QEMU(); q.With != s || !q.Replicated(s) {
 		t.Errorf("%d: it is with %v, replicated %v", n, q.With, q.Replicated(s))
 	}
-	o = coloOrder("y", "")
+	o = protecttest.COLOOrder("y", "")
 	o.Pair.Primary.Host = "x"
-	if _, err := w.carry(t.Context(), t, o, false); err != nil {
+	if _, err := w.Carry(t.Context(), t, o, false); err != nil {
 		t.Fatalf("%d: unprotected: %v", n, err)
 	}
 	if d.Arguments {
@@ -414,21 +393,21 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 // If the secondary's QEMU has died there is nothing to continue with. The answer must be a definite no. Otherwise the
 // failover would never end, and nobody could serve.
 func TestPromoteOfOneThatIsDown(t *testing.T) {
-	w := protected(t)
-	w.hosts["x"].End(guestUUID)
-	wantCode(t, w.hosts["x"].halves.Promote(t.Context(), request(1)), ft.RefusedNotHere)
+	w := protecttest.Protected(t)
+	w.Hosts["x"].End(protecttest.GuestUUID)
+	protecttest.WantCode(t, w.Hosts["x"].Secondaries.Promote(t.Context(), protecttest.Request(1)), ft.RefusedNotHere)
 }
 
 // The guest has no network until it is the one that serves. When it serves, it is on its bridge.
 func TestPromotionComesToItsBridgeFirst(t *testing.T) {
-	w := protected(t)
-	x := w.hosts["x"]
-	x.qemu().Before = func(command string) {
-		if on := x.dom().Live.NICs[0].Bridge; command == "x-colo-lost-heartbeat" && on != "br0" {
+	w := protecttest.Protected(t)
+	x := w.Hosts["x"]
+	x.QEMU().Before = func(command string) {
+		if on := x.Dom().Live.NICs[0].Bridge; command == "x-colo-lost-heartbeat" && on != "br0" {
 			t.Errorf("it serves on %s", on)
 		}
 	}
-	if err := x.halves.Promote(t.Context(), request(1)); err != nil {
+	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -436,18 +415,18 @@ func TestPromotionComesToItsBridgeFirst(t *testing.T) {
 // Secondaries of several guests can be made at once.
 func TestNoTwoSecondariesHaveOnePort(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, one)
-		x := w.hosts["x"]
+		w := protecttest.NewWorld(t, one)
+		x := w.Hosts["x"]
 		x.Answers = func(context.Context) error { time.Sleep(time.Millisecond); return nil }
 		var wg sync.WaitGroup
 		places := make([]wire.Endpoint, 3)
 		for i := range places {
 			name := fmt.Sprintf("g%d", i)
-			b := buildRequest(qemusim.Ordinary("u-"+name, name, 1, 1), 1)
+			b := protecttest.BuildRequest(qemusim.Ordinary("u-"+name, name, 1, 1), 1)
 			b.Mark.Name = name
 			wg.Go(func() {
 				var err error
-				if places[i], err = x.halves.Build(t.Context(), b); err != nil {
+				if places[i], err = x.Secondaries.Build(t.Context(), b); err != nil {
 					t.Error(err)
 				}
 			})
@@ -465,59 +444,37 @@ func TestNoTwoSecondariesHaveOnePort(t *testing.T) {
 	})
 }
 
-func TestPorts(t *testing.T) {
-	used := ft.Guest{Pair: &ft.PairMark{Role: ft.RoleSecondary, Replication: &ft.Replication{Ports: ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49304}}}}
-	var ended usedPorts
-	got, err := freePorts(ended.last(49300, 49309), 1, []ft.Guest{used, {}}, func(n int) bool { return n != 49305 })
-	want := ft.Ports{Migrate: 49303, Mirror: 49306, Compare: 49307, NBD: 49308}
-	if diff := cmp.Diff(got, want, cmpopts.EquateEmpty()); err != nil || diff != "" {
-		t.Errorf("%v (-got +want):\n%s", err, diff)
-	}
-	_, err = freePorts(ended.last(49300, 49307), 1, []ft.Guest{used}, func(n int) bool { return n != 49305 })
-	wantCode(t, err, ft.RefusedRoom)
-}
-
-// The primary of an ended copy may look for it again, and must not find another guest's.
-func TestPortsOfEndedCopiesAreUsedLast(t *testing.T) {
-	var ended usedPorts
-	ended.end(ft.Ports{Migrate: 49302, Mirror: 49303, Compare: 49304, NBD: 49305})
-	ended.end(ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49399})
-	if got, want := ended.last(49300, 49307), []int{49306, 49307, 49303, 49304, 49305, 49300, 49301, 49302}; !slices.Equal(got, want) {
-		t.Errorf("%v, want %v", got, want)
-	}
-}
-
 // Leftovers of an earlier pair of the guest do not block a new pair: their generations mean nothing for it.
 func TestWhatAnEndedPairLeftIsRemoved(t *testing.T) {
-	x := newWorld(t, one).hosts["x"]
+	x := protecttest.NewWorld(t, one).Hosts["x"]
 	d := one
 	d.Pair = &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 9, Outdated: true}}
 	d.Back = &wire.OriginalDomain{Definition: one.Doc()}
 	x.Run(d)
-	x.End(guestUUID)
-	if _, err := x.halves.Build(t.Context(), buildRequest(one, 1)); err != nil || x.qemu() == nil {
-		t.Errorf("%v, %+v", err, x.dom())
+	x.End(protecttest.GuestUUID)
+	if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1)); err != nil || x.QEMU() == nil {
+		t.Errorf("%v, %+v", err, x.Dom())
 	}
-	x.End(guestUUID)
-	x.mark().Replication.Generation = 9
-	_, err := x.halves.Build(t.Context(), buildRequest(one, 1))
-	wantCode(t, err, ft.RefusedClash) // nobody has fenced that one
+	x.End(protecttest.GuestUUID)
+	x.Metadata().Replication.Generation = 9
+	_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1))
+	protecttest.WantCode(t, err, ft.RefusedClash) // nobody has fenced that one
 }
 
 // A host was cut off while a secondary was being made on it. The primary gave up, and counts generations from the last
 // one that protected. The next secondary can be made all the same.
 func TestWhatWasNeverFinishedIsInNobodysWay(t *testing.T) {
-	x := newWorld(t, one).hosts["x"]
-	if _, err := x.halves.Build(t.Context(), buildRequest(one, 3)); err != nil {
+	x := protecttest.NewWorld(t, one).Hosts["x"]
+	if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 3)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := x.halves.Build(t.Context(), buildRequest(one, 2)); err != nil {
+	if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 2)); err != nil {
 		t.Fatal(err)
 	}
-	if g := x.mark().Replication.Generation; g != 2 {
+	if g := x.Metadata().Replication.Generation; g != 2 {
 		t.Errorf("the secondary is of generation %d, want 2", g)
 	}
-	x.qemu().Mode = "secondary"
-	_, err := x.halves.Build(t.Context(), buildRequest(one, 1))
-	wantCode(t, err, ft.RefusedClash) // it may be all that its guest has
+	x.QEMU().Mode = "secondary"
+	_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1))
+	protecttest.WantCode(t, err, ft.RefusedClash) // it may be all that its guest has
 }

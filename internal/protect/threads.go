@@ -17,12 +17,12 @@ import (
 // the main thread whenever the guest is paused.
 
 // threadOf returns the I/O thread of a disk's controller, or an empty string.
-func (q qemu) threadOf(ctx context.Context, d device) (string, error) {
+func (q QEMU) threadOf(ctx context.Context, d Device) (string, error) {
 	var bus, thread string
 	no := new(qmp.Error)
-	err := q.m.QMP(ctx, "qom-get", args{"path": d.path, "property": "parent_bus"}, &bus)
+	err := q.Monitor.QMP(ctx, "qom-get", Args{"path": d.path, "property": "parent_bus"}, &bus)
 	if err == nil {
-		err = q.m.QMP(ctx, "qom-get", args{"path": path.Dir(bus), "property": "iothread"}, &thread)
+		err = q.Monitor.QMP(ctx, "qom-get", Args{"path": path.Dir(bus), "property": "iothread"}, &thread)
 	}
 	if errors.As(err, &no) { // other controllers have no such property
 		return "", nil
@@ -30,12 +30,12 @@ func (q qemu) threadOf(ctx context.Context, d device) (string, error) {
 	return strings.TrimPrefix(thread, "/objects/"), err
 }
 
-// hasThreads reports whether the guest uses I/O threads. COLO's own have other names.
-func (q qemu) hasThreads(ctx context.Context) (bool, error) {
+// HasThreads reports whether the guest uses I/O threads. COLO's own have other names.
+func (q QEMU) HasThreads(ctx context.Context) (bool, error) {
 	var threads []struct {
 		ID string `json:"id"`
 	}
-	err := q.m.QMP(ctx, queryThreads, nil, &threads)
+	err := q.Monitor.QMP(ctx, QueryThreads, nil, &threads)
 	for _, t := range threads {
 		if strings.HasPrefix(t.ID, "iothread") {
 			return true, err
@@ -44,38 +44,20 @@ func (q qemu) hasThreads(ctx context.Context) (bool, error) {
 	return false, err
 }
 
-// threadsClash reports whether QEMU can crash if a backup job or an export uses the guest's disks while the guest runs. QEMU 7.2
-// does so with I/O threads. From 9.0 on, where one disk can have several I/O threads, a node may be used by any thread.
-func (q qemu) threadsClash(ctx context.Context) (bool, error) {
-	if has, err := q.hasThreads(ctx); err != nil || !has {
-		return false, err
-	}
-	var properties []struct {
-		Name string `json:"name"`
-	}
-	err := q.m.QMP(ctx, "device-list-properties", args{"typename": "virtio-blk-pci"}, &properties)
-	for _, p := range properties {
-		if p.Name == "iothread-vq-mapping" {
-			return false, err
-		}
-	}
-	return true, err
-}
-
 // into moves a node, and all that are connected with it, into a thread; empty: the main thread.
-func (q qemu) into(ctx context.Context, thread, node string) error {
+func (q QEMU) into(ctx context.Context, thread, node string) error {
 	var to any
 	if thread != "" {
 		to = thread
 	}
-	return q.do(ctx, "x-blockdev-set-iothread", args{"node-name": node, "iothread": to})
+	return q.Do(ctx, "x-blockdev-set-iothread", Args{"node-name": node, "iothread": to})
 }
 
 // isAside reports whether a device uses the placeholder of its quorum.
-func isAside(node string) bool { return strings.HasPrefix(node, placeholderOf(quorums)) }
+func isAside(node string) bool { return strings.HasPrefix(node, PlaceholderOf(quorums)) }
 
-// inMain does work while the quorums are in the main thread. The guest must be paused.
-func (q qemu) inMain(ctx context.Context, work func() error) error {
+// InMain does work while the quorums are in the main thread. The guest must be paused.
+func (q QEMU) InMain(ctx context.Context, work func() error) error {
 	away, err := q.aside(ctx)
 	if err == nil {
 		err = work()
@@ -87,32 +69,32 @@ func (q qemu) inMain(ctx context.Context, work func() error) error {
 }
 
 // aside makes devices leave quorums that they would keep in an I/O thread. It reports whether there are any.
-func (q qemu) aside(ctx context.Context) (away bool, err error) {
-	if has, err := q.hasThreads(ctx); err != nil || !has {
+func (q QEMU) aside(ctx context.Context) (away bool, err error) {
+	if has, err := q.HasThreads(ctx); err != nil || !has {
 		return false, err
 	}
-	all, err := q.devices(ctx)
+	all, err := q.Devices(ctx)
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		d := all[id]
-		if err != nil || d.thread == "" || !strings.HasPrefix(d.node, quorums) {
+		if err != nil || d.thread == "" || !strings.HasPrefix(d.Node, quorums) {
 			continue
 		}
 		if away = true; d.aside {
 			continue // by an agent that was then stopped
 		}
-		if err = q.sweep(ctx, placeholderOf(d.node)); err == nil {
-			err = q.hold(ctx, d.node, d.bytes)
+		if err = q.Sweep(ctx, PlaceholderOf(d.Node)); err == nil {
+			err = q.AddPlaceholder(ctx, d.Node, d.Bytes)
 		}
 		if err == nil {
-			err = q.put(ctx, d, placeholderOf(d.node))
+			err = q.Put(ctx, d, PlaceholderOf(d.Node))
 		}
 	}
 	return away, err
 }
 
 // back returns devices from the placeholders to their quorums.
-func (q qemu) back(ctx context.Context) error {
-	all, err := q.devices(ctx)
+func (q QEMU) back(ctx context.Context) error {
+	all, err := q.Devices(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,12 +103,12 @@ func (q qemu) back(ctx context.Context) error {
 		if !d.aside {
 			continue
 		}
-		g, err := q.graph(ctx)
+		g, err := q.Graph(ctx)
 		if err == nil {
-			err = q.put(ctx, d, g.top(d.node))
+			err = q.Put(ctx, d, g.top(d.Node))
 		}
 		if err == nil {
-			err = q.sweep(ctx, placeholderOf(d.node))
+			err = q.Sweep(ctx, PlaceholderOf(d.Node))
 		}
 		if err != nil {
 			return err
@@ -137,13 +119,13 @@ func (q qemu) back(ctx context.Context) error {
 
 // top returns the node through which a device must write to another one. It is that node itself, or the filter of a job that
 // copies it.
-func (g graph) top(node string) string {
+func (g Graph) top(node string) string {
 	for _, e := range g.Edges {
-		if g.name(e.Child) != node {
+		if g.Name(e.Child) != node {
 			continue
 		}
 		for _, n := range g.Nodes {
-			if n.ID == e.Parent && n.Type == "block-driver" && generationOf(n.Name, views) == 0 {
+			if n.ID == e.Parent && n.Type == "block-driver" && GenerationOf(n.Name, Views) == 0 {
 				return g.top(n.Name)
 			}
 		}
@@ -151,23 +133,23 @@ func (g graph) top(node string) string {
 	return node
 }
 
-// resume makes a paused guest continue, but never with a disk on a placeholder of an I/O thread.
-func (q qemu) resume(ctx context.Context) error {
-	if has, err := q.hasThreads(ctx); err != nil {
+// Continue makes a paused guest continue, but never with a disk on a placeholder of an I/O thread.
+func (q QEMU) Continue(ctx context.Context) error {
+	if has, err := q.HasThreads(ctx); err != nil {
 		return err
 	} else if has {
 		if err := q.back(ctx); err != nil {
 			return err
 		}
 	}
-	return q.cont(ctx)
+	return q.Cont(ctx)
 }
 
-// cont makes a paused guest continue whose disks are where they belong.
-func (q qemu) cont(ctx context.Context) error {
-	err := q.do(ctx, "cont", nil)
+// Cont makes a paused guest continue whose disks are where they belong.
+func (q QEMU) Cont(ctx context.Context) error {
+	err := q.Do(ctx, "cont", nil)
 	if no := new(qmp.Error); errors.As(err, &no) { // not every caller can go back
-		err = q.do(ctx, "cont", nil)
+		err = q.Do(ctx, "cont", nil)
 	}
 	return err
 }

@@ -8,8 +8,8 @@ import (
 	"ftagent/internal/clock"
 )
 
-// turns lets one piece of work at a time have a guest.
-type turns struct {
+// guestLocks lets one piece of work at a time have a guest.
+type guestLocks struct {
 	mu   sync.Mutex
 	busy map[string]bool // by UUID
 }
@@ -17,9 +17,9 @@ type turns struct {
 // turnEvery is how often we check whether a guest is free to work on.
 const turnEvery = 10 * time.Millisecond
 
-// turnOf waits until nothing else works on a guest. The caller then calls leave.
-func (t *turns) turnOf(ctx context.Context, uuid string) error {
-	for !t.take(uuid) {
+// Lock waits until nothing else works on a guest. The caller then calls leave.
+func (t *guestLocks) Lock(ctx context.Context, uuid string) error {
+	for !t.TryLock(uuid) {
 		if err := clock.Sleep(ctx, turnEvery); err != nil {
 			return err
 		}
@@ -27,8 +27,8 @@ func (t *turns) turnOf(ctx context.Context, uuid string) error {
 	return nil
 }
 
-// take reserves a guest. It returns false if something else works on it.
-func (t *turns) take(uuid string) bool {
+// TryLock reserves a guest. It returns false if something else works on it.
+func (t *guestLocks) TryLock(uuid string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.busy[uuid] {
@@ -41,7 +41,7 @@ func (t *turns) take(uuid string) bool {
 	return true
 }
 
-func (t *turns) leave(uuid string) {
+func (t *guestLocks) Unlock(uuid string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.busy, uuid)

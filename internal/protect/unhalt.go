@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"ftagent/internal/clock"
@@ -10,7 +11,7 @@ import (
 
 // copying records where a primary's disks and memory are being copied to, until the order has ended. If the order is
 // only interrupted, QEMU continues the copies, and the record stays.
-func (e *Engine) copying(uuid string, to *target) {
+func (e *Engine) copying(uuid string, to *Target) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if to == nil {
@@ -20,45 +21,68 @@ func (e *Engine) copying(uuid string, to *target) {
 	e.copies[uuid] = *to
 }
 
-// Halt is like the function Halt, for a guest whose QEMU may be waiting for a silent host.
+// Halt pauses a primary, also if its QEMU is waiting for a silent host. Whoever resumes it must know that no other half serves.
+// Calling Halt again is harmless.
 func (e *Engine) Halt(ctx context.Context, uuid string) error {
 	if e.stopping(ctx, uuid) {
 		return nil
 	}
-	s, mirrored, err := e.relieved(ctx, uuid)
+	g, s, err := e.relieved(ctx, uuid)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
-	if mirrored {
-		if err := e.stop(ctx, uuid, s); err != nil {
-			if e.stopping(ctx, uuid) {
-				return nil
-			}
-			return err
-		}
+	if d := e.Drivers.of(g); d != nil {
+		return d.Pause(ctx, uuid, s)
 	}
-	return Halt(ctx, s)
+	return KeepPaused(ctx, s)
+}
+
+// KeepPaused pauses a guest until QEMU says that it is paused: the end of a migration may resume it.
+func KeepPaused(ctx context.Context, m Monitor) error {
+	return Until(ctx, "halt", func(ctx context.Context) (bool, error) {
+		s, err := Ask(ctx, m)
+		if err != nil || !s.Running {
+			return err == nil && s.Mode == "none", err
+		}
+		return false, QEMU{m}.Do(ctx, "stop", nil)
+	})
+}
+
+// NeedsResume reports whether a guest is paused. It fails if the guest neither runs nor can be resumed.
+func NeedsResume(ctx context.Context, m Monitor) (bool, error) {
+	s, err := Ask(ctx, m)
+	switch {
+	case err != nil || s.Running:
+		return false, err
+	case s.Run != "paused" && s.Run != "postmigrate":
+		return false, errors.New("the guest is not halted: it is " + s.Run)
+	}
+	return true, nil
 }
 
 // stopSoon is how long QEMU takes at most to answer if no write waits for a copy.
 const stopSoon = time.Second
 
-// stop pauses a mirrored guest. If a write waits for its copy, QEMU answers only when that write has failed.
-func (e *Engine) stop(ctx context.Context, uuid string, m Monitor) error {
+// Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have failed. pending means
+// that the guest is paused, and QEMU has not answered yet.
+func (e *Engine) Stop(ctx context.Context, uuid string, m Monitor) (pending bool, err error) {
 	soon, cancel := clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
 	idle := m.QMP(soon, "query-status", nil, nil) == nil
 	began := clock.Now(ctx)
 	soon, cancel = clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
-	err := m.QMP(soon, "stop", nil, nil)
-	if idle && !answered(err) {
+	err = m.QMP(soon, "stop", nil, nil)
+	if idle && !Answered(err) {
 		e.mu.Lock()
 		e.stops[uuid] = began
 		e.mu.Unlock()
 	}
-	return err
+	if err != nil && e.stopping(ctx, uuid) {
+		return true, nil
+	}
+	return false, err
 }
 
 // stopping reports whether QEMU is still carrying out the command that stop sent. It pauses the guest's processors before it
@@ -73,7 +97,7 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 		return false
 	}
 	asked := clock.Now(ctx)
-	busy, err := e.o.Hypervisor.Occupied(ctx, uuid)
+	busy, err := e.Hypervisor.Occupied(ctx, uuid)
 	if err == nil && busy > 0 && !clock.Now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2)) {
 		return true
 	}
@@ -83,32 +107,42 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	return false
 }
 
-// GoOn is like the function GoOn, for such a guest.
+// GoOn resumes a primary that Halt has paused. It does nothing to a guest that runs.
 func (e *Engine) GoOn(ctx context.Context, uuid string) error {
-	s, _, err := e.relieved(ctx, uuid)
+	g, s, err := e.relieved(ctx, uuid)
 	if err != nil {
 		return err
 	}
-	s.Close()
-	if err := GoOn(ctx, e.o.Hypervisor, uuid); err != nil {
-		return err
+	defer s.Close()
+	d := e.Drivers.of(g)
+	if d == nil {
+		return errors.New("the guest is not a half of a pair")
 	}
-	e.copying(uuid, nil)
-	return nil
+	newest, err := d.Resume(ctx, g, s)
+	if err == nil && newest > g.Pair.Replication.Generation {
+		// It was paused in the middle of a move. The new secondary may have protected the guest, and is outdated now.
+		mark, c := *g.Pair, *g.Pair.Replication
+		c.Generation, mark.Replication = newest, &c
+		err = e.Hypervisor.SetPair(ctx, uuid, &mark)
+	}
+	if err == nil {
+		e.copying(uuid, nil)
+	}
+	return err
 }
 
 // relieved opens a session with a primary's QEMU. Before that it severs the connections to secondaries whose hosts are
 // silent, both the one that protects and the one that is being made. Otherwise `stop`, and the monitor with it, would
 // wait for the data in flight until TCP gives up.
-func (e *Engine) relieved(ctx context.Context, uuid string) (s Session, mirrored bool, err error) {
-	g, err := e.o.Hypervisor.Guest(ctx, uuid)
+func (e *Engine) relieved(ctx context.Context, uuid string) (g ft.Guest, s Session, err error) {
+	g, err = e.Hypervisor.Guest(ctx, uuid)
 	if err != nil {
-		return nil, false, err
+		return g, nil, err
 	}
-	var all []target
+	var all []Target
 	if g.Pair != nil && g.Pair.Replication != nil {
 		m := g.Pair.Replication
-		all = append(all, target{host: m.Peer.Host, link: Link{Address: m.Peer.Address, Ports: m.Ports}})
+		all = append(all, Target{Host: m.Peer.Host, Link: Link{Address: m.Peer.Address, Ports: m.Ports}})
 	}
 	e.mu.Lock()
 	if next, ok := e.copies[uuid]; ok {
@@ -116,22 +150,22 @@ func (e *Engine) relieved(ctx context.Context, uuid string) (s Session, mirrored
 	}
 	e.mu.Unlock()
 	for _, to := range all {
-		if to.host != "" && e.o.Silent(ctx, to.host) {
-			e.sever(g.Name, to.host, to.link)
+		if to.Host != "" && e.Silent(ctx, to.Host) {
+			e.KillConnections(g.Name, to.Host, to.Link)
 		}
 	}
-	s, err = e.o.Hypervisor.OpenSession(ctx, uuid)
-	return s, g.Pair != nil && g.Pair.Mechanism == ft.MechanismMirror, err
+	s, err = e.Hypervisor.OpenSession(ctx, uuid)
+	return g, s, err
 }
 
-// sever ends the connections to a secondary without asking QEMU. If that is not possible, QEMU is asked to yank them
+// KillConnections ends the connections to a secondary without asking QEMU. If that is not possible, QEMU is asked to yank them
 // once it answers again.
-func (e *Engine) sever(guest string, at ft.HostID, l Link) {
+func (e *Engine) KillConnections(guest string, at ft.HostID, l Link) {
 	address, ports := l.remote()
 	if address == "" {
 		return
 	}
-	if err := e.o.Sever(address, ports...); err != nil {
-		e.o.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections are not severed: QEMU may wait for a silent host until TCP gives up")
+	if err := e.Sever(address, ports...); err != nil {
+		e.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections are not severed: QEMU may wait for a silent host until TCP gives up")
 	}
 }

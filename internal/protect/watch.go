@@ -19,35 +19,14 @@ import (
 type WatchOptions struct {
 	Hypervisor Hypervisor
 	Settings   Settings
+	Drivers    Drivers
 	// Vouches asks the agent of another host whether a guest there is alive. It returns false if there is no answer.
 	Vouches func(ctx context.Context, at ft.HostID, uuid string) bool
 	// Free asks the leader to confirm that a primary may leave its secondary for good. Without that the guest stays
 	// paused, because the secondary may have been promoted.
 	Free func(ctx context.Context, uuid string, mark ft.PairMark) error
-	// Silent reports whether a host answers nobody. Nil means that no host is ever silent. It is asked about the host
-	// of a secondary's primary, and for mirrored guests about the copy's host, too.
+	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
-	// Connections returns this host's TCP connections to a port of an address or, without an address, those of anybody to a
-	// port of this host. Nil: there always is one.
-	Connections func(address string, port int) ([]uint64, error)
-	// Unanswered reports whether what this host sends to a port of an address does not arrive any more. Nil: it always does.
-	Unanswered func(address string, port int) (bool, error)
-	// Links may be nil: then an agent that starts trusts each copy that its guest is connected to.
-	Links Links
-	// Renew makes the process of a mirrored guest's copy listen again, with its disks as they are. The refusal
-	// ft.RefusedFenced means that the guest must leave this copy. Nil: nobody is asked.
-	Renew func(ctx context.Context, uuid string) error
-	// Update tells the copy of a mirrored guest what has changed in the guest's definition, and copies disks that were
-	// attached since. It is called again and again. Nil: the copy stays as it was made.
-	Update func(ctx context.Context, uuid string) error
-	// Finish completes the promotion of a COLO secondary if it was interrupted (Secondaries.Finish). Nil: this host has no secondaries.
-	Finish func(ctx context.Context, uuid string) error
-	// Calm undoes what virsh resume has done to the process of a replica (Secondaries.Calm). The watch waits for it, so it must
-	// ask no other host: the half may just have become the primary. Nil: the next Update does it.
-	Calm func(ctx context.Context, uuid string) error
-	// Hangs asks the agent of another host whether the process of a guest's copy there has stopped answering. An error
-	// means that this is not known. Nil: it never hangs.
-	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
 	// OnChange is called when the protection of a half changes, or when it pauses or resumes. It may be nil.
 	OnChange func()
 	Log      zerolog.Logger
@@ -68,42 +47,31 @@ type Watch struct {
 
 type half struct {
 	stop   func() // ends the watching, and waits for that
+	probe  Probe
 	health ft.ReplicationHealth
-	mark   ft.PairMark
-	old    string   // why its secondary is outdated
+	guest  ft.Guest // as libvirt has last described it; always with the metadata of the probe's kind
 	lost   string   // why it must leave its secondary, for the order that works on it
-	lacks  []string // its disks that are not copied
-	behind string   // why its copy could not be brought up to date
-	// fenced is why the copy's host has fenced the copy of generation fencedOf, which the guest must leave.
-	fenced   string
-	fencedOf int
 }
 
 const (
-	// watchEvery is how often we look for halves, and query each of them.
-	watchEvery = time.Second
-	// askWithin limits the wait for QEMU's answer.
-	askWithin = 3 * time.Second
-	// vouchWithin limits the wait for the other host's answer.
-	vouchWithin = 2 * time.Second
+	// WatchEvery is how often we look for halves, and query each of them.
+	WatchEvery = time.Second
+	// AskWithin limits the wait for QEMU's answer.
+	AskWithin = 3 * time.Second
+	// VouchWithin limits the wait for the other host's answer.
+	VouchWithin = 2 * time.Second
 )
 
 // NewWatch checks the options and starts nothing.
 func NewWatch(o WatchOptions) (*Watch, error) {
-	if o.Hypervisor == nil || o.Vouches == nil || o.Free == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.HangAfter <= 0 {
-		return nil, errors.New("colo watch options: hypervisor, vouches, free and settings are needed")
+	if o.Hypervisor == nil || o.Drivers == nil || o.Vouches == nil || o.Free == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.HangAfter <= 0 {
+		return nil, errors.New("watch options: hypervisor, drivers, vouches, free and settings are needed")
 	}
 	if o.OnChange == nil {
 		o.OnChange = func() {}
 	}
 	if o.Silent == nil {
 		o.Silent = func(context.Context, ft.HostID) bool { return false }
-	}
-	if o.Connections == nil {
-		o.Connections = func(string, int) ([]uint64, error) { return []uint64{1}, nil }
-	}
-	if o.Unanswered == nil {
-		o.Unanswered = func(string, int) (bool, error) { return false, nil }
 	}
 	return &Watch{o: o, halves: map[string]*half{}, held: map[string]int{}, over: map[string]int{}}, nil
 }
@@ -184,7 +152,7 @@ func (w *Watch) Anew(uuid string) {
 func (w *Watch) Run(ctx context.Context) error {
 	for {
 		w.find(ctx)
-		if clock.Sleep(ctx, watchEvery) != nil {
+		if clock.Sleep(ctx, WatchEvery) != nil {
 			break
 		}
 	}
@@ -200,7 +168,7 @@ func (w *Watch) Run(ctx context.Context) error {
 // find starts to watch the halves that run here, and stops watching those that no longer do. If libvirt does not
 // answer, nothing changes.
 func (w *Watch) find(ctx context.Context) {
-	ask, cancel := clock.WithTimeout(ctx, askWithin)
+	ask, cancel := clock.WithTimeout(ctx, AskWithin)
 	guests, err := w.o.Hypervisor.Guests(ask)
 	cancel()
 	if err != nil {
@@ -208,77 +176,81 @@ func (w *Watch) find(ctx context.Context) {
 	}
 	here := map[string]bool{}
 	for _, g := range guests {
-		if g.Pair == nil || g.Pair.Replication == nil || !g.State.Active() {
-			continue
-		}
-		here[g.UUID] = true
-		if !w.knows(g) {
-			watched := clock.Go(ctx, func(ctx context.Context) { w.watch(ctx, g.UUID, g.Name) })
-			stop := watched
-			if w.o.Update != nil {
-				updated := clock.Go(ctx, func(ctx context.Context) { w.update(ctx, g.UUID, g.Name) })
-				stop = func() { watched(); updated() }
-			}
-			w.mu.Lock()
-			w.halves[g.UUID].stop = stop
-			w.mu.Unlock()
+		if d := w.o.Drivers.of(g); d != nil && g.State.Active() {
+			here[g.UUID] = w.follow(ctx, d, g)
 		}
 	}
 	w.mu.Lock()
 	w.looked = true
 	w.mu.Unlock()
-	for _, stop := range w.leave(here) {
-		stop()
+	for _, h := range w.leave(here) {
+		h.stop()
+		h.probe.Forget()
 	}
 }
 
-// knows updates the metadata of a half, and reports whether it is already watched.
-func (w *Watch) knows(g ft.Guest) bool {
+// follow updates the description of a half, and starts to watch it if nobody does. It returns false if the guest is watched as a
+// half of another kind: that watch must end first.
+func (w *Watch) follow(ctx context.Context, d Driver, g ft.Guest) bool {
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	h, known := w.halves[g.UUID]
-	if !known {
-		h = &half{}
-		w.halves[g.UUID] = h
+	h, uuid := w.halves[g.UUID], g.UUID
+	if h != nil {
+		defer w.mu.Unlock()
+		return h.describe(g)
 	}
-	h.mark, h.old, h.lacks = *g.Pair, outdated(g), lacking(g)
-	return known
+	log := w.o.Log.With().Str("guest", g.Name).Logger()
+	p := d.NewProbe(Half{
+		UUID: uuid, Begun: clock.Now(ctx), Hypervisor: w.o.Hypervisor, Settings: w.o.Settings, Silent: w.o.Silent, Log: log,
+		Metadata: func() *ft.PairMark { return w.Metadata(uuid) },
+		Reload:   func(ctx context.Context) (ft.PairMark, bool, error) { return w.same(ctx, uuid) },
+		Held:     func() bool { return w.holds(uuid) },
+	})
+	h = &half{probe: p, guest: g}
+	w.halves[uuid] = h
+	w.mu.Unlock()
+	watched := clock.Go(ctx, func(ctx context.Context) { w.watch(ctx, uuid, p, log) })
+	background := clock.Go(ctx, p.Run)
+	h.stop = func() { watched(); background() }
+	return true
 }
 
-// leave forgets the halves that are no longer here, and returns the functions that stop watching them.
-func (w *Watch) leave(here map[string]bool) (stops []func()) {
+// describe stores a newer description of the half, unless it is of another kind now.
+func (h *half) describe(g ft.Guest) bool {
+	if g.Pair.Mechanism != h.guest.Pair.Mechanism {
+		return false
+	}
+	h.guest = g
+	return true
+}
+
+// leave forgets the halves that are no longer here, and returns them.
+func (w *Watch) leave(here map[string]bool) (gone []*half) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, uuid := range slices.Sorted(maps.Keys(w.halves)) {
 		if !here[uuid] {
-			stops = append(stops, w.halves[uuid].stop)
+			gone = append(gone, w.halves[uuid])
 			delete(w.halves, uuid)
 			delete(w.over, uuid)
-			if w.o.Links != nil {
-				_ = w.o.Links.Keep(uuid, "") // what is left over does no harm
-			}
 		}
 	}
-	return stops
+	return gone
 }
 
 // watch monitors one half until it is gone.
-func (w *Watch) watch(ctx context.Context, uuid, name string) {
-	log := w.o.Log.With().Str("guest", name).Logger()
-	v := &Health{begun: clock.Now(ctx)}
+func (w *Watch) watch(ctx context.Context, uuid string, p Probe, log zerolog.Logger) {
 	for ctx.Err() == nil {
-		if err := w.session(ctx, uuid, v, log); err != nil && ctx.Err() == nil {
-			log.Debug().Err(err).Msg("QEMU of a COLO half: asked again")
+		if err := w.session(ctx, uuid, p, log); err != nil && ctx.Err() == nil {
+			log.Debug().Err(err).Msg("no session with QEMU: trying again")
 		}
-		v.Unheard(clock.Now(ctx), w.late(v))
-		w.listen(ctx, uuid, v) // the other half can be lost while this QEMU hangs
-		w.note(ctx, uuid, v)
-		_ = clock.Sleep(ctx, watchEvery) // the loop checks ctx
+		p.Offline(ctx) // the other half can be lost while this QEMU hangs
+		w.note(ctx, uuid, p)
+		_ = clock.Sleep(ctx, WatchEvery) // the loop checks ctx
 	}
 }
 
 // session handles one connection to QEMU's monitor.
-func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog.Logger) error {
+func (w *Watch) session(ctx context.Context, uuid string, p Probe, log zerolog.Logger) error {
 	s, err := w.o.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
 		return err
@@ -288,9 +260,8 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 	if err != nil {
 		return err
 	}
-	v.Unheard(clock.Now(ctx), w.late(v))
-	v.Opened(clock.Now(ctx))
-	for next := clock.Now(ctx).Add(watchEvery); ; {
+	p.Opened(clock.Now(ctx))
+	for next := clock.Now(ctx).Add(WatchEvery); ; {
 		e, err := qmp.NextEvent(ctx, next.Sub(clock.Now(ctx)), events)
 		switch {
 		case ctx.Err() != nil:
@@ -298,68 +269,45 @@ func (w *Watch) session(ctx context.Context, uuid string, v *Health, log zerolog
 		case err != nil:
 			return err
 		case e.Event == "":
-			next = clock.Now(ctx).Add(watchEvery)
-			w.note(ctx, uuid, v) // QEMU may take long to answer, or hang
-		default:
-			v.Event(clock.Now(ctx), e)
-			switch {
-			case v.Lacks(e):
-				w.pause(ctx, uuid, s, v, log)
-			case e.Event != "COLO_EXIT":
-				continue
-			}
+			next = clock.Now(ctx).Add(WatchEvery)
+			w.note(ctx, uuid, p) // QEMU may take long to answer, or hang
+		case !p.Event(ctx, s, e):
+			continue
 		}
-		ask, cancel := clock.WithTimeout(ctx, askWithin)
-		st, err := w.ask(ask, uuid, s)
-		cancel()
-		if err != nil {
+		if err := p.Poll(ctx, s); err != nil {
 			return err
 		}
-		v.Poll(clock.Now(ctx), st)
-		if st.Running && isReplica(ft.Guest{Pair: w.markOf(uuid)}) {
-			w.calm(ctx, uuid, log)
+		w.note(ctx, uuid, p)
+		why, certain := p.MustLeave(clock.Now(ctx))
+		if why != "" && !certain && w.vouched(ctx, uuid) {
+			why = ""
 		}
-		w.listen(ctx, uuid, v)
-		w.renew(ctx, uuid, v, log)
-		w.note(ctx, uuid, v)
-		w.finish(ctx, uuid, v, log)
-		if why := v.Lost(clock.Now(ctx), w.late(v)); why == "" || w.vouched(ctx, uuid, v) {
-			if !w.lost(uuid, "") { // else it may be halted
-				w.resume(ctx, s, v, log)
-			}
-		} else if !w.lost(uuid, why) {
-			w.rescue(ctx, uuid, s, v, why, log)
+		switch held := w.lost(uuid, why); {
+		case held:
+		case why == "":
+			p.Tend(ctx, s)
+		default:
+			w.rescue(ctx, uuid, s, p, why, log)
 		}
 	}
-}
-
-// late returns how long a primary may wait for its secondary.
-func (w *Watch) late(v *Health) time.Duration {
-	if v.Mirror {
-		return w.o.Settings.leaveAfter()
-	}
-	return w.o.Settings.CheckpointDelay + w.o.Settings.HangAfter
 }
 
 // note stores the verdict, and calls OnChange if it has changed.
-func (w *Watch) note(ctx context.Context, uuid string, v *Health) {
+func (w *Watch) note(ctx context.Context, uuid string, p Probe) {
 	w.mu.Lock()
 	h := w.halves[uuid]
 	changed := false
 	if h != nil {
-		v.Marked(h.mark)
-		v.outdated, v.behind, v.fenced = h.old, h.lags(), ""
-		if h.fencedOf == h.mark.Replication.Generation {
-			v.fenced = h.fenced
+		g, mark, m := h.guest, *h.guest.Pair, *h.guest.Pair.Replication
+		outdated := w.over[uuid] >= m.Generation && mark.Role == ft.RolePrimary && m.State == ft.ProtectionProtected
+		if m.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
+			m.State, mark.Replication, g.Pair = ft.ProtectionProtected, &m, &mark
 		}
-		if w.over[uuid] >= h.mark.Replication.Generation && h.mark.Role == ft.RolePrimary && h.mark.Replication.State == ft.ProtectionProtected {
-			v.Obsolete()
-		}
-		if v.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
-			v.State = ft.ProtectionProtected
+		if p.Described(g); outdated {
+			p.Outdated()
 		}
 		was := h.health
-		h.health = v.Judge(clock.Now(ctx), w.late(v))
+		h.health = p.Verdict(clock.Now(ctx))
 		changed = was.Protection != h.health.Protection || was.Stands != h.health.Stands
 	}
 	w.mu.Unlock()
@@ -368,91 +316,13 @@ func (w *Watch) note(ctx context.Context, uuid string, v *Health) {
 	}
 }
 
-// noCopy is the generation of a guest that never had a copy.
-const noCopy = -1
-
-// ask queries QEMU's state. For a mirrored guest it translates the state into COLO's terms.
-func (w *Watch) ask(ctx context.Context, uuid string, m Monitor) (State, error) {
-	st, err := Ask(ctx, m)
-	mark := w.markOf(uuid)
-	if err != nil || mark == nil || mark.Mechanism != ft.MechanismMirror {
-		return st, err
-	}
-	if mark.Role == ft.RolePrimary {
-		idle := !w.holds(uuid)
-		current, _, err := NewPrimary(m).copies(ctx, mark.Replication.Copied())
-		if err != nil {
-			return st, err
-		}
-		st.Joined = slices.Max(append(current, 0))
-		if len(current) > 0 && st.Joined != mark.Replication.Generation { // an order has just given it another one, or was stopped
-			newest, _, err := w.same(ctx, uuid)
-			if newest.Replication != nil && idle {
-				newest, err = adopt(ctx, w.o.Hypervisor, m, uuid, newest)
-			}
-			if err != nil || newest.Replication == nil {
-				return st, err
-			}
-			mark = &newest
-		}
-		if st.Generation = mark.Replication.Generation; slices.Contains(current, st.Generation) {
-			st.Mode = "primary"
-		} else if st.Generation == 0 {
-			st.Generation = noCopy
-		}
-		return st, nil
-	}
-	return st.of(ft.Guest{Pair: mark}), nil
-}
-
-// markOf returns the metadata of a half, or nil if it is gone.
-func (w *Watch) markOf(uuid string) *ft.PairMark {
+// Metadata returns the metadata of a half, or nil if it is gone.
+func (w *Watch) Metadata(uuid string) *ft.PairMark {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if h := w.halves[uuid]; h != nil {
-		mark := h.mark
+		mark := *h.guest.Pair
 		return &mark
 	}
 	return nil
-}
-
-// listen checks whether the host of a secondary's primary is silent. For a mirrored guest it also checks the host of
-// the copy, and whether the two are connected.
-func (w *Watch) listen(ctx context.Context, uuid string, v *Health) {
-	mark := w.markOf(uuid)
-	if mark == nil {
-		return
-	}
-	mirror, m := mark.Mechanism == ft.MechanismMirror, mark.Replication
-	v.Silence(clock.Now(ctx), m.Peer.Host != "" && (mirror || mark.Role == ft.RoleSecondary) && w.o.Silent(ctx, m.Peer.Host))
-	if !mirror || m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
-		v.NoCopy()
-		return
-	}
-	known := true
-	if mark.Role == ft.RolePrimary && w.o.Hangs != nil {
-		soon, cancel := clock.WithTimeout(ctx, vouchWithin)
-		hung, err := w.o.Hangs(soon, m.Peer.Host, uuid)
-		cancel()
-		if known = err == nil; known {
-			v.Hung(clock.Now(ctx), hung)
-		}
-	}
-	address := m.Peer.Address
-	if mark.Role == ft.RoleSecondary {
-		address = ""
-	}
-	all, err := w.o.Connections(address, m.Ports.NBD)
-	v.Closed(clock.Now(ctx), err == nil && len(all) == 0)
-	if mark.Role == ft.RolePrimary {
-		cut, err := w.o.Unanswered(address, m.Ports.NBD)
-		v.Cut(clock.Now(ctx), err == nil && cut)
-	}
-	v.Waits(clock.Now(ctx), known && err == nil)
-	switch {
-	case mark.Role == ft.RoleSecondary:
-		w.forget(uuid, v)
-	case m.State == ft.ProtectionProtected:
-		w.compare(uuid, v, all)
-	}
 }

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // BenchmarkFio has fio read and write a plain disk, a mirrored one and one over the network, in turn, and prints the
@@ -53,7 +53,7 @@ func BenchmarkFio(b *testing.B) {
 		err = all[0].serve(ctx, "libvirt-1-format")
 	}
 	if err == nil {
-		err = protect.NewSecondary(all[1]).Offer(ctx, protect.Offering{Address: "127.0.0.1", Port: port}, []ft.DiskSpec{disk})
+		err = mirror.NewSecondary(all[1]).Offer(ctx, mirror.Offering{Address: "127.0.0.1", Port: port}, []ft.DiskSpec{disk})
 	}
 	p := pair{writer: w, here: all[2], away: all[3]}
 	if err == nil {

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // An image from before is compared with the disk while that is written to. It gets only what differs, and is equal then.
@@ -42,20 +43,20 @@ func TestAnOldImage(t *testing.T) {
 			ports[i], err = freePort(ctx)
 		}
 	}
-	disks, here := []ft.DiskSpec{disk}, protect.Exports{Address: "127.0.0.1"}
+	disks, here := []ft.DiskSpec{disk}, mirror.Exports{Address: "127.0.0.1"}
 	if err == nil {
-		err = protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: here.Address, Port: ports[1]}, disks)
+		err = mirror.NewSecondary(p.away).Offer(ctx, mirror.Offering{Address: here.Address, Port: ports[1]}, disks)
 	}
-	primary := protect.NewPrimary(p.here)
+	primary := mirror.NewPrimary(p.here)
 	if err == nil {
-		err = primary.Enclose(ctx, disks)
+		err = primary.InsertQuorums(ctx, disks)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	l := protect.Link{Generation: 2, Address: here.Address, Ports: ft.Ports{NBD: ports[1]}, Disks: 1, HoldWrites: time.Second}
 	told := 0
-	different, err := primary.Compare(ctx, &l, protect.Comparison{
+	different, err := primary.Compare(ctx, &l, mirror.Comparison{
 		Here: here, Port: ports[0], Part: 8 << 20,
 		There: func(ctx context.Context, _ int, offset, length int64) ([]byte, error) {
 			return here.Sums(ctx, ports[1], "parent0", offset, length)
@@ -91,7 +92,7 @@ func TestAnOldImage(t *testing.T) {
 	p.span = 256
 	err = primary.CatchUp(ctx, &l, 64<<20, func() error {
 		return p.write(p.conn, func() (bool, error) {
-			_, ready, err := primary.Mirrored(ctx, l)
+			_, ready, err := primary.ResyncProgress(ctx, l)
 			return !ready, err
 		})
 	})

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/sockdiag"
 )
 
@@ -77,8 +78,8 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 		t.Fatalf("the writes did not wait for the copy: %v", err)
 	default:
 	}
-	link := protect.Link{Address: "127.0.0.1", Ports: ft.Ports{NBD: p.port}, Disks: 1}
-	if err := protect.NewPrimary(p.here).GoAlone(ctx, link, 1); err != nil {
+	link := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: p.port}, Disks: 1}
+	if _, err := mirror.NewPrimary(p.here).Standalone(ctx, link); err != nil {
 		t.Error(err)
 	}
 	if err := errors.Join(<-written, p.check(p.here.image)); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // Disks on each bus that a guest may have are mirrored, written to, and put back, twice. TestIOThreads has those with I/O
@@ -58,9 +59,9 @@ func (p *pair) thereAndBack(ctx context.Context, t *testing.T, image string, gen
 		return err
 	}
 	defer p.away.kill()
-	primary, disks := protect.NewPrimary(p.here), []ft.DiskSpec{disk}
+	primary, disks := mirror.NewPrimary(p.here), []ft.DiskSpec{disk}
 	for _, step := range []func() error{
-		func() error { return primary.Enclose(ctx, disks) },
+		func() error { return primary.InsertQuorums(ctx, disks) },
 		func() error { return p.here.QMP(ctx, "cont", nil, nil) }, // the firmware uses the disk
 		func() error { return p.protect(ctx, generation) },
 		func() error { return p.some(300) },
@@ -68,7 +69,7 @@ func (p *pair) thereAndBack(ctx context.Context, t *testing.T, image string, gen
 		func() error { return primary.Part(ctx, protect.Link{Generation: generation, Disks: 1}) },
 		func() error { return p.here.QMP(ctx, "stop", nil, nil) },
 		func() error { return errors.Join(p.conn.Close(), p.here.QMP(ctx, "nbd-server-stop", nil, nil)) },
-		func() error { return primary.Release(ctx, disks) },
+		func() error { return primary.RemoveQuorums(ctx, disks) },
 	} {
 		if err := step(); err != nil {
 			return err

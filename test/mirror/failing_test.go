@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // A replica is killed, or its disk is full, at each stage of a resync. No write of the guest fails, and the resync does. A
@@ -68,7 +69,7 @@ func TestAReplicaFailsDuringAResync(t *testing.T) {
 type failing struct {
 	pair
 	t       *testing.T
-	primary *protect.Primary
+	primary *mirror.Primary
 	link    protect.Link
 	kill    bool // else its disk is full
 	failed  bool
@@ -92,7 +93,7 @@ func outdated(ctx context.Context, t *testing.T, kill bool) *failing {
 	if err == nil {
 		err = f.protect(ctx, 1)
 	}
-	f.primary = protect.NewPrimary(f.here)
+	f.primary = mirror.NewPrimary(f.here)
 	f.link = protect.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
 	if err == nil {
 		err = f.primary.Part(ctx, f.link.Earlier())
@@ -137,7 +138,7 @@ func (f *failing) writes(n int) {
 func (f *failing) sent(ctx context.Context, l protect.Link) error {
 	for {
 		f.writes(1)
-		if _, ready, err := f.primary.Mirrored(ctx, l); ready || err != nil {
+		if _, ready, err := f.primary.ResyncProgress(ctx, l); ready || err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,7 @@ func (f *failing) sent(ctx context.Context, l protect.Link) error {
 // firstCopy is also how a disk is copied that was attached later.
 func (f *failing) firstCopy(ctx context.Context) error {
 	f.link.Since = 0
-	if err := f.primary.Mirror(ctx, f.link, 16<<20); err != nil {
+	if err := f.primary.StartResync(ctx, f.link, 16<<20); err != nil {
 		return err
 	}
 	f.fail()
@@ -156,7 +157,7 @@ func (f *failing) firstCopy(ctx context.Context) error {
 
 func (f *failing) readyCopy(ctx context.Context) error {
 	f.link.Since = 0
-	if err := errors.Join(f.primary.Mirror(ctx, f.link, 0), f.sent(ctx, f.link)); err != nil {
+	if err := errors.Join(f.primary.StartResync(ctx, f.link, 0), f.sent(ctx, f.link)); err != nil {
 		return err
 	}
 	f.fail()
@@ -171,8 +172,8 @@ func (f *failing) comparison(ctx context.Context) error {
 	if err = errors.Join(err, f.here.QMP(ctx, "nbd-server-stop", nil, nil)); err != nil { // QEMU has only one
 		return err
 	}
-	here := protect.Exports{Address: f.link.Address}
-	_, err = f.primary.Compare(ctx, &f.link, protect.Comparison{
+	here := mirror.Exports{Address: f.link.Address}
+	_, err = f.primary.Compare(ctx, &f.link, mirror.Comparison{
 		Here: here, Port: port, Part: 8 << 20,
 		There: func(ctx context.Context, _ int, offset, length int64) ([]byte, error) {
 			return here.Sums(ctx, f.port, "parent0", offset, length)
@@ -222,7 +223,7 @@ func (f *failing) lastRound(ctx context.Context) error {
 		return err
 	}
 	f.fail()
-	return protect.NewPrimary(impatient{f.here}).Join(ctx, f.link)
+	return mirror.NewPrimary(impatient{f.here}).Join(ctx, f.link)
 }
 
 // impatient is a monitor that does not say how far jobs are.
@@ -273,7 +274,7 @@ func (f *failing) again(ctx context.Context) (err error) {
 	if !f.kill {
 		err = f.room(unix.RLIM_INFINITY)
 	} else if f.away, err = startWithVariables(ctx, f.t, f.away.image); err == nil {
-		err = protect.NewSecondary(f.away).Offer(ctx, protect.Offering{Address: f.link.Address, Port: f.port}, []ft.DiskSpec{disk})
+		err = mirror.NewSecondary(f.away).Offer(ctx, mirror.Offering{Address: f.link.Address, Port: f.port}, []ft.DiskSpec{disk})
 	}
 	l := f.link
 	l.Generation, l.Since, f.span = 3, max(l.Since, 1), 256

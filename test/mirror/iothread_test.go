@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // A disk with an I/O thread gets a copy, then another one, during which the first is lost, and is put back. The device
@@ -49,7 +50,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		}
 		all = append(all, q)
 	}
-	here, primary, disks := all[0], protect.NewPrimary(all[0]), []ft.DiskSpec{disk}
+	here, primary, disks := all[0], mirror.NewPrimary(all[0]), []ft.DiskSpec{disk}
 	stage, want := 0, map[int]byte{}
 	writes := func() error { // by the device; QEMU prints the result where nobody reads it
 		stage++
@@ -89,10 +90,10 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 				return err
 			}
 			l.Ports.NBD = port
-			if err := protect.NewSecondary(away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks); err != nil {
+			if err := mirror.NewSecondary(away).Offer(ctx, mirror.Offering{Address: l.Address, Port: port}, disks); err != nil {
 				return err
 			}
-			if err := primary.Mirror(ctx, l, 8<<20); err != nil {
+			if err := primary.StartResync(ctx, l, 8<<20); err != nil {
 				return err
 			}
 			for _, do := range append(meanwhile, writes) {
@@ -104,7 +105,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 				if err := writes(); err != nil {
 					return err
 				}
-				if _, ready, err = primary.Mirrored(ctx, l); err != nil {
+				if _, ready, err = primary.ResyncProgress(ctx, l); err != nil {
 					return err
 				}
 			}
@@ -126,7 +127,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 			for ready := false; !ready; {
 				err := writes()
 				if err == nil {
-					_, ready, err = primary.Mirrored(ctx, l)
+					_, ready, err = primary.ResyncProgress(ctx, l)
 				}
 				if err != nil {
 					return err
@@ -144,11 +145,11 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 	}
 	for i, step := range []func() error{
 		writes,
-		func() error { return primary.Enclose(ctx, disks) }, writes, qmp("cont"), writes,
+		func() error { return primary.InsertQuorums(ctx, disks) }, writes, qmp("cont"), writes,
 		copies(1), writes, func() error { return has(images[1]) },
 		copies(2, writes, func() error { all[1].kill(); return nil }, parts(1)), writes, func() error { return has(images[2]) },
 		copies(3), writes, func() error { return errors.Join(has(images[2]), has(images[3])) },
-		parts(2), parts(3), writes, catchUp, writes, func() error { return has(images[3]) }, parts(4), writes, qmp("stop"), func() error { return primary.Release(ctx, disks) }, qmp("cont"), writes,
+		parts(2), parts(3), writes, catchUp, writes, func() error { return has(images[3]) }, parts(4), writes, qmp("stop"), func() error { return primary.RemoveQuorums(ctx, disks) }, qmp("cont"), writes,
 		func() error { return has(images[0]) },
 	} {
 		if err := step(); err != nil {

@@ -17,6 +17,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/qmp"
 )
 
 // The serving QEMU is killed 200 times under load. Each time, the copy has every acknowledged write; it serves next,
@@ -86,12 +88,12 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	}
 	disks := []ft.DiskSpec{disk}
 	link := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: len(disks), HoldWrites: cmp.Or(p.holds, 20*time.Second)}
-	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: link.Address, Port: port}, disks); err != nil {
+	if err := mirror.NewSecondary(p.away).Offer(ctx, mirror.Offering{Address: link.Address, Port: port}, disks); err != nil {
 		return err
 	}
 	p.port = port
-	primary := protect.NewPrimary(p.here)
-	if err := primary.Enclose(ctx, disks); err != nil {
+	primary := mirror.NewPrimary(p.here)
+	if err := primary.InsertQuorums(ctx, disks); err != nil {
 		return err
 	}
 	if err := p.here.serve(ctx, "colo-disk0"); err != nil {
@@ -100,11 +102,11 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	if p.conn, err = connect(ctx, p.here.socket(), "load"); err != nil {
 		return err
 	}
-	if err := primary.Mirror(ctx, link, 64<<20); err != nil { // so slow that an incomplete copy would be noticed
+	if err := primary.StartResync(ctx, link, 64<<20); err != nil { // so slow that an incomplete copy would be noticed
 		return err
 	}
 	err = p.write(p.conn, func() (bool, error) {
-		_, ready, err := primary.Mirrored(ctx, link)
+		_, ready, err := primary.ResyncProgress(ctx, link)
 		return !ready, err
 	})
 	if err != nil {
@@ -129,7 +131,7 @@ func (p *pair) lose(ctx context.Context) error {
 	if left > 0 {
 		return fmt.Errorf("the load ended before: %w", err)
 	}
-	if err := protect.NewSecondary(p.away).Detach(ctx, 0); err != nil {
+	if err := qmp.On(p.away).NBDServerStop(ctx); err != nil {
 		return err
 	}
 	return p.check(p.away.image)

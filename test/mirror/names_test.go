@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // A copy is lost, and another guest's copy listens on its port before the disk has left it. The disk's QEMU connects again, but
@@ -37,20 +38,20 @@ func TestThePortOfAnotherGuest(t *testing.T) {
 		t.Fatal(err)
 	}
 	offer := func(q *qemu, uuid string) error {
-		return protect.NewSecondary(q).Offer(ctx, protect.Offering{Names: protect.Names{UUID: uuid, Known: true}, Address: "127.0.0.1", Port: port}, disks)
+		return mirror.NewSecondary(q).Offer(ctx, mirror.Offering{Names: protect.Names{UUID: uuid, Known: true}, Address: "127.0.0.1", Port: port}, disks)
 	}
-	here, primary := all[0], protect.NewPrimary(all[0])
+	here, primary := all[0], mirror.NewPrimary(all[0])
 	p := pair{writer: w, here: here}
 	l := protect.Link{UUID: "u-1", Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: 5 * time.Second}
 	for i, step := range []func() error{
 		func() error { return offer(all[1], "u-1") },
-		func() error { return primary.Enclose(ctx, disks) },
+		func() error { return primary.InsertQuorums(ctx, disks) },
 		func() error { return here.serve(ctx, "colo-disk0") },
 		func() error { p.conn, err = connect(ctx, here.socket(), "load"); return err },
-		func() error { return primary.Mirror(ctx, l, 0) },
+		func() error { return primary.StartResync(ctx, l, 0) },
 		func() error {
 			for {
-				if _, ready, err := primary.Mirrored(ctx, l); ready || err != nil {
+				if _, ready, err := primary.ResyncProgress(ctx, l); ready || err != nil {
 					return err
 				}
 			}

@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // QEMU stores the tables of a qcow2 image only when it flushes the image. So a copy whose process was killed lacks writes
@@ -42,17 +43,17 @@ func TestACopyInQcow2(t *testing.T) {
 	if err = errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	primary, disks := protect.NewPrimary(p.here), []ft.DiskSpec{disk}
+	primary, disks := mirror.NewPrimary(p.here), []ft.DiskSpec{disk}
 	l := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: 20 * time.Second}
 	begin := func() error {
 		if p.away, err = start(ctx, t, images[1]); err != nil {
 			return err
 		}
-		return protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks)
+		return mirror.NewSecondary(p.away).Offer(ctx, mirror.Offering{Address: l.Address, Port: port}, disks)
 	}
 	sent := func() error {
 		for {
-			if _, ready, err := primary.Mirrored(ctx, l); ready || err != nil {
+			if _, ready, err := primary.ResyncProgress(ctx, l); ready || err != nil {
 				return err
 			}
 		}
@@ -84,10 +85,10 @@ func TestACopyInQcow2(t *testing.T) {
 	}
 	for i, step := range []func() error{
 		begin,
-		func() error { return primary.Enclose(ctx, disks) },
+		func() error { return primary.InsertQuorums(ctx, disks) },
 		func() error { return p.here.serve(ctx, "colo-disk0") },
 		func() error { p.conn, err = connect(ctx, p.here.socket(), "load"); return err },
-		func() error { return primary.Mirror(ctx, l, 0) }, sent,
+		func() error { return primary.StartResync(ctx, l, 0) }, sent,
 		func() error { return primary.Join(ctx, l) }, killed, renewed, equal,
 		writes, ended, equal,
 		writes, killed, renewed, equal,

@@ -14,6 +14,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // A copy is killed again and again under load, and comes back with its old image. It receives what was written since,
@@ -58,7 +59,7 @@ func TestACopyThatWasAway(t *testing.T) {
 
 // comesBack kills the copy while the disk is written to, and makes the next copy from its image.
 func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (protect.Link, error) {
-	primary, image := protect.NewPrimary(p.here), p.away.image
+	primary, image := mirror.NewPrimary(p.here), p.away.image
 	port, err := freePort(ctx)
 	l := protect.Link{Generation: generation, Address: "127.0.0.1", Ports: ft.Ports{NBD: port}, Disks: 1, HoldWrites: p.holds, Since: generation - 1}
 	if err != nil {
@@ -80,14 +81,14 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 	if p.away, err = start(ctx, t, image); err != nil {
 		return l, err
 	}
-	if err := protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, []ft.DiskSpec{disk}); err != nil {
+	if err := mirror.NewSecondary(p.away).Offer(ctx, mirror.Offering{Address: l.Address, Port: port}, []ft.DiskSpec{disk}); err != nil {
 		return l, err
 	}
 	p.span = 256
 	defer func() { p.span = 0 }()
 	err = primary.CatchUp(ctx, &l, 64<<20, func() error {
 		return p.write(p.conn, func() (bool, error) {
-			_, ready, err := primary.Mirrored(ctx, l)
+			_, ready, err := primary.ResyncProgress(ctx, l)
 			return !ready, err
 		})
 	})

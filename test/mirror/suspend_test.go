@@ -16,6 +16,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 )
 
 // A disk gets an overlay while it is mirrored. While the mirroring is suspended the overlay is committed, as at the end of
@@ -67,7 +68,7 @@ func (p *pair) writesTo(ctx context.Context, node string) error {
 
 // backsUp does what a backup tool and the product do together.
 func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error {
-	primary, disks, image := protect.NewPrimary(p.here), []ft.DiskSpec{disk}, p.away.image
+	primary, disks, image := mirror.NewPrimary(p.here), []ft.DiskSpec{disk}, p.away.image
 	port, err := freePort(ctx)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error 
 
 		func() error { return primary.Part(ctx, old) },
 		func() error { return primary.NoteBelow(ctx, disks, old) },
-		func() error { return primary.Release(ctx, disks) },
+		func() error { return primary.RemoveQuorums(ctx, disks) },
 		func() error { return p.writesTo(ctx, "libvirt-2-format") },
 		func() error { return p.some(300) },
 		func() error { return p.commit(ctx) },
@@ -88,17 +89,17 @@ func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error 
 
 		func() error { p.away.kill(); p.away, err = start(ctx, t, image); return err },
 		func() error {
-			return protect.NewSecondary(p.away).Offer(ctx, protect.Offering{Address: l.Address, Port: port}, disks)
+			return mirror.NewSecondary(p.away).Offer(ctx, mirror.Offering{Address: l.Address, Port: port}, disks)
 		},
 		func() error { return p.here.QMP(ctx, "nbd-server-stop", nil, nil) },
-		func() error { return primary.Enclose(ctx, disks) },
+		func() error { return primary.InsertQuorums(ctx, disks) },
 		func() error { return primary.NoteAbove(ctx, disks, old) },
 		func() error { return p.here.serve(ctx, "colo-disk0") },
 		func() error { p.conn, err = connect(ctx, p.here.socket(), "load"); return err },
 		func() error {
 			return primary.CatchUp(ctx, &l, 64<<20, func() error {
 				return p.write(p.conn, func() (bool, error) {
-					_, ready, err := primary.Mirrored(ctx, l)
+					_, ready, err := primary.ResyncProgress(ctx, l)
 					return !ready, err
 				})
 			})

@@ -8,7 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
-	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/wire"
 )
 
@@ -280,7 +280,7 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
-func (b Mutants) promoter(a *agent, r wire.SecondaryRef) *protect.Secondaries {
+func (b Mutants) promoter(a *agent, r wire.SecondaryRef) *mirror.Replicas {
 	if !b.Generation {
 		return a.halves
 	}

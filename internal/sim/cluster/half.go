@@ -9,6 +9,8 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
@@ -251,7 +253,7 @@ func (c *instant) Go(context.Context, func(context.Context)) (stop func()) { ret
 // maker provides the agents that build a pair before time begins.
 type maker struct{ s *Sim }
 
-func (m maker) halves(at ft.HostID) *protect.Secondaries {
+func (m maker) halves(at ft.HostID) *mirror.Replicas {
 	a := &agent{host: m.s.host(at)}
 	return a.newHalves(libvirt{a.kvm, a})
 }
@@ -277,9 +279,10 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
 		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },
-		Term: func() ft.Term { return 0 },
+		Term: func() ft.Term { return 0 }, Drivers: protect.Drivers{},
 	})
 	if err == nil {
+		e.Drivers[ft.MechanismMirror], e.Drivers[ft.MechanismCOLO] = mirror.New(e, mirror.Options{}), colo.New(nil, nil)
 		err = e.Carry(ctx, ft.Order{
 			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.protected.pair, Domain: g.name, To: peer.name},
 			Pair: ft.Pair{Name: g.protected.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},

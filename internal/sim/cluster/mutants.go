@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
-	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/wire"
 )
 
@@ -255,10 +255,10 @@ func (b Mutants) undone(was, next leader.State) leader.State {
 // as soon as the other host has answered, whatever that says.
 func (b Mutants) switches(a *agent) func(context.Context, wire.SecondaryRef) error {
 	if !b.Stay {
-		return a.engine.Switch
+		return a.mirrors.Switch
 	}
 	return func(ctx context.Context, r wire.SecondaryRef) error {
-		err := a.engine.Switch(ctx, r)
+		err := a.mirrors.Switch(ctx, r)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -355,7 +355,7 @@ func (b Mutants) watchdogTimeout() time.Duration {
 	return lease.WatchdogTimeout
 }
 
-func (b Mutants) links(h *host) protect.Links {
+func (b Mutants) links(h *host) mirror.Links {
 	if b.Links {
 		return nil
 	}

@@ -11,14 +11,17 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/wire"
 )
 
 // protection is the part of an agent that handles protected guests. Its parts are the product's own.
 type protection struct {
-	halves   *protect.Secondaries
+	halves   *mirror.Replicas
 	watch    *protect.Watch
 	engine   *protect.Engine
+	mirrors  *mirror.Driver
 	leases   *lease.Keeper
 	watchdog *lease.Watchdog // nil: the host has none
 
@@ -33,10 +36,10 @@ type protection struct {
 	calls     int                      // calls of libvirt that have not returned
 }
 
-func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
+func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	h, err := protect.NewSecondaries(protect.SecondariesOptions{
-		Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399,
-		Free: func(int) bool { return true }, HoldWrites: a.s.settings().HoldWrites, Log: a.log(), Room: a.keepRoom, Wanted: a.stillWanted,
+		Drivers: protect.Drivers{}, Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399,
+		Free: func(int) bool { return true }, Log: a.log(), Room: a.keepRoom,
 		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
 			r, err := a.ask(ctx, wire.LeaseRequest{Half: h, Down: true})
 			return r.Record, err
@@ -45,7 +48,9 @@ func (a *agent) newHalves(hv protect.Hypervisor) *protect.Secondaries {
 	if err != nil {
 		panic("simulator: " + err.Error())
 	}
-	return h
+	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{HoldWrites: a.s.settings().HoldWrites, Wanted: a.stillWanted})
+	h.Drivers[ft.MechanismMirror], h.Drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: replicas}), colo.New(h, nil)
+	return replicas
 }
 
 // keepRoom corresponds to Destination.Keep.
@@ -94,13 +99,22 @@ func (a *agent) startProtection() {
 	silent := func(_ context.Context, at ft.HostID) bool { return a.silent(at) }
 	var err error
 	a.watch, err = protect.NewWatch(protect.WatchOptions{
-		Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
-		Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Renew: func(ctx context.Context, uuid string) error { return a.engine.Renew(ctx, uuid) },
-		Finish: a.halves.Finish, Calm: a.halves.Calm,
-		Update: func(ctx context.Context, uuid string) error { return a.engine.Update(ctx, uuid) },
+		Drivers: a.halves.Drivers, Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
 		Free: func(ctx context.Context, uuid string, m ft.PairMark) error {
 			return a.confirm(a.leases.Confirm)(ctx, uuid, m, true)
 		},
+	})
+	if err == nil {
+		a.engine, err = protect.NewEngine(protect.EngineOptions{
+			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.leases.Paused,
+			Sever: a.sever, Free: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
+		})
+	}
+	if err != nil {
+		panic("simulator: " + err.Error())
+	}
+	a.mirrors = mirror.New(a.engine, mirror.Options{
+		Replicas: a.halves, Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Receive: a.receive, Replica: a.guestOn,
 		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
 			return request(ctx, a.s.host(at), "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
 				all, err := b.watch.Hung()
@@ -108,15 +122,7 @@ func (a *agent) startProtection() {
 			})
 		},
 	})
-	if err == nil {
-		a.engine, err = protect.NewEngine(protect.EngineOptions{
-			Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.leases.Paused,
-			Sever: a.sever, Free: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Secondaries: a.halves, Receive: a.receive, Replica: a.guestOn, Log: a.log(),
-		})
-	}
-	if err != nil {
-		panic("simulator: " + err.Error())
-	}
+	a.halves.Drivers[ft.MechanismMirror] = a.mirrors
 	a.start(a.s.between(0, lease.CheckEvery), "watch", a.watch.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "lease", a.leases.Run)
 	if a.s.shape.watchdogs {

@@ -56,7 +56,7 @@ func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.
 		b.run(context.Background(), what, func(ctx context.Context) {
 			err := b.maySay(ctx, p.a.name, r)
 			if err == nil {
-				err = do(b.halves, ctx, r)
+				err = do(b.halves.Secondaries, ctx, r)
 				b.kick()
 			}
 			reply(struct{}{}, err)

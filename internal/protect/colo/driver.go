@@ -1,0 +1,82 @@
+package colo
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// Driver is the protect.Driver of COLO pairs.
+type Driver struct {
+	*protect.Secondaries
+	// Isolate makes the isolated bridge, or removes it when no secondary needs it. Nil: it is the user's.
+	Isolate func(needed bool) error
+}
+
+// New returns the driver of a host. s is nil if the host can have no secondaries.
+func New(s *protect.Secondaries, isolate func(needed bool) error) *Driver {
+	return &Driver{Secondaries: s, Isolate: isolate}
+}
+
+// Primary controls a QEMU that runs a guest, with or without a COLO secondary.
+type Primary struct{ *protect.Primary }
+
+// NewPrimary returns the Primary behind m.
+func NewPrimary(m protect.Monitor) *Primary { return &Primary{protect.NewPrimary(m)} }
+
+// job is an order for a COLO pair.
+type job struct {
+	*protect.Job
+	p *Primary
+	// copied is when the copy of memory was complete.
+	copied time.Time
+}
+
+// Replace creates, moves or removes the secondary of a pair.
+func (*Driver) Replace(ctx context.Context, j *protect.Job) error {
+	t := &job{Job: j, p: NewPrimary(j.Session)}
+	j.Detach = t.detach
+	if err := canKeepStep(t.Definition.Guest()); err != nil {
+		return err
+	}
+	if err := t.settle(ctx); err != nil {
+		return err
+	}
+	if t.Order.Move.To == "" {
+		return t.end(ctx)
+	}
+	if err := t.becomePrimary(ctx); err != nil {
+		return err
+	}
+	if err := t.TakeAutostart(ctx); err != nil {
+		return err
+	}
+	return t.move(ctx, j.Resumed)
+}
+
+// detach ends COLO with a secondary that is lost.
+func (t *job) detach(ctx context.Context, old *protect.Target) error {
+	t.KillConnections(t.Order.Move.Domain, old.Host, old.Link) // QEMU may be blocked, waiting for it
+	if err := t.Reconnect(ctx); err != nil {
+		return err
+	}
+	return t.p.GoAlone(ctx, old.Link, old.Generation)
+}
+
+// build asks a host to make a secondary. Meanwhile it watches the old one; nil means that there is none.
+func (t *job) build(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
+	b, err := t.DescribeSecondary(ctx, generation, ft.ProtectionSeeding)
+	if err != nil {
+		return protect.Link{}, err
+	}
+	return t.CreateSecondary(ctx, at, b, old)
+}
+
+// rearrange moves the guest's disks onto quorums, or back to where libvirt expects them.
+func (t *job) rearrange(ctx context.Context, enclose bool) error {
+	return t.Rearrange(ctx, enclose, protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+		return (&Primary{p}).RemoveQuorums(ctx, disks)
+	}})
+}

@@ -1,0 +1,122 @@
+package colo
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+)
+
+// health is what we know about one half of a COLO pair. It is given QEMU's events and answers with their times, and judges them.
+type health struct {
+	protect.Health
+	stopped    bool
+	checkpoint time.Time // time of the last checkpoint, or when COLO was first seen
+	seen       bool      // whether there was a checkpoint
+	exit       string    // why COLO ended by itself
+	anew       bool      // the guest was reset since COLO began
+	bad        string    // what is wrong with the copy of the disk
+	badAt      time.Time
+}
+
+// Event handles an event from QEMU.
+func (v *health) Event(now time.Time, e qmp.Event) {
+	data := v.Health.Event(now, e)
+	switch e.Event {
+	case "STOP":
+		v.stopped = true
+	case "RESUME":
+		if v.stopped {
+			v.checkpoint, v.seen = now, true
+		}
+		v.stopped = false
+	case "COLO_EXIT":
+		v.exit = ""
+		if data.Reason == "error" {
+			v.exit = "COLO has ended with an error: the other half is lost, or cannot be reached"
+		}
+	case "RESET": // a secondary resets before each checkpoint, but QEMU sends no event for that
+		v.anew = v.QEMU.Mode == "primary"
+	case "QUORUM_REPORT_BAD":
+		if protect.IsReplicaNode(data.Node) {
+			v.bad, v.badAt = data.WriteFailure(), now
+		}
+	case "BLOCK_JOB_ERROR":
+		v.bad, v.badAt = data.JobFailure(), now
+	}
+}
+
+// Poll takes QEMU's answers to the regular queries.
+func (v *health) Poll(now time.Time, st protect.State) {
+	if st.Mode != "none" && v.QEMU.Mode != st.Mode {
+		v.exit, v.bad, v.anew, v.LeftBecause = "", "", false, "" // these were about another secondary
+		if !v.seen || v.checkpoint.Before(v.Answered) {          // from an earlier COLO
+			v.checkpoint, v.seen = now, false // the first checkpoint has as much time as any other
+		}
+	}
+	if st.Mode == "none" {
+		v.exit, v.anew = "", false
+	}
+	v.QEMU, v.Answered = st, now
+}
+
+// Judge returns the current verdict. late is the age at which a checkpoint is overdue.
+func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
+	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Stands: v.QEMU.Mode == "none" && v.QEMU.Run == "paused"}
+	if v.seen {
+		h.Checkpoint = max(now.Sub(v.checkpoint), time.Millisecond)
+	}
+	switch {
+	case v.QEMU.Mode == "primary" || v.QEMU.Mode == "secondary":
+		h.Protection, h.Reason = v.protection(now, late)
+	case v.Role != ft.RoleSecondary && v.State == ft.ProtectionMoving:
+		h.Protection, h.Reason = ft.ProtectionUnprotected, "memory is copied to the new secondary"
+	}
+	return v.Conclude(now, h)
+}
+
+// protection judges a half that is in COLO.
+func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, string) {
+	switch {
+	case v.exit != "":
+		return ft.ProtectionDegraded, v.exit
+	case v.anew:
+		return ft.ProtectionDegraded, resetReason
+	case !v.SilentSince.IsZero() && v.checkpoint.Before(v.SilentSince):
+		return ft.ProtectionDegraded, "the host of its primary answers to nobody"
+	case now.Sub(v.checkpoint) > late:
+		return ft.ProtectionDegraded, fmt.Sprintf("no checkpoint for %v", now.Sub(v.checkpoint).Round(100*time.Millisecond))
+	case v.bad != "" && now.Sub(v.badAt) < badFor:
+		return ft.ProtectionDegraded, v.bad
+	case v.State == ft.ProtectionMoving:
+		return ft.ProtectionMoving, ""
+	case v.seen:
+		return ft.ProtectionProtected, ""
+	}
+	return ft.ProtectionSeeding, "in COLO, before its first checkpoint"
+}
+
+// Lost returns why the primary must leave its secondary, or an empty string: COLO broke, the guest was reset, or there
+// are no more checkpoints. late is the same as for Judge.
+func (v *health) Lost(now time.Time, late time.Duration) string {
+	switch {
+	case v.Role != ft.RolePrimary || v.QEMU.Mode != "primary":
+		return ""
+	case v.exit != "":
+		return v.exit
+	case v.anew:
+		return resetReason
+	case now.Sub(v.checkpoint) > late:
+		return fmt.Sprintf("no checkpoint for %v: the secondary hangs, or cannot be reached", now.Sub(v.checkpoint).Round(100*time.Millisecond))
+	}
+	return ""
+}
+
+// badFor is how long one error report makes a copy's disk count as bad. If the link to a secondary is still bad, the
+// next write reports it again.
+const badFor = 30 * time.Second
+
+// resetReason: the secondary's devices do not notice when the guest's drivers enable them again. See booted.
+const resetReason = "the guest was reset: this secondary would have no network after a failover"

@@ -1,0 +1,66 @@
+package colo
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// escortEvery is how often we check the new secondary's host, from the copy of the disk until the secondary protects.
+const escortEvery = 500 * time.Millisecond
+
+// escort watches the new secondary's host while the disk is being copied to it. If that host falls silent, the next
+// checkpoint would block the guest and QEMU's monitor until TCP gives up, because QEMU waits for the writes in flight.
+// So escort severs the connections at once. silent reports whether that happened.
+func (t *job) escort(ctx context.Context, next protect.Target) (silent func() bool, stop func()) {
+	var is atomic.Bool
+	stop = clock.Go(ctx, func(ctx context.Context) {
+		for clock.Sleep(ctx, escortEvery) == nil {
+			if t.Silent(ctx, next.Host) {
+				t.Log.Warn().Str("host", string(next.Host)).Msg("the new secondary's host is silent: its connections are severed")
+				is.Store(true)
+				t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
+				return
+			}
+		}
+	})
+	return is.Load, stop
+}
+
+// reachable refuses if the new secondary's host is silent. It also severs the connections, because the guest's writes
+// wait for them.
+func (t *job) reachable(ctx context.Context, next protect.Target) error {
+	if !t.Silent(ctx, next.Host) {
+		return nil
+	}
+	t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
+	return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while memory was copied to it", next.Host)
+}
+
+// abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
+// connections to the next secondary, and then, if the leader confirms it, those to the old one.
+func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Target) error {
+	link := t.Link(next.Generation, wire.Endpoint{})
+	for try := 1; ; try++ {
+		err := t.p.Abandon(ctx, link)
+		if protect.Answered(err) || ctx.Err() != nil {
+			return err
+		}
+		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer on the way back from a move")
+		t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
+		if try > 1 && old.Protects() {
+			t.GoStandalone(ctx, "", old, "QEMU's monitor does not answer")
+		}
+		if clock.Sleep(ctx, protect.AskAgain) != nil {
+			return err
+		}
+		if err := t.Reconnect(ctx); err != nil {
+			t.Log.Warn().Err(err).Msg("no session with QEMU")
+		}
+	}
+}

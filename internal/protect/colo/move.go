@@ -1,0 +1,405 @@
+package colo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+	"ftagent/internal/wire"
+)
+
+const (
+	// seedings is how often we try to seed a secondary once the primary is alone: twice on the host that was asked for,
+	// then on the old one.
+	seedings = 3
+	// checkpointWithin limits the wait for the first checkpoint.
+	checkpointWithin = 20 * time.Second
+	// leaveWithin is how long COLO with the old secondary may take to end before we break its connections.
+	leaveWithin = 3 * time.Second
+	// seedLook is how often we poll the copy of memory, in addition to its events.
+	seedLook = 50 * time.Millisecond
+)
+
+// move moves the pair to its new secondary, from whatever state it is in.
+func (t *job) move(ctx context.Context, resumed bool) error {
+	f, err := look(ctx, t.Session, t.Metadata.Replication.Generation, len(t.Definition.Guest().Disks))
+	if err != nil {
+		return err
+	}
+	step := Decide(f)
+	t.Log.Info().Stringer("step", step).Bool("resumed", resumed).Int("generation", f.Old).Int("new", f.New).
+		Str("mode", f.State.Mode).Str("migrate", f.State.Migrate).Str("job", f.NewJob).Bool("old_on", f.OldOn).Msg("looked at the primary")
+	old := t.old(f)
+	if err := t.tidy(ctx, f); err != nil {
+		return err
+	}
+	next := protect.Target{Host: t.Order.Move.To, Generation: max(f.Old, f.New) + 1}
+	switch {
+	case step == StepBegin && resumed && t.Metadata.Replication.Peer.Host == t.Order.Move.To && f.State.Mode == "primary":
+		// Its secondary is already there: we were stopped after the last step.
+		t.DropSecondary(ctx, t.Order.Move.From, f.Old-1)
+		return nil
+	case step == StepBegin && old == nil && f.Old != 0:
+		// The metadata name a secondary that QEMU no longer has.
+		if err := t.clear(ctx, f.Old); err != nil {
+			return err
+		}
+	case step == StepUndo:
+		if err := t.p.Abandon(ctx, t.Link(f.New, wire.Endpoint{})); err != nil {
+			return err
+		}
+		t.DropSecondary(ctx, t.NextHost(), f.New)
+	case step == StepAlone:
+		if err := t.clear(ctx, f.Old, f.New); err != nil {
+			return err
+		}
+		return t.reseed(ctx, next, errors.New("the primary was found alone in the middle of a move"))
+	case step == StepMirror || step == StepSeed || step == StepProtect:
+		next.Host, next.Generation = t.NextHost(), f.New
+		return t.goOn(ctx, step, next, old)
+	}
+	err = t.prepareNext(ctx, &next, old)
+	if err != nil {
+		return t.backFromMirroring(ctx, next, old, err)
+	}
+	return t.replaceOld(ctx, next, old)
+}
+
+// tidy removes what is left of earlier generations.
+func (t *job) tidy(ctx context.Context, f Facts) error {
+	for _, g := range f.Stale {
+		if err := t.p.Forget(ctx, t.Link(g, wire.Endpoint{})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// old returns the secondary that protects now, or nil.
+func (t *job) old(f Facts) *protect.Target {
+	if f.State.Mode != "primary" && f.State.Migrate != "colo" || f.Old == 0 {
+		return nil
+	}
+	m := t.Metadata.Replication
+	return &protect.Target{Host: m.Peer.Host, Generation: f.Old, Link: t.Link(f.Old, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
+}
+
+// goOn continues a move in the middle. It asks for the secondary again, and gets the existing one.
+func (t *job) goOn(ctx context.Context, step Step, next protect.Target, old *protect.Target) (err error) {
+	if step == StepProtect { // COLO runs with the new secondary, so the old one is obsolete
+		old = t.before(next)
+	}
+	if next.Link, err = t.build(ctx, next.Host, next.Generation, old); err != nil && step != StepMirror {
+		// It is not on the host in the order: it was seeded elsewhere, or is lost.
+		next.Link = t.Link(next.Generation, wire.Endpoint{})
+	}
+	switch step {
+	case StepMirror:
+		if err == nil {
+			// The objects for its packets may be incomplete.
+			if err = t.p.Forget(ctx, next.Link); err == nil {
+				err = t.packets(ctx, &next, old)
+			}
+		}
+		if err != nil {
+			return t.backFromMirroring(ctx, next, old, err)
+		}
+		return t.replaceOld(ctx, next, old)
+	case StepSeed:
+		t.StandaloneSince = clock.Now(ctx)
+		if err := t.seeded(ctx, next); err != nil {
+			return t.backFromSeeding(ctx, next, t.before(next), err)
+		}
+		return t.ends(ctx, next, t.before(next), errRestarted)
+	default:
+		if err := t.protect(ctx, next); err != nil {
+			return t.backFromSeeding(ctx, next, old, err)
+		}
+		return t.ends(ctx, next, old, errRestarted)
+	}
+}
+
+// before returns the secondary that the metadata name, or nil if that is next.
+func (t *job) before(next protect.Target) *protect.Target {
+	m := t.Metadata.Replication
+	if m.Generation == 0 || m.Generation == next.Generation {
+		return nil
+	}
+	return &protect.Target{Host: m.Peer.Host, Generation: m.Generation, Link: t.Link(m.Generation, wire.Endpoint{})}
+}
+
+// prepareNext makes the new secondary and everything that leads to it, while the old one protects.
+func (t *job) prepareNext(ctx context.Context, next *protect.Target, old *protect.Target) (err error) {
+	t.Stage(ft.StageBuilding, fmt.Sprintf("a secondary of generation %d is made on %s", next.Generation, next.Host))
+	state := ft.ProtectionMoving
+	if old == nil {
+		state = ft.ProtectionSeeding
+	}
+	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.Host }); err != nil {
+		return err
+	}
+	if next.Link, err = t.build(ctx, next.Host, next.Generation, old); err != nil {
+		return err
+	}
+	if why := t.Cancelled(); why != nil {
+		return why
+	}
+	if err := t.p.StartResync(ctx, next.Link, t.Settings.Bandwidth); err != nil {
+		return err
+	}
+	return t.packets(ctx, next, old)
+}
+
+// packets creates the objects that packets need, and waits until the disk is copied.
+func (t *job) packets(ctx context.Context, next *protect.Target, old *protect.Target) error {
+	silent, stop := t.escort(ctx, *next)
+	defer stop()
+	err := t.p.Prepare(ctx, next.Link, t.Settings.CompareTimeout)
+	if err == nil {
+		err = t.AwaitResync(ctx, next, old, nil)
+	}
+	if ctx.Err() == nil && (silent() || !protect.Answered(err) && t.Silent(ctx, next.Host)) {
+		return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
+	}
+	return err
+}
+
+// backFromMirroring returns the pair to its state before the move.
+func (t *job) backFromMirroring(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err() // the next agent checks and continues
+	}
+	t.LeaveLostSecondary(ctx, next.Host, old) // the end of the copy also waits for writes to the old secondary
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	err := t.abandon(ctx, next, old)
+	state := ft.ProtectionProtected
+	if !old.Protects() {
+		state = ft.ProtectionUnprotected
+	}
+	err = errors.Join(err, t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
+	if err != nil {
+		t.Log.Error().Err(err).Msg("way back from a move: something is left")
+	}
+	t.DropSecondary(ctx, next.Host, next.Generation)
+	return why
+}
+
+// replaceOld hands the pair over. It talks only to QEMU's monitor, not to libvirt or other hosts, because the pair is
+// unprotected meanwhile, or paused in strict mode.
+func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.Target) error {
+	if !old.Protects() { // if the old one protects, the guest had booted when it was seeded
+		if err := t.booted(ctx); err != nil {
+			return t.backFromMirroring(ctx, next, old, err)
+		}
+	}
+	if why := t.Cancelled(); why != nil {
+		return t.backFromMirroring(ctx, next, old, why)
+	}
+	protects := old.Protects()
+	if protects {
+		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
+			return t.backFromMirroring(ctx, next, old, err)
+		}
+	}
+	strict := t.Metadata.Replication.Strict || t.Settings.Strict
+	var from *protect.Link
+	began := clock.Now(ctx)
+	if t.StandaloneSince.IsZero() {
+		t.StandaloneSince = began
+	}
+	if protects {
+		from = &old.Link
+		t.Stage(ft.StageStandalone, "")
+		if err := t.leave(ctx, old.Link); err != nil {
+			// We do not know whether COLO has ended: check.
+			return t.backFromSeeding(ctx, next, old, err)
+		}
+	}
+	left := clock.Now(ctx).Sub(began)
+	err := t.handOver(ctx, from, next.Link, strict && protects)
+	handed := clock.Now(ctx).Sub(began)
+	if err == nil {
+		err = t.seed(ctx, next)
+	}
+	if err != nil {
+		return t.backFromSeeding(ctx, next, old, err)
+	}
+	t.Log.Info().Dur("left_ms", left).Dur("handed_ms", handed).Dur("copied_ms", t.copied.Sub(began)).Dur("protected_ms", clock.Now(ctx).Sub(began)).Msg("handed over: when each part had ended")
+	return t.cleanUp(ctx, next, old)
+}
+
+// handOver hands the disk over within a time limit, because the guest is paused meanwhile.
+func (t *job) handOver(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
+	ctx, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
+	defer cancel()
+	return t.p.HandOver(ctx, old, l, stay)
+}
+
+// leave ends COLO with the old secondary, even if that does not answer.
+func (t *job) leave(ctx context.Context, l protect.Link) error {
+	soon, cancel := clock.WithTimeout(ctx, leaveWithin)
+	defer cancel()
+	err := t.p.Leave(soon, l)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	t.Log.Warn().Err(err).Msg("the old secondary does not let go: its connections are closed")
+	if err := t.p.Yank(ctx, l); err != nil {
+		return err
+	}
+	soon, cancel = clock.WithTimeout(ctx, checkpointWithin)
+	defer cancel()
+	return t.p.Leave(soon, l)
+}
+
+// seed copies the memory, and makes the new secondary protect.
+func (t *job) seed(ctx context.Context, next protect.Target) error {
+	t.Stage(ft.StageSeeding, "memory is copied to "+string(next.Host))
+	err := t.p.Seed(ctx, next.Link, t.Settings.CheckpointDelay, t.Settings.Bandwidth)
+	if err != nil && !t.goesOn(ctx, next, err) {
+		return err
+	}
+	return t.seeded(ctx, next)
+}
+
+// seeded waits for the copy of memory, and then makes the new secondary protect. A restart of libvirtd does not end it.
+func (t *job) seeded(ctx context.Context, next protect.Target) error {
+	for times := 0; ; times++ {
+		err := t.copyMemory(ctx, next)
+		if err == nil {
+			t.copied = clock.Now(ctx)
+			err = t.protect(ctx, next)
+		}
+		if err == nil || times == unheardMax || !t.goesOn(ctx, next, err) {
+			return err
+		}
+	}
+}
+
+// copyMemory waits for the copy of memory.
+func (t *job) copyMemory(ctx context.Context, next protect.Target) error {
+	// QEMU sends an event (MIGRATION) when COLO begins. We rarely poll in addition, because QEMU answers on the thread
+	// that also copies.
+	s, rest := protect.Stall{After: protect.StallAfter}, restWithin(0)
+	for told := clock.Now(ctx); ; {
+		c, err := t.p.Seeded(ctx)
+		if err != nil {
+			return err
+		}
+		if c.InCOLO {
+			return nil
+		}
+		if d := restWithin(c.Iteration); d > rest {
+			if err := t.p.AllowRest(ctx, d); err != nil {
+				return err
+			}
+			rest = d
+		}
+		if s.Stalled(clock.Now(ctx), float64(c.DoneBytes)) {
+			return protect.Refuse(ft.RefusedStalled, "the copy of memory to %s has made no progress for %v", next.Host, protect.StallAfter)
+		}
+		if clock.Now(ctx).Sub(told) > protect.LookAgain {
+			if err := t.reachable(ctx, next); err != nil {
+				return err
+			}
+			told = clock.Now(ctx)
+			t.Status.Progress = c.Progress
+			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.StandaloneSince)
+			t.Report(t.Status)
+		}
+		if err := t.AwaitEvent(ctx, seedLook, "MIGRATION"); err != nil {
+			return err
+		}
+	}
+}
+
+// protect lets packets through the comparison, and waits for the first checkpoint after that.
+func (t *job) protect(ctx context.Context, next protect.Target) error {
+	t.DrainEvents()
+	if err := t.p.Protect(ctx, next.Link, t.Settings.CheckpointDelay); err != nil {
+		return err
+	}
+	ctx, cancel := clock.WithTimeout(ctx, checkpointWithin)
+	defer cancel()
+	for stopped := false; ; {
+		e, err := qmp.NextEvent(ctx, escortEvery, t.Events)
+		switch {
+		case errors.Is(err, context.DeadlineExceeded):
+			return fmt.Errorf("no checkpoint was made within %v", checkpointWithin)
+		case err != nil:
+			return fmt.Errorf("before the first checkpoint: %w", err)
+		case e.Event == "":
+			if err := t.reachable(ctx, next); err != nil {
+				return err
+			}
+		case e.Event == "COLO_EXIT":
+			return errors.New("COLO has ended before the first checkpoint")
+		case e.Event == "STOP":
+			stopped = true
+		case e.Event == "RESUME" && stopped:
+			return nil
+		}
+	}
+}
+
+// cleanUp runs once the new secondary protects. It fences the old one first, then removes it and its objects.
+func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Target) error {
+	if !t.StandaloneSince.IsZero() && old != nil {
+		t.Status.Unprotected = clock.Now(ctx).Sub(t.StandaloneSince)
+	}
+	t.Log.Info().Dur("unprotected_ms", t.Status.Unprotected).Str("host", string(next.Host)).Int("generation", next.Generation).Msg("the new secondary protects")
+	t.Status.Progress = ft.Progress{}
+	t.Stage(ft.StageCleaning, "")
+	if old != nil {
+		if err := t.OutdateSecondary(ctx, old.Host, old.Generation); err != nil {
+			t.Log.Warn().Err(err).Str("host", string(old.Host)).Int("generation", old.Generation).Msg("the old secondary is not fenced: only its generation says that it is over")
+		}
+	}
+	write := func() error {
+		return t.Write(ctx, func(m *ft.Replication) {
+			m.Generation, m.State, m.Ports, m.Next = next.Generation, ft.ProtectionProtected, next.Link.Ports, ""
+			m.Peer = ft.Peer{Host: next.Host, Address: next.Link.Address}
+		})
+	}
+	err := write()
+	for began := clock.Now(ctx); err != nil && clock.Now(ctx).Sub(began) < protect.ReconnectWithin && clock.Sleep(ctx, protect.AskAgain) == nil; { // libvirtd may be restarting
+		err = write()
+	}
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		t.DropSecondary(ctx, old.Host, old.Generation)
+		if err := t.Retry(ctx, func() error { return t.p.Forget(ctx, old.Link) }); err != nil {
+			if ctx.Err() != nil {
+				return ctx.Err()
+			}
+			t.Log.Warn().Err(err).Msg("objects of the old secondary are left in QEMU")
+		}
+	}
+	t.Stage(ft.StageIdle, "")
+	return nil
+}
+
+// unheardMax is how often that may happen in one copy of memory.
+const unheardMax = 5
+
+// goesOn waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
+// copy memory to the new secondary, or is in COLO with it.
+func (t *job) goesOn(ctx context.Context, next protect.Target, err error) bool {
+	if ctx.Err() != nil || !protect.OutcomeUnknown(err) {
+		return false
+	}
+	t.Log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
+	ctx, cancel := clock.WithTimeout(ctx, protect.ReconnectWithin)
+	defer cancel()
+	f, err := t.lookAfter(ctx, next, t.Metadata.Replication.Generation)
+	step := Decide(f)
+	return err == nil && f.New == next.Generation && (step == StepSeed || step == StepProtect)
+}

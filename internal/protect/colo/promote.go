@@ -1,0 +1,105 @@
+package colo
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// Promote makes a secondary the guest that serves.
+//
+// Its network moves to the real bridge before the guest continues, or its first answers would be lost. Definition and
+// metadata are updated afterwards, because clients do not wait for them.
+func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+	began := clock.Now(ctx)
+	if !g.State.Active() { // there is no monitor to ask
+		_, err := JudgePromote(h.Host, r, g, protect.State{})
+		return err
+	}
+	return h.WithMonitor(ctx, r.UUID, func(q protect.Monitor) error {
+		st, err := protect.Ask(ctx, q)
+		if err != nil {
+			return err
+		}
+		if done, err := JudgePromote(h.Host, r, g, st); err != nil || done {
+			return err
+		}
+		return h.promote(ctx, g, q, began)
+	})
+}
+
+// JudgePromote checks that a guest may be promoted. done means that it already was.
+func JudgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
+	if !g.State.Active() {
+		return false, protect.Refuse(ft.RefusedNotHere, "%s does not run on %s: it has no guest to continue", g.Name, host)
+	}
+	if p := g.Pair; p != nil && p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation == r.Generation && st.Mode == "none" {
+		return true, nil // even if it is paused because its agent lost the leader: that is no reason to refuse
+	}
+	have, err := protect.SecondaryMetadata(host, r.Pair, g)
+	switch {
+	case err != nil:
+		return false, err
+	case have.Outdated:
+		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is fenced: another secondary protects", g.Name, host)
+	case have.Generation != r.Generation:
+		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
+	case st.Mode == "secondary", st.Mode == "none" && st.Running: // or an agent promoted it, then restarted
+		return false, nil
+	}
+	return false, protect.Refuse(ft.RefusedNotSecondary, "%s on %s is %s and was never in COLO: it has no guest to continue", g.Name, host, st.Run)
+}
+
+// promote promotes a COLO secondary, from whatever state an earlier attempt has left.
+func (h *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, began time.Time) error {
+	nics := max(1, g.Pair.Replication.NICs)
+	s := NewSecondary(q)
+	if err := s.Detach(ctx, nics); err != nil {
+		return err
+	}
+	home, err := h.home(ctx, g)
+	if err != nil {
+		return err
+	}
+	if err := h.Hypervisor.Connect(ctx, g.UUID, home.Definition); err != nil {
+		return err
+	}
+	if err := s.Promote(ctx, nics); err != nil {
+		return err
+	}
+	h.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
+	mark := protect.Promoted(g)
+	mark.Replication.Autostart, home.Autostart = home.Autostart, false
+	err = errors.Join(h.Hypervisor.GoHome(ctx, g.UUID, home), h.Hypervisor.SetPair(ctx, g.UUID, mark))
+	h.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
+	if err == nil {
+		h.tidy(ctx)
+	}
+	return err
+}
+
+// home returns what a secondary becomes when it is promoted.
+func (h *Driver) home(ctx context.Context, g ft.Guest) (wire.OriginalDomain, error) {
+	def, err := h.RunningDefinition(ctx, g.UUID)
+	if err != nil {
+		return wire.OriginalDomain{}, err
+	}
+	home, err := def.Home(*protect.Promoted(g))
+	if err == nil {
+		home, err = h.Bootable(ctx, g.UUID, home)
+	}
+	if err == nil || def.InArguments() {
+		return home, err
+	}
+	if is, err2 := h.Hypervisor.DefinedAsSecondary(ctx, g.UUID); is || err2 != nil {
+		return home, errors.Join(err, err2)
+	}
+	home, err = h.Hypervisor.Home(ctx, g.UUID) // an interrupted promotion has restored it already
+	home.Autostart = g.Pair.Replication.Autostart
+	return home, err
+}

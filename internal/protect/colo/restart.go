@@ -1,0 +1,200 @@
+package colo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+)
+
+// shutDownWithin is how long a guest that must be restarted may take to shut down before it is killed.
+const shutDownWithin = 30 * time.Second
+
+// settle waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
+func (t *job) settle(ctx context.Context) error {
+	m := t.Metadata.Replication
+	if t.Definition.InArguments() || m.Generation == 0 || m.Peer.Host != "" {
+		return nil
+	}
+	disks := t.Definition.Guest().Disks
+	for {
+		written, err := t.p.Written(ctx, disks)
+		if err != nil {
+			return err
+		}
+		if written {
+			break
+		}
+		t.Stage(ft.StageCleaning, "what the guest wrote before its failover is put into its image")
+		if why := t.Cancelled(); why != nil {
+			return why
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err
+		}
+	}
+	for _, k := range disks {
+		active, hidden := k.Overlays()
+		for _, image := range []string{active, hidden} {
+			if err := t.Hypervisor.DeleteImage(ctx, image); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// becomePrimary prepares the guest for a copy on another host. The guest keeps running, unless its packets bypass QEMU:
+// then it is restarted, if the order allows that. Calling becomePrimary again is harmless.
+func (t *job) becomePrimary(ctx context.Context) error {
+	if t.Definition.InArguments() {
+		return nil
+	}
+	g := t.Definition.Guest()
+	if is, err := t.p.HasQuorums(ctx, g.Disks); is || err != nil {
+		return err // it already is a primary, or was one
+	}
+	why, err := t.p.Bypassed(ctx, g.NICs)
+	if err != nil {
+		return err
+	}
+	if why != "" {
+		if t.Order.Move.From != "" || !t.Order.Restart {
+			return protect.Refuse(ft.RefusedRestart, "%s must be restarted: %s; allow that with --restart", g.Name, why)
+		}
+		if err := t.restart(ctx, g); err != nil {
+			return err
+		}
+	} else if err := t.keepInQEMU(ctx, g); err != nil {
+		return err
+	}
+	return t.rearrange(ctx, true)
+}
+
+// keepInQEMU makes later processes of the guest handle packets in QEMU, like the running one, which it got by a
+// migration. The guest gets its own definition back when the pair ends.
+func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
+	if !slices.ContainsFunc(g.NICs, func(n ft.NICSpec) bool { return n.InQEMU }) {
+		return nil
+	}
+	hv := t.Hypervisor
+	home, err := hv.Home(ctx, g.UUID)
+	if err != nil || home.Transient {
+		return err
+	}
+	def, err := hv.ReadSpec(home.Definition)
+	if err != nil {
+		return nil //nolint:nilerr // COLO cannot handle its next definition; that matters only after a restart
+	}
+	if !slices.ContainsFunc(def.Guest().NICs, func(n ft.NICSpec) bool { return n.Virtio && !n.InQEMU }) {
+		return nil
+	}
+	if err := t.Write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
+		return err
+	}
+	if home, err = hv.Home(ctx, g.UUID); err != nil { // with the mark that was just written
+		return err
+	}
+	doc, err := hv.SetVhost(home.Definition, false)
+	if err != nil {
+		return err
+	}
+	return hv.Define(ctx, doc)
+}
+
+// Bypassed returns why packets of a guest bypass QEMU and so cannot be compared, or an empty string. It finds out by
+// adding a filter that does nothing.
+func (p *Primary) Bypassed(ctx context.Context, nics []ft.NICSpec) (why string, err error) {
+	const id = "ftagent-probe"
+	if err := p.QEMU.May(ctx, "object-del", protect.Args{"id": id}); err != nil { // left by an agent that was stopped
+		return "", err
+	}
+	for _, n := range nics {
+		err := p.QEMU.Do(ctx, "object-add", protect.Args{"qom-type": "filter-rewriter", "id": id, "netdev": n.NetDev, "queue": "all", "status": "off"})
+		if no := new(qmp.Error); errors.As(err, &no) {
+			if strings.Contains(strings.ToLower(no.Desc), "vhost") {
+				return "the packets of " + n.NetDev + " go by vhost, past QEMU, which must compare them", nil
+			}
+			return "", protect.Refuse(ft.RefusedMechanism, "QEMU cannot compare the packets of %s: %s", n.NetDev, no.Desc)
+		}
+		if err == nil {
+			err = p.QEMU.Do(ctx, "object-del", protect.Args{"id": id})
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// restart restarts the guest with its packets handled by QEMU.
+func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
+	hv := t.Hypervisor
+	home, err := hv.Home(ctx, g.UUID)
+	if err != nil {
+		return err
+	}
+	if home.Transient {
+		return protect.Refuse(ft.RefusedRestart, "%s has no definition with which it could be restarted: virsh define it", g.Name)
+	}
+	doc, err := hv.SetVhost(home.Definition, false)
+	if err != nil {
+		return err
+	}
+	t.Stage(ft.StageBuilding, g.Name+" is restarted with its packets in QEMU")
+	if err := t.Write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
+		return err
+	}
+	if err := t.shutDown(ctx, g.UUID); err != nil {
+		return err
+	}
+	// Not ctx: a guest that was shut down must be started again, even if the agent is told to stop.
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.SecondaryTimeout)
+	defer cancel()
+	err = hv.Define(ctx, doc)
+	if err == nil {
+		err = hv.SetPair(ctx, g.UUID, &t.Metadata)
+	}
+	if err == nil {
+		err = hv.Start(ctx, g.UUID)
+	}
+	if err != nil {
+		back := hv.Define(ctx, home.Definition)
+		return errors.Join(fmt.Errorf("start %s with its packets in QEMU: %w", g.Name, err), back, hv.Start(ctx, g.UUID))
+	}
+	if err := t.Reload(ctx); err != nil {
+		return err
+	}
+	if err := canKeepStep(t.Definition.Guest()); err != nil {
+		return err
+	}
+	return t.Reconnect(ctx)
+}
+
+// shutDown asks the guest to shut down, and kills it if it does not.
+func (t *job) shutDown(ctx context.Context, uuid string) error {
+	hv := t.Hypervisor
+	if err := t.Session.QMP(ctx, "system_powerdown", nil, nil); err != nil {
+		return err
+	}
+	for began := clock.Now(ctx); ; {
+		g, err := hv.Guest(ctx, uuid)
+		if err != nil || !g.State.Active() {
+			return err
+		}
+		if clock.Now(ctx).Sub(began) >= shutDownWithin {
+			t.Log.Warn().Dur("after_ms", shutDownWithin).Msg("guest does not shut down: it is ended")
+			return hv.Destroy(ctx, uuid)
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package colo
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// Only the secondary that is to be promoted loses its connections.
+func TestUnblock(t *testing.T) {
+	ports := ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49303}
+	for name, tt := range map[string]struct {
+		change func(*ft.PairMark, *wire.SecondaryRef)
+		want   []int
+	}{
+		"the secondary":      {func(*ft.PairMark, *wire.SecondaryRef) {}, ports.All()},
+		"an unknown guest":   {func(_ *ft.PairMark, r *wire.SecondaryRef) { r.UUID = "other" }, nil},
+		"another pair":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Name = "db" }, nil},
+		"another generation": {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Generation++ }, nil},
+		"a fenced one":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Outdated = true }, nil},
+		"a primary":          {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Role = ft.RolePrimary }, nil},
+		"a copy of disks":    {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Mechanism = ft.MechanismMirror }, nil},
+	} {
+		m := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 4, Ports: ports}}
+		r := wire.SecondaryRef{Pair: "web", UUID: "uuid", Generation: 4}
+		tt.change(&m, &r)
+		watched := map[string]*ft.PairMark{"uuid": &m}
+		var got []int
+		Unblock(r, watched[r.UUID], func(address string, ports ...int) error {
+			if address != "" {
+				t.Errorf("%s: ports of %s, want this host's", name, address)
+			}
+			got = ports
+			return nil
+		}, zerolog.Nop())
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: severed %v, want %v", name, got, tt.want)
+		}
+	}
+}

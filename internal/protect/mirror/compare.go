@@ -1,0 +1,315 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
+// written since, and in what was being written when the host was lost, which nobody has recorded. So both hosts read their
+// disks, and exchange a digest of each block. The blocks that differ are noted in a dirty bitmap, like the changes since a
+// copy was disconnected, and CatchUp sends them.
+//
+// QEMU begins to note the guest's writes before the first block is read, so that a block which is written meanwhile is
+// sent, too, whatever its digest was.
+
+const (
+	// compared begins the IDs of the exports for it. marks names the nodes that collect what differs: QEMU has no command
+	// that sets a part of a bitmap, but notes each write to a node.
+	compared = "compared"
+	marks    = "marks"
+	// comparePart is how much is compared between two looks at the order.
+	comparePart = 64 << 20
+)
+
+// marksOf names the node for a disk, and the export of it.
+func marksOf(disk int) string { return protect.Nth(marks, disk) }
+
+// comparedOf names the export of a guest's disk.
+func comparedOf(disk int) string { return protect.Nth(compared, disk) }
+
+// compare prepares the images from before to be brought up to date. If it cannot, they are written in full.
+func (t *job) compare(ctx context.Context, next, old *protect.Target) {
+	began := clock.Now(ctx)
+	different, err := t.differ(ctx, next, old)
+	if err != nil {
+		t.Log.Warn().Err(err).Msg("the disks cannot be compared with the images from before, and are copied in full")
+		return
+	}
+	t.Log.Info().Int64("different_bytes", different).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the disks were compared with the images from before")
+}
+
+func (t *job) differ(ctx context.Context, next, old *protect.Target) (int64, error) {
+	e := t.d
+	if e.Agent == nil || e.Sums == nil || e.Replicas == nil {
+		return 0, errors.New("this host cannot read its disks")
+	}
+	if clash, err := threadsClash(ctx, t.p.QEMU); err != nil || clash {
+		return 0, errors.Join(err, errors.New("the guest has an I/O thread, and its QEMU is too old for that"))
+	}
+	if err := t.p.CheckNoJob(ctx); err != nil {
+		return 0, err
+	}
+	me, err := nameIn(e.Agent)
+	if err != nil {
+		return 0, err
+	}
+	here, err := e.Replicas.Place(ctx, 1)
+	if err != nil {
+		return 0, err
+	}
+	return t.p.Compare(ctx, &next.Link, Comparison{
+		Here: Exports{Address: here.Address, TLS: e.Agent, Name: string(e.Host)}, Port: here.Ports.NBD, Peers: []string{me}, Part: comparePart,
+		There: func(ctx context.Context, disk int, offset, length int64) ([]byte, error) {
+			return e.Sums(ctx, next.Host, wire.DigestRequest{SecondaryRef: t.Ref(next.Generation), Disk: disk, Offset: offset, Length: length})
+		},
+		Tell: func(p ft.Progress) error {
+			t.ReportResync(p, "the disk is compared with that of "+string(next.Host))
+			t.LeaveLostSecondary(ctx, next.Host, old)
+			if why := t.Cancelled(); why != nil {
+				return why
+			}
+			return t.CheckReachable(ctx, next.Host)
+		},
+	})
+}
+
+// Sums returns the digests of a part of an old image here.
+func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, error) {
+	g, err := h.Hypervisor.Guest(ctx, r.UUID)
+	if err != nil {
+		return nil, err
+	}
+	m, err := protect.SecondaryMetadata(h.Host, r.Pair, g)
+	switch {
+	case err != nil:
+		return nil, err
+	case m.Generation != r.Generation || m.State == ft.ProtectionProtected || h.Agent == nil || r.Disk < 0 || r.Offset < 0 || r.Length < 1 || r.Length > comparePart:
+		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no images from before for generation %d of %s", h.Host, r.Generation, r.Pair)
+	}
+	e := Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host)}
+	return e.Sums(ctx, m.Ports.NBD, protect.OwnName(r.UUID, protect.ExportOf(r.Disk)), r.Offset, r.Length)
+}
+
+// checkNoBacking refuses images that are only complete together with others.
+func checkNoBacking(ctx context.Context, q protect.QEMU) error {
+	var all []struct {
+		Inserted *struct {
+			Depth int `json:"backing_file_depth"`
+		} `json:"inserted"`
+	}
+	if err := q.Monitor.QMP(ctx, protect.QueryDevices, nil, &all); err != nil {
+		return err
+	}
+	for _, b := range all {
+		if b.Inserted != nil && b.Inserted.Depth > 0 {
+			return protect.Refuse(ft.RefusedDisk, "an image has a backing file")
+		}
+	}
+	return nil
+}
+
+// Comparison is how a guest's disks are compared with their images on another host.
+type Comparison struct {
+	// Here reads the exports of the guest's QEMU, which listens on Port. Peers is the name in this agent's certificate;
+	// none: the connection is not encrypted.
+	Here  Exports
+	Port  int
+	Peers []string
+	Part  int64 // bytes to compare at once: whole blocks
+	// There returns the digests of a part of a disk's image on the other host.
+	There func(ctx context.Context, disk int, offset, length int64) ([]byte, error)
+	// Tell is called before each part. If it returns an error, the comparison ends with it.
+	Tell func(ft.Progress) error
+}
+
+// Compare makes QEMU note all changes from now on, and the blocks in which the images from before differ. Afterwards the
+// link can CatchUp. The guest continues to run.
+func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (different int64, err error) {
+	all, err := p.exposed(ctx, l.Disks)
+	if err != nil {
+		return 0, err
+	}
+	if err := p.expose(ctx, *l, c, all); err != nil {
+		return 0, errors.Join(err, p.Conceal(context.WithoutCancel(ctx)))
+	}
+	total, done := uint64(0), uint64(0)
+	for _, bytes := range all {
+		total += bytes
+	}
+	for disk, bytes := range all {
+		for offset := int64(0); offset < int64(bytes) && err == nil; offset += c.Part {
+			if err = c.Tell(ft.Progress{TotalBytes: total, RemainingBytes: total - done - uint64(offset), DoneBytes: done + uint64(offset)}); err == nil {
+				var n int64
+				n, err = c.part(ctx, disk, offset)
+				different += n
+			}
+		}
+		done += bytes
+	}
+	for disk := 0; disk < len(all) && err == nil; disk++ {
+		err = p.QEMU.Do(ctx, "block-dirty-bitmap-merge", protect.Args{
+			"node": protect.QuorumOf(disk), "target": l.ID(bitmaps), "bitmaps": []protect.Args{{"node": marksOf(disk), "name": marks}},
+		})
+	}
+	if err = errors.Join(err, p.Conceal(context.WithoutCancel(ctx))); err == nil {
+		l.Since = l.Generation
+	}
+	return different, err
+}
+
+// exposed returns the sizes of the disks on the quorums.
+func (p *Primary) exposed(ctx context.Context, disks int) ([]uint64, error) {
+	found, err := p.QEMU.Devices(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := make([]uint64, disks)
+	for _, d := range found {
+		for disk := range all {
+			if d.Node == protect.QuorumOf(disk) {
+				all[disk] = d.Bytes
+			}
+		}
+	}
+	for disk, bytes := range all {
+		if bytes == 0 {
+			return nil, fmt.Errorf("no device uses %s", protect.QuorumOf(disk))
+		}
+	}
+	return all, nil
+}
+
+// expose notes changes from now on, and exports the disks and the marks to this host's agent.
+func (p *Primary) expose(ctx context.Context, l protect.Link, c Comparison, all []uint64) error {
+	if err := p.Conceal(ctx); err != nil {
+		return err
+	}
+	start, err := restrictPeers(ctx, p.QEMU, protect.Args{"addr": protect.Inet(c.Here.Address, c.Port)}, c.Peers...)
+	if err != nil {
+		return err
+	}
+	if err := p.QEMU.Do(ctx, "nbd-server-start", start); err != nil {
+		return err
+	}
+	for disk, bytes := range all {
+		if err := p.QEMU.May(ctx, "block-dirty-bitmap-remove", protect.Args{"node": protect.QuorumOf(disk), "name": l.ID(bitmaps)}); err != nil {
+			return err
+		}
+		for _, do := range []struct {
+			command string
+			args    protect.Args
+		}{
+			{"block-dirty-bitmap-add", protect.Args{"node": protect.QuorumOf(disk), "name": l.ID(bitmaps), "granularity": compareBlock}},
+			{"blockdev-add", protect.Args{"driver": "null-co", "node-name": marksOf(disk), "size": bytes, "read-zeroes": true}},
+			{"block-dirty-bitmap-add", protect.Args{"node": marksOf(disk), "name": marks, "granularity": compareBlock}},
+			{"block-export-add", protect.Args{"type": "nbd", "id": comparedOf(disk), "node-name": protect.QuorumOf(disk), "name": comparedOf(disk)}},
+			{"block-export-add", protect.Args{"type": "nbd", "id": compared + marksOf(disk), "node-name": marksOf(disk), "name": marksOf(disk), "writable": true}},
+		} {
+			if err := p.QEMU.Do(ctx, do.command, do.args); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// Conceal ends what an agent has left that compared the disks.
+func (p *Primary) Conceal(ctx context.Context) error {
+	var offered []struct {
+		ID   string `json:"id"`
+		Node string `json:"node-name"`
+	}
+	if err := p.QEMU.Monitor.QMP(ctx, "query-block-exports", nil, &offered); err != nil {
+		return err
+	}
+	found := false
+	for _, e := range offered {
+		found = found || strings.HasPrefix(e.ID, compared)
+	}
+	if !found {
+		return nil
+	}
+	if err := p.QEMU.Do(ctx, "nbd-server-stop", nil); err != nil { // ends the exports, too
+		return err
+	}
+	for _, e := range offered {
+		if strings.HasPrefix(e.Node, marks) {
+			if err := p.QEMU.Do(ctx, "blockdev-del", protect.Args{"node-name": e.Node}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// part compares a part of a disk, and marks the blocks that differ. It returns how many bytes these have.
+func (c Comparison) part(ctx context.Context, disk int, offset int64) (int64, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type answer struct {
+		sums []byte
+		err  error
+	}
+	there := make(chan answer, 1)
+	go func() {
+		sums, err := c.There(ctx, disk, offset, c.Part)
+		there <- answer{sums, err}
+	}()
+	here, err := c.Here.Sums(ctx, c.Port, comparedOf(disk), offset, c.Part)
+	other := <-there
+	if err = errors.Join(err, other.err); err != nil {
+		return 0, err
+	}
+	if len(here) != len(other.sums) {
+		return 0, fmt.Errorf("disk %d has another size there", disk)
+	}
+	if bytes.Equal(here, other.sums) {
+		return 0, nil
+	}
+	conn, _, err := c.Here.open(ctx, c.Port, marksOf(disk))
+	if err != nil {
+		return 0, err
+	}
+	different := int64(0)
+	for i := 0; i < len(here); i += sumBytes {
+		if bytes.Equal(here[i:i+sumBytes], other.sums[i:i+sumBytes]) {
+			continue
+		}
+		different += compareBlock
+		write := append(asking(nbdWrite, offset+int64(i/sumBytes)*compareBlock, sectorBytes), make([]byte, sectorBytes)...)
+		if err := transfer(conn, write, nil); err != nil {
+			return 0, err
+		}
+	}
+	return different, nil
+}
+
+// sectorBytes is the least that a disk can write.
+const sectorBytes = 512
+
+// threadsClash reports whether QEMU can crash if a backup job or an export uses the guest's disks while the guest runs. QEMU 7.2
+// does so with I/O threads. From 9.0 on, where one disk can have several I/O threads, a node may be used by any thread.
+func threadsClash(ctx context.Context, q protect.QEMU) (bool, error) {
+	if has, err := q.HasThreads(ctx); err != nil || !has {
+		return false, err
+	}
+	var properties []struct {
+		Name string `json:"name"`
+	}
+	err := q.Monitor.QMP(ctx, "device-list-properties", protect.Args{"typename": "virtio-blk-pci"}, &properties)
+	for _, p := range properties {
+		if p.Name == "iothread-vq-mapping" {
+			return false, err
+		}
+	}
+	return true, err
+}

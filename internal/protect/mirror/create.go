@@ -1,0 +1,255 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// create makes a replica. A request that declares one in sync only updates the existing one, and never makes a new one.
+func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
+	uuid, g := c.Definition.Guest().UUID, c.Existing
+	defer h.ready.again(uuid)
+	if c.Found != protect.FindNothing {
+		err = h.audit(ctx, g)
+	}
+	if errors.As(err, new(*ft.Refusal)) && c.Found != protect.FindSame { // a new generation replaces it anyway
+		g, err = h.Hypervisor.Guest(ctx, uuid)
+	}
+	if err != nil {
+		return place, err
+	}
+	if c.Definition, err = h.place(ctx, &c.Request, uuid, g); err != nil {
+		return place, err
+	}
+	b := c.Request
+	if c.Found == protect.FindSame && isWhole(g) && b.Home != nil {
+		return h.adapt(ctx, b, c.Definition, g)
+	}
+	if c.Found == protect.FindSame && g.State.Active() {
+		if place, err = h.reopen(ctx, b, g, c.State); err == nil {
+			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.whole(ctx, b.Mark, g)
+		}
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("secondary does not listen: it is made again")
+	}
+	if b.Mark.Replication.State == ft.ProtectionProtected { // it would be empty
+		return place, protect.Refuse(ft.RefusedNotHere, "%s has no copy of %s of generation %d that could be whole", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
+	}
+	if err := h.CheckRoom(ctx, c); err != nil {
+		return place, err
+	}
+	var images found
+	if c.Found != protect.FindNothing {
+		if images, err = h.takeUp(ctx, b, c.Definition, g); err != nil {
+			return place, err
+		}
+	}
+	place, err = h.make(ctx, c, images)
+	if err != nil && images.old && !unanswered(err) { // such as because the disk has another size now
+		h.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the images from before are of no use, and were deleted")
+		return h.make(ctx, c, found{})
+	}
+	return place, err
+}
+
+// make builds a new replica. It defines the domain first: if the agent is stopped half-way, what is left can be
+// recognised by the definition.
+//
+// kept are the images that exist already.
+func (h *Replicas) make(ctx context.Context, c protect.Creation, kept found) (place wire.Endpoint, err error) {
+	hv, b, g := h.Hypervisor, c.Request, c.Definition.Guest()
+	images, err := c.Images()
+	if err == nil {
+		err = h.sees(ctx, b)
+	}
+	if err != nil {
+		return place, err
+	}
+	images = slices.DeleteFunc(images, func(i protect.Image) bool { return i.Overlay })
+	var ours []protect.Image
+	if kept != (found{}) {
+		ours, images = images, nil
+	}
+	m := *b.Mark.Replication
+	h.postponed.Delete(g.UUID)
+	made, defined, err := h.Claim(ctx, images, func(ctx context.Context) error {
+		was, _ := hv.DomainXML(ctx, g.UUID) // without a definition there are no old media
+		err := h.Define(ctx, c, &m)
+		if err == nil && was != "" {
+			if next, err := hv.DomainXML(ctx, g.UUID); err == nil {
+				h.dropMedia(ctx, g.UUID, was, next)
+			}
+		}
+		return err
+	})
+	if err == nil && len(ours) > 0 {
+		h.upgrade(ctx, c.Definition)
+	}
+	ours = append(ours, made...)
+	if err == nil {
+		err = hv.StartWaiting(ctx, g.UUID)
+	}
+	if err == nil {
+		place, err = h.open(ctx, g.UUID, b, m, kept)
+		place = kept.in(place)
+		h.begun.Store(g.UUID, beginning{m.Generation, kept})
+	}
+	switch {
+	case len(made) == 0 && len(ours) > 0 && unanswered(err):
+		return place, errors.Join(err, h.postpone(ctx, g.UUID, m.Generation))
+	case err != nil && defined:
+		return place, errors.Join(err, h.Discard(ctx, g.UUID, ours))
+	case err != nil:
+		return place, err
+	}
+	h.Log.Info().Str("guest", g.Name).Int("generation", m.Generation).Str("address", place.Address).Int("port", m.Ports.Migrate).Msg("secondary waits for its primary")
+	return place, nil
+}
+
+// reopen is open for a replica whose process was found running. It leaves one alone that is in use.
+func (h *Replicas) reopen(ctx context.Context, b wire.CreateSecondary, g ft.Guest, st protect.State) (wire.Endpoint, error) {
+	m := *g.Pair.Replication
+	if isWhole(g) && !st.Running || st.Migrate != "" && st.Migrate != "none" {
+		return wire.Endpoint{Address: h.Address, Ports: m.Ports}, nil
+	}
+	return h.open(ctx, g.UUID, b, m, found{})
+}
+
+// open makes a replica export its images, if it does not yet.
+func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary, m ft.Replication, kept found) (wire.Endpoint, error) {
+	place := wire.Endpoint{Address: h.Address, Ports: m.Ports}
+	def, err := h.RunningDefinition(ctx, uuid)
+	if err != nil {
+		return place, err
+	}
+	g := def.Guest()
+	var others []string
+	if kept.old {
+		me, err := nameIn(h.Agent)
+		if err != nil {
+			return place, err
+		}
+		others = []string{me}
+	}
+	return place, h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
+		if err := checkSizes(ctx, protect.QEMU{q}, g, b.Sizes); err != nil {
+			return err
+		}
+		if kept.old {
+			if err := checkNoBacking(ctx, protect.QEMU{q}); err != nil {
+				return err
+			}
+		}
+		return NewSecondary(q).Offer(ctx, h.offering(uuid, m.Ports, clientOf(b), others...), g.Disks)
+	})
+}
+
+// found are images that a new copy begins with.
+type found struct {
+	since int  // the generation of the copy that they were; 0: they are none that its primary knows
+	old   bool // they may differ from the guest's disks anywhere
+}
+
+// in describes them to the primary.
+func (f found) in(p wire.Endpoint) wire.Endpoint {
+	p.Since, p.Old = f.since, f.old
+	return p
+}
+
+// beginning is what the secondary of a generation began with.
+type beginning struct {
+	generation int
+	images     found
+}
+
+func (h *Replicas) began(uuid string, generation int) found {
+	if b, ok := h.begun.Load(uuid); ok && b.(beginning).generation == generation {
+		return b.(beginning).images
+	}
+	return found{}
+}
+
+// takeUp makes room for a new secondary where an old one exists. It keeps the images if the primary can bring them up to
+// date, and otherwise removes them.
+func (h *Replicas) takeUp(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (found, error) {
+	m, hv := g.Pair.Replication, h.Hypervisor
+	if !isReplica(g) {
+		return found{}, h.Evict(ctx, g, def)
+	}
+	if err := h.mayEnd(ctx, g); err != nil {
+		return found{}, err
+	}
+	defer h.RetirePorts(g)
+	g = protect.WithImageList(g, def)
+	own, others, err := h.OwnDisks(ctx, g)
+	if err != nil {
+		return found{}, err
+	}
+	kept := !def.InArguments()
+	for _, d := range def.Guest().Disks {
+		there, err := hv.HasImage(ctx, d.Image)
+		if err != nil {
+			return found{}, err
+		}
+		kept = kept && there && protect.HasImage(own, d)
+	}
+	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.Replication.Peer.Host
+	if !kept || !known && h.Agent == nil {
+		return found{}, h.Delete(ctx, g)
+	}
+	disks := def.Guest().Disks
+	if !known && !slices.EqualFunc(own, disks, sameImage) {
+		return found{}, h.Delete(ctx, g)
+	}
+	if err := h.SpareImages(ctx, g.UUID, others); err != nil {
+		return found{}, err
+	}
+	if known {
+		h.Log.Info().Str("guest", g.Name).Int("since", b.Since).Msg("the copy from before is brought up to date")
+		err = hv.Destroy(ctx, g.UUID)
+		for _, d := range own {
+			if err == nil && !protect.HasImage(disks, d) {
+				err = h.DeleteImage(ctx, g.UUID, protect.Image{Path: d.Image, Format: d.Format}) // it was detached since
+			}
+		}
+		return found{since: b.Since}, err
+	}
+	h.Log.Info().Str("guest", g.Name).Msg("the images from before are compared with the guest's disks")
+	return found{old: true}, hv.Destroy(ctx, g.UUID)
+}
+
+// whole records that a copy is complete, when its primary says so: from then on it receives each write.
+func (h *Replicas) whole(ctx context.Context, want ft.PairMark, g ft.Guest) error {
+	if want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
+		return nil
+	}
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.State, mark.Replication = ft.ProtectionProtected, &m
+	return h.Hypervisor.SetPair(ctx, g.UUID, &mark)
+}
+
+// postpone ends an attempt to make a secondary from old images, and leaves it fenced, with the images, for the next attempt.
+func (h *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
+	hv := h.Hypervisor
+	h.postponed.Store(uuid, generation)
+	if err := hv.Destroy(ctx, uuid); err != nil {
+		return err
+	}
+	g, err := hv.Guest(ctx, uuid)
+	if err != nil || !isReplica(g) {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Outdated, mark.Replication = true, &m
+	return hv.SetPair(ctx, uuid, &mark)
+}
+
+// unanswered reports whether libvirt has failed to answer. That says nothing about the images that it was asked to use.
+func unanswered(err error) bool {
+	var silent interface{ Unanswered() bool }
+	return errors.As(err, &silent) && silent.Unanswered() || errors.Is(err, context.DeadlineExceeded)
+}

@@ -1,0 +1,138 @@
+package mirror
+
+import (
+	"context"
+	"crypto/tls"
+	"slices"
+	"sync"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// Options configure a Driver. All may be nil, as described.
+type Options struct {
+	// Replicas are those of this host. Receive asks the host of a guest's copy to take over the running guest. If
+	// they are nil, no guest can switch to its copy.
+	Replicas *Replicas
+	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	// Identity returns the name in the certificate of this host's QEMUs. Nil means that copies of disks are not
+	// encrypted.
+	Identity func() (string, error)
+	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
+	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
+	// MayLeave asks, right before a guest switches to its copy, whether its application allows that. Nil: nobody is asked.
+	MayLeave func(ctx context.Context, uuid string, to ft.HostID) error
+	// StoreTPM gives the host of a guest's copy the state of the guest's TPM. If it is nil, a guest with a TPM gets no
+	// copy.
+	StoreTPM func(ctx context.Context, at ft.HostID, s wire.TPMState) error
+	// Agent is this agent's side of TLS connections, and Sums asks the host of an old image for its digests. If they are
+	// nil, a disk is copied in full to such an image.
+	Agent *tls.Config
+	Sums  func(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
+
+	// Connections returns this host's TCP connections to a port of an address or, without an address, those of anybody to a
+	// port of this host. Nil: there always is one.
+	Connections func(address string, port int) ([]uint64, error)
+	// Unanswered reports whether what this host sends to a port of an address does not arrive any more. Nil: it always does.
+	Unanswered func(address string, port int) (bool, error)
+	// Links may be nil: then an agent that starts trusts each copy that its guest is connected to.
+	Links Links
+	// Hangs asks the agent of another host whether the process of a guest's copy there has stopped answering. An error
+	// means that this is not known. Nil: it never hangs.
+	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
+}
+
+// Driver is the protect.Driver of mirrored guests. Switchover, suspension, the TPM and media are its own operations.
+type Driver struct {
+	*protect.Engine
+	Options
+
+	mu   sync.Mutex
+	told map[string]string // by UUID: see toldOf
+}
+
+// New returns the driver for the guests of an engine. Without an engine it only keeps replicas and watches halves.
+func New(e *protect.Engine, o Options) *Driver {
+	if o.Connections == nil {
+		o.Connections = func(string, int) ([]uint64, error) { return []uint64{1}, nil }
+	}
+	if o.Unanswered == nil {
+		o.Unanswered = func(string, int) (bool, error) { return false, nil }
+	}
+	return &Driver{Engine: e, Options: o, told: map[string]string{}}
+}
+
+// Check refuses a guest with a disk on shared storage that other hosts could not recognise.
+func (*Driver) Check(ctx context.Context, hv protect.Hypervisor, _ protect.Monitor, g ft.GuestSpec) (ft.GuestSpec, error) {
+	_, err := protect.IdentifyShared(ctx, hv, g)
+	return g, err
+}
+
+// Notes names the drives that may be empty after a failover, and what libvirt cannot do while the guest is mirrored.
+func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec) ([]string, error) {
+	notes, err := mediaNotes(ctx, hv, g.UUID)
+	if err != nil || !slices.ContainsFunc(g.Disks, func(k ft.DiskSpec) bool { return k.Format == "qcow2" }) {
+		return notes, err
+	}
+	can, err := hv.SnapshotsBelowQuorum(ctx)
+	if err == nil && !can {
+		notes = append(notes, "while it is mirrored, its host's libvirt (older than 10.9) cannot take or delete internal snapshots: "+
+			"put \"ftctl backup "+ft.PairName(g.Name)+" --\" before virsh snapshot-create-as and snapshot-delete")
+	}
+	return notes, err
+}
+
+// Replace creates, moves or removes the replica of a guest.
+func (e *Driver) Replace(ctx context.Context, j *protect.Job) error { return e.newJob(j).run(ctx) }
+
+// Sync says how much of its guest a replica has. Only the metadata tell: QEMU just exports images.
+func (*Driver) Sync(g ft.Guest, st protect.State) protect.Sync {
+	switch active := g.State.Active(); {
+	case active && isWhole(g) && !st.Running:
+		return protect.SyncCurrent
+	case active && st.Run == "inmigrate", !active && g.Pair.Replication.State == ft.ProtectionSeeding:
+		return protect.SyncIncomplete
+	}
+	return protect.SyncStale
+}
+
+// Create makes a replica, or updates the one that exists.
+func (e *Driver) Create(ctx context.Context, c protect.Creation) (wire.Endpoint, error) {
+	return e.Replicas.create(ctx, c)
+}
+
+// Promote starts the guest from its replica.
+func (e *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+	h := e.Replicas
+	var st protect.State
+	if g.State.Active() {
+		if err := h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) (err error) { st, err = protect.Ask(ctx, m); return err }); err != nil {
+			return err
+		}
+	}
+	if done, err := judgeTakeOver(h.Host, r, g, st); err != nil || done {
+		return err
+	}
+	return h.takeOver(ctx, r, g)
+}
+
+// Remove deletes a replica, with the media that were fetched for it.
+func (e *Driver) Remove(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+	h := e.Replicas
+	if h.postponed.CompareAndDelete(g.UUID, r.Generation) && !g.State.Active() {
+		return nil // the failed order cleans up, and the next one needs the images
+	}
+	if err := h.mayEnd(ctx, g); err != nil {
+		return err
+	}
+	was, err := h.Hypervisor.DomainXML(ctx, g.UUID)
+	if err == nil {
+		err = h.Delete(ctx, g)
+	}
+	if err == nil {
+		h.dropMedia(ctx, g.UUID, was, "")
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// The firmware of a guest that boots with UEFI keeps its variables in a small file. For a mirrored guest, a job that
+// never ends copies this file: each change reaches the copy before the guest continues.
+
+// variablesWithin limits the copy of these few MiB, and its end.
+const variablesWithin = 20 * time.Second
+
+// variablesOf names both the node of the variables' copy and the job that updates it.
+func variablesOf(l protect.Link) string { return l.ID("vars") }
+
+// variablesNode returns QEMU's node of that file, or an empty string if there is none.
+func variablesNode(g protect.Graph) string {
+	for _, node := range []string{"libvirt-pflash1-format", "libvirt-pflash1-storage"} {
+		if g.Has(node) {
+			return node
+		}
+	}
+	return ""
+}
+
+// KeepVariables copies the firmware's variables to the host of a link, and stops copying them anywhere else. The copy
+// is current when it returns.
+func (p *Primary) KeepVariables(ctx context.Context, l protect.Link) error {
+	ctx, cancel := clock.WithTimeout(ctx, variablesWithin)
+	defer cancel()
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil || variablesNode(g) == "" {
+		return err
+	}
+	if err := p.leaveVariables(ctx, g); err != nil {
+		return err
+	}
+	if err := p.Connect(ctx, l, variablesOf(l), protect.VariablesExport); err != nil {
+		return fmt.Errorf("the firmware's variables: %w", err)
+	}
+	if err := p.StartMirrorJob(ctx, variablesNode(g), variablesOf(l), variablesOf(l), 0); err != nil {
+		return err
+	}
+	return protect.Until(ctx, "copy of the firmware's variables", func(ctx context.Context) (bool, error) {
+		all, err := p.Jobs(ctx)
+		if err != nil {
+			return false, err
+		}
+		j := all[variablesOf(l)]
+		if j == nil || j.Status == "concluded" {
+			return false, protect.Refuse(ft.RefusedMigration, "the copy of the firmware's variables has ended: %+v", j)
+		}
+		return j.Status == "ready", nil
+	})
+}
+
+// VariablesKept fails if a write to the copy of the firmware's variables has failed since KeepVariables.
+func (p *Primary) VariablesKept(ctx context.Context, l protect.Link) error {
+	all, err := p.Jobs(ctx)
+	if j := all[variablesOf(l)]; j != nil && j.Status == "concluded" {
+		return protect.Refuse(ft.RefusedMigration, "the copy of the firmware's variables has ended: %s", j.Error)
+	}
+	return err
+}
+
+// LeaveVariables stops copying the firmware's variables.
+func (p *Primary) LeaveVariables(ctx context.Context) error {
+	ctx, cancel := clock.WithTimeout(ctx, variablesWithin)
+	defer cancel()
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	return p.leaveVariables(ctx, g)
+}
+
+func (p *Primary) leaveVariables(ctx context.Context, g protect.Graph) error {
+	for _, n := range g.Nodes {
+		if !strings.HasPrefix(n.Name, protect.VariablesExport) {
+			continue
+		}
+		if err := p.CancelJob(ctx, n.Name); err != nil {
+			return err
+		}
+		if err := p.QEMU.May(ctx, "blockdev-del", protect.Args{"node-name": n.Name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,68 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/protect"
+)
+
+// foreignImage returns an image that a replica's process has, or would get if it were started now, and that is not the replica's.
+func (h *Replicas) foreignImage(ctx context.Context, uuid string) (string, error) {
+	g, err := h.Hypervisor.Guest(ctx, uuid)
+	if err != nil || !isReplica(g) || len(g.Pair.Replication.Images) == 0 {
+		return "", err
+	}
+	def, err := h.RunningDefinition(ctx, uuid)
+	if err != nil {
+		return "", err
+	}
+	for _, k := range def.Guest().Disks {
+		if !slices.Contains(g.Pair.Replication.Images, protect.DigestOf(k)) {
+			return k.Image, nil
+		}
+	}
+	return "", nil
+}
+
+// listImages adds the list of images to the metadata of a locked replica that a released agent has made, if it still exports them.
+func (h *Replicas) listImages(ctx context.Context, uuid string) error {
+	g, err := h.Hypervisor.Guest(ctx, uuid)
+	if err != nil || !isWhole(g) || len(g.Pair.Replication.Images) > 0 {
+		return err
+	}
+	if why, err := h.doubt(ctx, g); err != nil || why != "" {
+		return err
+	}
+	def, err := h.RunningDefinition(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Images, mark.Replication = protect.DigestsOf(def.Guest().Disks), &m
+	return h.Hypervisor.SetPair(ctx, uuid, &mark)
+}
+
+// listImages makes a primary's metadata list the images that QEMU replicates now. A snapshot gives a disk another one.
+func (t *job) listImages(ctx context.Context) error {
+	mark, m := t.Metadata, *t.Metadata.Replication
+	disks := t.Definition.Guest().Disks
+	images := protect.DigestsOf(disks[:min(m.Copied(), len(disks))])
+	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
+		return nil
+	}
+	if current, _, err := t.copies(ctx); err != nil || !slices.Contains(current, m.Generation) {
+		return err // the guest was restarted, perhaps with other images
+	}
+	defer t.Hold(t.Order.GuestUUID())()
+	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
+	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) { // it has left its replica meanwhile
+		return err
+	}
+	m.Images, mark.Replication = images, &m
+	if err := t.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
+		return err
+	}
+	t.Metadata = mark
+	return nil
+}

@@ -1,0 +1,141 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+	"ftagent/internal/wire"
+)
+
+// job is an order, or another operation, on a mirrored guest of this host.
+type job struct {
+	*protect.Job
+	d *Driver
+	p *Primary
+
+	// detached are disks that the guest had when its copy was made. The numbers of the quorums still count them.
+	detached []string
+	// since is the generation of the existing copy on the new host that is brought up to date; 0: none.
+	since int
+	// missed is set if an event said that a write to a copy has failed.
+	missed string
+	// failed is the generation of a newer copy for which an event said so.
+	failed int
+	// sources is the Replication.Sources of the secondary that this order has made; empty: an earlier agent made it.
+	sources string
+}
+
+// newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
+func (e *Driver) newJob(j *protect.Job) *job {
+	t := &job{Job: j, d: e, p: NewPrimary(j.Session)}
+	j.OnEvent = t.notice
+	j.Detach = func(ctx context.Context, old *protect.Target) error { return t.p.Part(ctx, old.Link) }
+	m := t.Metadata.Replication
+	for _, k := range t.Definition.Guest().Disks {
+		m.Order = append(m.Order, k.Target)
+	}
+	if c := j.Stored; c != nil && c.Generation > 0 {
+		m.SetCopied(c.Copied())
+		t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
+		if len(t.detached) > 0 {
+			m.Order = c.Order // which QEMU has until the disks are numbered anew
+		}
+	}
+	return t
+}
+
+// of opens a mirrored guest of this host.
+func (e *Driver) of(ctx context.Context, r wire.SecondaryRef) (*job, error) {
+	j, err := e.NewJob(ctx, ft.Order{
+		ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.Host, To: r.To},
+		Pair: ft.Pair{Name: r.Pair, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Host: e.Host, UUID: r.UUID}},
+	})
+	if err != nil {
+		return nil, err
+	}
+	t := e.newJob(j)
+	if err := t.p.Conceal(ctx); err != nil {
+		t.Session.Close()
+		return nil, err
+	}
+	return t, nil
+}
+
+// notice notes that a write to a copy has failed.
+func (t *job) notice(e qmp.Event) {
+	if e.Event == "QUORUM_REPORT_BAD" {
+		v := health{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
+		v.Event(time.Time{}, e)
+		t.missed = cmp.Or(t.missed, v.bad)
+		t.failed = max(t.failed, v.early)
+	}
+}
+
+// describe describes the replica of a generation to the host that makes it or already has it.
+func (t *job) describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
+	b, err := t.Job.DescribeSecondary(ctx, generation, state)
+	b.Since, b.Mark.Replication.Machine = t.since, t.Definition.Machine()
+	if generation != t.Metadata.Replication.Generation {
+		b.Mark.Replication.SetCopied(len(t.Definition.Guest().Disks))
+	}
+	if err == nil && t.d.Identity != nil {
+		b.Peer, err = t.d.Identity()
+	}
+	return b, err
+}
+
+// build asks a host to make a replica. Meanwhile it watches the old one; nil means that there is none.
+func (t *job) build(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
+	b, err := t.describe(ctx, generation, ft.ProtectionSeeding)
+	if err != nil {
+		return protect.Link{}, err
+	}
+	if t.sources, err = t.described(ctx); err != nil {
+		return protect.Link{}, err
+	}
+	b.Mark.Replication.Sources = t.sources
+	return t.CreateSecondary(ctx, at, b, old)
+}
+
+// copyDisk waits until the disks are copied, unless the new replica's host falls silent.
+func (t *job) copyDisk(ctx context.Context, next *protect.Target, old *protect.Target) error {
+	return t.AwaitResync(ctx, next, old, func() error {
+		if t.Silent(ctx, next.Host) {
+			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
+		}
+		return nil
+	})
+}
+
+// rearrange moves the guest's disks onto quorums, or back to where libvirt expects them. If the mirroring is suspended, what has
+// changed since is known afterwards, too.
+func (t *job) rearrange(ctx context.Context, enclose bool) error {
+	steps := protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: removeQuorums}
+	steps.NoUndo = len(t.detached) > 0 // the quorums have other numbers than Insert would give them
+	if t.Metadata.Replication.Suspended == nil {
+		return t.Rearrange(ctx, enclose, steps)
+	}
+	l := t.copyLink(t.Metadata.Replication.Generation, wire.Endpoint{})
+	steps.Insert = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+		if err := p.InsertQuorums(ctx, disks); err != nil {
+			return err
+		}
+		return (&Primary{p}).NoteAbove(ctx, disks, l)
+	}
+	steps.Remove = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+		if err := (&Primary{p}).NoteBelow(ctx, disks, l); err != nil {
+			return err
+		}
+		return p.RemoveQuorums(ctx, disks)
+	}
+	return t.Rearrange(ctx, enclose, steps)
+}
+
+func removeQuorums(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+	return p.RemoveQuorums(ctx, disks)
+}

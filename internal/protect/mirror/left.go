@@ -1,0 +1,138 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// A guest that has moved to its copy leaves a process behind, which exports the new copy: see switch.go. The leader asks nobody
+// again once the guest serves, so the agent here may have been stopped before it had finished. Whoever needs the copy next does
+// what is missing.
+
+// Settle finishes a switch on the host that the guest has left. The guest must have continued on the other one.
+func (h *Replicas) Settle(ctx context.Context, uuid string) error {
+	defer h.ready.again(uuid)
+	return h.Locked(ctx, uuid, func(ctx context.Context) error {
+		g, err := h.Hypervisor.Guest(ctx, uuid)
+		if err != nil {
+			return err
+		}
+		return h.settle(ctx, g)
+	})
+}
+
+// settle is Settle for a locked guest. It does not change any other copy.
+func (h *Replicas) settle(ctx context.Context, g ft.Guest) error {
+	if err := h.keep(ctx, g); err != nil {
+		return err
+	}
+	if err := h.unplug(ctx, g); err != nil {
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still has its network interfaces")
+	}
+	return h.release(ctx, g)
+}
+
+// unplug takes a process that its guest has left off the network: its interfaces have the guest's addresses.
+func (h *Replicas) unplug(ctx context.Context, g ft.Guest) error {
+	if !g.State.Active() {
+		return nil
+	}
+	s, err := h.Hypervisor.OpenSession(ctx, g.UUID)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	if st, err := protect.Ask(ctx, s); err != nil || st.Run != "postmigrate" {
+		return err
+	}
+	return s.Unplug(ctx)
+}
+
+// keep redefines a guest that has moved away as a copy. If somebody starts it here, its process only waits.
+func (h *Replicas) keep(ctx context.Context, g ft.Guest) error {
+	hv, m := h.Hypervisor, g.Pair.Replication
+	if done, err := hv.DefinedAsSecondary(ctx, g.UUID); done || err != nil {
+		return err
+	}
+	doc, err := hv.PortableXML(ctx, g.UUID)
+	if err != nil {
+		return err
+	}
+	def, err := hv.ReadSpec(doc)
+	if err != nil {
+		return err
+	}
+	home, err := def.Home(*g.Pair) // if it has one, it was started as a replica, and somebody has undefined or replaced it
+	if err != nil || home.Transient {
+		if home, err = hv.Home(ctx, g.UUID); err != nil {
+			return err
+		}
+	}
+	home.Autostart = home.Autostart || m.Autostart
+	if doc, err = def.Secondary(*g.Pair, &home, h.Bridge, h.Address, m.Ports); err != nil {
+		return err
+	}
+	if err := hv.Retitle(ctx, g.UUID, doc); err != nil {
+		return err
+	}
+	return hv.Define(ctx, doc)
+}
+
+// release takes the disks on shared storage away from a process that its guest has left.
+func (h *Replicas) release(ctx context.Context, g ft.Guest) error {
+	if !g.State.Active() || len(g.Pair.Replication.Shared) == 0 {
+		return nil
+	}
+	return h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {
+		if st, err := protect.Ask(ctx, m); err != nil || st.Run != "postmigrate" {
+			return err // any other process has them only for a guest that is on its way here
+		}
+		def, err := h.RunningDefinition(ctx, g.UUID)
+		if err != nil {
+			return err
+		}
+		if err := NewPrimary(m).putAway(ctx, def.Guest().Shared); err != nil {
+			return err
+		}
+		return h.Hypervisor.Disown(ctx, g.UUID)
+	})
+}
+
+// mayEnd prepares the end of a secondary's process. It fails if that would take files away from a guest that has left this process.
+func (h *Replicas) mayEnd(ctx context.Context, g ft.Guest) error {
+	err := h.release(ctx, g)
+	if err == nil || h.Hypervisor.Disown(ctx, g.UUID) == nil { // its QEMU may hang, and have none
+		return nil
+	}
+	return fmt.Errorf("the old process of %s on %s is not ended, because libvirt would take its files on shared storage away from the guest: %w", g.Name, h.Host, err)
+}
+
+// putAway takes the disks on shared storage away from a guest that has gone on elsewhere. If somebody resumed what it has left, a
+// second guest would write to them.
+func (p *Primary) putAway(ctx context.Context, disks []ft.SharedDisk) error {
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	found, err := p.QEMU.Devices(ctx)
+	for _, k := range disks {
+		d, ok := found[k.Device]
+		image := protect.ImageBehind(d.Node)
+		if err != nil || !ok || image != d.Node { // done by an agent that was then stopped
+			continue
+		}
+		if err = p.QEMU.Sweep(ctx, protect.PlaceholderOf(image)); err == nil {
+			err = p.QEMU.AddPlaceholder(ctx, image, d.Bytes)
+		}
+		if err == nil {
+			err = p.QEMU.Put(ctx, d, protect.PlaceholderOf(image))
+		}
+		if err == nil {
+			err = p.QEMU.Sweep(ctx, g.Tree(image)...)
+		}
+	}
+	return err
+}

@@ -1,0 +1,206 @@
+package mirror_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/sockdiag"
+)
+
+// runWatch runs a host's watch for ten seconds.
+func runWatch(t *testing.T, h *protecttest.Host, links mirror.Links) {
+	t.Helper()
+	watch, err := protect.NewWatch(protect.WatchOptions{
+		Drivers:    protecttest.Bare(mirror.Options{Connections: h.Connections, Links: links}),
+		Hypervisor: h, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
+		Vouches: func(context.Context, ft.HostID, string) bool { return true },
+		Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithTimeout(t.Context(), 10*time.Second)
+	defer stop()
+	_ = watch.Run(ctx) // it ends with ctx
+}
+
+// While no agent runs, writes to a copy may fail, and the connection comes back later. The next agent makes the guest leave
+// that copy, although it seems to be well. If the connection was never closed, the guest keeps its copy.
+func TestWritesThatFailWithoutAnAgent(t *testing.T) {
+	for closed, want := range map[bool]ft.Protection{false: ft.ProtectionProtected, true: ft.ProtectionUnprotected} {
+		synctest.Test(t, func(t *testing.T) {
+			w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
+			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				t.Fatal(err)
+			}
+			p, links := w.Hosts["p"], mirror.StoredLinks{}
+			runWatch(t, p, links)
+			if got := p.Metadata().Replication.State; got != ft.ProtectionProtected {
+				t.Fatalf("with its first agent it is %v", got)
+			}
+			if closed {
+				p.QEMU().Reconnect(w.Hosts["x"].Host, p.Metadata().Replication.Generation)
+			}
+			runWatch(t, p, links)
+			if got := p.Metadata().Replication.State; got != want {
+				t.Errorf("the connection was closed: %v; the guest is %v, want %v", closed, got, want)
+			}
+		})
+	}
+}
+
+// A guest moves to its copy and comes back, and its agent restarts meanwhile. The connections that it had before its journey say
+// nothing about its copy now.
+func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		links := mirror.StoredLinks{}
+		runWatch(t, w.Hosts["p"], links)
+		for _, way := range [][2]ft.HostID{{"p", "x"}, {"x", "p"}} {
+			if err := switchOver(t.Context(), t, w, way[0], way[1]); err != nil {
+				t.Fatal(err)
+			}
+			runWatch(t, w.Hosts["p"], links)
+		}
+		if got := w.Hosts["p"].Metadata().Replication.State; got != ft.ProtectionProtected {
+			t.Errorf("back on its host, it is %v", got)
+		}
+	})
+}
+
+// speechless is a libvirt that does not answer questions about a guest while it restarts.
+type speechless struct {
+	protect.Hypervisor
+	now atomic.Bool
+}
+
+func (r *speechless) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
+	if r.now.Load() {
+		return ft.Guest{}, errors.New("cannot connect to libvirt")
+	}
+	return r.Hypervisor.Guest(ctx, uuid)
+}
+
+// A write to a copy fails while libvirt restarts. Afterwards the agent still knows that the copy lacks it.
+func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		p := w.Hosts["p"]
+		libvirt := &speechless{Hypervisor: p}
+		watch, err := protect.NewWatch(protect.WatchOptions{
+			Drivers:    protecttest.Bare(mirror.Options{}),
+			Hypervisor: libvirt, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
+			Vouches: func(context.Context, ft.HostID, string) bool { return true },
+			Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		done := make(chan error, 1)
+		go func() { done <- watch.Run(ctx) }()
+		time.Sleep(3 * time.Second)
+		libvirt.now.Store(true)
+		w.Lock()
+		p.QEMU().Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":"nbd%d","error":"Input/output error"}`, p.Metadata().Replication.Generation))
+		w.Unlock()
+		time.Sleep(5 * time.Second)
+		libvirt.now.Store(false)
+		time.Sleep(10 * time.Second)
+		if got := p.Metadata().Replication.State; got != ft.ProtectionUnprotected {
+			t.Errorf("the guest is %v", got)
+		}
+		cancel()
+		<-done
+	})
+}
+
+// The kernel gives each connection a number of its own.
+func TestConnectionsHaveNumbers(t *testing.T) {
+	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	port := ln.Addr().(*net.TCPAddr).Port
+	look := func(want int) []uint64 {
+		t.Helper()
+		all, err := sockdiag.Connections("127.0.0.1", port)
+		if err != nil || len(all) != want {
+			t.Fatalf("%v, %v; want %d", all, err, want)
+		}
+		return all
+	}
+	look(0)
+	dial := func() net.Conn {
+		t.Helper()
+		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return c
+	}
+	c := dial()
+	first := look(1)
+	if again := look(1); again[0] != first[0] {
+		t.Errorf("the same connection is %d, then %d", first[0], again[0])
+	}
+	if err := c.Close(); err != nil {
+		t.Fatal(err)
+	}
+	defer dial().Close()
+	if next := look(1); next[0] == first[0] {
+		t.Errorf("another connection has the same number, %d", next[0])
+	}
+}
+
+// Only the network between a guest and its copy is cut, and everybody else hears both hosts. The guest leaves the copy, because its
+// writes would wait for a quarter of an hour. It keeps one that is back soon.
+func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
+	for lasts, want := range map[time.Duration]ft.Protection{mirror.ApartFor - protect.WatchEvery: ft.ProtectionProtected, time.Hour: ft.ProtectionUnprotected} {
+		synctest.Test(t, func(t *testing.T) {
+			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				t.Fatal(err)
+			}
+			p, begin := w.Hosts["p"], time.Now()
+			watch, err := protect.NewWatch(protect.WatchOptions{
+				Drivers: protecttest.Bare(mirror.Options{Unanswered: func(address string, port int) (bool, error) {
+					if m := p.Metadata().Replication; address != m.Peer.Address || port != m.Ports.NBD {
+						t.Errorf("asked about %s:%d", address, port)
+					}
+					return time.Since(begin) < lasts, nil
+				}}),
+				Hypervisor: p, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 15 * time.Second},
+				Vouches: func(context.Context, ft.HostID, string) bool { return true }, Free: func(context.Context, string, ft.PairMark) error { return nil },
+				Log: zerolog.Nop(),
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			if err := watch.Run(ctx); err != nil || p.Metadata().Replication.State != want {
+				t.Errorf("cut for %v: %v, its metadata say %v, want %v", lasts, err, p.Metadata().Replication.State, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,25 @@
+package mirror
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// Methods for the external tests.
+
+func (h *Replicas) Check(ctx context.Context, uuid string) { h.check(ctx, uuid) }
+
+func (h *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (wire.Endpoint, error) {
+	return h.renew(ctx, g, client{knows: ownNames})
+}
+
+func (p *Primary) Copies(ctx context.Context, disks int) (current, others []int, err error) {
+	return p.copies(ctx, disks)
+}
+
+func (p *Primary) Changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
+	return p.changed(ctx, l)
+}

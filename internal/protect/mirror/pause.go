@@ -1,0 +1,41 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// errNewerCopy says that a guest has a copy that the leader does not know of.
+var errNewerCopy = errors.New("a newer copy of it may be started: it waits until the leader has ruled that out")
+
+// Pause pauses a mirrored guest, also while its writes wait for the replica.
+func (e *Driver) Pause(ctx context.Context, uuid string, m protect.Monitor) error {
+	if pending, err := e.Stop(ctx, uuid, m); pending || err != nil {
+		return err
+	}
+	return protect.KeepPaused(ctx, m)
+}
+
+// Resume continues a paused guest: with its replica if the metadata say that it has one, and otherwise standalone. It may write to a
+// replica that its metadata do not name, because it was paused in the middle of a move. Then it stays paused: the metadata name
+// that replica from now on, and the leader must be asked again.
+func (e *Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (newest int, err error) {
+	p, c := NewPrimary(m), *g.Pair.Replication
+	if c.State == ft.ProtectionProtected || c.State == ft.ProtectionMoving {
+		return 0, p.QEMU.Resume(ctx)
+	}
+	if mark, err := adopt(ctx, e.Hypervisor, m, g.UUID, *g.Pair); err != nil || mark.Replication.Generation > c.Generation {
+		return 0, cmp.Or(err, errNewerCopy)
+	}
+	if paused, err := protect.NeedsResume(ctx, m); err != nil || !paused {
+		return 0, err
+	}
+	if err := p.QEMU.Resume(ctx); err != nil {
+		return 0, err
+	}
+	return p.Standalone(ctx, protect.LinkOf(g.UUID, c))
+}

@@ -1,0 +1,127 @@
+package mirror_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/protecttest"
+)
+
+// QEMU pauses a guest at once, but answers only when the writes to a silent copy have failed. That is soon enough for the
+// watchdog, if it is certain that QEMU is at it.
+func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
+	for name, tt := range map[string]struct {
+		full, hangs bool
+		paused      bool
+	}{
+		"it writes to a silent copy":           {paused: true},
+		"libvirt does not pass the command on": {full: true},
+		"QEMU hangs for another reason":        {hangs: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+					t.Fatal(err)
+				}
+				began := time.Now()
+				h := &writing{Host: w.Hosts["p"], ends: began.Add(20 * time.Second), full: tt.full, hangs: tt.hangs}
+				if tt.hangs {
+					h.stopped = began // with another command
+				}
+				e := w.Engine(t, "p")
+				e.Hypervisor = h
+				halt := func() error {
+					ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
+					defer cancel()
+					return e.Halt(ctx, protecttest.GuestUUID)
+				}
+				for time.Since(began) < 15*time.Second {
+					if err := halt(); (err == nil) != tt.paused || tt.paused && time.Since(began) > 15*time.Second {
+						t.Fatalf("after %v: %v, want it paused: %v", time.Since(began), err, tt.paused)
+					}
+					time.Sleep(time.Second)
+				}
+				if tt.paused && h.sent != 1 {
+					t.Errorf("stop was sent %d times: each one occupies a thread of libvirt", h.sent)
+				}
+				time.Sleep(time.Until(h.ends))
+				h.full, h.hangs = false, false
+				if err := halt(); err != nil || w.Primary().Run != "paused" {
+					t.Errorf("after the write has failed: %v, it is %s", err, w.Primary().Run)
+				}
+			})
+		})
+	}
+}
+
+// The same while the copy of a mirrored guest gets a new disk, which no order does.
+func TestAHaltedGuestStaysPausedWhileItsCopyGetsADisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withCopy(t, protecttest.MirrorShapes["one disk"])
+		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
+		q, e, halted := w.Primary(), w.Engine(t, "p"), false
+		e.Halted = func(string) bool { return halted }
+		q.Before = func(command string) { halted = halted || command == "stop" }
+		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !halted || q.Run != "paused" {
+			t.Errorf("%v: halted %v, it is %s", err, halted, q.Run)
+		}
+		if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
+			t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)
+		}
+	})
+}
+
+// writing is a host whose guest has a write under way to a silent copy. After a `stop`, QEMU answers nothing until that
+// write has failed.
+type writing struct {
+	*protecttest.Host
+	ends    time.Time // when the write fails
+	stopped time.Time // when QEMU began to carry out `stop`
+	full    bool      // libvirt has no thread left that could pass a command on
+	hangs   bool      // QEMU is busy with something else
+	sent    int       // number of `stop`s
+}
+
+type writingSession struct {
+	protect.Session
+	h *writing
+}
+
+func (h *writing) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
+	s, err := h.Host.OpenSession(ctx, uuid)
+	return writingSession{s, h}, err
+}
+
+func (h *writing) Occupied(context.Context, string) (time.Duration, error) {
+	if h.stopped.IsZero() || !time.Now().Before(h.ends) {
+		return 0, nil
+	}
+	return time.Since(h.stopped), nil
+}
+
+func (s writingSession) QMP(ctx context.Context, command string, in, out any) error {
+	h := s.h
+	if command == "stop" {
+		h.sent++
+	}
+	waits := h.hangs || !h.stopped.IsZero() || command == "stop"
+	if command == "stop" && h.stopped.IsZero() && !h.full && !h.hangs {
+		h.stopped = time.Now()
+		if err := s.Session.QMP(ctx, command, in, out); err != nil {
+			return err
+		}
+	}
+	if !waits || !time.Now().Before(h.ends) {
+		return s.Session.QMP(ctx, command, in, out)
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(time.Until(h.ends)):
+		return s.Session.QMP(ctx, command, in, out)
+	}
+}

@@ -1,0 +1,297 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+)
+
+// probe watches one half of a mirrored guest.
+type probe struct {
+	protect.Half
+	d      *Driver
+	v      health
+	paused bool // by this probe, until nobody can start a copy that lacks a write
+
+	mu     sync.Mutex // for what Run finds out
+	behind string     // why the replica could not be brought up to date
+	// fenced is why the replica's host has outdated the replica of generation fencedOf, which the guest must leave.
+	fenced   string
+	fencedOf int
+}
+
+// NewProbe returns the probe of a guest or a replica.
+func (e *Driver) NewProbe(h protect.Half) protect.Probe {
+	return &probe{Half: h, d: e, v: health{Health: protect.Health{Begun: h.Begun}}}
+}
+
+// renewWithin limits the restart of a copy's process. The guest's writes wait longer than that. If they have waited
+// before, there is less time.
+const renewWithin = 8 * time.Second
+
+// late returns how long the guest's writes may wait for its replica.
+func (w *probe) late() time.Duration { return w.Settings.LeaveAfter() }
+
+// Run keeps the replica up to date with the guest's definition, until ctx ends.
+func (w *probe) Run(ctx context.Context) {
+	for failed := 0; w.d.Engine != nil && clock.Sleep(ctx, updateEvery) == nil; {
+		mark := w.Metadata()
+		if isReplica(ft.Guest{Pair: mark}) {
+			w.calm(ctx)
+		}
+		if mark == nil || !hasCopy(*mark) {
+			continue
+		}
+		err := w.d.Update(ctx, w.UUID)
+		if failed++; err == nil {
+			failed = 0
+		} else {
+			w.Log.Warn().Err(err).Msg("the guest's copy does not have what has changed in the guest's definition")
+			w.refused(err)
+		}
+		w.mu.Lock()
+		if no := new(ft.Refusal); err == nil {
+			w.behind = ""
+		} else if errors.As(err, &no) || failed >= lagsAfter {
+			w.behind = err.Error()
+		}
+		w.mu.Unlock()
+	}
+}
+
+// Forget deletes what is stored about the guest's connections.
+func (w *probe) Forget() {
+	if w.d.Links != nil {
+		_ = w.d.Links.Keep(w.UUID, "") // what is left over does no harm
+	}
+}
+
+func (w *probe) Opened(now time.Time) { w.v.Unheard(now, w.late()) }
+
+// Event pauses a guest whose replica lacks a write, until nobody can start the replica any more.
+func (w *probe) Event(ctx context.Context, s protect.Session, e qmp.Event) (urgent bool) {
+	if w.v.Event(clock.Now(ctx), e); !w.v.Lacks(e) {
+		return false
+	}
+	if w.paused || !w.v.QEMU.Running || w.Held() {
+		return true
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	w.paused = true // also if the answer is lost
+	if err := (protect.QEMU{s}).Do(ctx, "stop", nil); err != nil {
+		w.Log.Warn().Err(err).Msg("the copy lacks a write, and the guest could not be paused")
+	}
+	return true
+}
+
+func (w *probe) Poll(ctx context.Context, s protect.Session) error {
+	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	o, err := w.observe(ask, s)
+	cancel()
+	if err != nil {
+		return err
+	}
+	w.v.Poll(clock.Now(ctx), o)
+	if o.Running && isReplica(ft.Guest{Pair: w.Metadata()}) {
+		w.calm(ctx)
+	}
+	w.listen(ctx)
+	if w.d.Engine != nil {
+		w.renew(ctx, w.d.Renew)
+	}
+	return nil
+}
+
+func (w *probe) Offline(ctx context.Context) {
+	w.v.Unheard(clock.Now(ctx), w.late())
+	w.listen(ctx)
+}
+
+func (w *probe) Described(g ft.Guest) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.v.Marked(*g.Pair)
+	w.v.outdated, w.v.behind, w.v.fenced = outdated(g), lags(lacking(g), w.behind), ""
+	if w.fencedOf == g.Pair.Replication.Generation {
+		w.v.fenced = w.fenced
+	}
+}
+
+// lags returns what a takeover would lack, or an empty string. lacks are the disks that are not copied, and behind is why the last
+// update of the replica has failed.
+func lags(lacks []string, behind string) string {
+	switch {
+	case len(lacks) > 0 && behind != "":
+		return notCopied(lacks) + ": " + behind
+	case len(lacks) > 0:
+		return notCopied(lacks)
+	case behind != "":
+		return "its copy would start with an older definition: " + behind
+	}
+	return ""
+}
+
+func (w *probe) Outdated() { w.v.bad = cmp.Or(w.v.bad, protect.OutdatedReason) }
+
+func (w *probe) Replaced(time.Time) { w.v.bad = "" }
+
+func (w *probe) Verdict(now time.Time) ft.ReplicationHealth { return w.v.Judge(now, w.late()) }
+
+// MustLeave is always certain: the replica's host cannot know whether a write has missed it.
+func (w *probe) MustLeave(now time.Time) (why string, certain bool) {
+	return w.v.Lost(now, w.late()), true
+}
+
+// Tend resumes a guest that Event has paused.
+func (w *probe) Tend(ctx context.Context, s protect.Session) {
+	if !w.paused {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	if err := (protect.QEMU{s}).Resume(ctx); err != nil {
+		w.Log.Error().Err(err).Msg("the guest could not be resumed: tried again")
+		return
+	}
+	w.paused = false
+}
+
+func (w *probe) Leave(ctx context.Context, s protect.Session, l protect.Link, why string) (protect.Departure, error) {
+	newest, err := NewPrimary(s).Standalone(ctx, l)
+	if err != nil {
+		return protect.Departure{}, err
+	}
+	w.Tend(ctx, s)
+	w.v.bad, w.v.LeftBecause = "", why
+	return protect.Departure{Newest: newest, Resync: w.v.outdated+w.v.fenced != ""}, nil
+}
+
+// observe queries QEMU, and compares the replicas that the guest writes to with its metadata.
+func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, err error) {
+	o.State, err = protect.Ask(ctx, m)
+	mark := w.Metadata()
+	if err != nil || mark == nil {
+		return o, err
+	}
+	if mark.Role != ft.RolePrimary {
+		if isWhole(ft.Guest{Pair: mark}) && !o.Running {
+			o.Replicates = ft.RoleSecondary
+		}
+		return o, nil
+	}
+	idle := !w.Held()
+	current, _, err := NewPrimary(m).copies(ctx, mark.Replication.Copied())
+	if err != nil {
+		return o, err
+	}
+	o.Joined = slices.Max(append(current, 0))
+	if len(current) > 0 && o.Joined != mark.Replication.Generation { // an order has just given it another one, or was stopped
+		newest, _, err := w.Reload(ctx)
+		if newest.Replication != nil && idle {
+			newest, err = adopt(ctx, w.Hypervisor, m, w.UUID, newest)
+		}
+		if err != nil || newest.Replication == nil {
+			return o, err
+		}
+		mark = &newest
+	}
+	if o.Generation = mark.Replication.Generation; slices.Contains(current, o.Generation) {
+		o.Replicates = ft.RolePrimary
+	} else if o.Generation == 0 {
+		o.Generation = noCopy
+	}
+	return o, nil
+}
+
+// listen checks whether the other half's host is silent, and whether the two halves are connected.
+func (w *probe) listen(ctx context.Context) {
+	mark, v := w.Metadata(), &w.v
+	if mark == nil {
+		return
+	}
+	m := mark.Replication
+	v.Silence(clock.Now(ctx), m.Peer.Host != "" && w.Silent(ctx, m.Peer.Host))
+	if m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
+		v.NoCopy()
+		return
+	}
+	known := true
+	if mark.Role == ft.RolePrimary && w.d.Hangs != nil {
+		soon, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
+		hung, err := w.d.Hangs(soon, m.Peer.Host, w.UUID)
+		cancel()
+		if known = err == nil; known {
+			v.Hung(clock.Now(ctx), hung)
+		}
+	}
+	address := m.Peer.Address
+	if mark.Role == ft.RoleSecondary {
+		address = ""
+	}
+	all, err := w.d.Connections(address, m.Ports.NBD)
+	v.Closed(clock.Now(ctx), err == nil && len(all) == 0)
+	if mark.Role == ft.RolePrimary {
+		cut, err := w.d.Unanswered(address, m.Ports.NBD)
+		v.Cut(clock.Now(ctx), err == nil && cut)
+	}
+	v.Waits(clock.Now(ctx), known && err == nil)
+	switch {
+	case mark.Role == ft.RoleSecondary:
+		w.forget(v)
+	case m.State == ft.ProtectionProtected:
+		w.compare(v, all)
+	}
+}
+
+// renew has the replica's process restarted if the guest is not connected to it any more, before the guest has to continue without it.
+func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uuid string) error) {
+	v := &w.v
+	if w.Held() || !v.Parted(clock.Now(ctx)) {
+		return
+	}
+	limit := renewWithin
+	if late := w.late(); late > 0 {
+		limit = min(limit, late-v.waited(clock.Now(ctx)))
+	}
+	soon, cancel := clock.WithTimeout(ctx, limit)
+	defer cancel()
+	if err := restart(soon, w.UUID); err != nil {
+		w.refused(err)
+		w.Log.Warn().Err(err).Msg("the guest's copy is not there, and does not come back")
+		// Without a verdict it is asked again: the process may have been just ending.
+		_, v.renewed = errors.AsType[*ft.Refusal](err)
+		return
+	}
+	v.Renewed(clock.Now(ctx))
+}
+
+// refused notes that the replica's host has outdated the replica.
+func (w *probe) refused(err error) {
+	no, is := errors.AsType[*ft.Refusal](err)
+	if mark := w.Metadata(); is && no.Code == ft.RefusedFenced && mark != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.fenced, w.fencedOf = no.Detail, mark.Replication.Generation
+	}
+}
+
+// calm has the process of a replica looked after: see Replicas.Calm. It asks no other host: the half may just have become the primary.
+func (w *probe) calm(ctx context.Context) {
+	if w.d.Replicas == nil {
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, renewWithin)
+	defer cancel()
+	if err := w.d.Replicas.Calm(ctx, w.UUID); err != nil {
+		w.Log.Debug().Err(err).Msg("the process of a replica is looked at again")
+	}
+}

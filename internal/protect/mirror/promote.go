@@ -1,0 +1,121 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// judgeTakeOver is JudgePromote for the copy of a mirrored guest. It needs no running process: only the disks count.
+func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
+	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation <= r.Generation && st.Run != "inmigrate" {
+		if r.Outdated > 0 && p.Replication.Generation < r.Generation {
+			return false, judgeOutdated(host, r, g, st)
+		}
+		return g.State.Active(), nil // if shut off: the agent was stopped before it started the guest
+	}
+	have, err := protect.SecondaryMetadata(host, r.Pair, g)
+	switch {
+	case err != nil:
+		return false, err
+	case r.Outdated > 0:
+		return false, judgeOutdated(host, r, g, st)
+	case have.Outdated:
+		return false, protect.Refuse(ft.RefusedFenced, "the copy of %s on %s is fenced: another one is current", g.Name, host)
+	case have.Generation != r.Generation:
+		return false, protect.Refuse(ft.RefusedFenced, "the copy of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
+	case have.State != ft.ProtectionProtected:
+		return false, protect.Refuse(ft.RefusedNotSecondary, "the copy of %s on %s was never complete", g.Name, host)
+	}
+	return false, nil
+}
+
+// judgeOutdated checks that a guest may be started from disks that lack writes, because an operator has asked for these.
+func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) error {
+	switch have := g.Pair.Replication.Generation; {
+	case have != r.Outdated:
+		return protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
+	case !g.Pair.WasComplete():
+		return protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
+	case st.Running || g.Pair.WasPrimary() && g.State.Active():
+		return protect.Refuse(ft.RefusedNotSecondary, "%s was started from its old disks on %s: stop it there with virsh destroy", g.Name, host)
+	}
+	return nil
+}
+
+// takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
+// can be called again.
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+	hv, began := h.Hypervisor, clock.Now(ctx)
+	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
+	if !g.Pair.WasPrimary() {
+		if err := h.keep(ctx, g); err != nil {
+			return err
+		}
+		doc, err := hv.DomainXML(ctx, g.UUID) // what runs may be the guest itself, which has since moved away
+		if err != nil {
+			return err
+		}
+		def, err := hv.ReadSpec(doc)
+		if err != nil {
+			return err
+		}
+		home, err := h.storedHome(ctx, g, def)
+		if err != nil {
+			return err
+		}
+		if err := h.audit(ctx, g); err != nil {
+			return err
+		}
+		runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
+		if err != nil {
+			return err
+		}
+		if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
+			if err := hv.Quit(ctx, g.UUID); err != nil {
+				return fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
+			}
+		}
+		h.upgrade(ctx, def)
+		h.logLeftOut(ctx, g, def)
+		if version := g.Pair.Replication.TPM; version != "" {
+			if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
+				return err
+			}
+		}
+		images = protect.DigestsOf(slices.DeleteFunc(slices.Clone(runs.Guest().Disks), func(k ft.DiskSpec) bool { return !protect.IsCopied(*g.Pair.Replication, k) }))
+		transient, home.Transient = home.Transient, false
+		starts, home.Autostart = home.Autostart, false
+		if err := hv.GoHome(ctx, g.UUID, home); err != nil {
+			return err
+		}
+	}
+	mark := protect.Promoted(g)
+	mark.Replication.Generation, mark.Replication.Autostart, mark.Replication.Images = r.Generation, starts, images
+	err := hv.SetPair(ctx, g.UUID, mark)
+	if err == nil {
+		err = hv.Start(ctx, g.UUID)
+	}
+	if err == nil && transient {
+		err = hv.Undefine(ctx, g.UUID)
+	}
+	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its copy")
+	return err
+}
+
+// storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
+func (h *Replicas) storedHome(ctx context.Context, g ft.Guest, def protect.Definition) (wire.OriginalDomain, error) {
+	home, err := def.Home(*protect.Promoted(g))
+	if err == nil {
+		home.Definition, _, err = h.mirroredOnly(ctx, g, home.Definition)
+	}
+	if err != nil {
+		return home, err
+	}
+	return h.Bootable(ctx, g.UUID, home)
+}

@@ -1,0 +1,272 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// The host of a copy takes over the running guest: see switch.go.
+
+// Receive handles a request to take over a guest. After a refusal only the complete copy is left here, nothing of the
+// guest's memory.
+func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there wire.SwitchoverTarget, err error) {
+	there.Named = true
+	if h.Identity != nil {
+		if there.Peer, err = h.Identity(); err != nil {
+			return there, err
+		}
+	}
+	err = h.Locked(ctx, a.UUID, func(ctx context.Context) error {
+		g, st, found, err := h.Inspect(ctx, a.UUID)
+		if err != nil {
+			return err
+		}
+		if !found {
+			return protect.Refuse(ft.RefusedNotHere, "%s has no guest %s", h.Host, a.UUID)
+		}
+		if there.Runs, err = judgeArrival(h.Host, a, g, st); err != nil {
+			return err
+		}
+		if there.Runs {
+			there.Outdated = g.Pair.Replication.State == ft.ProtectionUnprotected
+			return h.complete(ctx, a, g, st)
+		}
+		there.Endpoint = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
+		switch {
+		case a.Back != nil:
+			there.Outdated, err = h.arrive(ctx, a, g, st.Running)
+			return err
+		case a.Sent:
+			return nil
+		}
+		return h.await(ctx, a, g, st)
+	})
+	return there, err
+}
+
+// judgeArrival checks that a guest may continue from this copy. runs means that it has become the primary here, so it may
+// have run, whatever has happened to it since.
+func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (runs bool, err error) {
+	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.Replication != nil && m.Replication.Generation == a.Generation {
+		return true, nil
+	}
+	have, err := protect.SecondaryMetadata(host, a.Pair, g)
+	switch {
+	case err != nil:
+		return false, err
+	case have.Generation != a.Generation || !isWhole(g):
+		return false, protect.Refuse(ft.RefusedFenced, "%s has no current copy of %s of generation %d", host, a.Pair, a.Generation)
+	case a.Sent && !st.Running && st.Run != "paused" && st.Run != "io-error": // io-error: its own disk was full
+		return false, protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, host, st.Run)
+	}
+	return false, nil
+}
+
+// await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
+// shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
+func (h *Replicas) await(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
+	if err := h.settle(ctx, g); err != nil {
+		return err
+	}
+	def, err := h.RunningDefinition(ctx, a.UUID)
+	if err != nil {
+		return err
+	}
+	by := client{a.Peer, a.Named}
+	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
+	if fresh {
+		if err := h.trust(ctx, g, by); err != nil {
+			return err
+		}
+		restart, err := h.needsRestart(ctx, def)
+		if fresh = !restart; err != nil {
+			return err
+		}
+	}
+	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
+		if _, err := h.renew(ctx, g, by, a.Attach...); err != nil {
+			return err
+		}
+	}
+	if err = h.invite(ctx, a, g, def); err != nil && len(a.Attach) > 0 {
+		_, err2 := h.renew(ctx, g, by) // without the disks on shared storage
+		err = errors.Join(err, err2)
+	}
+	return err
+}
+
+// invite gives the copy's process what it needs for the guest's memory, and makes it listen.
+func (h *Replicas) invite(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition) error {
+	creds, authz := "", ""
+	if a.Peer != "" {
+		creds, authz = serverCredentials, serverPeer
+	}
+	return h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
+		p := NewPrimary(m)
+		if err := p.PrepareQuorums(ctx, def.Guest().Disks); err != nil {
+			return err
+		}
+		if err := p.LoadCredentials(ctx, protect.Link{Generation: a.Generation, TLS: a.Peer != ""}); err != nil { // for Arrive
+			return err
+		}
+		q := protect.QEMU{m}
+		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here.
+		if err := q.Do(ctx, "stop", nil); err != nil {
+			return err
+		}
+		if err := q.Do(ctx, "migrate-set-parameters", protect.Args{"tls-creds": creds, "tls-authz": authz}); err != nil {
+			return err
+		}
+		return q.Once(ctx, "migrate-incoming", protect.Args{"uri": protect.IncomingAt(h.Address, g.Pair.Replication.Ports)})
+	})
+}
+
+// arrive resumes the guest here. The disks that it left on the other host become its copy, unless they are outdated.
+//
+// It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
+// old host learns that its memory is of no use any more.
+func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
+	if err := h.wanted(ctx, a); err != nil {
+		return false, err
+	}
+	def, err := h.RunningDefinition(ctx, a.UUID)
+	if err != nil {
+		return false, err
+	}
+	guest := def.Guest()
+	l := protect.Link{
+		UUID: a.UUID, Generation: a.Generation, Address: a.Back.Address, Ports: a.Back.Ports,
+		Disks: len(guest.Disks), HoldWrites: h.HoldWrites, TLS: a.Peer != "",
+	}
+	copied := false
+	err = h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) (err error) {
+		p := NewPrimary(m)
+		if copied, err = p.land(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
+			if err := h.makePrimary(ctx, a, g, copied); err != nil {
+				return err
+			}
+			err = p.QEMU.Cont(ctx)
+		}
+		if no := new(ft.Refusal); err != nil && !runs && (protect.Answered(err) || errors.As(err, &no)) {
+			if wrote, _ := guestWrote(ctx, p.QEMU); !wrote { // a QEMU that refuses to say so has just refused to run, too
+				return h.turnAway(ctx, a, g, err)
+			}
+		}
+		if err != nil {
+			return undecided(err)
+		}
+		if err := p.introduce(ctx); err != nil {
+			return err
+		}
+		if copied {
+			err = p.KeepVariables(ctx, l)
+		}
+		if err != nil { // the guest runs
+			h.Log.Error().Err(err).Str("guest", g.Name).Msg("the variables of the guest's firmware are not copied")
+		}
+		return nil
+	})
+	return err == nil && !copied, err
+}
+
+// wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
+func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) error {
+	if h.Wanted == nil {
+		return nil
+	}
+	return h.Wanted(ctx, a.SecondaryRef)
+}
+
+// makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
+func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
+	mark, home := protect.Promoted(g), *a.Home
+	m := mark.Replication
+	if m.Autostart = home.Autostart; copied {
+		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.Peer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
+	} else if !a.Unlike { // a suspension that is over: the leader has the replica resynced, in any mode
+		m.Peer, m.Suspended = ft.Peer{Host: a.By}, &ft.Suspension{}
+	}
+	if home, err = h.Bootable(ctx, a.UUID, home); err != nil {
+		return err
+	}
+	def, err := h.RunningDefinition(ctx, a.UUID)
+	if err != nil {
+		return err
+	}
+	m.Images = protect.DigestsOf(def.Guest().Disks)
+	home.Autostart = false // the agent starts it with its host: see autostart.go
+	if err := h.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
+		return err
+	}
+	return h.Hypervisor.SetPair(ctx, a.UUID, mark)
+}
+
+// turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
+func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, why error) error {
+	err := h.Hypervisor.SetPair(ctx, a.UUID, g.Pair)
+	if err == nil {
+		err = h.keep(ctx, g)
+	}
+	if err == nil {
+		_, err = h.renew(ctx, g, client{a.Peer, a.Named})
+	}
+	if err != nil {
+		return err
+	}
+	return protect.Refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.Host, why)
+}
+
+// complete resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
+// it as paused since its process was started. One that it shows as running has run, and was halted by the guard.
+func (h *Replicas) complete(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
+	if st.Run != "paused" || g.State != ft.GuestPaused {
+		return nil
+	}
+	if err := h.wanted(ctx, a); err != nil {
+		if _, over := errors.AsType[*ft.Refusal](err); over {
+			return nil
+		}
+		return err
+	}
+	return h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
+		p := NewPrimary(m)
+		if err := p.QEMU.Cont(ctx); err != nil {
+			return undecided(err) // the old host must not take the guest back
+		}
+		return p.introduce(ctx)
+	})
+}
+
+// Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its copy.
+func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, copied bool) error {
+	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
+		return err
+	}
+	// Since QEMU 10.0, the disks of a guest that arrives paused are inactive until this command.
+	if err := p.QEMU.May(ctx, "blockdev-set-active", protect.Args{"active": true}); err != nil {
+		return err
+	}
+	err := p.InsertQuorumsAnd(ctx, disks, func(g protect.Graph) error {
+		if !copied {
+			return nil
+		}
+		return p.attach(ctx, l, g)
+	})
+	if err == nil && copied {
+		err = p.note(ctx, l)
+	}
+	return err
+}
+
+// introduce tells the network's switches where a guest is that has just continued here.
+func (p *Primary) introduce(ctx context.Context) error {
+	if err := p.QEMU.May(ctx, "announce-self", protect.Args{"initial": 50, "max": 550, "rounds": 5, "step": 100}); err != nil {
+		return err
+	}
+	return p.QEMU.May(ctx, "migrate-set-parameters", protect.Args{"tls-creds": "", "tls-authz": ""})
+}

@@ -1,0 +1,493 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// A mirrored guest runs once. Its disks are on quorums, like those of a COLO primary, and QEMU writes each block both
+// here and to a copy on another host before it tells the guest that the write is complete. The secondary is the same
+// guest, started but never resumed. Its QEMU exports the images. This way libvirt sets their owner and label, and the
+// resources for a takeover stay reserved.
+
+// run moves the pair to a new copy, or ends it. The new copy joins the quorums beside the old one. The old one
+// leaves only when it is certain that it can never be started. So there is always a copy, and no stale one can be
+// mistaken for the guest.
+func (t *job) run(ctx context.Context) error {
+	if err := t.p.Conceal(ctx); err != nil {
+		return err
+	}
+	if err := reclaimDisks(ctx, t.p.QEMU); err != nil {
+		return err
+	}
+	disks := t.Definition.Guest().Disks
+	if err := t.p.leaveNew(ctx, t.newDisks()); err != nil { // they get a copy with all others
+		return err
+	}
+	current, others, err := t.copies(ctx)
+	if err != nil {
+		return err
+	}
+	newest := slices.Max(append(slices.Concat(current, others), t.Metadata.Replication.Generation))
+	if t.Metadata.Replication.State == ft.ProtectionUnprotected { // whoever wrote that was stopped before the guest had left them
+		current, err = nil, t.leaveCopies(ctx, current)
+	} else {
+		current, err = t.partOld(ctx, current)
+	}
+	if err == nil {
+		current, err = t.unsuspend(ctx, current)
+	}
+	if err != nil {
+		return err
+	}
+	if len(t.detached) > 0 && t.Order.Move.To != "" {
+		if err := t.renumber(ctx, append(current, others...)); err != nil {
+			return err
+		}
+		current, others = nil, nil
+	}
+	for _, g := range others { // an earlier agent was stopped while it copied
+		if err := t.p.Abandon(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+			return err
+		}
+		t.DropSecondary(ctx, t.NextHost(), g)
+	}
+	if t.Order.Move.To == "" {
+		return t.endMirrored(ctx, current)
+	}
+	if is, err := t.p.HasQuorums(ctx, disks); err != nil {
+		return err
+	} else if !is {
+		enclose := func() error { return t.rearrange(ctx, true) }
+		if len(current) > 0 {
+			enclose = func() error { return t.encloseNew(ctx) }
+		}
+		if err := enclose(); err != nil {
+			return err
+		}
+	}
+	if err := t.TakeAutostart(ctx); err != nil {
+		return err
+	}
+	old := t.oldCopy(current)
+	// A copy that is newer joined before an agent was stopped, or an order failed.
+	joined := protect.Target{Host: t.NextHost(), Generation: slices.Max(append(current, 0))}
+	joined.Link = t.copyLink(joined.Generation, wire.Endpoint{})
+	if joined.Generation > t.Metadata.Replication.Generation && joined.Host != t.Order.Move.To {
+		if old, err = t.leaveJoined(ctx, joined, old); err != nil {
+			return err
+		}
+		joined.Generation = 0
+	}
+	if old == nil && t.Metadata.Replication.Next != "" && newest == t.Metadata.Replication.Generation {
+		newest += protect.Spent
+		if err := t.leaveUnknown(ctx, newest); err != nil {
+			return err
+		}
+	}
+	if old == nil {
+		if err := t.forget(ctx); err != nil {
+			return err
+		}
+	}
+	if old.Protects() && old.Host == t.Order.Move.To {
+		t.DropSecondary(ctx, t.Order.Move.From, old.Generation-1) // we were stopped after the last step
+		return nil
+	}
+	next := protect.Target{Host: t.Order.Move.To, Generation: newest + 1}
+	if joined.Generation > t.Metadata.Replication.Generation {
+		next = joined
+	} else if err := t.copy(ctx, &next, old); err != nil {
+		return t.backFromCopy(ctx, next, old, err)
+	}
+	return t.replace(ctx, next, old)
+}
+
+// partOld removes copies from the quorums that are older than the pair's current one, because an earlier agent was
+// stopped before it did so. It also removes those that an order left when it went back. Nobody may start either, and
+// their hosts may have removed them.
+func (t *job) partOld(ctx context.Context, current []int) (left []int, err error) {
+	m := t.Metadata.Replication
+	for _, g := range current {
+		if g > m.Generation && m.Next == "" {
+			if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+				return nil, err
+			}
+			continue
+		}
+		if g >= m.Generation || !slices.Contains(current, m.Generation) {
+			left = append(left, g)
+			continue
+		}
+		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+			return nil, err
+		}
+		t.DropSecondary(ctx, t.Order.Move.From, g)
+	}
+	return left, nil
+}
+
+// copyLink describes the copy of a generation as the primary's QEMU knows it.
+func (t *job) copyLink(generation int, place wire.Endpoint) protect.Link {
+	l := t.Link(generation, place)
+	if len(t.detached) > 0 {
+		l.Disks = max(l.Disks, len(t.Metadata.Replication.Order))
+	}
+	l.NICs, l.HoldWrites, l.TLS = nil, t.Settings.HoldWrites, t.d.Identity != nil
+	return l
+}
+
+// forget ends a copy that the metadata name but QEMU does not write to, because the guest was restarted.
+func (t *job) forget(ctx context.Context) error {
+	m := t.Metadata.Replication
+	if m.Generation == 0 || m.Peer.Host == "" {
+		return nil
+	}
+	if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+		return err
+	}
+	if err := t.OutdateSecondary(ctx, m.Peer.Host, m.Generation); err != nil {
+		t.Log.Warn().Err(err).Msg("the old copy is not fenced: the ledger says that it is over")
+	}
+	since, err := t.kept(ctx)
+	if t.since = since; since == 0 && (t.d.Agent == nil || m.Peer.Host != t.Order.Move.To) { // there it is compared
+		t.DropSecondary(ctx, m.Peer.Host, m.Generation)
+	}
+	return err
+}
+
+// oldCopy returns the copy that the metadata name if QEMU writes to it, else nil.
+func (t *job) oldCopy(current []int) *protect.Target {
+	m := t.Metadata.Replication
+	if m.Generation == 0 || !slices.Contains(current, m.Generation) {
+		return nil
+	}
+	return &protect.Target{Host: m.Peer.Host, Generation: m.Generation, Link: t.copyLink(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
+}
+
+// copy makes the new copy, and adds it to the quorums once it is current.
+func (t *job) copy(ctx context.Context, next *protect.Target, old *protect.Target) error {
+	state := ft.ProtectionMoving
+	if old == nil {
+		state = ft.ProtectionSeeding
+	}
+	t.Stage(ft.StageBuilding, fmt.Sprintf("a copy of generation %d is made on %s", next.Generation, next.Host))
+	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.Host }); err != nil {
+		return err
+	}
+	link, err := t.build(ctx, next.Host, next.Generation, old)
+	if err != nil {
+		return err
+	}
+	next.Link = t.copyLink(next.Generation, wire.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
+	if link.Old {
+		t.compare(ctx, next, old)
+	}
+	if why := t.Cancelled(); why != nil {
+		return why
+	}
+	if next.Link.Since > 0 {
+		t.Log.Info().Int("since", next.Link.Since).Msg("the copy from before gets what has changed since")
+		err = t.p.CatchUp(ctx, &next.Link, t.Settings.Bandwidth, func() error { return t.copyDisk(ctx, next, nil) })
+	} else if err = t.p.StartResync(ctx, next.Link, t.Settings.Bandwidth); err == nil {
+		err = t.copyDisk(ctx, next, old)
+	}
+	if err != nil {
+		return err
+	}
+	if why := t.Cancelled(); why != nil {
+		return why
+	}
+	if err := t.p.KeepVariables(ctx, next.Link); err != nil {
+		return err
+	}
+	if err := t.sendTPM(ctx, next.Host, next.Generation); err != nil {
+		return err
+	}
+	soon, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
+	defer cancel()
+	began := clock.Now(ctx)
+	err = t.p.Join(soon, next.Link)
+	t.Log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the copy is written with the guest's own disks")
+	return err
+}
+
+// replace makes the new copy the pair's current one, and ends the old one.
+func (t *job) replace(ctx context.Context, next protect.Target, old *protect.Target) error {
+	t.Stage(ft.StageCleaning, "")
+	b, err := t.describe(ctx, next.Generation, ft.ProtectionProtected)
+	place := wire.Endpoint{}
+	if err == nil {
+		err = t.inSync(ctx, next)
+	}
+	if err == nil {
+		place, err = t.toPeer(ctx, next.Host, b, old)
+	}
+	if next.Link.Address == "" {
+		next.Link.Address, next.Link.Ports = place.Address, place.Ports
+	}
+	if err == nil && old.Protects() {
+		// Once the leader has confirmed this, nobody starts the old copy any more, wherever its host is.
+		err = t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true)
+	}
+	if err != nil {
+		if err := t.disown(ctx, next); err != nil {
+			return err
+		}
+		return t.backFromCopy(ctx, next, old, err)
+	}
+	err = t.Write(ctx, func(m *ft.Replication) {
+		m.Generation, m.State, m.Ports, m.Next = next.Generation, ft.ProtectionProtected, next.Link.Ports, ""
+		m.Peer = ft.Peer{Host: next.Host, Address: next.Link.Address}
+		m.Suspended, m.Sources = nil, t.sources
+		m.SetCopied(len(t.Definition.Guest().Disks))
+	})
+	if err == nil {
+		err = t.p.forgetChanges(ctx, next.Link)
+	}
+	if err != nil || old == nil {
+		return err
+	}
+	if err := t.p.Part(ctx, old.Link); err != nil {
+		return err
+	}
+	t.ReleaseWatch() // the old host may take long to answer, and the new copy may be lost meanwhile
+	if err := t.OutdateSecondary(ctx, old.Host, old.Generation); err != nil {
+		t.Log.Warn().Err(err).Msg("the old copy is not fenced: the ledger says that it is over")
+	}
+	t.DropSecondary(ctx, old.Host, old.Generation)
+	return nil
+}
+
+// inSync refuses a new copy that has missed a write since it was complete. The watch notices later ones (Health.early).
+func (t *job) inSync(ctx context.Context, next protect.Target) error {
+	if err := t.p.VariablesKept(ctx, next.Link); err != nil {
+		return err
+	}
+	if t.DrainEvents(); t.failed == next.Generation {
+		return protect.Refuse(ft.RefusedMigration, "%s on %s", missedEarly, next.Host)
+	}
+	return nil
+}
+
+// toPeer tells the host of a copy that the copy is complete. The host refuses if it does not have it any more. If it is cut off, the
+// guest's writes wait for it already, and the copy must be disowned before they fail.
+func (t *job) toPeer(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *protect.Target) (wire.Endpoint, error) {
+	limit := protect.BuildSoon
+	if after := t.Settings.LeaveAfter(); after > 0 {
+		limit = min(limit, after)
+	}
+	ctx, cancel := clock.WithTimeout(ctx, limit)
+	defer cancel()
+	for {
+		place, err := t.SendCreate(ctx, at, b, old)
+		if no := new(ft.Refusal); err == nil || errors.As(err, &no) || clock.Sleep(ctx, protect.AskAgain) != nil {
+			return place, err
+		}
+	}
+}
+
+// leaveUnknown leaves the copy that an order was making when the guest's QEMU ended. It may have been declared complete,
+// and lacks what the guest has written since.
+func (t *job) leaveUnknown(ctx context.Context, generation int) error {
+	lost := protect.Target{Host: t.Metadata.Replication.Next, Generation: generation}
+	if err := t.disown(ctx, lost); err != nil {
+		return err
+	}
+	t.DropSecondary(ctx, lost.Host, lost.Generation)
+	return nil
+}
+
+// leaveJoined leaves a copy that an earlier order has made on another host than this one wants. It returns the old copy,
+// or nil if that had to be left, too.
+func (t *job) leaveJoined(ctx context.Context, joined protect.Target, old *protect.Target) (*protect.Target, error) {
+	if err := t.disown(ctx, joined); err != nil {
+		return old, err
+	}
+	over := t.Metadata.Replication.Generation >= joined.Generation
+	if err := t.backFromCopy(ctx, joined, old, nil); err != nil || over {
+		return nil, err
+	}
+	return old, nil
+}
+
+// disown makes sure that nobody starts a copy that was declared complete, before the guest writes without it. If the
+// copy's host does not answer, the leader records in the ledger that all copies so far are obsolete.
+func (t *job) disown(ctx context.Context, next protect.Target) error {
+	soon, cancel := clock.WithTimeout(ctx, protect.DropWithin)
+	defer cancel()
+	if ctx.Err() != nil || t.OutdateSecondary(soon, next.Host, next.Generation) == nil {
+		return ctx.Err()
+	}
+	mark, m := t.Metadata, *t.Metadata.Replication
+	m.Generation, m.State, m.Next = next.Generation, ft.ProtectionUnprotected, ""
+	m.SetCopied(len(t.Definition.Guest().Disks))
+	mark.Replication = &m
+	if err := t.Free(ctx, t.Order.GuestUUID(), mark, true); err != nil {
+		return fmt.Errorf("the copy on %s may be started, and is written to until it may not: %w", next.Host, err)
+	}
+	return t.Write(ctx, func(c *ft.Replication) { *c = m })
+}
+
+// backFromCopy returns the pair to its earlier state. The old copy has received all writes.
+func (t *job) backFromCopy(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err() // the next agent checks and continues
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	if s, err := protect.Ask(ctx, t.Session); err == nil && !s.Running { // whoever halts the guest ends this order first
+		if err := t.p.QEMU.Resume(ctx); err != nil {
+			t.Log.Error().Err(err).Msg("the guest does not continue")
+		}
+	}
+	state := ft.ProtectionProtected
+	if !old.Protects() || t.Metadata.Replication.Generation >= next.Generation {
+		state = ft.ProtectionUnprotected
+	}
+	err := t.p.Part(ctx, t.copyLink(next.Generation, wire.Endpoint{}))
+	if state == ft.ProtectionUnprotected && old.Protects() { // the old copy was disowned, too
+		err = errors.Join(err, t.p.Part(ctx, old.Link))
+	}
+	err = errors.Join(err, t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
+	if err != nil {
+		t.Log.Error().Err(err).Msg("way back from a copy: something is left")
+	}
+	t.DropSecondary(ctx, next.Host, next.Generation)
+	if state == ft.ProtectionProtected {
+		t.keepVariables(ctx, old.Link)
+	}
+	return why
+}
+
+// endMirrored ends the pair. Its guest continues as an ordinary one.
+func (t *job) endMirrored(ctx context.Context, current []int) error {
+	t.Stage(ft.StageCleaning, "the pair is ended")
+	if err := t.leaveCopies(ctx, current); err != nil {
+		return err
+	}
+	if err := t.Write(ctx, func(m *ft.Replication) { m.State = ft.ProtectionUnprotected }); err != nil {
+		return err
+	}
+	m := t.Metadata.Replication
+	for _, at := range []ft.HostID{m.Peer.Host, m.Next} { // an order may have been stopped between two copies
+		if err := t.OutdateSecondary(ctx, at, m.Generation); err != nil {
+			t.Log.Warn().Err(err).Str("host", string(at)).Msg("the copy is not fenced")
+		}
+		t.DropSecondary(ctx, at, m.Generation)
+	}
+	if is, err := t.p.onQuorum(ctx, t.Definition.Guest().Disks); err != nil { // perhaps not all of them
+		return err
+	} else if is {
+		if err := t.rearrange(ctx, false); err != nil {
+			return err
+		}
+	}
+	if m.Suspended != nil {
+		if err := t.p.forgetChanges(ctx, protect.Link{}); err != nil {
+			return err
+		}
+	}
+	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
+}
+
+// copies returns the generations of the copies that receive each write, and of others that have objects in QEMU. The
+// current copy may lack disks that were attached since it was made.
+func (t *job) copies(ctx context.Context) (current, others []int, err error) {
+	m := t.Metadata.Replication
+	return t.p.copiesOf(ctx, func(generation int) int {
+		if generation == m.Generation {
+			return m.Copied()
+		}
+		return len(t.Definition.Guest().Disks)
+	})
+}
+
+// copies is for a guest whose copies all have this number of disks.
+func (p *Primary) copies(ctx context.Context, disks int) (current, others []int, err error) {
+	return p.copiesOf(ctx, func(int) int { return disks })
+}
+
+func (p *Primary) copiesOf(ctx context.Context, disks func(generation int) int) (current, others []int, err error) {
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, n := range g.Nodes {
+		generation := protect.GenerationOf(n.Name, "nbd")
+		if generation == 0 || slices.Contains(current, generation) || slices.Contains(others, generation) {
+			continue
+		}
+		written, any, l := true, disks(generation) == 0, protect.Link{Generation: generation}
+		for n := range disks(generation) {
+			if g.Has(protect.QuorumOf(n)) { // else the disk was detached
+				any = true
+				written = written && g.HasChild(g.Replicas(n), l.Node(n))
+			}
+		}
+		if written && any {
+			current = append(current, generation)
+		} else {
+			others = append(others, generation)
+		}
+	}
+	return current, others, nil
+}
+
+// Join stops copying the disks and adds the copies to the quorums, beside the existing ones. The guest is paused for
+// some milliseconds.
+func (p *Primary) Join(ctx context.Context, l protect.Link) error {
+	if l.Disks == 0 {
+		return p.meet(ctx, l)
+	}
+	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	if s.Running {
+		p = &Primary{p.Prefetched(ctx)}
+		if err := p.QEMU.Do(ctx, "stop", nil); err != nil {
+			return err
+		}
+	}
+	if l.Since > 0 {
+		err = p.QEMU.InMain(ctx, func() error { return p.sendLast(ctx, l) })
+	}
+	if err == nil {
+		err = p.AttachDisks(ctx, l)
+	}
+	if err == nil {
+		err = p.note(ctx, l)
+	}
+	if s.Running { // whatever went wrong, the guest must serve
+		err = errors.Join(err, p.QEMU.Continue(context.WithoutCancel(ctx)))
+	}
+	return err
+}
+
+// Part removes the copies of a generation from the quorums, in whatever state they are. The caller knows that nobody
+// starts them.
+func (p *Primary) Part(ctx context.Context, l protect.Link) error {
+	if err := p.Cut(ctx, l); err != nil {
+		return err
+	}
+	for n := range l.Disks {
+		g, err := p.QEMU.Graph(ctx)
+		if err != nil {
+			return err
+		}
+		if g.HasChild(g.Replicas(n), l.Node(n)) {
+			if err := p.DropReplica(ctx, n, l.Node(n)); err != nil {
+				return err
+			}
+		}
+	}
+	return p.remove(ctx, l)
+}

@@ -1,0 +1,218 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"sync"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// The copy of a mirrored guest, on its own host: see mirror.go.
+
+// ReplicaOptions configure Replicas. All may be zero.
+type ReplicaOptions struct {
+	// Wanted asks the leader whether a guest should still continue from its copy here. Nil means yes.
+	Wanted func(ctx context.Context, r wire.SecondaryRef) error
+	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
+	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
+	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
+	// nothing.
+	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
+	// HoldWrites and Identity are the same as for the Driver.
+	HoldWrites time.Duration
+	Identity   func() (string, error)
+	// Agent is this agent's side of TLS connections, with which it reads old images. Nil: they are not used.
+	Agent *tls.Config
+}
+
+// Replicas keeps the replicas on this host.
+type Replicas struct {
+	*protect.Secondaries
+	ReplicaOptions
+	ready readiness
+	// begun has, for each guest, what its newest secondary began with: a primary that missed the answer asks again.
+	begun sync.Map
+	// postponed has, for each guest, the generation that was not made from old images only because libvirt did not answer.
+	postponed sync.Map
+}
+
+// NewReplicas returns the replicas among a host's secondaries. It starts nothing.
+func NewReplicas(s *protect.Secondaries, o ReplicaOptions) *Replicas {
+	return &Replicas{Secondaries: s, ReplicaOptions: o}
+}
+
+// Secondary controls the QEMU of a replica.
+type Secondary struct{ q protect.QEMU }
+
+// NewSecondary returns the Secondary behind m.
+func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{m}} }
+
+// isWhole reports whether a guest is a complete copy of all disks that was not fenced.
+func isWhole(g ft.Guest) bool {
+	m := g.Pair
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil &&
+		m.Replication.State == ft.ProtectionProtected && !m.Replication.Outdated
+}
+
+// Offering is how the images of a copy are exported over NBD.
+type Offering struct {
+	protect.Names
+	Address string
+	Port    int
+	// Peers are the names in the certificates of those that may connect: the primary, and perhaps this host's agent. None:
+	// the connection is not encrypted.
+	Peers []string
+}
+
+// Offer exports the images of a copy, so that the primary can write to them. The copy's QEMU does not touch them: it waits
+// for a migration. Calling Offer again is harmless.
+func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) error {
+	if err := s.listen(ctx, o); err != nil {
+		return err
+	}
+	all, err := s.q.DisksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	images := make([]string, len(all))
+	for n, d := range all {
+		images[n] = protect.ImageBehind(d.Node)
+	}
+	g, err := s.q.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	return s.exports(ctx, o.Names, images, variablesNode(g))
+}
+
+// exports exports each image as writable, and the variables of the firmware if there are any.
+func (s *Secondary) exports(ctx context.Context, names protect.Names, images []string, variables string) error {
+	for n, image := range images {
+		if err := protect.Export(ctx, s.q, names, protect.ExportOf(n), image); err != nil {
+			return err
+		}
+	}
+	if len(images) == 0 {
+		if err := s.greet(ctx, names); err != nil {
+			return err
+		}
+	}
+	if variables == "" {
+		return nil
+	}
+	return protect.Export(ctx, s.q, names, protect.VariablesExport, variables)
+}
+
+// listen starts the NBD server, unless an agent that was then stopped has started it.
+func (s *Secondary) listen(ctx context.Context, o Offering) error {
+	var offered []protect.Args
+	if err := s.q.Monitor.QMP(ctx, "query-block-exports", nil, &offered); err != nil || len(offered) > 0 {
+		return err
+	}
+	return s.serve(ctx, o)
+}
+
+// serve starts the NBD server for a primary.
+func (s *Secondary) serve(ctx context.Context, o Offering) error {
+	if err := s.q.May(ctx, "nbd-server-stop", nil); err != nil {
+		return err
+	}
+	start, err := restrictPeers(ctx, s.q, protect.Args{"addr": protect.Inet(o.Address, o.Port)}, o.Peers...)
+	if err != nil {
+		return err
+	}
+	return s.q.Do(ctx, "nbd-server-start", start)
+}
+
+// client is the primary's QEMU, as its agent describes it.
+type client struct {
+	peer  string // the name in its certificate; empty: it does not encrypt
+	knows bool   // it asks for the exports by the guest's own names
+}
+
+func clientOf(b wire.CreateSecondary) client { return client{b.Peer, b.Named} }
+
+func (h *Replicas) offering(uuid string, p ft.Ports, by client, others ...string) Offering {
+	o := Offering{Names: protect.Names{UUID: uuid, Known: by.knows}, Address: h.Address, Port: p.NBD}
+	if by.peer != "" {
+		o.Peers = append([]string{by.peer}, others...)
+	}
+	return o
+}
+
+// renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
+// has the given disks on shared storage.
+func (h *Replicas) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (wire.Endpoint, error) {
+	if err := h.trust(ctx, g, by); err != nil {
+		return wire.Endpoint{}, err
+	}
+	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a copy is restarted")
+	if g.State.Active() {
+		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
+			return wire.Endpoint{}, err
+		}
+	}
+	if def, err := h.RunningDefinition(ctx, g.UUID); err == nil {
+		h.upgrade(ctx, def)
+	}
+	var no error
+	if len(shared) > 0 {
+		if err := h.Hypervisor.StartWaiting(ctx, g.UUID, shared...); err != nil { // it is started without them
+			no = protect.Refuse(ft.RefusedDisk, "%s cannot open the disks of %s that are on shared storage: %v", h.Host, g.Name, err)
+		}
+	}
+	place, err := h.resume(ctx, g, by)
+	return place, cmp.Or(err, no)
+}
+
+// trust refuses a copy whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
+// or is flushed. So the image may lack writes that the guest was told are done, and the guest's next flush would succeed in
+// a new process, which knows nothing of them. Such a copy is fenced before its process is started again. That is done
+// because the guest cannot leave the copy quickly while writes wait for it. The same holds if somebody else has started the
+// process again, or has let the guest write in it.
+func (h *Replicas) trust(ctx context.Context, g ft.Guest, by client) error {
+	if g.Pair.Replication.Copied() == 0 {
+		return nil
+	}
+	why, err := h.doubt(ctx, g)
+	if err != nil || why == "" {
+		return err
+	}
+	mark, m := *g.Pair, *g.Pair.Replication
+	m.Outdated, mark.Replication = true, &m
+	if g.State.Active() { // first, because each refusal from now on lets the guest continue on its old host
+		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
+			return err
+		}
+	}
+	if err := h.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
+		return err
+	}
+	_, err = h.resume(ctx, g, by)
+	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", m.Generation).Str("its_qemu", why).Msg("the copy cannot take over until it has been brought up to date")
+	return protect.Refuse(ft.RefusedFenced, "the copy's QEMU on %s %s, so the copy may lack the last writes", h.Host, why)
+}
+
+// resume starts the process of a complete copy, unless it runs, and exports its images.
+func (h *Replicas) resume(ctx context.Context, g ft.Guest, by client) (wire.Endpoint, error) {
+	m := g.Pair.Replication
+	place := wire.Endpoint{Address: h.Address, Ports: m.Ports}
+	if image, err := h.foreignImage(ctx, g.UUID); err != nil || image != "" {
+		return place, cmp.Or(err, error(protect.Refuse(ft.RefusedDisk, "the replica of %s on %s was given another image, %s", g.Name, h.Host, image)))
+	}
+	if err := h.Hypervisor.StartWaiting(ctx, g.UUID); err != nil {
+		return place, err
+	}
+	def, err := h.RunningDefinition(ctx, g.UUID)
+	if err != nil {
+		return place, err
+	}
+	return place, h.WithMonitor(ctx, g.UUID, func(q protect.Monitor) error {
+		return NewSecondary(q).Offer(ctx, h.offering(g.UUID, m.Ports, by), def.Guest().Disks)
+	})
+}

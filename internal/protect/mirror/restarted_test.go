@@ -1,0 +1,42 @@
+package mirror_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/protecttest"
+)
+
+// An agent is stopped while it copies the disks, and the next one makes another copy. If the host loses power as soon as that one is
+// complete, the guest may start there again only after the leader has ruled it out.
+func TestARestartedGuestCountsEveryCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		w.Primary().Before = func(string) {
+			if len(w.Primary().Jobs) > 0 {
+				stop()
+			}
+		}
+		if _, err := w.Carry(ctx, t, protecttest.MirrorOrder("x", "y"), false); err == nil {
+			t.Fatal("the order was not stopped")
+		}
+		w.Primary().Before = nil
+		counted := 0
+		w.Told = func() error {
+			counted = protect.Restarted(*w.Hosts["p"].Metadata()).Replication.Generation
+			return nil
+		}
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil {
+			t.Fatal(err)
+		}
+		if copied := w.Hosts["y"].Metadata().Replication.Generation; counted < copied {
+			t.Errorf("the copy is of generation %d, and the guest counts %d", copied, counted)
+		}
+	})
+}

@@ -1,0 +1,177 @@
+package mirror
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/wire"
+)
+
+// While a disk is on a quorum, QEMU refuses some of libvirt's work on it: blockcommit, blockcopy and blockresize. So an
+// operator can suspend the mirroring. The copy becomes obsolete, the disks return to where libvirt expects them, and
+// QEMU records changes on libvirt's own nodes. Afterwards the copy gets what has changed.
+//
+// libvirt may replace the node of a disk meanwhile:
+//
+//   - A blockcommit ends on a node of the old chain. Whatever the guest has written since is written to that node, by the
+//     guest or by the commit. So each node of the chain has a bitmap, and that of the last top node has every change.
+//   - After a blockcopy the disk is on a new node without a bitmap, and is copied in full.
+//   - A resized disk is copied in full, too: the copy needs another size. The name of a bitmap has the size.
+
+// Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
+// then makes a new copy. A refusal means that nothing has changed.
+func (e *Driver) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error {
+	if !e.TryLock(r.UUID) {
+		return protect.Refuse(ft.RefusedBusy, "the copy of %s is being made or moved: try again when that has ended", r.Pair)
+	}
+	defer e.Unlock(r.UUID)
+	defer e.Hold(r.UUID)()
+	t, err := e.of(ctx, r)
+	if err != nil {
+		return err
+	}
+	defer func() { t.Session.Close() }()
+	m := t.Metadata.Replication
+	if t.Metadata.Mechanism != ft.MechanismMirror || t.Metadata.Role != ft.RolePrimary {
+		return protect.Refuse(ft.RefusedMechanism, "%s is not a mirrored guest on %s", r.Pair, e.Host)
+	}
+	disks := t.Definition.Guest().Disks
+	mirrored, err := t.p.onQuorum(ctx, disks)
+	if len(disks) == 0 { // all are on shared storage, where the copy would look for them at their old places
+		mirrored = m.State != ft.ProtectionUnprotected
+	}
+	switch {
+	case err != nil:
+		return err
+	case m.Suspended == nil && s.Over(clock.Now(ctx)):
+		return nil
+	case s.Over(clock.Now(ctx)) || !mirrored:
+		return t.Write(ctx, func(m *ft.Replication) { m.Suspended = &s })
+	}
+	return t.suspend(ctx, s)
+}
+
+func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
+	if err := t.p.CheckNoJob(ctx); err != nil {
+		return err
+	}
+	current, others, err := t.copies(ctx)
+	if err != nil {
+		return err
+	}
+	generation, copies := t.Metadata.Replication.Generation, append(current, others...)
+	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
+		return protect.Refuse(ft.RefusedBusy, "the copy of %s is being moved: try again when that has ended", t.Metadata.Name)
+	}
+	// If this ends half-way, the watch leaves the copy (Health.apart).
+	if err := t.Write(ctx, func(m *ft.Replication) { m.Suspended = &s }); err != nil {
+		return err
+	}
+	if err := t.leaveCopies(ctx, copies); err != nil {
+		return err
+	}
+	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionUnprotected, "" }); err != nil {
+		return err
+	}
+	return t.rearrange(ctx, false)
+}
+
+// leaveCopies makes the guest run alone, after the leader has recorded that its copies are obsolete.
+func (t *job) leaveCopies(ctx context.Context, current []int) (err error) {
+	if len(current) == 0 {
+		return nil
+	}
+	if t.Metadata, err = adopt(ctx, t.Hypervisor, t.Session, t.Order.GuestUUID(), t.Metadata); err != nil {
+		return err
+	}
+	if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+		return err
+	}
+	for _, g := range current {
+		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// unsuspend prepares a guest whose mirroring was suspended for its next copy. It returns the copies that are current.
+func (t *job) unsuspend(ctx context.Context, current []int) ([]int, error) {
+	s := t.Metadata.Replication.Suspended
+	switch {
+	case s == nil || t.Order.Move.To == "":
+		return current, nil
+	case !s.Over(clock.Now(ctx)):
+		return nil, protect.Refuse(ft.RefusedBlocked, "%v", s)
+	}
+	if err := t.leaveCopies(ctx, current); err != nil { // an earlier agent was stopped before it did so
+		return nil, err
+	}
+	return nil, t.rearrange(ctx, true)
+}
+
+// onQuorum reports whether a disk of the guest uses a quorum.
+func (p *Primary) onQuorum(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
+	all, err := p.QEMU.DisksOf(ctx, disks)
+	for _, d := range all {
+		if _, is := protect.DiskOf(d.Node); is {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+// bitmapBelow names the bitmap of a node of libvirt's, for a disk of this size.
+func bitmapBelow(l protect.Link, node string, bytes uint64) string {
+	return fmt.Sprintf("%s.%s.%d", l.ID(bitmaps), node, bytes)
+}
+
+// NoteBelow makes QEMU record the changes since the copy of a link joined on libvirt's nodes, too. The guest must be
+// paused.
+func (p *Primary) NoteBelow(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
+	all, err := p.QEMU.DisksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	for n, d := range all {
+		for _, node := range g.Chain(g.Image(n)) {
+			if err := p.inherit(ctx, node, bitmapBelow(l, node, d.Bytes), protect.QuorumOf(n), l.ID(bitmaps)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// NoteAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
+func (p *Primary) NoteAbove(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
+	all, err := p.QEMU.DisksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return err
+	}
+	for n, d := range all {
+		node := g.Image(n)
+		if err := p.inherit(ctx, protect.QuorumOf(n), l.ID(bitmaps), node, bitmapBelow(l, node, d.Bytes)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// inherit makes QEMU record the changes of a node, beginning with those that another bitmap has. If QEMU refuses, such
+// as because there is no such bitmap, nothing is recorded, and the disk is copied in full.
+func (p *Primary) inherit(ctx context.Context, node, name, from, its string) error {
+	return p.QEMU.May(ctx, "transaction", protect.Args{"actions": []protect.Args{onBitmap("add", node, name), merging(node, name, from, its)}})
+}

@@ -1,0 +1,201 @@
+package mirror_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
+)
+
+// suspendFor asks a new engine to suspend the mirroring for some time; 0 ends it.
+func suspendFor(ctx context.Context, t *testing.T, w *protecttest.World, d time.Duration) error {
+	t.Helper()
+	s := ft.Suspension{By: "ann@p"}
+	if d > 0 {
+		s.Until = time.Now().Add(d)
+	}
+	return w.Engine(t, "p").Suspend(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, s)
+}
+
+// While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the copy gets what has
+// changed, or everything if the disk is another one.
+func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
+	shapes := maps.Clone(protecttest.MirrorShapes)
+	shapes["by an I/O thread of a newer QEMU"] = protecttest.MirrorShapes["by an I/O thread"]
+	for shape, d := range shapes {
+		for _, tt := range []struct {
+			name  string
+			first func(q *qemusim.QEMU, disk int)
+			work  func(q *qemusim.QEMU, disk int)
+			whole bool
+		}{
+			{name: "nothing"},
+			{name: "blockcommit", first: (*qemusim.QEMU).Snapshot, work: (*qemusim.QEMU).Commit},
+			{name: "snapshot and blockcommit", work: func(q *qemusim.QEMU, disk int) { q.Snapshot(disk); q.Commit(disk) }},
+			{name: "a snapshot that stays", work: (*qemusim.QEMU).Snapshot, whole: true},
+			{name: "blockcopy", work: (*qemusim.QEMU).Copy, whole: true},
+			{name: "blockresize", work: func(q *qemusim.QEMU, disk int) { q.Resize(disk, 2<<20) }, whole: true},
+		} {
+			t.Run(shape+", "+tt.name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					w, disks := protecttest.NewWorld(t, d), len(d.Disks)
+					newer := strings.HasSuffix(shape, "newer QEMU")
+					if newer {
+						w.Primary().Version = [3]int{10, 0, 4}
+					}
+					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+						t.Fatal(err)
+					}
+					q := w.Primary()
+					for n := 0; tt.first != nil && n < disks; n++ {
+						tt.first(q, n)
+					}
+					if err := suspendFor(t.Context(), t, w, time.Hour); err != nil {
+						t.Fatal(err)
+					}
+					if s := staleReplica(w, disks); s != "" || q.Run != "running" || !strings.HasPrefix(q.Drives()[0], "libvirt-") {
+						t.Errorf("suspended: guest %s on %v, a copy that could be started: %q", q.Run, q.Drives(), s)
+					}
+					for n := 0; tt.work != nil && n < disks; n++ {
+						tt.work(q, n)
+					}
+					_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+					if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "by ann@p") {
+						t.Errorf("a copy is made in the middle: %v", err)
+					}
+					if err := suspendFor(t.Context(), t, w, 0); err != nil {
+						t.Fatal(err)
+					}
+					q.Said = nil
+					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+						t.Fatal(err)
+					}
+					wantMirror(t, w, "x", disks, "afterwards")
+					if w.Hosts["p"].Metadata().Replication.Suspended != nil {
+						t.Error("the metadata still say that the mirroring is suspended")
+					}
+					// QEMU 7.2 sends the changes of a guest with an I/O thread only while that is paused, and these are too many.
+					if whole := tt.whole || (d.Threads || d.Pinned) && !newer; hasSent(w, "blockdev-mirror") != whole {
+						t.Errorf("all of the disks is copied: %v, want %v", !whole, whole)
+					}
+				})
+			})
+		}
+	}
+}
+
+// Whichever command fails, or is the last before the agent is stopped: no stale copy can be started, the guest runs, and
+// a copy that gets only the changes gets all of them.
+//
+//test:long
+func TestSuspendMayFailAnywhere(t *testing.T) {
+	d := protecttest.MirrorShapes["by vhost, several disks"]
+	disks := len(d.Disks)
+	for _, back := range []bool{false, true} { // what fails is the suspension, or the way back
+		for _, stopped := range []bool{false, true} {
+			for n, more := 0, true; more; n++ {
+				synctest.Test(t, func(t *testing.T) {
+					w := protecttest.NewWorld(t, d)
+					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+						t.Fatal(err)
+					}
+					if back {
+						if err := errors.Join(suspendFor(t.Context(), t, w, time.Hour), suspendFor(t.Context(), t, w, 0)); err != nil {
+							t.Fatal(err)
+						}
+					}
+					q := w.Primary()
+					q.Said = nil
+					ctx, kill := context.WithCancel(t.Context())
+					defer kill()
+					i, name, missed := 0, "", false
+					what := func() string { return fmt.Sprintf("back %v, stopped %v, command %d (%s)", back, stopped, n, name) }
+					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
+					look := func() {
+						if s := staleReplica(w, disks); s != "" {
+							t.Errorf("%s: a stale copy could be started: %s", what(), s)
+						}
+						missed = missed || q.Run == "running" && !q.Noted(mirror.Bitmaps)
+					}
+					q.Before = func(command string) {
+						look()
+						if qemusim.Changes(command) {
+							breaks(command)
+						}
+					}
+					var err error
+					if back {
+						_, err = w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
+					} else {
+						err = suspendFor(ctx, t, w, time.Hour)
+					}
+					more = i > n
+					q.Before, q.Fail = func(string) { look() }, map[string]string{}
+					if q.Run != "running" {
+						t.Fatalf("%s: %v: the guest is %s", what(), err, q.Run)
+					}
+					if back && err == nil {
+						wantMirror(t, w, "x", disks, what())
+						return
+					}
+					if err := suspendFor(t.Context(), t, w, time.Hour); err != nil && !back {
+						t.Errorf("%s: %v; asked again: %v", what(), name, err)
+					}
+					if err := suspendFor(t.Context(), t, w, 0); err != nil {
+						t.Errorf("%s: ended: %v", what(), err)
+					}
+					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
+						t.Errorf("%s: a new copy: %v", what(), err)
+					}
+					q.Before = nil
+					wantMirror(t, w, "x", disks, what())
+					if missed && !hasSent(w, "blockdev-mirror") {
+						t.Errorf("%s: the copy lacks what was written in between", what())
+					}
+				})
+			}
+		}
+	}
+}
+
+// The disks of a guest are left where they are while libvirt works on them, and while an order does.
+func TestNoSuspensionInTheMiddle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		refused := func(err error, why string) {
+			t.Helper()
+			if no := new(ft.Refusal); !errors.As(err, &no) || no.Code != ft.RefusedBusy || !strings.Contains(no.Detail, why) {
+				t.Errorf("%v: want it refused: %s", err, why)
+			}
+			wantMirror(t, w, "x", 1, why)
+		}
+		q := w.Primary()
+		q.Jobs["backup-vda-libvirt-1"] = &qemusim.Job{Status: "running"}
+		err := suspendFor(t.Context(), t, w, time.Hour)
+		delete(q.Jobs, "backup-vda-libvirt-1")
+		refused(err, "backup-vda-libvirt-1")
+		e := w.Engine(t, "p")
+		if !e.TryLock(protecttest.GuestUUID) {
+			t.Fatal("nothing works on the guest")
+		}
+		refused(e.Suspend(t.Context(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
+		w.Freed = errors.New("no leader")
+		if err := suspendFor(t.Context(), t, w, time.Hour); !errors.Is(err, w.Freed) || !slices.Equal(written(q, 1), []int{1}) {
+			t.Errorf("%v, copies %v: want the copy kept until the leader says that nobody starts it", err, written(q, 1))
+		}
+	})
+}

@@ -1,0 +1,68 @@
+package mirror_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/wire"
+)
+
+// mirroredOnShared returns a world in which a guest with a disk on shared storage has its copy on x.
+func mirroredOnShared(t *testing.T) *protecttest.World {
+	t.Helper()
+	w := protecttest.NewWorld(t, onShared(1))
+	w.Shared = map[string]bool{lunImage: true}
+	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// The copy's process takes longer to restart than the guest's host waits for an answer. It is restarted once, and the guest moves.
+func TestSwitchToAHostThatIsSlow(t *testing.T) {
+	for name, listens := range map[string]string{"QEMU 7.2": "", "QEMU 10.0": "setup"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := mirroredOnShared(t)
+				x, restarts := w.Hosts["x"], 0
+				last := x.QEMU()
+				w.Slow = func(wire.SwitchoverRequest) bool {
+					if x.QEMU() == last {
+						if w.Lost != "" { // the watch looks once a second
+							time.AfterFunc(protect.WatchEvery, func() { w.Mu.Lock(); defer w.Mu.Unlock(); w.Lost = "" })
+						}
+						return false
+					}
+					last, restarts = x.QEMU(), restarts+1
+					last.Migrate, w.Lost = listens, "the connection between the guest and its copy is closed"
+					return true
+				}
+				e := w.Engine(t, "p")
+				e.Settings.HoldWrites = time.Minute
+				if err := e.Switch(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
+					t.Fatalf("%v, after %d restarts: want one", err, restarts)
+				}
+				wantSwapped(t, w, "x", "p", 1, "in the end")
+			})
+		})
+	}
+}
+
+// The copy's host lives, but never answers in time. When the guest has lost its copy, the switch is refused. Otherwise the leader would ask
+// for it again and again, and the guest would stay paused.
+func TestSwitchToAHostThatIsTooSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mirroredOnShared(t)
+		w.Slow = func(wire.SwitchoverRequest) bool { w.Lost = "writes to the secondary's disk fail"; return true }
+		_ = switchOver(t.Context(), t, w, "p", "x") // how far it got is not known yet
+		err := switchOver(t.Context(), t, w, "p", "x")
+		if no := new(ft.Refusal); !errors.As(err, &no) || w.Primary().Run != "running" || w.Hosts["p"].Metadata().Role != ft.RolePrimary {
+			t.Errorf("%v, the guest is %s: want it refused", err, w.Primary().Run)
+		}
+	})
+}

@@ -1,0 +1,152 @@
+package mirror
+
+import (
+	"context"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// The QMP commands of a guest that moves to its copy, on the host that it leaves: see switch.go.
+
+// Send starts to send a guest's memory to the process of its copy.
+func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) error {
+	creds := ""
+	if l.TLS {
+		creds = l.ID("tls")
+	}
+	if err := p.QEMU.Do(ctx, "migrate-set-capabilities", protect.Args{"capabilities": []protect.Args{{"capability": "auto-converge", "state": true}}}); err != nil {
+		return err
+	}
+	return p.SendMemory(ctx, l, bandwidth, protect.Args{"downtime-limit": standsFor.Milliseconds(), "tls-creds": creds, "tls-hostname": ""})
+}
+
+// StopSending cancels Send, and clears the TLS credentials that it set.
+func (p *Primary) StopSending(ctx context.Context) error {
+	if err := p.StopMemory(ctx); err != nil {
+		return err
+	}
+	return p.QEMU.May(ctx, "migrate-set-parameters", protect.Args{"tls-creds": ""})
+}
+
+// writesFailed reports whether the guest has seen a failed write. Its disks and their copies may then differ.
+func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
+	var all []struct {
+		QDev  string `json:"qdev"`
+		Stats struct {
+			Failed int64 `json:"failed_wr_operations"`
+		} `json:"stats"`
+	}
+	err := p.QEMU.Monitor.QMP(ctx, "query-blockstats", nil, &all)
+	for _, b := range all {
+		if b.Stats.Failed > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+// Yield detaches the disks from a guest that has left, so that another QEMU can write to them. It returns the nodes of their
+// images and of the firmware's variables. The guest waits meanwhile, so what does not prevent that stays: see leftBehind.
+func (p *Primary) Yield(ctx context.Context, disks []ft.DiskSpec) (images []string, variables string, err error) {
+	all, err := p.QEMU.DisksOf(ctx, disks)
+	if err != nil {
+		return nil, "", err
+	}
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+	for n, d := range all {
+		if d.Node != protect.QuorumOf(n) { // done by an agent that was then stopped
+			images = append(images, protect.ImageBehind(d.Node))
+			continue
+		}
+		image := g.Image(n)
+		images = append(images, image)
+		if err = p.QEMU.SweepIn(ctx, g, protect.PlaceholderOf(image)); err == nil {
+			err = p.QEMU.AddPlaceholder(ctx, image, d.Bytes)
+		}
+		if err == nil {
+			err = p.QEMU.Put(ctx, d, protect.PlaceholderOf(image))
+		}
+		if err == nil {
+			err = p.QEMU.Sweep(ctx, protect.QuorumOf(n))
+		}
+		if err != nil {
+			return nil, "", err
+		}
+	}
+	return images, variablesNode(g), nil
+}
+
+// leftBehind returns the nodes that Yield does not need to delete.
+func leftBehind(disks []ft.DiskSpec, l protect.Link) (nodes []string) {
+	for n := range disks {
+		nodes = append(nodes, protect.ReplicasOf(n), l.Node(n))
+	}
+	return nodes
+}
+
+// Retake undoes Yield.
+func (p *Primary) Retake(ctx context.Context, disks []ft.DiskSpec) error {
+	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
+		return err
+	}
+	all, err := p.QEMU.DisksOf(ctx, disks)
+	if err != nil {
+		return err
+	}
+	for n, d := range all {
+		if image := protect.ImageBehind(d.Node); image != d.Node {
+			if err := p.QEMU.Sweep(ctx, protect.QuorumOf(n), protect.ReplicasOf(n)); err != nil { // left if Yield was interrupted
+				return err
+			}
+			if err := p.QEMU.Put(ctx, d, image); err != nil {
+				return err
+			}
+			if err := p.QEMU.Sweep(ctx, d.Node); err != nil {
+				return err
+			}
+		}
+	}
+	return p.InsertQuorums(ctx, disks)
+}
+
+// Attach adds copies that are already identical to the guest's disks to the quorums. The guest must be paused.
+func (p *Primary) Attach(ctx context.Context, l protect.Link) error {
+	if err := p.LoadCredentials(ctx, l); err != nil {
+		return err
+	}
+	err := p.QEMU.InMain(ctx, func() error {
+		g, err := p.QEMU.Graph(ctx)
+		if err != nil {
+			return err
+		}
+		return p.attach(ctx, l, g)
+	})
+	if err != nil {
+		return err
+	}
+	return p.note(ctx, l)
+}
+
+// attach is Attach with the certificates of identify, for quorums in the main thread.
+func (p *Primary) attach(ctx context.Context, l protect.Link, g protect.Graph) error {
+	for n := range l.Disks {
+		if g.HasChild(g.Replicas(n), l.Node(n)) {
+			continue
+		}
+		if err := p.QEMU.SweepIn(ctx, g, l.Node(n)); err != nil {
+			return err
+		}
+		if err := p.Connect(ctx, l, l.Node(n), protect.ExportOf(n)); err != nil {
+			return err
+		}
+		if err := p.QEMU.Do(ctx, "x-blockdev-change", protect.Args{"parent": g.Replicas(n), "node": l.Node(n)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

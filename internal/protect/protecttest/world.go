@@ -1,0 +1,294 @@
+package protecttest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
+)
+
+const (
+	GuestUUID = "u-1"
+	WebImage  = "/images/web.qcow2"
+)
+
+// Shapes are the guests that the tests make pairs of.
+var Shapes = map[string]qemusim.Definition{
+	"a disk and a network interface": qemusim.Ordinary(GuestUUID, "web", 1, 1),
+	"several of both":                qemusim.Ordinary(GuestUUID, "web", 3, 2),
+	"the disk is named in arguments": qemusim.Ordinary(GuestUUID, "web", 1, 1).InTheOldWay(),
+}
+
+// InEachShape runs a test on guests of each shape.
+func InEachShape(t *testing.T, test func(*testing.T, qemusim.Definition)) {
+	t.Helper()
+	for name, d := range Shapes {
+		t.Run(name, func(t *testing.T) { test(t, d) })
+	}
+}
+
+// World is a set of hosts with libvirt and QEMU in memory. Their Secondaries are called directly. There is one guest,
+// web, which starts on host p.
+type World struct {
+	*qemusim.World
+	Hosts map[ft.HostID]*Host
+	Mu    sync.Mutex // for cut, asked and lost
+	Cut   map[ft.HostID]bool
+	First ft.HostID // this host's agent is of the released version
+	Asked []string  // requests to peers and to the leader, abbreviated
+	Freed error     // the leader's answer
+	// Told is called when a host is told that its copy is complete; on an error, the host does not hear it. It may be nil.
+	Told func() error
+	// Late is how many answers about secondaries that were made come too late.
+	Late int
+	// Slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
+	Slow func(wire.SwitchoverRequest) bool
+	Over int    // the leader said that no copy up to this generation may be started
+	Lost string // what the watch reports about the primary's secondary
+	// Silent hosts answer nobody; severed lists hosts whose connections were severed.
+	Silent  map[ft.HostID]bool
+	Severed []string
+	Holder  ft.HostID // the host that p's QEMU waits for when it hangs
+}
+
+// Host is a libvirt that implements Hypervisor.
+type Host struct {
+	*qemusim.Host
+	World       *World
+	Secondaries *mirror.Replicas
+	COLO        *colo.Driver
+	Older       bool // its agent knows only exports with the same names for all guests: see names_test.go
+}
+
+func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
+	s, err := h.Session(ctx, uuid)
+	if err != nil {
+		return nil, err
+	}
+	if h.Older {
+		return olderSession{s}, nil
+	}
+	return s, nil
+}
+
+func (h *Host) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
+
+// Dom is the guest on this host, or nil; qemu is its QEMU.
+func (h *Host) Dom() *qemusim.Domain { return h.Domain(GuestUUID) }
+func (h *Host) QEMU() *qemusim.QEMU  { return h.Dom().QEMU }
+
+// Described returns the guest as libvirt reports it.
+func (h *Host) Described(t *testing.T) ft.Guest {
+	t.Helper()
+	g, err := h.Guest(t.Context(), GuestUUID)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return g
+}
+
+func (h *Host) Metadata() *ft.PairMark { return h.Dom().Mark() }
+
+// Sound returns a world that fails the test if a guest could lose data.
+func Sound(t *testing.T) *qemusim.World {
+	t.Helper()
+	return &qemusim.World{Wrong: func(_ *qemusim.QEMU, text string) { t.Errorf("WRONG: %s", text) }}
+}
+
+func NewWorld(t *testing.T, d qemusim.Definition) *World {
+	t.Helper()
+	w := &World{World: Sound(t), Hosts: map[ft.HostID]*Host{}, Cut: map[ft.HostID]bool{}}
+	w.Reaches = func(a, b ft.HostID) bool {
+		w.Mu.Lock()
+		defer w.Mu.Unlock()
+		return !w.Cut[a] && !w.Cut[b]
+	}
+	for i, name := range []ft.HostID{"p", "x", "y"} {
+		h := &Host{World: w, Host: w.Host(name, fmt.Sprintf("10.0.0.%d", i+1))}
+		drivers := protect.Drivers{}
+		secondaries, err := protect.NewSecondaries(protect.SecondariesOptions{
+			Drivers: drivers,
+			Host:    name, Hypervisor: h, Address: h.Address, Bridge: "br-colo", PortFirst: 49300, PortLast: 49399,
+			Free: func(int) bool { return true }, Log: zerolog.Nop(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{Identity: func() (string, error) { return "CN=" + string(name), nil }})
+		h.COLO = colo.New(secondaries, nil)
+		drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries}), h.COLO
+		w.Hosts[name] = h
+	}
+	w.Hosts["p"].Run(d)
+	return w
+}
+
+// Primary is the QEMU of the guest on p.
+func (w *World) Primary() *qemusim.QEMU { return w.Hosts["p"].QEMU() }
+
+// The world implements Peers for an engine.
+
+func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replicas, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	w.Asked = append(w.Asked, fmt.Sprintf("%s %s %d", what, at, generation))
+	if w.Cut[at] {
+		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), Undone: true}
+	}
+	return w.Hosts[at].Secondaries, nil
+}
+
+func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
+	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
+	if err != nil {
+		return wire.Endpoint{}, err
+	}
+	if b, err = sent(b); err != nil {
+		return wire.Endpoint{}, err
+	}
+	if w.Told != nil && b.Mark.Replication.State == ft.ProtectionProtected {
+		if err := w.Told(); err != nil {
+			return wire.Endpoint{}, err
+		}
+	}
+	if w.First == at && b.Sizes != nil {
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
+	}
+	b.Named = b.Named && !w.Hosts[at].Older && !w.Hosts[b.Mark.Replication.Peer.Host].Older
+	place, err := h.Build(ctx, b)
+	if w.Late > 0 && err == nil {
+		w.Late--
+		time.Sleep(10 * time.Second)
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+	}
+	return place, err
+}
+
+// sent returns a request as another agent would decode it.
+func sent[T any](request T) (as T, err error) {
+	b, err := json.Marshal(request)
+	if err == nil {
+		err = json.Unmarshal(b, &as)
+	}
+	return as, err
+}
+
+func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	h, err := w.reach(at, "drop", r.Generation)
+	if err != nil {
+		return err
+	}
+	return h.Drop(ctx, r)
+}
+
+func (w *World) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	h, err := w.reach(at, "fence", r.Generation)
+	if err != nil {
+		return err
+	}
+	return h.Fence(ctx, r)
+}
+
+// Engine returns a new engine of a host, as part of its mirror driver. It has the COLO driver, too.
+func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
+	t.Helper()
+	e, err := protect.NewEngine(protect.EngineOptions{
+		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, Hold: func(string) func() { return func() {} },
+		Free: func(_ context.Context, _ string, m ft.PairMark, alone bool) error {
+			w.Mu.Lock()
+			defer w.Mu.Unlock()
+			if w.Asked = append(w.Asked, "free"); alone {
+				w.Asked[len(w.Asked)-1] = "free alone"
+			}
+			if alone && w.Freed == nil {
+				w.Over = max(w.Over, m.Replication.Generation)
+			}
+			return w.Freed
+		},
+		Lost: func(string) string {
+			w.Mu.Lock()
+			defer w.Mu.Unlock()
+			return w.Lost
+		},
+		Silent:   func(_ context.Context, at ft.HostID) bool { return w.Silent[at] },
+		Sever:    w.sever,
+		Term:     func() ft.Term { return 3 },
+		Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}, Log: zerolog.Nop(),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := mirror.New(e, mirror.Options{
+		Identity: func() (string, error) { return "CN=" + string(at), nil },
+		Replicas: w.Hosts[at].Secondaries,
+		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+			h, err := w.reach(at, "receive", a.Generation)
+			if err != nil {
+				return wire.SwitchoverTarget{}, err
+			}
+			if a, err = sent(a); err != nil {
+				return wire.SwitchoverTarget{}, err
+			}
+			a.Named = a.Named && !w.Hosts[at].Older && !w.Hosts[a.By].Older
+			there, err := h.Receive(ctx, a)
+			if w.Slow != nil && w.Slow(a) {
+				time.Sleep(10 * time.Second)
+				return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
+			}
+			there.Named = there.Named && !w.Hosts[at].Older
+			return there, err
+		},
+		StoreTPM: func(ctx context.Context, at ft.HostID, s wire.TPMState) error {
+			h, err := w.reach(at, "tpm", s.Generation)
+			if err != nil {
+				return err
+			}
+			if s, err = sent(s); err != nil {
+				return err
+			}
+			return h.StoreTPM(ctx, s)
+		},
+	})
+	e.Drivers[ft.MechanismMirror] = d
+	return d
+}
+
+// sever lets p's QEMU continue if it was waiting for the severed connections.
+func (w *World) sever(address string, ports ...int) error {
+	w.Hosts["p"].Sever(address, ports...)
+	w.Lock()
+	defer w.Unlock()
+	for name, h := range w.Hosts {
+		if h.Address == address && len(ports) >= 4 {
+			w.Severed = append(w.Severed, string(name))
+			if q := w.Primary(); q.Hangs && w.Holder == name {
+				q.Hangs = false
+			}
+		}
+	}
+	return nil
+}
+
+// Carry carries out an order with a new engine, and returns the last status and the error.
+func (w *World) Carry(ctx context.Context, t *testing.T, o ft.Order, resumed bool) (ft.OrderStatus, error) {
+	t.Helper()
+	var last ft.OrderStatus
+	err := w.Engine(t, o.Pair.Primary.Host).Carry(ctx, o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
+	return last, err
+}
+
+// Bare returns drivers that are built on no engine and no secondaries: enough to read guests and to watch them.
+func Bare(o mirror.Options) protect.Drivers {
+	return protect.Drivers{ft.MechanismMirror: mirror.New(nil, o), ft.MechanismCOLO: colo.New(nil, nil)}
+}
