@@ -19,8 +19,10 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/audit"
+	"ftagent/internal/checkup"
 	"ftagent/internal/config"
 	"ftagent/internal/consensus"
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/gossip"
 	"ftagent/internal/hostinfo"
@@ -87,7 +89,6 @@ type Network struct {
 // Agent is everything that runs on one host.
 type Agent struct {
 	*membership.Cluster
-	fenceDevices
 	o           Options
 	cfg         *config.Config
 	log         zerolog.Logger
@@ -95,13 +96,12 @@ type Agent struct {
 	health      *health
 	place       placeNow
 	terms       *livemigrate.TermGate
-	seats       *seats
 	raft        *raftNet // nil without certificates: then this host can only be the sole voter
 	info        *host
 	guests      *guestAPI
 	executor    *livemigrate.Executor
 	destination *livemigrate.Destination
-	probePorts  *probePorts // nil: there is no real network to probe
+	probePorts  *checkup.Ports // nil: there is no real network to probe
 	peers       *peers
 	colo        *coloParts    // nil: the hypervisor does not support COLO pairs
 	leases      *lease.Keeper // of this host's primaries; nil if colo is nil
@@ -113,10 +113,8 @@ type Agent struct {
 	keys        *keysAPI
 	reportSoon  signal // requests a report of this host soon
 	reporter    *reporter
-	lead        *lead
-	wakeLead    signal
+	lead        *control.Controller
 	watchdog    *lease.Watchdog // nil: no watchdog is configured
-	fenceHelp   *fenceHelp
 }
 
 // New checks the configuration and reads the keys, the certificates and the highest term seen. It starts nothing.
@@ -126,8 +124,8 @@ func New(o Options) (*Agent, error) {
 	}
 	c := o.Config
 	a := &Agent{
-		fenceDevices: fenceDevices{c}, o: o, cfg: c, log: o.Log,
-		health: newHealth(c.Libvirt.Timeout), reportSoon: newSignal(), wakeLead: newSignal(),
+		o: o, cfg: c, log: o.Log,
+		health: newHealth(c.Libvirt.Timeout), reportSoon: newSignal(),
 	}
 	a.place.set(a.labelsAndCordon(c))
 	if err := os.MkdirAll(c.Cluster.DataDir, 0o750); err != nil {
@@ -255,11 +253,11 @@ func (a *Agent) buildHost() (err error) {
 		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"),
 	})
 	if a.o.Net == nil && a.o.Hypervisor.Driver() != "sim" && !a.witness() { // there is a real network to probe
-		var colo portRange
+		var colo checkup.PortRange
 		if a.colo != nil {
-			colo = portRange{a.colo.at, c.COLO.Ports.First, c.COLO.Ports.Last}
+			colo = checkup.PortRange{Host: a.colo.at, First: c.COLO.Ports.First, Last: c.COLO.Ports.Last}
 		}
-		a.probePorts = newProbePorts(portRange{memoryHost(c), a.info.ports.First, a.info.ports.Last}, colo)
+		a.probePorts = checkup.NewPorts(checkup.PortRange{Host: checkup.MemoryHost(c), First: a.info.ports.First, Last: a.info.ports.Last}, colo)
 	}
 	return err
 }
@@ -268,8 +266,11 @@ func (a *Agent) buildLead() (err error) {
 	if a.metrics, err = metrics.New(a.sample); err != nil {
 		return err
 	}
-	a.lead = newLead(a)
-	a.seats, a.fenceHelp, a.reporter = newSeats(a), newFenceHelp(a.fenceDevices), newReporter(a)
+	a.lead = control.New(control.Options{
+		Cluster: a.Cluster, Config: a.cfg, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics,
+		Report: a.reportSoon.kick, DiskFull: a.full, Log: a.log,
+	})
+	a.reporter = newReporter(a)
 	a.keys.peers, a.keys.lead, a.keys.root = a.peers, a.lead, a.info.root
 	return nil
 }
@@ -340,7 +341,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		parts = append(parts, part{"metrics", a.serveMetrics})
 	}
 	parts = append(parts, part{"api", func(ctx context.Context) error { return a.server.Serve(ctx, unix, http) }})
-	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run}, part{"voters", a.seats.Run}, part{"fence", a.fenceHelp.Run}, part{"notify", newNotifier(a.cfg.Notify, a.lead, a.log).Run})
+	parts = append(parts, part{"consensus", a.Voter.Run}, part{"leader", a.lead.Run})
 	if a.cfg.Page.Bind != "" {
 		parts = append(parts, part{"page", a.servePage})
 	}
@@ -412,7 +413,7 @@ func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, sel
 		return "", "", false, cmp.Or(a.leaderless(), a.NoLeader())
 	}
 	if l.Leader == a.Host {
-		if !a.lead.leading() {
+		if !a.lead.Leading() {
 			return "", "", false, a.leaderless() // not settled yet, or deposed and gossip has not noticed
 		}
 		return "", l.Leader, true, nil

@@ -37,7 +37,7 @@ func (b *hostAPI) Audit(_ context.Context, since time.Duration) (wire.Audit, err
 
 // AuditRound asks all hosts, with or without a leader.
 func (b *hostAPI) AuditRound(ctx context.Context, since time.Duration) (wire.Audit, error) {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, membership.RoundTimeout)
 	defer cancel()
 	is, err := b.Audit(ctx, since)
 	if err != nil {

@@ -3,50 +3,37 @@ package agent
 import (
 	"context"
 	"fmt"
-	"iter"
-	"sync"
-	"time"
 
-	"ftagent/internal/fdmatrix"
+	"ftagent/internal/api"
+	"ftagent/internal/audit"
+	"ftagent/internal/checkup"
+	"ftagent/internal/config"
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
-	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/membership"
 	"ftagent/internal/wire"
 )
 
 // backend answers the API (api.Backend).
 type backend struct {
-	leaderAPI
+	control.API
+	control.VoterAPI
 	*guestAPI
 	moveAPI
-	voterAPI
 	*keysAPI
 	*hostAPI
+	*checkup.Collector
 }
 
 func newBackend(a *Agent) *backend {
-	voter := voterAPI{
-		Cluster: a.Cluster, fenceDevices: a.fenceDevices, terms: a.terms, others: a.raft != nil, help: a.fenceHelp,
-		peers: a.peers, reportSoon: a.reportSoon, recovering: new(sync.Mutex), log: a.log,
+	host := &hostAPI{Cluster: a.Cluster, version: a.o.Version, hypervisor: a.o.Hypervisor, audit: a.audit, peers: a.peers}
+	collector := &checkup.Collector{
+		Cluster: a.Cluster, Config: a.cfg, AgentVersion: a.o.Version, Root: a.info.root, Hypervisor: a.o.Hypervisor, Peers: a.peers.Peers,
+		Promotions: a.promotions, Leave: a.leave(), Watchdog: a.watchdog, Ports: a.probePorts, Labels: func() ft.Labels { return a.place.get().labels },
+		Offer: a.info.Offer, Certificates: a.keys.shownNow, AskFences: a.lead.AskFences, LeaderStatus: a.lead.API().Status,
 	}
-	host := &hostAPI{
-		Cluster: a.Cluster, fenceDevices: a.fenceDevices, cfg: a.cfg, version: a.o.Version, hypervisor: a.o.Hypervisor, info: a.info,
-		place: &a.place, promotions: a.promotions, leave: a.leave(), watchdog: a.watchdog, keys: a.keys, audit: a.audit, peers: a.peers, leader: leaderAPI{a.lead},
-		probePorts: a.probePorts,
-	}
-	return &backend{leaderAPI{a.lead}, a.guests, moveAPI{a.executor, a.destination, a.guests}, voter, a.keys, host}
-}
-
-// leaderAPI answers what only the leader can answer.
-type leaderAPI struct{ *lead }
-
-// leading returns the leader part of this agent, or a fault if this host does not lead.
-func (b leaderAPI) leading() (*lead, error) {
-	if !b.lead.leading() {
-		return nil, errNotLeading
-	}
-	return b.lead, nil
+	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, moveAPI{a.executor, a.destination, a.guests}, a.keys, host, collector}
 }
 
 // Version describes this agent.
@@ -58,125 +45,6 @@ func (b *hostAPI) Version(ctx context.Context) wire.VersionInfo {
 		v.Hypervisor = f.Hypervisor
 	}
 	return v
-}
-
-// Status evaluates the leader's view.
-func (b leaderAPI) Status(context.Context) (ft.Status, error) {
-	l, err := b.leading()
-	if err != nil {
-		return ft.Status{}, err
-	}
-	return l.status(l.view(), l.Voter.Ledger()), nil
-}
-
-// status evaluates a view. People, checks and metrics all use its result.
-func (l *lead) status(v ft.View, ledger ledger.Ledger) ft.Status {
-	s := fdmatrix.Status(v.Snapshot)
-	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term
-	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
-	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
-	s.Auto, s.Failover = l.autoStatus(), l.failoverTerms(len(v.Hosts))
-	s.Alarms = append(s.Alarms, v.Alarms...)
-	settings := l.settings()
-	for i := range s.Hosts {
-		if hv := v.Host(s.Hosts[i].Name); hv != nil {
-			s.Hosts[i].Detail, s.Hosts[i].Driver, s.Hosts[i].Metrics = hv.Detail, hv.Driver, hv.Metrics
-		}
-		if after := settings.StartsAfter(&v, s.Hosts[i].Name); after > settings.Failover.PromoteAfter {
-			s.Hosts[i].StartsAfterS = after.Seconds()
-		}
-	}
-	s.CountOthers(&v)
-	for i := range s.Pairs {
-		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
-			s.Pairs[i].Protection = &c.Protection
-		}
-	}
-	takeovers(s.Pairs, &v, settings)
-	s.Alarms = append(append(s.Alarms, l.failoverAlarms()...), l.olderVoters()...)
-	s.Alarms = append(s.Alarms, l.hurtVoters()...)
-	s.Alarms = append(s.Alarms, orphaned(ledger.Run, &v)...)
-	if run := ledger.Run; run != nil {
-		sum := run.Summary()
-		s.Run = &sum
-	}
-	s.Controls = inForce(ledger.Controls, time.Now())
-	return s
-}
-
-// Snapshot returns the view in the file format.
-func (b leaderAPI) Snapshot(context.Context) (ft.Snapshot, error) {
-	l, err := b.leading()
-	if err != nil {
-		return ft.Snapshot{}, err
-	}
-	return l.view().Snapshot, nil
-}
-
-// Run returns the run of a plan; the id "current" means the current one.
-func (b leaderAPI) Run(_ context.Context, id string) (wire.RunView, error) {
-	l, err := b.leading()
-	if err != nil {
-		return wire.RunView{}, err
-	}
-	run := b.Voter.Ledger().Run
-	if run == nil || id != "current" && run.Plan.ID != id {
-		text := fmt.Sprintf("plan %q has not been applied", id)
-		if id == "current" {
-			text = "no plan has been applied yet"
-		}
-		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
-	}
-	return l.runView(run), nil
-}
-
-// runView adds the progress of the open moves, as their source hosts report it.
-func (l *lead) runView(run *ft.Run) wire.RunView {
-	rv := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
-	v := l.view()
-	rv.Held, rv.MendedUntil = l.holds(&v), leader.MendedUntil(run, l.settings(), v.Snapshot, time.Now())
-	for i, m := range run.Plan.Moves {
-		if hv := v.Host(run.Carrier(m)); hv != nil && run.Moves[i].Attempt > 0 {
-			if st := hv.Order(ft.OrderID(run, m.ID, run.Moves[i].Attempt)); st != nil {
-				rv.Orders = append(rv.Orders, *st)
-			}
-		}
-	}
-	return rv
-}
-
-// Follow yields the run at each change until it has ended.
-func (b leaderAPI) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
-	return func(yield func(wire.RunView, error) bool) {
-		l, err := b.leading()
-		if err != nil {
-			yield(wire.RunView{}, err)
-			return
-		}
-		changed, done := l.watch()
-		defer done()
-		for {
-			rv, err := b.Run(ctx, id)
-			if !yield(rv, err) || err != nil || rv.Run.Outcome != ft.RunRunning {
-				return
-			}
-			select {
-			case <-ctx.Done():
-				return
-			case <-changed:
-			}
-		}
-	}
-}
-
-// TakeReport accepts a host's report if this host leads.
-func (b leaderAPI) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error {
-	l, err := b.leading()
-	if err != nil {
-		return err
-	}
-	l.note(ctx, peer)
-	return l.take(r)
 }
 
 // moveAPI takes part in the migrations from and to this host.
@@ -236,4 +104,32 @@ func (b *guestAPI) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 		return g, &ft.Refusal{Code: ft.RefusedNotHere, Detail: err.Error()}
 	}
 	return b.withCOLO([]ft.Guest{g})[0], err
+}
+
+// CheckOrder makes all checks of an order, for the leader.
+func (b moveAPI) CheckOrder(ctx context.Context, _ ft.HostID, o ft.Order) ([]ft.Check, error) {
+	return b.executor.Preflight(ctx, o)
+}
+
+// CheckArrival checks whether a guest could move here.
+func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.ReservationRequest) ([]ft.Check, error) {
+	return b.destination.Checks(ctx, r), nil
+}
+
+// Recovering returns a client of this host's own agent, for ftagent recover.
+func Recovering(c *config.Config) (*api.Client, error) {
+	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: control.VoterTimeout})
+}
+
+func input(format string, a ...any) error {
+	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf(format, a...)}
+}
+
+// hostAPI describes this host, and what it was asked to do.
+type hostAPI struct {
+	*membership.Cluster
+	version    string
+	hypervisor Hypervisor
+	audit      *audit.Log
+	peers      *peers
 }

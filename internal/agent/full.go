@@ -37,12 +37,3 @@ func freeBytes(dir string) (uint64, error) {
 	err := syscall.Statfs(dir, &s)
 	return s.Bavail * uint64(s.Bsize), err
 }
-
-// fullError is an error of the ledger caused by a full disk.
-type fullError struct {
-	error
-	why string
-}
-
-func (e *fullError) Unwrap() error { return e.error }
-func (e *fullError) Error() string { return e.why + ": " + e.error.Error() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
@@ -31,8 +32,8 @@ func (b *keysAPI) takeRing(k wire.Keyring) error {
 
 // ChangeKeyring begins a change of the gossip key, or continues one that has begun.
 func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wire.KeyringChange, error) {
-	if !b.lead.leading() {
-		return wire.KeyringChange{}, errNotLeading
+	if !b.lead.Leading() {
+		return wire.KeyringChange{}, control.ErrNotLeading
 	}
 	if b.store == nil || len(b.gossipKeys) == 0 {
 		return wire.KeyringChange{}, errNoKeys
@@ -97,8 +98,8 @@ func (b *keysAPI) changeKey(ctx context.Context, without []ft.HostID) []wire.Key
 	}
 }
 
-// keyAlarms names the hosts that still need the old gossip key.
-func (b *keysAPI) keyAlarms() (all []ft.Alarm) {
+// KeyAlarms names the hosts that still need the old gossip key.
+func (b *keysAPI) KeyAlarms() (all []ft.Alarm) {
 	waits := b.waits.Load()
 	if waits == nil || b.ring().Step == wire.KeySettled {
 		return nil

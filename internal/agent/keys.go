@@ -14,7 +14,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/api"
+	"ftagent/internal/checkup"
 	"ftagent/internal/config"
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/membership"
 	"ftagent/internal/pki"
@@ -34,7 +36,7 @@ type keysAPI struct {
 
 	// The following are set before the agent runs.
 	peers *peers
-	lead  *lead
+	lead  *control.Controller
 	root  fs.FS // of this host's files
 
 	changing sync.Mutex                       // held while the gossip key changes
@@ -108,7 +110,7 @@ func (b *keysAPI) behind() string {
 		return ""
 	}
 	var late []string
-	for _, f := range []struct{ ca, cert string }{{protect.CertificatesDir[1:] + "/ca-cert.pem", qemuCert[1:]}, {libvirtCA, libvirtCert}} {
+	for _, f := range []struct{ ca, cert string }{{protect.CertificatesDir[1:] + "/ca-cert.pem", checkup.QEMUCert[1:]}, {checkup.LibvirtCA, checkup.LibvirtCert}} {
 		ca, err := fs.ReadFile(b.root, f.ca)
 		if err != nil {
 			continue
@@ -129,7 +131,7 @@ func (b *keysAPI) KeyRound(ctx context.Context) (wire.KeyRound, error) {
 	if b.store == nil {
 		return wire.KeyRound{}, errNoKeys
 	}
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	ctx, cancel := context.WithTimeout(ctx, membership.RoundTimeout)
 	defer cancel()
 	r := wire.KeyRound{Trust: b.store.Trust()}
 	for _, m := range b.Gossip.Members() {
@@ -172,6 +174,27 @@ func (b *keysAPI) TakeCertificate(ctx context.Context, c wire.HostCertificate) e
 		return &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
 	}
 	b.peers.Close() // new connections present the new certificate
-	b.log.Info().Time("until", b.certificate().NotAfter).Msg("this host has a new certificate")
+	b.log.Info().Time("until", b.Certificate().NotAfter).Msg("this host has a new certificate")
 	return nil
+}
+
+// Certificate returns the certificate that this host presents now; nil without TLS.
+func (b *keysAPI) Certificate() *x509.Certificate {
+	if b.clientTLS == nil {
+		return nil
+	}
+	c, err := b.clientTLS.GetClientCertificate(nil)
+	if err != nil {
+		return nil
+	}
+	return c.Leaf
+}
+
+// shownNow returns the certificates that this host presents and trusts now, by the kind of file that holds them.
+func (b *keysAPI) shownNow() (map[string][]byte, error) {
+	if b.store == nil {
+		return nil, nil
+	}
+	c, err := b.credentials()
+	return map[string][]byte{"ca": c.CA, "cert": c.Cert}, err
 }

@@ -51,7 +51,7 @@ func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseA
 	case "":
 		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	case a.Host:
-		return leaderAPI{a.lead}.MayServe(ctx, a.Host, q)
+		return a.lead.API().MayServe(ctx, a.Host, q)
 	}
 	return a.peers.To(l.Leader).MayServe(ctx, q)
 }

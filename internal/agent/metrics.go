@@ -6,10 +6,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ledger"
 	"ftagent/internal/metrics"
 	"ftagent/internal/pki"
-	"ftagent/internal/planner"
 )
 
 // metricsAgain is how long to wait before trying again to open the port.
@@ -77,8 +75,8 @@ func (a *Agent) sample(context.Context) metrics.Sample {
 	if a.Voter.Seat() != "" {
 		s.Voter = &metrics.Voter{Quorum: a.Voter.HasQuorum(), LedgerVersion: max(a.Voter.Ledger().Version, ft.LedgerReleased)}
 	}
-	if a.lead.leading() {
-		s.Leads, s.Cluster = true, a.lead.sample()
+	if a.lead.Leading() {
+		s.Leads, s.Cluster = true, a.lead.Sample()
 	}
 	return s
 }
@@ -102,7 +100,7 @@ func active(guests []ft.Guest) map[ft.Role]int {
 // certificateEnds returns when this host's certificate expires, and when the first of its trusted authorities does.
 func (b *keysAPI) certificateEnds() map[string]time.Time {
 	ends := map[string]time.Time{}
-	if c := b.certificate(); c != nil {
+	if c := b.Certificate(); c != nil {
 		ends["host"] = c.NotAfter
 	}
 	if b.store == nil {
@@ -118,60 +116,4 @@ func (b *keysAPI) certificateEnds() map[string]time.Time {
 		}
 	}
 	return ends
-}
-
-// sample returns the leader's metrics of the cluster, all from one view.
-func (l *lead) sample() *metrics.Cluster {
-	begun := time.Now()
-	v, ledger := l.view(), l.Voter.Ledger()
-	c := &metrics.Cluster{
-		Status: l.status(v, ledger), Lags: map[string]time.Duration{}, NPlusOne: map[string]bool{},
-		Held: ledger.Run != nil && ledger.Run.Outcome == ft.RunRunning && l.holds(&v) != "",
-	}
-	for i := range c.Status.Pairs {
-		if x, known := ledger.Record.Of(c.Status.Pairs[i].Name); known {
-			c.Exposures = append(c.Exposures, x.At(begun))
-		}
-	}
-	lags(c.Lags, &v)
-	if survey, err := planner.DrillAll(v.Snapshot, ft.LevelUnset, planner.DrillOptions{}); err == nil { // on an error, ftctl drill says why
-		for i := range survey.Drills {
-			c.NPlusOne[survey.Drills[i].Domains[0]] = survey.Drills[i].OK()
-		}
-	}
-	c.Took = time.Since(begun)
-	return c
-}
-
-// lags adds how far the secondaries of COLO and mirrored pairs are behind, as reported by the hosts of their primaries.
-func lags(to map[string]time.Duration, v *ft.View) {
-	runs := make(map[string]ft.HostID, len(v.Snapshot.Pairs))
-	for i := range v.Snapshot.Pairs {
-		if p := &v.Snapshot.Pairs[i]; p.Mechanism.OneGuest() && p.Primary != nil && p.Secondary != nil {
-			runs[p.Name] = p.Primary.Host
-		}
-	}
-	for h := range v.Hosts {
-		for _, g := range v.Hosts[h].Guests {
-			switch {
-			case g.Pair == nil || g.Health == nil || g.Pair.Role != ft.RolePrimary || runs[g.Pair.Name] != v.Hosts[h].Host:
-			case g.Pair.Mechanism == ft.MechanismMirror:
-				to[g.Pair.Name] = g.Health.Apart
-			case g.Health.Checkpoint > 0: // otherwise no checkpoint was seen
-				to[g.Pair.Name] = g.Health.Checkpoint
-			}
-		}
-	}
-}
-
-// count counts a move whose end has just been written to the ledger. run is the state before that.
-func (l *lead) count(e ledger.Entry, run *ft.Run) {
-	if e.Kind != ledger.EntryResult || !e.Phase.Ended() || run == nil {
-		return
-	}
-	for _, m := range run.Moves {
-		if m.Move == e.Move {
-			l.metrics.Moved(e.Phase, e.At.Sub(m.Started))
-		}
-	}
 }

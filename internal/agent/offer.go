@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 
+	"ftagent/internal/checkup"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
@@ -26,9 +25,6 @@ func memoryPorts(c *config.Config, root fs.FS) config.Ports {
 	first, last := hostinfo.MigrationPorts(root)
 	return config.Ports{First: first, Last: last}
 }
-
-// uriPorts are the ports on which libvirt listens for each transport of a migration URI.
-var uriPorts = map[string]int{"qemu+tls": 16514, "qemu": 16514, "qemu+tcp": 16509, "qemu+ssh": 22}
 
 // Offer returns what this host has of the things that a guest needs (livemigrate.Observer): libvirt's part, and the
 // machine's.
@@ -59,7 +55,7 @@ func (h *host) Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
 				has.PortsFree++
 			}
 		}
-		has.Port = portOf(h.uri)
+		has.Port = checkup.LibvirtPort(h.uri)
 		has.Listens = ports[has.Port]
 	}
 	has.Paths, has.Inodes, err = h.paths(ctx, slices.Concat(n.Disks, n.Reads))
@@ -86,18 +82,6 @@ func copied(disks []ft.DiskNeed) (images []string) {
 		}
 	}
 	return images
-}
-
-// portOf returns the port of a migration URI; 0 if it has none that we know.
-func portOf(uri string) int {
-	u, err := url.Parse(uri)
-	if err != nil {
-		return 0
-	}
-	if n, err := strconv.Atoi(u.Port()); err == nil {
-		return n
-	}
-	return uriPorts[u.Scheme]
 }
 
 // hidden are directories that the packaged service cannot see (ProtectHome in systemd.exec).

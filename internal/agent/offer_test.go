@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/checkup"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/virtsim"
@@ -49,7 +50,7 @@ func TestOfferOfTheMachine(t *testing.T) {
 		t.Errorf("-got +want:\n%s", diff)
 	}
 	for uri, want := range map[string]int{"qemu+tcp://h/system": 16509, "qemu+tls://h:1234/system": 1234, "qemu+unix:///x": 0} {
-		if got := portOf(uri); got != want {
+		if got := checkup.LibvirtPort(uri); got != want {
 			t.Errorf("port of %s: %d, want %d", uri, got, want)
 		}
 	}

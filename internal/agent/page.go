@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/membership"
 	"ftagent/internal/page"
@@ -40,7 +41,7 @@ func (a *Agent) showPage(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	o := page.Options{Host: a.Host, Source: pageSource{a.Cluster, leaderAPI{a.lead}, a.peers}, Token: token, Names: a.ownNames()}
+	o := page.Options{Host: a.Host, Source: pageSource{a.Cluster, a.lead.API(), a.peers}, Token: token, Names: a.ownNames()}
 	if !a.cfg.Page.Local() {
 		o.TLS = a.keys.serverTLS.Clone()
 		ca, err := a.keys.store.Authorities()
@@ -74,7 +75,7 @@ func (a *Agent) listenPage(ctx context.Context) (net.Listener, error) {
 // pageSource asks the leader, on whichever host it is.
 type pageSource struct {
 	*membership.Cluster
-	lead  leaderAPI
+	lead  control.API
 	peers *peers
 }
 

@@ -48,39 +48,39 @@ func (p *peers) Guest(ctx context.Context, at ft.HostID, uuid string) (ft.Guest,
 	return p.Peers.Guest(ctx, at, uuid)
 }
 
-func (p *peers) order(ctx context.Context, o ft.Order) (ft.OrderStatus, error) {
+func (p *peers) Order(ctx context.Context, o ft.Order) (ft.OrderStatus, error) {
 	if o.Carrier() == p.host {
 		return p.executor.Take(ctx, o)
 	}
 	return p.To(o.Carrier()).Order(ctx, o)
 }
 
-// abort aborts an order on its source host. It is safe to repeat.
-func (p *peers) abort(ctx context.Context, source ft.HostID, o wire.OrderAbort) (ft.OrderStatus, error) {
+// Abort aborts an order on its source host. It is safe to repeat.
+func (p *peers) Abort(ctx context.Context, source ft.HostID, o wire.OrderAbort) (ft.OrderStatus, error) {
 	if source == p.host {
 		return p.executor.Abort(ctx, o)
 	}
 	return p.To(source).AbortOrder(ctx, o)
 }
 
-// promote tells a host to promote its secondary.
-func (p *peers) promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+// Promote tells a host to promote its secondary.
+func (p *peers) Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.PromoteSecondary(ctx, at, r)
 	}
 	return p.PromoteSecondary(ctx, at, r)
 }
 
-// halt tells a host to halt its primary, for a drill.
-func (p *peers) halt(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+// Pause tells a host to halt its primary, for a drill.
+func (p *peers) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.HaltPrimary(ctx, at, r)
 	}
 	return p.To(at).HaltPrimary(ctx, r)
 }
 
-// preflight asks the source, which asks the destination, for objections to a move.
-func (p *peers) preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
+// Preflight asks the source, which asks the destination, for objections to a move.
+func (p *peers) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
 	if o.Carrier() == p.host {
 		return p.executor.Preflight(ctx, o)
 	}
@@ -102,14 +102,14 @@ func (p *peers) imageSums(ctx context.Context, at ft.HostID, r wire.DigestReques
 	return p.To(at).ImageSums(ctx, r)
 }
 
-func (p *peers) readGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
+func (p *peers) ReadGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error) {
 	if at == p.host {
 		return p.guests.ReadGuest(ctx, at, r)
 	}
 	return p.To(at).ReadGuest(ctx, r)
 }
 
-func (p *peers) setPair(ctx context.Context, at ft.HostID, domain string, mark *ft.PairMark) error {
+func (p *peers) SetPair(ctx context.Context, at ft.HostID, domain string, mark *ft.PairMark) error {
 	if at == p.host {
 		return p.guests.setGuestPair(ctx, domain, mark)
 	}
@@ -135,4 +135,19 @@ func (r *raftNet) Dial(ctx context.Context, host ft.HostID) (net.Conn, error) {
 		return nil, fmt.Errorf("voter %s: not seen by gossip yet", host)
 	}
 	return r.dial.DialRaft(ctx, addr, host, r.tls)
+}
+
+func (p *peers) SetGroup(ctx context.Context, at ft.HostID, uuid string, m *ft.GroupMark) error {
+	if at == p.host {
+		return p.guests.setGuestGroup(ctx, uuid, m)
+	}
+	return p.To(at).SetGuestGroup(ctx, uuid, m)
+}
+
+// Suspend asks the guest's host to suspend, extend or end its mirroring.
+func (p *peers) Suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplication) error {
+	if at == p.host {
+		return p.guests.SuspendGuest(ctx, at, r)
+	}
+	return p.To(at).SuspendGuest(ctx, r)
 }

@@ -19,7 +19,7 @@ func (a *Agent) buildPromotions() (err error) {
 		Host: a.Host, Programs: a.cfg.Promotion.Programs, Timeout: a.cfg.Promotion.Timeout,
 		Memory:  filepath.Join(a.cfg.Cluster.DataDir, "promotions"),
 		InGuest: a.cfg.Promotion.InGuest, Guests: inGuests,
-		Done: a.guests.promoted, Changed: func() { a.reportSoon.kick(); a.wakeLead.kick() }, Log: a.component("promote"),
+		Done: a.guests.promoted, Changed: func() { a.reportSoon.kick(); a.lead.Wake() }, Log: a.component("promote"),
 	})
 	return err
 }
@@ -96,7 +96,7 @@ func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire
 // promoted records in a guest's metadata that it is its pair's primary. If that fails, it is tried again when the
 // leader asks.
 func (b *guestAPI) promoted(ctx context.Context, uuid string) {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	defer b.reportSoon.kick()
 	g, err := b.hypervisor.Guest(ctx, uuid)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/lease"
@@ -30,7 +31,7 @@ type reporter struct {
 	full       func() string   // why this host cannot write to its disk
 	health     *health
 	peers      *peers
-	lead       *lead
+	lead       *control.Controller
 	soon       signal
 	log        zerolog.Logger
 	seq        uint64 // of the last report
@@ -117,7 +118,7 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
 	case l.Leader == "":
 		return false
 	case l.Leader == r.Host:
-		if r.lead.take(rep) == nil {
+		if r.lead.Take(rep) == nil {
 			r.renew(sent)
 		}
 		return true

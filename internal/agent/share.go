@@ -45,7 +45,7 @@ func (b *keysAPI) share(ctx context.Context) error {
 			}
 		}
 		b.contacts.keep(b.Gossip.Members())
-		if b.lead.leading() && b.ring().Step != wire.KeySettled {
+		if b.lead.Leading() && b.ring().Step != wire.KeySettled {
 			b.changeKey(ctx, nil)
 		}
 	}

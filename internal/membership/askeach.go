@@ -1,6 +1,13 @@
 package membership
 
-import "golang.org/x/sync/errgroup"
+import (
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+// RoundTimeout limits asking all hosts. It is shorter than the client's timeout, and than that of the API for one request.
+const RoundTimeout = 15 * time.Second
 
 // askedAtOnce limits how many hosts are asked at the same time.
 const askedAtOnce = 32

@@ -1,0 +1,39 @@
+package control
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/gossip"
+	"ftagent/internal/leader"
+)
+
+// takeovers notes which replicated pairs have a program that promotes them, and which mirrored guests wait for an operator if
+// their hosts are lost.
+func takeovers(pairs []ft.PairLine, v *ft.View, s leader.Settings) {
+	hosts := make(map[ft.HostID]*ft.HostView, len(v.Hosts))
+	for i := range v.Hosts {
+		hosts[v.Hosts[i].Host] = &v.Hosts[i]
+	}
+	for i := range pairs {
+		p := &pairs[i]
+		if p.Mechanism == ft.MechanismMirror && p.Primary != nil {
+			hv := hosts[p.Primary.Host]
+			p.Confirm = hv != nil && s.NeedsOperator(hv)
+		}
+		if p.Mechanism.OneGuest() || p.Secondary == nil {
+			continue
+		}
+		if hv := hosts[p.Secondary.Host]; hv != nil {
+			g := hv.Guest(p.Secondary.UUID)
+			p.Promotes = g != nil && g.Promotion != ""
+		}
+	}
+}
+
+// failoverTerms returns the conditions under which this leader fails over when one of n hosts is lost.
+func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
+	f := l.cfg.Failover
+	return &ft.FailoverTerms{
+		Mode: f.Mode, LostAfterS: gossip.LostAfter(n).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
+		Fence: f.Mode == "auto" && l.fencesItself() != nil,
+	}
+}

@@ -1,0 +1,136 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/text"
+)
+
+// alignAgain is the minimum time between two entries that align the ledgers. By then every voter has reported its new
+// version.
+const alignAgain = time.Minute
+
+// unheardFor is how long a new leader waits for voters that it has never heard before it raises the ledger's version
+// without them: a voter may be gone for good, and could not be replaced otherwise. If an older agent comes back later,
+// there is an alarm, and its ledger is aligned when it is upgraded.
+const unheardFor = 5 * time.Minute
+
+// ledgers is what the voters report about their ledgers.
+type ledgers struct {
+	older   []ft.HostID // voters whose agents cannot apply the newest entries
+	unheard []ft.HostID // voters that have not reported to this leader yet
+	behind  bool        // a voter lacks newer data, because an older agent ran there for a while
+	ahead   ft.HostID   // a voter that has the data which this leader lacks for that reason
+}
+
+func (l *Controller) ledgers(own ledger.Ledger) (is ledgers) {
+	voters := l.Voter.Voters()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, v := range voters {
+		r, heard := l.reports[v]
+		switch of := r.Report.Ledger; {
+		case v == l.Host:
+		case !heard:
+			is.unheard = append(is.unheard, v)
+		case time.Since(r.At) >= unheardFor: // treated like one that this leader has never heard
+		case of.CanApply() < ft.LedgerNewest:
+			is.older = append(is.older, v)
+		case of.Has < own.Version:
+			is.behind = true
+		case of.Has > own.Version:
+			is.ahead = v
+		}
+	}
+	return is
+}
+
+// align raises the ledger to the newest version as soon as every voter can apply it. It also aligns the ledgers again
+// when a voter has come back from an older agent.
+func (l *Controller) align(ctx context.Context, term ft.Term) {
+	own := l.Voter.Ledger()
+	is := l.ledgers(own)
+	if len(is.older) > 0 || len(is.unheard) > 0 && time.Since(l.reigns) < unheardFor || time.Since(l.aligned) < alignAgain {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
+	defer cancel()
+	if is.ahead != "" {
+		l.aligned = time.Now()
+		l.log.Warn().Str("to", string(is.ahead)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
+		if err := l.Voter.Transfer(ctx, is.ahead); err != nil {
+			l.log.Warn().Err(err).Msg("leadership not handed over")
+		}
+		return
+	}
+	if own.Version >= ft.LedgerNewest && own.Cluster != "" && !is.behind {
+		return
+	}
+	e := ledger.Entry{Term: term, Leader: l.Host, Version: ft.LedgerNewest, Target: string(l.NewID())}
+	e.At = time.Now().Truncate(time.Millisecond)
+	if err := l.Voter.Align(ctx, e); err != nil {
+		l.log.Warn().Err(err).Msg("ledger not raised")
+		return
+	}
+	l.aligned = time.Now()
+	l.LearnID()
+	l.log.Info().Int("version", e.Version).Msg("every voter has the same ledger, of the newest version")
+}
+
+// mayWrite returns an error unless every voter will apply an entry in the same way. A voter that is not heard could
+// apply it when the ledger got its version. Whatever has begun according to the ledger may end, even if a voter has
+// gone back to an older agent since.
+func (l *Controller) mayWrite(e ledger.Entry) error {
+	if e.Needs() <= ft.LedgerReleased {
+		return nil
+	}
+	committed := l.Voter.Ledger()
+	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
+		return nil
+	}
+	is := l.ledgers(committed)
+	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", Undone: true}
+	switch {
+	case len(is.older) > 0:
+		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"
+		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", text.List(is.older))
+	case committed.Version >= e.Needs():
+		return nil
+	case len(is.unheard) > 0:
+		no.Hint = fmt.Sprintf("try again when it is back, or after it has been away for %v", unheardFor)
+		no.Text = fmt.Sprintf("whether every voter could keep this in the ledger is not known: the agent of %s has not been heard", text.List(is.unheard))
+	}
+	return no
+}
+
+// olderVoters returns alarms for the voters that keep the ledger from its newest version.
+func (l *Controller) olderVoters() (out []ft.Alarm) {
+	for _, h := range l.ledgers(l.Voter.Ledger()).older {
+		l.mu.Lock()
+		version := l.reports[h].Report.Version
+		l.mu.Unlock()
+		out = append(out, ft.Alarm{
+			Code: ft.AlarmVersion, Host: h,
+			Text: fmt.Sprintf("it is a voter, and its agent (%s) is older than that of %s: newer features such as mirrored guests and fencing are not available until you upgrade ftagent there", version, l.Host),
+		})
+	}
+	return out
+}
+
+// hurtVoters returns alarms for the voters whose copy of the ledger cannot be used. A full disk has its own alarm.
+func (l *Controller) hurtVoters() (out []ft.Alarm) {
+	now := l.seats.now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, h := range now.Want {
+		if of := now.Hosts[h]; of.Hurt != "" && l.reports[h].Report.Full == "" {
+			out = append(out, ft.Alarm{Code: ft.AlarmVoters, Host: h, Text: "it does not vote, because its copy of the ledger cannot be used: " + of.Hurt + "; it gets a new copy by itself, or at once by ftctl voters replace " + string(h)})
+		}
+	}
+	return out
+}

@@ -1,0 +1,76 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/planner"
+)
+
+// lasting are the codes of refusals that stay until a person changes something on the destination.
+var lasting = []string{
+	ft.RefusedVersion, ft.RefusedCPU, ft.RefusedMachine, ft.RefusedPages, ft.RefusedNUMA, ft.RefusedNetwork, ft.RefusedDisk, ft.RefusedPorts,
+}
+
+// noCopy returns why no host can take the copy of a guest that is to become a pair; nil: one can, or it is not
+// known. It asks the hosts in the order in which the planner would choose them. to is the only host that the operator
+// wants; empty: any.
+func (l *Controller) noCopy(ctx context.Context, v *ft.View, guest ft.Pair, to ft.HostID) *ft.Refusal {
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	s := v.Snapshot
+	s.Hosts, s.Pairs = slices.Clone(s.Hosts), append(slices.Clip(s.Pairs), guest)
+	var first *ft.Refusal
+	for range s.Hosts {
+		at := chosen(s, guest.Name, to)
+		if at == "" {
+			return cmp.Or(first, onlyUnable(v, s, guest, to))
+		}
+		no, err := l.objection(ctx, v, guest, at, lasting...)
+		if err != nil || no == nil {
+			return nil // if a host does not answer, the order will tell
+		}
+		if first == nil {
+			first = no
+		}
+		for i := range s.Hosts {
+			s.Hosts[i].Cordoned = s.Hosts[i].Cordoned || s.Hosts[i].Name == at
+		}
+	}
+	return first
+}
+
+// chosen returns the host that a plan gives a pair's new secondary; empty: none.
+func chosen(s ft.Snapshot, pair string, to ft.HostID) ft.HostID {
+	plan, err := planner.Plan(s.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{pair}, Host: to, Only: true}})
+	if err != nil || len(plan.Moves) == 0 {
+		return ""
+	}
+	return plan.Moves[0].To
+}
+
+// onlyUnable returns the refusal of the host that would take a pair's secondary if all hosts could run one; nil: none would.
+func onlyUnable(v *ft.View, s ft.Snapshot, guest ft.Pair, to ft.HostID) *ft.Refusal {
+	s.Hosts = slices.Clone(s.Hosts)
+	for i := range s.Hosts {
+		s.Hosts[i].Unable = ft.Unable{}
+	}
+	return unableAt(v, chosen(s, guest.Name, to), guest.Mechanism)
+}
+
+// unableAt returns a refusal if a host has reported that it cannot run this kind of pair.
+func unableAt(v *ft.View, host ft.HostID, kind ft.Mechanism) *ft.Refusal {
+	i := slices.IndexFunc(v.Snapshot.Hosts, func(h ft.Host) bool { return h.Name == host })
+	if i < 0 {
+		return nil
+	}
+	return v.Snapshot.Hosts[i].Unable.Refusal(host, kind)
+}
+
+// objection returns the first objection with one of these codes to a guest's copy on a host. Nothing is changed.
+func (l *Controller) objection(ctx context.Context, v *ft.View, guest ft.Pair, at ft.HostID, codes ...string) (*ft.Refusal, error) {
+	list, err := l.peers.Preflight(ctx, question(v, guest, ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, To: at, Kind: ft.KindProtect}))
+	return refusal(list, codes...), err
+}

@@ -1,0 +1,246 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
+
+// Protect makes a running guest the primary of a pair without a secondary; a plan then makes the secondary. If the
+// guest is a primary already, it returns the state of the pair.
+func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.Protecting{}, err
+	}
+	v := l.viewOfRunning(ctx, r)
+	if i := slices.IndexFunc(v.Snapshot.Pairs, func(p ft.Pair) bool {
+		return p.Mechanism.OneGuest() && p.Primary != nil && p.Primary.Domain == r.Guest
+	}); i >= 0 {
+		r.Guest = v.Snapshot.Pairs[i].Name
+	}
+	c := v.ProtectedPair(r.Guest)
+	unmarked := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
+	if c != nil && !unmarked {
+		return l.again(ctx, &v, r)
+	}
+	host, g, err := found(&v, r)
+	if err != nil {
+		return wire.Protecting{}, err
+	}
+	name := ft.PairName(g.Name)
+	if name == "" {
+		return wire.Protecting{}, input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
+	}
+	if p := ft.PairByName(v.Snapshot.Pairs, name); p != nil && !unmarked {
+		if name != g.Name {
+			return wire.Protecting{}, input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
+		}
+		return wire.Protecting{}, input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
+	}
+	if r.Kind == ft.MechanismReplicated {
+		if err := r.Kind.UnmarshalText([]byte(b.cfg.Protect.Kind)); err != nil {
+			return wire.Protecting{}, err
+		}
+	}
+	pair := asPair(host, g, r.Separation, r.SeparateBy)
+	read, err := l.readGuest(ctx, &v, host, g, r.Kind)
+	var no *ft.Refusal
+	if err == nil || r.Kind == ft.MechanismCOLO && errors.As(err, &no) && no.Code == ft.RefusedVersion {
+		pair.Mechanism = r.Kind
+		if no := l.noCopy(ctx, &v, pair, r.To); no != nil { // it names the versions of both hosts
+			return wire.Protecting{}, no
+		}
+	}
+	if err != nil {
+		return wire.Protecting{}, err
+	}
+	is := wire.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
+	if r.Check {
+		if is.Restart {
+			is.Migrate, is.Stays = l.offer(ctx, &v, pair)
+		}
+		return is, nil
+	}
+	before, err := l.beginAgain(ctx, &v, host, g)
+	if err != nil {
+		return is, unwritten(err, "the pair begins")
+	}
+	mark := ft.PairMark{
+		Name: name, Role: ft.RolePrimary, Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy,
+		Replication: &ft.Replication{Generation: before, State: ft.ProtectionUnprotected, Strict: r.Strict},
+	}
+	if err := l.mark(ctx, ft.Half{Domain: g.Name, Host: host}, &mark); err != nil {
+		return is, err
+	}
+	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
+	return is, nil
+}
+
+// beginAgain prepares the ledger for a new pair. If there was a pair with that name, its record is replaced. A lost host
+// may still have a secondary of the same guest: beginAgain returns its generation, makes it obsolete, and the new pair
+// counts on from there.
+func (l *Controller) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest) (before int, err error) {
+	committed, pair := l.Voter.Ledger(), ft.PairName(g.Name)
+	w := committed.ServeRecord(pair)
+	if w.UUID == g.UUID && !w.Replicated {
+		before = max(w.Generation, w.Served, w.Guest.Generation)
+	}
+	before = max(before, newestGeneration(v, g.UUID))
+	if w.Count > 0 {
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
+	}
+	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
+	}
+	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
+		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
+	}
+	return before, err
+}
+
+// restore writes the metadata of a guest that has lost them. Its host's report shows whether that has worked.
+func (l *Controller) restore(ctx context.Context, m leader.Restore) {
+	err := l.mark(ctx, m.Guest, &m.Metadata)
+	l.log.Warn().Err(err).Str("pair", m.Metadata.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
+}
+
+// endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
+func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string) error {
+	committed := l.Voter.Ledger()
+	w := committed.ServeRecord(pair)
+	if w.Count == 0 || w.Replicated {
+		return nil
+	}
+	note := w.Guest
+	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
+	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
+		return unwritten(err, pair+" is no longer to be protected")
+	}
+	return nil
+}
+
+// newestGeneration returns the highest generation in the metadata of a guest on any host.
+func newestGeneration(v *ft.View, uuid string) (newest int) {
+	for _, hv := range v.Hosts {
+		if g := hv.Guest(uuid); g != nil && g.Pair != nil && g.Pair.Replication != nil {
+			newest = max(newest, g.Pair.Replication.Generation)
+		}
+	}
+	return newest
+}
+
+// again answers for a guest that is already the primary of a COLO pair.
+func (l *Controller) again(ctx context.Context, v *ft.View, r wire.ProtectRequest) (wire.Protecting, error) {
+	for _, p := range v.Snapshot.Pairs {
+		if p.Name != r.Guest {
+			continue
+		}
+		if p.Conflict != "" || p.Primary == nil {
+			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of pair %s is unknown, or the pair is in conflict: %s", p.Name, p.Conflict), Hint: "see ftctl status"}
+		}
+		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
+		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
+			return is, input("%s is a %v pair: end that first with ftctl unprotect %s", p.Name, p.Mechanism, p.Name)
+		}
+		if r.Separation != ft.LevelUnset && r.Separation != p.Separation || len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy) {
+			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", p.Name, p.Name)
+		}
+		if p.Secondary != nil {
+			return is, nil
+		}
+		g := ft.Guest{Name: p.Primary.Domain, UUID: p.Primary.UUID}
+		read, err := l.readGuest(ctx, v, p.Primary.Host, g, p.Mechanism)
+		is.Notes = protectNotes(read, p.Primary.Host)
+		if is.Restart, is.Why = read.Restart, read.Why; is.Restart {
+			is.Stays = fmt.Sprintf("it is the primary of a pair, and these are not migrated; ftctl unprotect %s makes it an ordinary guest", p.Name)
+		}
+		return is, err
+	}
+	return wire.Protecting{}, noPair(v, r.Guest)
+}
+
+// shortPause is how long Protect waits for a paused guest. The end of a pair, a snapshot, or a backup pauses it for some
+// tenths of a second, and a report may be made just then.
+const shortPause = 3 * time.Second
+
+// viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back, it first waits for that to pass.
+func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) ft.View {
+	changed, done := l.watch()
+	defer done()
+	late := time.After(shortPause)
+	for {
+		v := l.view()
+		c := v.ProtectedPair(r.Guest)
+		if (c == nil || !c.LostMetadata) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
+				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
+			})
+		}) {
+			return v
+		}
+		select {
+		case <-changed:
+		case <-late:
+			return v
+		case <-ctx.Done():
+			return v
+		}
+	}
+}
+
+// found returns the only running guest with that name that is in no pair.
+func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
+	var at ft.HostID
+	var guest ft.Guest
+	for _, hv := range v.Hosts {
+		for _, g := range hv.Guests {
+			if g.Name != r.Guest || r.Host != "" && hv.Host != r.Host {
+				continue
+			}
+			switch {
+			case g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Mechanism.OneGuest():
+				continue // the pair has ended, or the guest would be in it: this is left of it
+			case g.Pair != nil:
+				return "", g, input("guest %s on %s is the %v of pair %s: remove that first (ftctl pair unset)", g.Name, hv.Host, g.Pair.Role, g.Pair.Name)
+			case g.State != ft.GuestRunning:
+				return "", g, input("guest %s on %s is %v: only a running guest can be protected", g.Name, hv.Host, g.State)
+			case at != "":
+				return "", g, input("there is a guest %s on %s and on %s: the halves of a COLO pair have one name; rename one", g.Name, at, hv.Host)
+			}
+			at, guest = hv.Host, g
+		}
+	}
+	if at == "" {
+		return "", guest, noGuest(v, r.Guest, "")
+	}
+	return at, guest, nil
+}
+
+// readGuest asks the guest's host what its definition means for a pair of this kind.
+func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest, kind ft.Mechanism) (ft.GuestSpec, error) {
+	if no := unableAt(v, host, kind); no != nil {
+		return ft.GuestSpec{}, no
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
+	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key
+		req.Kind = kind
+	}
+	read, err := l.peers.ReadGuest(ctx, host, req)
+	switch {
+	case ft.UnknownField(err) == "kind":
+		return read, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s and does not support %v pairs: upgrade it", host, l.Host, kind)}
+	case err != nil:
+		return read, fmt.Errorf("guest %s on %s: %w", g.Name, host, err)
+	}
+	return read, nil
+}

@@ -1,0 +1,144 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"time"
+
+	"ftagent/internal/fdmatrix"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
+
+// API answers what only the leader can answer.
+type API struct{ *Controller }
+
+// leading returns the leader part of this agent, or a fault if this host does not lead.
+func (b API) leading() (*Controller, error) {
+	if !b.Controller.Leading() {
+		return nil, ErrNotLeading
+	}
+	return b.Controller, nil
+}
+
+// Status evaluates the leader's view.
+func (b API) Status(context.Context) (ft.Status, error) {
+	l, err := b.leading()
+	if err != nil {
+		return ft.Status{}, err
+	}
+	return l.status(l.view(), l.Voter.Ledger()), nil
+}
+
+// status evaluates a view. People, checks and metrics all use its result.
+func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
+	s := fdmatrix.Status(v.Snapshot)
+	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term
+	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
+	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
+	s.Auto, s.Failover = l.autoStatus(), l.failoverTerms(len(v.Hosts))
+	s.Alarms = append(s.Alarms, v.Alarms...)
+	settings := l.settings()
+	for i := range s.Hosts {
+		if hv := v.Host(s.Hosts[i].Name); hv != nil {
+			s.Hosts[i].Detail, s.Hosts[i].Driver, s.Hosts[i].Metrics = hv.Detail, hv.Driver, hv.Metrics
+		}
+		if after := settings.StartsAfter(&v, s.Hosts[i].Name); after > settings.Failover.PromoteAfter {
+			s.Hosts[i].StartsAfterS = after.Seconds()
+		}
+	}
+	s.CountOthers(&v)
+	for i := range s.Pairs {
+		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
+			s.Pairs[i].Protection = &c.Protection
+		}
+	}
+	takeovers(s.Pairs, &v, settings)
+	s.Alarms = append(append(s.Alarms, l.failoverAlarms()...), l.olderVoters()...)
+	s.Alarms = append(s.Alarms, l.hurtVoters()...)
+	s.Alarms = append(s.Alarms, orphaned(ledger.Run, &v)...)
+	if run := ledger.Run; run != nil {
+		sum := run.Summary()
+		s.Run = &sum
+	}
+	s.Controls = inForce(ledger.Controls, time.Now())
+	return s
+}
+
+// Snapshot returns the view in the file format.
+func (b API) Snapshot(context.Context) (ft.Snapshot, error) {
+	l, err := b.leading()
+	if err != nil {
+		return ft.Snapshot{}, err
+	}
+	return l.view().Snapshot, nil
+}
+
+// Run returns the run of a plan; the id "current" means the current one.
+func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
+	l, err := b.leading()
+	if err != nil {
+		return wire.RunView{}, err
+	}
+	run := b.Voter.Ledger().Run
+	if run == nil || id != "current" && run.Plan.ID != id {
+		text := fmt.Sprintf("plan %q has not been applied", id)
+		if id == "current" {
+			text = "no plan has been applied yet"
+		}
+		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: text, Hint: "apply one with: ftctl rebalance"}
+	}
+	return l.runView(run), nil
+}
+
+// runView adds the progress of the open moves, as their source hosts report it.
+func (l *Controller) runView(run *ft.Run) wire.RunView {
+	rv := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
+	v := l.view()
+	rv.Held, rv.MendedUntil = l.holds(&v), leader.MendedUntil(run, l.settings(), v.Snapshot, time.Now())
+	for i, m := range run.Plan.Moves {
+		if hv := v.Host(run.Carrier(m)); hv != nil && run.Moves[i].Attempt > 0 {
+			if st := hv.Order(ft.OrderID(run, m.ID, run.Moves[i].Attempt)); st != nil {
+				rv.Orders = append(rv.Orders, *st)
+			}
+		}
+	}
+	return rv
+}
+
+// Follow yields the run at each change until it has ended.
+func (b API) Follow(ctx context.Context, id string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
+		l, err := b.leading()
+		if err != nil {
+			yield(wire.RunView{}, err)
+			return
+		}
+		changed, done := l.watch()
+		defer done()
+		for {
+			rv, err := b.Run(ctx, id)
+			if !yield(rv, err) || err != nil || rv.Run.Outcome != ft.RunRunning {
+				return
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+			}
+		}
+	}
+}
+
+// TakeReport accepts a host's report if this host leads.
+func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error {
+	l, err := b.leading()
+	if err != nil {
+		return err
+	}
+	l.note(ctx, peer)
+	return l.Take(r)
+}
