@@ -461,16 +461,14 @@ func TestTroubleIsShownInTheWordsOfTheCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	var words []*regexp.Regexp
-	for _, dir := range []string{"agent", "ctl", "leader"} {
-		files, err := filepath.Glob("../../internal/" + dir + "/*.go")
-		if err != nil || len(files) < 10 {
-			t.Fatalf("internal/%s: %q, %v", dir, files, err)
+	err = filepath.WalkDir("../../internal", func(file string, _ os.DirEntry, err error) error {
+		if strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "/sim/") {
+			words = append(words, formats(t, file)...)
 		}
-		for _, file := range files {
-			if !strings.HasSuffix(file, "_test.go") {
-				words = append(words, formats(t, file)...)
-			}
-		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 	shown := 0
 	for _, block := range regexp.MustCompile("(?s)\n```text\n(.*?)\n```\n").FindAllStringSubmatch(string(doc), -1) {

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -108,5 +109,5 @@ func sameOf(also []string) string {
 	if len(also) == 0 {
 		return ""
 	}
-	return "; the same of " + someOf(inOrder(also))
+	return "; the same of " + phrase.SomeOf(phrase.InOrder(also))
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -49,11 +50,11 @@ func TestAHostThatIsNotAsked(t *testing.T) {
 		args := append(strings.Fields(line), "--dry-run", "--preflight")
 		got := ftctl(t.Context(), c, args...)
 		for _, want := range []string{"PLAN p-1", "NOT ASKED, BECAUSE A HOST DOES NOT ANSWER: 1 of 2 moves", "move 1, web host-a → host-c: unreachable: preflight on host-a: no answer", "nothing was moved"} {
-			if got.code != exitRefused || !strings.Contains(got.stdout, want) || strings.Contains(got.stdout, "WOULD BE REFUSED") {
+			if got.code != exit.Refused || !strings.Contains(got.stdout, want) || strings.Contains(got.stdout, "WOULD BE REFUSED") {
 				t.Errorf("%s: exit %d, %q; want %q", line, got.code, got.stdout+got.stderr, want)
 			}
 		}
-		if got := ftctl(t.Context(), c, append(args, "-o", "json")...); got.code != exitRefused || strings.Count(got.stdout, `"unreachable"`) != 1 {
+		if got := ftctl(t.Context(), c, append(args, "-o", "json")...); got.code != exit.Refused || strings.Count(got.stdout, `"unreachable"`) != 1 {
 			t.Errorf("%s in JSON: exit %d, %s", line, got.code, got.stdout)
 		}
 	}

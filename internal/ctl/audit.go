@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
@@ -70,7 +72,7 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 		asked := time.Now()
 		is, err := auditOf(ctx, c, o.here, since)
 		switch {
-		case err != nil && (first || !unavailableNow(err)):
+		case err != nil && (first || !ft.HasCode(err, ft.FaultUnavailable)):
 			return err
 		case err == nil:
 			if err := a.auditAnswer(is, o, seen, told, first); err != nil {
@@ -83,7 +85,7 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 		if !o.follow {
 			return nil
 		}
-		if err := sleep(ctx, auditEvery); err != nil {
+		if err := clock.Sleep(ctx, auditEvery); err != nil {
 			return err
 		}
 		// A host that was away can still report what it was asked to do meanwhile, for up to a day.
@@ -101,11 +103,11 @@ func (a *app) audit(ctx context.Context, c Cluster, o auditOptions) error {
 
 func (a *app) auditAnswer(is wire.Audit, o auditOptions, seen map[string]time.Time, told map[ft.HostID]bool, first bool) error {
 	if is.More && first {
-		fmt.Fprintf(a.o.Stderr, "ftctl: these are the newest; there are older ones: give --since, or look into audit.jsonl on the hosts\n")
+		a.Warn("these are the newest; there are older ones: give --since, or look into audit.jsonl on the hosts")
 	}
 	for _, m := range is.Missing {
 		if !told[m.Host] {
-			_ = tellf(a.o.Stderr, "ftctl: %s has not sent its audit records: %s\n", m.Host, m.Error)
+			a.Warn("%s has not sent its audit records: %s", m.Host, m.Error)
 		}
 		told[m.Host] = true
 	}
@@ -114,7 +116,7 @@ func (a *app) auditAnswer(is wire.Audit, o auditOptions, seen map[string]time.Ti
 			continue
 		}
 		seen[r.ID] = time.Now()
-		if err := a.auditRecord(r); err != nil {
+		if err := a.Stream(r, func(p *page) { p.auditRecord(r) }); err != nil {
 			return err
 		}
 	}
@@ -153,14 +155,10 @@ func ofLeader(e ft.Event) (wire.AuditRecord, bool) {
 	}, true
 }
 
-// auditRecord prints one record: as a line for people, as an object for programs.
-func (a *app) auditRecord(r wire.AuditRecord) error {
-	if !a.format.text() {
-		return a.object(r)
-	}
-	p := a.page(a.o.Stdout)
+// auditRecord prints one record as a line.
+func (p *page) auditRecord(r wire.AuditRecord) {
 	if r.Skipped > 0 {
-		p.linef("%s  … %s before this were not recorded, because there were too many", r.At.Local().Format(time.DateTime), countOf(r.Skipped, "refused request", "refused requests"))
+		p.linef("%s  … %s before this were not recorded, because there were too many", r.At.Local().Format(time.DateTime), phrase.CountOf(r.Skipped, "refused request", "refused requests"))
 	}
 	who, look := r.Who, style("")
 	if r.From != "" && r.From != "socket" {
@@ -177,5 +175,4 @@ func (a *app) auditRecord(r wire.AuditRecord) error {
 		text += ": " + r.Detail
 	}
 	p.linef("%s  %-18s  %s  %s", r.At.Local().Format(time.DateTime), who, p.paint(look, fmt.Sprintf("%-9s", r.Outcome)), text)
-	return a.write(p.Bytes())
 }

@@ -10,19 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/wire"
-)
-
-const (
-	// suspendFor is how long the mirroring stays suspended if ftctl dies. While the command runs, this is extended every
-	// suspendAgain.
-	suspendFor   = 15 * time.Minute
-	suspendAgain = 5 * time.Minute
-	// busyFor is how long the command may have to wait until the copy of the guest has been made or moved.
-	busyFor = 30 * time.Minute
-	// resumeWithin is how long ftctl tries to end the suspension, such as while the leader changes.
-	resumeWithin = time.Minute
+	"ftagent/internal/workflow"
 )
 
 const backupLong = `QEMU refuses some of libvirt's work on the disks of a mirrored guest: blockcommit, with
@@ -69,139 +59,62 @@ func (a *app) backupCommand() *cobra.Command {
 		case hold < time.Second || hold > ft.SuspensionMax:
 			return usage(c, "--for %v: want 1s to %v", hold, ft.SuspensionMax)
 		}
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
-		s, err := cl.Status(ctx)
-		if err != nil {
-			return err
-		}
-		pair, err := pairNamed(s, args[0])
-		if err != nil {
-			return err
-		}
-		b := backup{app: a, cl: cl, pair: pair}
-		mirrored, err := b.mirrored(s)
-		switch {
-		case err != nil:
-			return err
-		case !mirrored && len(command) == 0:
-			return a.print(ft.Suspension{}, func(p *page) { p.linef("%s is not a mirrored guest: nothing to do", b.pair) })
-		case !mirrored:
-			return b.run(ctx, command)
-		case len(command) > 0:
-			return b.carry(ctx, command)
-		case end:
+		if end {
 			hold = 0
 		}
-		held, err := b.suspend(ctx, hold)
-		if err != nil {
-			if begin {
-				b.resume(ctx, hold) // it may have been suspended
-			}
-			return err
-		}
-		return a.print(held, func(p *page) {
-			if end {
-				p.linef("%s gets a current copy again: see ftctl status", b.pair)
-			} else {
-				p.linef("%s: %v", b.pair, held)
-			}
-		})
+		return a.backup(ctx, args[0], command, hold)
 	})
 }
 
-// backup is a backup of one guest.
-type backup struct {
-	*app
-	cl   Cluster
-	pair string
-}
-
-// mirrored reports whether the guest is mirrored. QEMU also refuses this work for a COLO pair, where it cannot be helped.
-func (b backup) mirrored(s ft.Status) (bool, error) {
-	for _, p := range s.Pairs {
-		if p.Name == b.pair && p.Mechanism == ft.MechanismCOLO {
-			return false, &ft.Fault{Code: ft.FaultRefused, Text: b.pair + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + b.pair}
-		}
-		if p.Name == b.pair {
-			return p.Mechanism == ft.MechanismMirror, nil
-		}
+// backup runs a command while the mirroring of a guest is suspended. Without one, it suspends the mirroring for hold; 0
+// resumes it.
+func (a *app) backup(ctx context.Context, name string, command []string, hold time.Duration) error {
+	cl, err := a.cluster()
+	if err != nil {
+		return err
 	}
-	return false, nil
-}
-
-// suspend suspends the mirroring for some time from now; 0 ends that.
-func (b backup) suspend(ctx context.Context, d time.Duration) (ft.Suspension, error) {
-	return b.cl.Suspend(ctx, wire.SuspendRequest{Pair: b.pair, ForS: int64(d / time.Second), By: b.o.By})
-}
-
-// carry runs the command while the mirroring is suspended.
-func (b backup) carry(ctx context.Context, command []string) error {
-	if err := b.begin(ctx); err != nil {
-		b.resume(ctx, suspendFor) // it may have been suspended
-		return fmt.Errorf("%s was not run: %w", command[0], err)
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
 	}
-	defer b.resume(ctx, suspendFor)
-	extending, stop := context.WithCancel(ctx)
-	extended := make(chan struct{})
-	go func() {
-		defer close(extended)
-		for sleep(extending, suspendAgain) == nil {
-			if _, err := b.suspend(extending, suspendFor); err != nil && extending.Err() == nil {
-				fmt.Fprintf(b.o.Stderr, "ftctl: the mirroring of %s may resume before %s has ended: %s\n", b.pair, command[0], plain(err.Error()))
-			}
-		}
-	}()
-	defer func() { stop(); <-extended }()
-	return b.run(ctx, command)
-}
-
-// begin suspends the mirroring as soon as nothing else works on the guest's disks, such as the previous backup.
-func (b backup) begin(ctx context.Context) error {
-	for began := time.Now(); ; {
-		_, err := b.suspend(ctx, suspendFor)
-		no := new(ft.Refusal)
-		if !errors.As(err, &no) || no.Code != ft.RefusedBusy || time.Since(began) > busyFor {
-			return err
-		}
-		if err := sleep(ctx, lookAgain); err != nil {
-			return err
-		}
+	if name, err = pairNamed(s, name); err != nil {
+		return err
 	}
-}
-
-// resume ends the suspension. If that fails, it ends by itself.
-func (b backup) resume(ctx context.Context, latest time.Duration) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resumeWithin)
-	defer cancel()
-	for {
-		_, err := b.suspend(ctx, 0)
-		if err == nil {
-			return
-		}
-		if sleep(ctx, lookAgain) != nil {
-			fmt.Fprintf(b.o.Stderr, "ftctl: %s gets a current copy again within %v, not at once: %s\n", b.pair, latest, plain(err.Error()))
-			return
-		}
+	p := workflow.PairOf(s, name)
+	switch suspends := p != nil && p.Mechanism.Has(ft.Suspendable); {
+	case !suspends && p != nil && p.Mechanism.OneGuest(): // QEMU refuses this work for it, too
+		return &ft.Fault{Code: ft.FaultRefused, Text: name + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + name}
+	case !suspends && len(command) == 0:
+		return a.Result(ft.Suspension{}, name+" is not a mirrored guest: nothing to do")
+	case !suspends:
+		return a.runCommand(ctx, command)
+	case len(command) > 0:
+		return a.runner(cl).Backup(ctx, name, command[0], func() error { return a.runCommand(ctx, command) })
 	}
+	held, err := a.runner(cl).Suspend(ctx, name, hold)
+	if err != nil {
+		return err
+	}
+	if hold == 0 {
+		return a.Result(held, "the resync of "+name+" begins: see ftctl status")
+	}
+	return a.Result(held, fmt.Sprintf("%s: %v", name, held))
 }
 
-// run runs the operator's command to its end, and returns its exit code.
-func (b backup) run(ctx context.Context, command []string) error {
+// runCommand runs the operator's command to its end, and returns its exit code.
+func (a *app) runCommand(ctx context.Context, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
-	c.Stdin, c.Stdout, c.Stderr = b.o.Stdin, b.o.Stdout, b.o.Stderr
+	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
 	err := c.Run()
-	exit := new(exec.ExitError)
+	ended, exited := errors.AsType[*exec.ExitError](err)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.As(err, &exit) && exit.ExitCode() > 0:
-		return &failure{code: exit.ExitCode()} // the command has said why
+	case exited && ended.ExitCode() > 0:
+		return exit.Silent(ended.ExitCode()) // the command has said why
 	case err != nil:
-		return &failure{exitFailed, fmt.Sprintf("%s: %v", command[0], err), ""}
+		return exit.New(exit.Failed, fmt.Sprintf("%s: %v", command[0], err), "")
 	}
 	return nil
 }

@@ -2,28 +2,47 @@ package ctl
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
-// display shows the progress of a run.
-type display interface {
-	show(v wire.RunView) error
-	// close leaves the output ready for the next line.
-	close() error
+// Progress returns the display for a run.
+func (c *console) Progress() workflow.Progress { return c.display(step.line, footOf) }
+
+// SyncProgress returns the displays for the runs that protect this many guests. ctx ends when no more runs follow.
+func (c *console) SyncProgress(ctx context.Context, guests int) func() workflow.Progress {
+	done := 0
+	say := func(s step) string {
+		if s.phase == ft.MoveDone {
+			done++
+			return fmt.Sprintf("%s is protected on %s (%d of %d)", s.move.Domain, s.move.To, done, guests)
+		}
+		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, cmp.Or(s.copying, s.text))
+	}
+	foot := func(r ft.RunSummary) string {
+		if ctx.Err() != nil {
+			return "ending after these; press Ctrl-C again to leave them to the cluster"
+		}
+		return fmt.Sprintf("%d of %s protected, %d under way   (Ctrl-C starts no more)", done, phrase.Count(guests, "guest"), r.Running)
+	}
+	return func() workflow.Progress { return c.display(say, foot) }
 }
 
 // display returns bars for a terminal, and plain lines for everything else.
-func (a *app) display(to io.Writer) display {
-	if terminal(to) && a.o.Getenv("TERM") != "dumb" {
-		return &bars{page: a.page(to), to: to, columns: func() int { return cmp.Or(columns(to), 80) }, say: step.line, foot: footOf} // the window may be resized
+func (c *console) display(say func(step) string, foot func(ft.RunSummary) string) workflow.Progress {
+	to := c.people()
+	if !c.redraws(to) {
+		return &lines{to: to, say: say}
 	}
-	return &lines{to: to, say: step.line}
+	return &bars{page: c.page(to), to: to, columns: func() int { return cmp.Or(columns(to), columnsMin) }, say: say, foot: foot} // the window may be resized
 }
 
 // lines is the display for logs and pipes.
@@ -34,7 +53,7 @@ type lines struct {
 	teller
 }
 
-func (l *lines) show(v wire.RunView) error {
+func (l *lines) Show(v wire.RunView) error {
 	for _, s := range l.news(v) {
 		if _, err := fmt.Fprintln(l.to, plain(l.say(s))); err != nil {
 			return err
@@ -48,7 +67,7 @@ func (l *lines) show(v wire.RunView) error {
 	return err
 }
 
-func (l *lines) close() error { return nil }
+func (l *lines) Close() error { return nil }
 
 // bars is the display for a terminal. Finished moves stay as lines; below them each running move has a bar that is
 // redrawn with each update.
@@ -63,10 +82,10 @@ type bars struct {
 }
 
 func footOf(r ft.RunSummary) string {
-	return fmt.Sprintf("%d of %s done, %d under way, %d not made   (Ctrl-C stops watching, not the plan)", r.Done, count(r.Moves, "move"), r.Running, r.Failed)
+	return fmt.Sprintf("%d of %s done, %d under way, %d not made   (Ctrl-C stops watching, not the plan)", r.Done, phrase.Count(r.Moves, "move"), r.Running, r.Failed)
 }
 
-func (b *bars) show(v wire.RunView) error {
+func (b *bars) Show(v wire.RunView) error {
 	if b.told == nil {
 		b.told = map[int]string{}
 	}
@@ -152,8 +171,8 @@ func (b *bars) flush() error {
 	return err
 }
 
-// close removes the bars. The result is printed after them.
-func (b *bars) close() error {
+// Close removes the bars. The result is printed after them.
+func (b *bars) Close() error {
 	b.erase()
 	return b.flush()
 }

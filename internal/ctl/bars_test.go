@@ -35,7 +35,7 @@ func TestBarsDrawOverThemselves(t *testing.T) {
 	b := &bars{page: &page{}, to: &out, columns: func() int { return 100 }, say: step.line, foot: footOf}
 	show := func(v wire.RunView, want string) {
 		t.Helper()
-		if err := b.show(v); err != nil {
+		if err := b.Show(v); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(want, screen(out.String())); diff != "" {
@@ -52,7 +52,7 @@ vm-2s host-c -> host-b  [####################] 100 %  118 MiB/s  3s
 	show(at(ft.RunPartly, done, ft.MoveFailed, 0), `move 1 vm-1s host-b -> host-c: done
 move 2 vm-2s host-c -> host-b: failed (no-room): memory 2 GiB short
 `)
-	if err := b.close(); err != nil {
+	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -61,7 +61,7 @@ move 2 vm-2s host-c -> host-b: failed (no-room): memory 2 GiB short
 func TestBarsFitTheTerminal(t *testing.T) {
 	var out strings.Builder
 	b := &bars{page: &page{}, to: &out, columns: func() int { return 30 }, say: step.line, foot: footOf}
-	if err := b.show(at(ft.RunRunning, moving, waiting, 42)); err != nil {
+	if err := b.Show(at(ft.RunRunning, moving, waiting, 42)); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.SplitSeq(screen(out.String()), "\n") {
@@ -69,7 +69,7 @@ func TestBarsFitTheTerminal(t *testing.T) {
 			t.Errorf("%d columns, want 29 at most: %q", n, line)
 		}
 	}
-	if err := b.close(); err != nil {
+	if err := b.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if got := screen(out.String()); got != "" {

@@ -21,8 +21,10 @@ import (
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/snapshot"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 // journalMax limits the log in a bundle. Its end is kept.
@@ -68,7 +70,7 @@ files. Reasons that people typed are kept, so check the files before you send th
 			return fmt.Errorf("bundle: %w", err)
 		}
 		return a.print(bundleAnswer{File: name, Files: b.names(), Missing: append([]string{}, b.missing...)}, func(p *page) {
-			p.linef("%s: %s", name, count(len(b.files), "file"))
+			p.linef("%s: %s", name, phrase.Count(len(b.files), "file"))
 			for _, m := range b.missing {
 				p.parf(4, "  without %s", m)
 			}
@@ -220,7 +222,7 @@ func (b *bundle) ask(ctx context.Context, c Cluster) {
 		{"status.json", func() (any, error) { return c.Status(ctx) }},
 		{"history.json", func() (any, error) { return c.History(ctx) }},
 		{"plans.json", func() (any, error) { return c.Plans(ctx) }},
-		{"run.json", func() (any, error) { return c.Run(ctx, currentRun) }},
+		{"run.json", func() (any, error) { return c.Run(ctx, workflow.CurrentRun) }},
 		{"voters.json", func() (any, error) { return c.Voters(ctx) }},
 		{"hosts.json", func() (any, error) { return c.Checkups(ctx) }},
 	} {

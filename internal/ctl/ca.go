@@ -2,14 +2,11 @@ package ctl
 
 import (
 	"context"
-	"fmt"
 	"net"
-	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/pki"
 	"ftagent/internal/wire"
 )
 
@@ -27,6 +24,73 @@ files for manual installation.`,
 	a.configFlag(c)
 	c.AddCommand(a.caRenewCommand(), a.caRotateCommand(), a.caWithdrawCommand(), a.caIssueCommand(), a.caInstallCommand())
 	return c
+}
+
+func (a *app) caRenewCommand() *cobra.Command {
+	var due bool
+	var dir string
+	c := &cobra.Command{
+		Use:   "renew [HOST...]",
+		Short: "Renew the certificates of all hosts, without a restart",
+		Long: `Gives all hosts, or those that you name, new certificates. Each host makes its own new
+key and uses the new certificate from the next connection on. No agent or guest is
+restarted.
+
+Run it as root on the machine that has the CA, either a host of the cluster or another
+one with --host. The packages run "ftctl ca renew --due" daily. A host that is away gets
+its certificate the day after it returns.`,
+		Example: `  ftctl ca renew                        all hosts, now
+  ftctl ca renew host-b                 this one
+  ftctl ca renew --authority /media/ca  the authority is kept elsewhere`,
+	}
+	c.Flags().BoolVar(&due, "due", false, "renew only certificates past two thirds of their lifetime")
+	authorityFlag(c, &dir)
+	return a.runs(c, func(ctx context.Context, args []string) error { return a.patientMachine().Renew(ctx, dir, due, args) })
+}
+
+func (a *app) caRotateCommand() *cobra.Command {
+	var dir string
+	var without []string
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Replace the cluster's CA, without a restart",
+		Long: `Use this before the CA expires, or if its key may be known to others. All hosts first
+trust the new CA in addition to the old one, then get certificates from it, then trust
+only the new one. No agent or guest is restarted.
+
+Each step waits for all hosts. Hosts that are away are named: run the command again when
+they are back, or let the daily "ftctl ca renew --due" finish it. Operators with their
+own certificates are named, too: give them up with --without, and issue new ones. A host
+that is given up must join again. Nothing changes until all agents are new enough.`,
+		Example: `  ftctl ca rotate
+  ftctl ca rotate --without host-f   host-f is gone for good`,
+		Args: noArgs,
+	}
+	authorityFlag(c, &dir)
+	c.Flags().StringSliceVar(&without, "without", nil, "do not wait for these `HOSTS` or operators")
+	return a.runs(c, func(ctx context.Context, _ []string) error { return a.patientMachine().Rotate(ctx, dir, without) })
+}
+
+func (a *app) caWithdrawCommand() *cobra.Command {
+	var dir string
+	c := &cobra.Command{
+		Use:   "withdraw HOST",
+		Short: "Withdraw all certificates of a host",
+		Long: `Use this if a host was stolen, or if its key may be known to others. Within an hour, no
+host accepts the certificates that were issued to it until now. libvirt and QEMU still
+do.
+
+To return, the host needs a new certificate: "ftctl ca issue", or "ftctl join" after you
+have stopped its agent and deleted its old files.`,
+		Example: "  ftctl ca withdraw host-b",
+		Args:    oneArg("HOST"),
+	}
+	authorityFlag(c, &dir)
+	return a.runs(c, func(ctx context.Context, args []string) error { return a.machine().Withdraw(ctx, dir, args[0]) })
+}
+
+func authorityFlag(c *cobra.Command, dir *string) {
+	c.Flags().StringVar(dir, "authority", "", "`DIR` with the CA (default: ca next to the configuration)")
 }
 
 func (a *app) caIssueCommand() *cobra.Command {
@@ -73,7 +137,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 			if libvirt || len(addresses) > 0 {
 				return usage(c, "--address and --libvirt are for hosts, --role is not")
 			}
-			return a.caIssueRole(args[0], is, out)
+			return a.machine().caIssueRole(args[0], is, out)
 		}
 		var ips []net.IP
 		for _, s := range addresses {
@@ -83,75 +147,19 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 			}
 			ips = append(ips, ip)
 		}
-		return a.caIssue(ft.HostID(args[0]), ips, out, libvirt)
+		return a.machine().caIssue(ft.HostID(args[0]), ips, out, libvirt)
 	})
 }
 
-// issuer returns the authority for a new certificate. There is none while it is being replaced: the old one would have to
-// stay for that certificate, and not all hosts may trust the new one.
-func issuer(d clusterDir) (*pki.CA, error) {
-	ca, err := pki.OpenCA(d.ca())
-	if err != nil {
-		return nil, err
-	}
-	next, err := ca.Successor()
-	if err != nil {
-		return nil, err
-	}
-	if next != nil {
-		return nil, &failure{exitRefused, "the CA is being replaced", "finish that with ftctl ca rotate, then issue the certificate"}
-	}
-	return ca, nil
-}
-
-// caIssueRole writes the certificate of a person or a program.
-func (a *app) caIssueRole(name string, role wire.Access, out string) error {
-	d := newClusterDir(a.o.ConfigFile)
-	ca, err := issuer(d)
-	if err != nil {
-		return err
-	}
-	d.gid = -1 // the agent does not need the key
-	key, request, err := pki.NewKey(ft.HostID(name))
-	if err != nil {
-		return &failure{exitUsage, err.Error(), ""}
-	}
-	cert, err := ca.IssueRole(name, role, request)
-	if err != nil {
-		return &failure{exitUsage, err.Error(), ""}
-	}
-	return a.writeIssued(d, out, []file{{"ca.pem", cert.CA, false}, {name + ".pem", cert.Cert, false}, {name + ".key", key, true}})
-}
-
-func (a *app) writeIssued(d clusterDir, out string, files []file) error {
-	for _, f := range files {
-		path := filepath.Join(out, f.path)
-		if err := d.write(path, f.b, f.secret); err != nil {
-			return err
-		}
-		fmt.Fprintln(a.o.Stdout, path)
-	}
-	return nil
-}
-
-func (a *app) caIssue(host ft.HostID, ips []net.IP, out string, libvirt bool) error {
-	d := newClusterDir(a.o.ConfigFile)
-	ca, err := issuer(d)
-	if err != nil {
-		return err
-	}
-	key, request, err := pki.NewKey(host)
-	if err != nil {
-		return &failure{exitUsage, err.Error(), ""}
-	}
-	cert, err := ca.Issue(host, request, ips)
-	if err != nil {
-		return &failure{exitUsage, err.Error(), ""}
-	}
-	id := credentials{ca: cert.CA, cert: cert.Cert, key: key}
-	files := []file{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}}
-	if libvirt {
-		files, d.gid = libvirtFiles(id), qemuGroup()
-	}
-	return a.writeIssued(d, out, files)
+func (a *app) caInstallCommand() *cobra.Command {
+	return a.runs(&cobra.Command{
+		Use:   "install",
+		Short: "Write this host's newest certificate and keys to the configured files",
+		Long: `The agent uses a new certificate or gossip key at once, but may only store it in its
+data directory. This command copies it to the files named in [tls] and gossip.key_file.
+It also replaces this host's older certificates for libvirt and QEMU below /etc/pki. The
+packages run it automatically, as root.`,
+		Example: "  ftctl ca install",
+		Args:    noArgs,
+	}, func(ctx context.Context, _ []string) error { return a.machine().caInstall(ctx) })
 }

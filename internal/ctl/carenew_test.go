@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
 	"ftagent/internal/wire"
@@ -89,7 +90,7 @@ func TestCARenew(t *testing.T) {
 		t.Errorf("--due on the first day: exit %d, %q %q, renewed %v: want nothing", code, out, errs, k.gave)
 	}
 	out, errs, code := run("ca", "renew")
-	if code != exitFailed || !strings.HasPrefix(out, "host-a: new certificate until ") || !slices.Equal(k.gave, []ft.HostID{"host-a"}) {
+	if code != exit.Failed || !strings.HasPrefix(out, "host-a: new certificate until ") || !slices.Equal(k.gave, []ft.HostID{"host-a"}) {
 		t.Errorf("exit %d, %q, renewed %v", code, out, k.gave)
 	}
 	for _, want := range []string{`host-b: it is away\x1b[2J`, "host-c: its agent is too old", "3 hosts without a new certificate"} {
@@ -97,7 +98,7 @@ func TestCARenew(t *testing.T) {
 			t.Errorf("%q does not say %q", errs, want)
 		}
 	}
-	if _, errs, code := run("ca", "renew", "host-z"); code != exitUsage || !strings.Contains(errs, "host-z") {
+	if _, errs, code := run("ca", "renew", "host-z"); code != exit.Usage || !strings.Contains(errs, "host-z") {
 		t.Errorf("exit %d, %q", code, errs)
 	}
 
@@ -258,7 +259,7 @@ func TestRenewWithAnAuthorityElsewhere(t *testing.T) {
 	if out, code := run("renew", "--due"); code != 0 || out != "" {
 		t.Errorf("the timer, on a host without the authority: exit %d, %q: want nothing", code, out)
 	}
-	if out, code := run("renew"); code != exitFailed || !strings.Contains(out, "no authority in") {
+	if out, code := run("renew"); code != exit.Failed || !strings.Contains(out, "no authority in") {
 		t.Errorf("without --authority: exit %d, %q", code, out)
 	}
 	if out, code := run("renew", "--authority", elsewhere); code != 0 || strings.Count(out, ": new certificate until ") != 4 || len(k.gave) != 4 {

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
 )
@@ -82,12 +83,12 @@ func TestCARotate(t *testing.T) {
 		return bytes.Count(b, []byte("BEGIN CERTIFICATE"))
 	}
 
-	if out, code := run("rotate"); code != exitRefused || !strings.Contains(out, "too old for this: host-d") || authorities("host-a") != 1 {
+	if out, code := run("rotate"); code != exit.Refused || !strings.Contains(out, "too old for this: host-d") || authorities("host-a") != 1 {
 		t.Errorf("with an agent that is too old: exit %d, %q, %d authorities", code, out, authorities("host-a"))
 	}
 	k.old = ""
 	out, code := run("rotate")
-	if code != exitFailed || !strings.Contains(out, `host-c: it is away\x1b[2J`) || authorities("host-a") != 2 || len(k.gave) > 0 {
+	if code != exit.Failed || !strings.Contains(out, `host-c: it is away\x1b[2J`) || authorities("host-a") != 2 || len(k.gave) > 0 {
 		t.Errorf("while host-c is away: exit %d, %q, %d authorities, renewed %v", code, out, authorities("host-a"), k.gave)
 	}
 
@@ -97,14 +98,14 @@ func TestCARotate(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, code = run("renew", "--due")
-	if code != exitFailed || !strings.Contains(out, "still have old ones: anna") || authorities("host-a") != 2 {
+	if code != exit.Failed || !strings.Contains(out, "still have old ones: anna") || authorities("host-a") != 2 {
 		t.Errorf("exit %d, %q: want all hosts renewed, and anna waited for", code, out)
 	}
-	if out, code := run("issue", "anna", "--role", "operator", "--out", dir); code != exitRefused || !strings.Contains(out, "the CA is being replaced") {
+	if out, code := run("issue", "anna", "--role", "operator", "--out", dir); code != exit.Refused || !strings.Contains(out, "the CA is being replaced") {
 		t.Errorf("another certificate from the old authority: exit %d, %q", code, out)
 	}
 	gave := len(k.gave)
-	if _, code := run("renew", "host-b"); code != exitFailed || !slices.Equal(k.gave[gave:], []ft.HostID{"host-b"}) {
+	if _, code := run("renew", "host-b"); code != exit.Failed || !slices.Equal(k.gave[gave:], []ft.HostID{"host-b"}) {
 		t.Errorf("renew host-b: exit %d, renewed %v", code, k.gave[gave:])
 	}
 	if out, code = run("rotate", "--without", "anna"); code != 0 {
@@ -151,7 +152,7 @@ func TestARotationThatWaitsRenewsToo(t *testing.T) {
 			if day == 0 {
 				args = []string{"rotate"}
 			}
-			if out, code := run(args...); code != exitFailed || !strings.Contains(out, "still have old ones: anna") {
+			if out, code := run(args...); code != exit.Failed || !strings.Contains(out, "still have old ones: anna") {
 				t.Fatalf("day %d: exit %d: %s", day, code, out)
 			}
 			time.Sleep(10 * 24 * time.Hour)

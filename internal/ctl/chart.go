@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // The chart of compliance. A column is a span of time, and its height is the lowest share of compliant pairs in it, so
@@ -41,7 +42,7 @@ func (p *page) chart(all []ft.Sample, now time.Time) {
 		}
 		p.linef("%5s ┤%s", label, p.paint(styleGood, strings.TrimRight(line.String(), " ")))
 	}
-	left, right := clock(start), "now"
+	left, right := phrase.Clock(start), "now"
 	p.linef("      └%s", strings.Repeat("─", chartColumns))
 	p.linef("       %s%s%s", left, strings.Repeat(" ", max(1, chartColumns-len(left)-len(right))), right)
 	last := all[len(all)-1].Compliance

@@ -2,14 +2,15 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // verdict is a state of the monitoring-plugin convention. Its value is the exit code.
@@ -60,7 +61,7 @@ func (a *app) checkCommand() *cobra.Command {
 	f.Float64Var(&t.age, "max-age", 60, "WARNING if the leader's data is older than this many `SECONDS`")
 	c.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		f := unknownFlag(c, err)
-		return a.unknown(f.text + ": " + f.hint)
+		return a.unknown(f.Text + ": " + f.Hint)
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		a.command = c
@@ -95,7 +96,7 @@ func (a *app) pronounce(v verdict, text string, more []string, data string) erro
 	if v == checkOK {
 		return nil
 	}
-	return &failure{code: int(v)} // everything is printed
+	return exit.Silent(int(v))
 }
 
 func (a *app) judge(ctx context.Context, t thresholds) error {
@@ -109,8 +110,7 @@ func (a *app) judge(ctx context.Context, t thresholds) error {
 
 // unheard distinguishes a cluster without a leader, which is a result, from an agent that does not answer.
 func (a *app) unheard(ctx context.Context, err error) error {
-	var f *ft.Fault
-	if a.snapshot == "" && errors.As(err, &f) && f.Code == ft.FaultUnavailable {
+	if a.snapshot == "" && ft.HasCode(err, ft.FaultUnavailable) {
 		if c, bad := a.cluster(); bad == nil {
 			if _, bad := c.Version(ctx); bad == nil {
 				return a.pronounce(checkCritical, "no leader: "+err.Error(), nil, "")
@@ -151,37 +151,37 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	unknown := c.Unknown - conflicts - whole - half
 	noLeader := s.Leader == nil || *s.Leader == ""
 	found(checkCritical, noLeader && !file, "no leader")
-	found(checkCritical, conflicts > 0, "%s in conflict", count(conflicts, "pair"))
-	found(checkCritical, whole > 0, "%s lost with both halves", count(whole, "pair"))
-	found(checkCritical, c.Unprotected-suspended > t.unprotected, "%s unprotected", count(c.Unprotected-suspended, "pair"))
+	found(checkCritical, conflicts > 0, "%s in conflict", phrase.Count(conflicts, "pair"))
+	found(checkCritical, whole > 0, "%s lost with both halves", phrase.Count(whole, "pair"))
+	found(checkCritical, c.Unprotected-suspended > t.unprotected, "%s unprotected", phrase.Count(c.Unprotected-suspended, "pair"))
 	bad := checkWarning
 	if t.critical >= 0 && c.NonCompliant > t.critical {
 		bad = checkCritical
 	}
-	found(bad, c.NonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", c.NonCompliant, count(c.Pairs, "pair"))
-	found(checkWarning, half > 0, "%s with one half on a dead host", count(half, "pair"))
-	found(checkWarning, unknown > 0, "%s unknown", count(unknown, "pair"))
-	found(checkWarning, exposed > 0, "%s not protected now", count(exposed, "compliant pair"))
-	found(checkWarning, whole+half == 0 && s.Losses.DeadHosts > 0, "%s", count(s.Losses.DeadHosts, "dead host"))
-	found(checkWarning, away > 0, "%s with a half on a host that is not alive", count(away, "compliant pair"))
+	found(bad, c.NonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", c.NonCompliant, phrase.Count(c.Pairs, "pair"))
+	found(checkWarning, half > 0, "%s with one half on a dead host", phrase.Count(half, "pair"))
+	found(checkWarning, unknown > 0, "%s unknown", phrase.Count(unknown, "pair"))
+	found(checkWarning, exposed > 0, "%s not protected now", phrase.Count(exposed, "compliant pair"))
+	found(checkWarning, whole+half == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
+	found(checkWarning, away > 0, "%s with a half on a host that is not alive", phrase.Count(away, "compliant pair"))
 	groups := map[ft.PairStatus]int{}
 	for i := range s.Groups {
 		groups[s.Groups[i].Status]++
 	}
-	found(checkCritical, groups[ft.PairUnprotected] > 0, "%s with too few members that run", count(groups[ft.PairUnprotected], "group"))
-	found(checkWarning, groups[ft.PairNonCompliant] > 0, "%s from which one loss takes too many members", count(groups[ft.PairNonCompliant], "group"))
-	found(checkWarning, groups[ft.PairUnknown] > 0, "%s unknown", count(groups[ft.PairUnknown], "group"))
-	found(checkWarning, len(s.Alarms) > 0, "%s", count(len(s.Alarms), "alarm"))
+	found(checkCritical, groups[ft.PairUnprotected] > 0, "%s with too few members that run", phrase.Count(groups[ft.PairUnprotected], "group"))
+	found(checkWarning, groups[ft.PairNonCompliant] > 0, "%s from which one loss takes too many members", phrase.Count(groups[ft.PairNonCompliant], "group"))
+	found(checkWarning, groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
+	found(checkWarning, len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
 	found(checkWarning, s.Unsettled != "", "not settled: %s", s.Unsettled)
 	found(checkWarning, s.ViewAgeS > t.age, "the view is %s old", age(s.ViewAgeS))
 	if len(why) == 0 {
-		why = []string{compliantOf(c)}
+		why = []string{phrase.Compliant(c)}
 	}
 	if s.Controls != nil && s.Controls.Pause != nil {
-		why = append(why, "paused"+pausedBy(s.Controls.Pause))
+		why = append(why, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}
 	if suspended > 0 {
-		why = append(why, "mirroring suspended for "+count(suspended, "pair"))
+		why = append(why, "mirroring suspended for "+phrase.Count(suspended, "pair"))
 	}
 	why = append(why, maintenance(s.Hosts)...)
 	return v, strings.Join(why, ", ")
@@ -200,10 +200,10 @@ func maintenance(hosts []ft.HostStatus) []string {
 	}
 	var out []string
 	if len(draining) > 0 {
-		out = append(out, "draining "+someOf(draining))
+		out = append(out, "draining "+phrase.SomeOf(draining))
 	}
 	if len(cordoned) > 0 {
-		out = append(out, "cordoned "+someOf(cordoned))
+		out = append(out, "cordoned "+phrase.SomeOf(cordoned))
 	}
 	return out
 }

@@ -2,30 +2,17 @@ package ctl
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/tls"
-	"encoding/base64"
-	"errors"
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
-)
-
-// The ports of a host that others connect to.
-const (
-	gossipPort = "7946"
-	joinPort   = "7948"
 )
 
 func (a *app) clusterCommand() *cobra.Command {
@@ -43,15 +30,7 @@ instead, see "ftctl ca issue".`,
 	return c
 }
 
-// hostFlags describe a host that enters a cluster.
-type hostFlags struct {
-	name, address string
-	labels        ft.Labels
-	libvirt       bool
-	noStart       bool
-}
-
-func (h *hostFlags) add(c *cobra.Command) {
+func addHostFlags(c *cobra.Command, h *hostFlags) {
 	f := c.Flags()
 	f.StringVar(&h.name, "name", "", "`NAME` of this host, unique in the cluster (default: the machine's host name)")
 	f.StringVar(&h.address, "address", "", "`IP` address of this host for the other hosts (default: detected)")
@@ -63,8 +42,8 @@ func (h *hostFlags) add(c *cobra.Command) {
 	f.BoolVar(&h.noStart, "no-start", false, "only write the files, do not start the agent")
 }
 
-// complete fills in missing values.
-func (h *hostFlags) complete(ctx context.Context, a *app) error {
+// completeHost fills in missing values.
+func (a *app) completeHost(ctx context.Context, h *hostFlags) error {
 	if h.name == "" {
 		name, err := os.Hostname()
 		if err != nil {
@@ -73,14 +52,14 @@ func (h *hostFlags) complete(ctx context.Context, a *app) error {
 		h.name = name
 	}
 	if err := ft.CheckName(h.name); err != nil {
-		return &failure{exitUsage, "--name: " + err.Error(), ""}
+		return exit.New(exit.Usage, "--name: "+err.Error(), "")
 	}
 	if h.address != "" && net.ParseIP(h.address) == nil {
-		return &failure{exitUsage, fmt.Sprintf("--address %q is not an IP address", h.address), ""}
+		return exit.New(exit.Usage, fmt.Sprintf("--address %q is not an IP address", h.address), "")
 	}
 	for _, l := range []string{h.labels.Rack, h.labels.Chassis, h.labels.Pod, h.labels.Datacenter} {
 		if err := ft.CheckName(l); l != "" && err != nil {
-			return &failure{exitUsage, "label: " + err.Error(), ""}
+			return exit.New(exit.Usage, "label: "+err.Error(), "")
 		}
 	}
 	if h.labels != (ft.Labels{}) {
@@ -109,75 +88,14 @@ choose 1, 3 or 5 hosts, which may join later. "ftctl voters" changes them.`,
   ftctl cluster init --rack r1 --voters host-a,host-c,host-e   three voters; two of them join later`,
 		Args: noArgs,
 	}
-	h.add(c)
+	addHostFlags(c, &h)
 	c.Flags().StringSliceVar(&voters, "voters", nil, "`HOSTS` that elect the leader (default: the leader chooses)")
 	return a.runs(c, func(ctx context.Context, _ []string) error {
-		if err := h.complete(ctx, a); err != nil {
+		if err := a.completeHost(ctx, &h); err != nil {
 			return err
 		}
-		return a.clusterInit(ctx, h, voters)
+		return a.machine().clusterInit(ctx, h, voters)
 	})
-}
-
-func (a *app) clusterInit(ctx context.Context, h hostFlags, voters []string) error {
-	d := newClusterDir(a.o.ConfigFile)
-	if err := d.free(); err != nil {
-		return err
-	}
-	auto := len(voters) == 0
-	if auto {
-		voters = []string{h.name}
-	}
-	if !slices.Contains([]int{1, 3, 5}, len(voters)) {
-		return &failure{exitUsage, fmt.Sprintf("--voters: %d hosts: want 1, 3 or 5", len(voters)), ""}
-	}
-	address, err := ownAddress(h.address)
-	if err != nil {
-		return err
-	}
-	if err := a.libvirtFree(h); err != nil {
-		return err
-	}
-	ca, err := pki.CreateCA(d.ca(), h.name)
-	if err != nil {
-		return err
-	}
-	id, err := selfIssued(ca, ft.HostID(h.name), address)
-	if err != nil {
-		return err
-	}
-	edits := append(labelEdits(h.labels),
-		config.Edit{Key: "host.name", Value: config.Text(h.name)},
-		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
-		config.Edit{Key: "protect.kind", Value: config.Text("mirror")},
-		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address.String(), gossipPort))})
-	if auto {
-		edits = append(edits, config.Edit{Key: "cluster.auto_voters", Value: "true"})
-	}
-	if err := d.settle(id, edits...); err != nil {
-		return errors.Join(err, os.RemoveAll(d.ca())) // it was just created, and nobody uses it
-	}
-	fmt.Fprintf(a.o.Stdout, "%s is the first host of a new cluster, at %v. The authority is in %s: keep a copy safe.\n", h.name, address, d.ca())
-	if err := a.enter(ctx, d, id, h, "", len(voters) > 1); err != nil {
-		return err
-	}
-	fmt.Fprintln(a.o.Stdout, "Let the next host in:  ftctl cluster invite")
-	return nil
-}
-
-// selfIssued makes the first host's credentials, and the cluster's gossip key.
-func selfIssued(ca *pki.CA, host ft.HostID, address net.IP) (credentials, error) {
-	key, request, err := pki.NewKey(host)
-	if err != nil {
-		return credentials{}, err
-	}
-	c, err := ca.Issue(host, request, []net.IP{address})
-	if err != nil {
-		return credentials{}, err
-	}
-	secret := make([]byte, 32)
-	_, _ = rand.Read(secret) // never fails
-	return credentials{ca: c.CA, cert: c.Cert, key: key, gossipKey: []byte(base64.StdEncoding.EncodeToString(secret) + "\n")}, nil
 }
 
 func (a *app) clusterInviteCommand() *cobra.Command {
@@ -225,176 +143,46 @@ old host become invalid. The name of a live host cannot be used again.`,
 		if len(named) > 0 {
 			hosts = len(named)
 		}
-		return a.clusterInvite(ctx, lifetime, hosts, named, listen, address)
+		return a.machine().clusterInvite(ctx, lifetime, hosts, named, listen, address)
 	})
 }
 
-func (a *app) clusterInvite(ctx context.Context, lifetime time.Duration, hosts int, names []ft.HostID, listen, address string) error {
-	d := newClusterDir(a.o.ConfigFile)
-	ca, err := pki.OpenCA(d.ca())
-	if err != nil {
-		return err
-	}
-	next, err := ca.Successor()
-	if err != nil {
-		return err
-	}
-	if next != nil {
-		return &failure{exitRefused, "the CA is being replaced", "finish that with ftctl ca rotate, then invite hosts"}
-	}
-	c, gossipKey, pair, err := d.own()
-	if err != nil {
-		return err
-	}
-	if address == "" {
-		address, _, _ = net.SplitHostPort(c.Gossip.Advertise)
-	}
-	ip, err := ownAddress(address)
-	if err != nil {
-		return err
-	}
-	ln, err := net.Listen("tcp", listen)
-	if err != nil {
-		return fmt.Errorf("invite: %w", err)
-	}
-	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	server := &pki.JoinServer{
-		CA: ca, Token: pki.NewToken(net.JoinHostPort(ip.String(), port), ca, lifetime),
-		Cert: pair, Names: names,
-		Admit: func(r pki.Request, from net.IP) (pki.Welcome, error) {
-			if r.Host == c.Host.Name {
-				return pki.Welcome{}, fmt.Errorf("%s is the name of this host: give the new one another, with --name", r.Host)
-			}
-			if err := a.takesThePlace(ctx, ca, r.Host); err != nil {
-				return pki.Welcome{}, err
-			}
-			_ = tellf(a.o.Stdout, "%s joins from %v\n", r.Host, from)
-			voters := c.Cluster.Voters
-			if len(voters) == 0 {
-				voters = []ft.HostID{c.Host.Name}
-			}
-			return pki.Welcome{Cluster: a.clusterID(ctx), GossipKey: gossipKey, Join: []string{net.JoinHostPort(ip.String(), gossipPort)}, Voters: voters, Protect: c.Protect.Kind, Settings: c.Shared()}, nil
-		},
-	}
-	fmt.Fprintf(a.o.Stdout, "%s\n", server.Token)
-	fmt.Fprintf(a.o.Stderr, "On the new host, as root:  ftctl join TOKEN   (until %s; waiting, Ctrl-C ends it)\n", server.Token.Expires.Format("15:04"))
-	n, err := server.Serve(ctx, ln, hosts)
-	if err != nil {
-		return err
-	}
-	if n < hosts {
-		return &failure{exitFailed, fmt.Sprintf("the token has expired: %s joined", count(n, "host")), "ftctl cluster invite prints a new one"}
-	}
-	return nil
-}
+func (a *app) joinCommand() *cobra.Command {
+	var h hostFlags
+	c := &cobra.Command{
+		Use:   "join TOKEN",
+		Short: "Add this host to a cluster",
+		Long: `Joins the cluster whose "ftctl cluster invite" has printed the token: fetches a
+certificate and the gossip key, writes the configuration, and starts the agent. The
+host's private key is made here and never leaves it.
 
-// clusterID returns the cluster id from this host's agent; empty if the agent does not run, or knows none yet.
-func (a *app) clusterID(ctx context.Context) ft.ClusterID {
-	c, err := a.cluster()
-	if err != nil {
-		return ""
+[policy], [auto], [failover] and protect.kind are taken over from the host that invites,
+except for failover.fence and failover.watchdog. Other settings in the configuration
+stay. Run it as root on a host that is not in a cluster.`,
+		Example: `  ftctl join ft1-…  --rack r2`,
+		Args:    oneArg("TOKEN"),
 	}
-	is, err := c.Version(ctx)
-	if err != nil {
-		return ""
-	}
-	return is.Cluster
-}
-
-// own returns the credentials of a host that is in a cluster.
-func (d clusterDir) own() (*config.Config, string, tls.Certificate, error) {
-	fail := func(err error) (*config.Config, string, tls.Certificate, error) {
-		return nil, "", tls.Certificate{}, err
-	}
-	c, err := d.read()
-	if err != nil {
-		return fail(err)
-	}
-	s := d.store(c)
-	ring, err := gossipKeys(c, s)
-	if err != nil {
-		return fail(err)
-	}
-	cert, key, err := s.Identity()
-	if err != nil {
-		return fail(err)
-	}
-	ca, err := s.Authorities()
-	if err != nil {
-		return fail(err)
-	}
-	pair, err := tls.X509KeyPair(slices.Concat(cert, ca), key)
-	return c, string(keyFile(ring)), pair, err
-}
-
-// ownAddress returns the given address, or else the first one that is not loopback.
-func ownAddress(given string) (net.IP, error) {
-	if given != "" {
-		if ip := net.ParseIP(given); ip != nil {
-			return ip, nil
-		}
-		return nil, &failure{exitUsage, fmt.Sprintf("%q is not an IP address", given), ""}
-	}
-	all, err := net.InterfaceAddrs()
-	if err != nil {
-		return nil, err
-	}
-	for _, a := range all {
-		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
-			return n.IP, nil
-		}
-	}
-	return nil, &failure{exitUsage, "this host has no address", "give --address"}
-}
-
-// enter does the rest for a host whose configuration is written: it writes libvirt's files, moves away the ledger from
-// when the host was alone, and starts the service.
-func (a *app) enter(ctx context.Context, d clusterDir, id credentials, h hostFlags, cluster ft.ClusterID, newLedger bool) error {
-	if err := d.setCluster(cluster); err != nil {
-		return err
-	}
-	if h.libvirt {
-		pki := d
-		pki.gid = qemuGroup()
-		for _, f := range libvirtFiles(id) {
-			if err := pki.write(filepath.Join("/", a.o.Root, f.path), f.b, f.secret); err != nil {
-				return err
-			}
-		}
-		fmt.Fprintln(a.o.Stdout, "libvirt and QEMU find this host's certificate below /etc/pki.")
-	}
-	if newLedger {
-		old, err := d.setAside(time.Now())
+	addHostFlags(c, &h)
+	a.configFlag(c)
+	return a.runs(c, func(ctx context.Context, args []string) error {
+		t, err := pki.ParseToken(args[0])
 		if err != nil {
-			return fmt.Errorf("set the old ledger aside: %w", err)
+			return exit.New(exit.Usage, err.Error(), "")
 		}
-		if old != "" {
-			fmt.Fprintf(a.o.Stdout, "The ledger of this host from before it joined is set aside: %s\n", old)
+		if err := a.machine().Free(); err != nil {
+			return err
 		}
-	}
-	return a.startService(ctx, h.noStart)
+		if err := a.completeHost(ctx, &h); err != nil {
+			return err
+		}
+		return a.machine().join(ctx, t, h)
+	})
 }
 
-// startService starts the agent as a systemd service, or says how to do it.
-func (a *app) startService(ctx context.Context, no bool) error {
-	const command = "systemctl enable --now ftagent"
-	if no || a.o.Start == nil {
-		fmt.Fprintf(a.o.Stdout, "Now start the agent:  %s\n", command)
-		return nil
+// machine returns what writes the keys and the configuration of this machine.
+func (a *app) machine() *machine {
+	return &machine{
+		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr,
+		Connect: func() (keyAPI, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
 	}
-	if err := a.o.Start(ctx); err != nil {
-		return fmt.Errorf("%s: %w: see journalctl -u ftagent", command, err)
-	}
-	fmt.Fprintln(a.o.Stdout, "ftagent runs, and starts with the host.")
-	return nil
-}
-
-// StartService starts the agent with systemd, and restarts it if it runs with another configuration.
-func StartService(ctx context.Context) error {
-	for _, args := range [][]string{{"enable", "ftagent.service"}, {"restart", "ftagent.service"}} {
-		if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
-			return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
-		}
-	}
-	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
 )
@@ -96,7 +97,7 @@ func TestInitInviteJoin(t *testing.T) {
 		t.Errorf("host-a: %+v %+v", a.Host, a.Cluster)
 	}
 	errs, code := command(t.Context(), io.Discard, &starts, "cluster", "init", "--config", first, "--name", "host-a", "--rack", "r1")
-	if code != exitRefused || !strings.Contains(errs, "in a cluster already") {
+	if code != exit.Refused || !strings.Contains(errs, "in a cluster already") {
 		t.Errorf("init again: exit %d: %s", code, errs)
 	}
 
@@ -130,7 +131,7 @@ func TestInitInviteJoin(t *testing.T) {
 		t.Error("want one gossip key, and a private key each")
 	}
 	// A host that is in a cluster cannot join another one by mistake.
-	if errs, code := command(t.Context(), io.Discard, &starts, "join", token, "--config", second, "--rack", "r2"); code != exitRefused {
+	if errs, code := command(t.Context(), io.Discard, &starts, "join", token, "--config", second, "--rack", "r2"); code != exit.Refused {
 		t.Errorf("join again: exit %d: %s", code, errs)
 	}
 }
@@ -183,13 +184,13 @@ func TestClusterRefusals(t *testing.T) {
 		code int
 		want string
 	}{
-		{"no rack, no terminal", []string{"cluster", "init", "--name", "a"}, exitUsage, "--rack"},
-		{"two voters", []string{"cluster", "init", "--name", "a", "--rack", "r", "--voters", "a,b"}, exitUsage, "1, 3 or 5"},
-		{"an odd label", []string{"cluster", "init", "--name", "a", "--rack", "r 1"}, exitUsage, "r 1"},
-		{"an odd address", []string{"cluster", "init", "--name", "a", "--rack", "r", "--address", "x"}, exitUsage, "not an IP address"},
-		{"a damaged token", []string{"join", "ft1-xyz", "--rack", "r"}, exitUsage, "token is incomplete"},
-		{"no authority", []string{"cluster", "invite"}, exitFailed, "ftctl cluster init"},
-		{"no authority to issue", []string{"ca", "issue", "b"}, exitFailed, "ftctl cluster init"},
+		{"no rack, no terminal", []string{"cluster", "init", "--name", "a"}, exit.Usage, "--rack"},
+		{"two voters", []string{"cluster", "init", "--name", "a", "--rack", "r", "--voters", "a,b"}, exit.Usage, "1, 3 or 5"},
+		{"an odd label", []string{"cluster", "init", "--name", "a", "--rack", "r 1"}, exit.Usage, "r 1"},
+		{"an odd address", []string{"cluster", "init", "--name", "a", "--rack", "r", "--address", "x"}, exit.Usage, "not an IP address"},
+		{"a damaged token", []string{"join", "ft1-xyz", "--rack", "r"}, exit.Usage, "token is incomplete"},
+		{"no authority", []string{"cluster", "invite"}, exit.Failed, "ftctl cluster init"},
+		{"no authority to issue", []string{"ca", "issue", "b"}, exit.Failed, "ftctl cluster init"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -226,7 +227,7 @@ func TestLibvirtFilesOfOthersStay(t *testing.T) {
 			token := pki.Token{Address: "127.0.0.1:1"}.String()
 			for _, args := range [][]string{{"cluster", "init"}, {"join", token}} {
 				errs, code := command(t.Context(), io.Discard, new(int), append(args, "--config", file, "--name", "host-a", "--rack", "r1", "--libvirt")...)
-				if code != exitRefused || !strings.Contains(errs, theirs) || !strings.Contains(errs, "leave out --libvirt") {
+				if code != exit.Refused || !strings.Contains(errs, theirs) || !strings.Contains(errs, "leave out --libvirt") {
 					t.Errorf("%s: exit %d, %q: want it refused, with the file and a hint", args[0], code, errs)
 				}
 			}
@@ -316,7 +317,7 @@ func TestCAIssueForAPerson(t *testing.T) {
 		t.Error("an agent runs with the certificate of a person")
 	}
 	for _, args := range [][]string{{"--role", "king"}, {"--role", "viewer", "--libvirt"}} {
-		if errs, code := command(t.Context(), io.Discard, new(int), append([]string{"ca", "issue", "ann", "--config", file, "--out", out}, args...)...); code != exitUsage {
+		if errs, code := command(t.Context(), io.Discard, new(int), append([]string{"ca", "issue", "ann", "--config", file, "--out", out}, args...)...); code != exit.Usage {
 			t.Errorf("%v: exit %d: %s", args, code, errs)
 		}
 	}

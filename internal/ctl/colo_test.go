@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -85,8 +86,8 @@ func TestDrillWithoutSecondary(t *testing.T) {
 		c := &fake{standing: []wire.FailoverView{{Pair: "web", Alive: true, Unsafe: "no secondary is seen"}}}
 		got := ftctl(t.Context(), c, "drill", "pair", "web", "--yes")
 		want := "ftctl: no drill of web: no secondary is seen\n"
-		if got.code != exitRefused || got.stdout != "" || !strings.HasPrefix(got.stderr, want) || len(c.failovers) > 0 {
-			t.Errorf("%d, %q, %q, began %v; want %d, nothing, %q", got.code, got.stdout, got.stderr, c.failovers, exitRefused, want)
+		if got.code != exit.Refused || got.stdout != "" || !strings.HasPrefix(got.stderr, want) || len(c.failovers) > 0 {
+			t.Errorf("%d, %q, %q, began %v; want %d, nothing, %q", got.code, got.stdout, got.stderr, c.failovers, exit.Refused, want)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/workflow"
 )
 
 // completeTimeout limits how long a shell waits for names. In a longer time a person has typed them.
@@ -52,7 +53,7 @@ func deadHosts(ctx context.Context, c Cluster) (all []string, err error) {
 
 func pairNames(ctx context.Context, c Cluster) ([]string, error) {
 	s, err := c.Status(ctx)
-	return namesOf(s), err
+	return workflow.PairNames(s), err
 }
 
 // drainTargets returns the hosts, and the fault domains at the policy's level.

@@ -12,6 +12,7 @@ import (
 
 	"ftagent/internal/api"
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
@@ -89,17 +90,17 @@ func connect(t Target) (Cluster, error) {
 func (t Target) tls(host string) (*tls.Config, error) {
 	f, err := t.files()
 	if err != nil {
-		return nil, &failure{exitUsage, err.Error(), certificatesHint}
+		return nil, exit.New(exit.Usage, err.Error(), certificatesHint)
 	}
 	if f == (config.TLS{}) && loopback(host) {
 		return nil, nil
 	}
 	if !f.On() {
-		return nil, &failure{exitUsage, "--host " + t.Host + ": certificates are missing", certificatesHint}
+		return nil, exit.New(exit.Usage, "--host "+t.Host+": certificates are missing", certificatesHint)
 	}
 	_, c, err := api.LoadTLS(f.CA, f.Cert, f.Key, "")
 	if err != nil {
-		return nil, &failure{exitUsage, err.Error(), certificatesHint}
+		return nil, exit.New(exit.Usage, err.Error(), certificatesHint)
 	}
 	return c, nil
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 )
 
 func TestAddress(t *testing.T) {
@@ -40,8 +41,8 @@ func TestCertificatesOfTheConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = connect(Target{Host: "b", config: file})
-	var f *failure
-	if !errors.As(err, &f) || f.code != exitUsage || !strings.Contains(f.text, file) {
+	var f *exit.Error
+	if !errors.As(err, &f) || f.Code != exit.Usage || !strings.Contains(f.Text, file) {
 		t.Errorf("got %v, want exit code 2 and the file's name", err)
 	}
 }
@@ -50,8 +51,8 @@ func TestCertificatesOfTheConfig(t *testing.T) {
 func TestNoCertificatesNoNetwork(t *testing.T) {
 	nowhere := filepath.Join(t.TempDir(), "none.toml")
 	_, err := connect(Target{Host: "host-b", config: nowhere})
-	var f *failure
-	if !errors.As(err, &f) || f.code != exitUsage || f.hint == "" {
+	var f *exit.Error
+	if !errors.As(err, &f) || f.Code != exit.Usage || f.Hint == "" {
 		t.Errorf("host-b: got %v, want exit code 2 and a hint", err)
 	}
 	for _, host := range []string{"localhost", "127.0.0.1:99", "::1"} {

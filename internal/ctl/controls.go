@@ -1,10 +1,8 @@
 package ctl
 
 import (
-	"context"
-	"time"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // controls prints what operators have set, with a pause first. in is the cluster's status; nil if it is not known.
@@ -12,21 +10,19 @@ func (p *page) controls(s *ft.Controls, in *ft.Status) {
 	if s == nil {
 		return
 	}
-	if s.Pause != nil {
-		p.parf(8, "%s  no move starts%s (ftctl resume ends it)", p.paint(styleWarn, "PAUSED"), pausedBy(s.Pause))
-	}
+	p.pause(s.Pause)
 	for _, f := range s.Fenced {
-		p.parf(5, "%s  %s was switched off%s", p.paint(styleWarn, "OFF"), f.Target, stamped(f.Stamped))
+		p.parf(5, "%s  %s was switched off%s", p.paint(styleWarn, "OFF"), f.Target, phrase.Stamp(f.Stamped))
 	}
 	p.switchOffs(s.SwitchOffs)
 	if m := s.Maintenance; !m.Over() {
-		p.parf(13, "%s  %s%s", p.paint(styleWarn, "MAINTENANCE"), m, stamped(m.Stamped))
+		p.parf(13, "%s  %s%s", p.paint(styleWarn, "MAINTENANCE"), m, phrase.Stamp(m.Stamped))
 	}
 	for _, d := range byTarget(s.Drains) {
-		p.parf(7, "%s  %s: %sdrained%s", p.paint(styleWarn, "DRAIN"), d.Target, before(p.drained.leftOn(d, in)), stamped(d.Stamped))
+		p.parf(7, "%s  %s: %sdrained%s", p.paint(styleWarn, "DRAIN"), d.Target, before(p.drained.leftOn(d, in)), phrase.Stamp(d.Stamped))
 	}
 	for _, c := range byTarget(s.Cordons) {
-		p.parf(8, "%s  %s takes no secondaries%s", p.paint(styleWarn, "CORDON"), c.Target, stamped(c.Stamped))
+		p.parf(8, "%s  %s takes no secondaries%s", p.paint(styleWarn, "CORDON"), c.Target, phrase.Stamp(c.Stamped))
 	}
 }
 
@@ -40,41 +36,7 @@ func (p *page) drainedInFile(all []ft.HostStatus) {
 		}
 	}
 	if len(hosts) > 0 {
-		p.parf(7, "%s  %s: %s", p.paint(styleWarn, "DRAIN"), someOf(names), p.drained.left(hosts, names[0]))
-	}
-}
-
-// pausedBy says until when, who and why.
-func pausedBy(q *ft.Pause) string {
-	text := " until somebody resumes"
-	if !q.Until.IsZero() {
-		text = " until " + clock(q.Until)
-	}
-	return text + stamped(q.Stamped)
-}
-
-// stamped says who, when and why: ", by ann@host-a at 14:30 (22 Nov): new switches".
-func stamped(s ft.Stamped) string {
-	var text string
-	if s.By != "" {
-		text = ", by " + s.By
-	}
-	if !s.At.IsZero() {
-		text += " at " + clock(s.At)
-	}
-	if s.Reason != "" {
-		text += ": " + s.Reason
-	}
-	return text
-}
-
-// clock formats a recent time in the time zone of ftctl.
-func clock(t time.Time) string { return t.Local().Format("15:04 (2 Jan)") }
-
-// pauseLine prints a pause for commands about moves. It prints nothing if there is no pause, or if that is not known.
-func (a *app) pauseLine(ctx context.Context, c Cluster, p *page) {
-	if s, err := c.Status(ctx); err == nil && s.Controls != nil {
-		p.controls(&ft.Controls{Pause: s.Controls.Pause}, nil)
+		p.parf(7, "%s  %s: %s", p.paint(styleWarn, "DRAIN"), phrase.SomeOf(names), p.drained.left(hosts, names[0]))
 	}
 }
 
@@ -86,7 +48,7 @@ func holding(s *ft.Controls, h ft.HostStatus) (cordon, drain string) {
 	}
 	for _, c := range s.Cordons {
 		if c.Target == string(h.Name) {
-			cordon += stamped(c.Stamped)
+			cordon += phrase.Stamp(c.Stamped)
 		}
 	}
 	for _, d := range s.Drains {
@@ -95,8 +57,26 @@ func holding(s *ft.Controls, h ft.HostStatus) (cordon, drain string) {
 			if d.Target != string(h.Name) {
 				drain += " (" + d.Target + ")"
 			}
-			drain += stamped(d.Stamped)
+			drain += phrase.Stamp(d.Stamped)
 		}
 	}
 	return cordon, drain
+}
+
+// pause prints the operator's pause, unless it is nil.
+func (p *page) pause(q *ft.Pause) {
+	if q != nil {
+		p.parf(8, "%s  no move starts%s (ftctl resume ends it)", p.paint(styleWarn, "PAUSED"), phrase.PausedBy(q))
+	}
+}
+
+// switchOffs prints the hosts that the leader is switching off automatically.
+func (p *page) switchOffs(all []ft.SwitchOff) {
+	for _, f := range all {
+		text := f.Detail
+		if text != "" {
+			text = "; it may be on: " + text
+		}
+		p.parf(7, "%s  %s is being switched off since %s: %s%s", p.paint(styleWarn, "FENCE"), f.Target, phrase.Clock(f.At), f.Reason, text)
+	}
 }

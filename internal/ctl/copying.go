@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/workflow"
 )
 
 // assumedSpeed is how fast a move copies, in MiB/s, if it was never measured. Drills assume the same.
 const assumedSpeed = 1024
 
-// copying says how much a plan copies and how long that takes; empty if it is not known. c is nil for a plan from a
-// snapshot.
-func (a *app) copying(ctx context.Context, c Cluster, plan ft.Plan) string {
+// copying says how much a plan copies and how long that takes; empty if it is not known.
+func (a *app) copying(ctx context.Context, plan ft.Plan) string {
 	if len(plan.Moves) == 0 {
 		return ""
 	}
@@ -22,13 +22,17 @@ func (a *app) copying(ctx context.Context, c Cluster, plan ft.Plan) string {
 	if err != nil {
 		return ""
 	}
-	var last ft.Run
-	if c != nil {
-		if v, err := c.Run(ctx, currentRun); err == nil {
-			last = v.Run
+	return copies(plan, s.Movable(), a.lastRun(ctx), s.Policy.BandwidthMiB)
+}
+
+// lastRun returns the run by which speeds are estimated; the zero Run if there is none.
+func (a *app) lastRun(ctx context.Context) ft.Run {
+	if c := a.optional(); c != nil {
+		if v, err := c.Run(ctx, workflow.CurrentRun); err == nil {
+			return v.Run
 		}
 	}
-	return copies(plan, s.Movable(), last, s.Policy.BandwidthMiB)
+	return ft.Run{}
 }
 
 // copies estimates this from the waves of a plan, whose moves run at the same time, and from the speed of the
@@ -42,15 +46,20 @@ func copies(plan ft.Plan, pairs []ft.Pair, last ft.Run, limit int64) string {
 			longest[m.Wave] = max(longest[m.Wave], data[m.Pair])
 		}
 	}
+	serial := int64(0)
+	for _, n := range longest {
+		serial += n
+	}
+	return estimate(total, serial, last, limit, "migration.bandwidth")
+}
+
+// estimate says how long it takes to copy total MiB, of which serial are copied one after the other; empty if there are none.
+func estimate(total, serial int64, last ft.Run, limit int64, key string) string {
 	if total == 0 {
 		return ""
 	}
-	speed, from := speedAfter(last, limit, "migration.bandwidth")
-	steps := int64(0)
-	for _, n := range longest {
-		steps += n
-	}
-	return fmt.Sprintf("%s to copy: about %s %s", much(total), seconds(float64(steps)/float64(speed)), from)
+	speed, from := speedAfter(last, limit, key)
+	return fmt.Sprintf("%s to copy: about %s %s", much(total), seconds(float64(serial)/float64(speed)), from)
 }
 
 // speedAfter returns how fast a move copies, in MiB/s, and where that figure comes from: the last run, or the limit
@@ -91,16 +100,4 @@ func measuredSpeed(r ft.Run) int64 {
 	}
 	slices.Sort(all)
 	return all[len(all)/2]
-}
-
-// tellCopying prints it before the question, and what becomes of snapshots.
-func (a *app) tellCopying(ctx context.Context, c Cluster, plan ft.Plan) error {
-	if err := a.noteRemovals(ctx, c, plan); err != nil {
-		return err
-	}
-	text := a.copying(ctx, c, plan)
-	if text == "" {
-		return nil
-	}
-	return tellf(a.people(), "%s\n", text)
 }

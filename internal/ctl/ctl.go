@@ -2,6 +2,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
 )
@@ -40,7 +42,7 @@ type Options struct {
 	Connect func(Target) (Cluster, error)
 }
 
-// Run runs one ftctl command and returns its exit code (see exit.go). When ctx ends, the command stops immediately with
+// Run runs one ftctl command and returns its exit code (see package exit). When ctx ends, the command stops immediately with
 // exit code 130. Whatever the cluster is doing continues.
 func Run(ctx context.Context, o Options) int {
 	if o.Getenv == nil {
@@ -52,34 +54,35 @@ func Run(ctx context.Context, o Options) int {
 	if o.Connect == nil {
 		o.Connect = connect
 	}
-	a := &app{o: o}
+	a := newApp(o)
 	root := a.root()
 	root.SetArgs(append([]string{}, o.Args...)) // if it were nil, cobra would use the process's arguments
 	root.SetIn(o.Stdin)
 	root.SetOut(o.Stdout)
 	root.SetErr(o.Stderr)
-	return a.report(ctx, root.ExecuteContext(ctx))
+	return a.report(ctx, cmp.Or(root.ExecuteContext(ctx), a.Err()))
 }
 
 // Command returns the whole command line, for generating manual pages and completions.
-func Command() *cobra.Command {
-	return (&app{o: Options{Getenv: func(string) string { return "" }}}).root()
-}
+func Command() *cobra.Command { return newApp(Options{}).root() }
 
 // app is one run of ftctl: its streams and its global flags.
 type app struct {
+	*console
 	o Options
 
-	format   format
 	snapshot string
 	read     *ft.Snapshot // the content of --snapshot; nil: not read yet
 	target   Target
-	noColor  bool
-	exitCode bool
 
-	noted func(format string, args ...any) // tells people what a quiet command must not keep to itself; nil: it is not quiet
+	// Flags that several commands have.
+	exitCode, dry, wait bool
 
 	command *cobra.Command // the running command; nil until the command line is parsed
+}
+
+func newApp(o Options) *app {
+	return &app{o: o, console: &console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv}}
 }
 
 const rootLong = `ftctl shows which guests would survive the loss of a host or a whole rack, plans the
@@ -128,7 +131,7 @@ func (a *app) root() *cobra.Command {
 
 	f := root.PersistentFlags()
 	f.SortFlags = false
-	f.VarP(&a.format, "output", "o", "print a table, wide table, json or yaml")
+	f.VarP(&a.Format, "output", "o", "print a table, wide table, json or yaml")
 	f.StringVar(&a.snapshot, "snapshot", "", "read this snapshot `FILE` instead of a cluster; - is standard input")
 	f.StringVar(&a.target.Host, "host", "", "talk to the agent on this host, `NAME[:port]`, over TLS")
 	f.StringVar(&a.target.Socket, "socket", DefaultSocket, "talk to the agent at this unix `SOCKET`")
@@ -136,7 +139,7 @@ func (a *app) root() *cobra.Command {
 	f.StringVar(&a.target.Cert, "tls-cert", "", "with --host: client certificate `FILE` (default: from [tls])")
 	f.StringVar(&a.target.Key, "tls-key", "", "with --host: `FILE` with its key (default: from [tls])")
 	f.DurationVar(&a.target.Timeout, "timeout", 10*time.Second, "give up after this `TIME` without an answer")
-	f.BoolVar(&a.noColor, "no-color", false, "print no colors (the default with NO_COLOR or without a terminal)")
+	f.BoolVar(&a.NoColor, "no-color", false, "print no colors (the default with NO_COLOR or without a terminal)")
 	complete(root, "output", formatNames)
 
 	for _, g := range []struct {
@@ -172,7 +175,7 @@ func (a *app) root() *cobra.Command {
 func flagError(c *cobra.Command, err error) error { return unknownFlag(c, err) }
 
 // unknownFlag adds the most similar flag to the error for an unknown one.
-func unknownFlag(c *cobra.Command, err error) *failure {
+func unknownFlag(c *cobra.Command, err error) *exit.Error {
 	out := usage(c, "%v", err)
 	var unknown *pflag.NotExistError
 	if !errors.As(err, &unknown) {
@@ -180,16 +183,16 @@ func unknownFlag(c *cobra.Command, err error) *failure {
 	}
 	name := unknown.GetSpecifiedName()
 	if slices.Contains(formatNames, name) {
-		out.hint = "did you mean -o " + name + "?"
+		out.Hint = "did you mean -o " + name + "?"
 		if c.Name() == "check" { // it prints one format
-			out.hint = "did you mean ftctl status -o " + name + "?"
+			out.Hint = "did you mean ftctl status -o " + name + "?"
 		}
 		return out
 	}
 	var known []string
 	c.Flags().VisitAll(func(f *pflag.Flag) { known = append(known, f.Name) })
 	if meant := text.Nearest(name, known); meant != "" && len(name) > 1 {
-		out.hint = "did you mean --" + meant + "?"
+		out.Hint = "did you mean --" + meant + "?"
 	}
 	return out
 }
@@ -205,6 +208,17 @@ func (a *app) runs(c *cobra.Command, f func(ctx context.Context, args []string) 
 		return f(c.Context(), args)
 	}
 	return c
+}
+
+// online is runs for a command that needs the cluster, and has no flags to check first.
+func (a *app) online(c *cobra.Command, f func(ctx context.Context, cl Cluster, args []string) error) *cobra.Command {
+	return a.runs(c, func(ctx context.Context, args []string) error {
+		cl, err := a.cluster()
+		if err != nil {
+			return err
+		}
+		return f(ctx, cl, args)
+	})
 }
 
 // check checks the combination of the global flags.
@@ -240,7 +254,7 @@ func (a *app) group(c *cobra.Command) *cobra.Command {
 		}
 		err := usage(c, "unknown command %q for %q", args[0], c.CommandPath())
 		if s := c.SuggestionsFor(args[0]); len(s) > 0 {
-			err.hint = "did you mean " + c.CommandPath() + " " + s[0] + "?"
+			err.Hint = "did you mean " + c.CommandPath() + " " + s[0] + "?"
 		}
 		return err
 	}
@@ -251,6 +265,18 @@ func (a *app) group(c *cobra.Command) *cobra.Command {
 // configFlag adds a flag for the path of the agent's files to a command that writes them.
 func (a *app) configFlag(c *cobra.Command) {
 	c.PersistentFlags().StringVar(&a.o.ConfigFile, "config", a.o.ConfigFile, "the agent's configuration `FILE`; its keys and certificates are beside it")
+}
+
+func (a *app) yesFlag(c *cobra.Command) { c.Flags().BoolVarP(&a.Yes, "yes", "y", false, "do not ask") }
+
+func (a *app) dryFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&a.dry, "dry-run", false, "show what would be done, and change nothing")
+}
+
+// runFlags adds the flags of a command that executes a plan.
+func (a *app) runFlags(c *cobra.Command) {
+	a.yesFlag(c)
+	c.Flags().BoolVar(&a.wait, "wait", true, "wait until the plan has ended; --wait=false only starts it")
 }
 
 // noArgs refuses arguments.
@@ -279,13 +305,13 @@ func maybeArg(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// pairOrAll requires a pair or, with --all, at most one host or fault domain.
-func pairOrAll(all *bool) cobra.PositionalArgs {
+// oneOrAll requires an argument called name or, with --all, at most one host or fault domain.
+func oneOrAll(name string, all *bool) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if *all {
 			return maybeArg(c, args)
 		}
-		return oneArg("PAIR, or --all,")(c, args)
+		return oneArg(name+", or --all,")(c, args)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
@@ -29,7 +30,7 @@ func (f hostsFormat) Set(s string) error {
 }
 
 func (a *app) discovery(c *cobra.Command) {
-	c.Flags().VarP(hostsFormat{&a.format}, "output", "o", "print a table, wide table, json, yaml or "+discoveryName)
+	c.Flags().VarP(hostsFormat{&a.Format}, "output", "o", "print a table, wide table, json, yaml or "+discoveryName)
 	complete(c, "output", append(formatNames[:len(formatNames):len(formatNames)], discoveryName))
 }
 
@@ -68,7 +69,7 @@ func (a *app) discover(ctx context.Context, hosts []ft.HostStatus) error {
 		lines = append(lines, string(line))
 	}
 	if len(lines) == 0 {
-		return &failure{code: exitFailed, text: "no agent has an address for Prometheus", hint: "set metrics.bind on each host"}
+		return exit.New(exit.Failed, "no agent has an address for Prometheus", "set metrics.bind on each host")
 	}
 	return a.write([]byte("[\n  " + strings.Join(lines, ",\n  ") + "\n]\n"))
 }

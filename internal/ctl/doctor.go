@@ -14,7 +14,9 @@ import (
 
 	"ftagent/internal/config"
 	"ftagent/internal/doctor"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // doctorAnswer is `ftctl doctor -o json`.
@@ -86,7 +88,7 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 	}
 	switch {
 	case v.Worst == doctor.Error:
-		return &failure{code: exitFailed} // everything is printed
+		return exit.Silent(exit.Failed)
 	case v.Worst == doctor.Warning && a.exitCode:
 		return answerNo
 	}
@@ -95,8 +97,7 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 
 // withoutAgent checks what can be checked without an agent: this host's configuration.
 func (a *app) withoutAgent(ctx context.Context, err error) error {
-	var fault *ft.Fault
-	if a.target.Host != "" || !errors.As(err, &fault) || fault.Code != ft.FaultUnavailable || ctx.Err() != nil {
+	if a.target.Host != "" || !ft.HasCode(err, ft.FaultUnavailable) || ctx.Err() != nil {
 		return err
 	}
 	v := doctorAnswer{Version: 1, Hosts: []ft.HostID{}, Worst: doctor.Error}
@@ -109,7 +110,7 @@ func (a *app) withoutAgent(ctx context.Context, err error) error {
 	if err := a.print(v, func(p *page) { p.doctor(v, 0) }); err != nil {
 		return err
 	}
-	return &failure{code: exitUnavailable} // everything is printed
+	return exit.Silent(exit.Unavailable)
 }
 
 // mistakes returns the errors in the configuration and in the files that it names, as far as this user may read them.
@@ -168,16 +169,16 @@ func (p *page) doctor(v doctorAnswer, hosts int) {
 		p.linef("")
 	}
 	if hosts > 0 {
-		p.linef("%d of %s answered, asked by %s", len(v.Hosts), count(hosts, "host"), v.By)
+		p.linef("%d of %s answered, asked by %s", len(v.Hosts), phrase.Count(hosts, "host"), v.By)
 	}
 	parts := []string{
-		p.paint(some(styleBad, n[doctor.Error]), count(n[doctor.Error], "error")),
-		p.paint(some(styleWarn, n[doctor.Warning]), count(n[doctor.Warning], "warning")),
-		count(n[doctor.Note], "note"),
+		p.paint(some(styleBad, n[doctor.Error]), phrase.Count(n[doctor.Error], "error")),
+		p.paint(some(styleWarn, n[doctor.Warning]), phrase.Count(n[doctor.Warning], "warning")),
+		phrase.Count(n[doctor.Note], "note"),
 	}
 	more := ""
 	if k := n[doctor.OK]; k > 0 && !p.wide {
-		more = "; " + count(k, "question") + " answered well (-o wide)"
+		more = "; " + phrase.Count(k, "question") + " answered well (-o wide)"
 	}
 	p.linef("%s%s", strings.Join(parts, ", "), more)
 }
@@ -190,7 +191,7 @@ func byQuestion(all []doctor.Finding) []doctor.Finding {
 		if n < 0 {
 			n = len(all)
 		}
-		out = append(out, byName(all[:n], func(f *doctor.Finding) ft.HostID { return f.Host })...)
+		out = append(out, phrase.ByName(all[:n], func(f *doctor.Finding) ft.HostID { return f.Host })...)
 		all = all[n:]
 	}
 	return out

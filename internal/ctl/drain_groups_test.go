@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
@@ -21,13 +22,13 @@ func TestDrainWithMembersOfGroups(t *testing.T) {
 		says   string
 	}{
 		{name: "it leaves"},
-		{name: "it is pinned", pinned: "pg-2", code: exitFailed, says: "pg-2 of group db stays on host-2: it is pinned"},
+		{name: "it is pinned", pinned: "pg-2", code: exit.Failed, says: "pg-2 of group db stays on host-2: it is pinned"},
 		{name: "another one is pinned", pinned: "pg-1"},
-		{name: "the other rack has a member", change: func(s *ft.Snapshot) { s.Hosts[2].State = ft.StateDead }, code: exitFailed,
+		{name: "the other rack has a member", change: func(s *ft.Snapshot) { s.Hosts[2].State = ft.StateDead }, code: exit.Failed,
 			says: "pg-2 of group db stays on host-2: on every other open host, one failure would take too many of the group's members"},
-		{name: "there is no room", change: func(s *ft.Snapshot) { s.Hosts[2].Free.CPU = 0 }, code: exitFailed,
+		{name: "there is no room", change: func(s *ft.Snapshot) { s.Hosts[2].Free.CPU = 0 }, code: exit.Failed,
 			says: "pg-2 of group db stays on host-2: no host has room for it; host-3 has the most: cpu 1 short"},
-		{name: "all others are closed", change: func(s *ft.Snapshot) { s.Hosts[0].Cordoned, s.Hosts[2].Cordoned = true, true }, code: exitFailed,
+		{name: "all others are closed", change: func(s *ft.Snapshot) { s.Hosts[0].Cordoned, s.Hosts[2].Cordoned = true, true }, code: exit.Failed,
 			says: "pg-2 of group db stays on host-2: no other host is open"},
 		{name: "it does not run", down: "shut-off"},
 	} {

@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -117,7 +119,7 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	} else {
 		v, drillErr := planner.Drill(s, args, o)
 		if drillErr != nil {
-			return &failure{code: exitUsage, text: drillErr.Error()}
+			return exit.New(exit.Usage, drillErr.Error(), "")
 		}
 		outage(&v)
 		err, ok = d.print(v, func(p *page) { p.drill(&v, is.Failover) }), v.OK()
@@ -131,9 +133,9 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 // drill prints the consequences of losing some fault domains.
 func (p *page) drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	s := &v.Summary
-	p.parf(4, "DRILL %s: %s: %s", strings.Join(v.Domains, " and "), fail(len(v.Hosts)), someHosts(inOrder(v.Hosts)))
+	p.parf(4, "DRILL %s: %s: %s", strings.Join(v.Domains, " and "), phrase.CountOf(len(v.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(v.Hosts)))
 	if len(v.Unsure) > 0 {
-		p.parf(4, "%s: %s may fail, too: a label is missing that would tell (see ftctl doctor)", p.paint(styleWarn, "UNCLEAR"), someHosts(inOrder(v.Unsure)))
+		p.parf(4, "%s: %s may fail, too: a label is missing that would tell (see ftctl doctor)", p.paint(styleWarn, "UNCLEAR"), phrase.SomeHosts(phrase.InOrder(v.Unsure)))
 	}
 	p.linef("")
 	for _, g := range v.Groups {
@@ -153,11 +155,11 @@ func (p *page) drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 		} else if s.LostUnprotected > 0 {
 			text += fmt.Sprintf(", or the only one (%d)", s.LostUnprotected)
 		}
-		p.parf(4, "%s: %s: %s", p.paint(styleLoud, "SERVICE IS LOST"), count(s.Lost, "pair"), text)
+		p.parf(4, "%s: %s: %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(s.Lost, "pair"), text)
 	} else {
 		p.parf(4, "%s", p.paint(styleGood, "NO SERVICE IS LOST"))
 	}
-	p.parf(4, "%s over to the secondary, %s the secondary, %s not touched", goes(s.LosePrimary), loses(s.LoseSecondary), is(s.Unharmed, "pair"))
+	p.parf(4, "%s over to the secondary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair goes", "pairs go"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
 	p.afterwards(v.Outage, f)
 	if s.Unclear > 0 {
 		p.parf(4, "%s: %s in conflict, or without a primary that is seen", p.paint(styleWarn, "UNCLEAR"), is(s.Unclear, "pair"))
@@ -180,7 +182,7 @@ func (p *page) missing(what string, all []planner.HostRoom, total ft.Resources) 
 		return
 	}
 	text := make([]string, len(all))
-	for i, x := range byName(all, func(x *planner.HostRoom) ft.HostID { return x.Host }) {
+	for i, x := range phrase.ByName(all, func(x *planner.HostRoom) ft.HostID { return x.Host }) {
 		text[i] = fmt.Sprintf("%s more on %s", demandText(x.Room), x.Host)
 	}
 	p.parf(8, "    missing%s: %s", what, strings.Join(text, "; "))
@@ -213,7 +215,7 @@ func (p *page) drillPairs(all []planner.DrillPair) {
 		}
 		return 3
 	}
-	sorted := byName(all, func(d *planner.DrillPair) string { return d.Pair })
+	sorted := phrase.ByName(all, func(d *planner.DrillPair) string { return d.Pair })
 	slices.SortStableFunc(sorted, func(a, b planner.DrillPair) int { return cmp.Compare(rank(a), rank(b)) })
 	g := p.grid("PAIR", "LOSES", "RUNS ON", "NEW SECONDARY ON", "AFTER", "WHY NOT")
 	g.rights("AFTER")
@@ -236,7 +238,7 @@ func (p *page) drillPairs(all []planner.DrillPair) {
 	}
 	g.end()
 	if hidden > 0 {
-		p.parf(4, "and %s that can be protected again or are no worse: -o wide lists all", count(hidden, "more pair"))
+		p.parf(4, "and %s that can be protected again or are no worse: -o wide lists all", phrase.Count(hidden, "more pair"))
 	}
 }
 
@@ -273,7 +275,7 @@ func (p *page) survey(v *planner.Survey) {
 	}
 	g.spares(zero...)
 	hidden := 0
-	drills := byName(v.Drills, func(d *planner.DrillResult) string { return d.Domains[0] })
+	drills := phrase.ByName(v.Drills, func(d *planner.DrillResult) string { return d.Domains[0] })
 	for i := range drills {
 		d := &drills[i]
 		if !p.wide && len(v.Drills) > pairsMax && d.OK() && d.Domains[0] != v.Worst {
@@ -284,7 +286,7 @@ func (p *page) survey(v *planner.Survey) {
 	}
 	g.end()
 	if hidden > 0 {
-		p.parf(4, "and %s whose loss does no harm: -o wide lists all", count(hidden, "more domain"))
+		p.parf(4, "and %s whose loss does no harm: -o wide lists all", phrase.Count(hidden, "more domain"))
 	}
 }
 
@@ -298,41 +300,6 @@ func (p *page) surveyRow(g *grid, d *planner.DrillResult) {
 	g.row(d.Domains[0], strconv.Itoa(len(d.Hosts)), strconv.Itoa(s.LosePrimary), strconv.Itoa(s.LoseSecondary),
 		p.paint(some(styleLoud, s.Lost), strconv.Itoa(s.Lost)), p.paint(some(styleLoud, len(d.Groups)), strconv.Itoa(len(d.Groups))), p.paint(some(styleWarn, s.Unclear), strconv.Itoa(s.Unclear)),
 		p.paint(some(styleBad, s.NotProtected), again), within)
-}
-
-// someHosts names the first few of many hosts.
-func someHosts(all []ft.HostID) string {
-	const most = 4
-	names := make([]string, 0, most)
-	for _, h := range all[:min(most, len(all))] {
-		names = append(names, string(h))
-	}
-	text := strings.Join(names, ", ")
-	if len(all) > most {
-		text += fmt.Sprintf(" and %d more", len(all)-most)
-	}
-	return text
-}
-
-func fail(n int) string {
-	if n == 1 {
-		return "1 host fails"
-	}
-	return fmt.Sprintf("%d hosts fail", n)
-}
-
-func goes(n int) string {
-	if n == 1 {
-		return "1 pair goes"
-	}
-	return fmt.Sprintf("%d pairs go", n)
-}
-
-func loses(n int) string {
-	if n == 1 {
-		return "1 loses"
-	}
-	return fmt.Sprintf("%d lose", n)
 }
 
 // seconds formats a time for people: 0.4s, 12s, 3m20s.

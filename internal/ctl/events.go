@@ -2,16 +2,13 @@ package ctl
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 var eventKinds = []string{"leader", "plan", "move", "operator", "pair", "failover"}
@@ -56,66 +53,34 @@ the leader changes or the connection breaks. -o json prints one event per line.`
 // tail prints events. With --follow, a stream that breaks is opened again after the last event, for as long as it
 // takes.
 func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
-	wait, heard, told := reconnectMin, false, false
-	for {
+	var backoff workflow.Backoff
+	for told := false; ; {
 		var broken error
 		for e, err := range c.Events(ctx, f) {
 			if broken = err; err != nil {
 				break
 			}
-			if err := a.event(e); err != nil {
+			if err := a.Stream(e, func(p *page) { p.event(e) }); err != nil {
 				return err
 			}
 			f.After, f.Since = e.Seq, 0
-			heard, wait, told = true, reconnectMin, false
+			backoff, told = workflow.Backoff{}, false
 		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case broken == nil || !f.Follow || final(broken):
+		case broken == nil || !f.Follow || workflow.Final(broken):
 			return broken
-		case !heard && f.After == 0 && !unavailableNow(broken):
+		case f.After == 0 && !ft.HasCode(broken, ft.FaultUnavailable): // it has never worked
 			return broken
-		}
-		if !told && wait > reconnectMin { // a change of leader takes longer than one attempt, and is not worth a message
-			_ = tellf(a.o.Stderr, "ftctl: %v: trying again\n", broken)
+		case !told && backoff.Tries > 0: // a change of leader takes longer than one attempt, and is not worth a message
+			a.Warn("%v: trying again", broken)
 			told = true
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(wait):
+		if err := backoff.Wait(ctx); err != nil {
+			return err
 		}
-		wait = min(2*wait, reconnectMax)
 	}
-}
-
-// unavailableNow reports whether a later attempt may succeed.
-func unavailableNow(err error) bool {
-	var f *ft.Fault
-	return errors.As(err, &f) && f.Code == ft.FaultUnavailable
-}
-
-// object prints one object of a stream, for programs.
-func (a *app) object(v any) error {
-	b, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Errorf("encode as %v: %w", a.format, err)
-	}
-	if a.format == formatYAML {
-		b = append([]byte("--- "), b...) // JSON is also YAML
-	}
-	return a.write(append(b, '\n'))
-}
-
-// event prints one event: as a line for people, as an object for programs.
-func (a *app) event(e ft.Event) error {
-	if !a.format.text() {
-		return a.object(e)
-	}
-	p := a.page(a.o.Stdout)
-	p.event(e)
-	return a.write(p.Bytes())
 }
 
 func (p *page) event(e ft.Event) {

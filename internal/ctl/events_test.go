@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -194,7 +195,7 @@ func TestCancelByTheFirstLetters(t *testing.T) {
 
 func TestHistoryOfAPairThatIsMisspelt(t *testing.T) {
 	c := &fake{history: wire.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}, {Pair: "vm-2"}}}}}
-	if got := ftctl(t.Context(), c, "history", "vm1"); got.code != exitUsage || !strings.Contains(got.stderr, "did you mean vm-1?") {
+	if got := ftctl(t.Context(), c, "history", "vm1"); got.code != exit.Usage || !strings.Contains(got.stderr, "did you mean vm-1?") {
 		t.Errorf("exit %d, %s", got.code, got.stderr)
 	}
 }

@@ -10,8 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -48,7 +50,7 @@ func (a *app) explainCommand() *cobra.Command {
 		}
 		o, err := planner.OptionsOf(s.Policy, request)
 		if err != nil {
-			return &failure{code: exitUsage, text: err.Error()}
+			return exit.New(exit.Usage, err.Error(), "")
 		}
 		pair, err := pairNamed(fdmatrix.Status(s), args[0])
 		if err != nil {
@@ -56,7 +58,7 @@ func (a *app) explainCommand() *cobra.Command {
 		}
 		e, err := planner.Explain(s, pair, o)
 		if err != nil {
-			return &failure{code: exitUsage, text: err.Error()}
+			return exit.New(exit.Usage, err.Error(), "")
 		}
 		if err := a.print(e, func(p *page) { p.explanation(&e) }); err != nil {
 			return err
@@ -159,7 +161,7 @@ func (p *page) candidates(all []planner.Candidate, goal ft.HostID) {
 	g.rights("RANK", "RA")
 	short := !p.wide && len(all) > candidatesMax
 	var rest []planner.Candidate
-	all = byName(all, func(c *planner.Candidate) ft.HostID { return c.Host })
+	all = phrase.ByName(all, func(c *planner.Candidate) ft.HostID { return c.Host })
 	slices.SortStableFunc(all, func(a, b planner.Candidate) int { return cmp.Compare(uint(a.Rank-1), uint(b.Rank-1)) }) // rank 0 comes last
 	for _, c := range all {
 		if short && c.Host != goal && (c.Rank == 0 || c.Rank > candidatesFirst) {
@@ -210,7 +212,7 @@ func (p *page) candidatesInShort(rest []planner.Candidate) {
 		}
 		last = max(last, c.Excluded)
 	}
-	p.linef("and %s (-o wide lists all):", count(len(rest), "more host"))
+	p.linef("and %s (-o wide lists all):", phrase.Count(len(rest), "more host"))
 	for e := ft.ExcludedNot; e <= last; e++ {
 		switch n := number[e]; {
 		case n == 0:

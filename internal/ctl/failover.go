@@ -3,23 +3,18 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
-
-// lookEvery is how often the progress of a failover, or of a new pair, is checked.
-const lookEvery = 500 * time.Millisecond
-
-// failoverWithin limits the wait for a failover that has begun. Promotions that are not answered are repeated, and a
-// failover ends by itself if its host is lost.
-const failoverWithin = 2 * time.Minute
 
 const failoverLong = `Use this when a primary's host is lost. A mirrored guest boots from the copy of its
 disks. A COLO guest continues with its memory, disks and TCP connections. For a
@@ -60,61 +55,109 @@ primary a standby and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
 	var request wire.FailoverRequest
-	var all, yes, dry bool
+	all := false
 	c := &cobra.Command{
 		Use:     "failover PAIR | --all [HOST|LEVEL=NAME]",
 		Short:   "Start a pair's secondary in place of its lost primary",
 		Long:    failoverLong,
 		Example: "  ftctl failover web\n  ftctl failover web --force --reason 'host-a was switched off'\n  ftctl failover --all\n  ftctl failover --all rack=fd2 --yes",
-		Args:    pairOrAll(&all),
+		Args:    oneOrAll("PAIR", &all),
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVar(&all, "all", false, "fail over all lost primaries, or those of one host or fault domain")
-	f.BoolVarP(&yes, "yes", "y", false, "do not ask")
-	f.BoolVar(&dry, "dry-run", false, "show what would be done, and change nothing")
+	a.yesFlag(c)
+	a.dryFlag(c)
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
 	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if there is no current one: writes are lost")
 	f.StringVar(&request.Reason, "reason", "", "`WHY`, shown in the events")
-	return a.runs(c, func(ctx context.Context, args []string) error {
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
-		request.By = a.o.By
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) (err error) {
 		if all && request.Outdated {
-			return &failure{exitUsage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover PAIR --outdated --dry-run"}
+			return exit.New(exit.Usage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover PAIR --outdated --dry-run")
 		}
 		if all {
-			p := failoverAll{app: a, how: request, yes: yes, dry: dry}
-			return p.run(ctx, strings.Join(args, ""))
+			return a.failoverAll(ctx, a.runner(cl), strings.Join(args, ""), request)
 		}
 		s, _ := cl.Status(ctx) // a failover does not depend on it
 		if request.Pair, err = pairNamed(s, args[0]); err != nil {
 			return err
 		}
-		a.noteFailover(s, request.Pair)
-		if dry {
-			return a.dryFailover(ctx, cl, request)
+		if p := workflow.PairOf(s, request.Pair); p != nil {
+			a.runner(cl).NoteLeaving(*p)
 		}
-		if err := a.lookFirst(ctx, cl, request, yes); err != nil {
-			return err
-		}
-		began, err := cl.StartFailover(ctx, request)
-		if ft.UnknownField(err) == "outdated" {
-			return &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for --outdated: upgrade it"}
-		}
-		if err != nil {
-			return err
-		}
-		v, err := a.failedOver(ctx, cl, began)
-		if err != nil {
-			return err
-		}
-		return a.print(v, func(p *page) { p.failedOver(v) })
+		return a.failover(ctx, cl, request)
 	})
+}
+
+// failover fails one pair over. It first says what that changes or loses. If the primary may still run, it tells a person
+// what to check, and asks. Scripts are not asked: their author has decided.
+func (a *app) failover(ctx context.Context, cl Cluster, r wire.FailoverRequest) error {
+	v, err := cl.FailoverStatus(ctx, r.Pair)
+	switch {
+	case err != nil:
+		return err
+	case a.dry && v.Refusal(r) != nil:
+		return v.Refusal(r)
+	case a.dry:
+		return a.print(v, func(p *page) { p.wouldFailOver(v, r) })
+	case !v.Record.Failing() && v.Refusal(r) == nil: // if it is refused, the leader says why
+		asks, is := !a.Yes && terminal(a.Stdin), v.For(r)
+		for _, text := range cautions(is, asks) {
+			a.Say("%s.", text)
+		}
+		a.Yes = !asks || is.Look == "" && is.Changes == ""
+		if err := a.ask(ctx, notDone, "Start %s on %s?", r.Pair, is.To); err != nil {
+			return err
+		}
+	}
+	if v, err = a.runner(cl).Failover(ctx, r); err != nil {
+		return err
+	}
+	return a.print(v, func(p *page) { p.failedOver(v) })
+}
+
+type takeoversAnswer struct {
+	Version int                 `json:"version"`
+	Pairs   []workflow.Takeover `json:"pairs"` // the pairs whose primary's host is lost, sorted by name
+}
+
+func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string, request wire.FailoverRequest) error {
+	all, err := r.LostPrimaries(ctx, target, request)
+	if err != nil {
+		return err
+	}
+	if len(all) == 0 {
+		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no pair has lost its primary's host")
+	}
+	a.Show(func(p *page) { p.takeovers(all) })
+	if a.dry {
+		return a.Result(takeoversAnswer{1, all}, dryRunEnds)
+	}
+	good := func() int {
+		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.Why != "" }))
+	}
+	if good() > 0 {
+		if err := a.ask(ctx, notDone, "Fail %s over?", phrase.Count(good(), "pair")); err != nil {
+			return err
+		}
+	}
+	r.FailoverAll(ctx, all, request)
+	err = a.print(takeoversAnswer{1, all}, func(p *page) {
+		for _, t := range all {
+			if t.Why == "" {
+				p.linef("%s serves on %s", t.Pair, t.To)
+			} else {
+				p.linef("%s was not failed over: %s", t.Pair, t.Why)
+			}
+		}
+		p.linef("%d of %s failed over; ftctl protect --all gives them new secondaries", good(), phrase.Count(len(all), "pair"))
+	})
+	if err = cmp.Or(err, ctx.Err()); err != nil || good() == len(all) {
+		return err
+	}
+	return exit.New(exit.Failed, phrase.CountOf(len(all)-good(), "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
 }
 
 func (p *page) failedOver(v wire.FailoverView) {
@@ -127,51 +170,6 @@ func (p *page) failedOver(v wire.FailoverView) {
 	p.linef("it has no secondary until one is made: ftctl protect %s", v.Pair)
 }
 
-// failedOver waits until a failover has ended. For a replicated pair this takes as long as its promotion, which has a
-// timeout on its host. For a switch it depends on the size of the guest's memory.
-func (a *app) failedOver(ctx context.Context, cl Cluster, v wire.FailoverView) (wire.FailoverView, error) {
-	if f := v.Record.Failover; f == nil || !f.Replicated && !f.Switch {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, failoverWithin)
-		defer cancel()
-	}
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	for {
-		if f := v.Record.Failover; f != nil && f.Phase != ft.FailoverIntent {
-			if f.Phase == ft.FailoverFailed {
-				what := fmt.Sprintf("the failover of %s to %s failed: %s", v.Pair, f.To, f.Detail)
-				if f.Switch {
-					what = fmt.Sprintf("%s stays on %s: %s", v.Pair, f.From, f.Detail)
-				}
-				return v, &failure{exitFailed, what, "ftctl status shows the state of the pair"}
-			}
-			return v, nil
-		}
-		select {
-		case <-ctx.Done():
-			if v.Trouble != "" {
-				return v, &failure{exitUnavailable, fmt.Sprintf("%s does not start on %s: %s", v.Pair, v.Record.Failover.To, v.Trouble), "repair the cause there: the leader keeps trying"}
-			}
-			return v, &failure{exitUnavailable, fmt.Sprintf("the failover of %s has begun; its result is not known", v.Pair), "ftctl events --kind failover"}
-		case <-tick.C:
-		}
-		next, err := cl.FailoverStatus(ctx, v.Pair)
-		switch {
-		case err == nil:
-			v = next
-		case !passing(err):
-			return v, err
-		}
-	}
-}
-
-// passing reports whether an error may go away soon, such as that no leader is known.
-func passing(err error) bool {
-	var f *ft.Fault
-	return !errors.As(err, &f) || f.Code == ft.FaultUnavailable
-}
-
 const drillPairLong = `Tests a failover and the protection afterwards on a healthy COLO pair. The primary is
 paused, and the secondary takes over with its memory, disk and TCP connections. Then the
 old primary is ended, and the pair gets a new secondary.
@@ -181,7 +179,6 @@ until the drill has ended. If the secondary does not take over, the old primary
 continues. The drill is refused if the pair is not protected or is being moved.`
 
 func (a *app) drillPairCommand() *cobra.Command {
-	var how carry
 	c := &cobra.Command{
 		Use:     "pair PAIR",
 		Short:   "Test the failover of a COLO pair with the real guest",
@@ -191,19 +188,13 @@ func (a *app) drillPairCommand() *cobra.Command {
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
-	c.Flags().BoolVarP(&how.yes, "yes", "y", false, "do not ask")
-	return a.runs(c, func(ctx context.Context, args []string) error {
-		how.wait = true
-		return a.drillPair(ctx, args[0], how)
-	})
+	a.yesFlag(c)
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error { return a.drillPair(ctx, cl, args[0]) })
 }
 
-func (a *app) drillPair(ctx context.Context, pair string, how carry) error {
-	cl, err := a.cluster()
+func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
+	pair, err := askPairNamed(ctx, cl, name)
 	if err != nil {
-		return err
-	}
-	if pair, err = askPairNamed(ctx, cl, pair); err != nil {
 		return err
 	}
 	v, err := cl.FailoverStatus(ctx, pair)
@@ -215,35 +206,69 @@ func (a *app) drillPair(ctx context.Context, pair string, how carry) error {
 		to = v.Record.Failover.To
 	}
 	if to == "" {
-		return &failure{exitRefused, fmt.Sprintf("no drill of %s: %s", pair, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair: see ftctl status"}
+		return exit.New(exit.Refused, fmt.Sprintf("no drill of %s: %s", pair, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair: see ftctl status")
 	}
-	text := fmt.Sprintf("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.\nIt pauses for a moment, and is unprotected until the new secondary is ready.\n", pair, place1(v), to)
-	if err := tellf(a.people(), "%s", text); err != nil {
-		return fmt.Errorf("write what is done: %w", err)
-	}
-	if !how.yes {
-		if err := a.confirm(ctx, "Fail it over?", "nothing was done", "--yes does it without asking"); err != nil {
-			return err
-		}
-	}
-	began, err := cl.StartFailover(ctx, wire.FailoverRequest{Pair: pair, Drill: true, By: a.o.By, Reason: "drill"})
-	if err != nil {
+	a.Say("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.", pair, cmp.Or(v.Record.Host, "its host"), to)
+	a.Say("It pauses for a moment, and is unprotected until the new secondary is ready.")
+	if err := a.ask(ctx, notDone, "Fail it over?"); err != nil {
 		return err
 	}
-	v, err = a.failedOver(ctx, cl, began)
-	if err != nil {
+	r := a.runner(cl)
+	if v, err = r.Failover(ctx, wire.FailoverRequest{Pair: pair, Drill: true, Reason: "drill"}); err != nil {
 		return err
 	}
-	if err := tellf(a.people(), "%s serves on %s\n", pair, v.Record.Failover.To); err != nil {
-		return err
-	}
-	return a.giveSecondary(ctx, cl, wire.ProtectWish{Pair: pair}, carry{yes: true, wait: true})
+	a.Say("%s serves on %s", pair, v.Record.Failover.To)
+	return r.AddSecondary(ctx, wire.ProtectWish{Pair: pair})
 }
 
-// place1 returns where a pair serves, according to the ledger and the marks.
-func place1(v wire.FailoverView) ft.HostID {
-	if v.Record.Host != "" {
-		return v.Record.Host
+// wouldFailOver prints the dry run of a failover that the leader would not refuse.
+func (p *page) wouldFailOver(v wire.FailoverView, r wire.FailoverRequest) {
+	unready := v.Protection != nil && v.Protection.Unready != "" && !v.UsesOutdated(r)
+	v = v.For(r)
+	p.linef("%s would be failed over to %s", r.Pair, v.To)
+	for _, text := range cautions(v, true) {
+		p.parf(4, "%s.", text)
 	}
-	return "its host"
+	if unready {
+		p.parf(4, "%s: the failover may fail: %s.", r.Pair, v.Protection.Unready)
+	}
+	p.linef(dryRunEnds)
+}
+
+// cautions lists what a failover changes and, if look is true, what to check before.
+func cautions(v wire.FailoverView, look bool) (all []string) {
+	if v.Changes != "" {
+		all = append(all, v.Pair+": "+v.Changes)
+	}
+	if look && v.Look != "" {
+		all = append(all, v.Look)
+	}
+	return all
+}
+
+func (p *page) takeovers(all []workflow.Takeover) {
+	g := p.grid("PAIR", "LOST WITH", "CONTINUES ON", "WHY NOT")
+	for _, t := range all {
+		to := string(t.To)
+		if t.Why != "" {
+			to = p.paint(styleBad, "nowhere")
+		}
+		g.row(t.Pair, string(t.From), to, t.Why)
+	}
+	g.end()
+	var unsure []ft.HostID
+	for _, t := range all {
+		for _, note := range t.Notes {
+			p.linef("%s: %s", t.Pair, note)
+		}
+		if t.Why == "" && t.Changes != "" {
+			p.linef("%s: %s.", t.Pair, t.Changes)
+		}
+		if t.Why == "" && t.Look != "" && !slices.Contains(unsure, t.From) {
+			unsure = append(unsure, t.From)
+		}
+	}
+	for _, h := range phrase.InOrder(unsure) {
+		p.linef("First check whether %s has power, and whether its guests answer their clients: if only the agent is dead, they may still run. If %s has a fence device, use ftctl fence %s to be certain.", h, h, h)
+	}
 }

@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 // A failover says beforehand what it changes or loses: in its refusal, its dry run, and when it is carried out.
@@ -22,14 +24,14 @@ func TestAFailoverSaysWhatItChanges(t *testing.T) {
 		says   string
 		begins bool
 	}{
-		{args: "web --dry-run", is: off, code: exitRefused, says: starts},
+		{args: "web --dry-run", is: off, code: exit.Refused, says: starts},
 		{args: "web --dry-run --force", is: off, says: "web would be failed over to host-b\nweb: " + starts},
 		{args: "web --force --yes", is: off, says: starts, begins: true},
-		{args: "web --dry-run --force", is: old, code: exitRefused, says: "ftctl failover web --outdated starts it; " + lacks},
+		{args: "web --dry-run --force", is: old, code: exit.Refused, says: "ftctl failover web --outdated starts it; " + lacks},
 		{args: "web --dry-run --outdated", is: old, says: "web would be failed over to host-c\nweb: " + lacks},
 		{args: "web --outdated", is: old, says: lacks, begins: true},
 		{args: "web --dry-run", is: unready, says: "web: the failover may fail: " + cannot},
-		{args: "--all --outdated", is: old, code: exitUsage, says: "takes one pair"},
+		{args: "--all --outdated", is: old, code: exit.Usage, says: "takes one pair"},
 	} {
 		inTime(t, func(t *testing.T) {
 			c := &fake{standing: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
@@ -49,7 +51,7 @@ func TestAnUnreadyReplicaIsShown(t *testing.T) {
 		Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: why, Unready: why},
 	}
 	s := ft.Status{Pairs: []ft.PairLine{web}}
-	if _, err := mayTrade(s, "web"); err == nil || !strings.Contains(err.Error(), why) {
+	if err := workflow.MaySwitch(web); err == nil || !strings.Contains(err.Error(), why) {
 		t.Errorf("switch: %v", err)
 	}
 	for range pairsMax {

@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 // twoMoves is a plan of two moves.
@@ -130,8 +131,8 @@ func TestWhatTheLeaderStillDoesIsTold(t *testing.T) {
 	}{
 		{"it finds another way", 30 * time.Second, true, 0, "1 move done, 1 failed; plan p-2 continues with the rest: 2 moves\n", "", 30 * time.Second},
 		{"it has not yet", 0, true, 1, "1 move done, 1 failed; waiting for the leader to find another way for the rest\n",
-			"1 of 2 moves not made yet\nftctl: hint: the leader makes another plan for the rest as soon as it can, until ", retryWithin},
-		{"it does not try", 0, false, 1, "", "1 of 2 moves not made\nftctl: hint: when the cause is gone, ftctl rebalance plans again from what is there now\n", nextWithin},
+			"1 of 2 moves not made yet\nftctl: hint: the leader makes another plan for the rest as soon as it can, until ", 35 * time.Second},
+		{"it does not try", 0, false, 1, "", "1 of 2 moves not made\nftctl: hint: when the cause is gone, ftctl rebalance plans again from what is there now\n", 3 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -291,9 +292,9 @@ func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
 }
 
 func TestWriteErrorEndsTheWatching(t *testing.T) {
-	a := &app{target: Target{Timeout: time.Second}}
 	f := &fake{follow: streams([]wire.RunView{at(ft.RunRunning, moving, waiting, 1), at(ft.RunDone, done, done, 0)})}
-	if _, err := a.follow(t.Context(), f, "p-1", &lines{to: full{}, say: step.line}); !errors.Is(err, errFull) {
+	r := workflow.Runner{Cluster: f, Timeout: time.Second}
+	if _, err := r.Follow(t.Context(), "p-1", newApp(Options{Stdout: full{}}).Progress()); !errors.Is(err, errFull) {
 		t.Errorf("got %v, want %v", err, errFull)
 	}
 }

@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -88,7 +90,7 @@ is moved, started or stopped. A member may also belong to a pair.`,
 }
 
 func (a *app) groupUnsetCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.online(&cobra.Command{
 		Use:   "unset NAME",
 		Short: "Remove a group; its guests keep running",
 		Long: `Removes the group from its members' metadata. The guests keep running, and those that
@@ -96,18 +98,14 @@ belong to a pair stay in it.`,
 		Example:           "  ftctl group unset db",
 		Args:              oneArg("NAME"),
 		ValidArgsFunction: a.complete(groupNames),
-	}, func(ctx context.Context, args []string) error {
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, cl Cluster, args []string) error {
 		if err := cl.UnsetGroup(ctx, args[0]); err != nil {
 			return err
 		}
 		v := struct {
 			Unset string `json:"unset"`
 		}{args[0]}
-		return a.print(v, func(p *page) { p.linef("group %s is removed; its guests keep running", args[0]) })
+		return a.Result(v, fmt.Sprintf("group %s is removed; its guests keep running", args[0]))
 	})
 }
 
@@ -178,19 +176,19 @@ each fault domain would stop and leave.`,
 			}
 			names = append(names, g.Name)
 		}
-		return &failure{exitUsage, fmt.Sprintf("no group %q", args[0]), text.Suggest(args[0], names, "ftctl group list shows them")}
+		return exit.New(exit.Usage, fmt.Sprintf("no group %q", args[0]), text.Suggest(args[0], names, "ftctl group list shows them"))
 	})
 }
 
 // groups prints the table of all groups.
 func (p *page) groups(all []ft.GroupLine) {
 	g := p.grid("GROUP", "KEEP", "MEMBERS", "STATUS", "WHY")
-	for _, l := range byName(all, func(l *ft.GroupLine) string { return l.Name }) {
+	for _, l := range phrase.ByName(all, func(l *ft.GroupLine) string { return l.Name }) {
 		var at []string
 		for _, m := range l.Members {
 			at = append(at, m.Domain)
 		}
-		g.row(l.Name, fmt.Sprintf("%d of %d", l.Keep, len(l.Members)), strings.Join(inOrder(at), ", "), p.paint(statusStyle(l.Status), l.Status.String()), l.Reason)
+		g.row(l.Name, fmt.Sprintf("%d of %d", l.Keep, len(l.Members)), strings.Join(phrase.InOrder(at), ", "), p.paint(statusStyle(l.Status), l.Status.String()), l.Reason)
 	}
 	g.end()
 }
@@ -206,7 +204,7 @@ func (p *page) group(l *ft.GroupLine) {
 	}
 	p.linef("")
 	g := p.grid("MEMBER", "HOST", "FAULT DOMAIN", "NOTE")
-	for _, m := range byName(l.Members, func(m *ft.GroupMemberLine) string { return m.Domain }) {
+	for _, m := range phrase.ByName(l.Members, func(m *ft.GroupMemberLine) string { return m.Domain }) {
 		var notes []string
 		if m.Why != "" {
 			notes = append(notes, m.Why)
@@ -223,7 +221,7 @@ func (p *page) group(l *ft.GroupLine) {
 	p.linef("")
 	t := p.grid("LOSS OF", "TAKES", "LEAVES")
 	t.rights("TAKES", "LEAVES")
-	for _, x := range byName(l.Losses, func(x *ft.GroupLoss) string { return x.Domain }) {
+	for _, x := range phrase.ByName(l.Losses, func(x *ft.GroupLoss) string { return x.Domain }) {
 		t.row(x.Domain, strconv.Itoa(x.Takes), p.paint(some(styleBad, max(0, l.Keep-x.Leaves)), strconv.Itoa(x.Leaves)))
 	}
 	t.end()
@@ -249,32 +247,7 @@ func (p *page) groupsInShort(all []ft.GroupLine) {
 	if len(bad) > 0 {
 		p.groups(bad)
 	}
-	p.linef("%s are compliant: ftctl group list", countOf(len(all)-len(bad), "group", "groups"))
-}
-
-// without counts the members of a group that run on hosts, those of them that are in no pair, and the members that run
-// elsewhere.
-func without(g *ft.GroupLine, hosts []ft.HostID) (there, single, left int) {
-	for _, m := range g.Members {
-		switch {
-		case !m.Runs:
-		case !slices.Contains(hosts, m.Host):
-			left++
-		default:
-			if there++; m.Pair == "" {
-				single++
-			}
-		}
-	}
-	return there, single, left
-}
-
-// sparesGroups reports whether enough members of each group keep running while hosts are away.
-func sparesGroups(groups []ft.GroupLine, hosts []ft.HostID) bool {
-	return !slices.ContainsFunc(groups, func(g ft.GroupLine) bool {
-		there, _, left := without(&g, hosts)
-		return there > 0 && left < g.Keep
-	})
+	p.linef("%s are compliant: ftctl group list", phrase.CountOf(len(all)-len(bad), "group", "groups"))
 }
 
 // groupOutcomes prints what a plan does for groups, and what remains.
@@ -283,7 +256,7 @@ func (p *page) groupOutcomes(all []ft.GroupOutcome) {
 		return
 	}
 	p.linef("\n%s", p.paint(styleHead, "GROUPS"))
-	for _, g := range byName(all, func(g *ft.GroupOutcome) string { return g.Name }) {
+	for _, g := range phrase.ByName(all, func(g *ft.GroupOutcome) string { return g.Name }) {
 		p.parf(4, "%s: %v → %s", g.Name, g.Before, p.paint(statusStyle(g.After), g.After.String()))
 		if g.Reason != "" {
 			p.parf(8, "    %s", g.Reason)

@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
@@ -33,7 +35,7 @@ type historyAnswer struct {
 }
 
 func (a *app) historyCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.online(&cobra.Command{
 		Use:   "history [PAIR]",
 		Short: "Show over time how well guests were protected",
 		Long: `Shows how many pairs were compliant over time, for how long each pair was unprotected,
@@ -42,11 +44,7 @@ changes. With PAIR, it shows that pair and its events.`,
 		Example:           "  ftctl history\n  ftctl history vm-1\n  ftctl history -o json | jq '.pairs[0]'",
 		Args:              maybeArg,
 		ValidArgsFunction: a.complete(pairNames),
-	}, func(ctx context.Context, args []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, args []string) error {
 		h, err := c.History(ctx)
 		if err != nil {
 			return err
@@ -102,7 +100,7 @@ func (v *historyAnswer) only(ctx context.Context, c Cluster, pair string) error 
 	}
 	v.Pairs = slices.DeleteFunc(v.Pairs, func(x ft.PairExposure) bool { return x.Pair != pair })
 	if len(v.Pairs) == 0 {
-		return &failure{exitUsage, fmt.Sprintf("nothing is recorded of a pair %q", pair), text.Suggest(pair, names, "ftctl pairs lists them")}
+		return exit.New(exit.Usage, fmt.Sprintf("nothing is recorded of a pair %q", pair), text.Suggest(pair, names, "ftctl pairs lists them"))
 	}
 	v.Samples, v.Runs, v.Groups = []ft.Sample{}, []ft.RunSummary{}, nil
 	for e, err := range c.Events(ctx, wire.EventFilter{Kinds: []ft.EventKind{ft.EventPair, ft.EventMove, ft.EventFailover}}) {
@@ -171,7 +169,7 @@ func (p *page) samples(all []ft.Sample, now time.Time) {
 			until = all[n].At
 		}
 		c := s.Compliance
-		g.row(clock(s.At), long(int64(until.Sub(s.At)/time.Second)), fmt.Sprint(c.Pairs), fmt.Sprint(c.Compliant), fmt.Sprint(c.NonCompliant), fmt.Sprint(c.Unprotected), fmt.Sprint(c.Unknown))
+		g.row(phrase.Clock(s.At), long(int64(until.Sub(s.At)/time.Second)), fmt.Sprint(c.Pairs), fmt.Sprint(c.Compliant), fmt.Sprint(c.NonCompliant), fmt.Sprint(c.Unprotected), fmt.Sprint(c.Unknown))
 	}
 	g.end()
 	if first > 0 {
@@ -183,7 +181,7 @@ func (p *page) samples(all []ft.Sample, now time.Time) {
 func (p *page) exposures(what string, all []ft.PairExposure) {
 	noun := strings.ToLower(what)
 	rest := 0
-	shown := slices.DeleteFunc(byName(all, func(x *ft.PairExposure) string { return x.Pair }), func(x ft.PairExposure) bool { return x.UnprotectedS+x.NonCompliantS+x.UnknownS == 0 })
+	shown := slices.DeleteFunc(phrase.ByName(all, func(x *ft.PairExposure) string { return x.Pair }), func(x ft.PairExposure) bool { return x.UnprotectedS+x.NonCompliantS+x.UnknownS == 0 })
 	slices.SortStableFunc(shown, worse)
 	good := len(all) - len(shown)
 	if n := len(shown) - historyPairsMax; n > 0 && !p.wide {
@@ -203,7 +201,7 @@ func (p *page) exposures(what string, all []ft.PairExposure) {
 		p.linef("and %d more: -o wide lists all", rest)
 	}
 	if good > 0 {
-		p.linef("%s: never less than compliant", count(good, "other "+noun))
+		p.linef("%s: never less than compliant", phrase.Count(good, "other "+noun))
 	}
 }
 

@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -49,15 +51,15 @@ discovery (file_sd_configs).`,
 		}
 		if len(args) > 0 {
 			if s.Hosts, err = hostsIn(s, args[0]); err != nil {
-				return &failure{code: exitUsage, text: "hosts: " + err.Error()}
+				return exit.New(exit.Usage, "hosts: "+err.Error(), "")
 			}
 		}
-		if a.format == formatDiscovery {
+		if a.Format == formatDiscovery {
 			return a.discover(ctx, s.Hosts)
 		}
 		v := hostsAnswer{s.Version, s.Level, sorted(s.Hosts, &order, hostKeys), s.Controls}
 		return a.print(v, func(p *page) {
-			p.drained = a.drainedOf(ctx, &s)
+			a.explainDrains(ctx, p, &s)
 			p.hosts(sorted(byHost(s.Hosts), &order, hostKeys), s.Controls)
 		})
 	})
@@ -79,9 +81,9 @@ func hostsIn(s ft.Status, place string) ([]ft.HostStatus, error) {
 
 func (p *page) hosts(all []ft.HostStatus, set *ft.Controls) {
 	if set != nil {
-		p.controls(&ft.Controls{Pause: set.Pause}, nil)
+		p.pause(set.Pause)
 		for _, f := range byTarget(set.Forgotten) {
-			p.linef("%s  %s is gone for good%s", p.paint(styleWarn, "FORGOTTEN"), f.Target, stamped(f.Stamped))
+			p.linef("%s  %s is gone for good%s", p.paint(styleWarn, "FORGOTTEN"), f.Target, phrase.Stamp(f.Stamped))
 		}
 	}
 	if len(all) == 0 {
@@ -119,7 +121,7 @@ func (p *page) notes(h ft.HostStatus, set *ft.Controls) string {
 	var n []string
 	cordon, drain := holding(set, h)
 	if set != nil && set.Fence(h.Name) != nil {
-		n = append(n, "switched off"+stamped(set.Fence(h.Name).Stamped))
+		n = append(n, "switched off"+phrase.Stamp(set.Fence(h.Name).Stamped))
 	}
 	if h.Cordoned {
 		n = append(n, cordon)

@@ -2,18 +2,9 @@ package ctl
 
 import (
 	"context"
-	"encoding/base64"
-	"fmt"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
-
-	"ftagent/internal/api"
-	"ftagent/internal/config"
-	"ftagent/internal/ft"
-	"ftagent/internal/pki"
-	"ftagent/internal/wire"
 )
 
 // keysTimeout is the timeout for a request that asks every host several times.
@@ -49,58 +40,11 @@ returns. Nothing changes until all agents are new enough.`,
 		Args: noArgs,
 	}
 	c.Flags().StringSliceVar(&without, "without", nil, "do not wait for these `HOSTS`")
-	return a.runs(c, func(ctx context.Context, _ []string) error {
-		a.target.Timeout = max(a.target.Timeout, keysTimeout)
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
-		var r wire.KeyringRequest
-		for _, h := range without {
-			r.Without = append(r.Without, ft.HostID(h))
-		}
-		is, err := cl.ChangeKeyring(ctx, r)
-		if err != nil {
-			return tooOld(err)
-		}
-		if is.Step == wire.KeySettled {
-			fmt.Fprintln(a.o.Stdout, "All hosts use the new gossip key, and the old one is no longer accepted.")
-			return nil
-		}
-		fmt.Fprintln(a.o.Stdout, "The new gossip key is in use. The old one stays valid until these hosts have the new one:")
-		for _, h := range is.Waits {
-			_ = tellf(a.o.Stdout, "  %s: %s\n", h.Host, h.Error)
-		}
-		return nil
-	})
+	return a.runs(c, func(ctx context.Context, _ []string) error { return a.patientMachine().RotateGossipKey(ctx, without) })
 }
 
-// tooOld explains the error of an agent that does not know a request.
-func tooOld(err error) error {
-	if api.IsTooOld(err) {
-		return &failure{exitRefused, "the agent on this host or on the leader is too old: nothing was changed", "upgrade all agents first; ftctl hosts -o wide"}
-	}
-	return err
-}
-
-// gossipKeys returns the keys that this host uses.
-func gossipKeys(c *config.Config, s *pki.Store) ([][]byte, error) {
-	b, err := os.ReadFile(c.Gossip.KeyFile)
-	var keys [][]byte
-	if err == nil {
-		keys, err = config.Keyring(b)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("gossip.key_file: %w", err)
-	}
-	return s.Ring(keys).Keys, nil
-}
-
-// keyFile returns the content of gossip.key_file for these keys.
-func keyFile(keys [][]byte) []byte {
-	var b []byte
-	for _, k := range keys {
-		b = append(base64.StdEncoding.AppendEncode(b, k), '\n')
-	}
-	return b
+// patientMachine is machine for a command that asks every host several times.
+func (a *app) patientMachine() *machine {
+	a.target.Timeout = max(a.target.Timeout, keysTimeout)
+	return a.machine()
 }

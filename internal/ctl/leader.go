@@ -7,11 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
 func (a *app) leaderCommand() *cobra.Command {
-	c := a.runs(&cobra.Command{
+	c := a.online(&cobra.Command{
 		Use:   "leader",
 		Short: "Show the leader, or choose another one",
 		Long: `Shows which host leads, since which term, and which hosts vote and could lead. The
@@ -19,11 +20,7 @@ leader makes plans and gives orders. Without a leader nothing new starts, but gu
 running migrations continue.`,
 		Example: "  ftctl leader\n  ftctl leader transfer host-c",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, _ []string) error {
 		l, err := c.Leader(ctx)
 		if err != nil {
 			return err
@@ -35,7 +32,7 @@ running migrations continue.`,
 }
 
 func (a *app) transferCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.online(&cobra.Command{
 		Use:   "transfer [HOST]",
 		Short: "Make another voter the leader",
 		Long: `Makes HOST the leader, or the voter that is most up to date. Use this before you work on
@@ -43,11 +40,7 @@ the leader's host. A running plan continues under the new leader.`,
 		Example:           "  ftctl leader transfer\n  ftctl leader transfer host-c",
 		Args:              maybeArg,
 		ValidArgsFunction: a.complete(voterNames),
-	}, func(ctx context.Context, args []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, args []string) error {
 		r := wire.TransferRequest{By: a.o.By}
 		if len(args) > 0 {
 			r.To = ft.HostID(args[0])
@@ -62,7 +55,7 @@ the leader's host. A running plan continues under the new leader.`,
 
 func (p *page) leader(l wire.LeaderInfo) {
 	names := make([]string, len(l.Voters))
-	for i, v := range inOrder(l.Voters) {
+	for i, v := range phrase.InOrder(l.Voters) {
 		names[i] = string(v)
 	}
 	p.linef("%s leads (term %d); voters: %s", l.Leader, l.Term, strings.Join(names, ", "))

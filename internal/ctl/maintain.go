@@ -2,9 +2,7 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -13,22 +11,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/planner"
+	"ftagent/internal/phrase"
+	"ftagent/internal/workflow"
 )
 
-// maintain is one run of the command.
+// maintain is one run of the command, with its flags.
 type maintain struct {
 	*app
-	all, restart, yes bool
-	by, between       string
-	each, reason      string
-	atOnce            int
-	wait              time.Duration
-
-	leader Cluster
-	others []string        // hosts that --host could name instead
-	is     *ft.Maintenance // as last seen
+	all, restart bool
+	by, between  string
+	each, reason string
+	atOnce       int
+	patience     time.Duration
 }
 
 const maintainLong = `Works through the hosts in batches. For each batch it
@@ -74,14 +70,14 @@ func (a *app) maintainCommand() *cobra.Command {
 	f.IntVar(&m.atOnce, "at-once", 0, "work on at most `N` hosts of a fault domain at once (default: 1 by host, else all)")
 	f.StringVar(&m.between, "between", "", "start batches only between these hours, local time: `HH:MM-HH:MM`")
 	f.BoolVar(&m.restart, "restart-guests", false, "let guests that cannot move go down with their host")
-	f.DurationVar(&m.wait, "wait", maintainWait, "stop if a host is not healthy again after this `TIME`")
-	f.BoolVarP(&m.yes, "yes", "y", false, "do not ask")
+	f.DurationVar(&m.patience, "wait", workflow.MaintainWait, "stop if a host is not healthy again after this `TIME`")
+	a.yesFlag(c)
 	reasonFlag(c, &m.reason)
 	c.AddCommand(m.statusCommand(), m.resumeCommand(),
-		m.wordCommand("pause", "Pause the round", `A running program finishes first. Hosts that are being worked on stay closed until
-"ftctl maintain resume".`, m.pause),
-		m.wordCommand("abort", "End the round, and reopen its hosts", `Hosts that are being worked on take guests again, whether the work is done or not. The
-remaining hosts are skipped.`, m.abort))
+		m.controlCommand("pause", "Pause the round", `A running program finishes first. Hosts that are being worked on stay closed until
+"ftctl maintain resume".`, (*workflow.Round).Pause),
+		m.controlCommand("abort", "End the round, and reopen its hosts", `Hosts that are being worked on take guests again, whether the work is done or not. The
+remaining hosts are skipped.`, (*workflow.Round).Abort))
 	return a.runs(c, func(ctx context.Context, args []string) error { return m.run(ctx, c, args) })
 }
 
@@ -96,45 +92,74 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 		return usage(c, "name hosts or fault domains, or give --all")
 	case m.atOnce < 0:
 		return usage(c, "--at-once %d: want 1 or more", m.atOnce)
-	case m.wait < time.Second:
-		return usage(c, "--wait %v: want 1s or more", m.wait)
+	case m.patience < time.Second:
+		return usage(c, "--wait %v: want 1s or more", m.patience)
 	}
-	if _, err := within24h(m.between, time.Now()); err != nil {
+	if _, err := workflow.Between(m.between, time.Now()); err != nil {
 		return usage(c, "--between: %v", err)
 	}
-	s, is, err := m.look(ctx)
+	round, s, err := m.load(ctx)
 	if err != nil {
 		return err
 	}
-	if m.is = is; !m.is.Over() {
-		return &failure{exitRefused, "a maintenance is under way: " + m.is.String(), "ftctl maintain status, resume or abort"}
+	if !round.State.Over() {
+		return exit.New(exit.Refused, "a maintenance is under way: "+round.State.String(), "ftctl maintain status, resume or abort")
 	}
-	hosts, sick, err := m.hosts(ctx, s, args)
+	hosts, skipped, err := m.hosts(ctx, round, s, args)
 	if err != nil {
 		return err
 	}
-	if i := slices.IndexFunc(hosts, m.isHere()); i >= 0 {
-		return &failure{exitRefused, fmt.Sprintf("this machine is one of the hosts, %s, and its restart would interrupt the round", hosts[i]), "run the command on another machine"}
-	}
-	next := &ft.Maintenance{Each: m.each, On: here(), Batches: batches(s, hosts, level, m.atOnce), Restart: m.restart, Between: m.between, WaitS: int64(m.wait / time.Second)}
-	if err := m.show(ctx, s, next, sick); err != nil {
+	batches := workflow.Batches(s, hosts, level, m.atOnce)
+	obstacles, err := round.Obstacles(ctx, s, batches)
+	if err != nil {
 		return err
 	}
-	if !m.yes {
-		if err := m.confirm(ctx, "Begin?", "nothing was done", "--yes begins without asking"); err != nil {
-			return err
+	m.Show(func(p *page) { p.batches(batches, skipped, obstacles.Staying) })
+	for _, pair := range s.Pairs {
+		round.NoteEmptying(pair, hosts)
+	}
+	if err := obstacles.Refusal(m.restart); err != nil {
+		return err
+	}
+	if err := m.confirm(ctx, "Begin?", notDone, "--yes begins without asking"); err != nil {
+		return err
+	}
+	next := &ft.Maintenance{Each: m.each, On: here(), Batches: batches, Restart: m.restart, Between: m.between, WaitS: int64(m.patience / time.Second)}
+	if err := round.Begin(ctx, next); err != nil {
+		return err
+	}
+	return m.runRound(ctx, round)
+}
+
+// load returns the cluster's round, and its status.
+func (m *maintain) load(ctx context.Context) (*workflow.Round, *ft.Status, error) {
+	round := &workflow.Round{
+		Runner: *m.runner(nil), Contact: m.target.Host, Reason: m.reason,
+		Connect: func(host string) (workflow.Cluster, error) { return m.connect(host) },
+		Program: func(ctx context.Context, each string, h ft.HostID, concurrent bool) error {
+			return program(ctx, each, h, m.people(), concurrent)
+		},
+	}
+	s, err := round.Load(ctx)
+	return round, s, err
+}
+
+// hosts returns the selected hosts. With --all, it skips those that are not healthy, and says what is wrong with them.
+func (m *maintain) hosts(ctx context.Context, round *workflow.Round, s *ft.Status, args []string) (hosts []ft.HostID, skipped []string, err error) {
+	if !m.all {
+		now, err := round.Cluster.Snapshot(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if hosts, err = workflow.SelectHosts(now, "", args...); err != nil {
+			return nil, nil, err
 		}
 	}
-	if m.is != nil { // an earlier round
-		next.Count = m.is.Count
+	hosts, skipped, err = workflow.HealthyHosts(s, hosts)
+	if i := slices.IndexFunc(hosts, m.isHere()); i >= 0 {
+		err = exit.New(exit.Refused, fmt.Sprintf("this machine is one of the hosts, %s, and its restart would interrupt the round", hosts[i]), "run the command on another machine")
 	}
-	m.is = next
-	if err := m.write(ctx, func(*ft.Maintenance) {}); errors.Is(err, errChanged) {
-		return &failure{exitRefused, "another maintenance has begun meanwhile: " + m.is.String(), "ftctl maintain status"}
-	} else if err != nil {
-		return err
-	}
-	return m.carry(ctx)
+	return hosts, skipped, err
 }
 
 // here identifies this machine and process.
@@ -144,13 +169,13 @@ func here() string {
 }
 
 // isHere returns what reports whether a host is this machine, by its host name or by host.name in its ftagent.toml.
-func (m *maintain) isHere() func(ft.HostID) bool {
+func (a *app) isHere() func(ft.HostID) bool {
 	var names []string
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, name)
 	}
-	if data, err := os.ReadFile(m.o.ConfigFile); err == nil {
-		if c, err := config.Parse(m.o.ConfigFile, data); err == nil {
+	if data, err := os.ReadFile(a.o.ConfigFile); err == nil {
+		if c, err := config.Parse(a.o.ConfigFile, data); err == nil {
 			names = append(names, string(c.Host.Name))
 		}
 	}
@@ -163,146 +188,115 @@ func (m *maintain) isHere() func(ft.HostID) bool {
 	}
 }
 
-// hosts returns the selected hosts. With --all, it leaves out those that are not healthy, and says what is wrong with them.
-func (m *maintain) hosts(ctx context.Context, s *ft.Status, args []string) (in []ft.HostID, out []string, err error) {
-	var named []ft.HostID
-	if !m.all {
-		v, err := m.now(ctx)
+func (m *maintain) statusCommand() *cobra.Command {
+	return m.runs(&cobra.Command{
+		Use: "status", Short: "Show the progress of the round", Args: noArgs,
+		Long: `Shows which hosts are being worked on, what is done with them, and why the round has
+stopped.`,
+		Example: "  ftctl maintain status",
+	}, func(ctx context.Context, _ []string) error {
+		round, _, err := m.load(ctx)
 		if err != nil {
-			return nil, nil, err
+			return err
 		}
-		if named, err = selected(v, args); err != nil {
-			return nil, nil, err
+		if round.State == nil {
+			return m.Result(struct{}{}, "there has been no maintenance")
 		}
-	}
-	for i := range s.Hosts {
-		h := &s.Hosts[i]
-		switch why := sick(h); {
-		case !m.all && !slices.Contains(named, h.Name):
-		case why != "":
-			out = append(out, why)
-		default:
-			in = append(in, h.Name)
-		}
-	}
-	if len(out) > 0 && (!m.all || len(in) == 0) {
-		return nil, nil, &failure{exitRefused, "nothing was done: " + strings.Join(out, "; "), "repair these hosts first, or leave them out"}
-	}
-	return in, out, nil
+		return m.print(round.State, func(p *page) { p.maintenance(round.State) })
+	})
 }
 
-// show prints what will happen. It refuses if guests would go down without permission. sick says which hosts are left out.
-func (m *maintain) show(ctx context.Context, s *ft.Status, next *ft.Maintenance, sick []string) error {
-	stays, never, err := m.stuck(ctx, s, next.Batches)
-	if err != nil {
-		return err
+// controls makes do the action of a command for the round that is under way. It works from any machine.
+func (m *maintain) controls(c *cobra.Command, do func(context.Context, *workflow.Round) error) *cobra.Command {
+	return m.runs(c, func(ctx context.Context, _ []string) error {
+		round, _, err := m.load(ctx)
+		if err != nil {
+			return err
+		}
+		if round.State.Over() {
+			return exit.New(exit.Refused, "no maintenance is under way", "")
+		}
+		return do(ctx, round)
+	})
+}
+
+// controlCommand makes such a command without flags or arguments.
+func (m *maintain) controlCommand(use, short, long string, do func(*workflow.Round, context.Context) error) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Long: long, Example: "  ftctl maintain " + use, Args: noArgs}
+	return m.controls(c, func(ctx context.Context, round *workflow.Round) error {
+		if err := do(round, ctx); err != nil {
+			return err
+		}
+		return m.Result(round.State, round.State.String())
+	})
+}
+
+func (m *maintain) resumeCommand() *cobra.Command {
+	take := false
+	c := &cobra.Command{
+		Use: "resume", Short: "Continue a round that was paused or has stopped", Args: noArgs,
+		Long: `A paused round continues where it runs. A stopped one continues on this machine, and so
+does one whose machine is lost, with --here. The program of --each must exist here. It
+runs again for a host for which it has not finished.`,
+		Example: "  ftctl maintain resume\n  ftctl maintain resume --here",
 	}
-	p := m.page(m.people())
-	p.linef("MAINTENANCE of %s in %s", count(len(slices.Concat(next.Batches...)), "host"), countOf(len(next.Batches), "batch", "batches"))
-	for i, b := range next.Batches {
-		p.parf(8, "%4d  %s", i+1, someHosts(b))
+	c.Flags().BoolVar(&take, "here", false, "continue the round on this machine")
+	return m.controls(c, func(ctx context.Context, round *workflow.Round) error {
+		on := ""
+		switch is := round.State; {
+		case take, is.Phase == ft.MaintenanceStopped && !is.Silent(time.Now()):
+			on = here()
+		case is.Silent(time.Now()):
+			return exit.New(exit.Refused, fmt.Sprintf("nothing has been heard from %s since %s", is.On, is.Seen.Format("15:04 (2 Jan)")), "ftctl maintain resume --here continues on this machine")
+		case is.Phase < ft.MaintenancePaused:
+			return exit.New(exit.Refused, "it already continues on "+is.On, "if that machine is lost, use ftctl maintain resume --here")
+		}
+		if err := round.Resume(ctx, on); err != nil {
+			return err
+		}
+		if on == "" {
+			return m.Result(round.State, fmt.Sprintf("%s, on %s", round.State, round.State.On))
+		}
+		return m.runRound(ctx, round)
+	})
+}
+
+// batches prints a round before it begins: its batches, the hosts that it skips, and the guests that cannot leave.
+func (p *page) batches(all [][]ft.HostID, skipped []string, staying []ft.Problem) {
+	p.linef("MAINTENANCE of %s in %s", phrase.Count(len(slices.Concat(all...)), "host"), phrase.CountOf(len(all), "batch", "batches"))
+	for i, b := range all {
+		p.parf(8, "%4d  %s", i+1, phrase.SomeHosts(b))
 	}
-	if len(sick) > 0 {
-		p.parf(4, "%s  %s", p.paint(styleWarn, "LEFT OUT"), strings.Join(sick, "; "))
+	if len(skipped) > 0 {
+		p.parf(4, "%s  %s", p.paint(styleWarn, "LEFT OUT"), strings.Join(skipped, "; "))
 	}
-	if len(stays) > 0 {
-		p.linef("%s", p.paint(styleWarn, "CANNOT LEAVE: "+count(len(stays), "guest")))
-		for _, c := range byCause(stays, func(u *ft.Problem) string { return guestOf(u.Pair) }, func(u *ft.Problem) string { return u.Reason }) {
+	if len(staying) > 0 {
+		p.linef("%s", p.paint(styleWarn, "CANNOT LEAVE: "+phrase.Count(len(staying), "guest")))
+		for _, c := range byCause(staying, func(u *ft.Problem) string { return phrase.Guest(u.Pair) }, func(u *ft.Problem) string { return u.Reason }) {
 			p.parf(8, "    %s: %s", strings.Join(c.names, ", "), c.first.Reason)
 		}
 	}
-	if _, err := io.WriteString(m.people(), p.String()); err != nil {
-		return err
-	}
-	for _, pair := range s.Pairs {
-		if err := m.noteEmptying(pair, slices.Concat(next.Batches...)); err != nil {
-			return err
-		}
-	}
-	if len(never) > 0 {
-		return &failure{exitRefused, "nothing was done: " + strings.Join(never, "\n"), "solve this first, or leave these hosts out; --restart-guests does not help"}
-	}
-	if len(stays) > 0 && !m.restart {
-		return &failure{exitRefused, "nothing was done: guests that cannot leave would go down with their hosts",
-			"protect them (ftctl protect GUEST --kind mirror), or allow it with --restart-guests"}
-	}
-	return nil
 }
 
-// stuck lists the guests that cannot leave their hosts while running, named as in plans: HOST/GUEST. never are the reasons
-// for which hosts cannot be stopped at all.
-func (m *maintain) stuck(ctx context.Context, s *ft.Status, batches [][]ft.HostID) (stays []ft.Problem, never []string, err error) {
-	now, err := m.now(ctx)
-	if err != nil {
-		return nil, nil, err
+func (p *page) maintenance(m *ft.Maintenance) {
+	p.parf(4, "%s%s", m, phrase.Stamp(m.Stamped))
+	p.parf(4, "%s, on %s", m.Each, m.On)
+	if m.Silent(time.Now()) {
+		p.parf(4, "%s", p.paint(styleWarn, "nothing has been heard from there since "+m.Seen.Format("15:04 (2 Jan)")+": ftctl maintain resume --here continues on this machine"))
 	}
-	for _, batch := range batches {
-		if why := votersLost(s, batch); why != "" {
-			never = append(never, someHosts(batch)+": "+why)
+	if m.Between != "" {
+		p.parf(4, "batches start between %s", m.Between)
+	}
+	for i, b := range m.Batches {
+		state := "waits"
+		switch {
+		case i < m.Done:
+			state = "done"
+		case i == m.Done && !m.Over():
+			state = m.Phase.String()
+		case m.Phase == ft.MaintenanceAborted:
+			state = "left out"
 		}
-		for i := range s.Pairs {
-			p := &s.Pairs[i]
-			switch {
-			case p.Primary == nil || !slices.Contains(batch, p.Primary.Host) || !p.Mechanism.OneGuest():
-			case p.Secondary == nil:
-				stays = append(stays, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no secondary to which it could move (ftctl protect gives it one)"})
-			case p.Protection != nil && p.Protection.Unready != "":
-				never = append(never, fmt.Sprintf("%s cannot leave %s now: %s", p.Name, p.Primary.Host, p.Protection.Unready))
-			case p.Protection != nil && slices.Contains([]ft.Protection{ft.ProtectionSeeding, ft.ProtectionUnprotected, ft.ProtectionDegraded}, p.Protection.State):
-				never = append(never, fmt.Sprintf("%s cannot leave %s now, because its secondary is not complete: ftctl pairs %s", p.Name, p.Primary.Host, p.Name))
-			}
-		}
-		members, err := membersStay(now, batch)
-		if err != nil {
-			return nil, nil, err
-		}
-		stays = append(stays, members...)
-		plan, err := m.leaving(ctx, m.leader, batch, true)
-		if err != nil {
-			return nil, nil, err
-		}
-		if plan == nil {
-			return nil, nil, &failure{exitRefused, "the leader's ftagent is too old to move guests that are in no pair", "upgrade it"}
-		}
-		stays = append(stays, plan.Unresolved...)
+		p.parf(8, "%4d  %-10s %s", i+1, state, phrase.SomeHosts(b))
 	}
-	return stays, never, nil
-}
-
-// membersStay lists the members of groups that no plan can move away from hosts.
-func membersStay(now ft.Snapshot, hosts []ft.HostID) (out []ft.Problem, err error) {
-	if len(membersStaying(ft.Plan{}, now.Groups, hosts)) == 0 {
-		return nil, nil // none is there
-	}
-	o := planner.Options{Approach: ft.ApproachAuto, DrainOnly: true}
-	for _, h := range hosts {
-		o.Drain = append(o.Drain, string(h))
-	}
-	plan, err := planner.Plan(now, o)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range membersStaying(plan, now.Groups, hosts) {
-		out = append(out, ft.Problem{Pair: string(m.Host) + "/" + m.Domain, Reason: fmt.Sprintf("%s (group %s)", m.Reason, m.group)})
-	}
-	return out, nil
-}
-
-// within24h reports whether a time is within a daily period, such as 22:00-05:00; empty: always.
-func within24h(between string, t time.Time) (bool, error) {
-	if between == "" {
-		return true, nil
-	}
-	from, to, _ := strings.Cut(between, "-")
-	a, err1 := time.Parse("15:04", from)
-	b, err2 := time.Parse("15:04", to)
-	if err1 != nil || err2 != nil || a.Equal(b) {
-		return false, fmt.Errorf("%q: want such as 22:00-05:00", between)
-	}
-	minute := func(t time.Time) int { return 60*t.Hour() + t.Minute() }
-	now, from1, to1 := minute(t), minute(a), minute(b)
-	if from1 < to1 {
-		return now >= from1 && now < to1, nil
-	}
-	return now >= from1 || now < to1, nil
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -66,7 +67,7 @@ func TestRoundLosesItsContact(t *testing.T) {
 				},
 			})
 			_, other := asked.Load(next)
-			if is := f.ledger.Controls.Maintenance; code != exitFailed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "host-2 is dead") || !other {
+			if is := f.ledger.Controls.Maintenance; code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "host-2 is dead") || !other {
 				t.Errorf("exit %d, %v, %s was asked: %v\n%s", code, is, next, other, out.String())
 			}
 		})

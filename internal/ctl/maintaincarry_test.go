@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
@@ -141,7 +142,7 @@ func TestRound(t *testing.T) {
 	}{
 		{name: "all goes well", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "host-3 is empty"},
 		{
-			name: "the program fails", program: "[ $1 != host-3 ]", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exitFailed,
+			name: "the program fails", program: "[ $1 != host-3 ]", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exit.Failed,
 			says: "the maintenance has stopped: ", opens: false,
 		},
 		{
@@ -170,7 +171,7 @@ func TestRound(t *testing.T) {
 			},
 		},
 		{
-			name: "another machine takes it over while a host is emptied", ran: "host-2", phase: ft.MaintenanceEmptying, code: exitFailed, says: "taken over",
+			name: "another machine takes it over while a host is emptied", ran: "host-2", phase: ft.MaintenanceEmptying, code: exit.Failed, says: "taken over",
 			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
 					return false
@@ -200,7 +201,7 @@ func TestRound(t *testing.T) {
 			},
 		},
 		{
-			name: "a host does not come back", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-2 is dead",
+			name: "a host does not come back", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-2 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.dead = map[ft.HostID]bool{"host-2": true}
@@ -219,7 +220,7 @@ func TestRound(t *testing.T) {
 			},
 		},
 		{
-			name: "a host of a later batch dies", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-1 is dead",
+			name: "a host of a later batch dies", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-1 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
 					f.dead = map[ft.HostID]bool{"host-1": true}
@@ -228,7 +229,7 @@ func TestRound(t *testing.T) {
 			},
 		},
 		{
-			name: "a host of an earlier batch dies", flags: "--wait 5m", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exitFailed, says: "not healthy after 5m0s: host-2 is dead",
+			name: "a host of an earlier batch dies", flags: "--wait 5m", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-2 is dead",
 			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
 				if o.Do == ledger.EntryDrain && o.Target == "host-3" {
 					f.dead = map[ft.HostID]bool{"host-2": true}
@@ -297,7 +298,7 @@ func TestRoundWithGuestsInNoPair(t *testing.T) {
 	}{
 		{name: "all leave", says: "host-2 is empty", applied: true},
 		{
-			name: "one stays", stays: []ft.Problem{{Pair: "host-2/old", Reason: "its disks are there"}}, code: exitRefused,
+			name: "one stays", stays: []ft.Problem{{Pair: "host-2/old", Reason: "its disks are there"}}, code: exit.Refused,
 			says: "CANNOT LEAVE: 1 guest\n    old on host-2: its disks are there\n",
 		},
 		{

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -36,7 +37,7 @@ func TestResumeAfterAnInterrupt(t *testing.T) {
 					}
 				}
 				got := ftctl(ctx, f, "maintain", "--all", "--each", program, "--yes")
-				if is := f.ledger.Controls.Maintenance; got.code != exitInterrupted || is.Phase != tt.phase || !strings.Contains(got.stderr, "ftctl maintain "+tt.resume+" continues") {
+				if is := f.ledger.Controls.Maintenance; got.code != exit.Interrupted || is.Phase != tt.phase || !strings.Contains(got.stderr, "ftctl maintain "+tt.resume+" continues") {
 					t.Fatalf("exit %d, %v, want %v, %s\n%s", got.code, is, tt.phase, tt.resume, got.stderr)
 				}
 				time.Sleep(tt.away)
@@ -95,12 +96,12 @@ func TestResumeKeepsTheMajority(t *testing.T) {
 		program, ran := logged(t, "exit 1")
 		f := &fleet{voters: []ft.HostID{"host-1", "host-2", "host-3"}}
 		f.snapshot = numbered(3, 3, 0)
-		if got := ftctl(t.Context(), f, "maintain", "host-2", "--each", program, "--yes"); got.code != exitFailed {
+		if got := ftctl(t.Context(), f, "maintain", "host-2", "--each", program, "--yes"); got.code != exit.Failed {
 			t.Fatalf("%+v", got)
 		}
 		f.dead = map[ft.HostID]bool{"host-3": true}
 		got := ftctl(t.Context(), f, "maintain", "resume")
-		if is := f.ledger.Controls.Maintenance; got.code != exitFailed || ran() != "host-2" || !strings.Contains(is.Detail, "1 of 3 voters are there") {
+		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || ran() != "host-2" || !strings.Contains(is.Detail, "1 of 3 voters are there") {
 			t.Errorf("exit %d, %v, it ran for %s: want it refused", got.code, is, ran())
 		}
 	})
@@ -122,7 +123,7 @@ func TestResumeWithoutItsMachine(t *testing.T) {
 			code       int
 		}{
 			{word: "status", says: "nothing has been heard from there since 00:00 (1 Jan)"},
-			{word: "resume", says: "nothing has been heard from adm9, process 7 since 00:00", code: exitRefused},
+			{word: "resume", says: "nothing has been heard from adm9, process 7 since 00:00", code: exit.Refused},
 			{word: "resume --here", says: "is done"},
 		} {
 			got := ftctl(t.Context(), f, append([]string{"maintain"}, strings.Fields(tt.word)...)...)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -73,7 +74,7 @@ func TestRoundWithAPinnedMember(t *testing.T) {
 		code int
 		says string
 	}{
-		"":                 {exitRefused, "CANNOT LEAVE: 1 guest\n    pg-2 on host-2: it is pinned (group db)\n"},
+		"":                 {exit.Refused, "CANNOT LEAVE: 1 guest\n    pg-2 on host-2: it is pinned (group db)\n"},
 		"--restart-guests": {0, "host-2 is not empty: pg-2 of group db stays on host-2"},
 	} {
 		inRound(t, func(t *testing.T) {
@@ -119,7 +120,7 @@ func TestRoundWithAnApplicationsLeader(t *testing.T) {
 		f.view = wire.RunView{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveFailed, Code: ft.RefusedMember, Detail: "pg-2 of group db stays on host-2 for now: it leads"}}}}
 		f.follow = streams([]wire.RunView{f.view})
 		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
-		if is := f.ledger.Controls.Maintenance; got.code != exitFailed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "1 of 1 move not made: pg-2 of group db stays on host-2 for now: it leads") {
+		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || is.Phase != ft.MaintenanceStopped || !strings.Contains(is.Detail, "1 of 1 move not made: pg-2 of group db stays on host-2 for now: it leads") {
 			t.Errorf("exit %d, %+v\n%s%s", got.code, is, got.stdout, got.stderr)
 		}
 	})

@@ -8,58 +8,38 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"slices"
-	"strings"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/workflow"
 )
+
+// runRound runs a round on this machine. It survives the loss of its terminal.
+func (a *app) runRound(ctx context.Context, round *workflow.Round) error {
+	signal.Ignore(syscall.SIGHUP) // the program must not get it either
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipes)
+	a.Stdout, a.Stderr = careless{a.Stdout}, careless{a.Stderr}
+	return round.Run(ctx)
+}
+
+// brokenPipes is read by nobody: if signals of closed output go to a channel, they do not end us. To ignore them would also
+// make the operator's program ignore them.
+var brokenPipes = make(chan os.Signal, 1)
+
+// careless is an output that may vanish: the terminal may be closed.
+type careless struct{ io.Writer }
+
+func (c careless) Write(b []byte) (int, error) {
+	_, _ = c.Writer.Write(b)
+	return len(b), nil
+}
 
 // outputAfter is how long the output of a program is read after its end. A process that it has left behind, such as ssh's
 // ControlPersist, may hold it open forever.
 const outputAfter = 2 * time.Second
-
-// work runs the program for the hosts of the batch, for all at the same time. A pause takes effect when it has ended.
-func (m *maintain) work(ctx context.Context) error {
-	todo := slices.DeleteFunc(slices.Clone(m.is.Batch()), func(h ft.HostID) bool { return slices.Contains(m.is.Worked, h) })
-	if len(todo) == 0 {
-		return m.write(ctx, func(n *ft.Maintenance) { n.Phase = ft.MaintenanceReturning })
-	}
-	if why, err := m.against(ctx, todo); err != nil || len(why) > 0 { // hours may have passed since they were emptied
-		return errors.Join(err, reasons(why))
-	}
-	type result struct {
-		host ft.HostID
-		err  error
-	}
-	ended, each, began := make(chan result), m.is.Each, time.Now()
-	for _, h := range todo {
-		m.tell("%s %s", each, h)
-		go func() { ended <- result{h, program(ctx, each, h, m.people(), len(todo) > 1)} }()
-	}
-	var failed []string
-	var changed error
-	for range todo { // all, also if one fails or the round is aborted: an upgrade is not left half done
-		r := <-ended
-		switch {
-		case r.err != nil:
-			failed = append(failed, fmt.Sprintf("%s %s: %v", each, r.host, r.err))
-			m.tell("%s %s has failed, after %v: %v", each, r.host, time.Since(began).Round(time.Second), r.err)
-		case changed == nil:
-			m.tell("%s is done, after %v", r.host, time.Since(began).Round(time.Second))
-			changed = m.worked(ctx, r.host)
-		}
-	}
-	return errors.Join(changed, reasons(failed))
-}
-
-// reasons returns an error with all reasons in one line; nil if there are none.
-func reasons(why []string) error {
-	if len(why) == 0 {
-		return nil
-	}
-	return errors.New(strings.Join(why, "; "))
-}
 
 // program runs the operator's program for a host. If others run at the same time, each line has the host's name before it.
 func program(ctx context.Context, each string, h ft.HostID, out io.Writer, others bool) error {
@@ -110,15 +90,4 @@ func (n *hostLines) Write(b []byte) (int, error) {
 func (n *hostLines) line(text []byte) error {
 	_, err := fmt.Fprintf(n.to, "%s: %s\n", n.name, text)
 	return err
-}
-
-// worked notes that the program has ended for a host, also if the round was paused meanwhile.
-func (m *maintain) worked(ctx context.Context, h ft.HostID) error {
-	on, batch := m.is.On, m.is.Done
-	for {
-		err := m.write(ctx, func(n *ft.Maintenance) { n.Worked = append(slices.Clone(n.Worked), h) })
-		if !errors.Is(err, errChanged) || m.is.Over() || m.is.On != on || m.is.Done != batch {
-			return err
-		}
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
@@ -59,7 +60,7 @@ func TestRoundWithOneFailure(t *testing.T) {
 		f := &fleet{}
 		f.snapshot = numbered(4, 2, 0)
 		got := ftctl(t.Context(), f, "maintain", "rack=r2", "--by", "rack", "--each", program, "--yes")
-		if is := f.ledger.Controls.Maintenance; got.code != exitFailed || fmt.Sprint(is.Worked) != "[host-4]" || !strings.Contains(is.Detail, "host-3: exit status 1") {
+		if is := f.ledger.Controls.Maintenance; got.code != exit.Failed || fmt.Sprint(is.Worked) != "[host-4]" || !strings.Contains(is.Detail, "host-3: exit status 1") {
 			t.Errorf("exit %d, %+v\n%s%s", got.code, is, got.stdout, got.stderr)
 		}
 		if err := os.WriteFile(repaired, nil, 0o600); err != nil {

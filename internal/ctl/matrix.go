@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -239,7 +240,7 @@ func (p *page) draw(a axes, m [][]int) []string {
 		lines = append(lines, strings.TrimRight(b.String(), " "))
 	}
 	if n := len(a.domains) - len(a.shown); n > 0 {
-		lines = append(lines, fmt.Sprintf("others: %s with fewer violations or fewer pairs; -o wide shows all", count(n, "domain")))
+		lines = append(lines, fmt.Sprintf("others: %s with fewer violations or fewer pairs; -o wide shows all", phrase.Count(n, "domain")))
 	}
 	return lines
 }

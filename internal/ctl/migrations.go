@@ -3,7 +3,6 @@ package ctl
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -13,6 +12,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 // migration is a running move, for `ftctl migrations`.
@@ -49,28 +49,23 @@ each change.`,
 		Args:    noArgs,
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "continue until the plan has ended")
-	return a.runs(c, func(ctx context.Context, _ []string) error {
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
-		v, err := cl.Run(ctx, currentRun)
-		var f *ft.Fault
-		if errors.As(err, &f) && f.Code == ft.FaultInput {
-			return a.print(migrationsAnswer{Version: 1, Migrations: []migration{}}, func(p *page) { p.linef("no plan has been carried out yet") })
+	return a.online(c, func(ctx context.Context, cl Cluster, _ []string) error {
+		v, err := cl.Run(ctx, workflow.CurrentRun)
+		if ft.HasCode(err, ft.FaultInput) {
+			return a.Result(migrationsAnswer{Version: 1, Migrations: []migration{}}, "no plan has been carried out yet")
 		}
 		if err != nil {
 			return err
 		}
 		switch {
-		case follow && v.Run.Outcome == ft.RunRunning && a.format.text():
-			return a.watch(ctx, cl, v.Run.Plan.ID)
+		case follow && v.Run.Outcome == ft.RunRunning && a.Format.text():
+			return a.runner(cl).Watch(ctx, v.Run.Plan.ID)
 		case follow && v.Run.Outcome == ft.RunRunning:
-			_, err := a.follow(ctx, cl, v.Run.Plan.ID, &migrationLines{to: a.o.Stdout})
-			return a.left(ctx, v.Run.Plan.ID, err)
+			_, err := a.runner(cl).Follow(ctx, v.Run.Plan.ID, &migrationLines{to: a.Stdout})
+			return err
 		}
 		return a.print(migrationsOf(v), func(p *page) {
-			a.pauseLine(ctx, cl, p)
+			a.showPause(ctx, cl, p)
 			p.migrations(v)
 		})
 	})
@@ -127,8 +122,8 @@ func bytesOf(n uint64) string { return ft.MiB(n >> 20).String() }
 // migrationLines is the display for -f -o json: one object per line.
 type migrationLines struct{ to io.Writer }
 
-func (l *migrationLines) show(v wire.RunView) error {
+func (l *migrationLines) Show(v wire.RunView) error {
 	return json.NewEncoder(l.to).Encode(migrationsOf(v))
 }
 
-func (l *migrationLines) close() error { return nil }
+func (l *migrationLines) Close() error { return nil }

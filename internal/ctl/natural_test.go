@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/doctor"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
@@ -23,7 +24,7 @@ func TestNaturalOrder(t *testing.T) {
 	if slices.Equal(want, got) {
 		t.Fatal("the order of bytes would do")
 	}
-	if d := cmp.Diff(want, inOrder(got)); d != "" {
+	if d := cmp.Diff(want, phrase.InOrder(got)); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 }
@@ -52,7 +53,7 @@ func TestTextIsInNaturalOrder(t *testing.T) {
 			if len(seen) == 0 && command != "rebalance --dry-run" {
 				t.Fatalf("nothing to look at in\n%s", got)
 			}
-			if d := cmp.Diff(inOrder(seen), seen); d != "" {
+			if d := cmp.Diff(phrase.InOrder(seen), seen); d != "" {
 				t.Errorf("(-natural +got):\n%s\n%s", d, got)
 			}
 		})

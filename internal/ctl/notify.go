@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/wire"
 )
 
@@ -16,17 +17,13 @@ func (a *app) notifyCommand() *cobra.Command {
 begins, and once when it is over. "ftctl status" shows the same problems.`,
 		Example: "  ftctl notify test",
 	}
-	c.AddCommand(a.runs(&cobra.Command{
+	c.AddCommand(a.online(&cobra.Command{
 		Use:     "test [NAME]",
 		Short:   "Send a test message to all receivers, or to one",
 		Long:    "The leader sends a test message. The exit code is 1 if a receiver could not be reached.",
 		Example: "  ftctl notify test\n  ftctl notify test pager",
 		Args:    cobra.MaximumNArgs(1),
-	}, func(ctx context.Context, args []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, args []string) error {
 		r := wire.NotifyTest{By: a.o.By}
 		if len(args) > 0 {
 			r.Name = args[0]
@@ -52,7 +49,7 @@ begins, and once when it is over. "ftctl status" shows the same problems.`,
 			failed = failed || r.Error != ""
 		}
 		if err == nil && failed {
-			return &failure{code: exitFailed}
+			return exit.Silent(exit.Failed)
 		}
 		return err
 	}))

@@ -2,13 +2,11 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
@@ -19,7 +17,7 @@ func (a *app) operate(ctx context.Context, o wire.Operation) error {
 	if err != nil {
 		return err
 	}
-	is, err := a.say(ctx, c, o)
+	is, err := a.runner(c).Operate(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -32,29 +30,6 @@ func (p *page) operated(is wire.Operated) {
 		p.linef("%s", is.Note)
 	}
 }
-
-// say makes the leader write an operator's request to the ledger. Without an answer it says whether anything can have
-// changed: no answer means unknown, not failed.
-func (a *app) say(ctx context.Context, c Cluster, o wire.Operation) (wire.Operated, error) {
-	o.By = a.o.By
-	is, err := c.Operate(ctx, o)
-	var f *ft.Fault
-	switch {
-	case err == nil:
-		return is, nil
-	case errors.Is(ctx.Err(), context.Canceled):
-		return is, &failure{exitInterrupted, "interrupted: whether it was done is not known", lookStatus}
-	case errors.As(err, &f) && f.Undone:
-		return is, &failure{faultExit(f.Code), err.Error() + " (nothing was changed)", f.Hint}
-	case errors.As(err, &f) && f.Code != ft.FaultUnavailable:
-		return is, err
-	case errors.As(err, &f):
-		return is, &failure{exitUnavailable, err.Error() + " (whether it was done is not known)", lookStatus}
-	}
-	return is, err
-}
-
-const lookStatus = "ftctl status shows whether it was; repeating the command does no harm"
 
 // reasonFlag adds --reason.
 func reasonFlag(c *cobra.Command, reason *string) {
@@ -131,19 +106,16 @@ host does return, it is a normal host again.`
 
 func (a *app) forgetCommand() *cobra.Command {
 	o := wire.Operation{Do: ledger.EntryForgetHost}
-	yes := false
 	c := &cobra.Command{
 		Use: "forget HOST", Short: "Stop waiting for a dead host that will never return", Long: forgetLong,
 		Example: "  ftctl forget host-f --reason \"burnt\" --yes", Args: oneArg("HOST"), ValidArgsFunction: a.complete(deadHosts),
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	c.Flags().BoolVar(&a.Yes, "yes", false, "do not ask")
 	reasonFlag(c, &o.Reason)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		o.Target = args[0]
-		if !yes {
-			if err := a.confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), "nothing was changed", "--yes forgets the host without asking"); err != nil {
-				return err
-			}
+		if err := a.confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), "nothing was changed", "--yes forgets the host without asking"); err != nil {
+			return err
 		}
 		return a.operate(ctx, o)
 	})

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // worstLoss prints which fault domain's loss would be worst.
@@ -21,12 +22,12 @@ func (p *page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 	var parts []string
 	add := func(n int, one, many string) {
 		if n > 0 {
-			parts = append(parts, countOf(n, one, many))
+			parts = append(parts, phrase.CountOf(n, one, many))
 		}
 	}
 	add(o.Groups, "group has too few members left", "groups have too few members left")
 	if o.NoQuorum {
-		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("nothing takes over, since %d of %s are there", o.VotersLost, count(len(f.Voters), "voter"))))
+		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("nothing takes over, since %d of %s are there", o.VotersLost, phrase.Count(len(f.Voters), "voter"))))
 		add(o.Paused, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
 		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
 	} else {

@@ -2,17 +2,13 @@ package ctl
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/term"
-	"sigs.k8s.io/yaml"
 )
 
 // format is the value of -o. The zero value is formatTable.
@@ -51,33 +47,6 @@ func (f *format) Set(s string) error {
 // text reports whether the output is for people.
 func (f format) text() bool { return f == formatTable || f == formatWide }
 
-// print writes v to stdout in the format of -o. text writes it for people.
-func (a *app) print(v any, text func(*page)) error {
-	var out []byte
-	var err error
-	switch a.format {
-	case formatJSON:
-		out, err = encodeJSON(v)
-	case formatYAML:
-		out, err = yaml.Marshal(v)
-	case formatTable, formatWide, formatDiscovery:
-		p := a.page(a.o.Stdout)
-		text(p)
-		out = p.Bytes()
-	}
-	if err != nil {
-		return fmt.Errorf("encode as %v: %w", a.format, err)
-	}
-	return a.write(out)
-}
-
-func (a *app) write(out []byte) error {
-	if _, err := a.o.Stdout.Write(out); err != nil {
-		return fmt.Errorf("write to standard output: %w", err)
-	}
-	return nil
-}
-
 // encodeJSON formats all JSON output: indented by two spaces, no HTML escapes, a newline at the end.
 func encodeJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
@@ -96,23 +65,6 @@ type page struct {
 	columns int  // width for the layout; 0: unlimited
 	wraps   bool // longer lines are wrapped; in a pipe they stay whole, for grep
 	drained drained
-}
-
-func (a *app) page(to io.Writer) *page {
-	color := terminal(to) && !a.noColor && a.o.Getenv("NO_COLOR") == "" && a.o.Getenv("TERM") != "dumb"
-	n, wraps := a.columns(to)
-	return &page{color: color, wide: a.format == formatWide, columns: n, wraps: wraps}
-}
-
-// columnsMin is the width of the layout if the output has none.
-const columnsMin = 80
-
-// columns returns the width for the text of a stream, and whether longer lines are wrapped.
-func (a *app) columns(to io.Writer) (n int, wraps bool) {
-	if n, err := strconv.Atoi(a.o.Getenv("COLUMNS")); err == nil && n > 0 {
-		return n, true
-	}
-	return cmp.Or(columns(to), columnsMin), terminal(to)
 }
 
 // Bytes and String return the text. Control characters in names and reasons are escaped.

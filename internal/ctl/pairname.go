@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
@@ -27,7 +28,7 @@ func pairNamed(s ft.Status, name string) (string, error) {
 	case 1:
 		return pairs[0], nil
 	}
-	return "", &failure{exitUsage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, strings.Join(pairs, ", ")), "give the name of the pair"}
+	return "", exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, strings.Join(pairs, ", ")), "give the name of the pair")
 }
 
 // askPairNamed is pairNamed for a command that does not depend on the status. Without one, the name is taken for a pair's.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -76,7 +77,7 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 		if _, said, named := run(lineOf("my-vm", "my vm")); slices.Contains(named, "my vm") || len(named) == 0 && (!strings.Contains(said, "my-vm") || strings.Contains(said, "did you mean")) {
 			t.Errorf("%s: asked for %q, and said %q", command, named, said)
 		}
-		if code, said, named := run(lineOf("one", "my vm"), lineOf("two", "my vm")); code != exitUsage || !strings.Contains(said, "one, two") || len(named) > 0 {
+		if code, said, named := run(lineOf("one", "my vm"), lineOf("two", "my vm")); code != exit.Usage || !strings.Contains(said, "one, two") || len(named) > 0 {
 			t.Errorf("%s of two guests: exit %d, %q, asked for %q", command, code, said, named)
 		}
 	}

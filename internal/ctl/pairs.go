@@ -8,8 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
+	"ftagent/internal/workflow"
 )
 
 // pairsMax is how many pairs status lists. If there are more, it lists only those that are not compliant.
@@ -71,7 +74,7 @@ uuids and the mechanism.`,
 			case len(s.Pairs) == 0:
 				p.linef(noPairs)
 			case len(chosen) == 0:
-				p.linef("none of %s has this status", count(len(s.Pairs), "pair"))
+				p.linef("none of %s has this status", phrase.Count(len(s.Pairs), "pair"))
 			default:
 				p.pairs(sorted(byPair(chosen), &order, pairKeys))
 			}
@@ -103,9 +106,9 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 		case err != nil && named >= 0:
 			s.Pairs, place = s.Pairs[named:named+1], nil
 		case err != nil:
-			f := &failure{code: exitUsage, text: "pairs: " + err.Error()}
-			if pair := text.Nearest(place[0], namesOf(s)); pair != "" {
-				f.text = fmt.Sprintf("pairs: %q is not a host and no pair: did you mean %s?", place[0], pair)
+			f := exit.New(exit.Usage, "pairs: "+err.Error(), "")
+			if pair := text.Nearest(place[0], workflow.PairNames(s)); pair != "" {
+				f.Text = fmt.Sprintf("pairs: %q is not a host and no pair: did you mean %s?", place[0], pair)
 			}
 			return nil, f
 		}
@@ -121,14 +124,6 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 		}
 	}
 	return out, nil
-}
-
-func namesOf(s ft.Status) []string {
-	names := make([]string, len(s.Pairs))
-	for i := range s.Pairs {
-		names[i] = s.Pairs[i].Name
-	}
-	return names
 }
 
 const noPairs = `no pairs: "ftctl pair set" makes one of two guests`
@@ -161,12 +156,7 @@ func (p *page) pairsInShort(all []ft.PairLine) {
 }
 
 // is returns a number with its noun and verb: "1 pair is", "4 pairs are".
-func is(n int, noun string) string {
-	if n == 1 {
-		return count(n, noun) + " is"
-	}
-	return count(n, noun) + " are"
-}
+func is(n int, noun string) string { return phrase.CountOf(n, noun+" is", noun+"s are") }
 
 func (p *page) pairs(all []ft.PairLine) {
 	if p.wide {

@@ -125,7 +125,7 @@ func half(s string) (ft.Half, error) {
 }
 
 func (a *app) pairUnsetCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.online(&cobra.Command{
 		Use:   "unset NAME",
 		Short: "Separate a pair into two ordinary guests",
 		Long: `Removes the mark from both guests. They keep running, and ftagent no longer touches
@@ -134,11 +134,7 @@ them.`,
 		Args:    oneArg("NAME"),
 
 		ValidArgsFunction: a.complete(pairNames),
-	}, func(ctx context.Context, args []string) error {
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, cl Cluster, args []string) error {
 		pair, err := askPairNamed(ctx, cl, args[0])
 		if err != nil {
 			return err
@@ -149,6 +145,6 @@ them.`,
 		v := struct {
 			Unset string `json:"unset"`
 		}{pair}
-		return a.print(v, func(p *page) { p.linef("pair %s is removed; its guests keep running", pair) })
+		return a.Result(v, fmt.Sprintf("pair %s is removed; its guests keep running", pair))
 	})
 }

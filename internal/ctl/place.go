@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -73,7 +75,7 @@ func (a *app) placeCommand() *cobra.Command {
 			return err
 		}
 		if err != nil {
-			return &failure{code: exitUsage, text: err.Error()}
+			return exit.New(exit.Usage, err.Error(), "")
 		}
 		if err := a.print(v, func(p *page) { p.placement(&v) }); err != nil {
 			return err
@@ -162,7 +164,7 @@ func (p *page) placement(v *planner.Placement) {
 		}
 		g.end()
 		if n := len(v.Places) - pairsMax; !p.wide && n > 0 {
-			p.linef("and %s: -o wide lists all", count(n, "more pair"))
+			p.linef("and %s: -o wide lists all", phrase.Count(n, "more pair"))
 		}
 	}
 	if len(v.Places) < v.Copies {
@@ -185,7 +187,7 @@ func (p *page) placement(v *planner.Placement) {
 // placedGroup prints the places for new members of a group.
 func (p *page) placedGroup(v *planner.Placement) {
 	g := v.Group
-	p.linef("PLACE %s for group %s: %d of %d must survive the loss of any one %s", countOf(v.Copies, "member", "members")+" of "+demandText(v.Demand), g.Name, g.Keep, g.Members,
+	p.linef("PLACE %s for group %s: %d of %d must survive the loss of any one %s", phrase.CountOf(v.Copies, "member", "members")+" of "+demandText(v.Demand), g.Name, g.Keep, g.Members,
 		strings.Join(append([]string{v.Level.String()}, v.Keys...), " or "))
 	p.linef("")
 	if len(g.Places) > 0 {

@@ -27,7 +27,6 @@ func plain(s string) string {
 }
 
 // tellf writes a text with names or errors from elsewhere, so that they cannot control the terminal.
-func tellf(to io.Writer, format string, args ...any) error {
-	_, err := io.WriteString(to, plain(fmt.Sprintf(format, args...)))
-	return err
+func tellf(to io.Writer, format string, args ...any) {
+	fmt.Fprint(to, plain(fmt.Sprintf(format, args...)))
 }

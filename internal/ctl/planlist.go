@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
@@ -71,18 +73,14 @@ func planLines(l wire.PlanList) []planLine {
 const plansMax = 20
 
 func (a *app) planListCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.online(&cobra.Command{
 		Use:   "list",
 		Short: "List running, stored and past plans",
 		Long: `Shows the running plan, the newest stored plans that you may apply, and past plans. -o
 wide and -o json list all.`,
 		Example: "  ftctl plan list\n  ftctl plan apply p-7f3a2c",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, _ []string) error {
 		l, err := c.Plans(ctx)
 		if err != nil {
 			return err
@@ -92,7 +90,7 @@ wide and -o json list all.`,
 			v.Plans = []planLine{}
 		}
 		return a.print(v, func(p *page) {
-			a.pauseLine(ctx, c, p)
+			a.showPause(ctx, c, p)
 			p.plans(v.Plans)
 		})
 	})
@@ -118,7 +116,7 @@ func (p *page) plans(all []planLine) {
 			moves += fmt.Sprintf(", %d not", l.Failed)
 		}
 		c := l.Compliance
-		g.row(l.ID, p.paint(planStyle(state), state), moves, fmt.Sprintf("%d → %d of %d", c.Before.Compliant, c.After.Compliant, c.After.Pairs), l.Approach.String(), clock(l.At), dash(l.By))
+		g.row(l.ID, p.paint(planStyle(state), state), moves, fmt.Sprintf("%d → %d of %d", c.Before.Compliant, c.After.Compliant, c.After.Pairs), l.Approach.String(), phrase.Clock(l.At), dash(l.By))
 	}
 	g.end()
 	if more > 0 {
@@ -139,7 +137,6 @@ func planStyle(state string) style {
 }
 
 func (a *app) planApplyCommand() *cobra.Command {
-	var how carry
 	c := &cobra.Command{
 		Use:   "apply ID",
 		Short: "Carry out a plan from a dry run",
@@ -150,12 +147,8 @@ of what has changed.`,
 		Args:              oneArg("ID"),
 		ValidArgsFunction: a.complete(storedNames),
 	}
-	how.carryFlags(c.Flags())
-	return a.runs(c, func(ctx context.Context, args []string) error {
-		cl, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	a.runFlags(c)
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
 		id, err := planID(ctx, cl, args[0])
 		if err != nil {
 			return err
@@ -164,14 +157,7 @@ of what has changed.`,
 		if err != nil {
 			return err
 		}
-		hosts, held := surroundings(ctx, cl)
-		if err := a.showPlan(plan, hosts, held); err != nil {
-			return err
-		}
-		if err := heldBy(held); err != nil {
-			return err
-		}
-		return a.carryOut(ctx, cl, plan, how)
+		return a.execute(ctx, cl, plan)
 	})
 }
 
@@ -184,16 +170,14 @@ func (a *app) planOf(ctx context.Context, c Cluster, id string) error {
 	}
 	for _, s := range l.Stored {
 		if s.Plan.ID == id {
-			hosts, held := surroundings(ctx, c)
-			copying := a.copying(ctx, c, s.Plan)
+			hosts, pause := a.runner(c).Surroundings(ctx)
+			copying := a.copying(ctx, s.Plan)
 			return a.print(s, func(p *page) {
-				p.controls(held, nil)
-				p.planText(s.Plan, hosts)
-				p.linef("")
+				p.proposal(s.Plan, hosts, pause)
 				if copying != "" {
 					p.linef("%s", copying)
 				}
-				p.parf(4, "not applied%s: \"ftctl plan apply %s\" carries it out", stamped(s.Stored), id)
+				p.parf(4, "not applied%s: \"ftctl plan apply %s\" carries it out", phrase.Stamp(s.Stored), id)
 			})
 		}
 	}
@@ -202,7 +186,7 @@ func (a *app) planOf(ctx context.Context, c Cluster, id string) error {
 			return a.print(r, func(p *page) { p.parf(4, "%s", p.pastLine(r)) })
 		}
 	}
-	return &failure{exitUsage, fmt.Sprintf("there is no plan %q", id), "ftctl plan list shows the stored ones"}
+	return exit.New(exit.Usage, fmt.Sprintf("there is no plan %q", id), "ftctl plan list shows the stored ones")
 }
 
 // planID returns the plan whose id begins with word, or word itself if none does.
@@ -227,11 +211,17 @@ func planID(ctx context.Context, c Cluster, word string) (string, error) {
 	case 1:
 		return ids[0], nil
 	}
-	return "", &failure{exitUsage, fmt.Sprintf("%q fits more than one plan: %s", word, someOf(ids)), ""}
+	return "", exit.New(exit.Usage, fmt.Sprintf("%q fits more than one plan: %s", word, phrase.SomeOf(ids)), "")
 }
 
 // pastLine prints the summary of a run in one line.
 func (p *page) pastLine(r ft.RunSummary) string {
-	return fmt.Sprintf("%s   %s   %v%s: %d of %s done, %d not   compliant %d → %d of %d   by %s", r.Plan, clock(r.Started), r.Outcome, lasted(r),
-		r.Done, count(r.Moves, "move"), r.Moves-r.Done, r.Compliance.Before.Compliant, r.Compliance.After.Compliant, r.Compliance.After.Pairs, dash(r.By))
+	return fmt.Sprintf("%s   %s   %v%s: %d of %s done, %d not   compliant %d → %d of %d   by %s", r.Plan, phrase.Clock(r.Started), r.Outcome, lasted(r),
+		r.Done, phrase.Count(r.Moves, "move"), r.Moves-r.Done, r.Compliance.Before.Compliant, r.Compliance.After.Compliant, r.Compliance.After.Pairs, dash(r.By))
+}
+
+// showPause prints a pause for commands about moves. It prints nothing if there is none, or if that is not known.
+func (a *app) showPause(ctx context.Context, c Cluster, p *page) {
+	_, pause := a.runner(c).Surroundings(ctx)
+	p.pause(pause)
 }

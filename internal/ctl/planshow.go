@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -11,7 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 func (a *app) planCommand() *cobra.Command {
@@ -47,7 +48,7 @@ summary is kept.`,
 	}
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait until the plan has ended, with progress")
 	return a.runs(c, func(ctx context.Context, args []string) error {
-		id := currentRun
+		id := workflow.CurrentRun
 		if len(args) > 0 {
 			id = args[0]
 		}
@@ -61,8 +62,7 @@ summary is kept.`,
 			}
 		}
 		v, err := cl.Run(ctx, id)
-		var f *ft.Fault
-		if errors.As(err, &f) && f.Code == ft.FaultInput && id != currentRun {
+		if ft.HasCode(err, ft.FaultInput) && id != workflow.CurrentRun {
 			return a.planOf(ctx, cl, id)
 		}
 		if err != nil {
@@ -70,11 +70,11 @@ summary is kept.`,
 		}
 		running := v.Run.Outcome == ft.RunRunning
 		if follow && (running || !v.MendedUntil.IsZero()) {
-			return a.watch(ctx, cl, v.Run.Plan.ID)
+			return a.runner(cl).Watch(ctx, v.Run.Plan.ID)
 		}
 		text := ""
 		if running {
-			text = a.copying(ctx, cl, v.Run.Plan)
+			text = a.copying(ctx, v.Run.Plan)
 		}
 		return a.print(v, func(p *page) { p.run(v, text) })
 	})
@@ -89,10 +89,10 @@ func (p *page) run(v wire.RunView, copying string) {
 		p.parf(4, "%s", copying)
 	}
 	if !v.MendedUntil.IsZero() {
-		p.parf(4, "%s (ftctl cancel ends this)", mended(v.MendedUntil))
+		p.parf(4, "%s (ftctl cancel ends this)", phrase.Replans(v.MendedUntil))
 	}
 	if r.Cancel != nil {
-		p.linef("%s%s", p.paint(styleWarn, "cancelled"), stamped(r.Cancel.Stamped))
+		p.linef("%s%s", p.paint(styleWarn, "cancelled"), phrase.Stamp(r.Cancel.Stamped))
 	}
 	if v.Held != "" && r.Outcome == ft.RunRunning {
 		p.parf(6, "%s  no move starts: %s", p.paint(styleWarn, "HELD"), v.Held)
@@ -113,7 +113,7 @@ func (p *page) run(v wire.RunView, copying string) {
 	}
 	g.end()
 	if more := len(all) - len(listed); more > 0 {
-		p.linef("and %s: -o wide lists all", count(more, "more move"))
+		p.linef("and %s: -o wide lists all", phrase.Count(more, "more move"))
 	}
 	p.problems(r.Plan.Unresolved)
 }

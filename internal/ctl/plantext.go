@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 // planText prints a plan for people: what changes, each move with its reason, the matrix before and after, and what
@@ -17,9 +18,9 @@ func (p *page) planText(plan ft.Plan, hosts []ft.HostStatus) {
 	if len(plan.Moves) == 0 {
 		switch {
 		case c.Before.Compliant < c.Before.Pairs && len(plan.Unresolved) == 0: // the request was for other pairs
-			p.linef("nothing to move: %s", compliantOf(c.Before))
+			p.linef("nothing to move: %s", phrase.Compliant(c.Before))
 		case c.Before.Compliant < c.Before.Pairs:
-			p.linef("no move helps: %s", compliantOf(c.Before))
+			p.linef("no move helps: %s", phrase.Compliant(c.Before))
 		case len(plan.Unresolved) > 0: // from a drain, or a rule
 			p.linef("no move helps: %s", allCompliant(c.Before.Pairs))
 		case slices.ContainsFunc(plan.Groups, func(g ft.GroupOutcome) bool { return g.After != ft.PairCompliant }):
@@ -47,6 +48,15 @@ func (p *page) planText(plan ft.Plan, hosts []ft.HostStatus) {
 	p.staying(plan.Staying)
 }
 
+// proposal prints a plan before it is executed. The question or the progress follows.
+func (p *page) proposal(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+	p.pause(pause)
+	p.planText(plan, hosts)
+	if len(plan.Moves) > 0 {
+		p.linef("")
+	}
+}
+
 // movesMax is how many moves of a plan are listed.
 const movesMax = 50
 
@@ -67,7 +77,7 @@ func (p *page) moves(all []ft.Move, domains map[ft.HostID]ft.Domain) {
 	}
 	g.end()
 	if more := len(all) - movesMax; more > 0 && !p.wide {
-		p.linef("and %s: -o wide lists all", count(more, "more move"))
+		p.linef("and %s: -o wide lists all", phrase.Count(more, "more move"))
 	}
 }
 
@@ -111,7 +121,7 @@ func (p *page) silent(hosts []ft.HostStatus) {
 		}
 	}
 	if len(names) > 0 {
-		p.parf(4, "%s: %s: ftctl status says which pairs have a half there", p.paint(styleWarn, "BUT"), someOf(names))
+		p.parf(4, "%s: %s: ftctl status says which pairs have a half there", p.paint(styleWarn, "BUT"), phrase.SomeOf(names))
 	}
 }
 
@@ -132,7 +142,7 @@ func (p *page) memoryUse(u *ft.MemoryUse) {
 	if u == nil {
 		return
 	}
-	points := func(v float64) string { return count(int(math.Round(100*v)), "point") }
+	points := func(v float64) string { return phrase.Count(int(math.Round(100*v)), "point") }
 	text := "the hosts' use of memory differs by " + points(u.Before)
 	switch {
 	case u.Before <= u.Bound:
@@ -156,7 +166,7 @@ func (p *page) staying(all []ft.Staying) {
 	if !p.wide {
 		rest = max(0, len(all)-badMax)
 	}
-	for _, s := range byName(all, func(s *ft.Staying) string { return s.Pair })[:len(all)-rest] {
+	for _, s := range phrase.ByName(all, func(s *ft.Staying) string { return s.Pair })[:len(all)-rest] {
 		g.row(s.Pair, s.Domain, string(s.Host), s.Remedy)
 	}
 	g.end()
@@ -174,10 +184,10 @@ func (p *page) problems(all []ft.Problem) {
 	if len(all) == 0 {
 		return
 	}
-	p.linef("\n%s", p.paint(styleWarn, fmt.Sprintf("NOT SOLVED: %s", count(len(all), "pair"))))
+	p.linef("\n%s", p.paint(styleWarn, fmt.Sprintf("NOT SOLVED: %s", phrase.Count(len(all), "pair"))))
 	type cause struct{ rule, reason, remedy string } // for a rule, the reason differs for each pair
 	name := func(u *ft.Problem) string { return u.Pair }
-	causes := byCause(byName(all, name), name, func(u *ft.Problem) cause {
+	causes := byCause(phrase.ByName(all, name), name, func(u *ft.Problem) cause {
 		if u.Rule != "" {
 			return cause{rule: u.Rule, remedy: u.Remedy}
 		}
@@ -195,14 +205,14 @@ func (p *page) problems(all []ft.Problem) {
 		if u.Rule != "" && len(c.names) > 1 {
 			what = fmt.Sprintf("rule %s: %s", u.Rule, u.Pair)
 		}
-		p.parf(4, "%s: %s: %s", p.paint(styleHead, someOf(c.names)), what, u.Reason)
+		p.parf(4, "%s: %s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), what, u.Reason)
 		if u.Remedy != "" {
 			p.parf(8, "    remedy: %s", u.Remedy)
 		}
 		told += len(c.names)
 	}
 	if more > 0 {
-		p.linef("and %s, for %s: -o wide lists all", count(len(all)-told, "more pair"), count(more, "other reason"))
+		p.linef("and %s, for %s: -o wide lists all", phrase.Count(len(all)-told, "more pair"), phrase.Count(more, "other reason"))
 	}
 	short := 0
 	for i := range all {
@@ -215,15 +225,6 @@ func (p *page) problems(all []ft.Problem) {
 	}
 }
 
-// someOf lists names; if there are many, only the first ones.
-func someOf(names []string) string {
-	const most = 8
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}
-
 func allCompliant(n int) string {
 	switch n {
 	case 0:
@@ -232,10 +233,6 @@ func allCompliant(n int) string {
 		return "the only pair is compliant"
 	}
 	return fmt.Sprintf("all %d pairs are compliant", n)
-}
-
-func compliantOf(c ft.Compliance) string {
-	return fmt.Sprintf("%d of %s compliant", c.Compliant, count(c.Pairs, "pair"))
 }
 
 func moveIn(m ft.Move, domains map[ft.HostID]ft.Domain) string {

@@ -109,35 +109,3 @@ func (t *teller) news(v wire.RunView) []step {
 	}
 	return out
 }
-
-// tally counts how the moves of a run ended.
-type tally struct{ done, failed, skipped, open int }
-
-func tallyOf(r ft.Run) tally {
-	var t tally
-	for _, m := range r.Moves {
-		switch m.Phase {
-		case ft.MoveDone:
-			t.done++
-		case ft.MoveFailed:
-			t.failed++
-		case ft.MoveSkipped:
-			t.skipped++
-		case ft.MoveWaiting, ft.MoveIntent:
-			t.open++
-		}
-	}
-	return t
-}
-
-// String returns "4 moves done, 0 failed", with the other counts if there are any.
-func (t tally) String() string {
-	s := fmt.Sprintf("%s done, %d failed", count(t.done, "move"), t.failed)
-	if t.skipped > 0 {
-		s += fmt.Sprintf(", %d skipped", t.skipped)
-	}
-	if t.open > 0 {
-		s += fmt.Sprintf(", %d not ended", t.open)
-	}
-	return s
-}

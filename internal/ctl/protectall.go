@@ -3,217 +3,92 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"slices"
-	"strings"
-	"sync"
 
-	"ftagent/internal/api"
-	"ftagent/internal/ft"
+	"ftagent/internal/exit"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
-// protectAll is one run of ftctl protect --all.
-type protectAll struct {
-	*app
-	how      wire.ProtectRequest // for each guest, without its name and host
-	yes, dry bool
-
-	cl      Cluster
-	all     wire.ProtectAll
-	told    int // guests that were already reported as protected
-	toldOf  int
-	waiting string   // the last printed reason why the next copies do not begin
-	notes   sync.Map // what the protection changes for the owner of each guest, by its name
-}
-
-func (p *protectAll) run(ctx context.Context, target string) error {
-	var err error
-	if p.cl, err = p.cluster(); err != nil {
+// protectAll protects the guests of a host or fault domain; of the cluster if target is empty.
+func (a *app) protectAll(ctx context.Context, cl Cluster, target string, request wire.ProtectRequest) error {
+	w := &workflow.ProtectAll{Runner: a.runner(cl), Request: request}
+	w.Counting = func(of int) func(bool) { return a.counting("the hosts are asked about their guests", of) }
+	if err := w.Survey(ctx, target); err != nil {
 		return err
 	}
-	if err := p.look(ctx, wire.ProtectAllRequest{Target: target, Kind: p.how.Kind, Separation: p.how.Separation, SeparateBy: p.how.SeparateBy}); err != nil {
-		return err
-	}
-	todo := p.those(wire.ProspectCan)
-	s, _ := p.cl.Status(ctx) // without it, the hosts keep the images all the same
-	for _, g := range todo {
-		if notes, ok := p.notes.Load(g.Guest); ok {
-			if err := p.note(g.Guest, append(notes.([]string), newReplicaNotes(s, g.Guest, g.To)...)...); err != nil {
-				return err
-			}
+	todo := len(w.Guests(wire.ProspectCan))
+	s, _ := cl.Snapshot(ctx) // without it, the estimate assumes no limit
+	total, serial := w.Volume()
+	takes := estimate(total, serial, a.lastRun(ctx), s.Policy.COLOBandwidthMiB, "colo.bandwidth")
+	survey := func(p *page) {
+		if p.protectable(w.All.Guests); takes != "" {
+			p.linef("\n%s", takes)
+		} else if a.dry && todo > 0 {
+			p.linef("")
+		}
+		if a.dry && todo > 0 {
+			p.linef(dryRunEnds)
 		}
 	}
-	takes := p.takes(ctx, todo)
-	if p.dry {
-		return p.print(p.all, func(g *page) {
-			g.protectable(p.all.Guests)
-			if len(todo) > 0 {
-				g.linef("\n%sdry run: nothing was changed", takes)
-			}
-		})
+	if a.dry {
+		return a.print(w.All, survey)
 	}
-	g := p.page(p.people())
-	g.protectable(p.all.Guests)
-	if takes != "" {
-		g.linef("\n%s", strings.TrimSpace(takes))
-	}
-	if _, err := p.people().Write(g.Bytes()); err != nil {
-		return fmt.Errorf("write to standard output: %w", err)
-	}
-	if len(todo)+len(p.those(wire.ProspectCannot)) == 0 && p.format.text() {
+	a.Show(survey)
+	switch {
+	case todo+len(w.Guests(wire.ProspectCannot)) == 0 && a.Format.text():
 		return nil
+	case todo == 0:
+		return a.protected(ctx, w, nil)
 	}
-	if len(todo) == 0 {
-		return p.end(ctx, nil)
+	if _, pause := w.Surroundings(ctx); pause != nil {
+		return workflow.HeldBy(pause)
 	}
-	if _, held := surroundings(ctx, p.cl); held != nil {
-		return heldBy(held)
+	if err := a.ask(ctx, notChanged, "Protect %s?", phrase.Count(todo, "guest")); err != nil {
+		return err
 	}
-	if !p.yes {
-		if err := p.confirm(ctx, fmt.Sprintf("Protect %s?", count(len(todo), "guest")), "nothing was changed", "--yes does it without asking"); err != nil {
-			return err
-		}
-	}
-	return p.end(ctx, p.carry(ctx, todo))
+	w.Report = reporter{a, a.SyncProgress(ctx, todo)}
+	return a.protected(ctx, w, a.runBatches(ctx, w))
 }
 
-// takes says how long copying some guests takes, when they are copied in groups as carry does; empty if there is
-// nothing to copy.
-func (p *protectAll) takes(ctx context.Context, todo []*wire.Protectable) string {
-	var last ft.Run
-	if v, err := p.cl.Run(ctx, currentRun); err == nil {
-		last = v.Run
-	}
-	limit := int64(0)
-	if s, err := p.now(ctx); err == nil {
-		limit = s.Policy.COLOBandwidthMiB
-	}
-	speed, from := speedAfter(last, limit, "colo.bandwidth")
-	total, steps := int64(0), int64(0)
-	for len(todo) > 0 {
-		var some []*wire.Protectable
-		some, todo = together(todo, p.all.Limits)
-		steps += toCopy(some[0]) // the largest one
-		for _, g := range some {
-			total += toCopy(g)
+// runBatches runs the batches, and says at once that an interrupt was noticed.
+func (a *app) runBatches(ctx context.Context, w *workflow.ProtectAll) error {
+	said := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		defer close(said)
+		if !terminal(a.people()) { // on a terminal this is shown below the bars
+			a.Warn("interrupted: ending after the running syncs")
 		}
+	})
+	err := w.Run(ctx)
+	if !stop() {
+		<-said // wait, so that the lines do not mix
 	}
-	if total == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%s to copy: about %s %s\n", much(total), seconds(float64(steps)/float64(speed)), from)
+	return err
 }
 
-// those returns the guests in a state, the largest first, so that guests copied at the same time have similar sizes.
-func (p *protectAll) those(state wire.Prospect) []*wire.Protectable {
-	var out []*wire.Protectable
-	for i := range p.all.Guests {
-		if p.all.Guests[i].State == state {
-			out = append(out, &p.all.Guests[i])
+// protected prints the results of a run that has ended with err, and returns an error if a guest is not protected.
+func (a *app) protected(ctx context.Context, w *workflow.ProtectAll, err error) error {
+	for _, g := range w.Guests(wire.ProspectFailed) {
+		a.Say("%s on %s was not protected: %s", g.Guest, g.Host, g.Why)
+	}
+	text, unprotected := phrase.Count(len(w.Guests(wire.ProspectProtected)), "guest")+" protected", false
+	for _, x := range []struct {
+		state wire.Prospect
+		what  string
+	}{{wire.ProspectFailed, "failed"}, {wire.ProspectCannot, "cannot be"}, {wire.ProspectLeft, "left"}} {
+		if n := len(w.Guests(x.state)); n > 0 {
+			text, unprotected = fmt.Sprintf("%s, %d %s", text, n, x.what), true
 		}
 	}
-	slices.SortStableFunc(out, func(a, b *wire.Protectable) int { return cmp.Compare(toCopy(b), toCopy(a)) })
-	return out
-}
-
-// toCopy returns how much is copied to protect a guest, in MiB. The memory of a mirrored guest is not copied.
-func toCopy(g *wire.Protectable) int64 {
-	if g.Kind == ft.MechanismMirror {
-		return 1024 * g.DiskGiB
+	switch err := cmp.Or(a.Result(w.All, text), err); {
+	case err != nil:
+		return err
+	case ctx.Err() != nil:
+		return exit.New(exit.Interrupted, "interrupted: "+text, "ftctl protect --all continues with the rest")
+	case unprotected:
+		return exit.New(exit.Failed, "not every running guest is protected", "ftctl protect --all --dry-run shows why; ftctl protect --all tries again")
 	}
-	return g.MemoryMiB + 1024*g.DiskGiB
-}
-
-// asksAtOnce is how many hosts are asked about their guests at the same time.
-const asksAtOnce = 8
-
-// look finds out which guests can be protected, and where. Each guest's host is asked. Guests that their host refuses
-// take no room from the others.
-func (p *protectAll) look(ctx context.Context, r wire.ProtectAllRequest) error {
-	refused := map[string]wire.Protectable{}
-	asked := map[string]bool{}
-	for {
-		all, err := p.cl.ProtectAll(ctx, r)
-		if api.IsTooOld(err) {
-			return &failure{exitRefused, "the leader's ftagent is too old for --all", "upgrade it, or protect the guests one by one"}
-		}
-		if err != nil {
-			return err
-		}
-		p.all = all
-		var todo []*wire.Protectable
-		for i := range p.all.Guests {
-			g := &p.all.Guests[i]
-			if no, known := refused[g.Guest]; known && g.State == wire.ProspectCannot {
-				g.Why, g.Common, g.Remedy = no.Why, no.Common, no.Remedy
-			}
-			if g.State == wire.ProspectCan && !asked[g.Guest] {
-				asked[g.Guest] = true
-				todo = append(todo, g)
-			}
-		}
-		p.ask(ctx, todo)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		before := len(refused)
-		for _, g := range todo {
-			if g.State == wire.ProspectCannot {
-				refused[g.Guest] = *g
-				r.Without = append(r.Without, g.Guest)
-			}
-		}
-		if len(refused) == before {
-			return nil
-		}
-	}
-}
-
-// ask asks the hosts whether their guests can be protected while they run.
-func (p *protectAll) ask(ctx context.Context, all []*wire.Protectable) {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, asksAtOnce)
-	answered := p.counting("the hosts are asked about their guests", len(all))
-	defer answered(true)
-	for _, g := range all {
-		wg.Go(func() {
-			slots <- struct{}{}
-			defer func() { <-slots }()
-			defer answered(false)
-			r := p.of(g)
-			r.Check = true
-			is, err := p.cl.Protect(ctx, r)
-			p.notes.Store(g.Guest, is.Notes)
-			switch {
-			case err != nil:
-				g.State, g.To, g.ToDomain = wire.ProspectCannot, "", ""
-				g.Why, g.Remedy = reasonOf(err)
-			case is.Restart:
-				g.State, g.To, g.ToDomain = wire.ProspectCannot, "", ""
-				g.Why = "it needs a new QEMU process: " + whyAnew(is)
-				g.Remedy = fmt.Sprintf("ftctl protect %s --restart", g.Guest)
-				if is.Migrate != "" {
-					g.Remedy = fmt.Sprintf("ftctl protect %s --migrate %s", g.Guest, is.Migrate)
-				}
-			}
-		})
-	}
-	wg.Wait()
-}
-
-func (p *protectAll) of(g *wire.Protectable) wire.ProtectRequest {
-	r := p.how
-	r.Guest, r.Host, r.Kind = g.Guest, g.Host, g.Kind
-	return r
-}
-
-// reasonOf splits an error into the reason and what to do about it.
-func reasonOf(err error) (why, remedy string) {
-	var f *ft.Fault
-	if errors.As(err, &f) {
-		return f.Text, f.Hint
-	}
-	return err.Error(), ""
+	return nil
 }

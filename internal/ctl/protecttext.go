@@ -2,12 +2,13 @@ package ctl
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 // protectable lists the guests without a copy. Those that cannot have one come first, with the reason.
@@ -15,7 +16,7 @@ func (p *page) protectable(all []wire.Protectable) {
 	n := map[wire.Prospect]int{}
 	var running []wire.Protectable
 	var off []string
-	for _, g := range byName(all, func(g *wire.Protectable) string { return g.Guest }) {
+	for _, g := range phrase.ByName(all, func(g *wire.Protectable) string { return g.Guest }) {
 		n[g.State]++
 		switch g.State {
 		case wire.ProspectOff:
@@ -60,7 +61,7 @@ func (p *page) copies(all []wire.Protectable) {
 	}
 	g.end()
 	if more := len(all) - pairsMax; more > 0 && !p.wide {
-		p.linef("and %s: -o wide lists all", count(more, "more guest"))
+		p.linef("and %s: -o wide lists all", phrase.Count(more, "more guest"))
 	}
 }
 
@@ -69,7 +70,7 @@ func (p *page) cannot(all []wire.Protectable) {
 	if len(all) == 0 {
 		return
 	}
-	p.linef("\n%s", p.paint(styleWarn, fmt.Sprintf("CANNOT BE PROTECTED: %s", count(len(all), "guest"))))
+	p.linef("\n%s", p.paint(styleWarn, fmt.Sprintf("CANNOT BE PROTECTED: %s", phrase.Count(len(all), "guest"))))
 	name := func(g *wire.Protectable) string { return fmt.Sprintf("%s on %s", g.Guest, g.Host) }
 	causes := byCause(all, name, func(g *wire.Protectable) string {
 		if p.wide {
@@ -82,15 +83,15 @@ func (p *page) cannot(all []wire.Protectable) {
 		more = max(0, len(causes)-causesMax)
 	}
 	for _, c := range causes[:len(causes)-more] {
-		p.parf(4, "%s: %s", p.paint(styleHead, someOf(c.names)), c.first.Why)
+		p.parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), c.first.Why)
 		if c.first.Remedy != "" {
 			p.parf(8, "    remedy: %s", c.first.Remedy)
 		}
 	}
 	if more > 0 {
-		p.linef("and %s: -o wide lists all", count(more, "more reason"))
+		p.linef("and %s: -o wide lists all", phrase.Count(more, "more reason"))
 	}
-	colo := slices.ContainsFunc(all, func(g wire.Protectable) bool { return g.Kind == ft.MechanismCOLO && !g.Paired })
+	colo := slices.ContainsFunc(all, func(g wire.Protectable) bool { return g.Kind.Has(ft.LockStep) && !g.Paired })
 	if colo {
 		p.parf(4, "a COLO secondary needs twice the guest's memory, and more than mirrored disks do: try --kind mirror")
 	}
@@ -98,7 +99,7 @@ func (p *page) cannot(all []wire.Protectable) {
 
 func (p *page) notRunning(names []string) {
 	if len(names) > 0 {
-		p.parf(4, "\nskipped, because they do not run: %s", someOf(names))
+		p.parf(4, "\nskipped, because they do not run: %s", phrase.SomeOf(names))
 	}
 }
 
@@ -110,17 +111,25 @@ func much(mib int64) string {
 	return ft.MiB(mib).String()
 }
 
-// where says to which host the secondary of one guest would go, or why there is none; empty if it is not known.
-func (p *protecting) where(ctx context.Context, cl Cluster, is wire.Protecting) string {
-	if p.wish.Host != "" {
-		return fmt.Sprintf("its secondary goes to %s, if there is room", p.wish.Host)
+// wouldProtect prints the dry run for one guest. placed has the guest with the host for its secondary; it is empty if the
+// leader is too old to say.
+func (p *page) wouldProtect(r wire.ProtectRequest, is wire.Protecting, placed []wire.Protectable) {
+	if is.Restart {
+		p.linef("%s on %s would be shut down and started: %s", is.Pair, is.Host, workflow.WhyNewProcess(is))
+	} else {
+		p.linef("%s on %s can be protected as it runs", is.Pair, is.Host)
 	}
-	all, err := cl.ProtectAll(ctx, wire.ProtectAllRequest{Guest: p.request.Guest, Kind: is.Kind, Separation: p.request.Separation, SeparateBy: p.request.SeparateBy})
-	if err != nil || len(all.Guests) != 1 { // an older leader cannot answer
-		return ""
+	switch {
+	case r.To != "":
+		p.parf(4, "its secondary goes to %s, if there is room", r.To)
+	case len(placed) != 1:
+	case placed[0].To != "":
+		p.parf(4, "its secondary goes to %s", hostIn(placed[0].To, placed[0].ToDomain))
+	default:
+		p.parf(4, "but there is no place for its secondary: %s", placed[0].Why)
 	}
-	if g := all.Guests[0]; g.To != "" {
-		return "its secondary goes to " + hostIn(g.To, g.ToDomain)
+	if is.Pair != r.Guest {
+		p.parf(4, "its pair will be named %s", is.Pair)
 	}
-	return "but there is no place for its secondary: " + all.Guests[0].Why
+	p.linef(dryRunEnds)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -44,7 +45,7 @@ func TestCommandsNameWhatStaysBehind(t *testing.T) {
 		"unprotect web": removed, "unprotect --all": removed, "rebalance": removed, "drain host-b": removed,
 		"drain host-a --primaries": emptied,
 	} {
-		for more, code := range map[string]int{"": exitUsage, " --dry-run": 0} { // without a terminal, the question ends the command
+		for more, code := range map[string]int{"": exit.Usage, " --dry-run": 0} { // without a terminal, the question ends the command
 			if strings.HasSuffix(command, "--dry-run") {
 				code = 0
 			}
@@ -103,7 +104,7 @@ func TestSwitchWaitsForABackup(t *testing.T) {
 		{name: "it runs", is: backedUp{lasts: 100}},
 		{name: "the leader sees it begin", is: backedUp{again: 100, byLeader: true}},
 		{name: "the host sees it begin", is: backedUp{again: 100, resync: 20}},
-		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exitFailed},
+		{name: "it never ends", is: backedUp{lasts: 1 << 30}, code: exit.Failed},
 	}
 	for _, tt := range tests {
 		inTime(t, func(t *testing.T) {
@@ -116,18 +117,6 @@ func TestSwitchWaitsForABackup(t *testing.T) {
 			}
 		})
 	}
-}
-
-// maintain hides the output of the commands that it runs, but not what they wait for.
-func TestMaintainSaysThatItWaitsForABackup(t *testing.T) {
-	inTime(t, func(t *testing.T) {
-		var out strings.Builder
-		m := &maintain{app: &app{o: Options{Stdout: &out, Stderr: &out, Getenv: func(string) string { return "" }}}}
-		b := &backedUp{fake: withPoints(), lasts: 3}
-		if err := m.quiet().trade(t.Context(), b, b.status.Pairs); err != nil || !strings.HasSuffix(out.String(), " web: waiting for the end of a backup\n") {
-			t.Errorf("%v, output %q", err, out.String())
-		}
-	})
 }
 
 // A new replica on a host where the guest has left restore points may have to replace the images that have them.

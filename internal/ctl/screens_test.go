@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 var rewrite = flag.Bool("rewrite", false, "renew the expected screens in testdata/screens")
@@ -145,7 +146,7 @@ func unpaired(hosts []ft.HostStatus) (all wire.ProtectAll) {
 type working struct{ *fake }
 
 func (w working) Run(_ context.Context, plan string) (wire.RunView, error) {
-	if plan != currentRun && plan != w.view.Run.Plan.ID {
+	if plan != workflow.CurrentRun && plan != w.view.Run.Plan.ID {
 		return wire.RunView{}, &ft.Fault{Code: ft.FaultInput, Text: "it never ran"}
 	}
 	return w.view, nil

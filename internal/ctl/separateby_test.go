@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
@@ -25,7 +26,7 @@ func TestSeparateByIsSent(t *testing.T) {
 		{[]string{"--separate-by", "host", "--separation", "pod"}, "--separation and --separate-by: give one of them"},
 	} {
 		got := ftctl(t.Context(), f, append(slices.Clone(pair), tt.args...)...)
-		if got.code != exitUsage || !strings.Contains(got.stderr, tt.want) {
+		if got.code != exit.Usage || !strings.Contains(got.stderr, tt.want) {
 			t.Errorf("%q: exit %d, %q; want %q", tt.args, got.code, got.stderr, tt.want)
 		}
 	}

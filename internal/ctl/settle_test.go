@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -31,9 +32,9 @@ func TestCommandsWaitForASettledView(t *testing.T) {
 		code  int
 	}{
 		{"unprotect web --yes", 5 * time.Second, 0},
-		{"unprotect web --yes", time.Hour, exitRefused},
+		{"unprotect web --yes", time.Hour, exit.Refused},
 		{"protect web --migrate host-b --dry-run", 5 * time.Second, 0},
-		{"protect web --migrate host-b --dry-run", time.Hour, exitRefused},
+		{"protect web --migrate host-b --dry-run", time.Hour, exit.Refused},
 	}
 	for _, tt := range tests {
 		t.Run(tt.args+" after "+tt.after.String(), func(t *testing.T) {

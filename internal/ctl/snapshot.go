@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"os"
 
-	"ftagent/internal/atomicfile"
-
 	"github.com/spf13/cobra"
+
+	"ftagent/internal/atomicfile"
+	"ftagent/internal/phrase"
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
@@ -34,8 +35,8 @@ same state always gives the same bytes.`,
 		Args: maybeArg,
 	}
 	return a.runs(c, func(ctx context.Context, args []string) error {
-		if a.format == formatWide || a.format == formatYAML {
-			return usage(c, "-o %v: a snapshot is JSON", a.format)
+		if a.Format == formatWide || a.Format == formatYAML {
+			return usage(c, "-o %v: a snapshot is JSON", a.Format)
 		}
 		cl, err := a.cluster()
 		if err != nil {
@@ -52,7 +53,7 @@ same state always gives the same bytes.`,
 		if err := replaceFile(args[0], out); err != nil {
 			return fmt.Errorf("save snapshot: %w", err)
 		}
-		fmt.Fprintf(a.o.Stderr, "ftctl: saved %s and %s to %s\n", count(len(s.Hosts), "host"), count(len(s.Pairs), "pair"), args[0])
+		a.Warn("saved %s and %s to %s", phrase.Count(len(s.Hosts), "host"), phrase.Count(len(s.Pairs), "pair"), args[0])
 		return nil
 	})
 }

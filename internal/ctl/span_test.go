@@ -28,7 +28,7 @@ func TestDays(t *testing.T) {
 			each(sub)
 		}
 	}
-	each((&app{}).root())
+	each(Command())
 	if n < 7 {
 		t.Errorf("%d flags for a duration", n)
 	}

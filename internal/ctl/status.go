@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 )
 
 func (a *app) statusCommand() *cobra.Command {
@@ -31,7 +32,7 @@ rest.`,
 			return err
 		}
 		if err := a.print(s, func(p *page) {
-			p.drained = a.drainedOf(ctx, &s)
+			a.explainDrains(ctx, p, &s)
 			p.status(s, a.snapshot)
 		}); err != nil {
 			return err
@@ -60,7 +61,7 @@ func (p *page) status(s ft.Status, from string) {
 	}
 	for _, k := range s.Keys {
 		if k.Shared > 0 {
-			p.parf(4, "%s   %s with both halves on one: see \"ftctl matrix --by %s\"", p.paint(styleBad, strings.ToUpper(k.Key)), count(k.Shared, "pair"), k.Key)
+			p.parf(4, "%s   %s with both halves on one: see \"ftctl matrix --by %s\"", p.paint(styleBad, strings.ToUpper(k.Key)), phrase.Count(k.Shared, "pair"), k.Key)
 			p.linef("")
 		}
 	}
@@ -161,7 +162,7 @@ func (p *page) notices(s ft.Status) {
 
 // runLine prints a run in one line.
 func (p *page) runLine(r ft.RunSummary) string {
-	text := fmt.Sprintf("%s by %s: %d of %s done", r.Plan, r.By, r.Done, count(r.Moves, "move"))
+	text := fmt.Sprintf("%s by %s: %d of %s done", r.Plan, r.By, r.Done, phrase.Count(r.Moves, "move"))
 	if r.Failed > 0 {
 		text += p.paint(styleBad, fmt.Sprintf(", %d not made", r.Failed))
 	}
@@ -181,16 +182,8 @@ func (p *page) runLine(r ft.RunSummary) string {
 
 // lasted says how long a run has taken; empty if it is running, or that is not known.
 func lasted(r ft.RunSummary) string {
-	if took := took(r.Started, r.Ended); took != "" {
+	if took := phrase.Took(r.Started, r.Ended); took != "" {
 		return " after " + took
-	}
-	return ""
-}
-
-// took is the time between two times, of at least a second; empty if it is not known.
-func took(started, ended time.Time) string {
-	if d := ended.Sub(started); !started.IsZero() && d > 0 {
-		return max(d.Round(time.Second), time.Second).String()
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -26,7 +27,7 @@ func (h *hasty) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire
 
 // A switch directly after ftctl protect waits for the leader. If the secondary is really missing, it gives up.
 func TestSwitchWaitsForTheLeader(t *testing.T) {
-	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exitRefused} {
+	for refusals, code := range map[int]int{0: 0, 5: 0, 1 << 20: exit.Refused} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h}} }
 			f := &fake{standing: []wire.FailoverView{standing(ft.FailoverDone, "")}}
@@ -59,7 +60,7 @@ func (r *roaming) Propose(ctx context.Context, q wire.PlanRequest) (ft.Plan, err
 
 // A guest without a copy is live-migrated. Whether that works or not, it is protected again, with its own level of separation.
 func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
-	for phase, code := range map[ft.MovePhase]int{ft.MoveDone: 0, ft.MoveFailed: exitFailed} {
+	for phase, code := range map[ft.MovePhase]int{ft.MoveDone: 0, ft.MoveFailed: exit.Failed} {
 		inTime(t, func(t *testing.T) {
 			half := func(h ft.HostID) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Host: h, Domain: "web"}} }
 			f := &fake{protecting: wire.Protecting{Pair: "web", Host: "host-b", Kind: ft.MechanismMirror}}
@@ -116,8 +117,8 @@ func TestSwitchOfAnApplicationsLeader(t *testing.T) {
 		code          int
 	}{
 		{name: "it hands over", command: "switch pg-1 pg-2 --yes", refusals: 2, switched: "pg-2 pg-1"},
-		{name: "it leads on", command: "switch pg-1 pg-2 --yes", refusals: 3, switched: "pg-2", code: exitFailed},
-		{name: "it leads on while its host is emptied", command: "drain host-1 --primaries --yes", refusals: 3, switched: "pg-2", code: exitFailed},
+		{name: "it leads on", command: "switch pg-1 pg-2 --yes", refusals: 3, switched: "pg-2", code: exit.Failed},
+		{name: "it leads on while its host is emptied", command: "drain host-1 --primaries --yes", refusals: 3, switched: "pg-2", code: exit.Failed},
 	} {
 		inTime(t, func(t *testing.T) {
 			s := numbered(2, 2, 0)
@@ -207,7 +208,7 @@ func TestAFailedSwitchSaysThatTheGuestIsUnprotected(t *testing.T) {
 			c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
 			c.standing = append(slices.Repeat([]wire.FailoverView{failed(ft.ProtectionProtected)}, 6), failed(then))
 			got := ftctl(t.Context(), c, "switch", "web", "--yes")
-			if got.code != exitFailed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
+			if got.code != exit.Failed || !strings.Contains(got.stderr, "web stays on host-a: no memory") || !strings.Contains(got.stderr, want) {
 				t.Errorf("%v: %+v, want %q", then, got, want)
 			}
 		})
@@ -218,7 +219,7 @@ func TestTheDryRunOfASwitchRefusesAPausedGuest(t *testing.T) {
 	c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("web", "web")}}}
 	c.standing = []wire.FailoverView{{Record: ft.ServeRecord{Guest: ft.GuestNote{Host: "host-a", Stopped: ft.StopPaused}}}}
 	got := ftctl(t.Context(), c, "switch", "web", "--dry-run")
-	if got.code != exitRefused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {
+	if got.code != exit.Refused || !strings.Contains(got.stderr, "web is paused on host-a") || strings.Contains(got.stdout+got.stderr, "moves") {
 		t.Errorf("%+v", got)
 	}
 }

@@ -9,7 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/clock"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
@@ -23,7 +26,7 @@ const (
 )
 
 func (a *app) votersCommand() *cobra.Command {
-	c := a.runs(&cobra.Command{
+	c := a.online(&cobra.Command{
 		Use:   "voters",
 		Short: "Show or change the hosts that elect the leader",
 		Long: `The voters elect the leader and store the cluster's ledger. More than half of them must
@@ -32,11 +35,7 @@ cluster works. A new voter gets the ledger before it votes, and no change leaves
 than a majority.`,
 		Example: "  ftctl voters\n  ftctl voters add host-d\n  ftctl voters replace host-c host-d",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error {
-		c, err := a.cluster()
-		if err != nil {
-			return err
-		}
+	}, func(ctx context.Context, c Cluster, _ []string) error {
 		v, err := c.Voters(ctx)
 		if err != nil {
 			return err
@@ -55,7 +54,7 @@ voters are up.`, "  ftctl voters remove host-b",
 new copy of the ledger, for example after its disk was damaged.`, "  ftctl voters replace host-c host-d\n  ftctl voters replace host-c",
 			voterNames, func(hosts []ft.HostID) (wire.VotersChange, error) {
 				if len(hosts) > 2 {
-					return wire.VotersChange{}, &failure{exitUsage, "replace: want HOST or HOST NEW", ""}
+					return wire.VotersChange{}, exit.New(exit.Usage, "replace: want HOST or HOST NEW", "")
 				}
 				return wire.VotersChange{Remove: hosts[:1], Add: hosts[len(hosts)-1:]}, nil
 			}))
@@ -109,7 +108,7 @@ func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 	}
 	v, err := c.ChangeVoters(ctx, r)
 	renewed := len(r.Add) > 0 && slices.Equal(r.Add, r.Remove) // then a leader hands over first
-	for end := time.Now().Add(leaderPatience); renewed && undone(err) && time.Now().Before(end) && sleep(ctx, votersEvery) == nil; {
+	for end := time.Now().Add(leaderPatience); renewed && undone(err) && time.Now().Before(end) && clock.Sleep(ctx, votersEvery) == nil; {
 		v, err = c.ChangeVoters(ctx, r)
 	}
 	if err != nil {
@@ -120,17 +119,16 @@ func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 	for !v.Settled {
 		if v.Doing != "" && v.Doing != said {
 			said = v.Doing
-			_ = tellf(a.o.Stderr, "%s\n", said)
+			tellf(a.Stderr, "%s\n", said)
 		}
 		if time.Now().After(end) {
-			return &failure{exitFailed, fmt.Sprintf("not done within %v: %s", votersPatience, dash(said)), "the leader continues: see ftctl voters"}
+			return exit.New(exit.Failed, fmt.Sprintf("not done within %v: %s", votersPatience, dash(said)), "the leader continues: see ftctl voters")
 		}
-		if sleep(ctx, votersEvery) != nil {
-			return &failure{exitInterrupted, "interrupted: the leader continues", "ftctl voters"}
+		if clock.Sleep(ctx, votersEvery) != nil {
+			return exit.New(exit.Interrupted, "interrupted: the leader continues", "ftctl voters")
 		}
 		next, err := c.Voters(ctx)
-		var f *ft.Fault
-		if errors.As(err, &f) && f.Code == ft.FaultUnavailable {
+		if ft.HasCode(err, ft.FaultUnavailable) {
 			continue // another host will lead soon
 		}
 		if err != nil {
@@ -149,7 +147,7 @@ func undone(err error) bool {
 
 func (p *page) voters(v wire.Voters) {
 	g := p.grid("HOST", "FAULT DOMAIN", "STATE", "VOTES", "NOTES")
-	for _, one := range byName(v.Voters, func(v *wire.Voter) ft.HostID { return v.Host }) {
+	for _, one := range phrase.ByName(v.Voters, func(v *wire.Voter) ft.HostID { return v.Host }) {
 		votes := "no"
 		switch {
 		case one.Leads:

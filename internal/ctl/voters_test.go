@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -28,7 +29,7 @@ func TestReplaceTheLeader(t *testing.T) {
 		code int
 	}{
 		{[]string{"voters", "replace", "host-a"}, 0},
-		{[]string{"voters", "add", "host-b"}, exitUnavailable},
+		{[]string{"voters", "add", "host-b"}, exit.Unavailable},
 	} {
 		inTime(t, func(t *testing.T) {
 			if got := ftctl(t.Context(), &handsOver{new(fake), 3}, tt.args...); got.code != tt.code {

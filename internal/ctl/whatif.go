@@ -9,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -71,7 +73,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 		}
 		v, err := planner.Suppose(s, o)
 		if err != nil {
-			return &failure{code: exitUsage, text: err.Error()}
+			return exit.New(exit.Usage, err.Error(), "")
 		}
 		err = a.print(v, func(p *page) { p.whatIf(&v) })
 		room := len(v.Homeless) == 0
@@ -148,20 +150,20 @@ func parseLabels(text string) (l ft.Labels, err error) {
 }
 
 func (p *page) whatIf(v *planner.WhatIf) {
-	then := count(v.Hosts, "host")
+	then := phrase.Count(v.Hosts, "host")
 	if v.Moves > 0 {
-		then += fmt.Sprintf(", after a rebalance with %s", count(v.Moves, "move"))
+		then += fmt.Sprintf(", after a rebalance with %s", phrase.Count(v.Moves, "move"))
 	}
 	p.linef("THEN %s", then)
 	if n := len(v.Homeless); n > 0 {
-		p.parf(4, "%s", p.paint(styleLoud, fmt.Sprintf("NO ROOM for %s: %s", count(n, "guest"), someOf(v.Homeless))))
+		p.parf(4, "%s", p.paint(styleLoud, fmt.Sprintf("NO ROOM for %s: %s", phrase.Count(n, "guest"), phrase.SomeOf(v.Homeless))))
 	}
 	for i := range v.Added {
-		p.room("ADDED", &v.Added[i], v.Added[i].Fit < v.Added[i].Count)
+		g := &v.Added[i]
+		p.room(fmt.Sprintf("ADDED %d of %s", g.Fit, phrase.Count(g.Count, "protected guest")), g, g.Fit < g.Count)
 	}
 	if v.More.Count > 0 {
-		more := v.More
-		p.room("ROOM FOR", &more, false)
+		p.room("ROOM FOR "+phrase.Count(v.More.Fit, "more protected guest"), &v.More, false)
 	}
 	p.nPlusOne(v.By, v.NPlusOne, "may fail", v.Why)
 	if b := v.Buy; b != nil {
@@ -169,17 +171,14 @@ func (p *page) whatIf(v *planner.WhatIf) {
 		if b.Apart {
 			at += ", each in new fault domains of its own"
 		}
-		p.parf(4, "ENOUGH FOR N+1: %s of %s %s", count(b.Count, "more host"), demandText(b.Capacity), at)
+		p.parf(4, "ENOUGH FOR N+1: %s of %s %s", phrase.Count(b.Count, "more host"), demandText(b.Capacity), at)
 	}
 }
 
 // room prints for how many guests of a size there is room.
 func (p *page) room(title string, g *planner.AddedGuests, short bool) {
-	text := countOf(g.Fit, "more protected guest", "more protected guests")
-	if title == "ADDED" {
-		text = fmt.Sprintf("%d of %s", g.Fit, countOf(g.Count, "protected guest", "protected guests"))
-	}
-	if text = title + " " + text + " of " + demandText(g.Demand); short {
+	text := title + " of " + demandText(g.Demand)
+	if short {
 		text = p.paint(styleLoud, text)
 	}
 	if g.Reason != "" {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
 )
@@ -37,7 +38,7 @@ func TestCAWithdraw(t *testing.T) {
 		}
 		return slices.Sorted(maps.Keys(trust.Since))
 	}
-	if out, code := withdraw("hostb"); code != exitUsage || !strings.Contains(out, "nothing was withdrawn") || !strings.Contains(out, "did you mean host-b?") || k.trust.Trust != nil {
+	if out, code := withdraw("hostb"); code != exit.Usage || !strings.Contains(out, "nothing was withdrawn") || !strings.Contains(out, "did you mean host-b?") || k.trust.Trust != nil {
 		t.Errorf("misspelt: exit %d, %q, %s", code, out, k.trust.Trust)
 	}
 	out, code := withdraw("host-b")

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -72,7 +73,7 @@ func (p *page) causes(bad []ft.PairLine) {
 	}
 	g.end()
 	if more := len(all) - causesMax; more > 0 {
-		p.linef("and %s", count(more, "more cause"))
+		p.linef("and %s", phrase.Count(more, "more cause"))
 	}
 }
 
@@ -92,7 +93,7 @@ func places(hosts, domains map[string]int) string {
 	for i, name := range all {
 		all[i] = fmt.Sprintf("%s (%d)", name, n[name])
 	}
-	return ": " + someOf(all)
+	return ": " + phrase.SomeOf(all)
 }
 
 // worst lists the pairs that need a person first, and says how to see the others.

@@ -42,7 +42,7 @@ var outputs = []output{
 	{"Survey", "`ftctl drill --all`", "planner.Survey"},
 	{"Placement", "`ftctl place`", "planner.Placement"},
 	{"What if", "`ftctl whatif`", "planner.WhatIf"},
-	{"Stop", "`ftctl ok-to-stop`", "ctl.mayStop"},
+	{"Stop", "`ftctl ok-to-stop`", "workflow.MayStop"},
 	{"Labels", "`ftctl labels FILE`", "ctl.labelsFileAnswer"},
 	{"Maintenance", "`ftctl maintain status`", "ft.Maintenance"},
 	{"Notified", "`ftctl notify test`", "wire.NotifyResult"},
@@ -310,7 +310,7 @@ func formName(name string) string {
 
 // forms reads the types of all outputs and of what they contain, in the order in which the document describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "wire", "planner", "doctor", "ctl", "notify")
+	l, err := read(root, "ft", "wire", "planner", "doctor", "ctl", "workflow", "notify")
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,79 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/workflow"
+)
+
+// runner returns what runs this command's operations on a cluster.
+func (a *app) runner(cl Cluster) *workflow.Runner {
+	return &workflow.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Timeout: a.target.Timeout, Detach: !a.wait}
+}
+
+// reporter prints what an operation does, and asks for it.
+type reporter struct {
+	*app
+	progress func() workflow.Progress
+}
+
+func (r reporter) Progress() workflow.Progress { return r.progress() }
+
+func (r reporter) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
+	r.Show(func(p *page) { p.proposal(plan, hosts, pause) })
+}
+
+func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
+	if len(plan.Moves) == 0 {
+		return r.Err()
+	}
+	if text := r.copying(ctx, plan); text != "" {
+		r.Say("%s", text)
+	}
+	return r.confirm(ctx, fmt.Sprintf("Carry out %s?", phrase.Count(len(plan.Moves), "move")), "nothing was moved", "--yes carries the plan out without asking")
+}
+
+func (r reporter) Detached(ctx context.Context, plan string) error {
+	if r.Format.text() {
+		return r.Result(nil, fmt.Sprintf("plan %s is being carried out; \"ftctl plan show --follow\" watches it", plan))
+	}
+	cl, err := r.cluster()
+	if err != nil {
+		return err
+	}
+	v, err := cl.Run(ctx, plan)
+	if err != nil {
+		return err
+	}
+	return r.Result(v, "")
+}
+
+func (r reporter) ShowDrains(ctx context.Context, s ft.Status) {
+	s.CountHalves()
+	r.Show(func(p *page) {
+		r.explainDrains(ctx, p, &s)
+		p.controls(&ft.Controls{Drains: s.Controls.Drains}, &s)
+	})
+}
+
+// explainDrains tells a page why secondaries are still on the drained hosts of a status.
+func (a *app) explainDrains(ctx context.Context, p *page, s *ft.Status) {
+	p.SetDrains(s, workflow.WhyStaying(ctx, a.optional(), s, a.now))
+}
+
+// What a command says if its question is not answered with yes.
+const (
+	notDone    = "nothing was done"
+	notChanged = "nothing was changed"
+)
+
+// dryRunEnds is the last line of a dry run.
+const dryRunEnds = "dry run: nothing was changed"
+
+// ask asks the question of a command that has --yes.
+func (a *app) ask(ctx context.Context, nothing, format string, args ...any) error {
+	return a.confirm(ctx, fmt.Sprintf(format, args...), nothing, "--yes does it without asking")
+}

@@ -1,0 +1,132 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/workflow"
+)
+
+const unprotectLong = `Deletes the secondary and its disks. The guest keeps running as an ordinary guest, and
+libvirt starts it with its host again if it did before. If it is not protected, nothing
+happens. It waits for a backup that runs. Images that have snapshots, because the guest
+ran there before, are kept.
+
+--all does this for every mirrored guest and COLO pair: in the cluster, or of the guests
+that run on a host or in a fault domain such as rack=fd2. It lists them and asks first.
+Do this before you remove ftagent. The exit code is 1 if a guest is still protected.`
+
+func (a *app) unprotectCommand() *cobra.Command {
+	all := false
+	c := &cobra.Command{
+		Use:     "unprotect PAIR | --all [HOST|LEVEL=NAME]",
+		Short:   "Remove the protection of a guest",
+		Long:    unprotectLong,
+		Example: "  ftctl unprotect web\n  ftctl unprotect web --yes\n  ftctl unprotect --all --dry-run",
+		Args:    oneOrAll("PAIR", &all),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	c.Flags().BoolVar(&all, "all", false, "remove the protection of every guest, or of those on a host or in a fault domain")
+	a.dryFlag(c)
+	a.runFlags(c)
+	return a.runs(c, func(ctx context.Context, args []string) error {
+		if all && !a.wait {
+			return usage(c, "--all: --wait=false is for one guest")
+		}
+		cl, err := a.cluster()
+		if err != nil {
+			return err
+		}
+		s, err := cl.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if all {
+			return a.unprotectAll(ctx, a.runner(cl), s, strings.Join(args, ""))
+		}
+		return a.unprotect(ctx, a.runner(cl), s, args[0])
+	})
+}
+
+func (a *app) unprotect(ctx context.Context, r *workflow.Runner, s ft.Status, name string) error {
+	name, err := pairNamed(s, name)
+	if err != nil {
+		return err
+	}
+	pair := workflow.PairOf(s, name)
+	if !a.dry || pair == nil {
+		return r.Unprotect(ctx, s, name)
+	}
+	plan, err := r.PlanUnprotect(ctx, *pair)
+	if err != nil {
+		return err
+	}
+	r.NoteRemoval(*pair, ft.Move{})
+	return a.print(plan, func(p *page) {
+		p.planText(plan, s.Hosts)
+		p.linef("\n" + dryRunEnds)
+	})
+}
+
+func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status, target string) error {
+	todo, err := protectedOn(s, target)
+	if err != nil {
+		return err
+	}
+	if len(todo) == 0 {
+		return a.Result(pairsAnswer{s.Version, s.Level, todo}, "nothing to do: no guest is protected")
+	}
+	a.Show(func(p *page) { p.pairs(todo) })
+	r.NoteRestarts(todo...)
+	for _, l := range todo {
+		r.NoteRemoval(l, ft.Move{})
+	}
+	if a.dry {
+		return a.Result(pairsAnswer{s.Version, s.Level, todo}, dryRunEnds)
+	}
+	if err := workflow.HeldBy(workflow.PauseOf(s)); err != nil {
+		return err
+	}
+	if err := a.ask(ctx, notChanged, "Delete the replicas of %s?", phrase.Count(len(todo), "guest")); err != nil {
+		return err
+	}
+	left := r.UnprotectAll(ctx, todo)
+	text := fmt.Sprintf("%d of %s ended", len(todo)-len(left), phrase.Count(len(todo), "pair"))
+	const again = "ftctl unprotect --all continues with the rest"
+	switch err := a.Result(pairsAnswer{s.Version, s.Level, left}, text); {
+	case err != nil:
+		return err
+	case ctx.Err() != nil:
+		return exit.New(exit.Interrupted, "interrupted: "+text, again)
+	case len(left) > 0:
+		return exit.New(exit.Failed, "some guests are still pairs", again)
+	}
+	return nil
+}
+
+// protectedOn returns the pairs that ftctl protect has made, by name. With a target, only those whose guests run there.
+func protectedOn(s ft.Status, target string) ([]ft.PairLine, error) {
+	var hosts []ft.HostStatus
+	if target != "" {
+		var err error
+		if hosts, err = hostsIn(s, target); err != nil {
+			return nil, exit.New(exit.Usage, "unprotect: "+err.Error(), "")
+		}
+	}
+	out := []ft.PairLine{}
+	for _, l := range byPair(s.Pairs) {
+		on := func(h ft.HostStatus) bool { return l.Primary != nil && l.Primary.Host == h.Name }
+		if l.Mechanism.OneGuest() && (target == "" || slices.ContainsFunc(hosts, on)) {
+			out = append(out, l)
+		}
+	}
+	return out, nil
+}
