@@ -1,11 +1,14 @@
 package cluster
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/sim/raftsim"
+	"ftagent/internal/sim/vtime"
 )
 
 // ambush is a series of faults that wait for one operation on a guest, such as its switchover. An operation takes milliseconds
@@ -106,9 +109,18 @@ func (s *Sim) ambushGivingUp(g *guest, to *host) {
 	}
 }
 
+// worksOn notes that a thread carries out an operation on a guest.
+func worksOn(ctx context.Context, g *guest) { vtime.ThreadOf(ctx).Tag = g }
+
+// subject returns the guest whose operation a thread carries out, or nil.
+func subject(ctx context.Context) *guest {
+	g, _ := vtime.ThreadOf(ctx).Tag.(*guest)
+	return g
+}
+
 // takesStep is called before a thread calls libvirt or QEMU. A fault happens before the call takes effect.
-func (t *thread) takesStep() {
-	g, s := t.guest, t.a.s
+func (h *host) takesStep(ctx context.Context) {
+	g, s := subject(ctx), h.s
 	if g == nil || g.protected.ambush == nil {
 		return
 	}
@@ -121,7 +133,7 @@ func (t *thread) takesStep() {
 	if b.faults, b.steps = b.faults[1:], s.rng.IntN(1+s.rng.IntN(1+b.op.steps/3)); len(b.faults) == 0 {
 		g.protected.ambush = nil
 	}
-	s.after(0, "fault in an operation", func() { b.strike(f, g, t.a.host) })
+	s.after(0, "fault in an operation", func() { b.strike(f, g, h) })
 }
 
 func (b *ambush) strike(f opFault, g *guest, at *host) {
@@ -164,7 +176,7 @@ func (s *Sim) heard(e ledger.Entry, err error) error {
 	}
 	s.faults.unheard = false
 	s.fig.count(countUnheard)
-	return errUnknown
+	return raftsim.ErrUnknown
 }
 
 // failStart loses the host of a mirrored guest for a while, during which the guest does not start on the host of its replica. The

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/sim/netsim"
 	"ftagent/internal/wire"
 )
 
@@ -126,8 +127,8 @@ func (c *carried) askPrimary(judge judges) {
 	a, s := c.a, c.a.s
 	p := *c.o.Pair.Primary
 	at := s.host(p.Host)
-	pm, _ := s.net.member(a.host, at)
-	dm, _ := s.net.member(a.host, s.host(c.o.Move.To))
+	pm, _ := a.member(at)
+	dm, _ := a.member(s.host(c.o.Move.To))
 	c.judged = [2]ft.Labels{pm.Labels, dm.Labels}
 	type answer struct {
 		guest   ft.Guest
@@ -156,7 +157,7 @@ func (c *carried) askPrimary(judge judges) {
 // lookFor answers a request for one of the agent's guests.
 func (a *agent) lookFor(uuid string) (ft.Guest, error) {
 	if a.frozen {
-		return ft.Guest{}, errTimeout
+		return ft.Guest{}, netsim.ErrTimeout
 	}
 	d := a.domain(uuid)
 	if d == nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/netsim"
 )
 
 // checkTaken is called when the source has accepted an order's term.
@@ -120,7 +121,7 @@ func (s *Sim) checkSwitch(j *job) {
 		return
 	}
 	// Has somebody else changed anything that the source could not know yet?
-	since := c.asked - labelLag - deadAfter - 5*time.Second
+	since := c.asked - labelLag - netsim.DeadAfter - 5*time.Second
 	for _, g := range s.guests {
 		if g.pair != nil && g.pair.Name == o.Move.Pair && g.others >= c.begun {
 			return

@@ -9,6 +9,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/sim/netsim"
+	"ftagent/internal/sim/vtime"
 	"ftagent/internal/wire"
 )
 
@@ -42,10 +44,10 @@ func (a *agent) noteAble() {
 	}
 	h.ableAt = s.now
 	l := a.leadership().Leader
-	heard := l != "" && s.net.loss == 0 && s.net.late == 0 && s.net.link(h, s.host(l))
+	heard := l != "" && s.net.Loss == 0 && s.net.Late == 0 && s.net.Link(h, s.host(l))
 	if heard {
 		b := s.host(l).agent
-		heard = b != nil && s.now >= b.frozenUntil && b.lead != nil && b.lead.leading() && b.voter.leads
+		heard = b != nil && !b.proc.Frozen() && b.lead != nil && b.lead.leading() && b.voter.Leads
 	}
 	if !heard {
 		h.unheard = s.now
@@ -70,7 +72,7 @@ func (s *Sim) checkPause(a *agent, x *half) {
 	a.noteAble()
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
 	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.Switch &&
-		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && epoch.Add(s.now).Sub(f.Ended) < 3*lease.CheckEvery) {
+		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && vtime.At(s.now).Sub(f.Ended) < 3*lease.CheckEvery) {
 		// Its writes wait for its replica, and the ledger lets it leave that replica only after the switchover, of whose
 		// end its host learns with the next answer of the leader.
 		s.fig.count("(excused: paused in a switchover whose new host does not answer)")
@@ -167,7 +169,7 @@ func (s *Sim) checkEnd(x *half) {
 				return
 			}
 		}
-		if x.d.g.others < s.now-deadAfter-2*time.Second { // a host that is back counts as what it was until it reports
+		if x.d.g.others < s.now-netsim.DeadAfter-2*time.Second { // a host that is back counts as what it was until it reports
 			s.fail(checkKept, "%s is ended on %s: no other half has the guest", x.d.g.name, x.at.name)
 		}
 	}
@@ -199,7 +201,7 @@ func (s *Sim) checkProtects(t *replacement) {
 		}
 	}
 	at, to := x.at.labelsNow().Domain(t.a.name, o.Level), next.at.labelsNow().Domain(next.at.name, o.Level)
-	if since := begun - labelLag - deadAfter; at == to && next.at.name == o.Move.To && !o.Relay && !s.relabelled(x.at, since) && !s.relabelled(next.at, since) {
+	if since := begun - labelLag - netsim.DeadAfter; at == to && next.at.name == o.Move.To && !o.Relay && !s.relabelled(x.at, since) && !s.relabelled(next.at, since) {
 		s.fail(checkApart, "order %s takes the secondary of %s to %s in %s, where its primary is on %s", o.ID, o.Move.Pair, next.at.name, to, t.a.name)
 	}
 }

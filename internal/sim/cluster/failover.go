@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/sim/raftsim"
 	"ftagent/internal/wire"
 )
 
@@ -83,11 +84,11 @@ func (l *lead) pause(h leader.HalfRequest) {
 // mayServe answers a primary from the ledger (agent.backend.MayServe).
 func (b *agent) mayServe(ask wire.LeaseRequest, reply func(wire.LeaseAnswer, error)) {
 	l := b.lead
-	if l == nil || !l.leading() || !b.voter.leads {
-		reply(wire.LeaseAnswer{}, errNotLeader)
+	if l == nil || !l.leading() || !b.voter.Leads {
+		reply(wire.LeaseAnswer{}, raftsim.ErrNotLeader)
 		return
 	}
-	record := func() ft.ServeRecord { return b.voter.ledger.ServeRecord(ask.Half.Pair) }
+	record := func() ft.ServeRecord { return b.voter.Ledger.ServeRecord(ask.Half.Pair) }
 	superseded := func() {
 		v, _ := l.view()
 		if may, ok := leader.Superseded(record(), ask, &v); ok {
@@ -121,7 +122,7 @@ func (b *agent) mayServe(ask wire.LeaseRequest, reply func(wire.LeaseAnswer, err
 		return
 	}
 	e.Term, e.Leader, e.At = l.term, b.name, b.clock()
-	b.voter.propose(*e, func(err error) {
+	b.voter.Propose(*e, func(err error) {
 		l.wake()
 		switch {
 		case err == nil:
@@ -138,7 +139,7 @@ func (b *agent) mayServe(ask wire.LeaseRequest, reply func(wire.LeaseAnswer, err
 func (l *lead) judge(pair string) (leader.Verdict, ft.View, ft.ServeRecord) {
 	v, _ := l.view()
 	state := l.newest
-	state.Ledger, state.Settings = l.a.voter.ledger.Clone(), l.a.s.o.Mutants.settings(l.a.s.shape.settings)
+	state.Ledger, state.Settings = l.a.voter.Ledger.Clone(), l.a.s.o.Mutants.settings(l.a.s.shape.settings)
 	return leader.Judge(l.a.clock(), state, &v, pair), v, state.Ledger.ServeRecord(pair)
 }
 
@@ -187,12 +188,12 @@ func (p *operator) planned(l *lead, name string, kind ft.Mechanism) bool {
 
 func (p *operator) enter(l *lead, f ft.Failover) {
 	p.s.trace.add("%s: operator says failover of %s to %s, generation %d (planned %v, insists %q)", l.a.name, f.Pair, f.To, f.Generation, f.Planned, f.Detail)
-	l.a.voter.propose(ledger.Entry{Kind: ledger.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
+	l.a.voter.Propose(ledger.Entry{Kind: ledger.EntryFailover, Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}, Failover: &f}, func(error) { l.wake() })
 }
 
 // moving reports whether a move of a pair is in progress or still to come.
 func (l *lead) moving(pair string) bool {
-	run := l.a.voter.ledger.Run
+	run := l.a.voter.Ledger.Run
 	if run == nil || run.Outcome != ft.RunRunning {
 		return false
 	}
@@ -207,7 +208,7 @@ func (l *lead) moving(pair string) bool {
 // tend makes the operator look after a COLO or mirrored pair: usually a failover that is offered, now and then a drill.
 func (p *operator) tend(l *lead) {
 	s := p.s
-	pairs := l.a.voter.ledger.Records
+	pairs := l.a.voter.Ledger.Records
 	if len(pairs) == 0 {
 		return
 	}
@@ -247,20 +248,20 @@ func (p *operator) asked(l *lead, pair string) bool {
 
 // forsake makes the operator declare a host gone for good that may have the last writes of a guest.
 func (p *operator) forsake(l *lead, h ft.HostID) {
-	if l.a.voter.ledger.Controls.Forgot(h) {
+	if l.a.voter.Ledger.Controls.Forgot(h) {
 		return
 	}
 	p.s.host(h).forsaken = true
 	p.s.fig.count("operator: " + ledger.EntryForgetHost.String())
-	l.a.voter.propose(ledger.Entry{Kind: ledger.EntryForgetHost, Target: string(h), Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}, func(error) { l.wake() })
+	l.a.voter.Propose(ledger.Entry{Kind: ledger.EntryForgetHost, Target: string(h), Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}, func(error) { l.wake() })
 }
 
 // rescue makes the operator, once faults have ended, fail over every guest that does not serve. It reports whether
 // there is something to wait for.
 func (p *operator) rescue(l *lead) bool {
 	s := p.s
-	wait := slices.ContainsFunc(l.a.voter.ledger.Records, ft.ServeRecord.Failing) || s.backsUp()
-	for _, w := range l.a.voter.ledger.Records {
+	wait := slices.ContainsFunc(l.a.voter.Ledger.Records, ft.ServeRecord.Failing) || s.backsUp()
+	for _, w := range l.a.voter.Ledger.Records {
 		if l.newest.Attempt(w).Waits != "" && s.host(w.Failover.To).gone {
 			p.forsake(l, w.Failover.To)
 		}

@@ -14,7 +14,7 @@ func (h *host) boot() {
 	h.up = true
 	h.kvm.Boot()
 	h.startAgent()
-	h.s.net.changed()
+	h.s.net.Changed()
 }
 
 func (s *Sim) some(ok func(*host) bool) *host {
@@ -30,7 +30,7 @@ func (s *Sim) some(ok func(*host) bool) *host {
 
 func running(h *host) bool { return h != nil && h.up && h.agent != nil }
 
-func leads(h *host) bool { return running(h) && h.voter != nil && h.voter.leads }
+func leads(h *host) bool { return running(h) && h.voter != nil && h.voter.Leads }
 
 func crash(s *Sim, h *host) bool {
 	if h == nil {

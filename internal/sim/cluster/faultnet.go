@@ -14,19 +14,19 @@ func cutLinksFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
 		for _, b := range s.hosts {
 			if a != b && cut(a, b) {
 				cuts = append(cuts, pair{a, b})
-				s.net.block(a, b, 1)
+				s.net.Block(a, b, 1)
 			}
 		}
 	}
-	s.net.changed()
+	s.net.Changed()
 	s.after(d, "way is back", func() {
 		if s.calm {
 			return // everything has been repaired already
 		}
 		for _, c := range cuts {
-			s.net.block(c.a, c.b, -1)
+			s.net.Block(c.a, c.b, -1)
 		}
-		s.net.changed()
+		s.net.Changed()
 	})
 	return len(cuts) > 0
 }

@@ -202,7 +202,7 @@ func (s *Sim) strikeLater(t *replacement, st ft.SyncStage) {
 		within = 60 * time.Millisecond
 	}
 	s.after(time.Duration(s.rng.Int64N(int64(within))), "fault in mid-move", func() {
-		if x := t.a.half(t.c.o.GuestUUID()); !s.calm && !t.a.dead && t.carries() && t.stage == st && x != nil && !x.gone() {
+		if x := t.a.half(t.c.o.GuestUUID()); !s.calm && !t.a.proc.Dead() && t.carries() && t.stage == st && x != nil && !x.gone() {
 			s.strike(t, x)
 		}
 	})
@@ -255,7 +255,7 @@ func (s *Sim) strikePromotion(a *agent) {
 	d, hangs := s.between(5*time.Second, 60*time.Second), s.chance(0.3)
 	var stall func()
 	stall = func() {
-		if s.calm || a.dead || !a.up {
+		if s.calm || a.proc.Dead() || !a.up {
 			return
 		}
 		if a.calls > 0 { // libvirt carries out what it was told, even if the agent stalls

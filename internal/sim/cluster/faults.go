@@ -9,13 +9,12 @@ import (
 // injector causes random faults. Each seed draws which faults it uses and how often they occur. So some seeds have a
 // few kinds of fault, and others all of them.
 type injector struct {
-	s         *Sim
-	every     time.Duration // on average
-	kinds     []faultKind
-	duplicate float64 // share of requests that are delivered twice
-	pause     float64 // share of orders before which the leader's agent stalls
-	bad       float64 // share of migrations that do not go well
-	midMove   float64 // share of stages of COLO moves in which something else fails
+	s       *Sim
+	every   time.Duration // on average
+	kinds   []faultKind
+	pause   float64 // share of orders before which the leader's agent stalls
+	bad     float64 // share of migrations that do not go well
+	midMove float64 // share of stages of COLO moves in which something else fails
 	// midPromotion is the share of promotions in which the agent stalls or its host hangs.
 	midPromotion float64
 	midSeats     float64 // share of changes of the voters in which something else fails
@@ -81,13 +80,13 @@ func (f *injector) draw(s *Sim) {
 		}
 	}
 	if s.chance(0.6) {
-		s.net.loss = 0.15 * s.rng.Float64()
+		s.net.Loss = 0.15 * s.rng.Float64()
 	}
 	if s.chance(0.6) {
-		s.net.late, s.net.slow = 0.2*s.rng.Float64(), s.between(time.Second, 4*time.Second)
+		s.net.Late, s.net.Slow = 0.2*s.rng.Float64(), s.between(time.Second, 4*time.Second)
 	}
 	if s.chance(0.7) {
-		f.duplicate = 0.3 * s.rng.Float64()
+		s.net.Duplicate = 0.3 * s.rng.Float64()
 	}
 	if s.chance(0.5) {
 		f.pause = 0.2 * s.rng.Float64()
@@ -156,8 +155,8 @@ func (f *injector) fate(s *Sim) fate {
 // calmDown ends all faults. Some crashed hosts stay away for good.
 func (s *Sim) calmDown() {
 	s.calm = true
-	s.net.loss, s.net.late, s.faults.duplicate = 0, 0, 0
-	clear(s.net.cut)
+	s.net.Loss, s.net.Late, s.net.Duplicate = 0, 0, 0
+	s.net.Heal()
 	s.trace.add("faults end")
 	for _, h := range s.hosts {
 		h.frozen, h.starting, h.noStart, h.eaten = false, false, 0, ft.Resources{}
@@ -177,12 +176,12 @@ func (s *Sim) calmDown() {
 			h.gone = true
 		}
 		if h.agent != nil {
-			h.agent.frozenUntil = min(h.agent.frozenUntil, s.now)
+			h.agent.proc.FrozenUntil = min(h.agent.proc.FrozenUntil, s.now)
 			h.agent.thaw()
 		}
 		s.truth.dirty(h)
 	}
-	s.net.changed()
+	s.net.Changed()
 	for _, g := range s.guests {
 		if g.doubled {
 			s.undouble(g)

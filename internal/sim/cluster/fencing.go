@@ -23,7 +23,7 @@ func (l *lead) fenceItself(wanted map[ft.HostID]int) {
 			f.running = false
 			continue
 		}
-		if is := l.a.voter.ledger.Controls.SwitchOff(h.name); attempt > 0 && (f == nil || !f.running) && is != nil && is.Running && is.Attempt == attempt {
+		if is := l.a.voter.Ledger.Controls.SwitchOff(h.name); attempt > 0 && (f == nil || !f.running) && is != nil && is.Running && is.Attempt == attempt {
 			l.switchHostOff(h, attempt)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
 	"ftagent/internal/wire"
 )
 
@@ -275,7 +276,7 @@ const firstOrder = "first"
 
 // protect makes a running guest the primary of a pair.
 func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) {
-	ctx := clock.With(context.Background(), &instant{now: epoch})
+	ctx := clock.With(context.Background(), &instant{now: vtime.At(0)})
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
 		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },

@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/raftsim"
+	"ftagent/internal/sim/vtime"
 )
 
 // host is a machine: its libvirt, and everything that remains when its agent dies.
@@ -42,8 +45,8 @@ type host struct {
 	highest ft.Term
 	kept    []livemigrate.Record
 	epoch   uint64
-	voter   *voter // nil: it has never voted
-	old     bool   // its agent is of the released version
+	voter   *raftsim.Server // nil: it has never voted
+	old     bool            // its agent is of the released version
 	links   links
 	disk    files
 
@@ -94,13 +97,7 @@ func (h *host) labelsSeenBy(a *host) ft.Labels {
 	if a == h {
 		return h.labelsNow()
 	}
-	w := &h.s.net
-	i := a.index*w.n + h.index
-	until := h.s.now
-	if !w.conn[i] {
-		until = w.since[i]
-	}
-	until -= w.jitter(a.index, h.index, labelLag)
+	until := h.s.net.NewsUntil(a, h, labelLag)
 	for k := len(h.labels) - 1; k > 0; k-- {
 		if h.labels[k].at <= until {
 			return h.labels[k].labels
@@ -182,20 +179,27 @@ func (h *host) guests() []ft.Guest {
 	return out
 }
 
-// talks reports whether the host's agent takes part in membership.
-func (h *host) talks() bool {
-	return h.up && !h.absent && h.agent != nil && h.s.now >= h.agent.frozenUntil
+// Index, Up, Talks and Process implement netsim.Node; Old and RoleChanged add raftsim.Node.
+func (h *host) Index() int   { return h.index }
+func (h *host) Up() bool     { return h.up }
+func (h *host) Talks() bool  { return h.up && !h.absent && h.agent != nil && !h.agent.proc.Frozen() }
+func (h *host) Old() bool    { return h.old }
+func (h *host) RoleChanged() { h.agent.roleChanged() }
+
+func (h *host) Process() *vtime.Process {
+	if h.agent == nil {
+		return nil
+	}
+	return h.agent.proc
 }
 
 // clock returns the host's own time.
-func (h *host) clock() time.Time { return epoch.Add(h.s.now + h.skew) }
+func (h *host) clock() time.Time { return vtime.At(h.s.now + h.skew) }
 
 // agent is the process on a host. Its state is lost when it stops.
 type agent struct {
 	*host
-	dead        bool
-	frozenUntil time.Duration
-	parked      []event // events from the time when it was frozen
+	proc *vtime.Process
 
 	terms        termGate
 	orders       livemigrate.Orders
@@ -208,8 +212,7 @@ type agent struct {
 	told     ft.Leadership
 	last     *ft.Report // from libvirt's last answer
 
-	lead    *lead     // of a voter
-	threads []*thread // running code of the product that waits
+	lead *lead // of a voter
 	protection
 }
 
@@ -222,21 +225,22 @@ type termGate interface {
 // after makes the agent do something later. It does not happen if the agent is dead by then. If the agent is frozen, it
 // happens when the agent thaws.
 func (a *agent) after(d time.Duration, what string, do func()) {
-	a.s.q.push(event{at: a.s.now + d, what: what, agent: a, do: do})
+	a.proc.After(d, what, do)
+}
+
+// run runs code of the product in a thread of the agent, until it first waits.
+func (a *agent) run(ctx context.Context, what string, work func(context.Context)) {
+	a.proc.Run(ctx, what, work)
 }
 
 // startAgent starts the host's agent with what is on its disk.
 func (h *host) startAgent() {
 	h.s.boots++
 	h.epoch++
-	a := &agent{host: h}
+	a := &agent{host: h, proc: h.s.loop.Start()}
 	h.agent, h.left = a, false
 	a.terms = h.s.o.Mutants.termGate(h)
-	if h.s.net.knows != nil {
-		for b := range h.s.net.n { // an agent knows only the hosts that it has heard of since its start
-			h.s.net.knows[h.index*h.s.net.n+b] = b == h.index
-		}
-	}
+	h.s.net.Forget(h)
 	a.orders = livemigrate.Reopen(h.kept)
 	h.s.trace.add("%s: agent starts", h.name)
 	a.startProtection()
@@ -246,7 +250,7 @@ func (h *host) startAgent() {
 	}
 	a.after(h.s.between(0, 200*time.Millisecond), "report", a.kick)
 	a.after(time.Second, "gossip", a.gossip)
-	h.s.net.changed()
+	h.s.net.Changed()
 }
 
 // stopAgent ends the agent. Guests and migrations continue (guarantee 8).
@@ -256,49 +260,41 @@ func (h *host) stopAgent(goodbye bool) {
 	}
 	h.s.trace.add("%s: agent ends", h.name)
 	before := h.s.truth.digest(h)
-	h.agent.dead = true
-	h.agent.endThreads()
+	h.agent.proc.Kill()
 	h.releaseWatchdog()
 	if v := h.voter; v != nil {
-		if v.leads {
+		if v.Leads {
 			h.s.leaderDied()
 		}
-		v.leads, v.asking = false, nil
+		v.Stop()
 		if h.old && h.votes() && h.s.chance(0.5) {
-			v.keep()
+			v.Snapshot()
 		}
 	}
 	h.agent, h.left = nil, goodbye
 	if h.s.truth.digest(h) != before {
 		h.s.fail(checkDeath, "the end of the agent of %s has changed its guests", h.name)
 	}
-	h.s.net.changed()
+	h.s.net.Changed()
 }
 
 func (a *agent) freeze(d time.Duration) {
-	a.frozenUntil = max(a.frozenUntil, a.s.now+d)
-	a.s.net.changed()
+	a.proc.FrozenUntil = max(a.proc.FrozenUntil, a.s.now+d)
+	a.s.net.Changed()
 	a.s.after(d, "thaw", a.thaw)
 }
 
 // thaw lets a frozen agent continue with everything that has waited for it.
 func (a *agent) thaw() {
-	if a.dead || a.s.now < a.frozenUntil {
-		return
+	if a.proc.Thaw() {
+		a.s.net.Changed()
 	}
-	parked := a.parked
-	a.parked = nil
-	for _, e := range parked {
-		e.at = a.s.now
-		a.s.q.push(e)
-	}
-	a.s.net.changed()
 }
 
 // gossip brings news of the leadership to a host that has missed it.
 func (a *agent) gossip() {
 	b := a.s.hosts[a.s.rng.IntN(len(a.s.hosts))]
-	if b.agent != nil && a.s.net.conn[a.index*a.s.net.n+b.index] {
+	if b.agent != nil && a.s.net.Connected(a, b) {
 		a.follow(b.agent.known)
 		b.agent.follow(a.known)
 	}
@@ -307,7 +303,7 @@ func (a *agent) gossip() {
 
 // follow adopts a newer leadership, and admits no lower term from then on.
 func (a *agent) follow(l ft.Leadership) {
-	if a.s.now < a.frozenUntil || l.Term <= a.known.Term {
+	if a.proc.Frozen() || l.Term <= a.known.Term {
 		return
 	}
 	a.known = l
@@ -321,15 +317,15 @@ func (a *agent) sees(t ft.Term) { a.seen = max(a.seen, t) }
 
 // leadership returns the leader according to raft on a voter, and according to membership elsewhere.
 func (a *agent) leadership() ft.Leadership {
-	if v := a.voter; v != nil && v.leader != nil {
-		return ft.Leadership{Leader: v.leader.name, Term: v.term}
+	if v := a.voter; v != nil && v.Leader != "" {
+		return ft.Leadership{Leader: v.Leader, Term: v.Term}
 	}
 	return a.known
 }
 
 // roleChanged is called when raft reports a change.
 func (a *agent) roleChanged() {
-	if a == nil || a.dead {
+	if a == nil || a.proc.Dead() {
 		return
 	}
 	if l := a.leadership(); l.Term > a.known.Term && l.Leader != "" {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/sim/raftsim"
 )
 
 var errStale = errors.New("not the newest report")
@@ -65,17 +66,17 @@ func (l *lead) look() {
 		return // the end of the batch wakes us
 	}
 	v := l.a.voter
-	if !v.leads {
+	if !v.Leads {
 		l.term, l.state = 0, leader.State{}
 		l.dropFences()
 		return
 	}
-	if l.term != v.term {
-		if !v.settled() {
+	if l.term != v.Term {
+		if !v.Settled() {
 			l.term, l.state = 0, leader.State{}
 			return // a commit wakes us
 		}
-		l.term, l.reports, l.alive = v.term, map[ft.HostID]leader.Received{}, nil
+		l.term, l.reports, l.alive = v.Term, map[ft.HostID]leader.Received{}, nil
 		l.lost, l.newest = nil, leader.State{}
 		l.replies = nil
 		l.dropFences()
@@ -88,8 +89,8 @@ func (l *lead) look() {
 
 // take stores a host's report if it is the newest one. Then a leader with quorum has heard the host.
 func (l *lead) take(r ft.Report) error {
-	if !l.a.voter.leads {
-		return errNotLeader
+	if !l.a.voter.Leads {
+		return raftsim.ErrNotLeader
 	}
 	old, ok := l.reports[r.Availability.Host]
 	l.wake()
@@ -111,8 +112,8 @@ func (l *lead) inputs() leader.Inputs {
 	a := l.a
 	in := leader.Inputs{
 		Now: a.clock(), Policy: a.s.policy, Members: a.members(), Settle: leader.SettleFor, MaxAge: leader.MissedReports * a.s.shape.interval,
-		Quorum: a.voter.leads, Run: a.voter.ledger.Clone().Run, Controls: a.voter.ledger.Controls, Leadership: ft.Leadership{Leader: a.name, Term: l.term},
-		Records: a.voter.ledger.Records, Record: a.voter.ledger.Record,
+		Quorum: a.voter.Leads, Run: a.voter.Ledger.Clone().Run, Controls: a.voter.Ledger.Controls, Leadership: ft.Leadership{Leader: a.name, Term: l.term},
+		Records: a.voter.Ledger.Records, Record: a.voter.Ledger.Record,
 	}
 	in.MembersSince = l.noteMembers(in.Members)
 	for _, h := range a.s.hosts {
@@ -155,19 +156,19 @@ func (l *lead) noteMembers(members []ft.Member) time.Time {
 func (l *lead) step() {
 	s := l.a.s
 	v := l.a.voter
-	running := v.ledger.Run != nil && v.ledger.Run.Outcome == ft.RunRunning
-	waits := slices.ContainsFunc(v.ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) ||
-		slices.ContainsFunc(v.ledger.Records, ft.ServeRecord.Failing)
-	if !running && !waits && !l.urgent && v.commit == l.looked && s.now-l.at < leader.LookEvery {
+	running := v.Ledger.Run != nil && v.Ledger.Run.Outcome == ft.RunRunning
+	waits := slices.ContainsFunc(v.Ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) ||
+		slices.ContainsFunc(v.Ledger.Records, ft.ServeRecord.Failing)
+	if !running && !waits && !l.urgent && v.Commit == l.looked && s.now-l.at < leader.LookEvery {
 		return
 	}
-	l.looked, l.at, l.urgent = v.commit, s.now, false
+	l.looked, l.at, l.urgent = v.Commit, s.now, false
 	state := l.state
-	state.Ledger, state.Settings = v.ledger.Clone(), s.shape.settings
+	state.Ledger, state.Settings = v.Ledger.Clone(), s.shape.settings
 	state.Replies = l.replies
 	view, in := l.view()
 	next, actions := s.o.Mutants.step(l, in, state, view)
-	for _, w := range v.ledger.Records {
+	for _, w := range v.Ledger.Records {
 		if w.Failing() && l.newest.Attempt(w).Abandoned.IsZero() && !next.Attempt(w).Abandoned.IsZero() {
 			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
 		}
@@ -210,7 +211,7 @@ func (l *lead) do(next leader.State, actions []leader.Action) {
 			continue
 		}
 		l.busy = true
-		l.a.voter.propose(*act.Propose, func(err error) {
+		l.a.voter.Propose(*act.Propose, func(err error) {
 			l.busy = false
 			if err = l.a.s.heard(*act.Propose, err); err != nil {
 				l.a.s.trace.add("%s: %v not committed: %v", l.a.name, act.Propose.Kind, err)
@@ -263,11 +264,11 @@ func (l *lead) noteLost(v *ft.View) {
 	was := l.lost
 	l.lost = map[ft.HostID]time.Duration{}
 	for _, h := range v.Hosts {
-		if h.State == ft.StateAlive || h.Left || l.a.voter.ledger.Controls.Forgot(h.Host) {
+		if h.State == ft.StateAlive || h.Left || l.a.voter.Ledger.Controls.Forgot(h.Host) {
 			continue
 		}
 		at, known := was[h.Host]
-		if c := l.a.voter.ledger.Controls; !known && was == nil && (c.Fence(h.Host) != nil || c.SwitchOff(h.Host) != nil) {
+		if c := l.a.voter.Ledger.Controls; !known && was == nil && (c.Fence(h.Host) != nil || c.SwitchOff(h.Host) != nil) {
 			at = -time.Hour // an earlier leader saw it fall silent
 		} else if !known {
 			at = l.a.s.now

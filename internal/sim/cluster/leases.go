@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
+	"ftagent/internal/sim/raftsim"
 	"ftagent/internal/wire"
 )
 
@@ -33,9 +34,9 @@ func (a *agent) newKeeper() *lease.Keeper {
 func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 	l := a.leadership()
 	if l.Leader == "" {
-		return wire.LeaseAnswer{}, errNotLeader
+		return wire.LeaseAnswer{}, raftsim.ErrNotLeader
 	}
-	r, err := request(ctx, a.s.host(l.Leader), "lease", lease.CallTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.mayServe(q, reply) })
+	r, err := request(ctx, a, l.Leader, "lease", lease.CallTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.mayServe(q, reply) })
 	if err == nil && r.May == ft.LeaseWait {
 		a.mustPause[q.Half.UUID] = a.s.now
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/netsim"
 )
 
 // job is a live migration. libvirt drives it, so it continues without any of our processes.
@@ -56,7 +57,7 @@ func (h *host) migrate(uuid string, dst *host, order *carried, tell func(error))
 	}
 	switch {
 	case h.frozen:
-		a.after(10*time.Second, "libvirt answers", func() { tell(errTimeout) })
+		a.after(10*time.Second, "libvirt answers", func() { tell(netsim.ErrTimeout) })
 		return
 	case d == nil || d.state != ft.GuestRunning:
 		later(errors.New("domain is not running"))
@@ -67,8 +68,8 @@ func (h *host) migrate(uuid string, dst *host, order *carried, tell func(error))
 	}
 	s.checkStart(h, d, dst, order)
 	switch {
-	case dst.frozen || !s.net.link(h, dst):
-		later(errNoRoute)
+	case dst.frozen || !s.net.Link(h, dst):
+		later(netsim.ErrNoRoute)
 		return
 	case dst.domain(uuid) != nil:
 		later(errors.New("domain is already defined at the destination"))
@@ -103,7 +104,7 @@ func (h *host) migrate(uuid string, dst *host, order *carried, tell func(error))
 }
 
 // works reports whether both ends can still carry the stream.
-func (j *job) works() bool { return j.s.net.link(j.src, j.dst) }
+func (j *job) works() bool { return j.s.net.Link(j.src, j.dst) }
 
 // jobLink reacts to a cut link. libvirt's keep-alive gives up after a while, unless the link is back by then.
 func (s *Sim) jobLink(j *job) {
@@ -201,7 +202,7 @@ func (j *job) ended(err error) {
 	}
 	s.jobs = remove(s.jobs, j)
 	for _, tell := range j.tell {
-		if !j.by.dead {
+		if !j.by.proc.Dead() {
 			j.by.after(s.between(time.Millisecond, 100*time.Millisecond), "libvirt answers", func() { tell(j.by, err) })
 		}
 	}
@@ -252,25 +253,25 @@ func (h *host) crash() {
 	h.domains = kept
 	h.eaten, h.boots, h.tmpfs = ft.Resources{}, h.boots+1, files{}
 	s.truth.dirty(h)
-	s.net.changed()
+	s.net.Changed()
 }
 
 // hang freezes a machine in its current state; wake lets it continue.
 func (h *host) hang() {
 	h.up = false
 	if h.agent != nil {
-		h.agent.frozenUntil = 1 << 62
+		h.agent.proc.FrozenUntil = 1 << 62
 	}
-	h.s.net.changed()
+	h.s.net.Changed()
 }
 
 func (h *host) wake() {
 	h.up = true
 	if h.agent != nil {
-		h.agent.frozenUntil = h.s.now
+		h.agent.proc.FrozenUntil = h.s.now
 		h.agent.thaw()
 	}
-	h.s.net.changed()
+	h.s.net.Changed()
 }
 
 func remove[T comparable](list []T, v T) []T {

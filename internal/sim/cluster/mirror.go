@@ -193,7 +193,7 @@ func (l links) Keep(uuid, text string) error {
 // copy lacks them.
 func (x *half) awaits(o *half) {
 	s, q := x.s, x.qemu()
-	closed := o.qemu() == nil || !s.net.link(x.at, o.at)
+	closed := o.qemu() == nil || !s.net.Link(x.at, o.at)
 	switch {
 	case !closed && o.hangs(): // writes that have not waited for too long wait for as long as it hangs
 		o.data.over = false
@@ -240,7 +240,7 @@ func (a *agent) unanswered(address string, port int) (bool, error) {
 			continue
 		}
 		for _, o := range a.s.halves(d.g) {
-			cut := o.data.waits && a.s.now-o.data.parted > 2*time.Second && !a.s.net.link(a.host, o.at)
+			cut := o.data.waits && a.s.now-o.data.parted > 2*time.Second && !a.s.net.Link(a.host, o.at)
 			if cut && o.at.kvm.Address == address && o.metadata().Replication.Ports.NBD == port {
 				return true, nil
 			}

@@ -63,7 +63,7 @@ func (p *operator) say(l *lead) {
 	if s.chance(0.2) {
 		e.Target = fmt.Sprintf("rack=%s", h.labelsNow().Rack)
 	}
-	committed := &l.a.voter.ledger
+	committed := &l.a.voter.Ledger
 	what := "operator: "
 	switch k := s.rng.IntN(6); {
 	case k == 0:
@@ -92,14 +92,14 @@ func (p *operator) say(l *lead) {
 	}
 	s.fig.count(what + e.Kind.String())
 	s.trace.add("%s: operator says %v %s", l.a.name, e.Kind, e.Target)
-	l.a.voter.propose(e, func(error) { l.wake() })
+	l.a.voter.Propose(e, func(error) { l.wake() })
 }
 
 // leader returns one of the agents that believe that they lead.
 func (p *operator) leader() *lead {
 	var all []*lead
 	for _, h := range p.s.hosts {
-		if h.agent != nil && h.agent.lead != nil && h.talks() && h.agent.lead.leading() {
+		if h.agent != nil && h.agent.lead != nil && h.Talks() && h.agent.lead.leading() {
 			all = append(all, h.agent.lead)
 		}
 	}
@@ -110,7 +110,7 @@ func (p *operator) leader() *lead {
 // rebalance proposes a plan, as backend.Propose does, and applies it a moment later.
 func (p *operator) rebalance(l *lead) {
 	s := p.s
-	if r := l.a.voter.ledger.Run; r != nil && r.Outcome == ft.RunRunning && !s.chance(0.1) {
+	if r := l.a.voter.Ledger.Run; r != nil && r.Outcome == ft.RunRunning && !s.chance(0.1) {
 		return
 	}
 	if p.plans > 40 || s.shape.hosts > 20 && p.plans > 5 {
@@ -220,7 +220,7 @@ func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 // clear ends one control, and reports whether there was one.
 func (p *operator) clear(l *lead) bool {
 	e := ledger.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
-	switch sw := l.a.voter.ledger.Controls; {
+	switch sw := l.a.voter.Ledger.Controls; {
 	case sw.Pause != nil:
 		e.Kind = ledger.EntryResume
 	case len(sw.Drains) > 0:
@@ -230,7 +230,7 @@ func (p *operator) clear(l *lead) bool {
 	default:
 		return false
 	}
-	l.a.voter.propose(e, func(error) { l.wake() })
+	l.a.voter.Propose(e, func(error) { l.wake() })
 	return true
 }
 
@@ -238,7 +238,7 @@ func (p *operator) clear(l *lead) bool {
 func (p *operator) giveUp(l *lead, r *ft.Run) {
 	for i, m := range r.Moves {
 		for _, h := range []ft.HostID{r.Carrier(r.Plan.Moves[i]), r.Plan.Moves[i].From, r.Plan.Moves[i].To} {
-			if m.Phase == ft.MoveIntent && h != "" && !p.s.host(h).up && !l.a.voter.ledger.Controls.Forgot(h) {
+			if m.Phase == ft.MoveIntent && h != "" && !p.s.host(h).up && !l.a.voter.Ledger.Controls.Forgot(h) {
 				p.forsake(l, h)
 			}
 		}
@@ -256,7 +256,7 @@ func (p *operator) finish() {
 	if l == nil || len(s.jobs) > 0 || p.clear(l) || p.rescue(l) || p.settleVoters(l) {
 		return
 	}
-	if r := l.a.voter.ledger.Run; r != nil && r.Outcome == ft.RunRunning {
+	if r := l.a.voter.Ledger.Run; r != nil && r.Outcome == ft.RunRunning {
 		p.giveUp(l, r)
 		return
 	}

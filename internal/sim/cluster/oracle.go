@@ -8,13 +8,14 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/sim/raftsim"
 )
 
 // oracle records what has really happened. Nobody in the cluster knows it.
 type oracle struct {
 	s       *Sim
-	entries []logEntry // committed entries
-	refused []bool     // for each entry: the ledger refused it
+	entries []raftsim.Entry // committed entries
+	refused []bool          // for each entry: the ledger refused it
 	ledger  ledger.Ledger
 	orders  map[string]*orderTruth
 	claims  map[claim]string     // results that were false when a leader proposed them
@@ -70,20 +71,29 @@ func (t *oracle) digest(h *host) string {
 	return text
 }
 
-// commits takes entries that a majority has.
-func (s *Sim) commits(log []logEntry) {
+// raftChecks implements raftsim.Observer.
+type raftChecks struct{ *Sim }
+
+func (s raftChecks) Elected() { s.fig.count("(elections)") }
+
+func (s raftChecks) TwoLeaders(term ft.Term, a, b ft.HostID) {
+	s.fail(checkRaft, "two leaders in term %d: %s and %s", term, a, b)
+}
+
+// Committed takes entries that a majority has.
+func (s raftChecks) Committed(log []raftsim.Entry) {
 	t := &s.truth
 	for i, e := range log {
 		if i < len(t.entries) {
-			if i == len(t.entries)-1 && t.entries[i].term != e.term {
-				s.fail(checkRaft, "entry %d was committed in term %d and is now of term %d", i, t.entries[i].term, e.term)
+			if i == len(t.entries)-1 && t.entries[i].Term != e.Term {
+				s.fail(checkRaft, "entry %d was committed in term %d and is now of term %d", i, t.entries[i].Term, e.Term)
 			}
 			continue
 		}
 		var err error
-		if e.e != nil {
+		if e.Data != nil {
 			was := t.ledger.Clone()
-			if err = t.ledger.Apply(e.term, *e.e); e.e.Kind == ledger.EntryLedger && err == nil && e.term > 0 {
+			if err = t.ledger.Apply(e.Term, *e.Data); e.Data.Kind == ledger.EntryLedger && err == nil && e.Term > 0 {
 				s.checkAligned(was, t.ledger)
 			}
 		}
@@ -91,19 +101,19 @@ func (s *Sim) commits(log []logEntry) {
 		if err != nil {
 			s.fig.count("(entries that the ledger refused)")
 		}
-		if e.e != nil && err == nil {
-			s.entryCommitted(*e.e)
+		if e.Data != nil && err == nil {
+			s.entryCommitted(*e.Data)
 		}
 	}
 }
 
-// applied checks that a voter's ledger gave the same result for an entry.
-func (s *Sim) applied(v *voter, n int, err error) {
-	if n <= len(s.truth.entries) && errors.Is(err, errUnread) {
+// Applied checks that a voter's ledger gave the same result for an entry.
+func (s raftChecks) Applied(by ft.HostID, n int, err error) {
+	if n <= len(s.truth.entries) && errors.Is(err, raftsim.ErrUnread) {
 		return
 	}
 	if n > len(s.truth.entries) || s.truth.refused[n-1] != (err != nil) {
-		s.fail(checkLedger, "%s applied entry %d: %v", v.h.name, n, err)
+		s.fail(checkLedger, "%s applied entry %d: %v", by, n, err)
 	}
 }
 
@@ -222,8 +232,6 @@ func (s *Sim) leaderDied() {
 	}
 }
 
-func (s *Sim) elected(*voter) { s.fig.count("(elections)") }
-
 // settledTerm is called when a leader has settled a new term. Others hear of it by gossip.
 func (s *Sim) settledTerm(l *lead) {
 	if s.truth.died != 0 {
@@ -233,7 +241,7 @@ func (s *Sim) settledTerm(l *lead) {
 	is := ft.Leadership{Leader: l.a.name, Term: l.term}
 	l.a.follow(is)
 	for _, h := range s.hosts {
-		if a := h.agent; a != nil && s.net.conn[l.a.index*s.net.n+h.index] {
+		if a := h.agent; a != nil && s.net.Connected(l.a, h) {
 			a.after(s.between(10*time.Millisecond, 1200*time.Millisecond), "leader known", func() { a.follow(is) })
 		}
 	}

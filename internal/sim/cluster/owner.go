@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/vtime"
 )
 
 // The owner of a mirrored guest uses virsh on any host that has a domain of it, and tells ftagent nothing. Guests with disks on shared
@@ -144,7 +145,7 @@ func (s *Sim) checkWish(x *half) {
 		return
 	case f != nil && f.To == x.at.name && f.By != "" && !f.Switch:
 		s.fig.count("(an operator started a guest that its owner had stopped)")
-	case !w.known || f != nil && f.At.Before(epoch.Add(w.since+knownAfter)):
+	case !w.known || f != nil && f.At.Before(vtime.At(w.since+knownAfter)):
 		s.fig.count("(excused: no leader knew that the owner had stopped the guest)")
 	default:
 		s.fail(checkOwner, "%s is started on %s: it was %s on %s %v ago", x.d.g.name, x.at.name, w.stop, w.at.name, s.now-w.since)

@@ -116,7 +116,7 @@ func (a *agent) startProtection() {
 	a.mirrors = mirror.New(a.engine, mirror.Options{
 		Replicas: a.halves, Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Receive: a.receive, Replica: a.guestOn,
 		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
-			return request(ctx, a.s.host(at), "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
+			return request(ctx, a, at, "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
 				all, err := b.watch.Hung()
 				reply(slices.Contains(all, uuid), err)
 			})
@@ -145,7 +145,7 @@ func (a *agent) able() {
 
 // guestOn asks the agent of another host for one of its guests.
 func (a *agent) guestOn(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error) {
-	return request(ctx, a.s.host(at), "guest", callTimeout, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
+	return request(ctx, a, at, "guest", callTimeout, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
 }
 
 // vouches reports whether the agent of another host sees its half of a pair alive.
@@ -153,7 +153,7 @@ func (a *agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 	if at == "" {
 		return false
 	}
-	g, err := request(ctx, a.s.host(at), "vouches", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
+	g, err := request(ctx, a, at, "vouches", 2*time.Second, func(b *agent, reply func(ft.Guest, error)) { reply(b.lookFor(uuid)) })
 	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
 }
 
@@ -163,8 +163,8 @@ func (a *agent) silent(at ft.HostID) bool {
 		return false
 	}
 	h := a.s.host(at)
-	m, known := a.s.net.member(a.host, h)
-	return known && m.State != ft.StateAlive && !m.Left && !a.s.net.link(a.host, h)
+	m, known := a.member(h)
+	return known && m.State != ft.StateAlive && !m.Left && !a.s.net.Link(a.host, h)
 }
 
 func (a *agent) sever(address string, ports ...int) error {

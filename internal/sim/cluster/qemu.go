@@ -5,9 +5,11 @@ import (
 	"errors"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
 )
 
 // qemuTime makes QEMUs run in the simulator's time.
@@ -83,11 +85,11 @@ var errNoLibvirt = errors.New("cannot connect to libvirt: connection refused")
 
 // answers makes an agent's thread wait for libvirt's answer, for a moment or longer.
 func (h *host) answers(ctx context.Context) error {
-	if t := threadOf(ctx); t != nil {
-		t.takesStep()
-		t.a.calls++
-		err := t.pause(ctx, h.s.between(50*time.Microsecond, 1500*time.Microsecond))
-		t.a.calls--
+	if a := h.agent; vtime.ThreadOf(ctx) != nil {
+		h.takesStep(ctx)
+		a.calls++
+		err := clock.Sleep(ctx, h.s.between(50*time.Microsecond, 1500*time.Microsecond))
+		a.calls--
 		if err != nil {
 			return err
 		}
@@ -97,7 +99,7 @@ func (h *host) answers(ctx context.Context) error {
 
 // connects waits while libvirt does not answer.
 func (h *host) connects(ctx context.Context) error {
-	t, s := threadOf(ctx), h.s
+	t, s := vtime.ThreadOf(ctx), h.s
 	if t == nil {
 		return nil // called by the simulation itself
 	}
@@ -108,7 +110,7 @@ func (h *host) connects(ctx context.Context) error {
 		case s.now-began >= libvirtWithin:
 			return errLibvirt
 		}
-		if err := t.pause(ctx, 250*time.Millisecond); err != nil {
+		if err := clock.Sleep(ctx, 250*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -122,8 +124,8 @@ func (l libvirt) OpenSession(ctx context.Context, uuid string) (protect.Session,
 		return nil, err
 	}
 	m := &monitor{Session: s, h: l.a.host}
-	if t := threadOf(ctx); t != nil {
-		s.Heard = t.wake
+	if t := vtime.ThreadOf(ctx); t != nil {
+		s.Heard = t.Wake
 	}
 	l.a.monitors = append(l.a.monitors, m)
 	return m, nil
@@ -185,7 +187,7 @@ func (m *monitor) Close() {
 // QMP sends a command. If QEMU does not answer now, it runs the command once it answers again, even if the caller no
 // longer waits.
 func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err error) {
-	t, s, q := threadOf(ctx), m.h.s, m.QEMU
+	t, s, q := vtime.ThreadOf(ctx), m.h.s, m.QEMU
 	if t == nil {
 		return m.Session.QMP(ctx, command, args, reply)
 	}
@@ -208,7 +210,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if x == nil || !x.deaf() {
 		do()
 	} else {
-		x.waiting = append(x.waiting, func() { do(); t.wake() })
+		x.waiting = append(x.waiting, func() { do(); t.Wake() })
 	}
 	no := new(qmp.Error)
 	for until := s.now + libvirtWithin; !done || q.Deaf() && err != nil && !errors.As(err, &no); {
@@ -222,7 +224,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 			reply = nil
 			return qmp.ErrSessionEnded
 		}
-		t.sleepWithin(ctx, min(until, s.now+250*time.Millisecond))
+		t.Sleep(ctx, min(until, s.now+250*time.Millisecond))
 	}
 	return err
 }

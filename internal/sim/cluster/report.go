@@ -5,6 +5,8 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/sim/raftsim"
+	"ftagent/internal/sim/vtime"
 )
 
 // kick requests a report soon.
@@ -48,7 +50,7 @@ func (a *agent) report() {
 		a.reportAt(s.now + next)
 		call(a, s.host(l.Leader), "report", leader.ReportTimeout, func(b *agent) (struct{}, error) {
 			if b.lead == nil || !b.lead.leading() {
-				return struct{}{}, errNotLeader
+				return struct{}{}, raftsim.ErrNotLeader
 			}
 			return struct{}{}, b.lead.take(r)
 		}, func(_ struct{}, err error) {
@@ -58,7 +60,7 @@ func (a *agent) report() {
 			}
 			if a.leases != nil {
 				a.renewed = max(a.renewed, sent)
-				a.leases.Renew(epoch.Add(sent))
+				a.leases.Renew(vtime.At(sent))
 			}
 		})
 	})
@@ -101,12 +103,7 @@ func (h *host) published(a ft.Availability) {
 
 // availabilitySeenBy returns the availability that gossip has brought to another host by now.
 func (h *host) availabilitySeenBy(a *host) (ft.Availability, bool) {
-	w := &h.s.net
-	until := h.s.now
-	if i := a.index*w.n + h.index; !w.conn[i] && a != h {
-		until = w.since[i]
-	}
-	until -= w.jitter(a.index, h.index, 800*time.Millisecond)
+	until := h.s.net.NewsUntil(a, h, 800*time.Millisecond)
 	for k := len(h.avail) - 1; k >= 0; k-- {
 		if h.avail[k].at <= until {
 			return h.avail[k].a, true

@@ -103,9 +103,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 
 // runScene runs a scenario to its last line. The seed decides how long everything takes.
 func runScene(sc scene, o Options) Result {
-	s := &Sim{o: o, rng: pcg(max(1, o.Seed))}
-	s.trace.on, s.trace.sim = o.Trace, s
-	s.truth.init(s)
+	s := emptySim(o, max(1, o.Seed))
 	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
 	s.scene = &sc
 	s.build()
@@ -180,8 +178,8 @@ func (s *Sim) act(f []string) string {
 	}
 	switch {
 	case f[0] == "heal":
-		clear(s.net.cut)
-		s.net.changed()
+		s.net.Heal()
+		s.net.Changed()
 	case f[0] == "settle":
 		s.calmDown()
 	case f[0] == "unheard":
@@ -205,7 +203,7 @@ func (s *Sim) act(f []string) string {
 		}
 		leader.write(e, func(error) {})
 	case f[0] == "expect" && f[1] == "voters" && leader != nil:
-		now, _ := seats(leader.a.voter.log)
+		now := leader.a.voter.Servers()
 		is := ""
 		for _, h := range s.hosts {
 			if slices.ContainsFunc(now, func(o ft.RaftServer) bool { return o.Host == h.name && o.Votes }) {
@@ -227,11 +225,11 @@ func (s *Sim) act(f []string) string {
 	case f[0] == "cut":
 		for _, o := range s.hosts {
 			if o != at[0] && (len(at) == 1 || o == at[1]) {
-				s.net.block(at[0], o, 1)
-				s.net.block(o, at[0], 1)
+				s.net.Block(at[0], o, 1)
+				s.net.Block(o, at[0], 1)
 			}
 		}
-		s.net.changed()
+		s.net.Changed()
 	default:
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },

@@ -22,7 +22,7 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r wire.Cr
 	if t := p.a.replacements[r.Order.GuestUUID()]; t != nil {
 		c = t.c
 	}
-	return request(ctx, p.a.s.host(at), "build", peerTimeout, func(b *agent, reply func(wire.Endpoint, error)) {
+	return request(ctx, p.a, at, "build", peerTimeout, func(b *agent, reply func(wire.Endpoint, error)) {
 		b.sees(r.Order.Term)
 		if err := b.terms.Admit(r.Order.Term); err != nil {
 			reply(wire.Endpoint{}, err)
@@ -47,7 +47,7 @@ func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r wire.Se
 }
 
 func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.SecondaryRef, do func(*protect.Secondaries, context.Context, wire.SecondaryRef) error) error {
-	_, err := request(ctx, p.a.s.host(at), what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
+	_, err := request(ctx, p.a, at, what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
 		if err := b.terms.Admit(r.Term); err != nil {
 			reply(struct{}{}, err)
@@ -99,7 +99,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		return
 	}
 	b.run(context.Background(), "promote", func(ctx context.Context) {
-		threadOf(ctx).guest = b.s.guest(r.UUID)
+		worksOn(ctx, b.s.guest(r.UUID))
 		ctx = protect.NeedsPermission(ctx)
 		err := b.stillWanted(ctx, r)
 		if err == nil {
@@ -142,7 +142,7 @@ func (b *agent) pauseFor(peer *host, r wire.SecondaryRef, reply func(struct{}, e
 		return
 	}
 	b.run(context.Background(), "pause", func(ctx context.Context) {
-		threadOf(ctx).guest = b.s.guest(r.UUID)
+		worksOn(ctx, b.s.guest(r.UUID))
 		g, err := b.kvm.Guest(ctx, r.UUID)
 		switch {
 		case err != nil:

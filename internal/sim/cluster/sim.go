@@ -6,11 +6,11 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/sim/netsim"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/raftsim"
+	"ftagent/internal/sim/vtime"
 )
-
-// epoch is when virtual time begins.
-var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Options configure a run. By default it is a random cluster with random faults.
 type Options struct {
@@ -25,17 +25,18 @@ type Options struct {
 
 // Sim simulates one cluster. It is single-threaded: everything happens in events.
 type Sim struct {
-	o   Options
-	rng *rand.Rand
-	now time.Duration // virtual time since the start
-	q   queue
+	o    Options
+	loop *vtime.Loop
+	rng  *rand.Rand    // the loop's
+	now  time.Duration // the loop's
 
 	shape  shape
 	policy ft.Policy
 	hosts  []*host  // by name
 	guests []*guest // by UUID
 	jobs   []*job   // running libvirt migrations
-	net    network
+	net    *netsim.Network
+	raft   *raftsim.Cluster
 	op     operator
 	faults injector
 
@@ -74,11 +75,11 @@ func Run(o Options) Result {
 func (s *Sim) result() Result {
 	for _, h := range s.hosts {
 		if h.agent != nil {
-			h.agent.endThreads()
+			h.agent.proc.Kill()
 		}
 	}
 	s.fig.Seeds = 1
-	s.fig.Events = s.q.seq
+	s.fig.Events = s.loop.Events()
 	s.fig.Virtual = s.now
 	return Result{Figures: s.fig, Violation: s.bad, Trace: s.trace.lines(), Digest: s.trace.digest}
 }
@@ -86,23 +87,15 @@ func (s *Sim) result() Result {
 // run handles events until virtual time reaches end, everything is done, or a check fails.
 func (s *Sim) run(end time.Duration) {
 	for s.bad == nil && !s.op.finished {
-		e, ok := s.q.pop()
-		if !ok || e.at > end {
+		what, do := s.loop.Next(end)
+		if s.now = s.loop.Now(); do == nil {
 			if s.calm {
 				s.checkSettled()
 			}
 			return
 		}
-		s.now = e.at
-		if e.agent != nil && e.agent.dead {
-			continue
-		}
-		if e.agent != nil && s.now < e.agent.frozenUntil {
-			e.agent.parked = append(e.agent.parked, e)
-			continue
-		}
-		s.trace.mix(e.at, e.what)
-		e.do()
+		s.trace.mix(s.now, what)
+		do()
 		if s.stepped {
 			s.lockSteps()
 		}
@@ -110,21 +103,9 @@ func (s *Sim) run(end time.Duration) {
 	}
 }
 
-// after schedules something that does not depend on an agent.
-func (s *Sim) after(d time.Duration, what string, do func()) {
-	s.q.push(event{at: s.now + d, what: what, do: do})
-}
-
-// between returns a random duration.
-func (s *Sim) between(least, most time.Duration) time.Duration {
-	if most <= least {
-		return least
-	}
-	return least + time.Duration(s.rng.Int64N(int64(most-least)))
-}
-
-// chance is true with probability p.
-func (s *Sim) chance(p float64) bool { return p > 0 && s.rng.Float64() < p }
+func (s *Sim) after(d time.Duration, what string, do func())   { s.loop.After(d, what, do) }
+func (s *Sim) between(least, most time.Duration) time.Duration { return s.loop.Between(least, most) }
+func (s *Sim) chance(p float64) bool                           { return s.loop.Chance(p) }
 
 func pick[T any](s *Sim, list []T) (t T, ok bool) {
 	if len(list) == 0 {
@@ -140,64 +121,4 @@ func (s *Sim) host(name ft.HostID) *host {
 		}
 	}
 	panic(fmt.Sprintf("simulator: no host %q", name))
-}
-
-// event is something that happens at a point in time. An event of an agent does not happen if the agent is dead by
-// then, and waits while the agent is frozen.
-type event struct {
-	at    time.Duration
-	seq   uint64
-	what  string
-	agent *agent
-	do    func()
-}
-
-// queue is a heap of events, ordered by time and then by creation.
-type queue struct {
-	heap []event
-	seq  uint64
-}
-
-func (q *queue) less(i, j int) bool {
-	a, b := &q.heap[i], &q.heap[j]
-	return a.at < b.at || a.at == b.at && a.seq < b.seq
-}
-
-func (q *queue) push(e event) {
-	q.seq++
-	e.seq = q.seq
-	q.heap = append(q.heap, e)
-	for i := len(q.heap) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !q.less(i, up) {
-			break
-		}
-		q.heap[i], q.heap[up] = q.heap[up], q.heap[i]
-		i = up
-	}
-}
-
-func (q *queue) pop() (event, bool) {
-	n := len(q.heap) - 1
-	if n < 0 {
-		return event{}, false
-	}
-	top := q.heap[0]
-	q.heap[0] = q.heap[n]
-	q.heap[n] = event{}
-	q.heap = q.heap[:n]
-	for i := 0; ; {
-		least, l, r := i, 2*i+1, 2*i+2
-		if l < n && q.less(l, least) {
-			least = l
-		}
-		if r < n && q.less(r, least) {
-			least = r
-		}
-		if least == i {
-			return top, true
-		}
-		q.heap[i], q.heap[least] = q.heap[least], q.heap[i]
-		i = least
-	}
 }

@@ -85,7 +85,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 			return
 		}
 		b.run(context.Background(), "suspend", func(ctx context.Context) {
-			threadOf(ctx).guest = g
+			worksOn(ctx, g)
 			ctx, cancel := clock.WithTimeout(ctx, suspendTimeout)
 			defer cancel()
 			err := b.mirrors.Suspend(ctx, r, is)

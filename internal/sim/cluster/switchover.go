@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
+	"ftagent/internal/sim/netsim"
 	"ftagent/internal/wire"
 )
 
@@ -42,7 +43,7 @@ func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
 	}
 	a.switchovers[r.UUID] = switchover{under: true}
 	a.run(context.Background(), "switch", func(ctx context.Context) {
-		threadOf(ctx).guest = a.s.guest(r.UUID)
+		worksOn(ctx, a.s.guest(r.UUID))
 		a.s.fig.count(countSwitchRuns)
 		err := a.leases.RunSwitchover(ctx, r.UUID, func(ctx context.Context) error { return a.s.o.Mutants.switches(a)(ctx, r) })
 		a.s.trace.add("%s: switch of %s to %s: %v", a.name, r.Pair, r.To, err)
@@ -59,14 +60,14 @@ func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
 
 // receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
 func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-	there, err := request(ctx, a.s.host(at), "receive", callTimeout, func(b *agent, reply func(wire.SwitchoverTarget, error)) {
+	there, err := request(ctx, a, at, "receive", callTimeout, func(b *agent, reply func(wire.SwitchoverTarget, error)) {
 		b.sees(r.Term)
 		if err := b.terms.Admit(r.Term); err != nil {
 			reply(wire.SwitchoverTarget{}, err)
 			return
 		}
 		b.run(context.Background(), "receive", func(ctx context.Context) {
-			threadOf(ctx).guest = b.s.guest(r.UUID)
+			worksOn(ctx, b.s.guest(r.UUID))
 			if err := b.maySay(ctx, a.name, r.SecondaryRef); err != nil {
 				reply(wire.SwitchoverTarget{}, err)
 				return
@@ -80,7 +81,7 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequ
 		})
 	})
 	switch {
-	case errors.Is(err, errTimeout):
+	case errors.Is(err, netsim.ErrTimeout):
 		return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()}
 	case err != nil:
 		return wire.SwitchoverTarget{}, err // an error is the whole answer

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/sim/raftsim"
 )
 
 // Agents of different versions. An older one ignores the entries of the ledger that it does not know, and may store what
@@ -21,36 +21,6 @@ const (
 	alignAgain = time.Minute
 )
 
-var errUnread = errors.New("ledger entry of unknown kind")
-
-// kept is a snapshot of the ledger that an older agent has stored.
-type kept struct {
-	ledger  ledger.Ledger
-	applied int
-}
-
-// apply applies an entry as this voter's agent understands it.
-func (v *voter) apply(e logEntry) error {
-	if v.h.old && e.e.Needs() > ft.LedgerReleased {
-		return errUnread
-	}
-	return v.ledger.Apply(e.term, *e.e)
-}
-
-// keep stores a snapshot when an older agent ends. It lacks what that agent does not know.
-func (v *voter) keep() {
-	l := v.ledger.Clone()
-	l.Version, l.Cluster, l.Voters, l.AutoVoters, l.Notified = 0, "", nil, false, nil
-	v.kept = &kept{l, v.applied}
-}
-
-// restore begins with the newest snapshot.
-func (v *voter) restore() {
-	if v.kept != nil {
-		v.ledger, v.applied, v.commit = v.kept.ledger.Clone(), v.kept.applied, v.kept.applied
-	}
-}
-
 // ledgers is what the voters report about their ledgers (agent.ledgers).
 type ledgers struct {
 	older, unheard []ft.HostID
@@ -59,7 +29,7 @@ type ledgers struct {
 }
 
 func (l *lead) ledgers() (is ledgers) {
-	others, _ := l.a.voter.others()
+	others, _ := l.a.voter.Others()
 	for _, seat := range others {
 		r, heard := l.reports[seat.Host]
 		switch of := r.Report.Ledger; {
@@ -68,9 +38,9 @@ func (l *lead) ledgers() (is ledgers) {
 		case l.a.clock().Sub(r.At) >= unheardFor:
 		case of.CanApply() < ft.LedgerNewest:
 			is.older = append(is.older, seat.Host)
-		case of.Has < l.a.voter.ledger.Version:
+		case of.Has < l.a.voter.Ledger.Version:
 			is.behind = true
-		case of.Has > l.a.voter.ledger.Version:
+		case of.Has > l.a.voter.Ledger.Version:
 			is.ahead = seat.Host
 		}
 	}
@@ -83,9 +53,9 @@ func (l *lead) mayWrite(e ledger.Entry) error {
 		return nil
 	}
 	if l.a.old {
-		return errUnread // an older agent has no such entries
+		return raftsim.ErrUnread // an older agent has no such entries
 	}
-	committed := &l.a.voter.ledger
+	committed := &l.a.voter.Ledger
 	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
 		return nil
 	}
@@ -102,7 +72,7 @@ func (l *lead) write(e ledger.Entry, done func(error)) {
 		done(err)
 		return
 	}
-	l.a.voter.propose(e, func(err error) {
+	l.a.voter.Propose(e, func(err error) {
 		l.wake()
 		done(err)
 	})
@@ -111,7 +81,7 @@ func (l *lead) write(e ledger.Entry, done func(error)) {
 // align gives every voter the same ledger, of the newest version (agent.lead.align).
 func (l *lead) align() {
 	v, s := l.a.voter, l.a.s
-	if !l.leading() || !v.leads || l.a.old || l.busy {
+	if !l.leading() || !v.Leads || l.a.old || l.busy {
 		return
 	}
 	is := l.ledgers()
@@ -121,30 +91,31 @@ func (l *lead) align() {
 	if is.ahead != "" && !s.o.Mutants.Ahead {
 		l.aligned = s.now
 		s.fig.count("(handed over to a complete ledger)")
-		_ = v.handOver(is.ahead) // tried again
+		_ = v.Transfer(is.ahead) // tried again
 		return
 	}
-	if v.ledger.Version >= ft.LedgerNewest && !is.behind || v.applied < len(v.log) { // nothing may come between reading and writing
+	if v.Ledger.Version >= ft.LedgerNewest && !is.behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
 		return
 	}
-	all := v.ledger.Clone()
+	all := v.Ledger.Clone()
 	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.term, Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")
-	v.propose(e, func(error) { l.wake() })
+	v.Propose(e, func(error) { l.wake() })
 }
 
-// checkWrites is called when an entry is written: each voter that runs, and that the leader has heard, must know it.
-func (s *Sim) checkWrites(v *voter, e ledger.Entry) {
-	if e.Needs() <= ft.LedgerReleased || v.h.agent.lead == nil {
+// Proposed is called when an entry is written: each voter that runs, and that the leader has heard, must know it.
+func (s raftChecks) Proposed(leader ft.HostID, e ledger.Entry) {
+	by := s.host(leader)
+	if e.Needs() <= ft.LedgerReleased || by.agent.lead == nil {
 		return
 	}
-	others, _ := v.others()
+	others, _ := by.voter.Others()
 	for _, seat := range others {
 		h := s.host(seat.Host)
-		if r, heard := v.h.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Report.Availability.Stamp.Epoch == h.epoch {
-			s.fail(checkLedger, "%s writes %v, which the agent of %s does not know", v.h.name, e.Kind, h.name)
+		if r, heard := by.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Report.Availability.Stamp.Epoch == h.epoch {
+			s.fail(checkLedger, "%s writes %v, which the agent of %s does not know", leader, e.Kind, h.name)
 		}
 	}
 }
@@ -152,7 +123,7 @@ func (s *Sim) checkWrites(v *voter, e ledger.Entry) {
 // checkAligned is called when a leader's ledger replaces all others. Nothing that was committed may be missing, unless
 // older agents have run on all voters.
 func (s *Sim) checkAligned(was, is ledger.Ledger) {
-	if !slices.ContainsFunc(s.hosts, func(h *host) bool { return h.votes() && h.voter.ledger.Version >= was.Version }) {
+	if !slices.ContainsFunc(s.hosts, func(h *host) bool { return h.votes() && h.voter.Ledger.Version >= was.Version }) {
 		return
 	}
 	was.Version, was.Cluster, was.Events, was.Leader, was.Term = is.Version, is.Cluster, is.Events, is.Leader, is.Term
@@ -185,7 +156,7 @@ func (h *host) released() bool {
 	if h.voter == nil {
 		return true
 	}
-	all, _ := seats(h.voter.log)
+	all := h.voter.Servers()
 	return h.votes() && slices.EqualFunc(all, h.s.first, func(seat ft.RaftServer, o *host) bool { return seat.Votes && seat.ID == string(o.name) })
 }
 
@@ -216,7 +187,7 @@ func voterFaults() []faultKind {
 // voterFaults returns the faults that a mutant may turn into a violation.
 func (b Mutants) voterFaults() []faultKind {
 	crashVoter := func(s *Sim) bool {
-		return crash(s, s.some(func(h *host) bool { return running(h) && h.votes() && !h.voter.leads }))
+		return crash(s, s.some(func(h *host) bool { return running(h) && h.votes() && !h.voter.Leads }))
 	}
 	change, damage, version, write := voterFaults()[0], voterFaults()[1], voterFaults()[2], voterFaults()[3]
 	dies, cut, crashes := faultKind{"leader's host crashes", crashLeader}, faultKind{"leader cut off", isolateLeader}, faultKind{"a voter's host crashes", crashVoter}
@@ -290,12 +261,12 @@ func damageLedger(s *Sim) bool {
 		if !h.votes() {
 			continue
 		}
-		others, _ := h.voter.others()
+		others, _ := h.voter.Others()
 		if len(others) < 2 {
 			return false
 		}
 		for _, seat := range others {
-			if o := s.host(seat.Host); !o.votes() || o.voter.seat != seat.ID {
+			if o := s.host(seat.Host); !o.votes() || o.voter.ID != seat.ID {
 				return false
 			}
 		}
@@ -308,9 +279,9 @@ func damageLedger(s *Sim) bool {
 	h.stopAgent(false)
 	seat := ""
 	if s.o.Mutants.Seat {
-		seat = h.voter.seat
+		seat = h.voter.ID
 	}
-	h.voter.clear(seat)
+	h.voter.Reset(seat)
 	h.lostSeat = s.now
 	s.after(s.between(200*time.Millisecond, 12*time.Second), "agent starts", func() {
 		if h.up && h.agent == nil && !h.gone {
@@ -373,8 +344,8 @@ func (s *Sim) votersOpen(l *lead) string {
 		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Now, now.Want, step)
 	}
 	for _, seat := range now.Now {
-		if v := s.host(seat.Host).voter; !reflect.DeepEqual(v.ledger, s.truth.ledger) {
-			return fmt.Sprintf("%s has another ledger: %d of %d entries, version %d, voters %v", seat.Host, v.applied, len(s.truth.entries), v.ledger.Version, v.ledger.Voters)
+		if v := s.host(seat.Host).voter; !reflect.DeepEqual(v.Ledger, s.truth.ledger) {
+			return fmt.Sprintf("%s has another ledger: %d of %d entries, version %d, voters %v", seat.Host, v.Applied, len(s.truth.entries), v.Ledger.Version, v.Ledger.Voters)
 		}
 	}
 	return ""

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -9,6 +8,8 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/sim/netsim"
+	"ftagent/internal/sim/raftsim"
 )
 
 // Changes of the voters. leader.Seats decides on each step. This file models what carries them out: agent.seats on the
@@ -21,15 +22,19 @@ const (
 )
 
 // votes reports whether a host has a seat.
-func (h *host) votes() bool { return h.voter != nil && h.voter.seat != "" }
+func (h *host) votes() bool { return h.voter != nil && h.voter.ID != "" }
 
 // begin gives the first voters their seats.
 func (s *Sim) beginLedger() {
+	s.raft = &raftsim.Cluster{Loop: s.loop, Net: s.net, Patience: 500 * time.Millisecond, Lease: s.shape.lease, Observer: raftChecks{s}, Trace: s.trace.add}
+	if s.o.Seed%2 == 0 { // as in the released version, where leaders change more often when messages are lost
+		s.raft.Patience = time.Second
+	}
 	var all []ft.RaftServer
 	for _, h := range s.first {
 		all = append(all, ft.RaftServer{ID: string(h.name), Host: h.name, Votes: true})
 	}
-	log := []logEntry{{seats: all, at: 1}}
+	var first []*ledger.Entry
 	older := 0.0
 	if s.shape.mixed && !s.o.Mutants.Ahead {
 		older = []float64{0, 0.3, 0.6}[s.rng.IntN(3)]
@@ -38,10 +43,11 @@ func (s *Sim) beginLedger() {
 		h.old = s.chance(older)
 	}
 	if older == 0 {
-		log = append(log, logEntry{e: &ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}}, seats: all, at: 1})
+		first = append(first, &ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Target: "sim", Ledger: &ledger.Ledger{}})
 	}
+	log := raftsim.Bootstrap(all, first...)
 	for _, h := range s.first {
-		h.voter = &voter{h: h, seat: string(h.name), log: log}
+		h.voter = s.raft.Add(h.name, h, string(h.name), log)
 	}
 }
 
@@ -49,24 +55,16 @@ func (s *Sim) beginLedger() {
 func (a *agent) sit() string {
 	v := a.voter
 	if v == nil {
-		v = &voter{h: a.host}
+		v = a.s.raft.Add(a.name, a.host, "", nil)
 		a.voter = v
 	}
-	if v.seat != "" {
-		return v.seat
+	if v.ID != "" {
+		return v.ID
 	}
 	a.s.newSeats++
-	v.clear(fmt.Sprintf("%s/%d", a.name, a.s.newSeats))
+	v.Reset(fmt.Sprintf("%s/%d", a.name, a.s.newSeats))
 	a.startVoting()
-	return v.seat
-}
-
-// clear replaces a seat, and forgets everything about the old one.
-func (v *voter) clear(seat string) {
-	if v.leads {
-		v.resign()
-	}
-	*v = voter{h: v.h, seat: seat, ticks: v.ticks}
+	return v.ID
 }
 
 // startVoting starts the host's part in raft, and its agent's part as a leader.
@@ -75,7 +73,7 @@ func (a *agent) startVoting() {
 		a.lead = newLead(a)
 		a.after(leader.StepEvery, "leader tick", a.lead.tick)
 	}
-	a.voter.start()
+	a.voter.Start(a.terms.Highest())
 }
 
 // ledgerOf returns what a host reports about its copy of the ledger (agent.ledgerOf).
@@ -85,7 +83,7 @@ func (a *agent) ledgerOf() (of ft.LedgerOf) {
 	}
 	of.Applies = ft.LedgerNewest
 	if v := a.voter; a.votes() {
-		of.ServerID, of.Has, of.Index, of.Stored = v.seat, v.ledger.Version, uint64(v.applied), uint64(len(v.log))
+		of.ServerID, of.Has, of.Index, of.Stored = v.ID, v.Ledger.Version, uint64(v.Applied), uint64(len(v.Log))
 	}
 	return of
 }
@@ -93,8 +91,8 @@ func (a *agent) ledgerOf() (of ft.LedgerOf) {
 // seatsNow returns what this leader knows about the voters (agent.seats.now).
 func (l *lead) seatsNow() leader.VoterSet {
 	v := l.a.voter
-	now, _ := seats(v.log)
-	is := leader.VoterSet{Self: l.a.name, Now: now, Want: v.ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.applied)}
+	now := v.Servers()
+	is := leader.VoterSet{Self: l.a.name, Now: now, Want: v.Ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.Applied)}
 	if len(is.Want) == 0 {
 		for _, seat := range now {
 			is.Want = append(is.Want, seat.Host)
@@ -119,7 +117,7 @@ func (l *lead) seatsNow() leader.VoterSet {
 // arrange makes the next change of the voters (agent.seats.look).
 func (l *lead) arrange() {
 	v, s := l.a.voter, l.a.s
-	if !l.leading() || !v.leads || l.arranging || l.a.old || v.ledger.Version < ft.LedgerNewest {
+	if !l.leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerNewest {
 		return
 	}
 	l.arranging = true
@@ -132,7 +130,7 @@ func (l *lead) arrange() {
 			s.trace.add("%s: the voters have not changed yet: %v", l.a.name, err)
 		}
 	}
-	l.a.after(seatTimeout, "seats time out", func() { done(errTimeout) })
+	l.a.after(seatTimeout, "seats time out", func() { done(netsim.ErrTimeout) })
 	now := l.seatsNow()
 	step := now.Next()
 	if step != (leader.VoterChange{}) {
@@ -145,14 +143,14 @@ func (l *lead) arrange() {
 				done(err)
 				return
 			}
-			v.change(ft.RaftServer{ID: seat, Host: step.Invite}, true, done)
+			v.Change(ft.RaftServer{ID: seat, Host: step.Invite}, true, done)
 		})
 	case step.Vote != "":
-		v.change(ft.RaftServer{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
+		v.Change(ft.RaftServer{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
 	case step.Remove != "":
-		v.change(ft.RaftServer{ID: step.Remove}, false, done)
+		v.Change(ft.RaftServer{ID: step.Remove}, false, done)
 	case step.HandOver:
-		done(v.handOver(""))
+		done(v.Transfer(""))
 	default:
 		l.dismiss(now, done)
 	}
@@ -176,9 +174,9 @@ func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
 		if leave == "" {
 			return b.sit(), nil
 		}
-		if b.votes() && b.voter.seat == leave {
+		if b.votes() && b.voter.ID == leave {
 			b.s.trace.add("%s: does not vote any more", b.name)
-			b.voter.clear("")
+			b.voter.Reset("")
 		}
 		return "", nil
 	}, done)
@@ -215,14 +213,13 @@ func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 // dismiss tells a host that has lost its seat for good to leave, and otherwise chooses voters (agent.seats.dismiss).
 func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
 	v := l.a.voter
-	_, at := seats(v.log)
 	for _, h := range l.a.s.hosts {
 		of := now.Hosts[h.name]
 		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
 			continue
 		}
-		if v.commit < at || !v.settled() { // the removal must be committed
-			done(errUnknown)
+		if v.Changing() || !v.Settled() { // the removal must be committed
+			done(raftsim.ErrUnknown)
 			return
 		}
 		l.takeSeat(h.name, of.ServerID, func(_ string, err error) { done(err) })
@@ -233,7 +230,7 @@ func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
 
 // choose changes the voters, if the leader is to choose them by itself (agent.seats.choose).
 func (l *lead) choose(now leader.VoterSet, done func(error)) {
-	if !l.a.voter.ledger.AutoVoters {
+	if !l.a.voter.Ledger.AutoVoters {
 		done(nil)
 		return
 	}
@@ -253,52 +250,10 @@ func (l *lead) choose(now leader.VoterSet, done func(error)) {
 	l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true}, done)
 }
 
-// change adds, changes or removes a seat, on the leader (consensus.Change). raft makes one change after the other.
-func (v *voter) change(seat ft.RaftServer, in bool, done func(error)) {
-	all, at := seats(v.log)
-	if !v.leads || v.commit < v.noop || v.commit < at {
-		done(errNotLeader)
-		return
-	}
-	seat.Votes = seat.Votes || votes(v.log, seat.ID)
-	next := slices.DeleteFunc(slices.Clone(all), func(o ft.RaftServer) bool { return o.ID == seat.ID })
-	if in {
-		next = append(next, seat)
-		if _, known := v.acked[seat.ID]; !known {
-			v.acked[seat.ID] = v.h.s.now
-		}
-	}
-	v.h.s.checkSeats(v, all, next)
-	v.add(nil)
-	v.log[len(v.log)-1].seats, v.log[len(v.log)-1].at = next, len(v.log)
-	v.asking = append(v.asking, asking{len(v.log), v.term, done})
-	v.h.s.fig.count("(changes of a seat)")
-	v.replicate()
-	v.advance()
-}
-
-var errNoVoter = errors.New("no other voter can lead")
-
-// handOver lets another voter lead (consensus.Transfer).
-func (v *voter) handOver(to ft.HostID) error {
-	others, _ := v.others()
-	var best *voter
-	for _, seat := range others {
-		h := v.h.s.host(seat.Host)
-		if o := h.voter; o != nil && o.seat == seat.ID && h.talks() && v.h.s.net.link(v.h, h) && (to == "" || h.name == to) && !v.newer(o) {
-			best = o
-		}
-	}
-	if best == nil {
-		return errNoVoter
-	}
-	v.h.s.trace.add("%s: hands over to %s", v.h.name, best.h.name)
-	best.stand(true)
-	return nil
-}
-
-// checkSeats is called when a leader changes the seats: enough of the voters must be there afterwards.
-func (s *Sim) checkSeats(v *voter, was, next []ft.RaftServer) {
+// Changed is called when a leader changes the seats: enough of the voters must be there afterwards.
+func (s raftChecks) Changed(leader ft.HostID, was, next []ft.RaftServer) {
+	by := s.host(leader)
+	s.fig.count("(changes of a raft server)")
 	count := func(all []ft.RaftServer) (there, voters int) {
 		for _, seat := range all {
 			if !seat.Votes {
@@ -306,8 +261,8 @@ func (s *Sim) checkSeats(v *voter, was, next []ft.RaftServer) {
 			}
 			voters++
 			// What has just changed, or has changed while the leader stalled, could not be known.
-			if h := s.host(seat.Host); (h.votes() && h.voter.seat == seat.ID || s.now-h.lostSeat < 15*time.Second) &&
-				s.now-max(h.goneAt(v.h), v.h.agent.frozenUntil) < suspectAfter+3*time.Second {
+			if h := s.host(seat.Host); (h.votes() && h.voter.ID == seat.ID || s.now-h.lostSeat < 15*time.Second) &&
+				s.now-max(s.net.HeardUntil(by, h), by.agent.proc.FrozenUntil) < netsim.SuspectAfter+3*time.Second {
 				there++
 			}
 		}
@@ -316,17 +271,8 @@ func (s *Sim) checkSeats(v *voter, was, next []ft.RaftServer) {
 	before, of := count(was)
 	there, voters := count(next)
 	if before >= ft.Majority(of) && there < ft.Majority(voters) {
-		s.fail(checkVoters, "%s changes the voters to %v: %d of them are there", v.h.name, next, there)
+		s.fail(checkVoters, "%s changes the voters to %v: %d of them are there", leader, next, there)
 	}
-}
-
-// goneAt returns since when a host has been unreachable from another one; now: it is reachable.
-func (h *host) goneAt(from *host) time.Duration {
-	i := from.index*h.s.net.n + h.index
-	if from == h || h.s.net.conn[i] {
-		return h.s.now
-	}
-	return h.s.net.since[i]
 }
 
 const checkVoters Check = "no change of the voters loses their majority"

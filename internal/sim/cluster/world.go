@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
 )
 
 // shape describes the cluster and the conditions that a seed creates.
@@ -34,10 +35,16 @@ func (sh shape) copyFor(g *guest) time.Duration {
 	return sh.copyPerGiB * time.Duration(g.demand.MemoryMiB) / 1024
 }
 
-func newSim(o Options) *Sim {
-	s := &Sim{o: o, rng: pcg(o.Seed)}
+func emptySim(o Options, seed uint64) *Sim {
+	s := &Sim{o: o, rng: pcg(seed)}
+	s.loop = &vtime.Loop{Rand: s.rng}
 	s.trace.on, s.trace.sim = o.Trace, s
 	s.truth.init(s)
+	return s
+}
+
+func newSim(o Options) *Sim {
+	s := emptySim(o, o.Seed)
 	s.shape = s.drawShape()
 	s.policy = s.drawPolicy()
 	s.build()
@@ -104,12 +111,11 @@ func (s *Sim) build() {
 		late = 1 + s.rng.IntN(2) // hosts that join later
 	}
 	n := sh.hosts + late
-	s.net = newNetwork(s, n)
 	s.truth.holds, s.truth.loaded = make([]map[string]promise, n), make([]time.Duration, n)
 	s.fig.HostsMost = n
 	s.kvm = &qemusim.World{
 		Shared:  map[string]bool{},
-		Reaches: func(a, b ft.HostID) bool { return s.net.link(s.host(a), s.host(b)) },
+		Reaches: func(a, b ft.HostID) bool { return s.net.Link(s.host(a), s.host(b)) },
 		Changed: s.kvmChanged,
 		Wrong:   func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
@@ -126,6 +132,7 @@ func (s *Sim) build() {
 		}
 		s.hosts = append(s.hosts, h)
 	}
+	s.net = s.newNetwork()
 	for i := range sh.voters {
 		s.first = append(s.first, s.hosts[i*sh.hosts/sh.voters])
 	}

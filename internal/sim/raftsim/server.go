@@ -1,0 +1,173 @@
+// Package raftsim is a hostile model of raft in virtual time, with the product's ledger as its state machine.
+//
+// Logs, terms and votes work as in the paper, but each message carries the whole log. A deposed leader may believe for as long as its
+// lease that it still leads, and an entry may be committed although its proposer never hears of it.
+package raftsim
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/sim/netsim"
+	"ftagent/internal/sim/vtime"
+)
+
+// Node is the host of a server.
+type Node interface {
+	netsim.Node
+	Old() bool    // its agent is of the released version, and ignores the entries that it does not know
+	RoleChanged() // is called when its leader, its role or its ledger may have changed
+}
+
+// Observer is told what happens, for the checks.
+type Observer interface {
+	Elected()
+	TwoLeaders(term ft.Term, a, b ft.HostID)
+	Proposed(by ft.HostID, e ledger.Entry)
+	Changed(by ft.HostID, was, next []ft.RaftServer)
+	Committed(log []Entry)
+	Applied(by ft.HostID, n int, err error)
+}
+
+// Cluster is what all servers have in common. All exported fields are required.
+type Cluster struct {
+	Loop *vtime.Loop
+	Net  *netsim.Network
+	// Patience is the shortest time that a voter waits for a leader; the longest is twice that.
+	Patience time.Duration
+	// Lease is how long a leader leads without hearing from a majority.
+	Lease    time.Duration
+	Observer Observer
+	Trace    func(format string, args ...any)
+
+	servers map[ft.HostID]*Server
+}
+
+// Server is a host's member of raft. Its exported fields are for reading.
+type Server struct {
+	Host ft.HostID
+	c    *Cluster
+	node Node
+
+	// On disk.
+	ID   string // "": the host is no member
+	Term ft.Term
+	Log  []Entry
+	kept *kept // from an older agent
+
+	// In memory, lost with the agent.
+	Leads   bool
+	Leader  ft.HostID // "": it knows none
+	Commit  int
+	Applied int
+	Ledger  ledger.Ledger
+	heard   time.Duration  // when it last heard from a leader
+	patient time.Duration  // how long it waits for one
+	ticks   *vtime.Process // in which tick runs
+	// Only for a leader, by ID.
+	match  map[string]int
+	acked  map[string]time.Duration
+	noop   int // length of the log including the first entry of this leader's term
+	asking []asking
+}
+
+// Add gives a host its server, with what is on its disk.
+func (c *Cluster) Add(host ft.HostID, node Node, id string, log []Entry) *Server {
+	if c.servers == nil {
+		c.servers = map[ft.HostID]*Server{}
+	}
+	c.servers[host] = &Server{Host: host, c: c, node: node, ID: id, Log: log}
+	return c.servers[host]
+}
+
+// Entry is an entry of a log.
+type Entry struct {
+	Term    ft.Term
+	Data    *ledger.Entry   // nil: the first entry of a leader's term, or a change of the servers
+	servers []ft.RaftServer // who votes or learns from here on
+	at      int             // length of the log up to the entry that last changed them
+}
+
+// Bootstrap returns the log with which the first voters begin.
+func Bootstrap(voters []ft.RaftServer, first ...*ledger.Entry) []Entry {
+	log := []Entry{{servers: voters, at: 1}}
+	for _, e := range first {
+		log = append(log, Entry{Data: e, servers: voters, at: 1})
+	}
+	return log
+}
+
+// Errors of proposals and of the ledger.
+var (
+	ErrNotLeader error = &ft.Fault{Code: ft.FaultUnavailable, Text: "not the leader", Undone: true}
+	ErrUnknown         = errors.New("outcome unknown")
+	ErrUnread          = errors.New("ledger entry of unknown kind")
+)
+
+// Start is called when the host's agent starts, with the highest term that it has seen.
+func (v *Server) Start(term ft.Term) {
+	v.Leads, v.Leader, v.Commit, v.Applied, v.Ledger, v.asking = false, "", 0, 0, ledger.Ledger{}, nil
+	v.restore()
+	v.heard, v.patient = v.c.Loop.Now(), v.c.Loop.Between(v.c.Patience, 2*v.c.Patience)
+	v.Term = max(v.Term, term)
+	if len(v.Servers()) == 1 {
+		v.patient = v.c.Loop.Between(0, 200*time.Millisecond)
+	}
+	if p := v.node.Process(); v.ticks != p {
+		v.ticks = p
+		v.tick()
+	}
+}
+
+// Stop is called when the host's agent ends.
+func (v *Server) Stop() { v.Leads, v.asking = false, nil }
+
+// Reset gives the server another ID, and forgets everything else.
+func (v *Server) Reset(id string) {
+	v.resign()
+	*v = Server{Host: v.Host, c: v.c, node: v.node, ID: id, ticks: v.ticks}
+}
+
+// Servers returns who votes or learns, according to this server's log.
+func (v *Server) Servers() []ft.RaftServer {
+	all, _ := servers(v.Log)
+	return all
+}
+
+// Changing reports whether the newest change of the servers is not committed yet.
+func (v *Server) Changing() bool {
+	_, at := servers(v.Log)
+	return v.Commit < at
+}
+
+// servers returns who votes or learns, according to the newest entry of a log, and the length of the log up to the change.
+func servers(log []Entry) ([]ft.RaftServer, int) {
+	if len(log) == 0 {
+		return nil, 0
+	}
+	return log[len(log)-1].servers, log[len(log)-1].at
+}
+
+// Others returns the other voters, and how many votes are a majority.
+func (v *Server) Others() (all []ft.RaftServer, majority int) {
+	now, _ := servers(v.Log)
+	n := 0
+	for _, srv := range now {
+		if !srv.Votes {
+			continue
+		}
+		if n++; srv.ID != v.ID {
+			all = append(all, srv)
+		}
+	}
+	return all, ft.Majority(n)
+}
+
+// votes reports whether a server has a vote, according to a log.
+func votes(log []Entry, id string) bool {
+	all, _ := servers(log)
+	return slices.ContainsFunc(all, func(o ft.RaftServer) bool { return o.ID == id && o.Votes })
+}

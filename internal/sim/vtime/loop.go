@@ -1,0 +1,109 @@
+// Package vtime is deterministic virtual time: a queue of events, and processes whose blocking code runs on it.
+//
+// Everything happens in the goroutine that calls Loop.Next, so the same seed gives the same run.
+package vtime
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// At returns the date of a point in virtual time.
+func At(d time.Duration) time.Time { return epoch.Add(d) }
+
+var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Loop has the events of a simulation, and its only source of randomness.
+type Loop struct {
+	Rand *rand.Rand
+	now  time.Duration
+	q    queue
+}
+
+// Now returns the time since the start.
+func (l *Loop) Now() time.Duration { return l.now }
+
+// Events returns how many events have been scheduled.
+func (l *Loop) Events() uint64 { return l.q.seq }
+
+// After schedules an event that depends on no process.
+func (l *Loop) After(d time.Duration, what string, do func()) {
+	l.q.push(event{at: l.now + d, what: what, do: do})
+}
+
+// Next advances the time to the next event, and returns it for the caller to run. do is nil if there is none until end.
+func (l *Loop) Next(end time.Duration) (what string, do func()) {
+	for {
+		e, ok := l.q.pop()
+		if !ok || e.at > end {
+			return "", nil
+		}
+		switch l.now = e.at; {
+		case e.in != nil && e.in.dead:
+		case e.in != nil && e.in.Frozen():
+			e.in.parked = append(e.in.parked, e)
+		default:
+			return e.what, e.do
+		}
+	}
+}
+
+// Between returns a random duration.
+func (l *Loop) Between(least, most time.Duration) time.Duration {
+	if most <= least {
+		return least
+	}
+	return least + time.Duration(l.Rand.Int64N(int64(most-least)))
+}
+
+// Chance is true with probability p.
+func (l *Loop) Chance(p float64) bool { return p > 0 && l.Rand.Float64() < p }
+
+// Process is a program that can be frozen or killed between any two events.
+type Process struct {
+	// FrozenUntil is until when its events wait. They run when Thaw is called after that.
+	FrozenUntil time.Duration
+
+	loop    *Loop
+	dead    bool
+	parked  []event
+	threads []*Thread
+}
+
+// Start returns a new process.
+func (l *Loop) Start() *Process { return &Process{loop: l} }
+
+// After schedules an event of the process. It does not happen if the process is dead by then.
+func (p *Process) After(d time.Duration, what string, do func()) {
+	p.loop.q.push(event{at: p.loop.now + d, what: what, in: p, do: do})
+}
+
+// Frozen reports whether its events wait.
+func (p *Process) Frozen() bool { return p.loop.now < p.FrozenUntil }
+
+// Thaw lets the events run that have waited. It does nothing and reports false if the process is dead or still frozen.
+func (p *Process) Thaw() bool {
+	if p.dead || p.Frozen() {
+		return false
+	}
+	for _, e := range p.parked {
+		e.at = p.loop.now
+		p.loop.q.push(e)
+	}
+	p.parked = nil
+	return true
+}
+
+// Dead reports whether it was killed.
+func (p *Process) Dead() bool { return p.dead }
+
+// Kill ends the process, and its threads wherever they are. None of these may call it.
+func (p *Process) Kill() {
+	p.dead = true
+	for len(p.threads) > 0 {
+		t := p.threads[0]
+		p.threads = p.threads[1:]
+		t.over = true
+		t.end()
+	}
+}

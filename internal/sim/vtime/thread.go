@@ -1,0 +1,186 @@
+package vtime
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"ftagent/internal/clock"
+)
+
+// Thread is blocking code in a process. It is a coroutine that runs from one wait to the next, while everything else stands
+// still. It is also the clock.Clock in the context of that code.
+type Thread struct {
+	// Tag is for the simulator to note what the thread works on.
+	Tag any
+
+	p      *Process
+	what   string
+	next   func() (struct{}, bool)
+	end    func()
+	yield  func(struct{}) bool
+	naps   int // counts its waits, so that a wake-up for an earlier one has no effect
+	asleep bool
+	over   bool
+}
+
+type threadKey struct{}
+
+// ThreadOf returns the thread that a context belongs to, or nil.
+func ThreadOf(ctx context.Context) *Thread {
+	t, _ := ctx.Value(threadKey{}).(*Thread)
+	return t
+}
+
+// killed is the panic that unwinds a thread whose process was killed, so that it does nothing more.
+type killed struct{}
+
+// Run starts a thread, and runs it until it first waits.
+func (p *Process) Run(ctx context.Context, what string, work func(context.Context)) *Thread {
+	t := &Thread{p: p, what: what}
+	ctx = clock.With(context.WithValue(ctx, threadKey{}, t), t)
+	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
+		defer func() {
+			if r := recover(); r != nil && r != any(killed{}) {
+				panic(r)
+			}
+		}()
+		t.yield = yield
+		work(ctx)
+	})
+	p.threads = append(p.threads, t)
+	t.step()
+	return t
+}
+
+func (t *Thread) step() {
+	t.asleep = false
+	if _, more := t.next(); !more {
+		t.over = true
+		t.p.threads = slices.DeleteFunc(t.p.threads, func(o *Thread) bool { return o == t })
+	}
+}
+
+// sleep lets the rest of the simulation run until the given time, or until the thread is woken. 0: only until it is
+// woken.
+func (t *Thread) sleep(until time.Duration) {
+	t.naps++
+	t.asleep = true
+	if until > 0 {
+		t.stepAt(until)
+	}
+	if !t.yield(struct{}{}) {
+		panic(killed{})
+	}
+}
+
+// Wake ends a wait soon.
+func (t *Thread) Wake() {
+	if t.asleep && !t.over {
+		t.naps++
+		t.stepAt(t.p.loop.now)
+	}
+}
+
+func (t *Thread) stepAt(at time.Duration) {
+	n := t.naps
+	t.p.After(max(0, at-t.p.loop.now), t.what, func() {
+		if t.naps == n && t.asleep && !t.over {
+			t.step()
+		}
+	})
+}
+
+// Now returns the date of the loop's time.
+func (t *Thread) Now() time.Time { return epoch.Add(t.p.loop.now) }
+
+// WithTimeout is context.WithTimeout.
+func (t *Thread) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	c := &limited{Context: ctx, loop: t.p.loop, until: t.Now().Add(d)}
+	return c, func() {
+		if !c.over {
+			c.over = true
+			t.Wake()
+		}
+	}
+}
+
+// Wait sleeps until ready reports true, as clock.Clock requires.
+func (t *Thread) Wait(ctx context.Context, d time.Duration, ready func() bool) error {
+	for until := t.p.loop.now + d; ; {
+		if err := ctx.Err(); err != nil || ready() || t.p.loop.now >= until {
+			return err
+		}
+		t.Sleep(ctx, until)
+	}
+}
+
+// Sleep waits until the thread is woken or ctx ends, and at most until a point in time unless that is 0.
+func (t *Thread) Sleep(ctx context.Context, until time.Duration) {
+	if end, ok := ctx.Deadline(); ok && (until == 0 || end.Sub(epoch) < until) {
+		until = end.Sub(epoch)
+	}
+	t.sleep(until)
+}
+
+// Go runs work in a thread of its own.
+func (t *Thread) Go(ctx context.Context, work func(context.Context)) (stop func()) {
+	c := &limited{Context: ctx, loop: t.p.loop}
+	beside := t.p.Run(c, t.what, work)
+	return func() {
+		c.over = true
+		for !beside.over {
+			beside.step()
+		}
+	}
+}
+
+// limited is a context that ends in virtual time.
+type limited struct {
+	context.Context
+	loop  *Loop
+	until time.Time // zero: it does not end by itself
+	over  bool
+}
+
+// Deadline returns the earlier of its own deadline and that of its parent.
+func (c *limited) Deadline() (time.Time, bool) {
+	end, ok := c.Context.Deadline()
+	if !c.until.IsZero() && (!ok || c.until.Before(end)) {
+		return c.until, true
+	}
+	return end, ok
+}
+
+func (c *limited) Err() error {
+	if err := c.Context.Err(); err != nil {
+		return err
+	}
+	switch {
+	case c.over:
+		return context.Canceled
+	case !c.until.IsZero() && !epoch.Add(c.loop.now).Before(c.until):
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// Await makes the thread of ctx wait for an answer that arrives in an event. Only the first one counts.
+func Await[T any](ctx context.Context, ask func(done func(T, error))) (v T, err error) {
+	t, came := ThreadOf(ctx), false
+	ask(func(got T, e error) {
+		if !came {
+			v, err, came = got, e, true
+			t.Wake()
+		}
+	})
+	for !came {
+		if err := ctx.Err(); err != nil {
+			came = true
+			return v, err
+		}
+		t.Sleep(ctx, 0)
+	}
+	return v, err
+}
