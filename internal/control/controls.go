@@ -52,7 +52,7 @@ func kindOf(s ft.Controls, do ledger.EntryKind) (list []ft.Control, word string)
 }
 
 func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
-	v := l.view()
+	v := l.View()
 	target, err := wholeTarget(v.Snapshot, o.Target)
 	if err == nil && o.Do == ledger.EntryCordon && strings.Contains(target, "=") {
 		err = fmt.Errorf("%q is not a host: cordon hosts one by one, or drain the fault domain", o.Target)
@@ -64,7 +64,7 @@ func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Ope
 	if i := slices.IndexFunc(list, func(s ft.Control) bool { return s.Target == target }); i >= 0 {
 		return wire.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, word, since(list[i].Stamped))}, nil
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
 		return wire.Operated{}, unwritten(err, target+" is "+word)
 	}
 	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, word)}, nil
@@ -84,7 +84,7 @@ func since(s ft.Stamped) string {
 
 // endControl ends a control. For a drain it also cancels the run. The leader then makes a new plan for the other drains.
 func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
-	v := l.view()
+	v := l.View()
 	list, word := kindOf(l.Voter.Ledger().Controls, o.Do)
 	target, err := setTarget(list, v.Snapshot, o.Target)
 	if err != nil {
@@ -92,7 +92,7 @@ func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Ope
 	}
 	is := wire.Operated{Target: target, Text: fmt.Sprintf("%s is not %s (already)", target, word)}
 	if slices.ContainsFunc(list, func(s ft.Control) bool { return s.Target == target }) {
-		if err := l.write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
+		if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
 			return wire.Operated{}, unwritten(err, target+" is "+word)
 		}
 		is.Changed, is.Text = true, fmt.Sprintf("%s is not %s any more", target, word)

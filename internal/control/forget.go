@@ -27,7 +27,7 @@ func (l *Controller) forget(ctx context.Context, o wire.Operation) (wire.Operate
 	if err := l.mayForget(committed, h); err != nil {
 		return wire.Operated{}, err
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryForgetHost, Target: o.Target, Stamped: stamp(o)}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryForgetHost, Target: o.Target, Stamped: stamp(o)}); err != nil {
 		return wire.Operated{}, unwritten(err, o.Target+" is forgotten")
 	}
 	is := wire.Operated{Changed: true, Target: o.Target, Text: fmt.Sprintf("%s is forgotten: nothing waits for it any more", h)}
@@ -37,7 +37,7 @@ func (l *Controller) forget(ctx context.Context, o wire.Operation) (wire.Operate
 
 // mayForget returns an error if the host may still be there.
 func (l *Controller) mayForget(ledger ledger.Ledger, h ft.HostID) error {
-	v := l.view()
+	v := l.View()
 	hv := v.Host(h)
 	open := func(m ft.Move) bool { return m.From == h || m.To == h }
 	starts := func(w ft.ServeRecord) bool { return w.Failing() && w.Failover.To == h } // see leader.State.Unresolved
@@ -68,7 +68,7 @@ func (l *Controller) waitingFor(ledger ledger.Ledger, h ft.HostID) (lines []stri
 	if run == nil || run.Outcome != ft.RunRunning {
 		return nil
 	}
-	v := l.view()
+	v := l.View()
 	for i, m := range run.Plan.Moves {
 		other := m.From
 		if other == h {

@@ -20,7 +20,7 @@ func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 	if err != nil {
 		return err
 	}
-	v := l.view()
+	v := l.View()
 	mark, err := groupMark(&v, s)
 	if err != nil {
 		return err
@@ -46,7 +46,7 @@ func (b API) UnsetGroup(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	v := l.view()
+	v := l.View()
 	seats := seatsOf(&v, markedAs(&v, name))
 	if len(seats) == 0 {
 		return noGroup(&v, name)
@@ -179,7 +179,7 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 }
 
 func (l *Controller) markGroup(ctx context.Context, s groupSeat, m *ft.GroupMark) error {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	err := l.peers.SetGroup(ctx, s.host, s.uuid, m)
 	if api.IsTooOld(err) {

@@ -20,55 +20,33 @@ const alignAgain = time.Minute
 // there is an alarm, and its ledger is aligned when it is upgraded.
 const unheardFor = 5 * time.Minute
 
-// ledgers is what the voters report about their ledgers.
-type ledgers struct {
-	older   []ft.HostID // voters whose agents cannot apply the newest entries
-	unheard []ft.HostID // voters that have not reported to this leader yet
-	behind  bool        // a voter lacks newer data, because an older agent ran there for a while
-	ahead   ft.HostID   // a voter that has the data which this leader lacks for that reason
-}
-
-func (l *Controller) ledgers(own ledger.Ledger) (is ledgers) {
-	voters := l.Voter.Voters()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, v := range voters {
-		r, heard := l.reports[v]
-		switch of := r.Report.Ledger; {
-		case v == l.Host:
-		case !heard:
-			is.unheard = append(is.unheard, v)
-		case time.Since(r.At) >= unheardFor: // treated like one that this leader has never heard
-		case of.CanApply() < ft.LedgerNewest:
-			is.older = append(is.older, v)
-		case of.Has < own.Version:
-			is.behind = true
-		case of.Has > own.Version:
-			is.ahead = v
-		}
-	}
-	return is
+// Ledgers is what the voters report about their ledgers.
+type Ledgers struct {
+	Older   []ft.HostID // voters whose agents cannot apply the newest entries
+	Unheard []ft.HostID // voters that have not reported to this leader yet
+	Behind  bool        // a voter lacks newer data, because an older agent ran there for a while
+	Ahead   ft.HostID   // a voter that has the data which this leader lacks for that reason
 }
 
 // align raises the ledger to the newest version as soon as every voter can apply it. It also aligns the ledgers again
 // when a voter has come back from an older agent.
 func (l *Controller) align(ctx context.Context, term ft.Term) {
 	own := l.Voter.Ledger()
-	is := l.ledgers(own)
-	if len(is.older) > 0 || len(is.unheard) > 0 && time.Since(l.reigns) < unheardFor || time.Since(l.aligned) < alignAgain {
+	is := l.Ledgers(own)
+	if len(is.Older) > 0 || len(is.Unheard) > 0 && time.Since(l.leadsSince) < unheardFor || time.Since(l.aligned) < alignAgain {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, leader.ProposeTimeout)
 	defer cancel()
-	if is.ahead != "" {
+	if is.Ahead != "" {
 		l.aligned = time.Now()
-		l.log.Warn().Str("to", string(is.ahead)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
-		if err := l.Voter.Transfer(ctx, is.ahead); err != nil {
+		l.log.Warn().Str("to", string(is.Ahead)).Msg("an older agent has run here: handing over to a voter with a complete ledger")
+		if err := l.Voter.Transfer(ctx, is.Ahead); err != nil {
 			l.log.Warn().Err(err).Msg("leadership not handed over")
 		}
 		return
 	}
-	if own.Version >= ft.LedgerNewest && own.Cluster != "" && !is.behind {
+	if own.Version >= ft.LedgerNewest && own.Cluster != "" && !is.Behind {
 		return
 	}
 	e := ledger.Entry{Term: term, Leader: l.Host, Version: ft.LedgerNewest, Target: string(l.NewID())}
@@ -82,35 +60,9 @@ func (l *Controller) align(ctx context.Context, term ft.Term) {
 	l.log.Info().Int("version", e.Version).Msg("every voter has the same ledger, of the newest version")
 }
 
-// mayWrite returns an error unless every voter will apply an entry in the same way. A voter that is not heard could
-// apply it when the ledger got its version. Whatever has begun according to the ledger may end, even if a voter has
-// gone back to an older agent since.
-func (l *Controller) mayWrite(e ledger.Entry) error {
-	if e.Needs() <= ft.LedgerReleased {
-		return nil
-	}
-	committed := l.Voter.Ledger()
-	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
-		return nil
-	}
-	is := l.ledgers(committed)
-	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", Undone: true}
-	switch {
-	case len(is.older) > 0:
-		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"
-		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", text.List(is.older))
-	case committed.Version >= e.Needs():
-		return nil
-	case len(is.unheard) > 0:
-		no.Hint = fmt.Sprintf("try again when it is back, or after it has been away for %v", unheardFor)
-		no.Text = fmt.Sprintf("whether every voter could keep this in the ledger is not known: the agent of %s has not been heard", text.List(is.unheard))
-	}
-	return no
-}
-
 // olderVoters returns alarms for the voters that keep the ledger from its newest version.
 func (l *Controller) olderVoters() (out []ft.Alarm) {
-	for _, h := range l.ledgers(l.Voter.Ledger()).older {
+	for _, h := range l.Ledgers(l.Voter.Ledger()).Older {
 		l.mu.Lock()
 		version := l.reports[h].Report.Version
 		l.mu.Unlock()
@@ -133,4 +85,53 @@ func (l *Controller) hurtVoters() (out []ft.Alarm) {
 		}
 	}
 	return out
+}
+
+// Ledgers compares the other voters' ledgers with this host's own.
+func (c *Core) Ledgers(own ledger.Ledger) (is Ledgers) {
+	voters := c.o.Raft.Voters()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, v := range voters {
+		r, heard := c.reports[v]
+		switch of := r.Report.Ledger; {
+		case v == c.o.Host:
+		case !heard:
+			is.Unheard = append(is.Unheard, v)
+		case c.o.Now().Sub(r.At) >= unheardFor: // treated like one that this leader has never heard
+		case of.CanApply() < ft.LedgerNewest:
+			is.Older = append(is.Older, v)
+		case of.Has < own.Version:
+			is.Behind = true
+		case of.Has > own.Version:
+			is.Ahead = v
+		}
+	}
+	return is
+}
+
+// mayWrite returns an error unless every voter will apply an entry in the same way. A voter that is not heard could
+// apply it when the ledger got its version. Whatever has begun according to the ledger may end, even if a voter has
+// gone back to an older agent since.
+func (c *Core) mayWrite(e ledger.Entry) error {
+	if e.Needs() <= ft.LedgerReleased {
+		return nil
+	}
+	committed := c.o.Raft.Ledger()
+	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
+		return nil
+	}
+	is := c.Ledgers(committed)
+	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", Undone: true}
+	switch {
+	case len(is.Older) > 0:
+		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"
+		no.Text = fmt.Sprintf("the agent of a voter is too old to store this in the ledger: %s", text.List(is.Older))
+	case committed.Version >= e.Needs():
+		return nil
+	case len(is.Unheard) > 0:
+		no.Hint = fmt.Sprintf("try again when it is back, or after it has been away for %v", unheardFor)
+		no.Text = fmt.Sprintf("whether every voter could keep this in the ledger is not known: the agent of %s has not been heard", text.List(is.Unheard))
+	}
+	return no
 }

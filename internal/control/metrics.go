@@ -12,7 +12,7 @@ import (
 // Sample returns the leader's metrics of the cluster, all from one view.
 func (l *Controller) Sample() *metrics.Cluster {
 	begun := time.Now()
-	v, ledger := l.view(), l.Voter.Ledger()
+	v, ledger := l.View(), l.Voter.Ledger()
 	c := &metrics.Cluster{
 		Status: l.status(v, ledger), Lags: map[string]time.Duration{}, NPlusOne: map[string]bool{},
 		Held: ledger.Run != nil && ledger.Run.Outcome == ft.RunRunning && l.holds(&v) != "",

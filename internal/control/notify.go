@@ -107,7 +107,7 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		if r.unwritten == nil {
 			continue
 		}
-		if err := n.lead.write(ctx, ledger.Entry{Kind: ledger.EntryNotified, Notified: &ft.Notified{Target: c.Name, Keys: r.unwritten.keys}}); err == nil {
+		if err := n.lead.Write(ctx, ledger.Entry{Kind: ledger.EntryNotified, Notified: &ft.Notified{Target: c.Name, Keys: r.unwritten.keys}}); err == nil {
 			r.unwritten = nil
 		} else if !r.unwritten.warned {
 			r.unwritten.warned = true

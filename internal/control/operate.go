@@ -66,7 +66,7 @@ func (l *Controller) pause(ctx context.Context, o wire.Operation) (wire.Operated
 	if o.ForS > 0 {
 		e.Until = now.Truncate(time.Second).Add(time.Duration(o.ForS) * time.Second)
 	}
-	if err := l.write(ctx, e); err != nil {
+	if err := l.Write(ctx, e); err != nil {
 		return wire.Operated{}, unwritten(err, "the cluster is paused")
 	}
 	is := wire.Operated{Changed: true, Text: (&ft.Pause{Stamped: e.Stamped, Until: e.Until}).String()}
@@ -102,7 +102,7 @@ func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.Operate
 	if committed.Controls.Pause == nil {
 		return wire.Operated{Text: "not paused (already)"}, nil
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryResume, Stamped: stamp(o)}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryResume, Stamped: stamp(o)}); err != nil {
 		return wire.Operated{}, unwritten(err, "the cluster is resumed")
 	}
 	is := wire.Operated{Changed: true, Text: "resumed"}
@@ -122,7 +122,7 @@ func (l *Controller) maintain(ctx context.Context, o wire.Operation) (wire.Opera
 		return wire.Operated{}, input("maintain: %v", err)
 	}
 	was := l.Voter.Ledger().Controls.Maintenance
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: m, Stamped: stamp(o)}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryMaintain, Maintenance: m, Stamped: stamp(o)}); err != nil {
 		if errors.Is(err, ledger.ErrMaintenance) {
 			return wire.Operated{}, &ft.Refusal{Code: ft.RefusedBusy, Detail: err.Error() + ": see ftctl maintain status"}
 		}
@@ -150,7 +150,7 @@ func (l *Controller) cancel(ctx context.Context, o wire.Operation, undrain strin
 		is.Text += " (already" + byWhom(c.By) + ")"
 		return is, nil
 	}
-	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Abort: o.Abort, Target: undrain, Stamped: stamp(o)})
+	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Abort: o.Abort, Target: undrain, Stamped: stamp(o)})
 	if now := l.Voter.Ledger().Run; err != nil && now != nil && now.Name() == run.Name() && now.Outcome != ft.RunRunning {
 		return notRunning(l.Voter.Ledger(), run.Plan.ID) // it has ended meanwhile
 	}
@@ -163,7 +163,7 @@ func (l *Controller) cancel(ctx context.Context, o wire.Operation, undrain strin
 
 // endPlan makes sure that no other plan follows one that has ended incomplete.
 func (l *Controller) endPlan(ctx context.Context, o wire.Operation, run *ft.Run, undrain string) (wire.Operated, error) {
-	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Target: undrain, Stamped: stamp(o)})
+	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryCancel, Of: run.Name(), Target: undrain, Stamped: stamp(o)})
 	if now := l.Voter.Ledger().Run; err != nil && now != nil && now.Name() != run.Name() {
 		o.Target = ""
 		return l.cancel(ctx, o, undrain) // the plan that follows has begun meanwhile

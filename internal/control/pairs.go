@@ -12,11 +12,11 @@ import (
 	"ftagent/internal/wire"
 )
 
-// markTimeout limits writing one guest's metadata.
-const markTimeout = 5 * time.Second
+// metadataTimeout limits writing one guest's metadata.
+const metadataTimeout = 5 * time.Second
 
-// unmarkTimeout limits unmarking a half. For a COLO pair, this also ends the secondary.
-const unmarkTimeout = 30 * time.Second
+// unsetTimeout limits unmarking a half. For a COLO pair, this also ends the secondary.
+const unsetTimeout = 30 * time.Second
 
 func input(format string, a ...any) error {
 	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf(format, a...)}
@@ -40,7 +40,7 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	if p.Primary.Host == p.Secondary.Host {
 		return input("both halves are on %s: the halves of a pair run on two hosts", p.Primary.Host)
 	}
-	v := l.view()
+	v := l.View()
 	committed := b.Voter.Ledger()
 	record := committed.ServeRecord(p.Name)
 	if record.Failing() {
@@ -64,13 +64,13 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 		}
 	}
 	mark := ft.PairMark{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
-	if err := l.mark(ctx, p.Primary, &mark); err != nil {
+	if err := l.setPair(ctx, p.Primary, &mark); err != nil {
 		return err
 	}
 	second := mark
 	second.Role = ft.RoleSecondary
-	if err := l.mark(ctx, p.Secondary, &second); err != nil {
-		return errors.Join(err, l.mark(context.WithoutCancel(ctx), p.Primary, primary.Pair))
+	if err := l.setPair(ctx, p.Secondary, &second); err != nil {
+		return errors.Join(err, l.setPair(context.WithoutCancel(ctx), p.Primary, primary.Pair))
 	}
 	l.awaitPair(ctx, p)
 	if !record.Replicated || record.UUID == primary.UUID {
@@ -78,7 +78,7 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	}
 	// The pair was failed over once, and the ledger still names the half that took over then.
 	half := ft.LeaseHolder{Pair: p.Name, UUID: primary.UUID, Host: p.Primary.Host}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryServe, Half: &half}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryServe, Half: &half}); err != nil {
 		return unwritten(err, fmt.Sprintf("%s is the primary of %s", p.Primary.Domain, p.Name))
 	}
 	return nil
@@ -89,7 +89,7 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 func (l *Controller) awaitPair(ctx context.Context, p wire.PairSet) {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
-	for v := l.view(); !isHalf(&v, p.Name, p.Primary, ft.RolePrimary) || !isHalf(&v, p.Name, p.Secondary, ft.RoleSecondary); v = l.view() {
+	for v := l.View(); !isHalf(&v, p.Name, p.Primary, ft.RolePrimary) || !isHalf(&v, p.Name, p.Secondary, ft.RoleSecondary); v = l.View() {
 		select {
 		case <-ctx.Done():
 			return
@@ -125,26 +125,13 @@ func markable(v *ft.View, pair string, half ft.Half) (ft.Guest, error) {
 	return ft.Guest{}, noGuest(v, half.Domain, half.Host)
 }
 
-func (l *Controller) mark(ctx context.Context, half ft.Half, m *ft.PairMark) error {
-	limit := markTimeout
-	if m == nil {
-		limit = unmarkTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
-	if err := l.peers.SetPair(ctx, half.Host, half.Domain, m); err != nil {
-		return fmt.Errorf("guest %s on %s: %w", half.Domain, half.Host, err)
-	}
-	return nil
-}
-
 // UnsetPair removes the mark from every guest that has it.
 func (b API) UnsetPair(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
-	v := l.view()
+	v := l.View()
 	if err := deleted(&v, name); err != nil { // without its mark, the copy would be a guest of its own
 		return err
 	}
@@ -177,7 +164,7 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	}
 	var errs []error
 	for i, half := range halves {
-		err := l.mark(ctx, half, nil)
+		err := l.setPair(ctx, half, nil)
 		if f := new(ft.Fault); i > 0 && errors.As(err, &f) && f.Code == ft.FaultInput {
 			continue // it was removed with its primary
 		}
@@ -216,7 +203,7 @@ func (l *Controller) endCopies(ctx context.Context, v *ft.View, pair string) err
 	if last.Host == "" {
 		return nil
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &last}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &last}); err != nil {
 		return unwritten(err, "the copies of "+pair+" are obsolete")
 	}
 	return nil
@@ -235,14 +222,14 @@ func (l *Controller) strike(ctx context.Context, pair string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
 	for clean := 0; clean < 2; {
-		v := l.view()
+		v := l.View()
 		p := ft.PairByName(v.Snapshot.Pairs, pair)
 		record := l.Voter.Ledger().Record
 		if _, recorded := record.Status(pair); p != nil && p.Unseen == "" {
 			clean = 0
 		} else if recorded {
 			clean = 0
-			if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
+			if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Pairs: []ft.PairChange{{Pair: pair, Gone: true}}}); err != nil {
 				return unwritten(err, pair+" is no pair any more")
 			}
 		} else {

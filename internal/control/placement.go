@@ -18,7 +18,7 @@ var lasting = []string{
 // known. It asks the hosts in the order in which the planner would choose them. to is the only host that the operator
 // wants; empty: any.
 func (l *Controller) noCopy(ctx context.Context, v *ft.View, guest ft.Pair, to ft.HostID) *ft.Refusal {
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	s := v.Snapshot
 	s.Hosts, s.Pairs = slices.Clone(s.Hosts), append(slices.Clip(s.Pairs), guest)

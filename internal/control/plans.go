@@ -21,7 +21,7 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	if err != nil {
 		return ft.Plan{}, err
 	}
-	v := l.view()
+	v := l.View()
 	if err := settled(&v); err != nil {
 		return ft.Plan{}, err
 	}
@@ -98,7 +98,7 @@ func (l *Controller) keep(ctx context.Context, plan ft.Plan, pairs []ft.Pair, r 
 		moved[m.Pair] = true
 	}
 	pairs = slices.DeleteFunc(slices.Clone(pairs), func(q ft.Pair) bool { return !moved[q.Name] })
-	err := l.write(ctx, ledger.Entry{Kind: ledger.EntryPlan, Stamped: ft.Stamped{By: r.By}, Plan: &ft.StoredPlan{Plan: plan, Pairs: pairs, Drain: r.Drain}})
+	err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryPlan, Stamped: ft.Stamped{By: r.By}, Plan: &ft.StoredPlan{Plan: plan, Pairs: pairs, Drain: r.Drain}})
 	if err != nil {
 		return unwritten(err, "the plan can be applied")
 	}
@@ -153,7 +153,7 @@ func (b API) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
 		return err
 	}
 	run := &ft.Run{Plan: p.Plan, Pairs: p.Pairs, By: r.By, Drain: p.Drain}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryRun, Stamped: ft.Stamped{By: r.By}, Run: run}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryRun, Stamped: ft.Stamped{By: r.By}, Run: run}); err != nil {
 		if errors.Is(err, ledger.ErrBusy) {
 			return busy(l.Voter.Ledger().Run)
 		}
@@ -171,7 +171,7 @@ func (l *Controller) mayStart(ledger ledger.Ledger, p ft.StoredPlan) error {
 	if why := paused(ledger, time.Now()); why != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl resume ends the pause"}
 	}
-	v := l.view()
+	v := l.View()
 	return leader.CheckPlan(&v, p.Plan, p.Pairs)
 }
 

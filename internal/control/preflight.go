@@ -16,7 +16,7 @@ func (b API) Preflight(ctx context.Context, r wire.PreflightRequest) (ft.Preflig
 	if err != nil {
 		return ft.Preflight{}, err
 	}
-	v := l.view()
+	v := l.View()
 	for i, p := range v.Snapshot.Movable() {
 		if p.Name != r.Pair {
 			continue

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
@@ -77,7 +76,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		Name: name, Role: ft.RolePrimary, Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy,
 		Replication: &ft.Replication{Generation: before, State: ft.ProtectionUnprotected, Strict: r.Strict},
 	}
-	if err := l.mark(ctx, ft.Half{Domain: g.Name, Host: host}, &mark); err != nil {
+	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &mark); err != nil {
 		return is, err
 	}
 	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
@@ -95,21 +94,15 @@ func (l *Controller) beginAgain(ctx context.Context, v *ft.View, host ft.HostID,
 	}
 	before = max(before, newestGeneration(v, g.UUID))
 	if w.Count > 0 {
-		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
+		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryForget, Target: pair})
 	}
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
-		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
+		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
 	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
-		err = l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
+		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
 	}
 	return before, err
-}
-
-// restore writes the metadata of a guest that has lost them. Its host's report shows whether that has worked.
-func (l *Controller) restore(ctx context.Context, m leader.Restore) {
-	err := l.mark(ctx, m.Guest, &m.Metadata)
-	l.log.Warn().Err(err).Str("pair", m.Metadata.Name).Str("host", string(m.Guest.Host)).Msg("a protected guest has lost its metadata: they are written again")
 }
 
 // endProtection records that the guest of a pair loses its metadata on purpose, so that no leader writes them again.
@@ -121,7 +114,7 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 	}
 	note := w.Guest
 	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: w.UUID, Note: note}}}); err != nil {
 		return unwritten(err, pair+" is no longer to be protected")
 	}
 	return nil
@@ -177,7 +170,7 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 	defer done()
 	late := time.After(shortPause)
 	for {
-		v := l.view()
+		v := l.View()
 		c := v.ProtectedPair(r.Guest)
 		if (c == nil || !c.LostMetadata) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
@@ -229,7 +222,7 @@ func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, 
 	if no := unableAt(v, host, kind); no != nil {
 		return ft.GuestSpec{}, no
 	}
-	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
 	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key

@@ -18,7 +18,7 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	if err != nil {
 		return wire.ProtectAll{}, err
 	}
-	v := l.view()
+	v := l.View()
 	if err := settled(&v); err != nil {
 		return wire.ProtectAll{}, err
 	}

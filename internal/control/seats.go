@@ -173,7 +173,7 @@ func (s *seats) look(ctx context.Context) {
 	}
 	if len(committed.Voters) == 0 {
 		if listed := s.newlyListed(now); listed != nil {
-			if err := s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.Host)}}); err != nil {
+			if err := s.lead.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: listed, Stamped: ft.Stamped{Reason: "cluster.voters of " + string(s.Host)}}); err != nil {
 				s.log.Warn().Err(err).Msg("the configured voters are not active yet")
 			}
 			return
@@ -238,7 +238,7 @@ func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.
 	if want == nil {
 		return nil
 	}
-	return s.lead.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true})
+	return s.lead.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true})
 }
 
 // newlyListed returns the voters of the configuration if they differ from the present ones and are all alive; otherwise nil.

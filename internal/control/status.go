@@ -30,7 +30,7 @@ func (b API) Status(context.Context) (ft.Status, error) {
 	if err != nil {
 		return ft.Status{}, err
 	}
-	return l.status(l.view(), l.Voter.Ledger()), nil
+	return l.status(l.View(), l.Voter.Ledger()), nil
 }
 
 // status evaluates a view. People, checks and metrics all use its result.
@@ -39,7 +39,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	s.Leader, s.Term = &v.Leadership.Leader, v.Leadership.Term
 	s.ViewAgeS = float64(v.Age.Milliseconds()) / 1000
 	s.Settled, s.Unsettled = v.Unsettled == "", v.Unsettled
-	s.Auto, s.Failover = l.autoStatus(), l.failoverTerms(len(v.Hosts))
+	s.Auto, s.Failover = &ft.AutoStatus{Mode: l.cfg.Policy.Mode, Held: l.Newest().Auto.Held}, l.failoverTerms(len(v.Hosts))
 	s.Alarms = append(s.Alarms, v.Alarms...)
 	settings := l.settings()
 	for i := range s.Hosts {
@@ -74,7 +74,7 @@ func (b API) Snapshot(context.Context) (ft.Snapshot, error) {
 	if err != nil {
 		return ft.Snapshot{}, err
 	}
-	return l.view().Snapshot, nil
+	return l.View().Snapshot, nil
 }
 
 // Run returns the run of a plan; the id "current" means the current one.
@@ -97,7 +97,7 @@ func (b API) Run(_ context.Context, id string) (wire.RunView, error) {
 // runView adds the progress of the open moves, as their source hosts report it.
 func (l *Controller) runView(run *ft.Run) wire.RunView {
 	rv := wire.RunView{Run: *run, Orders: []ft.OrderStatus{}}
-	v := l.view()
+	v := l.View()
 	rv.Held, rv.MendedUntil = l.holds(&v), leader.MendedUntil(run, l.settings(), v.Snapshot, time.Now())
 	for i, m := range run.Plan.Moves {
 		if hv := v.Host(run.Carrier(m)); hv != nil && run.Moves[i].Attempt > 0 {
@@ -141,4 +141,39 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error 
 	}
 	l.note(ctx, peer)
 	return l.Take(r)
+}
+
+// failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for a split brain.
+func (c *Core) failoverAlarms() []ft.Alarm {
+	var out []ft.Alarm
+	for _, w := range c.o.Raft.Ledger().Records {
+		f := w.Failover
+		if why := c.Newest().Attempt(w).Waits; why != "" {
+			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: w.Pair, Text: why})
+		} else if why := c.trouble(w); why != "" {
+			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: w.Pair, Text: fmt.Sprintf("%s does not start on %s: %s; repair the cause there, and the leader starts it", w.Pair, f.To, why)})
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, p := range c.newest.Offers {
+		f := p.Failover
+		text := fmt.Sprintf("%s is lost with the primary of %s", f.From, f.Pair)
+		if p.Ended {
+			text = fmt.Sprintf("the primary of %s has ended on %s", f.Pair, f.From)
+		}
+		text += fmt.Sprintf(": it can be failed over to %s: ftctl failover %s", f.To, f.Pair)
+		if p.Insist != "" {
+			text += " --force (" + p.Insist + ")"
+		}
+		if p.Look != "" {
+			text += ". " + p.Look
+		}
+		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: text})
+	}
+	out = append(out, c.newest.Alarms...)
+	for _, w := range c.newest.Waiting {
+		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: w.Host, Text: w.Text})
+	}
+	return out
 }

@@ -21,7 +21,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	if r.ForS < 0 || r.ForS > int64(ft.SuspensionMax/time.Second) {
 		return s, input("suspend the mirroring for %d s: want at most %v", r.ForS, ft.SuspensionMax)
 	}
-	v := l.view()
+	v := l.View()
 	p := ft.PairByName(v.Snapshot.Pairs, r.Pair)
 	switch {
 	case p == nil:

@@ -22,7 +22,7 @@ func (b API) Voters(context.Context) (wire.Voters, error) {
 }
 
 func (l *Controller) voterList() wire.Voters {
-	now, v := l.seats.now(), l.view()
+	now, v := l.seats.now(), l.View()
 	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
 	hosts := slices.Clone(now.Want)
 	votes := 0
@@ -79,7 +79,7 @@ func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters
 			}
 		}
 	}
-	if err := l.write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: c.Auto, Stamped: ft.Stamped{By: c.By, Reason: c.Reason}}); err != nil {
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: c.Auto, Stamped: ft.Stamped{By: c.By, Reason: c.Reason}}); err != nil {
 		return wire.Voters{}, unwritten(err, "the voters have changed")
 	}
 	l.seats.kicks.kick()
@@ -106,7 +106,7 @@ func (l *Controller) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 		case slices.Contains(want, h):
 			return nil, input("%s is already a voter", h)
 		case !known:
-			v := l.view()
+			v := l.View()
 			return nil, noHost(&v, h)
 		case l.late(now, h) != nil:
 			return nil, l.late(now, h)
