@@ -1,0 +1,59 @@
+package agent
+
+import (
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/hostinfo"
+)
+
+// needy is a hypervisor in which every definition has the same needs.
+type needy struct {
+	bare
+	needs ft.GuestNeeds
+}
+
+func (h needy) NeedsToStart(string) (ft.GuestNeeds, error) { return h.needs, nil }
+
+// replicaHost returns a host with 2 GiB of free memory, br0 with a link, and br1 without one.
+func replicaHost(t *testing.T, needs ft.GuestNeeds) *host {
+	t.Helper()
+	hv, root := needy{needs: needs}, fstest.MapFS{
+		"proc/meminfo":                {Data: []byte("MemAvailable: 2097152 kB\n")},
+		"sys/class/net/br0/brif/eth0": {}, "sys/class/net/eth0/carrier": {Data: []byte("1\n")},
+		"sys/class/net/br1/brif/eth1": {}, "sys/class/net/eth1/carrier": {Data: []byte("0\n")},
+	}
+	observer, err := hostinfo.New(hostinfo.Options{Hypervisor: hv, FS: root, CPUOvercommit: 1, MemoryOvercommit: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &host{observer: observer, hypervisor: hv, root: root, stat: make(chan struct{}, 1)}
+}
+
+func TestWhatTheHostOfAReplicaLacks(t *testing.T) {
+	on := func(bridge string) []ft.NetworkNeed { return []ft.NetworkNeed{{Interface: bridge}} }
+	for _, tt := range []struct {
+		name  string
+		needs ft.GuestNeeds
+		want  string
+	}{
+		{"nothing", ft.GuestNeeds{MemoryMiB: 2048, Networks: on("br0")}, ""},
+		{"memory", ft.GuestNeeds{MemoryMiB: 3072}, "less memory is free than the " + ft.MiB(3072).String() + " that the guest needs"},
+		{"a bridge", ft.GuestNeeds{Networks: on("br2")}, "there is no active bridge or interface br2"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if got, err := replicaHost(t, tt.needs).lacks(t.Context(), ft.Guest{State: ft.GuestPaused}, ""); err != nil || got != tt.want {
+				t.Errorf("got %q, %v; want %q", got, err, tt.want)
+			}
+		})
+	}
+}
+
+func TestUplinksWithoutALink(t *testing.T) {
+	g := ft.Guest{Uplinks: []string{"br0", "br1"}, Pair: &ft.PairMark{Mechanism: ft.MechanismMirror, Role: ft.RoleSecondary}}
+	if got, want := replicaHost(t, ft.GuestNeeds{}).noLink(g), []string{"br1"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
