@@ -6,17 +6,18 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // Check refuses a guest that cannot run in lock-step, and says whether it must be restarted for that.
 func (*Driver) Check(ctx context.Context, _ protect.Hypervisor, m protect.Monitor, g ft.GuestSpec) (_ ft.GuestSpec, err error) {
-	if err := canKeepStep(g); err != nil {
+	if err := checkLockStep(g); err != nil {
 		return g, err
 	}
-	if err := canCOLO(ctx, m); err != nil {
+	if err := checkQEMU(ctx, m); err != nil {
 		return g, err
 	}
-	g.Why, err = NewPrimary(m).Bypassed(ctx, g.NICs)
+	g.Why, err = NewPrimary(m).whyBypassed(ctx, g.NICs)
 	g.Restart = g.Why != ""
 	return g, err
 }
@@ -32,26 +33,27 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 	return notes, err
 }
 
-// canKeepStep refuses COLO for a guest that cannot run on two hosts at once.
-func canKeepStep(g ft.GuestSpec) error {
+// checkLockStep refuses COLO for a guest that cannot run on two hosts at once.
+func checkLockStep(g ft.GuestSpec) error {
 	if g.NoLockStep == "" {
 		return nil
 	}
 	return protect.Refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s; or have its disks mirrored: ftctl protect --kind mirror", g.Name, g.NoLockStep)
 }
 
-// canCOLO refuses a QEMU without COLO, and a version whose COLO is known to be broken.
-func canCOLO(ctx context.Context, m protect.Monitor) error {
-	if err := m.QMP(ctx, "query-colo-status", nil, nil); protect.IsUnknownCommand(err) {
+// checkQEMU refuses a QEMU without COLO, and a version whose COLO is known to be broken.
+func checkQEMU(ctx context.Context, m protect.Monitor) error {
+	q := qmp.On(m)
+	if _, err := q.QueryCOLOStatus(ctx); qmp.IsUnknownCommand(err) {
 		return protect.Refuse(ft.RefusedMechanism, "its QEMU was built without COLO: have its disks mirrored instead, with ftctl protect --kind mirror")
 	} else if err != nil {
 		return err
 	}
-	var is ft.QEMUVersion
-	if err := m.QMP(ctx, "query-version", nil, &is); err != nil {
+	version, err := q.QueryVersion(ctx)
+	if err != nil {
 		return err
 	}
-	if why := ft.COLOFlaw(is.Number()); why != "" {
+	if why := ft.COLOFlaw(version); why != "" {
 		return protect.Refuse(ft.RefusedVersion, "%s", why)
 	}
 	return nil

@@ -1,12 +1,13 @@
 package colo
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // The chipset of a q35 machine has registers of its root complex in memory. QEMU maps them whenever it loads the state
@@ -25,30 +26,29 @@ const (
 
 // mapRootComplex maps or unmaps the root complex registers of a q35. The guest must be paused, since it may be in the
 // middle of a PCI configuration access itself. The address register is restored afterwards.
-func mapRootComplex(ctx context.Context, q protect.QEMU, on bool) error {
+func mapRootComplex(ctx context.Context, q qmp.Client, on bool) error {
 	chosen, ok, err := readPort(ctx, q, pciAddress)
 	if err != nil || !ok { // other architectures have no I/O ports
 		return err
 	}
-	err = func() error {
-		is, err := readPCI(ctx, q, lpcBridge)
-		if err != nil || is != lpcOfICH9 {
-			return err
-		}
-		old, err := readPCI(ctx, q, lpcRCBA)
-		if err != nil || old&^mapped == 0 || old&mapped != 0 == on {
-			return err
-		}
-		return writePort(ctx, q, pciData, old^mapped)
-	}()
-	if back := writePort(ctx, q, pciAddress, chosen); err == nil {
-		err = back
+	return cmp.Or(setRCBA(ctx, q, on), writePort(ctx, q, pciAddress, chosen))
+}
+
+// setRCBA sets or clears the enable bit, if the machine is a q35 whose firmware has given the registers an address.
+func setRCBA(ctx context.Context, q qmp.Client, on bool) error {
+	bridge, err := readPCI(ctx, q, lpcBridge)
+	if err != nil || bridge != lpcOfICH9 {
+		return err
 	}
-	return err
+	old, err := readPCI(ctx, q, lpcRCBA)
+	if isOn := old&mapped != 0; err != nil || old&^mapped == 0 || isOn == on {
+		return err
+	}
+	return writePort(ctx, q, pciData, old^mapped)
 }
 
 // readPCI reads a register of the PCI configuration, and leaves it selected.
-func readPCI(ctx context.Context, q protect.QEMU, register uint32) (uint32, error) {
+func readPCI(ctx context.Context, q qmp.Client, register uint32) (uint32, error) {
 	if err := writePort(ctx, q, pciAddress, register); err != nil {
 		return 0, err
 	}
@@ -56,9 +56,9 @@ func readPCI(ctx context.Context, q protect.QEMU, register uint32) (uint32, erro
 	return value, err
 }
 
-// readPort reads an I/O port. ok is false if the machine has none.
-func readPort(ctx context.Context, q protect.QEMU, port int) (value uint32, ok bool, err error) {
-	text, err := hmp(ctx, q, fmt.Sprintf("i /xw %#x", port))
+// readPort reads an I/O port, with the human monitor: QMP has no command for that. ok is false if the machine has none.
+func readPort(ctx context.Context, q qmp.Client, port int) (value uint32, ok bool, err error) {
+	text, err := q.HumanMonitorCommand(ctx, fmt.Sprintf("i /xw %#x", port))
 	_, text, ok = strings.Cut(text, "= 0x")
 	if err != nil || !ok {
 		return 0, false, err
@@ -67,13 +67,7 @@ func readPort(ctx context.Context, q protect.QEMU, port int) (value uint32, ok b
 	return uint32(n), err == nil, err
 }
 
-func writePort(ctx context.Context, q protect.QEMU, port int, value uint32) error {
-	_, err := hmp(ctx, q, fmt.Sprintf("o /w %#x %#x", port, value))
+func writePort(ctx context.Context, q qmp.Client, port int, value uint32) error {
+	_, err := q.HumanMonitorCommand(ctx, fmt.Sprintf("o /w %#x %#x", port, value))
 	return err
-}
-
-// hmp runs a command of the human monitor: QMP has none for I/O ports.
-func hmp(ctx context.Context, q protect.QEMU, line string) (text string, err error) {
-	err = q.Monitor.QMP(ctx, "human-monitor-command", protect.Args{"command-line": line}, &text)
-	return text, err
 }

@@ -7,15 +7,16 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
 // Sync says how much of its guest a secondary has. Only a QEMU that is in COLO has all of it.
 func (*Driver) Sync(_ ft.Guest, st protect.State) protect.Sync {
 	switch {
-	case st.Mode == "secondary":
+	case st.Mode == qmp.COLOSecondary:
 		return protect.SyncCurrent
-	case st.Run == "inmigrate":
+	case st.Run == qmp.RunInMigrate:
 		return protect.SyncIncomplete
 	}
 	return protect.SyncStale
@@ -25,7 +26,7 @@ func (*Driver) Sync(_ ft.Guest, st protect.State) protect.Sync {
 func (h *Driver) Create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
 	if g, st := c.Existing, c.State; c.Found == protect.FindSame && g.State.Active() {
 		place = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
-		if st.Mode != "secondary" && (st.Migrate == "" || st.Migrate == "none") {
+		if st.Mode != qmp.COLOSecondary && (st.Migrate == "" || st.Migrate == "none") {
 			err = h.listen(ctx, c, place.Ports)
 		}
 		if err == nil {
@@ -41,12 +42,12 @@ func (h *Driver) Create(ctx context.Context, c protect.Creation) (place wire.End
 			return place, err
 		}
 	}
-	return h.make(ctx, c)
+	return h.create(ctx, c)
 }
 
-// make builds a new secondary. It defines the domain first: if the agent is stopped half-way, what is left can be
+// create builds a new secondary. It defines the domain first: if the agent is stopped half-way, what is left can be
 // recognised by the definition.
-func (h *Driver) make(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
+func (h *Driver) create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
 	images, err := c.Images()
 	if err != nil {
 		return place, err
@@ -68,7 +69,7 @@ func (h *Driver) make(ctx context.Context, c protect.Creation) (place wire.Endpo
 	}
 	if err != nil && defined {
 		err = errors.Join(err, h.Discard(ctx, g.UUID, made))
-		h.tidy(ctx)
+		h.removeBridge(ctx)
 	}
 	if err != nil {
 		return place, err
@@ -96,12 +97,12 @@ func (h *Driver) Remove(ctx context.Context, _ wire.SecondaryRef, g ft.Guest) er
 	if err := h.Delete(ctx, g); err != nil {
 		return err
 	}
-	h.tidy(ctx)
+	h.removeBridge(ctx)
 	return nil
 }
 
-// tidy removes the isolated bridge if this host has no secondary of a COLO pair any more.
-func (h *Driver) tidy(ctx context.Context) {
+// removeBridge removes the isolated bridge if this host has no secondary of a COLO pair any more.
+func (h *Driver) removeBridge(ctx context.Context) {
 	if h.Isolate == nil {
 		return
 	}

@@ -38,14 +38,14 @@ type job struct {
 func (*Driver) Replace(ctx context.Context, j *protect.Job) error {
 	t := &job{Job: j, p: NewPrimary(j.Session)}
 	j.Detach = t.detach
-	if err := canKeepStep(t.Definition.Guest()); err != nil {
+	if err := checkLockStep(t.Definition.Guest()); err != nil {
 		return err
 	}
-	if err := t.settle(ctx); err != nil {
+	if err := t.deleteOverlays(ctx); err != nil {
 		return err
 	}
 	if t.Order.Move.To == "" {
-		return t.end(ctx)
+		return t.endPair(ctx)
 	}
 	if err := t.becomePrimary(ctx); err != nil {
 		return err
@@ -62,11 +62,11 @@ func (t *job) detach(ctx context.Context, old *protect.Target) error {
 	if err := t.Reconnect(ctx); err != nil {
 		return err
 	}
-	return t.p.GoAlone(ctx, old.Link, old.Generation)
+	return t.p.GoStandalone(ctx, old.Link, old.Generation)
 }
 
-// build asks a host to make a secondary. Meanwhile it watches the old one; nil means that there is none.
-func (t *job) build(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
+// createSecondary asks a host to make a secondary. Meanwhile it watches the old one; nil means that there is none.
+func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
 	b, err := t.DescribeSecondary(ctx, generation, ft.ProtectionSeeding)
 	if err != nil {
 		return protect.Link{}, err

@@ -3,9 +3,9 @@ package colo
 import (
 	"context"
 	"slices"
-	"strconv"
 
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // Facts are what a primary's QEMU reports about its pair. After a restart of the agent or a lost answer, they decide
@@ -40,117 +40,119 @@ type Step uint8
 
 // The steps.
 const (
-	// StepBegin: QEMU has no objects of a new secondary. Begin to build one.
+	// StepBegin: QEMU has no objects of a new secondary. Create one.
 	StepBegin Step = iota
-	// StepMirror: the disk is being copied, and the old secondary protects or there was none. Continue mirroring.
-	StepMirror
-	// StepUndo: the old secondary protects, and what exists of a new one is of no use. Remove it and begin
-	// again.
+	// StepResync: the disks are being copied, and the old secondary protects or there was none. Wait for them.
+	StepResync
+	// StepUndo: the old secondary protects, and what exists of a new one is of no use. Remove it and begin again.
 	StepUndo
-	// StepSeed: the primary is alone, and its memory is being copied. Continue seeding.
+	// StepSeed: the primary runs standalone, and its memory is being copied. Wait for it.
 	StepSeed
-	// StepProtect: COLO with the new secondary has begun. Let its packets through; then the pair is protected.
+	// StepProtect: COLO with the new secondary has begun. Switch its filters on; then the pair is protected.
 	StepProtect
-	// StepAlone: the primary is alone in the middle of a move, with leftovers. Remove them, let the guest serve, and
-	// seed a secondary from the beginning.
-	StepAlone
+	// StepStandalone: the primary runs standalone in the middle of a move, with leftovers. Remove them, let the guest
+	// serve, and seed a secondary from the beginning.
+	StepStandalone
 )
 
 func (s Step) String() string {
-	return [...]string{"begin", "mirror", "undo", "seed", "protect", "alone"}[s]
+	return [...]string{"begin", "resync", "undo", "seed", "protect", "standalone"}[s]
 }
 
 // Decide returns how a move continues.
 func Decide(f Facts) Step {
-	inCOLO := f.State.Mode == "primary" || f.State.Migrate == "colo"
-	copying := f.NewJob != "" && f.NewJob != "concluded" && f.NewJob != "null" && f.NewJob != "aborting"
+	inCOLO := isPrimaryInCOLO(f.State)
+	copying := !slices.Contains([]string{"", qmp.JobConcluded, qmp.JobNull, qmp.JobAborting}, f.NewJob)
 	switch {
 	case inCOLO && f.New == 0:
 		return StepBegin
-	case inCOLO && copying: // COLO ends before the disk is handed over, so this is COLO with the old secondary
-		return StepMirror
+	case inCOLO && copying: // COLO ends before the disks are swapped, so this is COLO with the old secondary
+		return StepResync
 	case inCOLO && !f.OldOn && f.NewNode && f.NewJob == "":
 		return StepProtect
 	case inCOLO:
 		return StepUndo
-	case protect.Sending(f.State.Migrate) && f.New != 0:
+	case qmp.Sending(f.State.Migrate) && f.New != 0:
 		return StepSeed
 	case f.Old == 0 && f.New == 0 && f.State.Running:
 		return StepBegin
 	case f.Old == 0 && copying && f.State.Running:
-		return StepMirror
+		return StepResync
 	}
-	return StepAlone
+	return StepStandalone
 }
 
-// look collects the facts about a guest with the given number of disks. It takes seven queries.
-func look(ctx context.Context, m protect.Monitor, old, disks int) (Facts, error) {
-	f := Facts{Old: old}
-	var err error
+// isPrimaryInCOLO also counts the moment when the migration has turned into COLO, and QEMU does not report its role yet.
+func isPrimaryInCOLO(s protect.State) bool {
+	return s.Mode == qmp.COLOPrimary || s.Migrate == qmp.MigrationCOLO
+}
+
+// look collects the facts about a guest with the given number of disks. It takes seven or eight queries.
+func look(ctx context.Context, m protect.Monitor, old, disks int) (f Facts, err error) {
+	f.Old = old
 	if f.State, err = protect.Ask(ctx, m); err != nil {
 		return f, err
 	}
-	var objects []struct {
-		Name string `json:"name"`
-	}
-	if err := m.QMP(ctx, "qom-list", protect.Args{"path": "/objects"}, &objects); err != nil {
+	if err := f.lookAtFilters(ctx, qmp.On(m)); err != nil {
 		return f, err
 	}
-	for _, o := range objects {
-		f.seen(o.Name, "m", "comp", "ri", "ro", "iot")
-		if f.Old > 0 && o.Name == "m"+strconv.Itoa(old) {
-			var status string
-			if err := m.QMP(ctx, "qom-get", protect.Args{"path": "/objects/" + o.Name, "property": "status"}, &status); err != nil {
-				return f, err
-			}
-			f.OldOn = status == "on"
+	err = f.lookAtDisks(ctx, qmp.On(m), disks)
+	return f, err
+}
+
+func (f *Facts) lookAtFilters(ctx context.Context, q qmp.Client) error {
+	objects, err := q.QOMList(ctx, qmp.ObjectsPath)
+	if err != nil {
+		return err
+	}
+	for _, id := range objects {
+		f.seen(id, toSecondaryFilter, comparer, fromComparerFilter, toComparerFilter, comparerThread)
+	}
+	if id := (protect.Link{Generation: f.Old}).ID(toSecondaryFilter); f.Old > 0 && slices.Contains(objects, id) {
+		var status string
+		if err := q.QOMGet(ctx, qmp.ObjectsPath+"/"+id, "status", &status); err != nil {
+			return err
 		}
+		f.OldOn = status == "on"
 	}
-	var chardevs []struct {
-		Label string `json:"label"`
+	chardevs, err := q.QueryChardev(ctx)
+	for _, id := range chardevs {
+		f.seen(id, chardevNames...)
 	}
-	if err := m.QMP(ctx, "query-chardev", nil, &chardevs); err != nil {
-		return f, err
+	return err
+}
+
+// lookAtDisks comes last, when f.New is known from everything else.
+func (f *Facts) lookAtDisks(ctx context.Context, q qmp.Client, disks int) error {
+	nodes, err := q.QueryNamedBlockNodes(ctx)
+	if err != nil {
+		return err
 	}
-	for _, c := range chardevs {
-		f.seen(c.Label, "mirror", "secin", "pri_s", "pri_c", "out_s", "out_c")
-	}
-	type blockNode struct {
-		Name string `json:"node-name"`
-	}
-	var nodes []blockNode
-	if err := m.QMP(ctx, "query-named-block-nodes", protect.Args{"flat": true}, &nodes); err != nil {
-		return f, err
-	}
+	open := map[string]bool{}
 	for _, n := range nodes {
 		f.seen(n.Name, "nbd")
+		open[n.Name] = true
 	}
-	var jobs []protect.JobInfo
-	if err := m.QMP(ctx, "query-jobs", nil, &jobs); err != nil {
-		return f, err
+	jobs, err := q.QueryJobs(ctx)
+	if err != nil {
+		return err
 	}
+	statusOf := map[string]string{}
 	for _, j := range jobs {
 		f.seen(j.ID, "resync")
+		statusOf[j.ID] = j.Status
 	}
 	next := protect.Link{Generation: f.New}
-	for n := range disks {
-		if f.New == 0 {
-			break
-		}
-		there := slices.ContainsFunc(nodes, func(b blockNode) bool { return b.Name == next.Node(n) })
-		f.NewNode = there && (n == 0 || f.NewNode)
-		status := ""
-		if i := slices.IndexFunc(jobs, func(j protect.JobInfo) bool { return j.ID == next.Job(n) }); i >= 0 {
-			status = jobs[i].Status
-		}
-		switch {
-		case n == 0 || f.NewJob == "ready" && status != "":
+	for n := 0; f.New > 0 && n < disks; n++ {
+		f.NewNode = open[next.Node(n)] && (n == 0 || f.NewNode)
+		switch status := statusOf[next.Job(n)]; {
+		case n == 0 || f.NewJob == qmp.JobReady && status != "":
 			f.NewJob = status
-		case (f.NewJob == "") != (status == ""), status == "concluded":
-			f.NewJob = "concluded" // some of the jobs alone are of no use
+		case (f.NewJob == "") != (status == ""), status == qmp.JobConcluded:
+			f.NewJob = qmp.JobConcluded // jobs for only some of the disks are of no use
 		}
 	}
-	return f, nil
+	return nil
 }
 
 // seen records the generation in an ID, if it is one of ours.

@@ -16,7 +16,7 @@ type health struct {
 	checkpoint time.Time // time of the last checkpoint, or when COLO was first seen
 	seen       bool      // whether there was a checkpoint
 	exit       string    // why COLO ended by itself
-	anew       bool      // the guest was reset since COLO began
+	reset      bool      // the guest was reset since COLO began
 	bad        string    // what is wrong with the copy of the disk
 	badAt      time.Time
 }
@@ -25,51 +25,51 @@ type health struct {
 func (v *health) Event(now time.Time, e qmp.Event) {
 	data := v.Health.Event(now, e)
 	switch e.Event {
-	case "STOP":
+	case qmp.EventStop:
 		v.stopped = true
-	case "RESUME":
+	case qmp.EventResume:
 		if v.stopped {
 			v.checkpoint, v.seen = now, true
 		}
 		v.stopped = false
-	case "COLO_EXIT":
+	case qmp.EventCOLOExit:
 		v.exit = ""
 		if data.Reason == "error" {
 			v.exit = "COLO has ended with an error: the other half is lost, or cannot be reached"
 		}
-	case "RESET": // a secondary resets before each checkpoint, but QEMU sends no event for that
-		v.anew = v.QEMU.Mode == "primary"
-	case "QUORUM_REPORT_BAD":
+	case qmp.EventReset: // a secondary resets before each checkpoint, but QEMU sends no event for that
+		v.reset = v.QEMU.Mode == qmp.COLOPrimary
+	case qmp.EventQuorumBad:
 		if protect.IsReplicaNode(data.Node) {
 			v.bad, v.badAt = data.WriteFailure(), now
 		}
-	case "BLOCK_JOB_ERROR":
+	case qmp.EventBlockJobError:
 		v.bad, v.badAt = data.JobFailure(), now
 	}
 }
 
 // Poll takes QEMU's answers to the regular queries.
 func (v *health) Poll(now time.Time, st protect.State) {
-	if st.Mode != "none" && v.QEMU.Mode != st.Mode {
-		v.exit, v.bad, v.anew, v.LeftBecause = "", "", false, "" // these were about another secondary
-		if !v.seen || v.checkpoint.Before(v.Answered) {          // from an earlier COLO
+	if st.Mode != qmp.COLONone && v.QEMU.Mode != st.Mode {
+		v.exit, v.bad, v.reset, v.LeftBecause = "", "", false, "" // these were about another secondary
+		if !v.seen || v.checkpoint.Before(v.Answered) {           // from an earlier COLO
 			v.checkpoint, v.seen = now, false // the first checkpoint has as much time as any other
 		}
 	}
-	if st.Mode == "none" {
-		v.exit, v.anew = "", false
+	if st.Mode == qmp.COLONone {
+		v.exit, v.reset = "", false
 	}
 	v.QEMU, v.Answered = st, now
 }
 
 // Judge returns the current verdict. late is the age at which a checkpoint is overdue.
 func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
-	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Stands: v.QEMU.Mode == "none" && v.QEMU.Run == "paused"}
+	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Stands: v.QEMU.Mode == qmp.COLONone && v.QEMU.Run == qmp.RunPaused}
 	if v.seen {
 		h.Checkpoint = max(now.Sub(v.checkpoint), time.Millisecond)
 	}
 	switch {
-	case v.QEMU.Mode == "primary" || v.QEMU.Mode == "secondary":
+	case v.QEMU.Mode == qmp.COLOPrimary || v.QEMU.Mode == qmp.COLOSecondary:
 		h.Protection, h.Reason = v.protection(now, late)
 	case v.Role != ft.RoleSecondary && v.State == ft.ProtectionMoving:
 		h.Protection, h.Reason = ft.ProtectionUnprotected, "memory is copied to the new secondary"
@@ -82,7 +82,7 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 	switch {
 	case v.exit != "":
 		return ft.ProtectionDegraded, v.exit
-	case v.anew:
+	case v.reset:
 		return ft.ProtectionDegraded, resetReason
 	case !v.SilentSince.IsZero() && v.checkpoint.Before(v.SilentSince):
 		return ft.ProtectionDegraded, "the host of its primary answers to nobody"
@@ -102,11 +102,11 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 // are no more checkpoints. late is the same as for Judge.
 func (v *health) Lost(now time.Time, late time.Duration) string {
 	switch {
-	case v.Role != ft.RolePrimary || v.QEMU.Mode != "primary":
+	case v.Role != ft.RolePrimary || v.QEMU.Mode != qmp.COLOPrimary:
 		return ""
 	case v.exit != "":
 		return v.exit
-	case v.anew:
+	case v.reset:
 		return resetReason
 	case now.Sub(v.checkpoint) > late:
 		return fmt.Sprintf("no checkpoint for %v: the secondary hangs, or cannot be reached", now.Sub(v.checkpoint).Round(100*time.Millisecond))

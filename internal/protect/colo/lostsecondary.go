@@ -8,19 +8,20 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// escortEvery is how often we check the new secondary's host, from the copy of the disk until the secondary protects.
-const escortEvery = 500 * time.Millisecond
+// targetEvery is how often we check the new secondary's host, from the copy of the disk until the secondary protects.
+const targetEvery = 500 * time.Millisecond
 
-// escort watches the new secondary's host while the disk is being copied to it. If that host falls silent, the next
+// watchTarget watches the new secondary's host while the disk is being copied to it. If that host falls silent, the next
 // checkpoint would block the guest and QEMU's monitor until TCP gives up, because QEMU waits for the writes in flight.
 // So escort severs the connections at once. silent reports whether that happened.
-func (t *job) escort(ctx context.Context, next protect.Target) (silent func() bool, stop func()) {
+func (t *job) watchTarget(ctx context.Context, next protect.Target) (silent func() bool, stop func()) {
 	var is atomic.Bool
 	stop = clock.Go(ctx, func(ctx context.Context) {
-		for clock.Sleep(ctx, escortEvery) == nil {
+		for clock.Sleep(ctx, targetEvery) == nil {
 			if t.Silent(ctx, next.Host) {
 				t.Log.Warn().Str("host", string(next.Host)).Msg("the new secondary's host is silent: its connections are severed")
 				is.Store(true)
@@ -32,9 +33,9 @@ func (t *job) escort(ctx context.Context, next protect.Target) (silent func() bo
 	return is.Load, stop
 }
 
-// reachable refuses if the new secondary's host is silent. It also severs the connections, because the guest's writes
+// checkTarget refuses if the new secondary's host is silent. It also severs the connections, because the guest's writes
 // wait for them.
-func (t *job) reachable(ctx context.Context, next protect.Target) error {
+func (t *job) checkTarget(ctx context.Context, next protect.Target) error {
 	if !t.Silent(ctx, next.Host) {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Tar
 	link := t.Link(next.Generation, wire.Endpoint{})
 	for try := 1; ; try++ {
 		err := t.p.Abandon(ctx, link)
-		if protect.Answered(err) || ctx.Err() != nil {
+		if qmp.Answered(err) || ctx.Err() != nil {
 			return err
 		}
 		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer on the way back from a move")

@@ -35,18 +35,18 @@ func (t *job) move(ctx context.Context, resumed bool) error {
 	t.Log.Info().Stringer("step", step).Bool("resumed", resumed).Int("generation", f.Old).Int("new", f.New).
 		Str("mode", f.State.Mode).Str("migrate", f.State.Migrate).Str("job", f.NewJob).Bool("old_on", f.OldOn).Msg("looked at the primary")
 	old := t.old(f)
-	if err := t.tidy(ctx, f); err != nil {
+	if err := t.removeStale(ctx, f); err != nil {
 		return err
 	}
 	next := protect.Target{Host: t.Order.Move.To, Generation: max(f.Old, f.New) + 1}
 	switch {
-	case step == StepBegin && resumed && t.Metadata.Replication.Peer.Host == t.Order.Move.To && f.State.Mode == "primary":
+	case step == StepBegin && resumed && t.Metadata.Replication.Peer.Host == t.Order.Move.To && f.State.Mode == qmp.COLOPrimary:
 		// Its secondary is already there: we were stopped after the last step.
 		t.DropSecondary(ctx, t.Order.Move.From, f.Old-1)
 		return nil
 	case step == StepBegin && old == nil && f.Old != 0:
 		// The metadata name a secondary that QEMU no longer has.
-		if err := t.clear(ctx, f.Old); err != nil {
+		if err := t.reset(ctx, f.Old); err != nil {
 			return err
 		}
 	case step == StepUndo:
@@ -54,26 +54,26 @@ func (t *job) move(ctx context.Context, resumed bool) error {
 			return err
 		}
 		t.DropSecondary(ctx, t.NextHost(), f.New)
-	case step == StepAlone:
-		if err := t.clear(ctx, f.Old, f.New); err != nil {
+	case step == StepStandalone:
+		if err := t.reset(ctx, f.Old, f.New); err != nil {
 			return err
 		}
 		return t.reseed(ctx, next, errors.New("the primary was found alone in the middle of a move"))
-	case step == StepMirror || step == StepSeed || step == StepProtect:
+	case step == StepResync || step == StepSeed || step == StepProtect:
 		next.Host, next.Generation = t.NextHost(), f.New
-		return t.goOn(ctx, step, next, old)
+		return t.continueMove(ctx, step, next, old)
 	}
 	err = t.prepareNext(ctx, &next, old)
 	if err != nil {
-		return t.backFromMirroring(ctx, next, old, err)
+		return t.rollBackResync(ctx, next, old, err)
 	}
 	return t.replaceOld(ctx, next, old)
 }
 
-// tidy removes what is left of earlier generations.
-func (t *job) tidy(ctx context.Context, f Facts) error {
+// removeStale removes what is left of earlier generations.
+func (t *job) removeStale(ctx context.Context, f Facts) error {
 	for _, g := range f.Stale {
-		if err := t.p.Forget(ctx, t.Link(g, wire.Endpoint{})); err != nil {
+		if err := t.p.RemoveFilters(ctx, t.Link(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}
@@ -82,50 +82,50 @@ func (t *job) tidy(ctx context.Context, f Facts) error {
 
 // old returns the secondary that protects now, or nil.
 func (t *job) old(f Facts) *protect.Target {
-	if f.State.Mode != "primary" && f.State.Migrate != "colo" || f.Old == 0 {
+	if !isPrimaryInCOLO(f.State) || f.Old == 0 {
 		return nil
 	}
 	m := t.Metadata.Replication
 	return &protect.Target{Host: m.Peer.Host, Generation: f.Old, Link: t.Link(f.Old, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
-// goOn continues a move in the middle. It asks for the secondary again, and gets the existing one.
-func (t *job) goOn(ctx context.Context, step Step, next protect.Target, old *protect.Target) (err error) {
+// continueMove continues a move in the middle. It asks for the secondary again, and gets the existing one.
+func (t *job) continueMove(ctx context.Context, step Step, next protect.Target, old *protect.Target) (err error) {
 	if step == StepProtect { // COLO runs with the new secondary, so the old one is obsolete
-		old = t.before(next)
+		old = t.previous(next)
 	}
-	if next.Link, err = t.build(ctx, next.Host, next.Generation, old); err != nil && step != StepMirror {
+	if next.Link, err = t.createSecondary(ctx, next.Host, next.Generation, old); err != nil && step != StepResync {
 		// It is not on the host in the order: it was seeded elsewhere, or is lost.
 		next.Link = t.Link(next.Generation, wire.Endpoint{})
 	}
 	switch step {
-	case StepMirror:
+	case StepResync:
 		if err == nil {
 			// The objects for its packets may be incomplete.
-			if err = t.p.Forget(ctx, next.Link); err == nil {
-				err = t.packets(ctx, &next, old)
+			if err = t.p.RemoveFilters(ctx, next.Link); err == nil {
+				err = t.awaitDisks(ctx, &next, old)
 			}
 		}
 		if err != nil {
-			return t.backFromMirroring(ctx, next, old, err)
+			return t.rollBackResync(ctx, next, old, err)
 		}
 		return t.replaceOld(ctx, next, old)
 	case StepSeed:
 		t.StandaloneSince = clock.Now(ctx)
-		if err := t.seeded(ctx, next); err != nil {
-			return t.backFromSeeding(ctx, next, t.before(next), err)
+		if err := t.awaitSeeding(ctx, next); err != nil {
+			return t.rollBackSeeding(ctx, next, t.previous(next), err)
 		}
-		return t.ends(ctx, next, t.before(next), errRestarted)
+		return t.finishMove(ctx, next, t.previous(next), errRestarted)
 	default:
-		if err := t.protect(ctx, next); err != nil {
-			return t.backFromSeeding(ctx, next, old, err)
+		if err := t.awaitCheckpoint(ctx, next); err != nil {
+			return t.rollBackSeeding(ctx, next, old, err)
 		}
-		return t.ends(ctx, next, old, errRestarted)
+		return t.finishMove(ctx, next, old, errRestarted)
 	}
 }
 
-// before returns the secondary that the metadata name, or nil if that is next.
-func (t *job) before(next protect.Target) *protect.Target {
+// previous returns the secondary that the metadata name, or nil if that is next.
+func (t *job) previous(next protect.Target) *protect.Target {
 	m := t.Metadata.Replication
 	if m.Generation == 0 || m.Generation == next.Generation {
 		return nil
@@ -143,7 +143,7 @@ func (t *job) prepareNext(ctx context.Context, next *protect.Target, old *protec
 	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.Host }); err != nil {
 		return err
 	}
-	if next.Link, err = t.build(ctx, next.Host, next.Generation, old); err != nil {
+	if next.Link, err = t.createSecondary(ctx, next.Host, next.Generation, old); err != nil {
 		return err
 	}
 	if why := t.Cancelled(); why != nil {
@@ -152,25 +152,25 @@ func (t *job) prepareNext(ctx context.Context, next *protect.Target, old *protec
 	if err := t.p.StartResync(ctx, next.Link, t.Settings.Bandwidth); err != nil {
 		return err
 	}
-	return t.packets(ctx, next, old)
+	return t.awaitDisks(ctx, next, old)
 }
 
-// packets creates the objects that packets need, and waits until the disk is copied.
-func (t *job) packets(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	silent, stop := t.escort(ctx, *next)
+// awaitDisks creates the objects that packets need, and waits until the disk is copied.
+func (t *job) awaitDisks(ctx context.Context, next *protect.Target, old *protect.Target) error {
+	silent, stop := t.watchTarget(ctx, *next)
 	defer stop()
-	err := t.p.Prepare(ctx, next.Link, t.Settings.CompareTimeout)
+	err := t.p.AddFilters(ctx, next.Link, t.Settings.CompareTimeout)
 	if err == nil {
 		err = t.AwaitResync(ctx, next, old, nil)
 	}
-	if ctx.Err() == nil && (silent() || !protect.Answered(err) && t.Silent(ctx, next.Host)) {
+	if ctx.Err() == nil && (silent() || !qmp.Answered(err) && t.Silent(ctx, next.Host)) {
 		return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
 	}
 	return err
 }
 
-// backFromMirroring returns the pair to its state before the move.
-func (t *job) backFromMirroring(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+// rollBackResync returns the pair to its state before the move.
+func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
@@ -194,17 +194,17 @@ func (t *job) backFromMirroring(ctx context.Context, next protect.Target, old *p
 // unprotected meanwhile, or paused in strict mode.
 func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.Target) error {
 	if !old.Protects() { // if the old one protects, the guest had booted when it was seeded
-		if err := t.booted(ctx); err != nil {
-			return t.backFromMirroring(ctx, next, old, err)
+		if err := t.awaitDrivers(ctx); err != nil {
+			return t.rollBackResync(ctx, next, old, err)
 		}
 	}
 	if why := t.Cancelled(); why != nil {
-		return t.backFromMirroring(ctx, next, old, why)
+		return t.rollBackResync(ctx, next, old, why)
 	}
 	protects := old.Protects()
 	if protects {
 		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
-			return t.backFromMirroring(ctx, next, old, err)
+			return t.rollBackResync(ctx, next, old, err)
 		}
 	}
 	strict := t.Metadata.Replication.Strict || t.Settings.Strict
@@ -218,27 +218,27 @@ func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.
 		t.Stage(ft.StageStandalone, "")
 		if err := t.leave(ctx, old.Link); err != nil {
 			// We do not know whether COLO has ended: check.
-			return t.backFromSeeding(ctx, next, old, err)
+			return t.rollBackSeeding(ctx, next, old, err)
 		}
 	}
 	left := clock.Now(ctx).Sub(began)
-	err := t.handOver(ctx, from, next.Link, strict && protects)
+	err := t.swapDisks(ctx, from, next.Link, strict && protects)
 	handed := clock.Now(ctx).Sub(began)
 	if err == nil {
 		err = t.seed(ctx, next)
 	}
 	if err != nil {
-		return t.backFromSeeding(ctx, next, old, err)
+		return t.rollBackSeeding(ctx, next, old, err)
 	}
 	t.Log.Info().Dur("left_ms", left).Dur("handed_ms", handed).Dur("copied_ms", t.copied.Sub(began)).Dur("protected_ms", clock.Now(ctx).Sub(began)).Msg("handed over: when each part had ended")
 	return t.cleanUp(ctx, next, old)
 }
 
-// handOver hands the disk over within a time limit, because the guest is paused meanwhile.
-func (t *job) handOver(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
+// swapDisks hands the disk over within a time limit, because the guest is paused meanwhile.
+func (t *job) swapDisks(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
 	defer cancel()
-	return t.p.HandOver(ctx, old, l, stay)
+	return t.p.SwapDisks(ctx, old, l, stay)
 }
 
 // leave ends COLO with the old secondary, even if that does not answer.
@@ -262,31 +262,31 @@ func (t *job) leave(ctx context.Context, l protect.Link) error {
 func (t *job) seed(ctx context.Context, next protect.Target) error {
 	t.Stage(ft.StageSeeding, "memory is copied to "+string(next.Host))
 	err := t.p.Seed(ctx, next.Link, t.Settings.CheckpointDelay, t.Settings.Bandwidth)
-	if err != nil && !t.goesOn(ctx, next, err) {
+	if err != nil && !t.stillSeeding(ctx, next, err) {
 		return err
 	}
-	return t.seeded(ctx, next)
+	return t.awaitSeeding(ctx, next)
 }
 
-// seeded waits for the copy of memory, and then makes the new secondary protect. A restart of libvirtd does not end it.
-func (t *job) seeded(ctx context.Context, next protect.Target) error {
+// awaitSeeding waits for the copy of memory, and then makes the new secondary protect. A restart of libvirtd does not end it.
+func (t *job) awaitSeeding(ctx context.Context, next protect.Target) error {
 	for times := 0; ; times++ {
-		err := t.copyMemory(ctx, next)
+		err := t.awaitMemory(ctx, next)
 		if err == nil {
 			t.copied = clock.Now(ctx)
-			err = t.protect(ctx, next)
+			err = t.awaitCheckpoint(ctx, next)
 		}
-		if err == nil || times == unheardMax || !t.goesOn(ctx, next, err) {
+		if err == nil || times == reconnectsMax || !t.stillSeeding(ctx, next, err) {
 			return err
 		}
 	}
 }
 
-// copyMemory waits for the copy of memory.
-func (t *job) copyMemory(ctx context.Context, next protect.Target) error {
+// awaitMemory waits for the copy of memory.
+func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
 	// QEMU sends an event (MIGRATION) when COLO begins. We rarely poll in addition, because QEMU answers on the thread
 	// that also copies.
-	s, rest := protect.Stall{After: protect.StallAfter}, restWithin(0)
+	s, rest := protect.Stall{After: protect.StallAfter}, downtimeLimit(0)
 	for told := clock.Now(ctx); ; {
 		c, err := t.p.Seeded(ctx)
 		if err != nil {
@@ -295,8 +295,8 @@ func (t *job) copyMemory(ctx context.Context, next protect.Target) error {
 		if c.InCOLO {
 			return nil
 		}
-		if d := restWithin(c.Iteration); d > rest {
-			if err := t.p.AllowRest(ctx, d); err != nil {
+		if d := downtimeLimit(c.Iteration); d > rest {
+			if err := qmp.IgnoreRefusal(qmp.On(t.p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &d})); err != nil {
 				return err
 			}
 			rest = d
@@ -305,7 +305,7 @@ func (t *job) copyMemory(ctx context.Context, next protect.Target) error {
 			return protect.Refuse(ft.RefusedStalled, "the copy of memory to %s has made no progress for %v", next.Host, protect.StallAfter)
 		}
 		if clock.Now(ctx).Sub(told) > protect.LookAgain {
-			if err := t.reachable(ctx, next); err != nil {
+			if err := t.checkTarget(ctx, next); err != nil {
 				return err
 			}
 			told = clock.Now(ctx)
@@ -313,36 +313,36 @@ func (t *job) copyMemory(ctx context.Context, next protect.Target) error {
 			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.StandaloneSince)
 			t.Report(t.Status)
 		}
-		if err := t.AwaitEvent(ctx, seedLook, "MIGRATION"); err != nil {
+		if err := t.AwaitEvent(ctx, seedLook, qmp.EventMigration); err != nil {
 			return err
 		}
 	}
 }
 
-// protect lets packets through the comparison, and waits for the first checkpoint after that.
-func (t *job) protect(ctx context.Context, next protect.Target) error {
+// awaitCheckpoint lets packets through the comparison, and waits for the first checkpoint after that.
+func (t *job) awaitCheckpoint(ctx context.Context, next protect.Target) error {
 	t.DrainEvents()
-	if err := t.p.Protect(ctx, next.Link, t.Settings.CheckpointDelay); err != nil {
+	if err := t.p.EnableFilters(ctx, next.Link, t.Settings.CheckpointDelay); err != nil {
 		return err
 	}
 	ctx, cancel := clock.WithTimeout(ctx, checkpointWithin)
 	defer cancel()
 	for stopped := false; ; {
-		e, err := qmp.NextEvent(ctx, escortEvery, t.Events)
+		e, err := qmp.NextEvent(ctx, targetEvery, t.Events)
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
 			return fmt.Errorf("no checkpoint was made within %v", checkpointWithin)
 		case err != nil:
 			return fmt.Errorf("before the first checkpoint: %w", err)
 		case e.Event == "":
-			if err := t.reachable(ctx, next); err != nil {
+			if err := t.checkTarget(ctx, next); err != nil {
 				return err
 			}
-		case e.Event == "COLO_EXIT":
+		case e.Event == qmp.EventCOLOExit:
 			return errors.New("COLO has ended before the first checkpoint")
-		case e.Event == "STOP":
+		case e.Event == qmp.EventStop:
 			stopped = true
-		case e.Event == "RESUME" && stopped:
+		case e.Event == qmp.EventResume && stopped:
 			return nil
 		}
 	}
@@ -376,7 +376,7 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 	}
 	if old != nil {
 		t.DropSecondary(ctx, old.Host, old.Generation)
-		if err := t.Retry(ctx, func() error { return t.p.Forget(ctx, old.Link) }); err != nil {
+		if err := t.Retry(ctx, func() error { return t.p.RemoveFilters(ctx, old.Link) }); err != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
@@ -387,19 +387,19 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 	return nil
 }
 
-// unheardMax is how often that may happen in one copy of memory.
-const unheardMax = 5
+// reconnectsMax is how often that may happen in one copy of memory.
+const reconnectsMax = 5
 
-// goesOn waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
+// stillSeeding waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
 // copy memory to the new secondary, or is in COLO with it.
-func (t *job) goesOn(ctx context.Context, next protect.Target, err error) bool {
+func (t *job) stillSeeding(ctx context.Context, next protect.Target, err error) bool {
 	if ctx.Err() != nil || !protect.OutcomeUnknown(err) {
 		return false
 	}
 	t.Log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
 	ctx, cancel := clock.WithTimeout(ctx, protect.ReconnectWithin)
 	defer cancel()
-	f, err := t.lookAfter(ctx, next, t.Metadata.Replication.Generation)
+	f, err := t.lookAfterFailure(ctx, next, t.Metadata.Replication.Generation)
 	step := Decide(f)
 	return err == nil && f.New == next.Generation && (step == StepSeed || step == StepProtect)
 }

@@ -3,130 +3,156 @@ package colo
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
-// localSocket is a socket that connects two chardevs of the same QEMU. An abstract socket needs no directory and no
-// permissions.
-func localSocket(l protect.Link, name string, nic int) protect.Args {
-	return protect.Args{"type": "unix", "data": protect.Args{"path": fmt.Sprintf("ftagent-%s-%s", l.UUID, protect.Nth(l.ID(name), nic)), "abstract": true, "tight": true}}
-}
+// The names of a primary's objects for packets. An ID is the name, the generation and the number of the interface.
+// DESIGN.md shows how they are connected.
+const (
+	toSecondaryFilter  = "m"  // copies the packets of clients to the secondary
+	toComparerFilter   = "ro" // takes the guest's packets off the network
+	fromComparerFilter = "ri" // puts them back once they are compared
+	comparer           = "comp"
+	comparerThread     = "iot" // one for all interfaces
 
-// Prepare creates everything that packets to the new secondary need, switched off (mirroring). The secondary must already
-// listen.
-func (p *Primary) Prepare(ctx context.Context, l protect.Link, compareTimeout time.Duration) error {
-	if err := p.QEMU.Do(ctx, "object-add", protect.Args{"qom-type": "iothread", "id": l.ID("iot")}); err != nil {
-		return err
-	}
-	for n, nic := range l.NICs {
-		if err := p.chardevs(ctx, l, n); err != nil {
-			return err
-		}
-		if err := p.objects(ctx, l, n, nic, compareTimeout); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+	toSecondary        = "mirror"
+	fromSecondary      = "secin"
+	toComparerServer   = "pri_s"
+	toComparerClient   = "pri_c"
+	fromComparerServer = "out_s"
+	fromComparerClient = "out_c"
+)
 
-// chardevs creates the connections for an interface's packets.
-func (p *Primary) chardevs(ctx context.Context, l protect.Link, n int) error {
-	mirror, compare := l.Ports.NIC(n)
-	for _, c := range []struct {
-		name    string
-		address protect.Args
-		server  bool
-	}{
-		{"pri_s", localSocket(l, "pri", n), true},
-		{"pri_c", localSocket(l, "pri", n), false},
-		{"out_s", localSocket(l, "out", n), true},
-		{"out_c", localSocket(l, "out", n), false},
-		{"mirror", protect.Inet(l.Address, mirror), false},
-		{"secin", protect.Inet(l.Address, compare), false},
-	} {
-		data := protect.Args{"addr": c.address, "server": c.server}
-		if c.server {
-			data["wait"] = false
-		} else if c.address["type"] == "inet" {
-			data["nodelay"] = true
-		}
-		if err := p.QEMU.Do(ctx, "chardev-add", protect.Args{"id": protect.Nth(l.ID(c.name), n), "backend": protect.Args{"type": "socket", "data": data}}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// chardevNames is in the order of removal: a client before its server.
+var chardevNames = []string{toSecondary, fromSecondary, toComparerClient, toComparerServer, fromComparerClient, fromComparerServer}
 
-// objects creates the filters that mirror and compare an interface's packets.
-func (p *Primary) objects(ctx context.Context, l protect.Link, n int, nic ft.NICSpec, compareTimeout time.Duration) error {
-	rewriter := protect.Nth("rew0", n)
-	promoted, err := p.has(ctx, rewriter)
-	if err != nil {
-		return err
-	}
-	id := func(name string) string { return protect.Nth(l.ID(name), n) }
-	filter := func(kind, name, queue, dev, chardev string) protect.Args {
-		a := protect.Args{"qom-type": kind, "id": id(name), "netdev": nic.NetDev, "queue": queue, dev: id(chardev), "status": "off"}
-		if promoted { // the rewriter from the time when this guest was a secondary stays last
-			a["insert"], a["position"] = "before", "id="+rewriter
-		}
-		return a
-	}
-	for _, a := range []protect.Args{
-		filter("filter-mirror", "m", "tx", "outdev", "mirror"),
-		filter("filter-redirector", "ri", "rx", "indev", "out_s"),
-		filter("filter-redirector", "ro", "rx", "outdev", "pri_s"),
-		{
-			"qom-type": "colo-compare", "id": id("comp"), "primary_in": id("pri_c"), "secondary_in": id("secin"), "outdev": id("out_c"),
-			"iothread": l.ID("iot"), "compare_timeout": compareTimeout.Milliseconds(), "expired_scan_cycle": compareTimeout.Milliseconds() / 2,
-		},
-	} {
-		if nic.Virtio {
-			a["vnet_hdr_support"] = true
-		}
-		if err := p.QEMU.Do(ctx, "object-add", a); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// idOf returns the ID of an object or chardev of an interface.
+func idOf(l protect.Link, name string, nic int) string { return protect.Nth(l.ID(name), nic) }
 
-// has reports whether QEMU has an object with this ID.
-func (p *Primary) has(ctx context.Context, id string) (bool, error) {
-	var all []struct {
-		Name string `json:"name"`
-	}
-	if err := p.QEMU.Monitor.QMP(ctx, "qom-list", protect.Args{"path": "/objects"}, &all); err != nil {
-		return false, err
-	}
-	for _, o := range all {
-		if o.Name == id {
-			return true, nil
-		}
-	}
-	return false, nil
-}
-
-// bypass lets packets through without comparing them with a secondary's.
-func (p *Primary) bypass(ctx context.Context, l protect.Link) error {
-	for _, f := range filtersOf(l) {
-		if err := p.QEMU.May(ctx, "qom-set", protect.Args{"path": "/objects/" + f, "property": "status", "value": "off"}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// filtersOf lists the filters in the order in which they are switched on: incoming packets must be compared before
-// outgoing ones are let through.
+// filtersOf lists the filters in the order in which they are switched on: the way back from the comparer first, and the
+// way into it last.
 func filtersOf(l protect.Link) (all []string) {
-	for _, name := range []string{"ri", "m", "ro"} {
+	for _, name := range []string{fromComparerFilter, toSecondaryFilter, toComparerFilter} {
 		for n := range l.NICs {
-			all = append(all, protect.Nth(l.ID(name), n))
+			all = append(all, idOf(l, name, n))
 		}
 	}
 	return all
+}
+
+// AddFilters creates everything that packets to the new secondary need, switched off. The secondary must already listen.
+func (p *Primary) AddFilters(ctx context.Context, l protect.Link, compareTimeout time.Duration) error {
+	if err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.IOThread{ID: l.ID(comparerThread)}); err != nil {
+		return err
+	}
+	for n, nic := range l.NICs {
+		if err := p.addChardevs(ctx, l, n); err != nil {
+			return err
+		}
+		if err := p.addObjects(ctx, l, n, nic, compareTimeout); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addChardevs creates the connections for an interface's packets.
+func (p *Primary) addChardevs(ctx context.Context, l protect.Link, n int) error {
+	local := func(name string) qmp.Address {
+		return qmp.Abstract(fmt.Sprintf("ftagent-%s-%s", l.UUID, idOf(l, name, n)))
+	}
+	mirror, compare := l.Ports.NIC(n)
+	for _, c := range []struct {
+		name   string
+		socket qmp.Socket
+	}{
+		{toComparerServer, qmp.Socket{Address: local("pri"), Server: true}},
+		{toComparerClient, qmp.Socket{Address: local("pri")}},
+		{fromComparerServer, qmp.Socket{Address: local("out"), Server: true}},
+		{fromComparerClient, qmp.Socket{Address: local("out")}},
+		{toSecondary, qmp.Socket{Address: qmp.TCP(l.Address, mirror)}},
+		{fromSecondary, qmp.Socket{Address: qmp.TCP(l.Address, compare)}},
+	} {
+		if err := qmp.On(p.QEMU.Monitor).ChardevAdd(ctx, idOf(l, c.name, n), c.socket); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addObjects creates the filters and the comparer of an interface.
+func (p *Primary) addObjects(ctx context.Context, l protect.Link, n int, nic ft.NICSpec, compareTimeout time.Duration) error {
+	objects, err := qmp.On(p.QEMU.Monitor).QOMList(ctx, qmp.ObjectsPath)
+	if err != nil {
+		return err
+	}
+	id := func(name string) string { return idOf(l, name, n) }
+	for _, f := range []qmp.Filter{
+		{Type: qmp.FilterMirror, ID: id(toSecondaryFilter), Queue: "tx", OutDev: id(toSecondary)},
+		{Type: qmp.FilterRedirector, ID: id(fromComparerFilter), Queue: "rx", InDev: id(fromComparerServer)},
+		{Type: qmp.FilterRedirector, ID: id(toComparerFilter), Queue: "rx", OutDev: id(toComparerServer)},
+	} {
+		f.NetDev, f.VnetHeader, f.Off = nic.NetDev, nic.Virtio, true
+		if last := protect.Nth(rewriter, n); slices.Contains(objects, last) { // from when this guest was a secondary
+			f.Before = last
+		}
+		if err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, f); err != nil {
+			return err
+		}
+	}
+	return qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.COLOCompare{
+		ID: id(comparer), IOThread: l.ID(comparerThread), VnetHeader: nic.Virtio,
+		PrimaryIn: id(toComparerClient), SecondaryIn: id(fromSecondary), OutDev: id(fromComparerClient),
+		Timeout: compareTimeout, ScanEvery: compareTimeout / 2,
+	})
+}
+
+// EnableFilters sends packets through the comparer and requests a checkpoint. The pair is protected once that checkpoint
+// is made, which the events STOP and RESUME show.
+func (p *Primary) EnableFilters(ctx context.Context, l protect.Link, checkpoint time.Duration) error {
+	for _, f := range filtersOf(l) {
+		if err := qmp.On(p.QEMU.Monitor).QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "on"); err != nil {
+			return err
+		}
+	}
+	// Setting the delay in COLO requests a checkpoint at once (migration/colo.c).
+	return qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{CheckpointDelay: &checkpoint})
+}
+
+// disableFilters lets packets through without comparing them with a secondary's. Missing filters are not an error.
+func (p *Primary) disableFilters(ctx context.Context, l protect.Link) error {
+	for _, f := range filtersOf(l) {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "off")); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// RemoveFilters undoes AddFilters. COLO with that secondary must have ended, or never begun. Missing objects are not an
+// error.
+func (p *Primary) RemoveFilters(ctx context.Context, l protect.Link) error {
+	objects, chardevs := filtersOf(l), []string{}
+	for n := range l.NICs {
+		objects = append(objects, idOf(l, comparer, n))
+		for _, name := range chardevNames {
+			chardevs = append(chardevs, idOf(l, name, n))
+		}
+	}
+	for _, id := range append(objects, l.ID(comparerThread)) {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)); err != nil {
+			return err
+		}
+	}
+	for _, id := range chardevs {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ChardevRemove(ctx, id)); err != nil {
+			return err
+		}
+	}
+	return nil
 }

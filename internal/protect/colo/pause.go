@@ -10,25 +10,25 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
-// haltLeave is how long COLO may take to end when a primary is halted, before we break its connections.
-const haltLeave = 2 * time.Second
+// pauseLeaveWithin is how long COLO may take to end when a primary is paused, before we break its connections.
+const pauseLeaveWithin = 2 * time.Second
 
 // Pause pauses a primary's guest and ends COLO, because the next checkpoint would resume the guest. The guest is paused
 // when Pause returns nil. Whoever resumes it must know that no other half serves. Calling Pause again is harmless.
 func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
-	q := protect.QEMU{m}
-	if err := q.Do(ctx, "stop", nil); err != nil {
+	if err := qmp.On(m).Stop(ctx); err != nil {
 		return err
 	}
 	s, err := protect.Ask(ctx, m)
 	if err != nil {
 		return err
 	}
-	if s.Mode == "primary" || s.Migrate == "colo" {
+	if isPrimaryInCOLO(s) {
 		if err := leaveNow(ctx, m); err != nil {
-			return fmt.Errorf("halt: %w", err)
+			return fmt.Errorf("pause: %w", err)
 		}
 	}
 	return protect.KeepPaused(ctx, m) // the end of COLO may resume the guest
@@ -36,48 +36,51 @@ func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
 
 // leaveNow ends COLO. If that takes too long it breaks the connections to the secondary.
 func leaveNow(ctx context.Context, m protect.Monitor) error {
-	q := protect.QEMU{m}
-	gone := func(ctx context.Context) (bool, error) {
-		s, err := protect.Ask(ctx, m)
-		return s.Mode == "none" && s.Migrate != "colo", err
-	}
-	if err := q.May(ctx, "x-colo-lost-heartbeat", nil); err != nil {
+	q := qmp.On(m)
+	if err := qmp.IgnoreRefusal(q.COLOLostHeartbeat(ctx)); err != nil {
 		return err
 	}
-	soon, cancel := clock.WithTimeout(ctx, haltLeave)
+	soon, cancel := clock.WithTimeout(ctx, pauseLeaveWithin)
 	defer cancel()
-	err := protect.Until(soon, "end of COLO", gone)
+	_, err := awaitEnd(soon, m)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	var all []protect.Args
-	if err := m.QMP(ctx, "query-yank", nil, &all); err != nil {
+	all, err := q.QueryYank(ctx)
+	if err != nil {
 		return err
 	}
-	ours := slices.DeleteFunc(all, func(i protect.Args) bool { return !isPairs(i) })
-	if err := q.Do(ctx, "yank", protect.Args{"instances": ours}); err != nil {
+	if err := q.Yank(ctx, slices.DeleteFunc(all, func(c qmp.Connection) bool { return !isToSecondary(c) })...); err != nil {
 		return err
 	}
-	if err := q.May(ctx, "x-colo-lost-heartbeat", nil); err != nil {
+	if err := qmp.IgnoreRefusal(q.COLOLostHeartbeat(ctx)); err != nil {
 		return err
 	}
-	return protect.Until(ctx, "end of COLO", gone)
+	_, err = awaitEnd(ctx, m)
+	return err
 }
 
-// isPairs reports whether a connection goes to a secondary. QEMU has others, such as libvirt's to its monitor.
-func isPairs(connection protect.Args) bool {
-	id, _ := connection["id"].(string)
-	node, _ := connection["node-name"].(string)
-	return connection["type"] == "migration" || protect.IsReplicaNode(node) || strings.HasPrefix(id, "mirror") || strings.HasPrefix(id, "secin")
+// awaitEnd waits for the end of COLO, and returns QEMU's state then.
+func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err error) {
+	err = qmp.Until(ctx, "end of COLO", func(ctx context.Context) (_ bool, err error) {
+		s, err = protect.Ask(ctx, m)
+		return s.Mode == qmp.COLONone && s.Migrate != qmp.MigrationCOLO, err
+	})
+	return s, err
+}
+
+// isToSecondary reports whether a connection goes to a secondary. QEMU has others, such as libvirt's to its monitor.
+func isToSecondary(c qmp.Connection) bool {
+	return c.IsMigration() || protect.IsReplicaNode(c.Node) || strings.HasPrefix(c.Chardev, toSecondary) || strings.HasPrefix(c.Chardev, fromSecondary)
 }
 
 // Resume continues a paused primary, without any secondary.
 func (*Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (newest int, err error) {
-	return goOn(ctx, m, protect.LinkOf(g.UUID, *g.Pair.Replication))
+	return resume(ctx, m, protect.LinkOf(g.UUID, *g.Pair.Replication))
 }
 
-// goOn first removes whatever held the guest's packets back. It returns the newest generation that had objects in QEMU.
-func goOn(ctx context.Context, m protect.Monitor, l protect.Link) (newest int, err error) {
+// resume first removes whatever held the guest's packets back. It returns the newest generation that had objects in QEMU.
+func resume(ctx context.Context, m protect.Monitor, l protect.Link) (newest int, err error) {
 	if paused, err := protect.NeedsResume(ctx, m); err != nil || !paused {
 		return 0, err
 	}
@@ -87,12 +90,12 @@ func goOn(ctx context.Context, m protect.Monitor, l protect.Link) (newest int, e
 	}
 	p, all := NewPrimary(m), f.all()
 	for _, l.Generation = range all {
-		if err := p.bypass(ctx, l); err != nil {
+		if err := p.disableFilters(ctx, l); err != nil {
 			return 0, err
 		}
 	}
 	if err := p.QEMU.Resume(ctx); err != nil {
 		return 0, err
 	}
-	return f.New, p.GoAlone(ctx, l, all...)
+	return f.New, p.GoStandalone(ctx, l, all...)
 }

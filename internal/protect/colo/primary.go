@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
@@ -16,33 +14,33 @@ import (
 // Leave ends COLO with the secondary of a link, so that the primary runs alone. It also works if the
 // secondary has died. If it hangs, call Yank first.
 func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
-	if err := p.bypass(ctx, l); err != nil {
+	if err := p.disableFilters(ctx, l); err != nil {
 		return err
 	}
-	if err := p.QEMU.May(ctx, "x-colo-lost-heartbeat", nil); err != nil { // refused if COLO has ended by itself after a Yank
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil { // refused if COLO has ended by itself after a Yank
 		return err
 	}
 	// QEMU reports "completed" before the migration thread has ended, and that thread resumes the guest when it ends.
 	// If we paused the guest meanwhile to hand its disk over, its writes would be lost. Once the thread has been
 	// joined, the migration can no longer be yanked (migrate_fd_cleanup).
-	err := protect.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
-		all, err := p.Yankable(ctx)
-		return !slices.ContainsFunc(all, func(i protect.Args) bool { return i["type"] == "migration" }), err
+	err := qmp.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
+		all, err := qmp.On(p.QEMU.Monitor).QueryYank(ctx)
+		return !slices.ContainsFunc(all, qmp.Connection.IsMigration), err
 	})
 	if err != nil {
 		return err
 	}
 	s, err := protect.Ask(ctx, p.QEMU.Monitor)
-	if err == nil && s.Mode != "none" {
+	if err == nil && s.Mode != qmp.COLONone {
 		err = fmt.Errorf("COLO has ended, but QEMU is %s", s.Mode)
 	}
 	return err
 }
 
-// HandOver replaces the old secondary's disks in the quorums with the new one's. The guest is paused for some
+// SwapDisks replaces the old secondary's disks in the quorums with the new one's. The guest is paused for some
 // milliseconds. old is nil if the primary runs alone. With stay, the guest stays paused: strict protection copies
 // memory while it is.
-func (p *Primary) HandOver(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
+func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
 	if !stay { // to keep the pause as short as possible
 		if err := p.dropDisks(ctx, old, l.Disks); err != nil {
 			return err
@@ -54,7 +52,7 @@ func (p *Primary) HandOver(ctx context.Context, old *protect.Link, l protect.Lin
 		}
 	}
 	p = &Primary{p.Prefetched(ctx)}
-	err := p.QEMU.Do(ctx, "stop", nil)
+	err := qmp.On(p.QEMU.Monitor).Stop(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,57 +66,22 @@ func (p *Primary) HandOver(ctx context.Context, old *protect.Link, l protect.Lin
 		return nil
 	}
 	// Whatever went wrong, the guest must serve.
-	return errors.Join(err, p.QEMU.Do(context.WithoutCancel(ctx), "cont", nil))
+	return errors.Join(err, qmp.On(p.QEMU.Monitor).Cont(context.WithoutCancel(ctx)))
 }
 
 // unmapRootComplex pauses the guest for that. Every command takes some milliseconds on a busy host, so two short pauses
 // are better than a long one.
 func (p *Primary) unmapRootComplex(ctx context.Context) error {
-	if err := p.QEMU.Do(ctx, "stop", nil); err != nil {
+	if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
 		return err
 	}
-	return errors.Join(mapRootComplex(ctx, p.QEMU, false), p.QEMU.Do(context.WithoutCancel(ctx), "cont", nil))
+	return errors.Join(mapRootComplex(ctx, qmp.On(p.QEMU.Monitor), false), qmp.On(p.QEMU.Monitor).Cont(context.WithoutCancel(ctx)))
 }
 
 // dropDisks removes an old secondary's disks from the quorums, if there is one.
 func (p *Primary) dropDisks(ctx context.Context, old *protect.Link, disks int) error {
 	for n := 0; old != nil && n < disks; n++ {
 		if err := p.DropReplica(ctx, n, old.Node(n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Protect lets packets through the comparison and requests a checkpoint. The pair is protected once that checkpoint is
-// made. The caller sees this in the events (STOP and RESUME), or in the mode from Seeded and a little time.
-func (p *Primary) Protect(ctx context.Context, l protect.Link, checkpoint time.Duration) error {
-	for _, f := range filtersOf(l) {
-		if err := p.QEMU.Do(ctx, "qom-set", protect.Args{"path": "/objects/" + f, "property": "status", "value": "on"}); err != nil {
-			return err
-		}
-	}
-	// Setting the delay in COLO requests a checkpoint at once (migration/colo.c).
-	return p.QEMU.Do(ctx, "migrate-set-parameters", protect.Args{"x-checkpoint-delay": checkpoint.Milliseconds()})
-}
-
-// Forget removes the objects of a link (cleaning, and the rollback from mirroring). Its COLO must have ended, or never begun.
-// Missing objects are not an error.
-func (p *Primary) Forget(ctx context.Context, l protect.Link) error {
-	objects, chardevs := filtersOf(l), []string{}
-	for n := range l.NICs {
-		objects = append(objects, protect.Nth(l.ID("comp"), n))
-		for _, c := range []string{"mirror", "secin", "pri_c", "pri_s", "out_c", "out_s"} {
-			chardevs = append(chardevs, protect.Nth(l.ID(c), n))
-		}
-	}
-	for _, o := range append(objects, l.ID("iot")) {
-		if err := p.QEMU.May(ctx, "object-del", protect.Args{"id": o}); err != nil {
-			return err
-		}
-	}
-	for _, c := range chardevs {
-		if err := p.QEMU.May(ctx, "chardev-remove", protect.Args{"id": c}); err != nil {
 			return err
 		}
 	}
@@ -141,9 +104,9 @@ func (p *Primary) Cut(ctx context.Context, l protect.Link) error { return p.yank
 
 // enableCOLO turns QEMU's next migration into COLO. QEMU 11.1 and later require a return path for that, and say so. In
 // earlier versions a return path breaks COLO.
-func enableCOLO(ctx context.Context, q protect.QEMU) error {
+func enableCOLO(ctx context.Context, q qmp.Client) error {
 	err := setCapabilities(ctx, q, true, false)
-	if no := new(qmp.Error); errors.As(err, &no) && strings.Contains(no.Desc, "return-path") {
+	if qmp.RefusedWith(err, "return-path") {
 		return setCapabilities(ctx, q, true, true)
 	}
 	return err
@@ -151,14 +114,12 @@ func enableCOLO(ctx context.Context, q protect.QEMU) error {
 
 // disableCOLO undoes enable. Otherwise an ordinary migration of the guest would become COLO later, and libvirt does not
 // know about that.
-func disableCOLO(ctx context.Context, q protect.QEMU) error {
+func disableCOLO(ctx context.Context, q qmp.Client) error {
 	return setCapabilities(ctx, q, false, false)
 }
 
-func setCapabilities(ctx context.Context, q protect.QEMU, colo, returnPath bool) error {
-	return q.Do(ctx, "migrate-set-capabilities", protect.Args{"capabilities": []protect.Args{
-		{"capability": "x-colo", "state": colo}, {"capability": "return-path", "state": returnPath},
-	}})
+func setCapabilities(ctx context.Context, q qmp.Client, colo, returnPath bool) error {
+	return q.MigrateSetCapabilities(ctx, qmp.Capability{Name: qmp.CapabilityCOLO, On: colo}, qmp.Capability{Name: qmp.CapabilityReturnPath, On: returnPath})
 }
 
 // RemoveQuorums makes a paused guest an ordinary one again, with its disks where libvirt expects them and its chipset as it was.
@@ -166,13 +127,13 @@ func (p *Primary) RemoveQuorums(ctx context.Context, disks []ft.DiskSpec) error 
 	if err := p.Primary.RemoveQuorums(ctx, disks); err != nil {
 		return err
 	}
-	return mapRootComplex(ctx, p.QEMU, true)
+	return mapRootComplex(ctx, qmp.On(p.QEMU.Monitor), true)
 }
 
 func (p *Primary) yank(ctx context.Context, l protect.Link, migration bool) error {
 	names := l.Nodes()
 	for n := range l.NICs {
-		names = append(names, protect.Nth(l.ID("mirror"), n), protect.Nth(l.ID("secin"), n))
+		names = append(names, idOf(l, toSecondary, n), idOf(l, fromSecondary, n))
 	}
 	return p.YankConnections(ctx, names, migration)
 }
@@ -183,5 +144,5 @@ func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 	for n := range l.Connections() {
 		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
-	return errors.Join(append(errs, p.Forget(ctx, l))...)
+	return errors.Join(append(errs, p.RemoveFilters(ctx, l))...)
 }

@@ -34,16 +34,16 @@ func seed(t *testing.T, p *colo.Primary, old *protect.Link, l protect.Link) {
 	ctx := t.Context()
 	for _, do := range []func() error{
 		func() error { return p.StartResync(ctx, l, 0) },
-		func() error { return p.Prepare(ctx, l, time.Second) },
+		func() error { return p.AddFilters(ctx, l, time.Second) },
 		func() error {
 			if old == nil {
 				return nil
 			}
 			return p.Leave(ctx, *old)
 		},
-		func() error { return p.HandOver(ctx, old, l, false) },
+		func() error { return p.SwapDisks(ctx, old, l, false) },
 		func() error { return p.Seed(ctx, l, 5*time.Second, 0) },
-		func() error { return p.Protect(ctx, l, 5*time.Second) },
+		func() error { return p.EnableFilters(ctx, l, 5*time.Second) },
 	} {
 		if err := do(); err != nil {
 			t.Fatal(err)
@@ -59,7 +59,7 @@ func TestMoveSaysWhatTheReferenceSaid(t *testing.T) {
 	seed(t, p, nil, one)
 	f.Said = nil
 	seed(t, p, &one, two)
-	if err := p.Forget(t.Context(), one); err != nil {
+	if err := p.RemoveFilters(t.Context(), one); err != nil {
 		t.Fatal(err)
 	}
 	want := strings.Split(strings.TrimSpace(`
@@ -124,11 +124,11 @@ func TestNothingIsLeftOfAnOldGeneration(t *testing.T) {
 	p := colo.NewPrimary(f)
 	seed(t, p, nil, one)
 	seed(t, p, &one, two)
-	if err := p.Forget(t.Context(), one); err != nil {
+	if err := p.RemoveFilters(t.Context(), one); err != nil {
 		t.Fatal(err)
 	}
 	seed(t, p, &two, three)
-	if err := p.Forget(t.Context(), two); err != nil {
+	if err := p.RemoveFilters(t.Context(), two); err != nil {
 		t.Fatal(err)
 	}
 	protecttest.WantGenerations(t, f, 1, 1, 3)
@@ -153,7 +153,7 @@ func TestAbandonLeavesTheOldSecondaryProtecting(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Fail["object-add"] = "no memory"
-	if err := p.Prepare(t.Context(), two, time.Second); err == nil || !strings.Contains(err.Error(), "no memory") {
+	if err := p.AddFilters(t.Context(), two, time.Second); err == nil || !strings.Contains(err.Error(), "no memory") {
 		t.Fatalf("prepare: %v, want QEMU's words", err)
 	}
 	f.Said = nil
@@ -180,7 +180,7 @@ func TestHandOverLetsTheGuestGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.Fail[command] = "no"
-		if err := colo.NewPrimary(f).HandOver(t.Context(), nil, l, true); err == nil || f.Run != "running" {
+		if err := colo.NewPrimary(f).SwapDisks(t.Context(), nil, l, true); err == nil || f.Run != "running" {
 			t.Errorf("%s fails: error %v, guest %s: want an error and a running guest", command, err, f.Run)
 		}
 	}
@@ -195,7 +195,7 @@ func TestHandOverLetsTheGuestGoOn(t *testing.T) {
 			cancel()
 		}
 	}
-	if err := colo.NewPrimary(f).HandOver(ctx, nil, l, false); err == nil || f.Run != "running" {
+	if err := colo.NewPrimary(f).SwapDisks(ctx, nil, l, false); err == nil || f.Run != "running" {
 		t.Errorf("told to stop in the middle: error %v, guest %s: want an error and a running guest", err, f.Run)
 	}
 }
@@ -208,7 +208,7 @@ func TestFailedCopyOfTheDiskIsNotHandedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.Jobs["resync1"].Error = "Input/output error"
-	err := p.HandOver(t.Context(), nil, l, false)
+	err := p.SwapDisks(t.Context(), nil, l, false)
 	if err == nil || !strings.Contains(err.Error(), "Input/output error") {
 		t.Errorf("error %v, want the job's", err)
 	}
@@ -242,7 +242,7 @@ func TestYankTouchesOneGeneration(t *testing.T) {
 	if err := p.StartResync(t.Context(), link(2), 0); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Prepare(t.Context(), link(2), time.Second); err != nil {
+	if err := p.AddFilters(t.Context(), link(2), time.Second); err != nil {
 		t.Fatal(err)
 	}
 	f.Said = nil
@@ -282,12 +282,12 @@ func TestPromotion(t *testing.T) {
 	// The promoted guest is the primary of the next pair. Its filters come before its rewriter.
 	var position string
 	f.Before = nil
-	m := recorder{f, func(command string, a protect.Args) {
+	m := recorder{f, func(command string, a map[string]any) {
 		if command == "object-add" && a["qom-type"] == "filter-mirror" {
 			position, _ = a["position"].(string)
 		}
 	}}
-	if err := colo.NewPrimary(m).Prepare(t.Context(), link(2), time.Second); err != nil {
+	if err := colo.NewPrimary(m).AddFilters(t.Context(), link(2), time.Second); err != nil {
 		t.Fatal(err)
 	}
 	if position != "id=rew0" {
@@ -298,11 +298,11 @@ func TestPromotion(t *testing.T) {
 // recorder passes each command's arguments to see.
 type recorder struct {
 	*qemusim.QEMU
-	see func(command string, a protect.Args)
+	see func(command string, a map[string]any)
 }
 
 func (r recorder) QMP(ctx context.Context, command string, a, reply any) error {
-	if in, ok := a.(protect.Args); ok {
+	if in, ok := a.(map[string]any); ok {
 		r.see(command, in)
 	}
 	return r.QEMU.QMP(ctx, command, a, reply)

@@ -38,7 +38,7 @@ func (w *probe) Opened(now time.Time) { w.v.checkpoint = now }
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
 	w.v.Event(clock.Now(ctx), e)
-	return e.Event == "COLO_EXIT"
+	return e.Event == qmp.EventCOLOExit
 }
 
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {
@@ -66,7 +66,7 @@ func (w *probe) Described(g ft.Guest) { w.v.Marked(*g.Pair) }
 func (w *probe) Outdated() { w.v.exit = cmp.Or(w.v.exit, protect.OutdatedReason) }
 
 func (w *probe) Replaced(now time.Time) {
-	w.v.exit, w.v.bad, w.v.anew, w.v.checkpoint = "", "", false, now
+	w.v.exit, w.v.bad, w.v.reset, w.v.checkpoint = "", "", false, now
 }
 
 func (w *probe) Verdict(now time.Time) ft.ReplicationHealth { return w.v.Judge(now, w.late()) }
@@ -74,13 +74,13 @@ func (w *probe) Verdict(now time.Time) ft.ReplicationHealth { return w.v.Judge(n
 // MustLeave is certain if the secondary is useless even if its own host says that it is well: COLO ended by itself with an
 // error, or the guest was reset.
 func (w *probe) MustLeave(now time.Time) (why string, certain bool) {
-	return w.v.Lost(now, w.late()), w.v.exit != "" || w.v.anew
+	return w.v.Lost(now, w.late()), w.v.exit != "" || w.v.reset
 }
 
 // Tend has a secondary looked at that is no longer in lock-step: its promotion may have been interrupted.
 func (w *probe) Tend(ctx context.Context, _ protect.Session) {
 	v := &w.v
-	apart := v.Last.Protection == ft.ProtectionDegraded || v.QEMU.Mode == "none" && v.QEMU.Running
+	apart := v.Last.Protection == ft.ProtectionDegraded || v.QEMU.Mode == qmp.COLONone && v.QEMU.Running
 	if w.d.Secondaries == nil || v.Role != ft.RoleSecondary || !apart {
 		return
 	}
@@ -94,11 +94,11 @@ func (w *probe) Tend(ctx context.Context, _ protect.Session) {
 func (w *probe) Leave(ctx context.Context, s protect.Session, l protect.Link, why string) (protect.Departure, error) {
 	f, err := look(ctx, s, l.Generation, l.Disks) // a failed move may have left another one
 	if err == nil {
-		err = NewPrimary(s).GoAlone(ctx, l, f.all()...)
+		err = NewPrimary(s).GoStandalone(ctx, l, f.all()...)
 	}
 	if err != nil {
 		return protect.Departure{}, err
 	}
-	w.v.exit, w.v.bad, w.v.anew, w.v.LeftBecause = "", "", false, why
+	w.v.exit, w.v.bad, w.v.reset, w.v.LeftBecause = "", "", false, why
 	return protect.Departure{Newest: f.New}, nil
 }

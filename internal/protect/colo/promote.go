@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -18,7 +19,7 @@ import (
 func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
 	began := clock.Now(ctx)
 	if !g.State.Active() { // there is no monitor to ask
-		_, err := JudgePromote(h.Host, r, g, protect.State{})
+		_, err := judgePromote(h.Host, r, g, protect.State{})
 		return err
 	}
 	return h.WithMonitor(ctx, r.UUID, func(q protect.Monitor) error {
@@ -26,19 +27,19 @@ func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) e
 		if err != nil {
 			return err
 		}
-		if done, err := JudgePromote(h.Host, r, g, st); err != nil || done {
+		if done, err := judgePromote(h.Host, r, g, st); err != nil || done {
 			return err
 		}
 		return h.promote(ctx, g, q, began)
 	})
 }
 
-// JudgePromote checks that a guest may be promoted. done means that it already was.
-func JudgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
+// judgePromote checks that a guest may be promoted. done means that it already was.
+func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
 	if !g.State.Active() {
 		return false, protect.Refuse(ft.RefusedNotHere, "%s does not run on %s: it has no guest to continue", g.Name, host)
 	}
-	if p := g.Pair; p != nil && p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation == r.Generation && st.Mode == "none" {
+	if p := g.Pair; p != nil && p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation == r.Generation && st.Mode == qmp.COLONone {
 		return true, nil // even if it is paused because its agent lost the leader: that is no reason to refuse
 	}
 	have, err := protect.SecondaryMetadata(host, r.Pair, g)
@@ -49,7 +50,7 @@ func JudgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.St
 		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is fenced: another secondary protects", g.Name, host)
 	case have.Generation != r.Generation:
 		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
-	case st.Mode == "secondary", st.Mode == "none" && st.Running: // or an agent promoted it, then restarted
+	case st.Mode == qmp.COLOSecondary, st.Mode == qmp.COLONone && st.Running: // or an agent promoted it, then restarted
 		return false, nil
 	}
 	return false, protect.Refuse(ft.RefusedNotSecondary, "%s on %s is %s and was never in COLO: it has no guest to continue", g.Name, host, st.Run)
@@ -78,7 +79,7 @@ func (h *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, beg
 	err = errors.Join(h.Hypervisor.GoHome(ctx, g.UUID, home), h.Hypervisor.SetPair(ctx, g.UUID, mark))
 	h.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
 	if err == nil {
-		h.tidy(ctx)
+		h.removeBridge(ctx)
 	}
 	return err
 }

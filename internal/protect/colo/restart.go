@@ -17,8 +17,8 @@ import (
 // shutDownWithin is how long a guest that must be restarted may take to shut down before it is killed.
 const shutDownWithin = 30 * time.Second
 
-// settle waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
-func (t *job) settle(ctx context.Context) error {
+// deleteOverlays waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
+func (t *job) deleteOverlays(ctx context.Context) error {
 	m := t.Metadata.Replication
 	if t.Definition.InArguments() || m.Generation == 0 || m.Peer.Host != "" {
 		return nil
@@ -61,7 +61,7 @@ func (t *job) becomePrimary(ctx context.Context) error {
 	if is, err := t.p.HasQuorums(ctx, g.Disks); is || err != nil {
 		return err // it already is a primary, or was one
 	}
-	why, err := t.p.Bypassed(ctx, g.NICs)
+	why, err := t.p.whyBypassed(ctx, g.NICs)
 	if err != nil {
 		return err
 	}
@@ -109,23 +109,23 @@ func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
 	return hv.Define(ctx, doc)
 }
 
-// Bypassed returns why packets of a guest bypass QEMU and so cannot be compared, or an empty string. It finds out by
+// whyBypassed returns why packets of a guest bypass QEMU and so cannot be compared, or an empty string. It finds out by
 // adding a filter that does nothing.
-func (p *Primary) Bypassed(ctx context.Context, nics []ft.NICSpec) (why string, err error) {
+func (p *Primary) whyBypassed(ctx context.Context, nics []ft.NICSpec) (why string, err error) {
 	const id = "ftagent-probe"
-	if err := p.QEMU.May(ctx, "object-del", protect.Args{"id": id}); err != nil { // left by an agent that was stopped
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)); err != nil { // left by an agent that was stopped
 		return "", err
 	}
 	for _, n := range nics {
-		err := p.QEMU.Do(ctx, "object-add", protect.Args{"qom-type": "filter-rewriter", "id": id, "netdev": n.NetDev, "queue": "all", "status": "off"})
-		if no := new(qmp.Error); errors.As(err, &no) {
+		err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.Filter{Type: qmp.FilterRewriter, ID: id, NetDev: n.NetDev, Queue: "all", Off: true})
+		if no, refused := errors.AsType[*qmp.Error](err); refused {
 			if strings.Contains(strings.ToLower(no.Desc), "vhost") {
 				return "the packets of " + n.NetDev + " go by vhost, past QEMU, which must compare them", nil
 			}
 			return "", protect.Refuse(ft.RefusedMechanism, "QEMU cannot compare the packets of %s: %s", n.NetDev, no.Desc)
 		}
 		if err == nil {
-			err = p.QEMU.Do(ctx, "object-del", protect.Args{"id": id})
+			err = qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)
 		}
 		if err != nil {
 			return "", err
@@ -172,7 +172,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 	if err := t.Reload(ctx); err != nil {
 		return err
 	}
-	if err := canKeepStep(t.Definition.Guest()); err != nil {
+	if err := checkLockStep(t.Definition.Guest()); err != nil {
 		return err
 	}
 	return t.Reconnect(ctx)
@@ -181,7 +181,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 // shutDown asks the guest to shut down, and kills it if it does not.
 func (t *job) shutDown(ctx context.Context, uuid string) error {
 	hv := t.Hypervisor
-	if err := t.Session.QMP(ctx, "system_powerdown", nil, nil); err != nil {
+	if err := qmp.On(t.p.QEMU.Monitor).SystemPowerdown(ctx); err != nil {
 		return err
 	}
 	for began := clock.Now(ctx); ; {

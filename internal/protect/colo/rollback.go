@@ -8,47 +8,48 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// backFromSeeding handles a failed handover. First it makes the guest serve. Then it seeds a new secondary, unless the old
+// rollBackSeeding handles a failed handover. First it makes the guest serve. Then it seeds a new secondary, unless the old
 // one turns out to still protect.
-func (t *job) backFromSeeding(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+func (t *job) rollBackSeeding(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if ctx.Err() != nil {
-		return t.letGo(ctx)
+		return t.resumeBeforeExit(ctx)
 	}
 	t.Log.Error().Err(why).Msg("handover failed: the primary continues alone, and is seeded again")
 	oldGeneration := 0
 	if old != nil {
 		oldGeneration = old.Generation
 	}
-	f, err := t.lookAfter(ctx, next, oldGeneration)
+	f, err := t.lookAfterFailure(ctx, next, oldGeneration)
 	if err != nil {
 		return errors.Join(why, err)
 	}
-	if old != nil && f.State.Mode == "primary" && f.OldOn {
-		return t.backFromMirroring(ctx, next, old, why) // COLO with it never ended
+	if old != nil && f.State.Mode == qmp.COLOPrimary && f.OldOn {
+		return t.rollBackResync(ctx, next, old, why) // COLO with it never ended
 	}
-	if err := t.clear(ctx, oldGeneration, next.Generation, f.New); err != nil {
+	if err := t.reset(ctx, oldGeneration, next.Generation, f.New); err != nil {
 		return errors.Join(why, err)
 	}
 	again := protect.Target{Host: next.Host, Generation: max(next.Generation, f.New, oldGeneration) + 1}
 	return t.reseed(ctx, again, why)
 }
 
-// lookAfter checks the primary after a failure. The session itself may have failed, or QEMU may be waiting for a silent
+// lookAfterFailure checks the primary after a failure. The session itself may have failed, or QEMU may be waiting for a silent
 // host.
-func (t *job) lookAfter(ctx context.Context, next protect.Target, old int) (f Facts, err error) {
+func (t *job) lookAfterFailure(ctx context.Context, next protect.Target, old int) (f Facts, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	for {
-		if no := t.reachable(ctx, next); no != nil {
+		if no := t.checkTarget(ctx, next); no != nil {
 			t.Log.Warn().Err(no).Msg("its connections are severed")
 		}
 		if err = t.Reconnect(ctx); err == nil {
 			f, err = look(ctx, t.Session, old, len(t.Definition.Guest().Disks))
 		}
-		if protect.Answered(err) {
+		if qmp.Answered(err) {
 			return f, err
 		}
 		if clock.Sleep(ctx, protect.AskAgain) != nil {
@@ -57,23 +58,23 @@ func (t *job) lookAfter(ctx context.Context, next protect.Target, old int) (f Fa
 	}
 }
 
-// letGo resumes the guest if the agent is told to stop in the middle of a handover. If memory is being copied it does
+// resumeBeforeExit resumes the guest if the agent is told to stop in the middle of a handover. If memory is being copied it does
 // nothing: QEMU continues by itself.
-func (t *job) letGo(ctx context.Context) error {
+func (t *job) resumeBeforeExit(ctx context.Context) error {
 	quick, cancel := clock.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
 	defer cancel()
-	if s, err := protect.Ask(quick, t.Session); err == nil && !s.Running && s.Run == "paused" && !protect.Sending(s.Migrate) && s.Mode == "none" {
+	if s, err := protect.Ask(quick, t.Session); err == nil && !s.Running && s.Run == qmp.RunPaused && !qmp.Sending(s.Migrate) && s.Mode == qmp.COLONone {
 		_ = t.p.QEMU.Resume(quick) // if this fails, the next agent does it
 	}
 	return ctx.Err()
 }
 
-// clear ends whatever COLO state the primary has, and makes its guest serve.
-func (t *job) clear(ctx context.Context, generations ...int) error {
+// reset ends whatever COLO state the primary has, and makes its guest serve.
+func (t *job) reset(ctx context.Context, generations ...int) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.Link(g, wire.Endpoint{})); !protect.Answered(err) {
+		if err := t.p.Yank(ctx, t.Link(g, wire.Endpoint{})); !qmp.Answered(err) {
 			return err
 		}
 	}
@@ -84,7 +85,7 @@ func (t *job) clear(ctx context.Context, generations ...int) error {
 // secondary is kept until no other place is left.
 func (t *job) reseed(ctx context.Context, next protect.Target, why error) error {
 	oldHost, oldGeneration := t.Metadata.Replication.Peer.Host, t.Metadata.Replication.Generation
-	old := t.before(next)
+	old := t.previous(next)
 	for try := 1; try <= seedings; try++ {
 		if stop := t.Cancelled(); stop != nil {
 			why = stop
@@ -102,19 +103,19 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 		t.Log.Warn().Str("host", string(next.Host)).Int("generation", next.Generation).Int("try", try).Msg("seeding the primary again")
 		err := t.prepareNext(ctx, &next, nil)
 		if err == nil {
-			err = t.handOver(ctx, nil, next.Link, false)
+			err = t.swapDisks(ctx, nil, next.Link, false)
 		}
 		if err == nil {
 			err = t.seed(ctx, next)
 		}
 		if err == nil {
-			return t.ends(ctx, next, old, why)
+			return t.finishMove(ctx, next, old, why)
 		}
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		why = errors.Join(why, fmt.Errorf("again, on %s: %w", next.Host, err))
-		if err := t.clear(ctx, next.Generation); err != nil {
+		if err := t.reset(ctx, next.Generation); err != nil {
 			return errors.Join(why, err)
 		}
 		t.DropSecondary(ctx, next.Host, next.Generation)
@@ -130,8 +131,8 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 // errRestarted is the reason when a primary turns out to have been seeded on its old host.
 var errRestarted = errors.New("the agent was restarted meanwhile")
 
-// ends finishes a move. If the new secondary is on the old host, the move has failed.
-func (t *job) ends(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+// finishMove finishes a move. If the new secondary is on the old host, the move has failed.
+func (t *job) finishMove(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if err := t.cleanUp(ctx, next, old); err != nil {
 		return err
 	}
@@ -141,14 +142,14 @@ func (t *job) ends(ctx context.Context, next protect.Target, old *protect.Target
 	return protect.Refuse(ft.RefusedMigration, "protected again on %s, its old host: %v", next.Host, why)
 }
 
-// end ends the pair. Its guest continues as an ordinary one.
-func (t *job) end(ctx context.Context) error {
+// endPair ends the pair. Its guest continues as an ordinary one.
+func (t *job) endPair(ctx context.Context) error {
 	f, err := look(ctx, t.Session, t.Metadata.Replication.Generation, len(t.Definition.Guest().Disks))
 	if err != nil {
 		return err
 	}
 	t.Stage(ft.StageCleaning, "the pair is ended")
-	if f.State.Mode == "primary" || f.State.Migrate == "colo" {
+	if isPrimaryInCOLO(f.State) {
 		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
 			return err
 		}
@@ -156,7 +157,7 @@ func (t *job) end(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := t.clear(ctx, f.Old, f.New); err != nil {
+	if err := t.reset(ctx, f.Old, f.New); err != nil {
 		return err
 	}
 	peer := t.Metadata.Replication.Peer.Host
@@ -175,9 +176,9 @@ func (t *job) end(ctx context.Context) error {
 	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
 }
 
-// GoAlone is Reset for a primary whose secondaries may hang. It breaks their connections first, because otherwise COLO
+// GoStandalone is Reset for a primary whose secondaries may hang. It breaks their connections first, because otherwise COLO
 // would not end.
-func (p *Primary) GoAlone(ctx context.Context, l protect.Link, generations ...int) error {
+func (p *Primary) GoStandalone(ctx context.Context, l protect.Link, generations ...int) error {
 	for _, l.Generation = range generations {
 		if err := p.Yank(ctx, l); err != nil {
 			return err
@@ -200,7 +201,7 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 			}
 		}
 	}
-	if protect.Sending(s.Migrate) {
+	if qmp.Sending(s.Migrate) {
 		if err := p.StopMemory(ctx); err != nil {
 			return err
 		}
@@ -208,21 +209,17 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 			return err
 		}
 	}
-	if s.Mode == "primary" || s.Migrate == "colo" {
+	if isPrimaryInCOLO(s) {
 		for _, g := range generations {
 			l.Generation = g
-			if err := p.bypass(ctx, l); err != nil {
+			if err := p.disableFilters(ctx, l); err != nil {
 				return err
 			}
 		}
-		if err := p.QEMU.May(ctx, "x-colo-lost-heartbeat", nil); err != nil {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
 			return err
 		}
-		err := protect.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
-			s, err = protect.Ask(ctx, p.QEMU.Monitor)
-			return s.Mode == "none" && s.Migrate != "colo", err
-		})
-		if err != nil {
+		if s, err = awaitEnd(ctx, p.QEMU.Monitor); err != nil {
 			return err
 		}
 	}
@@ -239,5 +236,5 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 			errs = append(errs, p.remove(ctx, l))
 		}
 	}
-	return errors.Join(append(errs, disableCOLO(ctx, p.QEMU))...)
+	return errors.Join(append(errs, disableCOLO(ctx, qmp.On(p.QEMU.Monitor)))...)
 }

@@ -7,6 +7,16 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+)
+
+// The names of a secondary's objects for packets. An ID is the name and the number of the interface.
+const (
+	fromPrimary       = "red0"
+	fromPrimaryFilter = "f1" // gives the guest the packets that the primary has copied
+	toPrimary         = "red1"
+	toPrimaryFilter   = "f2"   // sends the guest's answers to the primary's comparer
+	rewriter          = "rew0" // gives TCP the primary's sequence numbers, also after a promotion
 )
 
 // Secondary controls a QEMU that is a secondary, or was started as one and waits for a migration.
@@ -29,7 +39,6 @@ type Waiting struct {
 // Listen prepares the disks and the connections for packets, and opens the port for checkpoints. Calling it again is
 // harmless: until a migration arrives, QEMU does not report that it is waiting for one.
 func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
-	incoming := protect.Args{"uri": protect.IncomingAt(w.Address, w.Ports)}
 	nodes := []string{localNode}
 	if !w.InArguments {
 		all, err := s.q.DisksOf(ctx, w.Disks)
@@ -37,11 +46,11 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			return err
 		}
 		if all[0].Node == protect.QuorumOf(0) { // by an agent that was then stopped, before or after its last step
-			err := s.q.Do(ctx, "migrate-incoming", incoming)
-			if protect.IsAgain(err) {
+			err := qmp.On(s.q.Monitor).MigrateIncoming(ctx, w.Address, w.Ports.Migrate)
+			if qmp.IsRepeat(err) {
 				return nil
 			}
-			return errors.Join(errors.New("it was made ready by half"), err)
+			return errors.Join(errors.New("it was only partly set up"), err)
 		}
 		if nodes, err = s.replicate(ctx, w.Disks, all); err != nil {
 			return err
@@ -52,7 +61,7 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			}
 		}
 	}
-	if err := s.q.Once(ctx, "nbd-server-start", protect.Args{"addr": protect.Inet(w.Address, w.Ports.NBD)}); err != nil {
+	if err := qmp.IgnoreRepeat(qmp.On(s.q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: qmp.TCP(w.Address, w.Ports.NBD)})); err != nil {
 		return err
 	}
 	for n, node := range nodes {
@@ -60,10 +69,10 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			return err
 		}
 	}
-	if err := enableCOLO(ctx, s.q); err != nil {
+	if err := enableCOLO(ctx, qmp.On(s.q.Monitor)); err != nil {
 		return err
 	}
-	return s.q.Once(ctx, "migrate-incoming", incoming)
+	return qmp.IgnoreRepeat(qmp.On(s.q.Monitor).MigrateIncoming(ctx, w.Address, w.Ports.Migrate))
 }
 
 // localNode is the image's node in a pair whose disk is named in QEMU's arguments.
@@ -76,12 +85,10 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []pr
 			return nil, fmt.Errorf("disk %s: %w", disks[n].Target, err)
 		}
 		active, hidden := disks[n].Overlays()
-		overlay := func(name, file string, backing any) protect.Args {
-			return protect.Args{"driver": "qcow2", "node-name": protect.Nth(name, n), "file": protect.Args{"driver": "file", "filename": file}, "backing": backing}
-		}
-		err := s.q.Do(ctx, "blockdev-add", protect.Args{
-			"driver": "replication", "node-name": protect.ReplicationOf(n), "mode": "secondary", "top-id": protect.QuorumOf(n),
-			"file": overlay("active0", active, overlay("hidden0", hidden, d.Node)),
+		err := qmp.On(s.q.Monitor).BlockdevAdd(ctx, qmp.Replication{
+			Name: protect.ReplicationOf(n), Top: protect.QuorumOf(n), Image: d.Node,
+			Active: qmp.Overlay{Name: protect.Nth("active0", n), File: active},
+			Hidden: qmp.Overlay{Name: protect.Nth("hidden0", n), File: hidden},
 		})
 		if err == nil {
 			err = s.q.Fill(ctx, n)
@@ -97,25 +104,20 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []pr
 // filters creates the filters that receive the packets mirrored by the primary, and send the guest's answers back.
 func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpec) error {
 	mirror, compare := w.Ports.NIC(n)
-	for _, c := range []struct {
-		id   string
-		port int
-	}{{"red0", mirror}, {"red1", compare}} {
-		data := protect.Args{"addr": protect.Inet(w.Address, c.port), "server": true, "wait": false, "nodelay": true}
-		if err := s.q.Do(ctx, "chardev-add", protect.Args{"id": protect.Nth(c.id, n), "backend": protect.Args{"type": "socket", "data": data}}); err != nil {
-			return err
-		}
+	in, out := protect.Nth(fromPrimary, n), protect.Nth(toPrimary, n)
+	if err := qmp.On(s.q.Monitor).ChardevAdd(ctx, in, qmp.Socket{Address: qmp.TCP(w.Address, mirror), Server: true}); err != nil {
+		return err
 	}
-	for _, a := range []protect.Args{
-		{"qom-type": "filter-redirector", "id": protect.Nth("f1", n), "queue": "tx", "indev": protect.Nth("red0", n)},
-		{"qom-type": "filter-redirector", "id": protect.Nth("f2", n), "queue": "rx", "outdev": protect.Nth("red1", n)},
-		{"qom-type": "filter-rewriter", "id": protect.Nth("rew0", n), "queue": "all"},
+	if err := qmp.On(s.q.Monitor).ChardevAdd(ctx, out, qmp.Socket{Address: qmp.TCP(w.Address, compare), Server: true}); err != nil {
+		return err
+	}
+	for _, f := range []qmp.Filter{
+		{Type: qmp.FilterRedirector, ID: protect.Nth(fromPrimaryFilter, n), Queue: "tx", InDev: in},
+		{Type: qmp.FilterRedirector, ID: protect.Nth(toPrimaryFilter, n), Queue: "rx", OutDev: out},
+		{Type: qmp.FilterRewriter, ID: protect.Nth(rewriter, n), Queue: "all"},
 	} {
-		a["netdev"] = nic.NetDev
-		if nic.Virtio {
-			a["vnet_hdr_support"] = true
-		}
-		if err := s.q.Do(ctx, "object-add", a); err != nil {
+		f.NetDev, f.VnetHeader = nic.NetDev, nic.Virtio
+		if err := qmp.On(s.q.Monitor).ObjectAdd(ctx, f); err != nil {
 			return err
 		}
 	}
@@ -125,12 +127,12 @@ func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpe
 // Detach closes the disks to the primary and removes the packet mirrors. It is the first half of a promotion. Before
 // calling Promote, the caller attaches the guest to its real network. Calling Detach again is harmless.
 func (s *Secondary) Detach(ctx context.Context, nics int) error {
-	if err := s.q.May(ctx, "nbd-server-stop", nil); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	for n := range nics {
-		for _, f := range []string{"f2", "f1"} {
-			if err := s.q.May(ctx, "object-del", protect.Args{"id": protect.Nth(f, n)}); err != nil {
+		for _, f := range []string{toPrimaryFilter, fromPrimaryFilter} {
+			if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).ObjectDel(ctx, protect.Nth(f, n))); err != nil {
 				return err
 			}
 		}
@@ -145,26 +147,26 @@ func (s *Secondary) Promote(ctx context.Context, nics int) error {
 	if err != nil {
 		return err
 	}
-	if st.Mode == "none" && st.Running {
+	if st.Mode == qmp.COLONone && st.Running {
 		return nil // already promoted
 	}
-	if err := s.q.Do(ctx, "x-colo-lost-heartbeat", nil); err != nil {
+	if err := qmp.On(s.q.Monitor).COLOLostHeartbeat(ctx); err != nil {
 		return err
 	}
-	err = protect.Until(ctx, "promotion", func(ctx context.Context) (bool, error) {
+	err = qmp.Until(ctx, "promotion", func(ctx context.Context) (bool, error) {
 		st, err := protect.Ask(ctx, s.q.Monitor)
-		return st.Mode == "none" && st.Running, err
+		return st.Mode == qmp.COLONone && st.Running, err
 	})
 	if err != nil {
 		return err
 	}
 	// So that switches learn the guest's new location, although the guest itself has not moved.
-	if err := s.q.May(ctx, "announce-self", protect.Args{"initial": 50, "max": 550, "rounds": 5, "step": 100}); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).AnnounceSelf(ctx)); err != nil {
 		return err
 	}
 	for n := range nics {
-		for _, c := range []string{"red1", "red0"} {
-			if err := s.q.May(ctx, "chardev-remove", protect.Args{"id": protect.Nth(c, n)}); err != nil {
+		for _, c := range []string{toPrimary, fromPrimary} {
+			if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).ChardevRemove(ctx, protect.Nth(c, n))); err != nil {
 				return err
 			}
 		}

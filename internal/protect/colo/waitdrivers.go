@@ -2,8 +2,6 @@ package colo
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"time"
 
 	"ftagent/internal/clock"
@@ -16,13 +14,13 @@ import (
 // no driver.
 const bootWithin = time.Minute
 
-// booted waits until the guest has its drivers. Until the guest enables a virtio device as bus master, the device is
+// awaitDrivers waits until the guest has its drivers. Until the guest enables a virtio device as bus master, the device is
 // "disabled" in QEMU. The device state says when that flag is set, but not when it is cleared (vmstate_virtio_disabled
 // is a subsection). So if the first copy was made before the guest enabled its NIC, that NIC is dead after a failover,
 // however many checkpoints follow.
-func (t *job) booted(ctx context.Context) error {
+func (t *job) awaitDrivers(ctx context.Context) error {
 	for began := clock.Now(ctx); ; {
-		late, err := t.p.Undriven(ctx)
+		late, err := t.p.deviceWithoutDriver(ctx)
 		if err != nil || late == "" {
 			return err
 		}
@@ -40,35 +38,19 @@ func (t *job) booted(ctx context.Context) error {
 	}
 }
 
-// Undriven returns the name of a virtio device that no driver has enabled yet. It is empty if there is none, or if QEMU
+// deviceWithoutDriver returns the name of a virtio device that no driver has enabled yet. It is empty if there is none, or if QEMU
 // cannot tell (before 7.2).
-func (p *Primary) Undriven(ctx context.Context) (string, error) {
-	var all []struct {
-		Path string `json:"path"`
-		Name string `json:"name"`
-	}
-	err := p.QEMU.Monitor.QMP(ctx, "x-query-virtio", nil, &all)
-	if no := new(qmp.Error); errors.As(err, &no) {
-		return "", nil
-	}
+func (p *Primary) deviceWithoutDriver(ctx context.Context) (string, error) {
+	all, err := qmp.On(p.QEMU.Monitor).QueryVirtio(ctx)
 	if err != nil {
-		return "", err
+		return "", qmp.IgnoreRefusal(err)
 	}
 	for _, d := range all {
-		var s struct {
-			Disabled bool `json:"disabled"`
-			Status   struct {
-				Statuses []string `json:"statuses"`
-			} `json:"status"`
-		}
-		err := p.QEMU.Monitor.QMP(ctx, "x-query-virtio-status", protect.Args{"path": d.Path}, &s)
-		if no := new(qmp.Error); errors.As(err, &no) {
-			continue // the device is gone by now
-		}
-		if err != nil {
+		switch s, err := qmp.On(p.QEMU.Monitor).QueryVirtioStatus(ctx, d.Path); {
+		case qmp.Refused(err): // the device is gone by now
+		case err != nil:
 			return "", err
-		}
-		if s.Disabled || !strings.Contains(strings.Join(s.Status.Statuses, " "), "_DRIVER_OK") {
+		case !s.HasDriver():
 			return d.Name, nil
 		}
 	}
