@@ -267,6 +267,7 @@ func (p *operator) finish() {
 		p.finished = true
 		s.fig.Settled = append(s.fig.Settled, s.now-s.shape.storm)
 		s.checkPromise(l)
+		s.checkAgreement(l)
 		s.checkRest()
 	case p.rounds >= roundsMax && s.now-s.shape.storm > keptFor:
 		s.fail(checkLive, "after %d plans without a fault there are still %d moves to make, first %v: %s", p.rounds, len(plan.Moves), plan.Moves[0], plan.Moves[0].Reason)

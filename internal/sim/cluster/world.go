@@ -117,6 +117,7 @@ func (s *Sim) build() {
 		Shared:  map[string]bool{},
 		Reaches: func(a, b ft.HostID) bool { return s.net.Link(s.host(a), s.host(b)) },
 		Changed: s.kvmChanged,
+		Written: s.checkWrite,
 		Wrong:   func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
 	for i := range n {

@@ -348,6 +348,9 @@ func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 			}
 			p = &mark
 		}
+		if h.w.Written != nil {
+			h.w.Written(h, d.Mark(), p)
+		}
 		for _, def := range []*Definition{d.Config, d.Live} {
 			if def != nil {
 				def.Pair = p

@@ -17,6 +17,8 @@ type World struct {
 	Wrong func(q *QEMU, text string)
 	// Changed is called when a host's guests have changed. It may be nil.
 	Changed func(h *Host)
+	// Written is called when SetPair replaces a guest's metadata, while the world is locked. It may be nil.
+	Written func(h *Host, was, is *ft.PairMark)
 	// Started is called for each QEMU that starts, while the world is locked. It may be nil.
 	Started func(q *QEMU)
 	// Shared are the images that all hosts see.

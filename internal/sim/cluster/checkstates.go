@@ -1,0 +1,53 @@
+package cluster
+
+import (
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/sim/qemusim"
+)
+
+// The checks of the state machine in package ft.
+const (
+	checkTransition Check = "11 metadata change only as the table of transitions allows"
+	checkStates     Check = "11 the states of the halves agree"
+)
+
+// checkWrite is called when an agent replaces the metadata of a half. Apply has judged the metadata that the agent had read,
+// which may be old by now; this judges those that are overwritten.
+func (s *Sim) checkWrite(h *qemusim.Host, was, is *ft.PairMark) {
+	if was == nil || is == nil { // a pair begins or ends
+		return
+	}
+	if from, to := was.State(), is.State(); !is.Mechanism.CanBecome(from, to) {
+		s.fail(checkTransition, "%s takes its half of %s (%v) from %v to %v", h.Name, is.Name, is.Mechanism, from, to)
+	}
+}
+
+// checkAgreement is called when everything has settled. If the leader calls a guest protected, then by the true ledger, metadata
+// and QEMU exactly one half is Protected, and a secondary of its generation can take over.
+func (s *Sim) checkAgreement(l *lead) {
+	v, _ := l.view()
+	for _, pair := range v.Protected {
+		if pair.Protection.State != ft.ProtectionProtected {
+			continue
+		}
+		g, record := s.guest(pair.UUID), s.truth.ledger.ServeRecord(pair.Pair)
+		var protected, targets []int // generations
+		for _, x := range s.halves(g) {
+			m, health := x.metadata(), &ft.ReplicationHealth{Mode: x.mode(), Protection: ft.ProtectionUnprotected}
+			if x.inSync() {
+				health.Protection = ft.ProtectionProtected
+			}
+			switch state := ft.StateOf(record, *m, ft.Observation{Host: x.at.name, Guest: x.d.state, Health: health}); {
+			case state == ft.Protected:
+				protected = append(protected, m.Replication.Generation)
+			case state.CanTakeOver():
+				targets = append(targets, m.Replication.Generation)
+			}
+		}
+		if len(protected) != 1 || !slices.Contains(targets, protected[0]) {
+			s.fail(checkStates, "%s is Protected in generations %v, and those that can take over are %v: %s", pair.Pair, protected, targets, s.whereHalves(g))
+		}
+	}
+}
