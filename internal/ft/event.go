@@ -17,7 +17,7 @@ const (
 	EventMove               // a move starts, ends, is retried or given up
 	EventOperator           // an operator paused, cordoned, drained or cancelled
 	EventPair               // the status of a pair has changed
-	EventFailover           // a COLO pair can be failed over, is being failed over, or was
+	EventFailover           // a pair can be failed over, is being failed over, or was
 )
 
 var eventKindNames = enum.Names{"", "leader", "plan", "move", "operator", "pair", "failover"}

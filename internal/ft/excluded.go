@@ -52,7 +52,7 @@ func (h Host) Open() bool {
 	return e == ExcludedNot
 }
 
-// Remedy says how to open a host that is closed for this reason. Empty: that takes more than a word to the host.
+// Remedy says how to open a host that is closed for this reason. Empty: no single command does that.
 func (e Exclusion) Remedy(host HostID) string {
 	switch e {
 	case ExcludedDown:

@@ -10,7 +10,7 @@ import (
 )
 
 // ServeRecord is the ledger's record of a pair that can be failed over: which host may serve it, and which
-// halves must never be promoted. The marks and QEMU show what is; this record says what is allowed.
+// halves must never be promoted. The metadata and QEMU show what is; this record says what is allowed.
 type ServeRecord struct {
 	Pair string `json:"pair"` // the pair's name
 	UUID string `json:"uuid"` // the guest's uuid in libvirt
@@ -18,13 +18,13 @@ type ServeRecord struct {
 	Host HostID `json:"host,omitempty"`
 	// No half up to this generation may be promoted, and a primary up to it on another host is stale.
 	Generation int `json:"generation"`
-	// The generation at which that host took over the running guest from the host of its copy. A primary
-	// up to it on another host is stale, but a copy is not.
+	// The generation at which that host took over the running guest from the host of its replica. A primary
+	// up to it on another host is stale, but a replica is not.
 	Served int `json:"served,omitempty"`
 	// FormerPrimaries are the hosts from which the guest was failed over. A primary there is stale whatever its
 	// generation, because it may have made secondaries after the one that took over.
 	FormerPrimaries []HostID `json:"left,omitempty"`
-	// Bound is the generation of the secondary to which the primary is bound: the two are in COLO, and the
+	// Bound is the generation of the secondary to which the primary is bound: the two are in lock-step, and the
 	// primary may serve without the secondary only after a new entry. So the secondary can take over as
 	// soon as nobody hears the primary, and no clock is needed to keep both from serving. 0: there is
 	// none.
@@ -36,7 +36,7 @@ type ServeRecord struct {
 	// Offered says that operators were told that the pair can be failed over.
 	Offered bool `json:"offered,omitempty"`
 	// True for a replicated pair: UUID is then the half that is the primary now, and any other half that
-	// claims to be the primary is out of date.
+	// claims to be the primary is superseded.
 	Replicated bool `json:"replicated,omitempty"`
 	// When the newest generations were outdated, oldest first. Voters with older agents do not keep it.
 	Outdated []Outdating `json:"outdated,omitempty"`
@@ -68,7 +68,7 @@ func (p *FailoverPhase) UnmarshalText(b []byte) error {
 	return enum.Parse(failoverPhaseNames, "failover phase", b, p)
 }
 
-// Failover makes the secondary of a pair take over.
+// Failover makes the secondary of a pair take over. Kind and End name the combinations of its flags.
 type Failover struct {
 	Pair       string `json:"pair"`       // the pair's name
 	Domain     string `json:"domain"`     // the guest, by its name in libvirt
@@ -83,7 +83,7 @@ type Failover struct {
 	Detail string        `json:"detail,omitempty"` // why it failed, in a sentence
 	// Refused is the code with which a host refused it, such as `member`: the group's application wants the guest to stay.
 	Refused string `json:"refused,omitempty"`
-	// Planned is a drill: the primary's host is alive, and halts its guest first.
+	// Planned is a drill: the primary's host is alive, and pauses its guest first.
 	Planned bool `json:"planned,omitempty"`
 	// Void says that it failed before anything was promoted, and outdates no secondary, as a drill may.
 	Void bool `json:"void,omitempty"`
@@ -93,14 +93,14 @@ type Failover struct {
 	// Shared says that the guest has disks on shared storage. While it may run on one host, no other may
 	// start it, so a lost host that was asked to start it must be off before anything else happens.
 	Shared bool `json:"shared,omitempty"`
-	// Copied says that a mirrored guest is started from copies of its disks. What it writes from then on exists only there,
+	// Copied says that a mirrored guest is started from a replica of its disks. What it writes from then on exists only there,
 	// so if that host is lost, the guest does not continue on its old one without an operator.
 	Copied bool `json:"copied,omitempty"`
-	Switch bool `json:"switch,omitempty"` // a mirrored guest moves, running, to the host of its copy
+	Switch bool `json:"switch,omitempty"` // a mirrored guest moves, running, to the host of its replica
 	// The number of the outdated replica from which a mirrored guest is started; `generation` is then a new one. Left out:
 	// the replica is current.
 	Outdated int `json:"outdated,omitempty"`
-	// That move succeeded, and the disks that the guest left are its copy now.
+	// The switchover succeeded, and the disks that the guest left are its replica now.
 	Swapped bool `json:"swapped,omitempty"`
 	Stamped
 	Ended time.Time `json:"ended,omitzero"` // when it ended, by the clock of the leader; empty: it is under way
@@ -134,8 +134,8 @@ type LeaseHolder struct {
 	UUID       string `json:"uuid"`
 	Host       HostID `json:"host"`
 	Generation int    `json:"generation"`
-	// Bound says that it is in COLO, and will serve without its secondary only after a new entry: see
-	// ServeRecord.Bound. Count is the ServeRecord.Count that it knows: if another entry of its own has freed it
+	// Bound says that it is in lock-step, and will serve without its secondary only after a new entry: see
+	// ServeRecord.Bound. Count is the ServeRecord.Count that it knows: if another entry of its own has released it
 	// meanwhile, the counts differ and this request is rejected.
 	Bound bool   `json:"bound,omitempty"`
 	Count uint64 `json:"count,omitempty"`
@@ -154,7 +154,7 @@ func ServeRecordIndex(all []ServeRecord, pair string) (int, bool) {
 	return slices.BinarySearchFunc(all, pair, func(w ServeRecord, name string) int { return cmp.Compare(w.Pair, name) })
 }
 
-// Stale reports whether a primary of that generation on a host is out of date because another host has
+// Stale reports whether a primary of that generation on a host is superseded because another host has
 // taken over the pair.
 func (w ServeRecord) Stale(host HostID, generation int) bool {
 	if w.Host == "" || w.Host == host || generation <= 0 {
@@ -174,7 +174,7 @@ type LeaseDecision uint8
 
 // The answers.
 const (
-	LeaseWait    LeaseDecision = iota // a failover is under way: halt, and ask again
+	LeaseWait    LeaseDecision = iota // a failover is under way: pause, and ask again
 	LeaseGranted                      // it may serve
 	LeaseRevoked                      // another host serves the pair: end this guest
 )
@@ -188,5 +188,5 @@ func (m LeaseDecision) MarshalText() ([]byte, error) { return []byte(m.String())
 
 // UnmarshalText accepts wait, serve and over.
 func (m *LeaseDecision) UnmarshalText(b []byte) error {
-	return enum.Parse(leaseDecisionNames, "answer to a COLO primary", b, m)
+	return enum.Parse(leaseDecisionNames, "answer to a primary", b, m)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // GroupMark is the metadata that each member of a group carries (docs/formats.md, "Metadata of a
-// guest"). It describes the whole group, so one visible member is enough to know it. If marks differ,
+// guest"). It describes the whole group, so one visible member is enough to know it. If their metadata differ,
 // the newest counts.
 type GroupMark struct {
 	Name    string `json:"name"`
@@ -18,7 +18,7 @@ type GroupMark struct {
 	Members    []GroupGuest `json:"members"`
 }
 
-// GroupGuest is a member in a mark.
+// GroupGuest is a member in the metadata of a group.
 type GroupGuest struct {
 	UUID   string `json:"uuid"`
 	Name   string `json:"name"` // its name in libvirt
@@ -44,7 +44,7 @@ func CheckKeep(keep, n int) error {
 	return nil
 }
 
-// Check returns an error if the mark is not valid.
+// Check returns an error if the metadata are not valid.
 func (m *GroupMark) Check() error {
 	if err := CheckName(m.Name); err != nil {
 		return err

@@ -102,9 +102,9 @@ type Guest struct {
 	// Uplinks are the bridges and devices of its host that a half of a mirrored or COLO pair is connected to. Only its own
 	// host uses them, for NoLink.
 	Uplinks []string `json:"-"`
-	// Group is the mark of the guest's group; nil: it is in none.
+	// Group has the metadata of the guest's group; nil: it is in none.
 	Group *GroupMark `json:"group,omitempty"`
-	// GroupError says what is wrong with a malformed group mark.
+	// GroupError says what is wrong with malformed metadata of a group.
 	GroupError string `json:"group_error,omitempty"`
 	// Health is the health of a half of a COLO pair or a mirrored guest; nil for other guests, and until its
 	// QEMU was queried.

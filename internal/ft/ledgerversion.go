@@ -14,7 +14,7 @@ type LedgerOf struct {
 	// The newest version of the ledger that its agent can apply; 0: the first.
 	Applies  int    `json:"applies,omitempty"`
 	Has      int    `json:"has,omitempty"`   // version of its copy; 0: the first, or it has none
-	ServerID string `json:"seat,omitempty"`  // ID of its seat among the voters; left out: it has none
+	ServerID string `json:"seat,omitempty"`  // its ID as a raft server; left out: it has none
 	Index    uint64 `json:"index,omitempty"` // index of the last entry that it has applied
 	// Index of the last entry that it has stored, committed or not.
 	Stored uint64 `json:"stored,omitempty"`

@@ -7,7 +7,7 @@ import (
 )
 
 // UnmarshalText is strict, because people write its input. JSON comes from programs, which may be
-// newer than this one. An unknown word is then read as a value that is safe to assume, and the rest of
+// newer than this one. An unknown value is then read as a value that is safe to assume, and the rest of
 // the input is still used. The methods below define these values.
 //
 // EntryKind is not among them: if one voter cannot apply a ledger entry, no voter may.
@@ -21,107 +21,107 @@ func (l *Level) UnmarshalJSON(b []byte) error {
 	return enum.Decode(levelNames, b, l, LevelUnset)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as ApproachAuto.
+// UnmarshalJSON reads an unknown value, from a newer version, as ApproachAuto.
 func (a *Approach) UnmarshalJSON(b []byte) error {
 	return enum.Decode(approachNames, b, a, ApproachAuto)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as CheckWarning: what is not known is a
+// UnmarshalJSON reads an unknown value, from a newer version, as CheckWarning: what is not known is a
 // warning.
 func (r *CheckResult) UnmarshalJSON(b []byte) error {
 	return enum.Decode(checkResultNames, b, r, CheckWarning)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as LeaseWait.
+// UnmarshalJSON reads an unknown value, from a newer version, as LeaseWait.
 func (m *LeaseDecision) UnmarshalJSON(b []byte) error {
 	return enum.Decode(leaseDecisionNames, b, m, LeaseWait)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as StageIdle.
+// UnmarshalJSON reads an unknown value, from a newer version, as StageIdle.
 func (s *SyncStage) UnmarshalJSON(b []byte) error {
 	return enum.Decode(syncStageNames, b, s, StageIdle)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as EventUnset.
+// UnmarshalJSON reads an unknown value, from a newer version, as EventUnset.
 func (k *EventKind) UnmarshalJSON(b []byte) error {
 	return enum.Decode(eventKindNames, b, k, EventUnset)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as FailoverIntent: the promotion may be
+// UnmarshalJSON reads an unknown value, from a newer version, as FailoverIntent: the promotion may be
 // under way.
 func (p *FailoverPhase) UnmarshalJSON(b []byte) error {
 	return enum.Decode(failoverPhaseNames, b, p, FailoverIntent)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as FaultFailed.
+// UnmarshalJSON reads an unknown value, from a newer version, as FaultFailed.
 func (c *FaultCode) UnmarshalJSON(b []byte) error { return enum.Decode(faultNames, b, c, FaultFailed) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as FenceFailed: whether the host is off
+// UnmarshalJSON reads an unknown value, from a newer version, as FenceFailed: whether the host is off
 // is not known.
 func (p *FencePhase) UnmarshalJSON(b []byte) error {
 	return enum.Decode(fencePhaseNames, b, p, FenceFailed)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as GuestUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as GuestUnknown.
 func (s *GuestState) UnmarshalJSON(b []byte) error {
 	return enum.Decode(guestStateNames, b, s, GuestUnknown)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as StateSuspect: nothing comes or goes
+// UnmarshalJSON reads an unknown value, from a newer version, as StateSuspect: nothing comes or goes
 // there.
 func (s *HostState) UnmarshalJSON(b []byte) error {
 	return enum.Decode(hostStateNames, b, s, StateSuspect)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as LostNothing.
+// UnmarshalJSON reads an unknown value, from a newer version, as LostNothing.
 func (l *Lost) UnmarshalJSON(b []byte) error { return enum.Decode(lostNames, b, l, LostNothing) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as MechanismUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as MechanismUnknown.
 func (m *Mechanism) UnmarshalJSON(b []byte) error {
 	return enum.Decode(mechanismNames, b, m, MechanismUnknown)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as KindUnset.
+// UnmarshalJSON reads an unknown value, from a newer version, as KindUnset.
 func (k *MoveKind) UnmarshalJSON(b []byte) error { return enum.Decode(kindNames, b, k, KindUnset) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as MoveIntent: an order may be under way.
+// UnmarshalJSON reads an unknown value, from a newer version, as MoveIntent: an order may be under way.
 func (p *MovePhase) UnmarshalJSON(b []byte) error {
 	return enum.Decode(movePhaseNames, b, p, MoveIntent)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as OrderUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as OrderUnknown.
 func (p *OrderPhase) UnmarshalJSON(b []byte) error {
 	return enum.Decode(orderPhaseNames, b, p, OrderUnknown)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as PairUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as PairUnknown.
 func (s *PairStatus) UnmarshalJSON(b []byte) error {
 	return enum.Decode(pairStatusNames, b, s, PairUnknown)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as PowerUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as PowerUnknown.
 func (p *Power) UnmarshalJSON(b []byte) error { return enum.Decode(powerNames, b, p, PowerUnknown) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as ProblemUnset.
+// UnmarshalJSON reads an unknown value, from a newer version, as ProblemUnset.
 func (c *ProblemCode) UnmarshalJSON(b []byte) error {
 	return enum.Decode(problemNames, b, c, ProblemUnset)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as ProtectionUnknown.
+// UnmarshalJSON reads an unknown value, from a newer version, as ProtectionUnknown.
 func (p *Protection) UnmarshalJSON(b []byte) error {
 	return enum.Decode(protectionNames, b, p, ProtectionUnknown)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as RoleUnset: such a guest is in no pair.
+// UnmarshalJSON reads an unknown value, from a newer version, as RoleUnset: such a guest is in no pair.
 func (r *Role) UnmarshalJSON(b []byte) error { return enum.Decode(roleNames, b, r, RoleUnset) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as RuleUnset, which is not a valid type.
+// UnmarshalJSON reads an unknown value, from a newer version, as RuleUnset, which is not a valid type.
 func (t *RuleType) UnmarshalJSON(b []byte) error { return enum.Decode(ruleTypeNames, b, t, RuleUnset) }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as RunPartly: it has ended.
+// UnmarshalJSON reads an unknown value, from a newer version, as RunPartly: it has ended.
 func (o *RunOutcome) UnmarshalJSON(b []byte) error {
 	return enum.Decode(runOutcomeNames, b, o, RunPartly)
 }
 
-// UnmarshalJSON reads an unknown word, from a newer version, as ScopeBoth.
+// UnmarshalJSON reads an unknown value, from a newer version, as ScopeBoth.
 func (s *Scope) UnmarshalJSON(b []byte) error { return enum.Decode(scopeNames, b, s, ScopeBoth) }

@@ -14,7 +14,7 @@ import (
 )
 
 // Messages between hosts, files and answers can be read even if a newer version wrote them. Each
-// object here gets an unknown key, and each enum an unknown word. All the rest must arrive.
+// object here gets an unknown key, and each enum an unknown value. All the rest must arrive.
 func TestNewerVersionsAreRead(t *testing.T) {
 	for _, v := range []any{
 		// Between hosts.

@@ -10,7 +10,7 @@ import (
 // Order is a move, sent to its carrier under a term. Its ID is the same each time that it is sent, so
 // that a host never carries it out twice.
 //
-// An order for a COLO pair without Move.From gives a guest its first secondary. One without Move.To
+// An order for a mirrored or COLO pair without Move.From gives a guest its first secondary. One without Move.To
 // ends the pair.
 type Order struct {
 	ID     string `json:"id"` // name of the run, '/', move id, '.', attempt
@@ -32,7 +32,7 @@ type Order struct {
 }
 
 // Carrier returns the host that receives the order and carries it out: the source of a migration or,
-// for a COLO pair, the primary's host, from which QEMU sends.
+// for a mirrored or COLO pair, the primary's host, from which QEMU sends.
 func (o Order) Carrier() HostID {
 	if o.Pair.Mechanism.OneGuest() {
 		if o.Pair.Primary == nil {
@@ -43,7 +43,7 @@ func (o Order) Carrier() HostID {
 	return o.Move.From
 }
 
-// GuestUUID returns the UUID of the guest that the order is about: the secondary. In a COLO pair it is
+// GuestUUID returns the UUID of the guest that the order is about: the secondary. In a mirrored or COLO pair it is
 // the same as the primary's.
 func (o Order) GuestUUID() string {
 	half := o.Pair.Secondary
@@ -102,9 +102,9 @@ type OrderStatus struct {
 	// The order failed, and afterwards its guest was seen running on the source, with no migration under
 	// way.
 	Stayed bool `json:"stayed,omitempty"`
-	// The stage of the move of a COLO secondary. In `seeding`, the progress is that of the memory.
+	// The stage of the move of a replica or a COLO secondary. In `seeding`, the progress is that of the memory.
 	Stage SyncStage `json:"stage,omitzero"`
-	// MirrorFraction is the part of a COLO pair's disk that has been copied, 0 to 1.
+	// MirrorFraction is the part of the guest's disks that has been copied, 0 to 1.
 	MirrorFraction float64 `json:"mirror_fraction,omitempty"`
 	// Unprotected is how long the move left a COLO pair unprotected. In strict mode, the guest was paused
 	// for that time instead.
@@ -154,7 +154,7 @@ const (
 	RefusedPorts        = "ports"         // the destination's ports cannot be reached
 	RefusedUnknownOrder = "unknown-order" // the host does not know the order
 	RefusedRestart      = "restart"       // COLO needs a restart of the guest, and the order does not allow one
-	RefusedFenced       = "fenced"        // the secondary must never be promoted: another one protects
+	RefusedFenced       = "fenced"        // the secondary is outdated, or not the one that was asked for
 	RefusedPromotion    = "promotion"     // the pair's promotion program failed, or there is none
 	RefusedMember       = "member"        // the application wants this member of a group to stay, such as its leader
 	RefusedUnauthorized = "unauthorized"  // the caller is not the one that the order names

@@ -1,8 +1,8 @@
 package ft
 
 // CountOthers sets the number of guests on each host that no pair shows, for the hosts whose guests are known. Such a
-// guest may have the mark of a pair: if another guest has the same role, if it is an old primary after a failover, or
-// if only a newer version knows the mark. The copy that a migration is filling does not count, because the guest is
+// guest may have the metadata of a pair: if another guest has the same role, if it is an old primary after a failover, or
+// if only a newer version knows them. The domain that a migration is filling does not count, because the guest is
 // still on the other host. Neither does a replica of a mirrored guest, such as a left-over one, unless somebody has started it.
 func (s *Status) CountOthers(v *View) {
 	shown := make(map[Half]bool, 2*len(s.Pairs))

@@ -13,7 +13,7 @@ const (
 )
 
 // FenceMargin is how long the leader waits after the time at which a primary without quorum must have
-// halted its guest. So failover.promote_after must exceed failover.fence_after by more than this.
+// paused its guest. So failover.promote_after must exceed failover.fence_after by more than this.
 const FenceMargin = 5 * time.Second
 
 // FailoverTerms are the leader's rules for a lost host.
@@ -33,7 +33,7 @@ type FailoverTerms struct {
 // Outage is the effect of losing hosts on the guests that serve there.
 type Outage struct {
 	Domain string `json:"domain,omitempty"` // the fault domain that is lost, such as rack=fd2
-	// Number of mirrored guests that can be started from their copies.
+	// Number of mirrored guests that can be started from their replicas.
 	StartAgain int `json:"start_again"`
 	// Number of `start_again` that only an operator can start (`confirm` of the pair).
 	Confirm  int `json:"confirm,omitempty"`
@@ -119,14 +119,14 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 		if p.Primary == nil || dead[p.Primary.Host] {
 			continue
 		}
-		halts := p.Mechanism.Has(DiskReplica) && p.Secondary != nil && p.Protection.takesOver()
-		mirrored += btoi(halts)
+		pauses := p.Mechanism.Has(DiskReplica) && p.Secondary != nil && p.Protection.takesOver()
+		mirrored += btoi(pauses)
 		at, lost := in[p.Primary.Host]
 		if !lost {
 			continue
 		}
 		o := &out[at]
-		o.Paused -= btoi(halts)
+		o.Paused -= btoi(pauses)
 		other := false // there is another half, on a host that is not lost
 		if p.Secondary != nil && !dead[p.Secondary.Host] {
 			to, too := in[p.Secondary.Host]

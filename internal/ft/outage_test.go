@@ -27,7 +27,7 @@ func burning() *Status {
 			pair("a", MechanismMirror, "h1", "h3"), pair("b", MechanismCOLO, "h1", "h3"), pair("c", MechanismReplicated, "h1", "h4"),
 			pair("d", MechanismReplicated, "h1", "h2"), // both in r1
 			pair("e", MechanismMirror, "h1", ""),
-			pair("f", MechanismMirror, "h1", "h4"), // its copy is not complete yet
+			pair("f", MechanismMirror, "h1", "h4"), // its replica is not complete yet
 			pair("g", MechanismMirror, "h3", "h1"),
 		},
 		Failover: &FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20, Voters: []HostID{"h1", "h3", "h4"}},
@@ -66,7 +66,7 @@ func TestOutage(t *testing.T) {
 	s.Failover.Voters = []HostID{"h3", "h4", "h5"}
 	s.Hosts = append(s.Hosts, HostStatus{Host: Host{Name: "h5", Labels: Labels{Rack: "r3"}}, FaultDomain: "r3", Others: new(0)})
 	if o := s.WorstOutage(); o.Domain != "rack=r3" || !o.NoQuorum || o.VotersLost != 2 || o.Paused != 2 {
-		t.Errorf("%+v: want rack r3 to take the quorum, and to halt the mirrored guests a and g", o)
+		t.Errorf("%+v: want rack r3 to take the quorum, and to pause the mirrored guests a and g", o)
 	}
 	// A group that is left without its majority is worse than any number of guests.
 	s = burning()

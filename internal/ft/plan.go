@@ -82,8 +82,8 @@ const (
 	KindMove
 	KindRelay
 	KindDrain
-	KindProtect   // gives a COLO pair its first or a new secondary: the move has no From
-	KindUnprotect // ends a COLO pair: the move has no To
+	KindProtect   // gives a mirrored or COLO pair its first or a new secondary: the move has no From
+	KindUnprotect // ends such a pair: the move has no To
 )
 
 var kindNames = enum.Names{"", "swap", "rotate", "move", "relay", "drain", "protect", "unprotect"}

@@ -120,7 +120,7 @@ type HostOffer struct {
 	Interfaces   []string          // the host's interfaces, including bridges
 	Paths        map[string]bool   // disk paths: true if the file exists
 	Inodes       map[string]uint64 // of those that exist, if DiskNeed.Inode is set
-	// KeepsImages says that existing images are not overwritten: the guest gets a copy here, and has none from before.
+	// KeepsImages says that existing images are not overwritten: the guest gets a replica here, and has none from before.
 	KeepsImages bool
 	// Listens says whether something listens on Port, to which other hosts' libvirt connects; 0: not
 	// known.

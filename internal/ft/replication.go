@@ -7,17 +7,18 @@ import (
 	"ftagent/internal/enum"
 )
 
-// Protection is how well a COLO pair is protected at present. The zero value is ProtectionUnknown.
+// Protection is how well a mirrored guest or a COLO pair is protected at present. It is the form in which the state of a
+// primary is stored and reported: see ReplicationState.
 type Protection uint8
 
-// The protections of a COLO pair.
+// The protections.
 const (
 	ProtectionUnknown     Protection = iota // the primary's host has not reported it
 	ProtectionSeeding                       // the first secondary is being created
-	ProtectionProtected                     // checkpoints are being made: either half may fail
+	ProtectionProtected                     // the secondary is in sync: either half may fail
 	ProtectionMoving                        // protected, while a new secondary is being prepared
-	ProtectionUnprotected                   // the primary runs alone
-	ProtectionDegraded                      // QEMU reports COLO, but there are no checkpoints, or a disk has failed
+	ProtectionUnprotected                   // the primary runs standalone
+	ProtectionDegraded                      // the primary depends on a secondary that is in trouble
 )
 
 var protectionNames = enum.Names{"unknown", "seeding", "protected", "moving", "unprotected", "degraded"}
@@ -36,7 +37,8 @@ func (p *Protection) UnmarshalText(b []byte) error {
 const COLOBridge = "br-colo"
 
 // Replication is what the metadata of a half of a COLO pair or a mirrored guest contain in addition to pair
-// and role (docs/formats.md, "Metadata of a guest"). It records the intent; the actual state is in QEMU.
+// and role (docs/formats.md, "Metadata of a guest"). It records the intent; the actual state is in QEMU. Only PairMark.Apply
+// changes it.
 type Replication struct {
 	// Generation numbers the secondaries of the pair, from 1. It is the suffix of the IDs of a secondary's
 	// QEMU objects, and tells a leftover secondary from the one that protects.
@@ -60,7 +62,7 @@ type Replication struct {
 	// other image is deleted or overwritten. They are about one host's files, so no other host is told.
 	Images []string `json:"-"`
 	// Machine is a digest of the devices, CPUs and memory that a mirrored guest had when the process of
-	// its copy was started.
+	// its replica was started.
 	Machine string `json:"machine,omitempty"`
 	// Shared names the disks of a mirrored guest that are on shared storage, such as vda. They are not
 	// copied, and Disks does not count them: it is 0 if there are no others.
@@ -77,15 +79,15 @@ type Replication struct {
 	// VHost says that the guest's network interfaces used vhost before the pair was made.
 	VHost bool `json:"vhost,omitempty"`
 	// Autostart says that libvirt started the guest at host boot before the pair was made. While the pair
-	// exists, the agent starts it instead, with the leader's permission, because the secondary may have
+	// exists, the agent starts it instead, when the leader grants a lease, because the secondary may have
 	// taken over.
 	Autostart bool `json:"autostart,omitempty"`
 	// Strict pauses the guest while memory is copied to a new secondary, so that it is never unprotected.
 	// Otherwise it keeps running.
 	Strict bool `json:"strict,omitempty"`
-	// Outdated is set on a secondary that must never be promoted because another one protects the pair.
+	// Outdated is set on a secondary that must never be promoted because it may lack writes.
 	Outdated bool `json:"fenced,omitempty"`
-	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a copy again.
+	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a replica again.
 	Suspended *Suspension `json:"suspended,omitempty"`
 }
 
@@ -104,7 +106,7 @@ func (m *Replication) SetCopied(disks int) {
 	}
 }
 
-// NotCopied returns which of a mirrored guest's disks were attached after its copy was made, and are not
+// NotCopied returns which of a mirrored guest's disks were attached after its replica was made, and are not
 // copied yet. all are the disks that it has now.
 func (m Replication) NotCopied(all []string) (missing []string) {
 	if len(m.Order) == 0 {
@@ -163,7 +165,7 @@ func (p Ports) Valid() bool {
 	return true
 }
 
-// GuestSpec is the part of a guest's definition that matters for COLO. Its keys, and those of its disks and
+// GuestSpec is the part of a guest's definition that matters for its protection. Its keys, and those of its disks and
 // interfaces, were released with capitals.
 type GuestSpec struct {
 	UUID  string     `json:"UUID"`
@@ -189,7 +191,7 @@ type GuestSpec struct {
 	Notes []string `json:"notes,omitempty"`
 }
 
-// DiskSpec is a disk of a COLO guest.
+// DiskSpec is a replicated disk of a protected guest.
 type DiskSpec struct {
 	Target string `json:"Target"` // vda
 	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
@@ -210,7 +212,7 @@ type SharedDisk struct {
 	Device   string `json:"device,omitempty"` // QEMU's ID of the device, if the guest runs
 }
 
-// NICSpec is a network interface of a COLO guest.
+// NICSpec is a network interface of a protected guest.
 type NICSpec struct {
 	NetDev string `json:"NetDev"`           // QEMU's ID of its backend: hostnet0
 	Virtio bool   `json:"Virtio"`           // its packets have a virtio header
@@ -228,11 +230,11 @@ type ReplicationHealth struct {
 	For time.Duration `json:"for"`
 	// Checkpoint is the time since the last checkpoint; 0: none was seen.
 	Checkpoint time.Duration `json:"checkpoint,omitempty"`
-	// Apart is how long a mirrored guest and its copy have been disconnected. For the guest itself: how
-	// long its writes may have been waiting for the copy.
+	// Apart is how long a mirrored guest and its replica have been disconnected. For the guest itself: how
+	// long its writes may have been waiting for the replica.
 	Apart time.Duration `json:"apart,omitempty"`
-	// Stands says that the guest is paused outside of COLO. libvirt cannot tell: it takes a guest that was
-	// halted through QEMU's monitor for one at a checkpoint.
+	// Stands says that the guest is paused, and not for a checkpoint. libvirt cannot tell: it takes a guest that was
+	// paused through QEMU's monitor for one at a checkpoint.
 	Stands bool `json:"stands,omitempty"`
 	// Runs says that the guest's processors run in what should be a mirrored guest's replica: somebody has started old disks.
 	Runs bool `json:"runs,omitempty"`
@@ -242,16 +244,16 @@ type ReplicationHealth struct {
 	Sent bool `json:"-"`
 	// OwnDisk is why a guest's own disk does not accept its writes.
 	OwnDisk string `json:"own_disk,omitempty"`
-	// Generation is that of the mirrored guest's copy described here; 0: not known, -1: there is no copy.
+	// Generation is that of the mirrored guest's replica described here; 0: not known, -1: there is none.
 	// Only the host itself uses it, since its metadata may be newer.
 	Generation int `json:"-"`
-	// Joined is the newest copy that a mirrored guest writes to. Its metadata may not name it yet.
+	// Joined is the newest replica that a mirrored guest writes to. Its metadata may not name it yet.
 	Joined int `json:"-"`
 }
 
 // Shown returns the guest with its health, and as paused if Stands is set.
 func (h ReplicationHealth) Shown(g Guest) Guest {
-	h.Stands = h.Stands && g.State != GuestPaused // libvirt can tell, so no agent has halted it
+	h.Stands = h.Stands && g.State != GuestPaused // libvirt can tell, so no agent has paused it
 	g.Health = &h
 	if h.Stands && g.State == GuestRunning {
 		g.State = GuestPaused
@@ -259,11 +261,11 @@ func (h ReplicationHealth) Shown(g Guest) Guest {
 	return g
 }
 
-// SyncStage is the progress of a move of a COLO secondary. The pair is unprotected only in StageStandalone
+// SyncStage is the progress of an order that makes a secondary. A COLO pair is unprotected only in StageStandalone
 // and StageSeeding.
 type SyncStage uint8
 
-// The stages of a COLO move, in this order.
+// The stages, in this order. A mirror has neither StageStandalone nor StageSeeding.
 const (
 	StageIdle       SyncStage = iota
 	StageBuilding             // the new secondary is created and started
@@ -282,5 +284,5 @@ func (s SyncStage) MarshalText() ([]byte, error) { return []byte(s.String()), ni
 
 // UnmarshalText accepts the names of the stages.
 func (s *SyncStage) UnmarshalText(b []byte) error {
-	return enum.Parse(syncStageNames, "stage of a COLO move", b, s)
+	return enum.Parse(syncStageNames, "stage of a sync", b, s)
 }

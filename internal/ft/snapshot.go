@@ -184,8 +184,8 @@ type Pair struct {
 	// Unseen is why a pair without a visible secondary may still have one, such as a host that has not
 	// reported its guests. The pair's status is then unknown. Empty: it has none.
 	Unseen string `json:"unseen,omitempty"`
-	// Former is the host that may still have the old disks of a mirrored guest that has no copy now. If
-	// the new copy is made there, only the changes are copied.
+	// Former is the host that may still have the old disks of a mirrored guest that has no replica now. If
+	// the new replica is made there, only the changes are copied.
 	Former HostID `json:"former,omitempty"`
 	// Suspended is why the pair must not get a secondary now: an operator has suspended its mirroring.
 	Suspended string `json:"suspended,omitempty"`
@@ -204,7 +204,7 @@ func PairByName(pairs []Pair, name string) *Pair {
 func (p *Pair) GuestMiB() int64 { return p.Demand.MemoryMiB - p.CacheMiB }
 
 // MoveMiB returns how much a move of the secondary copies: the guest's memory, and storage that is not
-// shared. The copy of a mirrored guest has no memory.
+// shared. The replica of a mirrored guest has no memory.
 func (p *Pair) MoveMiB() int64 {
 	if p.Mechanism.Has(DiskReplica) {
 		return 1024 * p.CopyGiB

@@ -217,7 +217,7 @@ type PairLine struct {
 	// The reason for the status, in a sentence, or another problem; empty: none.
 	Reason string `json:"reason"`
 	Lost   Lost   `json:"lost,omitzero"` // which half is on a dead host; left out: none
-	// How well a COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
+	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
 	// used.
 	Protection *PairProtection `json:"protection,omitempty"`
 	// Promotes says that the host of a replicated pair's secondary has a program to promote it.
@@ -243,7 +243,7 @@ func (l *PairLine) Exposed() bool {
 		!slices.Contains([]Protection{ProtectionUnknown, ProtectionProtected, ProtectionMoving}, l.Protection.State)
 }
 
-// Why returns the reason for a pair's status. For a COLO pair it also says how it is protected, if that is not as it
+// Why returns the reason for a pair's status. For a mirrored or COLO pair it also says how it is protected, if that is not as it
 // should be.
 func (l *PairLine) Why() string {
 	x := l.Protection
@@ -263,7 +263,7 @@ func (l *PairLine) Why() string {
 	return text
 }
 
-// PairProtection is how well a COLO pair is protected, as reported by the primary's host.
+// PairProtection is how well a mirrored or COLO pair is protected, as reported by the primary's host.
 type PairProtection struct {
 	// `protected` and `moving`: either half may fail. In all other states, losing the primary may end the
 	// guest.
@@ -279,7 +279,7 @@ type PairProtection struct {
 	// When the pair has ended, its guest must be shut down and started. Until then libvirt does not know its
 	// disk: ftagent of commit 1b37d48 made the pair.
 	RestartAfter bool `json:"restart_after,omitempty"`
-	// All disks of the guest are on storage that both hosts see, so there is no copy of them.
+	// All disks of the guest are on storage that both hosts see, so none is replicated.
 	Shared bool `json:"shared,omitempty"`
 	// The CD and floppy drives, such as hdc, that would be empty on the replica's host, which lacks their media; left out: none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
@@ -312,13 +312,13 @@ const (
 	AlarmSilent     = "silent"     // a host is alive but has not reported
 	AlarmRule       = "rule"       // a placement rule names an unknown pair
 	AlarmVoters     = "voters"     // a voter cannot use its copy of the ledger
-	AlarmLeftover   = "left-over"  // a half of a former COLO pair was left behind
+	AlarmLeftover   = "left-over"  // a half of a mirrored or COLO pair was left behind
 	AlarmDisk       = "disk"       // the disk of an agent's data directory is full
 	AlarmKeptImage  = "kept-image" // the image of a removed replica was kept, because it has snapshots or was not mirrored
 	AlarmStuck      = "stuck"      // both hosts of a move are dead
 	AlarmCluster    = "cluster"    // a leader of another cluster was heard
 	AlarmVersion    = "version"    // a voter has an old agent, so that the ledger cannot use newer entries
-	AlarmFailover   = "failover"   // a COLO pair can be failed over, or is being failed over
+	AlarmFailover   = "failover"   // a pair can be failed over, or is being failed over
 	// AlarmLink reports a protected guest on a bridge or interface that has no link.
 	AlarmLink = "link"
 	// AlarmCertificate reports certificates that expire soon.

@@ -6,15 +6,14 @@ import "time"
 const SuspensionMax = 24 * time.Hour
 
 // Suspension says that the mirroring of a guest is suspended, such as for a backup. Until it is over, the
-// guest runs alone and gets no new copy.
+// guest runs standalone and gets no new replica.
 type Suspension struct {
-	// When it ends by itself, by the clock of the leader; empty: it is over, and the copy is brought up to
-	// date.
+	// When it ends by itself, by the clock of the leader; empty: it is over, and the replica is resynced.
 	Until time.Time `json:"until,omitzero"`
 	By    string    `json:"by,omitempty"` // user@host
 }
 
-// Over reports whether the guest may have a copy again. An end too far ahead was written by a wrong clock.
+// Over reports whether the guest may have a replica again. An end too far ahead was written by a wrong clock.
 func (s Suspension) Over(now time.Time) bool {
 	return !now.Before(s.Until) || s.Until.Sub(now) > SuspensionMax+time.Hour
 }

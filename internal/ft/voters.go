@@ -4,8 +4,8 @@ package ft
 // in fault tolerance.
 const VotersMax = 5
 
-// RaftServer is a place in raft's configuration: for a voter, or for a host that is still learning the
-// ledger before it votes. A reinstalled host has forgotten its votes, so it gets a new seat.
+// RaftServer is an entry of raft's configuration: a voter, or a host that is still catching up with the ledger before it votes. A
+// reinstalled host has forgotten its votes, so it gets a new ID.
 type RaftServer struct {
 	ID    string
 	Host  HostID

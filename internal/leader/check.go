@@ -56,7 +56,7 @@ func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 	case pair.Pinned:
 		return codePinned, fmt.Sprintf("pair %s is pinned", m.Pair)
 	case stateOf(v, pair.Primary.Host) != ft.StateAlive:
-		// Its secondary may be the only copy left, so leave it alone.
+		// Its secondary may be all that is left of the guest, so leave it alone.
 		return ft.RefusedPrimary, fmt.Sprintf("%s, where the primary of %s runs, is %v", pair.Primary.Host, m.Pair, stateOf(v, pair.Primary.Host))
 	case m.Kind == ft.KindUnprotect:
 		return "", ""

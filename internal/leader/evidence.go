@@ -85,7 +85,7 @@ func (j *evidence) bound() bool {
 	return j.record.Bound == j.secondary.generation() && j.record.Host == j.primaryHost && j.record.Bound > 0
 }
 
-// lost reports whether the primary's host is lost. Then only time can tell that its guest is halted.
+// lost reports whether the primary's host is lost. Then only time can tell that its guest is paused.
 func (j *evidence) lost() bool {
 	hv := j.v.Host(j.primaryHost)
 	return hv == nil || hv.State != ft.StateAlive

@@ -18,8 +18,8 @@ func webWorld(t *testing.T, mode FailoverMode) *world {
 	t.Helper()
 	w := newWorld(t)
 	w.with.Failover.Mode = mode
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"))
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
 	w.want()
 	return w
 }
@@ -27,7 +27,7 @@ func webWorld(t *testing.T, mode FailoverMode) *world {
 // dies makes a host die, as seen by the membership and by the other half.
 func (w *world) dies(h ft.HostID) {
 	w.hosts[h].state, w.hosts[h].silent = ft.StateDead, true
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
 }
 
 // bind binds the primary of web to its secondary.
@@ -52,7 +52,7 @@ func TestFailoverOfALostHost(t *testing.T) {
 	w.want()
 	w.after(resendAfter)
 	w.want("promote web at host-b") // without an answer, the outcome is unknown
-	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
+	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
 	w.want("failover-result web host-e -> host-b done")
 	if record := w.ledger.ServeRecord("web"); record.Host != "host-b" || !record.Stale("host-e", 3) {
 		t.Errorf("record %+v: want host-b to serve, and the half on host-e stale", record)
@@ -71,7 +71,7 @@ func TestFailoverOfABoundPrimary(t *testing.T) {
 
 	w = webWorld(t, FailoverConfirm) // a secondary left over from an earlier move does not prevent it
 	w.bind(3)
-	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
+	w.putHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 	w.dies("host-e")
 	w.step()
 	v := w.view()
@@ -104,17 +104,17 @@ func TestNoFailover(t *testing.T) {
 		{"its host's agent has said goodbye", func(w *world) { w.dies("host-e"); w.hosts["host-e"].left = true }, "was stopped"},
 		{"the secondary makes checkpoints still", func(w *world) {
 			w.dies("host-e")
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
 		}, "its primary runs"},
-		{"the secondary is fenced", func(w *world) {
+		{"the secondary is outdated", func(w *world) {
 			w.dies("host-e")
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), fencedHalf)
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), outdatedHalf)
 		}, "is outdated"},
 		{"the secondary was never in COLO", func(w *world) {
 			w.dies("host-e")
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 		}, "still waits"},
-		{"the primary went on alone long ago", func(w *world) {
+		{"the primary continued standalone long ago", func(w *world) {
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 			w.dies("host-e")
 		}, "is outdated, because"},
@@ -128,7 +128,7 @@ func TestNoFailover(t *testing.T) {
 		{"the primary stands on a host that is alive", func(w *world) {
 			w.dies("host-e")
 			w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
-			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
+			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
 		}, "will ask to continue"},
 	}
 	for i := range 2 * len(tests) {
@@ -228,7 +228,7 @@ func TestThePrimaryComesBackInTheLastMoment(t *testing.T) {
 	for _, a := range actions {
 		if a.Propose != nil && a.Propose.Kind == ledger.EntryFailover {
 			if err := w.ledger.Apply(w.term, *a.Propose); err == nil {
-				t.Fatal("a failover was committed over the word that the primary may serve")
+				t.Fatal("a failover was committed over the entry that the primary may serve")
 			}
 			return
 		}
@@ -260,7 +260,7 @@ func TestFailoverModes(t *testing.T) {
 func TestFailoverOfALostGuest(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
 	w.want()
 	w.after(9 * time.Second)
 	w.want()
@@ -269,13 +269,13 @@ func TestFailoverOfALostGuest(t *testing.T) {
 }
 
 // A mirrored guest that was shut off or deleted is not started elsewhere, unless an operator uses --force for a deleted one.
-// So must an operator if the copy was disconnected before the host died.
+// So must an operator if the replica was disconnected before the host died.
 func TestFailoverOfAMirror(t *testing.T) {
 	mirror := func(apart time.Duration) func(*ft.Guest) {
 		return func(g *ft.Guest) { g.Pair.Mechanism, g.Health.Apart = ft.MechanismMirror, apart }
 	}
 	copied := func(w *world, apart time.Duration) {
-		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(apart))
+		w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(apart))
 	}
 	off := func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }
 	for want, change := range map[string]func(w *world){
@@ -287,7 +287,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 			w.hosts["host-e"].drop(uuidOf("web"))
 			w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 		},
-		"the guest is shut off there:": func(w *world) { w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
+		"the guest is shut off there:": func(w *world) { w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off) },
 	} {
 		w := webWorld(t, FailoverAuto)
 		change(w)
@@ -309,24 +309,24 @@ func TestFailoverOfAMirror(t *testing.T) {
 	}
 	w = webWorld(t, FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
 	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Insist, "has everything that it wrote until the replica's process ended") {
-		t.Errorf("deleted, and its copy has stopped: %+v", Judge(w.now, w.state, &v, "web"))
+		t.Errorf("deleted, and its replica has stopped: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto)
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror(0), off)
 	w.want()
 	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there: use virsh start") {
-		t.Errorf("shut off, and its copy does not run: %+v", Judge(w.now, w.state, &v, "web"))
+		t.Errorf("shut off, and its replica does not run: %+v", Judge(w.now, w.state, &v, "web"))
 	}
-	// Its host was reset and is back, and the copy's host takes the old connection for a good one.
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionProtected, "secondary"), mirror(0))
+	// Its host was reset and is back, and the replica's host takes the old connection for a good one.
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionProtected, "secondary"), mirror(0))
 	if v := w.view(); !strings.Contains(Judge(w.now, w.state, &v, "web").Unsafe, "host-e is alive, and the guest is shut off there: use virsh start") {
-		t.Errorf("shut off, and its copy seems connected: %+v", Judge(w.now, w.state, &v, "web"))
+		t.Errorf("shut off, and its replica seems connected: %+v", Judge(w.now, w.state, &v, "web"))
 	}
 	w = webWorld(t, FailoverAuto) // shut down with its host, which does not come back
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0), off)
 	w.dies("host-e")
 	w.hosts["host-e"].left = true
 	copied(w, 5*time.Minute)
@@ -339,7 +339,7 @@ func TestFailoverOfAMirror(t *testing.T) {
 	for apart, want := range map[time.Duration]string{25 * time.Second: begins, 5 * time.Minute: "offer web host-e -> host-b intent"} {
 		w = webWorld(t, FailoverAuto)
 		watched(w)
-		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0))
+		w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror(0))
 		w.want()
 		w.dies("host-e")
 		copied(w, apart)
@@ -348,19 +348,19 @@ func TestFailoverOfAMirror(t *testing.T) {
 	}
 }
 
-// After a failover in the middle of a move, the host of the copy that was being made comes back. That copy has the higher number, but lacks
+// After a failover in the middle of a move, the host of the replica that was being made comes back. That replica has the higher number, but lacks
 // everything since then.
-func TestTheCopyThatWasWrittenLastTakesOver(t *testing.T) {
+func TestTheReplicaThatWasWrittenLastTakesOver(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	watched(w)
 	apart := func(d time.Duration) func(*ft.Guest) {
 		return func(g *ft.Guest) { g.Pair.Mechanism, g.Health.Apart = ft.MechanismMirror, d }
 	}
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), apart(0))
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), apart(0))
 	w.want()
 	w.dies("host-e")
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), apart(20*time.Second))
-	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-f"), is(ft.ProtectionDegraded, "secondary"), apart(time.Hour))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), apart(20*time.Second))
+	w.putHalf("host-c", ft.RoleSecondary, 4, withPeer("host-f"), is(ft.ProtectionDegraded, "secondary"), apart(time.Hour))
 	w.after(20 * time.Second)
 	w.want(begins)
 }
@@ -369,7 +369,7 @@ func TestTheCopyThatWasWrittenLastTakesOver(t *testing.T) {
 // secondary. What the guest did since then would be lost, so a person must decide.
 func TestFailoverInTheMiddleOfAMove(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
-	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
+	w.putHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionSeeding, "none"), incoming)
 	w.dies("host-e")
 	w.after(20 * time.Second)
 	w.want("offer web host-e -> host-b intent")
@@ -379,7 +379,7 @@ func TestFailoverInTheMiddleOfAMove(t *testing.T) {
 	// Once the new secondary is in COLO, it takes over.
 	w = webWorld(t, FailoverAuto)
 	w.dies("host-e")
-	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+	w.putHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
 	w.after(20 * time.Second)
 	w.want("failover web host-e -> host-c intent")
 }
@@ -395,20 +395,20 @@ func TestFailoverUnderANewLeader(t *testing.T) {
 	w.want("promote web at host-b")
 }
 
-// A guest could not move to its copy, and stayed. When its host dies later, it is started from the copy all the same.
+// A guest could not move to its replica, and stayed. When its host dies later, it is started from the replica all the same.
 func TestFailoverAfterARefusedSwitch(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	watched(w)
 	mirror := func(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror)
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), mirror)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirror)
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Term: w.term, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
 	}})
 	w.refuses("web", "its memory cannot be sent")
 	w.want("failover-result web host-e -> host-b failed")
 	w.dies("host-e")
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror)
 	w.after(20 * time.Second)
 	w.want(begins)
 	w.want("promote web at host-b")
@@ -436,11 +436,11 @@ func TestFailoverThatFails(t *testing.T) {
 			w.state.Replies = w.state.Replies.Failed(w.requestOf("web"), errors.New("no network"))
 		}
 		off := func(g *ft.Guest) { g.State = ft.GuestShutOff }
-		w.coloHalf("host-b", ft.RolePrimary, 3, off)
+		w.putHalf("host-b", ft.RolePrimary, 3, off)
 		w.after(time.Hour)
 		w.want("promote web at host-b") // nothing else could serve
 		w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
-		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
+		w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)
 		w.want()
 		half := ft.LeaseHolder{Pair: "web", Host: "host-b"}
 		if !w.state.Abandons(w.ledger.ServeRecord("web"), half) {
@@ -448,9 +448,9 @@ func TestFailoverThatFails(t *testing.T) {
 		}
 		w.after(14 * time.Second) // host-b may have had a permission for 10 s
 		w.want()
-		w.coloHalf("host-b", ft.RolePrimary, 3, pausedGuest) // it has started after all
+		w.putHalf("host-b", ft.RolePrimary, 3, pausedGuest) // it has started after all
 		w.want("promote web at host-b")
-		w.coloHalf("host-b", ft.RolePrimary, 3, off)
+		w.putHalf("host-b", ft.RolePrimary, 3, off)
 		w.want()
 		w.after(14 * time.Second)
 		w.want()
@@ -470,7 +470,7 @@ func TestFailoverThatFails(t *testing.T) {
 		w.after(19 * time.Second)
 		w.step()
 		if record := w.ledger.ServeRecord("web"); !record.Failing() {
-			t.Fatal("closed before the promoted half must have halted itself")
+			t.Fatal("closed before the promoted half must have paused itself")
 		}
 		w.after(time.Second)
 		w.want("failover-result web host-e -> host-b failed")
@@ -501,7 +501,7 @@ func TestFailoverThatFails(t *testing.T) {
 	})
 }
 
-// In a drill, the primary is halted first. The secondary is only promoted once the primary is paused.
+// In a drill, the primary is paused first. The secondary is only promoted once the primary is paused.
 func TestPlannedFailover(t *testing.T) {
 	begin := func(w *world) {
 		w.commit(ledger.Entry{Kind: ledger.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
@@ -510,21 +510,21 @@ func TestPlannedFailover(t *testing.T) {
 	}
 	w := webWorld(t, FailoverConfirm)
 	begin(w)
-	w.want("halt web at host-e")
+	w.want("pause web at host-e")
 	w.want()
 	w.after(pauseAgain)
-	w.want("halt web at host-e")
+	w.want("pause web at host-e")
 	// It is still in COLO: the next checkpoint would resume it.
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State = ft.GuestPaused })
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State = ft.GuestPaused })
 	w.want()
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) { g.State = ft.GuestPaused })
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) { g.State = ft.GuestPaused })
 	w.want("promote web at host-b")
-	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
+	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
 	w.want("failover-result web host-e -> host-b done")
 
 	w = webWorld(t, FailoverConfirm)
 	begin(w)
-	w.want("halt web at host-e")
+	w.want("pause web at host-e")
 	w.after(pauseWithin)
 	w.want("failover-result web host-e -> host-b failed")
 	if record := w.ledger.ServeRecord("web"); record.Generation != 0 {
@@ -537,7 +537,7 @@ func TestPlannedFailover(t *testing.T) {
 func TestReprotection(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateDead, true
-	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
+	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
 	w.since = w.now
 	w.want() // the set of hosts has just changed
 	w.after(2 * time.Second)
@@ -558,12 +558,12 @@ func TestReprotection(t *testing.T) {
 	for name, become := range map[string]func(*world){
 		"manual":               func(w *world) { w.with.Failover.Mode = FailoverConfirm },
 		"paused":               func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) },
-		"never had one":        func(w *world) { w.coloHalf("host-b", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none")) },
+		"never had one":        func(w *world) { w.putHalf("host-b", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none")) },
 		"its host is not back": func(w *world) { w.hosts["host-b"].state = ft.StateDead },
 	} {
 		w := webWorld(t, FailoverAuto)
 		w.hosts["host-e"].drop(uuidOf("web"))
-		w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
+		w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
 		become(w)
 		w.after(time.Minute)
 		for _, s := range w.step() {
@@ -580,7 +580,7 @@ func TestReprotectionWhereTheDisksAre(t *testing.T) {
 	for _, former := range []ft.HostID{"host-c", "host-d", "host-e", "host-f"} {
 		w := webWorld(t, FailoverAuto)
 		w.hosts["host-e"].drop(uuidOf("web"))
-		w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
+		w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 			g.Pair.Mechanism = ft.MechanismMirror
 			g.Pair.Replication.State, g.Pair.Replication.Peer.Host = ft.ProtectionUnprotected, former
 		})
@@ -601,10 +601,10 @@ func TestAPausedPrimaryKeepsWaiting(t *testing.T) {
 	guest := func(st ft.GuestState, role ft.Role) []ft.Guest {
 		return []ft.Guest{{UUID: "u", State: st, Pair: &ft.PairMark{Name: "web", Role: role}}}
 	}
-	view := func(old ft.GuestState, heir ft.HostState) ft.View {
+	view := func(old ft.GuestState, target ft.HostState) ft.View {
 		return ft.View{Hosts: []ft.HostView{
 			{Host: "host-a", Known: true, Fresh: true, Guests: guest(old, ft.RolePrimary)},
-			{Host: "host-b", Known: true, Fresh: true, State: heir, Guests: guest(ft.GuestRunning, ft.RolePrimary)},
+			{Host: "host-b", Known: true, Fresh: true, State: target, Guests: guest(ft.GuestRunning, ft.RolePrimary)},
 		}}
 	}
 	over := ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}

@@ -8,7 +8,7 @@ import (
 )
 
 // pausedAfter returns how long a host must have been silent before another half of its guests may serve,
-// even if an operator insists. By then, its agent has halted the guests if it is alive. If the host has
+// even if an operator insists. By then, its agent has paused the guests if it is alive. If the host has
 // reported an armed watchdog, that has reset the host in case the agent could not. A host that this leader
 // has never heard may have one, whether or not the leader itself has, even if no other host has heard of it.
 func (s State) pausedAfter(v *ft.View, h ft.HostID) time.Duration {
@@ -19,7 +19,7 @@ func (s State) pausedAfter(v *ft.View, h ft.HostID) time.Duration {
 	return max(s.Settings.Failover.fenceAfter(), reset) + ft.FenceMargin
 }
 
-// lostAfter is haltedAfter if nobody insists.
+// lostAfter is pausedAfter if nobody insists.
 func (s State) lostAfter(v *ft.View, h ft.HostID) time.Duration {
 	return max(s.Settings.Failover.promoteAfter(), s.pausedAfter(v, h))
 }
@@ -51,11 +51,11 @@ func (s Settings) NeedsOperator(hv *ft.HostView) bool {
 
 // tooEarly returns why a lost host has not been silent for long enough, and how long that still applies.
 func (j *evidence) tooEarly() (unsafe, insist string, wait time.Duration) {
-	silence, halted, lost := j.silence(), j.s.pausedAfter(j.v, j.primaryHost), j.s.lostAfter(j.v, j.primaryHost)
+	silence, paused, lost := j.silence(), j.s.pausedAfter(j.v, j.primaryHost), j.s.lostAfter(j.v, j.primaryHost)
 	heard := fmt.Sprintf("%s was last heard %v ago", j.primaryHost, silence.Round(time.Second))
 	switch {
-	case silence < halted:
-		left := (halted - silence + time.Second - 1).Truncate(time.Second)
+	case silence < paused:
+		left := (paused - silence + time.Second - 1).Truncate(time.Second)
 		return fmt.Sprintf("%s, and the guest may still run there: try again in %v", heard, left), "", 0
 	case silence < lost:
 		return "", fmt.Sprintf("%s, less than failover.promote_after (%v)", heard, lost), lost - silence

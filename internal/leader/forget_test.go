@@ -108,8 +108,8 @@ func TestForgottenCOLOHostStays(t *testing.T) {
 	}
 }
 
-// An agent that was stopped is forgotten after a day, and its guests still run. If the connection of their copies then
-// breaks, no leader starts the copies by itself. An operator who forgets the host says that it is gone.
+// An agent that was stopped is forgotten after a day, and its guests still run. If the connection of their replicas then
+// breaks, no leader starts the replicas by itself. An operator who forgets the host says that it is gone.
 func TestAHostThatNobodyKnowsIsNotDead(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	w.hosts["host-e"].state, w.hosts["host-e"].left = ft.StateDead, true

@@ -54,7 +54,7 @@ func (d *decision) checkGroup(m ft.Move) (busy bool, why string) {
 	return false, ""
 }
 
-// MemberOnTheWay returns another member of a guest's group that is being migrated, or trades places with its copy, and so may
+// MemberOnTheWay returns another member of a guest's group that is being migrated, or is in a switchover, and so may
 // pause for a moment; "": none, or the guest is in no group. run and trades are the ledger's; run may be nil.
 func MemberOnTheWay(s *ft.Snapshot, run *ft.Run, trades []ft.ServeRecord, uuid string) string {
 	group := s.GroupOf(uuid)
@@ -71,7 +71,7 @@ func MemberOnTheWay(s *ft.Snapshot, run *ft.Run, trades []ft.ServeRecord, uuid s
 	return ""
 }
 
-// migrates reports whether a plan is moving a member now. The copy of a mirrored guest has the guest's name, but another host.
+// migrates reports whether a plan is moving a member now. The replica of a mirrored guest has the guest's name, but another host.
 func migrates(run *ft.Run, g *ft.GroupMember) bool {
 	for i, m := range run.Plan.Moves {
 		if run.Moves[i].Phase == ft.MoveIntent && m.Domain == g.Domain && (m.From == g.Host || m.To == g.Host) {

@@ -40,7 +40,7 @@ func TestOneOfAGroupMovesAtATime(t *testing.T) {
 	}
 }
 
-// A switch of a member counts, too. Moves of copies do not: their guests go on.
+// A switch of a member counts, too. Moves of replicas do not: their guests go on.
 func TestAMemberThatTradesPlacesIsOnTheWay(t *testing.T) {
 	at := func(name, pair string, h ft.HostID) ft.GroupMember {
 		return ft.GroupMember{Half: ft.Half{Domain: name, UUID: "u-" + name, Host: h}, Pair: pair}
@@ -60,7 +60,7 @@ func TestAMemberThatTradesPlacesIsOnTheWay(t *testing.T) {
 		{"another one trades places", ledger.Ledger{Records: trades}, "pg-3", "pg-2"},
 		{"the guest itself does", ledger.Ledger{Records: trades}, "pg-2", ""},
 		{"another one migrates", ledger.Ledger{Run: run(ft.Move{Domain: "pg-1", From: "host-a", To: "host-d"})}, "pg-3", "pg-1"},
-		{"the copy of another one moves", ledger.Ledger{Run: run(ft.Move{Domain: "pg-2", From: "host-e", To: "host-d"})}, "pg-3", ""},
+		{"the replica of another one moves", ledger.Ledger{Run: run(ft.Move{Domain: "pg-2", From: "host-e", To: "host-d"})}, "pg-3", ""},
 		{"a guest in no group", ledger.Ledger{Records: trades}, "web", ""},
 	} {
 		if got := MemberOnTheWay(s, tt.ledger.Run, tt.ledger.Records, "u-"+tt.guest); got != tt.want {

@@ -10,10 +10,10 @@ import (
 	"ftagent/internal/ft"
 )
 
-// groupsOf builds the groups from the marks that the hosts report. If the marks of a group differ, the
-// newest counts: a member has an old mark if its host was away while the group was changed.
+// groupsOf builds the groups from the metadata that the hosts report. If those of a group differ, the
+// newest counts: a member has old metadata if its host was away while the group was changed.
 func groupsOf(hosts []ft.HostView) ([]ft.Group, []ft.Alarm) {
-	marks := map[string]*ft.GroupMark{}
+	newest := map[string]*ft.GroupMark{}
 	var alarms []ft.Alarm
 	for i := range hosts {
 		for j := range hosts[i].Guests {
@@ -21,16 +21,16 @@ func groupsOf(hosts []ft.HostView) ([]ft.Group, []ft.Alarm) {
 			if g.GroupError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: hosts[i].Host, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, hosts[i].Host, g.GroupError)})
 			}
-			if m := g.Group; m != nil && (marks[m.Name] == nil || m.Version > marks[m.Name].Version) {
-				marks[m.Name] = m
+			if m := g.Group; m != nil && (newest[m.Name] == nil || m.Version > newest[m.Name].Version) {
+				newest[m.Name] = m
 			}
 		}
 	}
-	seen := seenMembers(hosts, marks)
+	seen := seenMembers(hosts, newest)
 	var out []ft.Group
-	for _, name := range slices.Sorted(maps.Keys(marks)) {
-		g := ft.Group{Name: name, Keep: marks[name].Keep, SeparateBy: marks[name].SeparateBy}
-		for _, guest := range marks[name].Members {
+	for _, name := range slices.Sorted(maps.Keys(newest)) {
+		g := ft.Group{Name: name, Keep: newest[name].Keep, SeparateBy: newest[name].SeparateBy}
+		for _, guest := range newest[name].Members {
 			m := ft.GroupMember{Half: ft.Half{Domain: guest.Name, UUID: guest.UUID}}
 			if is := seen[guest.UUID]; is.rank > 0 {
 				m = is.GroupMember
@@ -54,10 +54,10 @@ type seenMember struct {
 
 // seenMembers returns, by UUID, the members with the hosts where they are running or, if they are not
 // running, were last seen. It goes through the guests of the cluster once, and not at all without groups.
-func seenMembers(hosts []ft.HostView, marks map[string]*ft.GroupMark) map[string]seenMember {
+func seenMembers(hosts []ft.HostView, newest map[string]*ft.GroupMark) map[string]seenMember {
 	seen := map[string]seenMember{}
-	for _, mark := range marks {
-		for _, m := range mark.Members {
+	for _, group := range newest {
+		for _, m := range group.Members {
 			seen[m.UUID] = seenMember{}
 		}
 	}
@@ -68,7 +68,7 @@ func seenMembers(hosts []ft.HostView, marks map[string]*ft.GroupMark) map[string
 		for j := range hosts[i].Guests {
 			g := &hosts[i].Guests[j]
 			best, member := seen[g.UUID]
-			if !member || g.State == ft.GuestIncoming || isCopy(g) {
+			if !member || g.State == ft.GuestIncoming || isSecondary(g) {
 				continue
 			}
 			// The last report of a host that is not alive may be out of date: its guest may have gone elsewhere
@@ -93,8 +93,8 @@ func seenMembers(hosts []ft.HostView, marks map[string]*ft.GroupMark) map[string
 	return seen
 }
 
-// isCopy reports whether a guest is the secondary of a mirrored or COLO pair.
-func isCopy(g *ft.Guest) bool {
+// isSecondary reports whether a guest is the secondary of a mirrored or COLO pair.
+func isSecondary(g *ft.Guest) bool {
 	return g.Pair != nil && g.Pair.Mechanism.OneGuest() && g.Pair.Role == ft.RoleSecondary
 }
 

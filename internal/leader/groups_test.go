@@ -39,10 +39,10 @@ func TestGroupsOf(t *testing.T) {
 		hosts []ft.HostView
 		want  []ft.GroupMember
 	}{
-		{"one has the mark, and an agent that knows none", []ft.HostView{
+		{"one has the metadata, and an agent that knows none", []ft.HostView{
 			{Host: "a", Guests: []ft.Guest{runs("pg-1", now)}}, {Host: "b", Guests: []ft.Guest{runs("pg-2", nil)}},
 		}, []ft.GroupMember{member("pg-1", "a", ""), member("pg-2", "b", ""), member("pg-3", "", "")}},
-		{"an old mark", []ft.HostView{
+		{"old metadata", []ft.HostView{
 			{Host: "a", Guests: []ft.Guest{runs("pg-9", dbMark(1, "pg-1", "pg-8", "pg-9")), runs("pg-1", now)}},
 			{Host: "b", Guests: []ft.Guest{runs("pg-2", now), as(runs("pg-3", now), ft.GuestShutOff)}},
 		}, []ft.GroupMember{member("pg-1", "a", ""), member("pg-2", "b", ""), member("pg-3", "b", "shut-off")}},
@@ -51,7 +51,7 @@ func TestGroupsOf(t *testing.T) {
 			{Host: "b", Guests: []ft.Guest{runs("pg-1", now)}},
 			{Host: "c", State: ft.StateDead, Guests: []ft.Guest{runs("pg-2", now), runs("pg-3", now)}},
 		}, []ft.GroupMember{member("pg-1", "b", ""), member("pg-2", "a", ""), member("pg-3", "c", "")}},
-		{"mirrored: the copy is not a member", []ft.HostView{
+		{"mirrored: the replica is not a member", []ft.HostView{
 			{Host: "a", Guests: []ft.Guest{in(runs("pg-1", now), "pg-1", ft.RoleSecondary, ft.MechanismMirror), runs("pg-2", now)}},
 			{Host: "b", Guests: []ft.Guest{in(runs("pg-1", now), "pg-1", ft.RolePrimary, ft.MechanismMirror), runs("pg-3", now)}},
 		}, []ft.GroupMember{func() ft.GroupMember { m := member("pg-1", "b", ""); m.Pair = "pg-1"; return m }(), member("pg-2", "a", ""), member("pg-3", "b", "")}},
@@ -63,6 +63,6 @@ func TestGroupsOf(t *testing.T) {
 	}
 	bad := []ft.HostView{{Host: "a", Guests: []ft.Guest{{Name: "pg-1", GroupError: "metadata: group: no"}}}}
 	if got, alarms := groupsOf(bad); len(got) != 0 || len(alarms) != 1 || alarms[0].Code != ft.AlarmMetadata || alarms[0].Text != "guest pg-1 on a: metadata: group: no" {
-		t.Errorf("a malformed mark: got %v, %v", got, alarms)
+		t.Errorf("malformed metadata: got %v, %v", got, alarms)
 	}
 }

@@ -81,17 +81,17 @@ func halvesOf(v *ft.View, pair string) (all []reportedHalf) {
 
 // halves is halvesOf with an index, for use on many pairs: it goes through the guests only once.
 func (d *decision) halves(pair string) []reportedHalf {
-	if d.halvesByPair == nil {
-		d.halvesByPair = map[string][]reportedHalf{}
+	if d.halvesOf == nil {
+		d.halvesOf = map[string][]reportedHalf{}
 		for i := range d.view.Hosts {
 			for _, g := range d.view.Hosts[i].Guests {
 				if ofOneGuest(g) {
-					d.halvesByPair[g.Pair.Name] = append(d.halvesByPair[g.Pair.Name], reportedHalf{&d.view.Hosts[i], g})
+					d.halvesOf[g.Pair.Name] = append(d.halvesOf[g.Pair.Name], reportedHalf{&d.view.Hosts[i], g})
 				}
 			}
 		}
 	}
-	return d.halvesByPair[pair]
+	return d.halvesOf[pair]
 }
 
 // evidence returns what is known about a pair in this Step.

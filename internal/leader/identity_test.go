@@ -13,9 +13,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-func mirrored(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
-func noMark(g *ft.Guest)   { g.Pair, g.Health = nil, nil }
-func stopped(g *ft.Guest)  { g.State, g.Health = ft.GuestShutOff, nil }
+func mirrored(g *ft.Guest)   { g.Pair.Mechanism = ft.MechanismMirror }
+func noMetadata(g *ft.Guest) { g.Pair, g.Health = nil, nil }
+func stopped(g *ft.Guest)    { g.State, g.Health = ft.GuestShutOff, nil }
 
 // mirrorWorld returns a world in which the mirrored guest web serves on host-e, which has a watchdog, and has its replica on
 // host-b.
@@ -26,7 +26,7 @@ func mirrorWorld(t *testing.T, mode FailoverMode, set ...func(*ft.Guest)) *world
 	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
 	watched(w)
 	w.primary(set...)
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored)
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
 	w.want()
 	return w
@@ -34,12 +34,12 @@ func mirrorWorld(t *testing.T, mode FailoverMode, set ...func(*ft.Guest)) *world
 
 // primary sets what host-e reports of web.
 func (w *world) primary(set ...func(*ft.Guest)) {
-	w.coloHalf("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), mirrored}, set...)...)
+	w.putHalf("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), mirrored}, set...)...)
 }
 
 // replica makes host-b report that its replica of web has lost the guest.
 func (w *world) replica(set ...func(*ft.Guest)) {
-	w.coloHalf("host-b", ft.RoleSecondary, 3, append([]func(*ft.Guest){withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary")}, set...)...)
+	w.putHalf("host-b", ft.RoleSecondary, 3, append([]func(*ft.Guest){withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary")}, set...)...)
 }
 
 // loses makes host-e die, and the leader wait long enough.
@@ -67,15 +67,15 @@ func wantText(t *testing.T, what, got, want string) {
 
 func TestNothingStartsAGuestThatALivingHostRuns(t *testing.T) {
 	for name, set := range map[string][]func(*ft.Guest){
-		"without metadata":            {noMark},
-		"paused, without metadata":    {noMark, pausedGuest},
+		"without metadata":            {noMetadata},
+		"paused, without metadata":    {noMetadata, pausedGuest},
 		"in another pair":             {func(g *ft.Guest) { g.Pair = &ft.PairMark{Name: "other", Role: ft.RolePrimary} }},
-		"from an old primary's disks": {mirrored, fencedHalf, func(g *ft.Guest) { g.Health.Runs = true }},
+		"from an old primary's disks": {mirrored, outdatedHalf, func(g *ft.Guest) { g.Health.Runs = true }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := mirrorWorld(t, FailoverAuto)
 			w.with.Failover.HasFence = func(ft.HostID) bool { return true }
-			w.coloHalf("host-c", ft.RoleSecondary, 1, set...)
+			w.putHalf("host-c", ft.RoleSecondary, 1, set...)
 			w.replica()
 			w.loses()
 			w.want()
@@ -94,7 +94,7 @@ func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
 	w.loses()
 	w.want(begins)
 	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
-	w.primary(noMark)
+	w.primary(noMetadata)
 	w.want()
 	v, ask := w.view(), wire.LeaseRequest{Down: true, Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
 	if may, ok := Superseded(w.ledger.ServeRecord("web"), ask, &v); ok {
@@ -105,9 +105,9 @@ func TestAFailoverStopsForAGuestThatRuns(t *testing.T) {
 	wantText(t, "the reason", w.detail, "the guest runs on host-e")
 }
 
-func TestAGuestThatRunsTwiceIsAnAlarm(t *testing.T) {
+func TestSplitBrainIsAnAlarm(t *testing.T) {
 	plain := func(w *world, at ft.HostID, set ...func(*ft.Guest)) {
-		w.namedHalf("solo", at, ft.RolePrimary, 0, append(set, noMark)...)
+		w.namedHalf("solo", at, ft.RolePrimary, 0, append(set, noMetadata)...)
 	}
 	for _, tt := range []struct {
 		name   string
@@ -116,9 +116,9 @@ func TestAGuestThatRunsTwiceIsAnAlarm(t *testing.T) {
 	}{
 		{"a guest and its replica", func(*world) {}, ""},
 		{"in no pair", func(w *world) { plain(w, "host-a"); plain(w, "host-c") }, "solo (uuid-solo) runs on host-a and host-c at once"},
-		{"one of them in a pair", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 0, noMark) }, "runs on host-c and host-e"},
+		{"one of them in a pair", func(w *world) { w.putHalf("host-c", ft.RolePrimary, 0, noMetadata) }, "runs on host-c and host-e"},
 		{"a replica that runs", func(w *world) { w.replica(func(g *ft.Guest) { g.Health.Runs = true }) }, "runs on host-b and host-e"},
-		{"two primaries, for which the view has an alarm", func(w *world) { w.coloHalf("host-c", ft.RolePrimary, 3, mirrored) }, ""},
+		{"two primaries, for which the view has an alarm", func(w *world) { w.putHalf("host-c", ft.RolePrimary, 3, mirrored) }, ""},
 		{"a live migration", func(w *world) { plain(w, "host-a"); plain(w, "host-c", incoming) }, ""},
 		{"its source has not reported the end", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-a"].silent = true }, ""},
 		{"one host is dead", func(w *world) { plain(w, "host-a"); plain(w, "host-c"); w.hosts["host-c"].state = ft.StateDead }, ""},
@@ -140,9 +140,9 @@ func TestLostMetadataAreRestored(t *testing.T) {
 	alone := is(ft.ProtectionUnprotected, "none")
 	settings := func(g *ft.Guest) { g.Pair.Separation, g.Pair.Replication.Autostart = ft.LevelRack, true }
 	for name, become := range map[string]func(*world){
-		"none":                             func(w *world) { w.primary(noMark) },
-		"none, under a new leader":         func(w *world) { w.primary(noMark); w.term, w.state = 4, State{} },
-		"none, and the ledger has no note": func(w *world) { w.primary(noMark); w.ledger.Records[0].Guest = ft.GuestNote{} },
+		"none":                             func(w *world) { w.primary(noMetadata) },
+		"none, under a new leader":         func(w *world) { w.primary(noMetadata); w.term, w.state = 4, State{} },
+		"none, and the ledger has no note": func(w *world) { w.primary(noMetadata); w.ledger.Records[0].Guest = ft.GuestNote{} },
 		"those of an older snapshot":       func(w *world) { w.primary(alone, func(g *ft.Guest) { g.Pair.Replication.Generation = 1 }) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -150,13 +150,13 @@ func TestLostMetadataAreRestored(t *testing.T) {
 			w.replica(settings)
 			become(w)
 			w.want("alone")
-			w.want("mark web at host-e")
+			w.want("restore web at host-e")
 			w.after(resendAfter)
-			w.want("mark web at host-e")
+			w.want("restore web at host-e")
 			want := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Separation: ft.LevelRack, Replication: &ft.Replication{
 				Generation: 3, State: ft.ProtectionUnprotected, Autostart: true, Peer: ft.Peer{Host: "host-b"},
 			}}
-			if diff := cmp.Diff(want, w.marks[0]); diff != "" || len(w.state.Offers) > 0 {
+			if diff := cmp.Diff(want, w.restored[0]); diff != "" || len(w.state.Offers) > 0 {
 				t.Errorf("offers %+v, mark (-want +got):\n%s", w.state.Offers, diff)
 			}
 			w.primary(alone, func(g *ft.Guest) { g.Pair = &want })
@@ -168,14 +168,14 @@ func TestLostMetadataAreRestored(t *testing.T) {
 	t.Run("the replica is gone, too", func(t *testing.T) {
 		w := mirrorWorld(t, FailoverConfirm)
 		w.hosts["host-b"].drop(uuidOf("web"))
-		w.primary(noMark, stopped)
+		w.primary(noMetadata, stopped)
 		w.want("alone")
-		w.want("mark web at host-e")
+		w.want("restore web at host-e")
 	})
 	t.Run("its host dies at once", func(t *testing.T) {
 		w := mirrorWorld(t, FailoverAuto)
 		w.replica()
-		w.primary(noMark)
+		w.primary(noMetadata)
 		w.loses()
 		w.want()
 		wantText(t, "Unsafe", w.verdict().Unsafe, "host-b")
@@ -198,13 +198,13 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 		end(w)
 		w.step() // the report still has the metadata
 		w.replica()
-		w.primary(noMark)
+		w.primary(noMetadata)
 		for range 4 {
 			w.after(time.Minute)
 			w.step()
 		}
-		if len(w.marks) > 0 || slices.ContainsFunc(w.pairs(), func(p ft.Pair) bool { return p.Name == "web" }) {
-			t.Errorf("%s: marks %+v, pairs %+v", name, w.marks, w.pairs())
+		if len(w.restored) > 0 || slices.ContainsFunc(w.pairs(), func(p ft.Pair) bool { return p.Name == "web" }) {
+			t.Errorf("%s: marks %+v, pairs %+v", name, w.restored, w.pairs())
 		}
 	}
 }
@@ -213,7 +213,7 @@ func TestAGuestWhoseProtectionWasEndedStaysOrdinary(t *testing.T) {
 func TestALivingHostIsNotCalledLost(t *testing.T) {
 	w := webWorld(t, FailoverConfirm)
 	w.hosts["host-e"].drop(uuidOf("web"))
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
 	w.step()
 	w.after(goneFor)
 	if w.step(); len(w.state.Offers) != 1 || !w.state.Offers[0].Ended {
@@ -227,7 +227,7 @@ func TestANewPairOfAnOldGuestIsLeftToItsOperator(t *testing.T) {
 	w.hosts["host-b"].drop(uuidOf("web"))
 	w.alone(3)
 	w.commit(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: "web", UUID: uuidOf("web"), Note: ft.GuestNote{Began: 3}}}})
-	w.primary(runsAlone)
+	w.primary(runsStandalone)
 	w.want()
 	w.after(time.Hour)
 	w.want()

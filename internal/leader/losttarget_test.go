@@ -11,12 +11,12 @@ import (
 
 // host-b was asked to start the mirrored guest web, and is lost before the leader hears that the guest runs there. The guest may
 // have written there, so its old host, which is back, does not continue without that.
-func TestAnHeirThatIsLostMayHaveWritten(t *testing.T) {
+func TestALostTargetMayHaveWritten(t *testing.T) {
 	const fails = "failover-result web host-e -> host-b failed"
 	half := func(role ft.Role, state ft.GuestState) func(*world) {
 		return func(w *world) {
 			w.hosts["host-b"].state, w.hosts["host-b"].silent = ft.StateAlive, false
-			w.coloHalf("host-b", role, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), func(g *ft.Guest) {
+			w.putHalf("host-b", role, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), func(g *ft.Guest) {
 				g.Pair.Mechanism, g.State = ft.MechanismMirror, state
 			})
 		}

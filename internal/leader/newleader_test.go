@@ -18,11 +18,11 @@ func beginDrill(t *testing.T) *world {
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Leader: "host-a", Stamped: ft.Stamped{At: w.now, By: "ann"}, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true,
 	}})
-	w.want("halt web at host-e")
+	w.want("pause web at host-e")
 	return w
 }
 
-func halted(g *ft.Guest) { is(ft.ProtectionUnprotected, "none")(g); g.State = ft.GuestPaused }
+func paused(g *ft.Guest) { is(ft.ProtectionUnprotected, "none")(g); g.State = ft.GuestPaused }
 
 // A leader has requested the promotion of a drill, and is lost with both halves. The next one does not know whether the
 // secondary has served, so only one half may continue: the first that comes back.
@@ -30,7 +30,7 @@ func TestDrillThatMayHaveServed(t *testing.T) {
 	for _, asked := range []bool{true, false} {
 		w := beginDrill(t)
 		if asked {
-			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), halted)
+			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), paused)
 			w.want("promote web at host-b")
 			w.term, w.state = 4, State{}
 		}
@@ -56,16 +56,16 @@ func TestDrillThatMayHaveServed(t *testing.T) {
 }
 
 // The secondary may be about to serve at the request of the leader before. So the drill does not end because the primary is
-// not seen to halt in time: the primary would continue beside it.
+// not seen to pause in time: the primary would continue beside it.
 func TestDrillHasNoTimeLimitUnderANewLeader(t *testing.T) {
 	w := beginDrill(t)
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), halted)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), paused)
 	w.want("promote web at host-b")
 	w.hosts["host-e"].mute = true // its libvirt does not answer
 	w.term, w.state = 4, State{}
 	w.want(begins)
 	w.after(pauseWithin)
-	w.want("halt web at host-e")
+	w.want("pause web at host-e")
 	w.hosts["host-e"].mute = false
 	w.want("promote web at host-b")
 }
@@ -73,7 +73,7 @@ func TestDrillHasNoTimeLimitUnderANewLeader(t *testing.T) {
 // The entry that ends a drill is not committed at the first attempt. That does not make the leader forget what it has requested.
 func TestDrillEndsTwice(t *testing.T) {
 	w := beginDrill(t)
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), halted)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), paused)
 	w.want("promote web at host-b")
 	w.hosts["host-b"].state, w.hosts["host-b"].silent = ft.StateDead, true
 	w.after(time.Minute)
@@ -104,9 +104,9 @@ func TestLeadershipThatWasLostForAMoment(t *testing.T) {
 	w.want(begins)
 }
 
-// The leader's own host is lost, with a mirrored guest. The next leader has never heard that host. It starts the copy if the
-// connection was closed since that leader began, or shortly before. Otherwise, the guest may have continued without the copy.
-func TestCopyOfAGuestOnTheLostLeader(t *testing.T) {
+// The leader's own host is lost, with a mirrored guest. The next leader has never heard that host. It starts the replica if the
+// connection was closed since that leader began, or shortly before. Otherwise, the guest may have continued without the replica.
+func TestReplicaOfAGuestOnTheLostLeader(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		before  time.Duration // from the end of the connection to the election
@@ -125,14 +125,14 @@ func TestCopyOfAGuestOnTheLostLeader(t *testing.T) {
 			watched(w)
 			w.dies("host-e")
 			w.hosts["host-e"].mute = true
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(tt.before))
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(tt.before))
 			if tt.unknown {
 				delete(w.hosts, "host-e")
 			}
 			w.term, w.state = 4, State{}
 			w.step()
 			w.after(20 * time.Second)
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(tt.before+20*time.Second))
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), mirror(tt.before+20*time.Second))
 			w.want(tt.want)
 			if tt.want != begins && !strings.Contains(w.state.Offers[0].Insist, "it is not known when host-e was last heard") {
 				t.Errorf("%+v", w.state.Offers[0])

@@ -55,8 +55,8 @@ func TestNoGuestIsOverlooked(t *testing.T) {
 func TestALeftOverReplicaIsNoOtherGuest(t *testing.T) {
 	for runs, want := range map[bool]int{false: 0, true: 1} {
 		w := mirrorWorld(t, FailoverAuto)
-		w.primary(runsAlone)
-		w.replica(fencedHalf, func(g *ft.Guest) { g.Health.Runs = runs })
+		w.primary(runsStandalone)
+		w.replica(outdatedHalf, func(g *ft.Guest) { g.Health.Runs = runs })
 		v := w.view()
 		s := fdmatrix.Status(v.Snapshot)
 		s.CountOthers(&v)

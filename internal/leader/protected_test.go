@@ -13,14 +13,14 @@ import (
 // colo starts a half of the COLO pair web on a host. Both halves have the same UUID and name.
 func (s *scene) colo(h ft.HostID, role ft.Role, generation int, set ...func(*ft.Guest)) *ft.Guest {
 	g := s.guest(h, "web", nil)
-	coloHalf(g, role, generation)
+	asHalf(g, role, generation)
 	for _, f := range set {
 		f(g)
 	}
 	return g
 }
 
-func coloHalf(g *ft.Guest, role ft.Role, generation int) {
+func asHalf(g *ft.Guest, role ft.Role, generation int) {
 	g.Pair = &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: generation, State: ft.ProtectionProtected}}
 	g.Health = &ft.ReplicationHealth{Mode: role.String(), Protection: ft.ProtectionProtected, For: time.Minute}
 }
@@ -33,9 +33,9 @@ func is(p ft.Protection, mode string) func(*ft.Guest) {
 	return func(g *ft.Guest) { g.Health.Protection, g.Health.Mode = p, mode }
 }
 
-func fencedHalf(g *ft.Guest)  { g.Pair.Replication.Outdated = true }
-func incoming(g *ft.Guest)    { g.State = ft.GuestIncoming }
-func pausedGuest(g *ft.Guest) { g.State, g.Health = ft.GuestPaused, nil }
+func outdatedHalf(g *ft.Guest) { g.Pair.Replication.Outdated = true }
+func incoming(g *ft.Guest)     { g.State = ft.GuestIncoming }
+func pausedGuest(g *ft.Guest)  { g.State, g.Health = ft.GuestPaused, nil }
 
 // The halves of a COLO pair have the same UUID on several hosts. Only one of these cases is a guest
 // that is really running twice.
@@ -51,7 +51,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		{"protected", func(s *scene) { primary(s); s.colo("host-b", ft.RoleSecondary, 3) }, []string{"web host-a host-b"}, ft.ProtectionProtected},
 		{"the secondary's host has not reported", func(s *scene) { primary(s); s.unheard("host-b") },
 			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported its guests to the leader", "web host-a host-b"}, ft.ProtectionProtected},
-		{"the primary runs alone, and its secondary does not know", func(s *scene) {
+		{"the primary runs standalone, and its secondary does not know", func(s *scene) {
 			is(ft.ProtectionUnprotected, "none")(primary(s))
 			s.colo("host-b", ft.RoleSecondary, 3)
 		}, []string{"left-over host-bweb: web on host-b is an old secondary of web (generation 3): it protects nothing, and is removed when a secondary is made there", "web host-a -"}, ft.ProtectionUnprotected},
@@ -67,9 +67,9 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			s.colo("host-c", ft.RoleSecondary, 4)
 			s.moving()
 		}, []string{"web host-a host-b"}, ft.ProtectionUnprotected},
-		{"the next one protects, the old one is fenced", func(s *scene) {
+		{"the next one protects, the old one is outdated", func(s *scene) {
 			s.colo("host-a", ft.RolePrimary, 4, withPeer("host-c"))
-			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf)
+			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf)
 			s.colo("host-c", ft.RoleSecondary, 4)
 			s.moving()
 		}, []string{"web host-a host-c"}, ft.ProtectionProtected},
@@ -91,10 +91,10 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			s.in.Records = over
 		}, []string{"web host-b host-c"}, ft.ProtectionProtected},
 		{"ended, and an old primary is left", func(s *scene) {
-			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
+			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 		}, nil, ft.ProtectionUnknown},
 		{"not ended: the ledger has a record of it", func(s *scene) {
-			s.colo("host-b", ft.RoleSecondary, 3, fencedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
+			s.colo("host-b", ft.RoleSecondary, 3, outdatedHalf, func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
 			s.in.Records = []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 2, Count: 4}}
 		}, []string{"web - -"}, ft.ProtectionUnknown},
 		{"promoted, the old primary's host is dead", func(s *scene) {
@@ -109,7 +109,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		{"the primary stands", func(s *scene) { pausedGuest(primary(s)) }, []string{"web host-a -"}, ft.ProtectionUnprotected},
 		{"halves that are two guests", func(s *scene) {
 			primary(s)
-			coloHalf(s.guest("host-b", "other", nil), ft.RoleSecondary, 3)
+			asHalf(s.guest("host-b", "other", nil), ft.RoleSecondary, 3)
 		}, []string{"roles web: pair web is frozen: its halves are two guests, web on host-a and other on host-b", "web host-a host-b frozen"}, ft.ProtectionProtected},
 	}
 	for _, tt := range tests {
@@ -144,13 +144,13 @@ func (s *scene) moving() {
 	}
 }
 
-func (w *world) coloHalf(h ft.HostID, role ft.Role, generation int, set ...func(*ft.Guest)) {
+func (w *world) putHalf(h ft.HostID, role ft.Role, generation int, set ...func(*ft.Guest)) {
 	w.namedHalf("web", h, role, generation, set...)
 }
 
 func (w *world) namedHalf(name string, h ft.HostID, role ft.Role, generation int, set ...func(*ft.Guest)) {
 	g := ft.Guest{UUID: uuidOf(name), Name: name, State: ft.GuestRunning, Demand: size}
-	coloHalf(&g, role, generation)
+	asHalf(&g, role, generation)
 	g.Pair.Name = name
 	for _, f := range set {
 		f(&g)
@@ -169,7 +169,7 @@ func (h *worldHost) drop(uuid string) {
 	h.guests = rest
 }
 
-func coloMove(id int, name string, from, to ft.HostID, kind ft.MoveKind) ft.Move {
+func secondaryMove(id int, name string, from, to ft.HostID, kind ft.MoveKind) ft.Move {
 	return ft.Move{ID: id, Pair: name, Domain: name, From: from, To: to, Kind: kind}
 }
 
@@ -201,20 +201,20 @@ const webOrder = "p-1#3.1/1.1"
 // new secondary is seen to protect the pair.
 func TestCOLOMoveFromIntentToEnd(t *testing.T) {
 	w := newWorld(t)
-	w.coloHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
-	w.coloHalf("host-b", ft.RoleSecondary, 1)
-	w.apply(coloMove(1, "web", "host-b", "host-c", ft.KindMove))
+	w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
+	w.putHalf("host-b", ft.RoleSecondary, 1)
+	w.apply(secondaryMove(1, "web", "host-b", "host-c", ft.KindMove))
 	w.want("intent 1")
 	w.want("order " + webOrder)
 	if c := w.orders[0].Carrier(); c != "host-a" {
 		t.Fatalf("the order goes to %s, want the primary's host", c)
 	}
 	w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderMigrating})
-	w.coloHalf("host-c", ft.RoleSecondary, 2)
+	w.putHalf("host-c", ft.RoleSecondary, 2)
 	w.want() // both secondaries exist: this is normal
 	w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderDone, Unprotected: 600 * time.Millisecond})
 	w.want() // the host reports success, but the view does not show it yet
-	w.coloHalf("host-a", ft.RolePrimary, 2, withPeer("host-c"))
+	w.putHalf("host-a", ft.RolePrimary, 2, withPeer("host-c"))
 	w.hosts["host-b"].drop(uuidOf("web"))
 	w.want("result 1 done ", "end done")
 	if got := w.ledger.Run.Moves[0].UnprotectedMS; got != 600 {
@@ -229,9 +229,9 @@ func TestCOLOMoveSettles(t *testing.T) {
 		want   []string // by the first step; later is by one long afterwards
 		later  []string
 	}{
-		{"it failed, and the carrier's word is enough", func(w *world) {
+		{"it failed, and the carrier's report is enough", func(w *world) {
 			w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderFailed, Code: ft.RefusedDisk})
-			w.coloHalf("host-c", ft.RoleSecondary, 2)
+			w.putHalf("host-c", ft.RoleSecondary, 2)
 		}, []string{"result 1 failed disk", "end partly"}, nil},
 		{"the carrier is at work", func(w *world) {
 			w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderMigrating})
@@ -245,7 +245,7 @@ func TestCOLOMoveSettles(t *testing.T) {
 		{"its guest is gone", func(w *world) { w.hosts["host-a"].drop(uuidOf("web")) }, nil, []string{"result 1 failed not-here", "end partly"}},
 		{"it is done, and its secondary died at once", func(w *world) {
 			w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderDone})
-			w.coloHalf("host-a", ft.RolePrimary, 2, withPeer("host-c"), is(ft.ProtectionUnprotected, "none"))
+			w.putHalf("host-a", ft.RolePrimary, 2, withPeer("host-c"), is(ft.ProtectionUnprotected, "none"))
 			w.hosts["host-b"].drop(uuidOf("web"))
 		}, nil, []string{"result 1 done ", "end done"}},
 	}
@@ -253,9 +253,9 @@ func TestCOLOMoveSettles(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
 			w.with.Attempts = 1
-			w.coloHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
-			w.coloHalf("host-b", ft.RoleSecondary, 1)
-			w.apply(coloMove(1, "web", "host-b", "host-c", ft.KindMove))
+			w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
+			w.putHalf("host-b", ft.RoleSecondary, 1)
+			w.apply(secondaryMove(1, "web", "host-b", "host-c", ft.KindMove))
 			w.want("intent 1")
 			w.want("order " + webOrder)
 			w.after(5 * time.Second)
@@ -271,9 +271,9 @@ func TestCOLOMoveSettles(t *testing.T) {
 // carrier.
 func TestCOLOMoveUnderANewLeaderAndAborted(t *testing.T) {
 	w := newWorld(t)
-	w.coloHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
-	w.coloHalf("host-b", ft.RoleSecondary, 1)
-	w.apply(coloMove(1, "web", "host-b", "host-c", ft.KindMove))
+	w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-b"))
+	w.putHalf("host-b", ft.RoleSecondary, 1)
+	w.apply(secondaryMove(1, "web", "host-b", "host-c", ft.KindMove))
 	w.want("intent 1")
 	w.term, w.state = 4, State{}
 	w.want("intent 1")
@@ -292,7 +292,7 @@ func TestFewPairsAreUnprotectedAtOnce(t *testing.T) {
 	for i, n := range names {
 		w.namedHalf(n, "host-a", ft.RolePrimary, 1, withPeer("host-b"), func(g *ft.Guest) { g.Pair.Replication.Strict = n == "c3" })
 		w.namedHalf(n, "host-b", ft.RoleSecondary, 1)
-		moves = append(moves, coloMove(i+1, n, "host-b", "host-c", ft.KindMove))
+		moves = append(moves, secondaryMove(i+1, n, "host-b", "host-c", ft.KindMove))
 	}
 	moves[2].From, moves[2].To = "host-b", "host-e"
 	w.apply(moves...)
@@ -305,8 +305,8 @@ func TestFewPairsAreUnprotectedAtOnce(t *testing.T) {
 // or without a destination.
 func TestProtectAndUnprotect(t *testing.T) {
 	w := newWorld(t)
-	w.coloHalf("host-a", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none"))
-	m := coloMove(1, "web", "", "host-c", ft.KindProtect)
+	w.putHalf("host-a", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none"))
+	m := secondaryMove(1, "web", "", "host-c", ft.KindProtect)
 	m.Restart = true
 	w.apply(m)
 	w.want("intent 1")
@@ -315,12 +315,12 @@ func TestProtectAndUnprotect(t *testing.T) {
 		t.Errorf("order %+v: want one for host-a, without a source, with leave to restart", o)
 	}
 	w.report("host-a", ft.OrderStatus{ID: webOrder, Phase: ft.OrderDone})
-	w.coloHalf("host-a", ft.RolePrimary, 1, withPeer("host-c"))
-	w.coloHalf("host-c", ft.RoleSecondary, 1)
+	w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-c"))
+	w.putHalf("host-c", ft.RoleSecondary, 1)
 	w.want("result 1 done ", "end done")
 
 	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 1}})
-	w.apply(coloMove(1, "web", "host-c", "", ft.KindUnprotect))
+	w.apply(secondaryMove(1, "web", "host-c", "", ft.KindUnprotect))
 	w.want("intent 1")
 	w.want("order p-1#3.2/1.1")
 	w.report("host-a", ft.OrderStatus{ID: "p-1#3.2/1.1", Phase: ft.OrderDone})
@@ -341,22 +341,22 @@ func TestCOLOMovesThatMustNotStart(t *testing.T) {
 		become func(*world)
 		want   string
 	}{
-		{"failed over since", coloMove(1, "web", "host-b", "host-c", ft.KindMove), func(w *world) {
+		{"failed over since", secondaryMove(1, "web", "host-b", "host-c", ft.KindMove), func(w *world) {
 			w.hosts["host-a"].drop(uuidOf("web"))
-			w.coloHalf("host-b", ft.RolePrimary, 1)
-			w.coloHalf("host-d", ft.RoleSecondary, 2)
+			w.putHalf("host-b", ft.RolePrimary, 1)
+			w.putHalf("host-d", ft.RoleSecondary, 2)
 		}, "result 1 skipped primary"},
-		{"protected already", coloMove(1, "web", "", "host-c", ft.KindProtect), func(*world) {}, "result 1 skipped not-here"},
-		{"to the primary's fault domain", coloMove(1, "web", "", "host-b", ft.KindProtect), func(w *world) {
-			w.coloHalf("host-a", ft.RolePrimary, 1, is(ft.ProtectionUnprotected, "none"))
+		{"protected already", secondaryMove(1, "web", "", "host-c", ft.KindProtect), func(*world) {}, "result 1 skipped not-here"},
+		{"to the primary's fault domain", secondaryMove(1, "web", "", "host-b", ft.KindProtect), func(w *world) {
+			w.putHalf("host-a", ft.RolePrimary, 1, is(ft.ProtectionUnprotected, "none"))
 			w.hosts["host-d"].drop(uuidOf("web"))
 		}, "result 1 skipped fault-domain"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld(t)
-			w.coloHalf("host-a", ft.RolePrimary, 1, withPeer("host-d"))
-			w.coloHalf("host-d", ft.RoleSecondary, 1)
+			w.putHalf("host-a", ft.RolePrimary, 1, withPeer("host-d"))
+			w.putHalf("host-d", ft.RoleSecondary, 1)
 			if tt.move.From != "" {
 				tt.move.From = "host-d"
 			}
@@ -370,8 +370,8 @@ func TestCOLOMovesThatMustNotStart(t *testing.T) {
 // A primary that is shut off is reported as such, not as missing.
 func TestAPairWhoseGuestIsShutOff(t *testing.T) {
 	w := newWorld(t)
-	w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil })
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"))
 	v := w.view()
 	if c := v.ProtectedPair("web"); c == nil || c.Protection.Reason != "its guest is shut off on host-e" {
 		t.Errorf("%+v: want to hear where it is shut off", c)
@@ -382,7 +382,7 @@ func TestAPairWhoseGuestIsShutOff(t *testing.T) {
 func TestAPairOfTheReleasedVersion(t *testing.T) {
 	for gib, want := range map[int64]bool{0: false, 3: true} {
 		w := newWorld(t)
-		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.Pair.Replication.DiskGiB = gib })
+		w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), func(g *ft.Guest) { g.Pair.Replication.DiskGiB = gib })
 		v := w.view()
 		if c := v.ProtectedPair("web"); c == nil || c.Protection.RestartAfter != want {
 			t.Errorf("%+v, want a restart: %v", c, want)
@@ -390,9 +390,9 @@ func TestAPairOfTheReleasedVersion(t *testing.T) {
 	}
 }
 
-// The copy of a mirrored guest reserves the guest's memory only once, because there is no checkpoint
+// The replica of a mirrored guest reserves the guest's memory only once, because there is no checkpoint
 // to store.
-func TestWhatACopyTakes(t *testing.T) {
+func TestWhatAReplicaTakes(t *testing.T) {
 	s := newScene()
 	mirror := func(g *ft.Guest) { g.Pair.Mechanism = ft.MechanismMirror }
 	s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b"), mirror)

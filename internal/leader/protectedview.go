@@ -291,7 +291,7 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	return out
 }
 
-// leftOver returns alarms for halves that are out of date. During a move, and while the pair waits for its next
+// leftOver returns alarms for halves that are superseded or outdated. During a move, and while the pair waits for its next
 // secondary, some are normal.
 func (c pairMaker) leftOver(superseded, all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
 	var out []ft.Alarm

@@ -9,8 +9,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-func noLink(g *ft.Guest)    { g.NoLink = []string{"br0"} }
-func runsAlone(g *ft.Guest) { is(ft.ProtectionUnprotected, "none")(g) }
+func noLink(g *ft.Guest)         { g.NoLink = []string{"br0"} }
+func runsStandalone(g *ft.Guest) { is(ft.ProtectionUnprotected, "none")(g) }
 
 func TestAnUnreadyReplicaDoesNotProtect(t *testing.T) {
 	for want, set := range map[string]func(*ft.Guest){
@@ -18,7 +18,7 @@ func TestAnUnreadyReplicaDoesNotProtect(t *testing.T) {
 		"no client would reach the guest on host-b: no link on br0": noLink,
 	} {
 		w := mirrorWorld(t, FailoverAuto)
-		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored, set)
+		w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), mirrored, set)
 		w.after(time.Hour)
 		w.want() // and it gets no other replica
 		v := w.view()
@@ -34,10 +34,10 @@ func TestAnUnreadyReplicaDoesNotProtect(t *testing.T) {
 func TestAFailoverPrefersAReadyReplica(t *testing.T) {
 	w := mirrorWorld(t, FailoverAuto)
 	w.replica()
-	w.coloHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary"), noLink)
+	w.putHalf("host-c", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, is(ft.ProtectionDegraded, "secondary"), noLink)
 	w.loses()
 	w.want(begins)
-	w.coloHalf("host-b", ft.RolePrimary, 3, mirrored, runsAlone)
+	w.putHalf("host-b", ft.RolePrimary, 3, mirrored, runsStandalone)
 	w.want("failover-result web host-e -> host-b done")
 	if w.want("alone"); w.ledger.ServeRecord("web").Generation != 4 {
 		t.Errorf("%+v: want the other replica outdated", w.ledger.ServeRecord("web"))
@@ -59,11 +59,11 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 	for _, health := range []func(*ft.Guest){is(ft.ProtectionSeeding, "none"), is(ft.ProtectionProtected, "primary")} {
 		w := mirrorWorld(t, FailoverAuto)
 		w.alone(3)
-		w.primary(runsAlone)
+		w.primary(runsStandalone)
 		w.apply(ft.Move{ID: 1, Pair: "web", Domain: "web", To: "host-b", Kind: ft.KindProtect})
 		w.want("intent 1")
 		w.primary(health, seeding, func(g *ft.Guest) { g.Pair.Replication.Next = "host-b" })
-		w.coloHalf("host-b", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, seeding, incoming)
+		w.putHalf("host-b", ft.RoleSecondary, 4, withPeer("host-e"), mirrored, seeding, incoming)
 		v := w.view()
 		if p := v.ProtectedPair("web").Protection; p.State != ft.ProtectionSeeding || p.Reason != "its replica on host-b is not in sync yet" {
 			t.Errorf("%+v", p)
@@ -77,7 +77,7 @@ func TestAReplicaThatIsBeingMadeDoesNotProtect(t *testing.T) {
 // The guest's host needs some seconds to notice what the replica's host has found.
 func TestALostReplicaDoesNotProtect(t *testing.T) {
 	for want, lose := range map[string]func(*world){
-		"its replica on host-b is outdated": func(w *world) { w.replica(fencedHalf) },
+		"its replica on host-b is outdated": func(w *world) { w.replica(outdatedHalf) },
 		"its replica on host-b has stopped": func(w *world) { w.replica(func(g *ft.Guest) { g.State, g.Health = ft.GuestShutOff, nil }) },
 		"its replica on host-b is gone": func(w *world) {
 			h := w.hosts["host-b"]
@@ -104,7 +104,7 @@ func TestALostReplicaDoesNotProtect(t *testing.T) {
 
 func TestARefusalForAMirroredGuestDoesNotSpeakOfCOLO(t *testing.T) {
 	w := mirrorWorld(t, FailoverAuto)
-	w.replica(fencedHalf)
+	w.replica(outdatedHalf)
 	w.loses()
 	if got, want := w.verdict().Unsafe, "it has no current replica: that on host-b is outdated"; got != want {
 		t.Errorf("%q, want %q", got, want)

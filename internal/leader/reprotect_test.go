@@ -11,7 +11,7 @@ import (
 func TestARefusedResyncIsNotRepeatedAtOnce(t *testing.T) {
 	w := webWorld(t, FailoverConfirm)
 	w.hosts["host-e"].drop(uuidOf("web"))
-	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
+	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 		g.Pair.Mechanism = ft.MechanismMirror
 		g.Pair.Replication.State, g.Pair.Replication.Peer.Host, g.Pair.Replication.Suspended = ft.ProtectionUnprotected, "host-d", &ft.Suspension{}
 	})

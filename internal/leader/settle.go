@@ -124,7 +124,7 @@ func (d *decision) order(m ft.Move, r ft.MoveRun, pair ft.Pair, id string) {
 		return
 	}
 	if now := d.pairNow(m.Pair); now != nil && now.Primary != nil && !pair.Mechanism.OneGuest() {
-		pair.Primary = now.Primary // for a COLO pair, the primary also says where the order is sent
+		pair.Primary = now.Primary // for a mirrored or COLO pair, the primary also says where the order is sent
 	}
 	d.state.Sent[id] = d.now
 	d.actions = append(d.actions, Action{Order: &ft.Order{

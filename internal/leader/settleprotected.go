@@ -9,7 +9,7 @@ import (
 // carrier returns the host that carries out a move of the run.
 func (d *decision) carrier(m ft.Move) ft.HostID { return d.run.Carrier(m) }
 
-// settleProtected determines the outcome of an open intent for a COLO pair. Its carrier, the primary's
+// settleProtected determines the outcome of an open intent for a mirrored or COLO pair. Its carrier, the primary's
 // host, takes part in every step. Its report of a failure is therefore enough. Its report of success
 // counts once the secondary is seen to protect.
 func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
@@ -60,7 +60,7 @@ func (d *decision) settleProtected(m ft.Move, r ft.MoveRun, pair ft.Pair) {
 	delete(d.state.Away, m.ID)
 }
 
-// done closes a COLO move, with the time for which it left the pair unprotected.
+// done closes such a move, with the time for which it left the pair unprotected.
 func (d *decision) done(m ft.Move, st *ft.OrderStatus, detail string) {
 	d.unprotectedMS = st.Unprotected.Milliseconds()
 	d.result(m, ft.MoveDone, "", detail)
@@ -75,11 +75,11 @@ func (d *decision) carriedOut(m ft.Move, pair ft.Pair) bool {
 		g := h.Guest(pair.Primary.UUID)
 		return h.Known && (g == nil || g.Pair == nil)
 	}
-	now, colo := d.pairNow(m.Pair), d.view.ProtectedPair(m.Pair)
-	if now == nil || colo == nil || now.Secondary == nil || now.Secondary.Host != m.To {
+	now, view := d.pairNow(m.Pair), d.view.ProtectedPair(m.Pair)
+	if now == nil || view == nil || now.Secondary == nil || now.Secondary.Host != m.To {
 		return false
 	}
-	switch colo.Protection.State {
+	switch view.Protection.State {
 	case ft.ProtectionProtected, ft.ProtectionDegraded:
 		return true
 	case ft.ProtectionUnknown, ft.ProtectionSeeding, ft.ProtectionMoving, ft.ProtectionUnprotected:

@@ -24,7 +24,7 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 		become func(*world)
 		want   string
 	}{
-		"halted by its agent, as far as is known": {[]string{"vda"}, 0, func(*world) {}, offered},
+		"paused by its agent, as far as is known": {[]string{"vda"}, 0, func(*world) {}, offered},
 		"no disk is shared":                       {nil, 0, watched, begins},
 		"guarded by a watchdog, which lets a host be that has paused its guests": {[]string{"vda"}, 0, watched, offered},
 		"switched off": {[]string{"vda"}, 0, off, begins},
@@ -35,10 +35,10 @@ func TestFailoverOnSharedStorage(t *testing.T) {
 			half := func(g *ft.Guest) {
 				g.Pair.Mechanism, g.Pair.Replication.Shared, g.Health.Apart = ft.MechanismMirror, tt.shared, tt.apart
 			}
-			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
+			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
 			w.want()
 			w.dies("host-e")
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), half)
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), half)
 			tt.become(w)
 			w.after(20 * time.Second)
 			w.want(tt.want)
@@ -74,11 +74,11 @@ func TestSecondLossOnSharedStorage(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := webWorld(t, FailoverAuto)
 			half := func(g *ft.Guest) { g.Pair.Mechanism, g.Pair.Replication.Shared = ft.MechanismMirror, tt.shared }
-			w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
+			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), half)
 			w.want()
 			w.dies("host-e")
 			off(w, "host-e")
-			w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), half)
+			w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"), half)
 			w.after(20 * time.Second)
 			w.want(begins)
 			w.want("promote web at host-b")

@@ -177,18 +177,18 @@ type HalfRequest struct {
 
 // decision is the state of one call of Step.
 type decision struct {
-	now          time.Time
-	run          *ft.Run // the running run, or nil
-	view         *ft.View
-	state        State
-	actions      []Action
-	open         []ft.Move // moves with open intents, including those started by this call
-	resting      bool      // some move is waiting for its next attempt
-	begun        bool      // this call has started a run
-	table        *fdmatrix.Table
-	groups       *fdmatrix.Groups
-	closed       map[int]ft.MovePhase
-	halvesByPair map[string][]reportedHalf
+	now      time.Time
+	run      *ft.Run // the running run, or nil
+	view     *ft.View
+	state    State
+	actions  []Action
+	open     []ft.Move // moves with open intents, including those started by this call
+	resting  bool      // some move is waiting for its next attempt
+	begun    bool      // this call has started a run
+	table    *fdmatrix.Table
+	groups   *fdmatrix.Groups
+	closed   map[int]ft.MovePhase
+	halvesOf map[string][]reportedHalf
 	// unprotectedMS is how long the move being closed left its pair unprotected.
 	unprotectedMS int64
 }

@@ -83,14 +83,14 @@ func TestNewLeaderSettlesOpenIntents(t *testing.T) {
 			g := w.hosts["host-c"].guests
 			g[len(g)-1].State = ft.GuestIncoming
 		}, nil},
-		{"it failed, with the guest seen to run on, and the destination's libvirt, which had the copy, is dead", func(w *world) {
+		{"it failed, with the guest seen to run on, and the destination's libvirt, which had the replica, is dead", func(w *world) {
 			w.report("host-b", ft.OrderStatus{ID: "p-1#3.1/1.1", Phase: ft.OrderFailed, Code: "migration", Stayed: true})
 			w.add("host-c", "vm-1", ft.RoleSecondary)
 			g := w.hosts["host-c"].guests
 			g[len(g)-1].State = ft.GuestIncoming
 			w.hosts["host-c"].broken = "nobody listens"
 		}, []string{"result 1 failed migration", "end partly"}},
-		{"it failed, with nobody having looked, and the destination's libvirt, which had the copy, is dead", func(w *world) {
+		{"it failed, with nobody having looked, and the destination's libvirt, which had the replica, is dead", func(w *world) {
 			w.report("host-b", ft.OrderStatus{ID: "p-1#3.1/1.1", Phase: ft.OrderFailed, Code: "primary"})
 			w.add("host-c", "vm-1", ft.RoleSecondary)
 			g := w.hosts["host-c"].guests

@@ -69,8 +69,8 @@ func TestAGuestThatItsOwnerHasNotStoppedIsFailedOver(t *testing.T) {
 func TestADestroyedCOLOPrimaryIsNotFailedOver(t *testing.T) {
 	for stop, want := range map[ft.Stop]string{ft.StopDestroyed: "offer web host-e -> host-b intent", ft.StopCrashed: begins, ft.StopNone: begins} {
 		w := webWorld(t, FailoverAuto)
-		w.coloHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), stoppedAs(stop))
-		w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
+		w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), stoppedAs(stop))
+		w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), is(ft.ProtectionDegraded, "secondary"))
 		w.want()
 		w.after(goneFor)
 		w.want(want)
@@ -83,8 +83,8 @@ func TestAStopIsUrgent(t *testing.T) {
 		w.primary(set...)
 		return ft.Report{Guests: w.hosts["host-e"].guests}
 	}
-	if Urgent(report(), report(pausedGuest)) || !Urgent(report(), report(stopped)) || !Urgent(report(), report(noMark)) {
-		t.Error("want a stop and lost metadata to be urgent, and a halt not")
+	if Urgent(report(), report(pausedGuest)) || !Urgent(report(), report(stopped)) || !Urgent(report(), report(noMetadata)) {
+		t.Error("want a stop and lost metadata to be urgent, and an agent's pause not")
 	}
 }
 
@@ -108,10 +108,10 @@ func TestAReplicaWithoutAProcessCanStart(t *testing.T) {
 	w.want(begins)
 
 	for name, become := range map[string]func(*world){
-		"fenced":          func(w *world) { w.replica(stopped, fencedHalf) },
-		"not complete":    func(w *world) { w.replica(stopped, seeding) },
-		"outdated":        func(w *world) { w.replica(stopped); w.alone(3) },
-		"of another host": func(w *world) { w.replica(stopped, withPeer("host-f")) },
+		"outdated by its metadata": func(w *world) { w.replica(stopped, outdatedHalf) },
+		"not complete":             func(w *world) { w.replica(stopped, seeding) },
+		"outdated":                 func(w *world) { w.replica(stopped); w.alone(3) },
+		"of another host":          func(w *world) { w.replica(stopped, withPeer("host-f")) },
 	} {
 		w := mirrorWorld(t, FailoverAuto)
 		become(w)
@@ -163,20 +163,20 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 		unsafe, insist string
 	}{
 		{name: "by the ledger", become: func(w *world) { w.replica() }, insist: "nobody knows that host-e is off"},
-		{name: "fenced", become: func(w *world) { w.replica(stopped, fencedHalf); w.off(reported) }},
+		{name: "outdated", become: func(w *world) { w.replica(stopped, outdatedHalf); w.off(reported) }},
 		{name: "the disks of a former primary", become: func(w *world) { w.replica(oldPrimary); w.off(reported) }},
 		{name: "of one that has not heard of its failover", become: func(w *world) {
-			w.coloHalf("host-b", ft.RolePrimary, 3, mirrored, stopped)
+			w.putHalf("host-b", ft.RolePrimary, 3, mirrored, stopped)
 			w.off(reported)
 		}},
 		{name: "under a new leader", become: func(w *world) { w.replica(); w.newLeader() }, unsafe: "the guest may still run there", insist: "nobody knows"},
 		{name: "its host is back", become: func(w *world) { w.replica(); w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false }, unsafe: "its primary runs on host-e"},
-		{name: "it runs elsewhere", become: func(w *world) { w.replica(); w.coloHalf("host-c", ft.RolePrimary, 0, noMark); w.off(reported) }, unsafe: "it runs on host-c"},
-		{name: "its resync was interrupted", become: func(w *world) { w.coloHalf("host-b", ft.RoleSecondary, 4, mirrored, stopped, seeding) }, none: true},
-		{name: "and it was fenced then", become: func(w *world) { w.replica(stopped, seeding, fencedHalf) }, none: true},
+		{name: "it runs elsewhere", become: func(w *world) { w.replica(); w.putHalf("host-c", ft.RolePrimary, 0, noMetadata); w.off(reported) }, unsafe: "it runs on host-c"},
+		{name: "its resync was interrupted", become: func(w *world) { w.putHalf("host-b", ft.RoleSecondary, 4, mirrored, stopped, seeding) }, none: true},
+		{name: "and it was outdated then", become: func(w *world) { w.replica(stopped, seeding, outdatedHalf) }, none: true},
 		{name: "there is a current one", become: func(w *world) {
 			w.replica()
-			w.coloHalf("host-c", ft.RoleSecondary, 4, mirrored, withPeer("host-e"))
+			w.putHalf("host-c", ft.RoleSecondary, 4, mirrored, withPeer("host-e"))
 		}, none: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -203,7 +203,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 			}
 			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
 			w.want("promote web at host-b")
-			w.coloHalf("host-b", ft.RolePrimary, f.Generation, mirrored, runsAlone)
+			w.putHalf("host-b", ft.RolePrimary, f.Generation, mirrored, runsStandalone)
 			w.want("failover-result web host-e -> host-b done")
 			if r := w.ledger.ServeRecord("web"); f.Outdated != 3 || !r.Stale("host-e", 9) || r.Stale("host-b", f.Generation) {
 				t.Errorf("%+v, %+v", f, r)
@@ -214,7 +214,7 @@ func TestAnOutdatedReplicaIsTheLastResort(t *testing.T) {
 
 func TestARefusedLastResortOutdatesNothing(t *testing.T) {
 	w := mirrorWorld(t, FailoverConfirm)
-	w.replica(fencedHalf)
+	w.replica(outdatedHalf)
 	w.loses()
 	_, f := w.outdated()
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})

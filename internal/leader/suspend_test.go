@@ -9,12 +9,12 @@ import (
 	"ftagent/internal/planner"
 )
 
-// While the mirroring of a guest is suspended, nothing gives it a copy. When that is over the leader does, in any mode.
-func TestASuspendedGuestGetsItsCopyAfterwards(t *testing.T) {
+// While the mirroring of a guest is suspended, nothing gives it a replica. When that is over the leader does, in any mode.
+func TestASuspendedGuestGetsItsReplicaAfterwards(t *testing.T) {
 	w := webWorld(t, FailoverAuto)
 	w.hosts["host-e"].drop(uuidOf("web"))
 	s := &ft.Suspension{Until: w.now.Add(time.Hour), By: "ann@host-a"}
-	w.coloHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
+	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 		g.Pair.Mechanism = ft.MechanismMirror
 		g.Pair.Replication.State, g.Pair.Replication.Peer.Host, g.Pair.Replication.Suspended = ft.ProtectionUnprotected, "host-d", s
 	})
@@ -29,11 +29,11 @@ func TestASuspendedGuestGetsItsCopyAfterwards(t *testing.T) {
 	w.after(time.Hour)
 	w.state.ReprotectNext = w.now.Add(reprotectEvery) // there was just a plan for another one
 	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {
-		t.Errorf("%q: want it protected where its copy was", said)
+		t.Errorf("%q: want it protected where its replica was", said)
 	}
 }
 
-// The old copy of a guest whose mirroring is suspended is not a leftover.
+// The old replica of a guest whose mirroring is suspended is not a leftover.
 func TestASuspendedGuestRaisesNoAlarm(t *testing.T) {
 	s := newScene()
 	g := s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b"), is(ft.ProtectionUnprotected, "none"))

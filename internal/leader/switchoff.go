@@ -14,7 +14,7 @@ import (
 const (
 	// switchOffTimeout is how long a failover waits for the first attempt to switch off its primary's
 	// host, in addition to the usual waiting time. Afterwards, it proceeds as if there were no fence
-	// device: if the agent there is alive, it has halted its guests.
+	// device: if the agent there is alive, it has paused its guests.
 	switchOffTimeout = 40 * time.Second
 	// switchOffNames is the maximum number of pairs to name in the reason.
 	switchOffNames = 3
@@ -93,7 +93,7 @@ func (d *decision) maySwitchOff() bool {
 	return f.Mode == FailoverAuto && f.HasFence != nil && d.paused() == "" && d.state.Brake == nil
 }
 
-// silentForLong reports whether a host has been silent for so long that its agent, if alive, has halted its
+// silentForLong reports whether a host has been silent for so long that its agent, if alive, has paused its
 // guests. Before that, they may still be running well.
 func (d *decision) silentForLong(h ft.HostID) bool {
 	return d.state.SilenceOf(d.now, d.view, h) >= d.state.Settings.Failover.fenceAfter()

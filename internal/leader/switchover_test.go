@@ -17,8 +17,8 @@ func beginSwitchover(t *testing.T) *world {
 	t.Helper()
 	w := webWorld(t, FailoverAuto)
 	watched(w)
-	w.coloHalf("host-e", ft.RoleSecondary, 3, withPeer("host-b"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
-	w.coloHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
+	w.putHalf("host-e", ft.RoleSecondary, 3, withPeer("host-b"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), asMirror, pausedCopy, is(ft.ProtectionProtected, "secondary"))
 	w.commit(ledger.Entry{Kind: ledger.EntryFailover, Term: w.term, Failover: &ft.Failover{
 		Pair: "web", Domain: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Planned: true, Switch: true,
 	}})
@@ -30,20 +30,20 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		state  ft.GuestState
-		halted bool
+		paused bool
 		apart  time.Duration
 		want   ft.FailoverPhase
 	}{
 		{name: "its host has rebooted", state: ft.GuestShutOff, want: ft.FailoverDone},
-		{name: "it was halted", state: ft.GuestPaused, halted: true, want: ft.FailoverDone},
-		{name: "it waits to leave its copy", state: ft.GuestPaused, apart: 10 * time.Second, want: ft.FailoverDone},
-		{name: "its copy does not listen yet", state: ft.GuestPaused, apart: time.Second, want: ft.FailoverIntent},
+		{name: "it was paused", state: ft.GuestPaused, paused: true, want: ft.FailoverDone},
+		{name: "it waits to leave its replica", state: ft.GuestPaused, apart: 10 * time.Second, want: ft.FailoverDone},
+		{name: "its replica does not listen yet", state: ft.GuestPaused, apart: time.Second, want: ft.FailoverIntent},
 		{name: "it has not run yet", state: ft.GuestPaused, want: ft.FailoverIntent},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := beginSwitchover(t)
-			w.coloHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
-				if g.State, g.Health.Stands = tt.state, tt.halted; tt.apart > 0 {
+			w.putHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
+				if g.State, g.Health.Stands = tt.state, tt.paused; tt.apart > 0 {
 					g.Health.Protection, g.Health.For = ft.ProtectionDegraded, tt.apart
 				}
 			})
@@ -55,8 +55,8 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 	}
 }
 
-// A switchover has failed with a copy on both hosts. The connection that is left between them does not mean that the guest runs.
-func TestFailoverBetweenTwoCopies(t *testing.T) {
+// A switchover has failed with a replica on both hosts. The connection that is left between them does not mean that the guest runs.
+func TestFailoverBetweenTwoReplicas(t *testing.T) {
 	w := beginSwitchover(t)
 	w.refuses("web", "it has stopped")
 	w.step()

@@ -71,33 +71,13 @@ func BuildView(in Inputs) ft.View {
 		}
 		h.Cordoned = h.Cordoned || in.Controls.Cordoned(h.Name)
 		h.Draining = in.Controls.Draining(h.Name, h.Labels)
-		v.Alarms = append(v.Alarms, keptImages(h.Name, reports[m.Host].Report.KeptImages)...)
-		if full := reports[m.Host].Report.Full; full != "" && hv.State == ft.StateAlive {
-			v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmDisk, Host: h.Name, Text: full})
-		}
-		fresh := hv.Known && hv.Age <= in.MaxAge
-		hv.Fresh = fresh
+		hv.Fresh = hv.Known && hv.Age <= in.MaxAge
 		if hv.State == ft.StateAlive {
 			v.Age = max(v.Age, hv.Age)
-			// If a host's libvirt does not answer, the host itself is still heard. It is of no more use than a
-			// dead one, and must not delay the others.
-			broken := hv.Detail != "" && hv.Age <= in.MaxAge && !reports[m.Host].At.IsZero()
-			if !fresh && !broken {
-				silent = append(silent, string(h.Name))
-				v.Alarms = append(v.Alarms, silentAlarm(hv))
-			}
-			if hv.Detail != "" {
-				text := fmt.Sprintf("%s: %s", h.Name, hv.Detail)
-				if broken && !hv.Known {
-					text += "; which guests it has is not known, and nothing is moved to it or from it"
-				}
-				v.Alarms = append(v.Alarms, ft.Alarm{Code: ft.AlarmHypervisor, Host: h.Name, Text: text})
-			}
-		} else if !hv.Known {
-			v.Alarms = append(v.Alarms, ft.Alarm{
-				Code: ft.AlarmSilent, Host: h.Name,
-				Text: fmt.Sprintf("%s is %v and has never reported its guests to this leader: it may run halves of pairs that are missing", h.Name, h.State),
-			})
+		}
+		alarms, overdue := in.hostAlarms(h, hv, reports[m.Host])
+		if v.Alarms = append(v.Alarms, alarms...); overdue {
+			silent = append(silent, string(h.Name))
 		}
 		v.Snapshot.Hosts = append(v.Snapshot.Hosts, h)
 		v.Hosts = append(v.Hosts, hv)
@@ -105,11 +85,11 @@ func BuildView(in Inputs) ft.View {
 	slices.SortFunc(silent, text.CompareNatural)
 	v.Unsettled = unsettled(in, silent)
 	v.Alarms = append(v.Alarms, unlabelled(v.Snapshot.Hosts, in.Policy)...)
-	pairs, colo, alarms := pairsOf(in, v.Hosts)
+	pairs, protected, alarms := pairsOf(in, v.Hosts)
 	if len(silent) == 0 {
 		pairs = withLost(in, pairs, v.Hosts)
 	}
-	v.Snapshot.Pairs, v.Protected = pairs, colo
+	v.Snapshot.Pairs, v.Protected = pairs, protected
 	v.Alarms = append(v.Alarms, alarms...)
 	if slices.ContainsFunc(in.Reports, func(r Received) bool { return !r.Report.HugeApart }) {
 		countAsBefore(&v.Snapshot)
@@ -122,6 +102,33 @@ func BuildView(in Inputs) ft.View {
 		return cmp.Or(cmp.Compare(a.Code, b.Code), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
 	})
 	return v
+}
+
+// hostAlarms returns the alarms about one host, and whether its report is overdue, so that plans must wait for it.
+func (in Inputs) hostAlarms(h ft.Host, hv ft.HostView, r Received) (alarms []ft.Alarm, overdue bool) {
+	alarms = keptImages(h.Name, r.Report.KeptImages)
+	add := func(code, text string) { alarms = append(alarms, ft.Alarm{Code: code, Host: h.Name, Text: text}) }
+	if hv.State != ft.StateAlive {
+		if !hv.Known {
+			add(ft.AlarmSilent, fmt.Sprintf("%s is %v and has never reported its guests to this leader: it may run halves of pairs that are missing", h.Name, h.State))
+		}
+		return alarms, false
+	}
+	if r.Report.Full != "" {
+		add(ft.AlarmDisk, r.Report.Full)
+	}
+	// If a host's libvirt does not answer, the host itself is still heard. It is of no more use than a dead one, and must not
+	// delay the others.
+	broken := hv.Detail != "" && hv.Age <= in.MaxAge && !r.At.IsZero()
+	if overdue = !hv.Fresh && !broken; overdue {
+		alarms = append(alarms, silentAlarm(hv))
+	}
+	if broken && !hv.Known {
+		add(ft.AlarmHypervisor, fmt.Sprintf("%s: %s; which guests it has is not known, and nothing is moved to it or from it", h.Name, hv.Detail))
+	} else if hv.Detail != "" {
+		add(ft.AlarmHypervisor, fmt.Sprintf("%s: %s", h.Name, hv.Detail))
+	}
+	return alarms, overdue
 }
 
 // unlabelled returns alarms for the hosts that lack a label, with the name of the label.
@@ -275,201 +282,4 @@ func unsettled(in Inputs, silent []string) string {
 		return fmt.Sprintf("hosts came or went less than %v ago", in.Settle)
 	}
 	return ""
-}
-
-const ownDiskText = "the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its copy: ftctl switch %s"
-
-// pairsOf builds the pairs from the halves that the hosts report. A guest reported only by a host that
-// is not alive counts, unless an alive host reports it too.
-func pairsOf(in Inputs, hosts []ft.HostView) ([]ft.Pair, []ft.PairView, []ft.Alarm) {
-	var names []string
-	var alarms []ft.Alarm
-	missing := "" // why a secondary that is not seen may still exist
-	if someUnreported(hosts) {
-		missing = "its secondary is seen on no host that this leader has heard"
-	}
-	seats := map[string][]reportedHalf{}
-	for i := range hosts {
-		for _, g := range hosts[i].Guests {
-			odd := cmp.Or(g.PairError, g.PairNote)
-			doubt := g.Pair != nil && (g.Pair.Role == ft.RoleUnset || g.Pair.Mechanism == ft.MechanismUnknown)
-			if doubt {
-				odd = fmt.Sprintf("it is in pair %s in a way that only a newer version knows, so this leader leaves it alone", g.Pair.Name)
-			}
-			if odd != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: hosts[i].Host, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, hosts[i].Host, odd)})
-			}
-			if g.Pair == nil || doubt {
-				continue
-			}
-			if g.PromotionError != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: hosts[i].Host, Pair: g.Pair.Name, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", g.Pair.Name, hosts[i].Host, g.PromotionError)})
-			}
-			if g.Health != nil && g.Health.OwnDisk != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: hosts[i].Host, Pair: g.Pair.Name, Text: fmt.Sprintf(ownDiskText, g.Name, hosts[i].Host, g.Health.OwnDisk, g.Name, g.Pair.Name)})
-			}
-			n := g.Pair.Name
-			if _, ok := seats[n]; !ok {
-				names = append(names, n)
-			}
-			seats[n] = append(seats[n], reportedHalf{&hosts[i], g})
-		}
-	}
-	for _, w := range in.Records {
-		if seats[w.Pair] == nil && w.Guest.Protected() && withoutMetadata(hosts, w, nil) != nil {
-			names = append(names, w.Pair)
-		}
-	}
-	slices.Sort(names)
-	var pairs []ft.Pair
-	var colo []ft.PairView
-	for _, n := range names {
-		var p ft.Pair
-		if allOneGuest(seats[n]) {
-			maker := pairMaker{in, hosts, n, ft.ServeRecordOf(in.Records, n), openMove(in.Run, n)}
-			if maker.ended(seats[n]) {
-				continue
-			}
-			made, of, left := maker.pair(seats[n])
-			p, colo, alarms = made, append(colo, of), append(alarms, left...)
-		} else {
-			own, old := withoutOld(n, seats[n], ft.ServeRecordOf(in.Records, n))
-			alarms = append(alarms, old...)
-			p = pairOf(n, own, in.Run)
-			if p.Secondary == nil {
-				p.Unseen = missing
-				if openMove(in.Run, n) != nil {
-					p.Unseen = "its secondary is on its way" // for an instant, neither host has it
-				}
-			}
-		}
-		if p.Conflict != "" {
-			code := ft.AlarmRoles
-			if p.SplitBrain {
-				code = ft.AlarmSplitBrain
-			}
-			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("pair %s is frozen: %s", n, p.Conflict)})
-		}
-		pairs = append(pairs, p)
-	}
-	return pairs, colo, alarms
-}
-
-func pairOf(name string, all []reportedHalf, run *ft.Run) ft.Pair {
-	p := ft.Pair{Name: name}
-	primaries := choose(all, ft.RolePrimary, openLeave(run, name))
-	secondaries := choose(all, ft.RoleSecondary, openMove(run, name))
-	p.Conflict, p.SplitBrain = conflict(primaries, secondaries)
-	for _, s := range slices.Concat(primaries, secondaries) {
-		p.Mechanism = s.guest.Pair.Mechanism
-		p.Separation = max(p.Separation, s.guest.Pair.Separation)
-		if len(p.SeparateBy) == 0 { // the primary's mark comes first
-			p.SeparateBy = s.guest.Pair.SeparateBy
-		}
-		p.Pinned = p.Pinned || s.guest.Pair.Pinned
-	}
-	if len(primaries) > 0 {
-		p.Primary = halfOf(primaries[0])
-		p.Demand, p.CopyGiB = primaries[0].guest.Demand, primaries[0].guest.CopyGiB
-	}
-	if len(secondaries) > 0 {
-		p.Secondary = halfOf(secondaries[0])
-		p.Demand, p.CopyGiB = secondaries[0].guest.Demand, secondaries[0].guest.CopyGiB
-	}
-	return p
-}
-
-func halfOf(s reportedHalf) *ft.Half {
-	return &ft.Half{Domain: s.guest.Name, Host: s.host.Host, UUID: s.guest.UUID}
-}
-
-// choose returns the active guests of a role. A guest on an alive host hides the last known one with
-// the same UUID elsewhere. A guest that is being moved by our own order appears once: at its source,
-// until the source reports that the move is done.
-func choose(all []reportedHalf, role ft.Role, open *transit) []reportedHalf {
-	var out []reportedHalf
-	for _, s := range all {
-		if s.guest.Pair.Role != role || !s.guest.State.Active() || s.guest.State == ft.GuestIncoming {
-			continue
-		}
-		hidden := func(o reportedHalf) bool {
-			if o.guest.UUID != s.guest.UUID || o.host == s.host || o.guest.Pair.Role != role || !o.guest.State.Active() || o.guest.State == ft.GuestIncoming {
-				return false
-			}
-			if s.host.State != ft.StateAlive && o.host.State == ft.StateAlive {
-				return true
-			}
-			return open != nil && s.host.Host == open.move.To && o.host.Host == open.move.From && open.lasts(o.host, s.host)
-		}
-		if !slices.ContainsFunc(all, hidden) {
-			out = append(out, s)
-		}
-	}
-	return out
-}
-
-// transit is a move whose intent is open.
-type transit struct {
-	move  ft.Move
-	order string
-}
-
-// openMove returns the move that is under way for a pair's secondary, or nil.
-func openMove(run *ft.Run, pair string) *transit {
-	return openWhere(run, func(m *ft.Move) bool { return m.Pair == pair })
-}
-
-// openLeave returns the move that is under way for the primary of a replicated pair, or nil.
-func openLeave(run *ft.Run, pair string) *transit {
-	return openWhere(run, func(m *ft.Move) bool { return m.Primary == pair })
-}
-
-func openWhere(run *ft.Run, is func(*ft.Move) bool) *transit {
-	if run == nil || run.Outcome != ft.RunRunning {
-		return nil
-	}
-	for i := range run.Plan.Moves {
-		if m := &run.Plan.Moves[i]; run.Moves[i].Phase == ft.MoveIntent && is(m) {
-			return &transit{*m, ft.OrderID(run, m.ID, run.Moves[i].Attempt)}
-		}
-	}
-	return nil
-}
-
-// lasts reports whether the source's list of guests may be from before the switch-over. That is so if
-// the source is still working on the order or, if it does not know the order, has not reported since
-// the destination did. If it is no longer working on the order and does not know where the guest runs,
-// its list explains nothing.
-func (t transit) lasts(source, dest *ft.HostView) bool {
-	if st := source.Order(t.order); st != nil {
-		return st.Phase == ft.OrderChecking || st.Phase == ft.OrderMigrating
-	}
-	return source.Age > dest.Age
-}
-
-// conflict says why the halves do not make one pair, or "", and whether that is because one guest runs on two hosts.
-func conflict(primaries, secondaries []reportedHalf) (why string, splitBrain bool) {
-	for _, role := range []struct {
-		name  string
-		seats []reportedHalf
-	}{{"primary", primaries}, {"secondary", secondaries}} {
-		if len(role.seats) < 2 {
-			continue
-		}
-		a, b := role.seats[0], role.seats[1]
-		if a.guest.UUID == b.guest.UUID {
-			return fmt.Sprintf("%s runs on both %s and %s; nothing is done to it until a person has looked", a.guest.Name, a.host.Host, b.host.Host), true
-		}
-		return fmt.Sprintf("two guests say they are its %s: %s on %s and %s on %s; correct one with ftctl pair set", role.name, a.guest.Name, a.host.Host, b.guest.Name, b.host.Host), false
-	}
-	if len(primaries) > 0 && len(secondaries) > 0 {
-		a, b := primaries[0].guest, secondaries[0].guest
-		if a.Pair.Mechanism != b.Pair.Mechanism {
-			return fmt.Sprintf("its halves name two mechanisms: %v on %s, %v on %s", a.Pair.Mechanism, primaries[0].host.Host, b.Pair.Mechanism, secondaries[0].host.Host), false
-		}
-		if a.UUID == b.UUID && !a.Pair.Mechanism.OneGuest() {
-			return fmt.Sprintf("%s runs on both %s and %s, as primary and as secondary", a.Name, primaries[0].host.Host, secondaries[0].host.Host), true
-		}
-	}
-	return "", false
 }

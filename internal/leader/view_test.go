@@ -112,7 +112,7 @@ func TestBuildView(t *testing.T) {
 		{"a mirrored guest's own disk is full", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.report("host-a").Report.Guests[0].Health = &ft.ReplicationHealth{OwnDisk: "No space left on device"}
-		}, []string{"disk host-avm-1: the disk of vm-1p on host-a accepts no writes (No space left on device): the guest is paused, or sees errors. Make room there and type virsh resume vm-1p, or continue from its copy: ftctl switch vm-1", "vm-1 host-a host-b"}},
+		}, []string{"disk host-avm-1: the disk of vm-1p on host-a accepts no writes (No space left on device): the guest is paused, or sees errors. Make room there and type virsh resume vm-1p, or continue from its replica: ftctl switch vm-1", "vm-1 host-a host-b"}},
 
 		{"malformed metadata", func(s *scene) {
 			s.guest("host-b", "odd", nil).PairError = "role \"third\" is not a valid role"

@@ -9,15 +9,15 @@ import (
 	"ftagent/internal/ft"
 )
 
-// seatWorld carries out what Next returns, as raft and the hosts would.
-type seatWorld struct {
+// voterWorld carries out what Next returns, as raft and the hosts would.
+type voterWorld struct {
 	VoterSet
 	t     *testing.T
 	story []string
 }
 
-func seated(t *testing.T, voters ...ft.HostID) *seatWorld {
-	w := &seatWorld{t: t, VoterSet: VoterSet{Self: voters[0], Index: 1000, Hosts: map[ft.HostID]ft.LedgerOf{}, Want: voters}}
+func seated(t *testing.T, voters ...ft.HostID) *voterWorld {
+	w := &voterWorld{t: t, VoterSet: VoterSet{Self: voters[0], Index: 1000, Hosts: map[ft.HostID]ft.LedgerOf{}, Want: voters}}
 	for _, v := range voters {
 		w.Now = append(w.Now, ft.RaftServer{ID: string(v), Host: v, Votes: true})
 		w.Hosts[v] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: string(v), Index: 1000}
@@ -25,7 +25,7 @@ func seated(t *testing.T, voters ...ft.HostID) *seatWorld {
 	return w
 }
 
-func (w *seatWorld) alive(hosts ...ft.HostID) {
+func (w *voterWorld) alive(hosts ...ft.HostID) {
 	for _, h := range hosts {
 		w.Hosts[h] = ft.LedgerOf{Applies: ft.LedgerNewest}
 	}
@@ -33,7 +33,7 @@ func (w *seatWorld) alive(hosts ...ft.HostID) {
 
 // run continues until there is nothing left to do, and checks after each step that a majority is
 // there.
-func (w *seatWorld) run() string {
+func (w *voterWorld) run() string {
 	w.t.Helper()
 	for range 30 {
 		step := w.Next()
@@ -53,7 +53,7 @@ func (w *seatWorld) run() string {
 		case step.HandOver:
 			w.story = append(w.story, "hands over")
 			for _, s := range w.Now {
-				if s.Votes && s.Host != w.Self && slices.Contains(w.Want, s.Host) && w.there(s) {
+				if s.Votes && s.Host != w.Self && slices.Contains(w.Want, s.Host) && w.available(s) {
 					w.Self = s.Host
 					break
 				}
@@ -68,7 +68,7 @@ func (w *seatWorld) run() string {
 		for _, s := range w.Now {
 			if s.Votes {
 				voters++
-				if w.there(s) {
+				if w.available(s) {
 					there++
 				}
 			}
@@ -81,31 +81,31 @@ func (w *seatWorld) run() string {
 	return ""
 }
 
-func TestSeats(t *testing.T) {
+func TestVoterSet(t *testing.T) {
 	for _, tt := range []struct {
 		name string
-		do   func(*seatWorld)
+		do   func(*voterWorld)
 		want string
 	}{
-		{"nothing to do", func(*seatWorld) {}, ""},
-		{"one is added", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b", "c", "d"}; w.alive("d") }, "+d, votes d"},
-		{"one is replaced while it lives", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b", "d"}; w.alive("d") }, "+d, votes d, -c"},
-		{"a dead one is replaced", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b", "d"}; w.alive("d"); delete(w.Hosts, "c") }, "+d, votes d, -c"},
-		{"the leader goes", func(w *seatWorld) { w.Want = []ft.HostID{"b", "c", "d"}; w.alive("d") }, "+d, votes d, hands over, -a"},
-		{"a voter was installed anew", func(w *seatWorld) { w.alive("c") }, "+c, votes c, -c"},
-		{"one alone becomes three", func(w *seatWorld) {
+		{"nothing to do", func(*voterWorld) {}, ""},
+		{"one is added", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b", "c", "d"}; w.alive("d") }, "+d, votes d"},
+		{"one is replaced while it lives", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b", "d"}; w.alive("d") }, "+d, votes d, -c"},
+		{"a dead one is replaced", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b", "d"}; w.alive("d"); delete(w.Hosts, "c") }, "+d, votes d, -c"},
+		{"the leader goes", func(w *voterWorld) { w.Want = []ft.HostID{"b", "c", "d"}; w.alive("d") }, "+d, votes d, hands over, -a"},
+		{"a voter was installed anew", func(w *voterWorld) { w.alive("c") }, "+c, votes c, -c"},
+		{"one alone becomes three", func(w *voterWorld) {
 			w.Now, w.Want = w.Now[:1], []ft.HostID{"a", "b", "c"}
 			w.alive("b", "c")
 		}, "+b, votes b, +c, votes c"},
-		{"one that is dead is to go", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b"}; delete(w.Hosts, "c") }, "-c"},
-		{"one that is needed is not taken", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b"}; delete(w.Hosts, "b") }, "waits: without c, too few of the voters would be alive"},
-		{"one that is not there is waited for", func(w *seatWorld) { w.Want = []ft.HostID{"a", "b", "c", "d"} }, "waits: d is not there"},
-		{"a full disk delays nobody else", func(w *seatWorld) {
+		{"one that is dead is to go", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b"}; delete(w.Hosts, "c") }, "-c"},
+		{"one that is needed is not taken", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b"}; delete(w.Hosts, "b") }, "waits: without c, too few of the voters would be alive"},
+		{"one that is not there is waited for", func(w *voterWorld) { w.Want = []ft.HostID{"a", "b", "c", "d"} }, "waits: d is not there"},
+		{"a full disk delays nobody else", func(w *voterWorld) {
 			w.Want = []ft.HostID{"a", "d", "e"}
 			w.alive("d", "e")
 			w.Cannot = map[ft.HostID]string{"d": "its disk is full"}
 		}, "+e, votes e, -b, waits: d cannot vote yet: its disk is full"},
-		{"an older agent is not a voter", func(w *seatWorld) {
+		{"an older agent is not a voter", func(w *voterWorld) {
 			w.Want = []ft.HostID{"a", "b", "c", "d"}
 			w.Hosts["d"] = ft.LedgerOf{}
 		}, "waits: the agent of d is too old to become a voter"},

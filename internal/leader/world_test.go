@@ -12,20 +12,20 @@ import (
 
 // world is the six hosts and pairs of the patent's Fig. 1, as seen by a leader.
 type world struct {
-	t      *testing.T
-	now    time.Time
-	term   ft.Term
-	quorum bool
-	hosts  map[ft.HostID]*worldHost
-	ledger ledger.Ledger
-	state  State
-	with   Settings
-	since  time.Time // since when the set of hosts has not changed
-	rules  []ft.Rule
-	orders []ft.Order // as they were sent
-	detail string     // of the last failed failover
-	policy ft.Policy
-	marks  []ft.PairMark // as they were sent
+	t        *testing.T
+	now      time.Time
+	term     ft.Term
+	quorum   bool
+	hosts    map[ft.HostID]*worldHost
+	ledger   ledger.Ledger
+	state    State
+	with     Settings
+	since    time.Time // since when the set of hosts has not changed
+	rules    []ft.Rule
+	orders   []ft.Order // as they were sent
+	detail   string     // of the last failed failover
+	policy   ft.Policy
+	restored []ft.PairMark // as they were sent
 }
 
 type worldHost struct {
@@ -181,12 +181,12 @@ func (w *world) step() []string {
 			continue
 		}
 		if a.Restore != nil {
-			said = append(said, fmt.Sprintf("mark %s at %s", a.Restore.Metadata.Name, a.Restore.Guest.Host))
-			w.marks = append(w.marks, a.Restore.Metadata)
+			said = append(said, fmt.Sprintf("restore %s at %s", a.Restore.Metadata.Name, a.Restore.Guest.Host))
+			w.restored = append(w.restored, a.Restore.Metadata)
 			continue
 		}
 		if a.Pause != nil {
-			said = append(said, fmt.Sprintf("halt %s at %s", a.Pause.Request.Pair, a.Pause.At))
+			said = append(said, fmt.Sprintf("pause %s at %s", a.Pause.Request.Pair, a.Pause.At))
 			continue
 		}
 		if a.Abort != nil {

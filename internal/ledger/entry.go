@@ -26,12 +26,12 @@ const (
 	EntryDrain                    // Target, a host or LEVEL=DOMAIN, is to be emptied of its secondaries
 	EntryUndrain                  // Target is no longer drained
 	EntryObserved                 // the status of Pairs has changed; Summary is the new total
-	EntryServe                    // Half, a COLO primary, may serve
+	EntryServe                    // Half, a primary, may serve
 	EntryStandalone               // Half serves, and no secondary up to its generation may be promoted
 	EntryOffer                    // Failover is possible, if an operator wants it
 	EntryFailover                 // the secondary of Failover will be promoted
 	EntryFailoverResult           // the outcome of Failover
-	EntryForget                   // Target is no longer a COLO pair: its record is deleted
+	EntryForget                   // Target is no longer a protected pair: its record is deleted
 	EntryForgetHost               // Target, a host, is gone for good: stop waiting for information that only it has
 	EntryHostBack                 // Target, a host, is back; Detail says if anything about it is unusual
 	EntryFence                    // Target, a host, will be switched off by its fence devices

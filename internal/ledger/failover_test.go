@@ -55,7 +55,7 @@ func TestServeRecord(t *testing.T) {
 		{"a failover of a bound primary", []Entry{bound("host-a", 3, 0)}, begin("host-b", 3, 1), true},
 		{"of one that was freed meanwhile", []Entry{bound("host-a", 3, 0), serve("host-a", 3)}, begin("host-b", 3, 1), false},
 		{"to a secondary of before it was bound", []Entry{bound("host-a", 3, 0)}, begin("host-c", 2, 1), false},
-		{"bound by a word that is older than what freed it", []Entry{bound("host-a", 3, 0), serve("host-a", 3)}, bound("host-a", 3, 1), false},
+		{"bound by a request that is older than its release", []Entry{bound("host-a", 3, 0), serve("host-a", 3)}, bound("host-a", 3, 1), false},
 		{"bound to a secondary that is over", []Entry{alone("host-a", 3)}, bound("host-a", 3, 1), false},
 		{"a bound one asks to be freed while a failover is under way", []Entry{bound("host-a", 3, 0), begin("host-b", 3, 1)}, serve("host-a", 3), false},
 		{"and wants to go on alone", []Entry{bound("host-a", 3, 0), begin("host-b", 3, 1)}, alone("host-a", 3), false},
@@ -83,7 +83,7 @@ func TestServeRecord(t *testing.T) {
 	}
 }
 
-// A primary that was failed over may have made newer secondaries before it was halted. It stays stale, also after the
+// A primary that was failed over may have made newer secondaries before it was paused. It stays stale, also after the
 // next failover, until the guest returns to its host.
 func TestAFailedOverPrimaryIsStale(t *testing.T) {
 	l := Ledger{Version: ft.LedgerNewest}
@@ -171,6 +171,6 @@ func TestFailoverIsTakenUpAndOfferedOnce(t *testing.T) {
 		t.Errorf("events (-got +want):\n%s", diff)
 	}
 	if w := l.ServeRecord("web"); !w.Stale("host-a", 3) || w.Stale("host-b", 3) || w.Stale("host-a", 4) || w.Stale("host-a", 0) {
-		t.Errorf("word %+v: want what was on host-a up to generation 3 stale, and nothing else", w)
+		t.Errorf("record %+v: want what was on host-a up to generation 3 stale, and nothing else", w)
 	}
 }

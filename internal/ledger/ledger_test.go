@@ -145,7 +145,7 @@ func TestCancelOfWhatEndedPartly(t *testing.T) {
 	b.wantStory("plan p-1 starts: 2 moves, auto", "move 1 vm-1s host-b -> host-c: starts", "move 1 vm-1s host-b -> host-c: failed: busy",
 		"move 2 vm-5s host-c -> host-b: skipped: no", "plan p-1: partly", "plan p-1 is cancelled: no other plan follows it ann@host-a")
 	if r := b.ledger.Run; r.Outcome != ft.RunPartly || r.Cancel == nil || r.Cancel.Reason != "not today" {
-		t.Errorf("run %v, %+v: want it partly as before, with the operator's word", r.Outcome, r.Cancel)
+		t.Errorf("run %v, %+v: want it partly as before, with the operator's reason", r.Outcome, r.Cancel)
 	}
 	b = newBook(t)
 	b.must(Entry{Kind: EntryRun, Run: twoMoves()}, intent(1, 1), result(1, ft.MoveDone, ""), intent(2, 1), result(2, ft.MoveDone, ""), Entry{Kind: EntryEnd, Of: run1, Outcome: ft.RunDone})
@@ -164,7 +164,7 @@ func TestGivenUpBetweenTwoAttempts(t *testing.T) {
 
 // Guarantee 9: if a leader decides before it hears of an operator's command, no move starts after the
 // command, because the ledger rejects the intent.
-func TestNoMoveStartsAfterTheOperatorsWord(t *testing.T) {
+func TestNoMoveStartsAfterTheOperatorsCommand(t *testing.T) {
 	pause := Entry{Kind: EntryPause, Until: noon.Add(time.Hour), Stamped: ann("")}
 	open := []Entry{intent(1, 1), result(1, ft.MoveWaiting, "busy")}
 	tests := []struct {

@@ -26,7 +26,7 @@ func TestMaintenanceIsWrittenByWhoKnowsIt(t *testing.T) {
 	}
 	next.Phase = ft.MaintenancePaused
 	if err := write(next); !errors.Is(err, ErrMaintenance) {
-		t.Errorf("a word on what has gone on: %v", err)
+		t.Errorf("an entry about a round that has moved on: %v", err)
 	}
 	now := b.ledger.Controls.Maintenance
 	if now.Phase != ft.MaintenanceWorking || now.String() != "batch 1 of 2 (host-a): working" {

@@ -1,0 +1,206 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+const ownDiskText = "the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its replica: ftctl switch %s"
+
+// pairsOf builds the pairs from the halves that the hosts report. A guest reported only by a host that
+// is not alive counts, unless an alive host reports it too.
+func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.PairView, alarms []ft.Alarm) {
+	halves, alarms := halvesByPair(hosts)
+	for _, w := range in.Records {
+		if halves[w.Pair] == nil && w.Guest.Protected() && withoutMetadata(hosts, w, nil) != nil {
+			halves[w.Pair] = []reportedHalf{}
+		}
+	}
+	missing := "" // why a secondary that is not seen may still exist
+	if someUnreported(hosts) {
+		missing = "its secondary is seen on no host that this leader has heard"
+	}
+	for _, n := range slices.Sorted(maps.Keys(halves)) {
+		var p ft.Pair
+		all, record := halves[n], ft.ServeRecordOf(in.Records, n)
+		if allOneGuest(all) {
+			maker := pairMaker{in, hosts, n, record, openMove(in.Run, n)}
+			if maker.ended(all) {
+				continue
+			}
+			made, view, left := maker.pair(all)
+			p, protected, alarms = made, append(protected, view), append(alarms, left...)
+		} else {
+			own, old := withoutOld(n, all, record)
+			p, alarms = pairOf(n, own, in.Run), append(alarms, old...)
+			if p.Secondary == nil {
+				p.Unseen = missing
+				if openMove(in.Run, n) != nil {
+					p.Unseen = "its secondary is on its way" // for an instant, neither host has it
+				}
+			}
+		}
+		if p.Conflict != "" {
+			code := ft.AlarmRoles
+			if p.SplitBrain {
+				code = ft.AlarmSplitBrain
+			}
+			alarms = append(alarms, ft.Alarm{Code: code, Pair: n, Text: fmt.Sprintf("pair %s is frozen: %s", n, p.Conflict)})
+		}
+		pairs = append(pairs, p)
+	}
+	return pairs, protected, alarms
+}
+
+// halvesByPair sorts the guests that the hosts report by their pairs, and returns the alarms about single guests.
+func halvesByPair(hosts []ft.HostView) (halves map[string][]reportedHalf, alarms []ft.Alarm) {
+	halves = map[string][]reportedHalf{}
+	for i := range hosts {
+		at := hosts[i].Host
+		for _, g := range hosts[i].Guests {
+			odd := cmp.Or(g.PairError, g.PairNote)
+			doubt := g.Pair != nil && (g.Pair.Role == ft.RoleUnset || g.Pair.Mechanism == ft.MechanismUnknown)
+			if doubt {
+				odd = fmt.Sprintf("it is in pair %s in a way that only a newer version knows, so this leader leaves it alone", g.Pair.Name)
+			}
+			if odd != "" {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmMetadata, Host: at, Text: fmt.Sprintf("guest %s on %s: %s", g.Name, at, odd)})
+			}
+			if g.Pair == nil || doubt {
+				continue
+			}
+			n := g.Pair.Name
+			if g.PromotionError != "" {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: at, Pair: n, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", n, at, g.PromotionError)})
+			}
+			if g.Health != nil && g.Health.OwnDisk != "" {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: at, Pair: n, Text: fmt.Sprintf(ownDiskText, g.Name, at, g.Health.OwnDisk, g.Name, n)})
+			}
+			halves[n] = append(halves[n], reportedHalf{&hosts[i], g})
+		}
+	}
+	return halves, alarms
+}
+
+func pairOf(name string, all []reportedHalf, run *ft.Run) ft.Pair {
+	p := ft.Pair{Name: name}
+	primaries := choose(all, ft.RolePrimary, openLeave(run, name))
+	secondaries := choose(all, ft.RoleSecondary, openMove(run, name))
+	p.Conflict, p.SplitBrain = conflict(primaries, secondaries)
+	for _, s := range slices.Concat(primaries, secondaries) {
+		p.Mechanism = s.guest.Pair.Mechanism
+		p.Separation = max(p.Separation, s.guest.Pair.Separation)
+		if len(p.SeparateBy) == 0 { // the primary's metadata come first
+			p.SeparateBy = s.guest.Pair.SeparateBy
+		}
+		p.Pinned = p.Pinned || s.guest.Pair.Pinned
+	}
+	if len(primaries) > 0 {
+		p.Primary = halfOf(primaries[0])
+		p.Demand, p.CopyGiB = primaries[0].guest.Demand, primaries[0].guest.CopyGiB
+	}
+	if len(secondaries) > 0 {
+		p.Secondary = halfOf(secondaries[0])
+		p.Demand, p.CopyGiB = secondaries[0].guest.Demand, secondaries[0].guest.CopyGiB
+	}
+	return p
+}
+
+func halfOf(s reportedHalf) *ft.Half {
+	return &ft.Half{Domain: s.guest.Name, Host: s.host.Host, UUID: s.guest.UUID}
+}
+
+// choose returns the active guests of a role. A guest on an alive host hides the last known one with
+// the same UUID elsewhere. A guest that is being moved by our own order appears once: at its source,
+// until the source reports that the move is done.
+func choose(all []reportedHalf, role ft.Role, open *transit) []reportedHalf {
+	var out []reportedHalf
+	for _, s := range all {
+		if s.guest.Pair.Role != role || !s.started() {
+			continue
+		}
+		hidden := func(o reportedHalf) bool {
+			if o.guest.UUID != s.guest.UUID || o.host == s.host || o.guest.Pair.Role != role || !o.started() {
+				return false
+			}
+			if s.host.State != ft.StateAlive && o.host.State == ft.StateAlive {
+				return true
+			}
+			return open != nil && s.host.Host == open.move.To && o.host.Host == open.move.From && open.lasts(o.host, s.host)
+		}
+		if !slices.ContainsFunc(all, hidden) {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+// transit is a move whose intent is open.
+type transit struct {
+	move  ft.Move
+	order string
+}
+
+// openMove returns the move that is under way for a pair's secondary, or nil.
+func openMove(run *ft.Run, pair string) *transit {
+	return openWhere(run, func(m *ft.Move) bool { return m.Pair == pair })
+}
+
+// openLeave returns the move that is under way for the primary of a replicated pair, or nil.
+func openLeave(run *ft.Run, pair string) *transit {
+	return openWhere(run, func(m *ft.Move) bool { return m.Primary == pair })
+}
+
+func openWhere(run *ft.Run, is func(*ft.Move) bool) *transit {
+	if run == nil || run.Outcome != ft.RunRunning {
+		return nil
+	}
+	for i := range run.Plan.Moves {
+		if m := &run.Plan.Moves[i]; run.Moves[i].Phase == ft.MoveIntent && is(m) {
+			return &transit{*m, ft.OrderID(run, m.ID, run.Moves[i].Attempt)}
+		}
+	}
+	return nil
+}
+
+// lasts reports whether the source's list of guests may be from before the switch-over. That is so if
+// the source is still working on the order or, if it does not know the order, has not reported since
+// the destination did. If it is no longer working on the order and does not know where the guest runs,
+// its list explains nothing.
+func (t transit) lasts(source, dest *ft.HostView) bool {
+	if st := source.Order(t.order); st != nil {
+		return st.Phase == ft.OrderChecking || st.Phase == ft.OrderMigrating
+	}
+	return source.Age > dest.Age
+}
+
+// conflict says why the halves do not make one pair, or "", and whether that is because one guest runs on two hosts.
+func conflict(primaries, secondaries []reportedHalf) (why string, splitBrain bool) {
+	for _, role := range []struct {
+		name   string
+		halves []reportedHalf
+	}{{"primary", primaries}, {"secondary", secondaries}} {
+		if len(role.halves) < 2 {
+			continue
+		}
+		a, b := role.halves[0], role.halves[1]
+		if a.guest.UUID == b.guest.UUID {
+			return fmt.Sprintf("%s runs on both %s and %s; nothing is done to it until a person has looked", a.guest.Name, a.host.Host, b.host.Host), true
+		}
+		return fmt.Sprintf("two guests say they are its %s: %s on %s and %s on %s; correct one with ftctl pair set", role.name, a.guest.Name, a.host.Host, b.guest.Name, b.host.Host), false
+	}
+	if len(primaries) > 0 && len(secondaries) > 0 {
+		a, b := primaries[0].guest, secondaries[0].guest
+		if a.Pair.Mechanism != b.Pair.Mechanism {
+			return fmt.Sprintf("its halves name two mechanisms: %v on %s, %v on %s", a.Pair.Mechanism, primaries[0].host.Host, b.Pair.Mechanism, secondaries[0].host.Host), false
+		}
+		if a.UUID == b.UUID && !a.Pair.Mechanism.OneGuest() {
+			return fmt.Sprintf("%s runs on both %s and %s, as primary and as secondary", a.Name, primaries[0].host.Host, secondaries[0].host.Host), true
+		}
+	}
+	return "", false
+}
