@@ -13,7 +13,7 @@ import (
 
 // A guest that is deleted without ftctl unprotect leaves its copy behind. Nobody starts it unasked, and unprotect says how
 // to start or delete it.
-func TestADeletedGuestLeavesItsCopy(t *testing.T) {
+func TestADeletedGuestLeavesItsReplica(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		c.within(10*time.Second, "the pair's reason", func() error {
@@ -43,7 +43,7 @@ func TestADeletedGuestLeavesItsCopy(t *testing.T) {
 }
 
 // A guest that was deleted by mistake starts from its copy when an operator insists.
-func TestADeletedGuestStartsFromItsCopy(t *testing.T) {
+func TestADeletedGuestStartsFromItsReplica(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))
 		time.Sleep(time.Minute)

@@ -352,7 +352,7 @@ func TestALostHostMayHaveTheLastWrites(t *testing.T) {
 }
 
 // A restarted agent takes over the primaries that the earlier one had halted.
-func TestAHaltedPrimaryOutlivesItsAgent(t *testing.T) {
+func TestAPausedPrimaryOutlivesItsAgent(t *testing.T) {
 	withWeb(t, "off", func(t *testing.T, c *cluster) {
 		f := c.nodes["f"]
 		c.isolate(f, true)
@@ -416,7 +416,7 @@ func TestNoFailoverOfADeadAgent(t *testing.T) {
 }
 
 // While there is a quorum no primary is halted, whether the leader dies or hands over.
-func TestNoHaltWhileThereIsAQuorum(t *testing.T) {
+func TestNoPauseWhileThereIsAQuorum(t *testing.T) {
 	withWeb(t, "auto", func(t *testing.T, c *cluster) {
 		c.kill(c.leader("b"))
 		for range 300 {
@@ -430,7 +430,7 @@ func TestNoHaltWhileThereIsAQuorum(t *testing.T) {
 
 // All certificates expire on the same day, and the leader dies on that day. Another one leads and hears the guest's
 // host, and a restarted agent comes back.
-func TestNoHaltWhenCertificatesHaveEnded(t *testing.T) {
+func TestNoPauseWhenCertificatesHaveEnded(t *testing.T) {
 	withWeb(t, "auto", func(t *testing.T, c *cluster) {
 		c.cert.NotAfter = time.Now().Add(-time.Minute)
 		for _, n := range c.nodes {
@@ -470,7 +470,7 @@ func TestDrillOfAPair(t *testing.T) {
 }
 
 // A primary that the leader knows to be alone need not halt: there is nothing to promote.
-func TestAPrimaryThatIsAloneGoesOnAlone(t *testing.T) {
+func TestAStandalonePrimaryNeedsNoLeader(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["b"])
 		c.nodes["b"].Crash()

@@ -13,7 +13,7 @@ import (
 )
 
 // Forty guests have their copies on two hosts: each host is asked once a second.
-func TestHostsAreAskedOnceForAllCopies(t *testing.T) {
+func TestHostsAreAskedOnceForAllReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := map[ft.HostID]int{}
 		var mu sync.Mutex

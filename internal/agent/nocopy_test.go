@@ -11,7 +11,7 @@ import (
 // If no host can take the copy of a guest, protect says why before it changes anything. One host that can is enough.
 //
 //test:long
-func TestNoHostForACopy(t *testing.T) {
+func TestNoHostForAReplica(t *testing.T) {
 	machine := ft.HostOffer{MachineError: "no such machine"}
 	old := ft.HostOffer{Versions: ft.Versions{Libvirt: 11003000, QEMU: 10000002}}
 	later := ft.HostOffer{Versions: ft.Versions{Libvirt: 12009000, QEMU: 11001000}}

@@ -12,7 +12,7 @@ import (
 
 // The host of a copy is lost, and the pair is ended. The guest can be protected again, and the copy that comes back with
 // its host is older than the new one.
-func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
+func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
 		ask, old := c.nodes["f"].client, c.nodes["b"]
 		carry := func(r wire.PlanRequest) ft.Move {
@@ -68,7 +68,7 @@ func TestAGuestIsProtectedAgainAfterItsCopyWasLost(t *testing.T) {
 // The same, but the copy's host comes back before the guest is protected again. What is left there hinders nothing.
 //
 //test:long
-func TestAnOldCopyComesBackToAnOrdinaryGuest(t *testing.T) {
+func TestAnOldReplicaComesBackToAnOrdinaryGuest(t *testing.T) {
 	for name, crashed := range map[string]bool{"it was cut off": false, "it crashed": true} {
 		t.Run(name, func(t *testing.T) {
 			withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"confirm\"\n", func(t *testing.T, c *cluster) {

@@ -11,7 +11,7 @@ import (
 )
 
 // All unpaired guests are listed, with a place for each one that can have a copy. They are then protected together.
-func TestAllGuestsGetACopy(t *testing.T) {
+func TestAllGuestsGetAReplica(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		alone := func(letter, name, uuid string) {
 			g := guest(name, ft.RolePrimary)

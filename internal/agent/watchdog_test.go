@@ -104,7 +104,7 @@ func withWatchdogs(t *testing.T, f func(t *testing.T, c *cluster, d *fakeWatchdo
 
 // Nobody halts the guest, because its agent is dead or its libvirt hangs. The host is reset first, and only then is the
 // guest started on the other one.
-func TestTheWatchdogResetsAHostThatCannotHaltItsGuest(t *testing.T) {
+func TestTheWatchdogResetsAHostThatCannotPauseItsGuest(t *testing.T) {
 	for name, become := range map[string]func(c *cluster, f *node){
 		"its libvirt hangs": func(c *cluster, f *node) {
 			f.Freeze(true)
@@ -140,7 +140,7 @@ func TestTheWatchdogResetsAHostThatCannotHaltItsGuest(t *testing.T) {
 }
 
 // A host that is cut off and halts its guest is not reset, however long that lasts.
-func TestTheWatchdogSparesAHostThatHaltsItsGuest(t *testing.T) {
+func TestTheWatchdogSparesAHostThatPausesItsGuest(t *testing.T) {
 	withWatchdogs(t, func(t *testing.T, c *cluster, d *fakeWatchdog) {
 		f := c.nodes["f"]
 		f.Unlink(true)

@@ -104,7 +104,7 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 	for _, g := range guests {
 		if g.Pair != nil && g.Pair.Mechanism.OneGuest() {
 			c.ProtectedHalves++
-			if g.Pair.Mechanism == ft.MechanismMirror {
+			if g.Pair.Mechanism.Has(ft.DiskReplica) {
 				c.Mirrors++
 				if g.Pair.Role == ft.RolePrimary && g.State.Active() {
 					c.Startable = append(c.Startable, g.Name)
@@ -122,15 +122,16 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 	if b.Voter.Seat() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.AskFences(ctx, to) })
 	}
-	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.Host, Guests: b.queries(ctx, guests), Secondary: copies(b.Config, c.ProtectedHalves)})
+	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.Host, Guests: b.queries(ctx, guests), Secondary: secondaryPorts(b.Config, c.ProtectedHalves)})
 	fences.Wait()
 	return c, nil
 }
 
-// copies reports whether QEMU needs the ports of secondaries. On a host that mirrors guests by default they are tried
+// secondaryPorts reports whether QEMU needs the ports of secondaries. On a host that mirrors guests by default they are tried
 // before the first guest is protected.
-func copies(c *config.Config, halves int) bool {
-	return halves > 0 || c.Protect.Kind == ft.MechanismMirror.String()
+func secondaryPorts(c *config.Config, halves int) bool {
+	var kind ft.Mechanism
+	return halves > 0 || kind.UnmarshalText([]byte(c.Protect.Kind)) == nil && kind.Has(ft.DiskReplica)
 }
 
 // warnings returns the warnings about the configuration that still apply to a host that sees this many hosts, itself
@@ -164,7 +165,7 @@ func credentials() fs.FS {
 	return nil
 }
 
-// QEMUCert is the certificate that QEMU uses to copy disks to and from other hosts.
+// QEMUCert is the certificate that QEMU uses to replicate disks to and from other hosts.
 const QEMUCert = protect.CertificatesDir + "/client-cert.pem"
 
 // ownFiles checks the keys and certificates of the configuration, and QEMU's, if there are any.

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// visitTimeout limits each step of a probe.
-	visitTimeout = 3 * time.Second
+	// probeTimeout limits each step of a probe.
+	probeTimeout = 3 * time.Second
 	// queriesMax limits how many guests a probe asks about: each takes calls to libvirt on the other host.
 	queriesMax = 4
 )
 
 // queries picks secondaries of this host for probes to ask about. No two of them have the same needs.
 func (b *Collector) queries(ctx context.Context, guests []ft.Guest) (all []wire.GuestQuery) {
-	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	kinds := map[string]bool{}
 	for _, g := range guests {
@@ -85,7 +85,7 @@ func tryPort(ctx context.Context, d wire.ProbePort) *wire.Reach {
 	if r.Error != "" {
 		return r
 	}
-	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", d.Address)
 	if err != nil {
@@ -93,7 +93,7 @@ func tryPort(ctx context.Context, d wire.ProbePort) *wire.Reach {
 		return r
 	}
 	defer func() { _ = conn.Close() }() // only read from
-	_ = conn.SetDeadline(time.Now().Add(visitTimeout))
+	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
 	said, err := io.ReadAll(io.LimitReader(conn, int64(len(d.Token))))
 	switch {
 	case err != nil:
@@ -108,7 +108,7 @@ func tryPort(ctx context.Context, d wire.ProbePort) *wire.Reach {
 func (b *Collector) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error) {
 	is := wire.ProbeAnswer{MigrationURI: b.Config.MigrationURI()}
 	if len(r.Guests) > queriesMax {
-		return is, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("visit: %d guests: want at most %d", len(r.Guests), queriesMax)}
+		return is, &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf("probe: %d guests: want at most %d", len(r.Guests), queriesMax)}
 	}
 	for _, g := range r.Guests {
 		is.Guests = append(is.Guests, wire.GuestProbe{Domain: g.Domain, Checks: b.judgeProbe(ctx, g.Needs)})
@@ -116,7 +116,7 @@ func (b *Collector) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequ
 	if b.Ports != nil { // last, because the ports stay open only for a moment
 		is.Memory = b.Ports.open(b.Ports.memory)
 		if r.Secondary {
-			is.Secondary = b.Ports.open(b.Ports.colo)
+			is.Secondary = b.Ports.open(b.Ports.secondary)
 		}
 	}
 	return is, nil
@@ -124,7 +124,7 @@ func (b *Collector) TakeProbe(ctx context.Context, _ ft.HostID, r wire.ProbeRequ
 
 // judgeProbe makes the destination's part of a preflight for a guest that is not really sent.
 func (b *Collector) judgeProbe(ctx context.Context, n ft.GuestNeeds) []ft.Check {
-	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	has, err := b.Offer(ctx, n)
 	if err != nil {

@@ -25,9 +25,9 @@ const (
 // Ports opens ports from QEMU's ranges for a moment, so that another host can check whether QEMU's connections
 // would get through.
 type Ports struct {
-	memory, colo PortRange
-	opened       chan probePort
-	free         chan struct{} // has an element for each port that may be opened
+	memory, secondary PortRange
+	opened            chan probePort
+	free              chan struct{} // has an element for each port that may be opened
 }
 
 // PortRange is a range of ports at an address.
@@ -48,9 +48,9 @@ type probePort struct {
 	token string
 }
 
-// NewPorts takes the ports to which QEMU migrates, and those of COLO pairs.
-func NewPorts(memory, colo PortRange) *Ports {
-	d := &Ports{memory: memory, colo: colo, opened: make(chan probePort, probePortsMax), free: make(chan struct{}, probePortsMax)}
+// NewPorts takes the ports to which QEMU migrates, and those of secondaries.
+func NewPorts(memory, secondary PortRange) *Ports {
+	d := &Ports{memory: memory, secondary: secondary, opened: make(chan probePort, probePortsMax), free: make(chan struct{}, probePortsMax)}
 	for range probePortsMax {
 		d.free <- struct{}{}
 	}
@@ -120,7 +120,7 @@ func (o probePort) serve(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	_ = conn.SetDeadline(time.Now().Add(visitTimeout))
+	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
 	_, _ = conn.Write([]byte(o.token)) // if the other side has gone, it needs no answer
 	_ = conn.Close()                   // nothing else to send
 }

@@ -31,7 +31,7 @@ func tryLibvirt(ctx context.Context, root fs.FS, uri string) *wire.Reach {
 		return &wire.Reach{Address: uri, Error: err.Error()}
 	}
 	r := &wire.Reach{Address: net.JoinHostPort(u.Hostname(), strconv.Itoa(LibvirtPort(uri)))}
-	ctx, cancel := context.WithTimeout(ctx, visitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", r.Address)
 	if err != nil {
@@ -39,7 +39,7 @@ func tryLibvirt(ctx context.Context, root fs.FS, uri string) *wire.Reach {
 		return r
 	}
 	defer func() { _ = conn.Close() }() // only read from
-	_ = conn.SetDeadline(time.Now().Add(visitTimeout))
+	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
 	if u.Scheme != "qemu+tls" && u.Scheme != "qemu" {
 		r.Note = u.Scheme + " is tried as far as the port"
 		return r

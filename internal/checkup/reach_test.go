@@ -151,7 +151,7 @@ func TestProbePorts(t *testing.T) {
 }
 
 // Each port is opened within its own range, and ports in use are skipped. If none can be opened, the error says so.
-func TestProbePortsOfCOLO(t *testing.T) {
+func TestProbePortsOfSecondaries(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	// visitsEach limits how many hosts each host probes: the next ones by name. In a large cluster, probing every
+	// probesEach limits how many hosts each host probes: the next ones by name. In a large cluster, probing every
 	// connection would be too much.
-	visitsEach = 16
+	probesEach = 16
 	// clockTries is how often a clock is asked. The fastest answer is the most accurate one.
 	clockTries = 3
 )
@@ -46,7 +46,7 @@ func (b *Collector) Checkups(ctx context.Context) (wire.Round, error) {
 			h.Error = "it is not asked"
 			return
 		}
-		b.examine(ctx, h, nextOnes(alive, h.Host, visitsEach))
+		b.examine(ctx, h, nextOnes(alive, h.Host, probesEach))
 	})
 	status.Wait()
 	return r, nil

@@ -70,7 +70,7 @@ type Controller struct {
 	keys       Keys
 	metrics    *metrics.Metrics
 	reportSoon func()
-	seats      *seats
+	changer    *voterChanger
 	voter      VoterAPI
 	notifier   *notifier
 	wake       signal
@@ -100,14 +100,14 @@ func New(o Options) *Controller {
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
 		Log: log("leader"),
 	})
-	l.seats = &seats{
+	l.changer = &voterChanger{
 		Cluster: o.Cluster, others: o.Config.TLS.On(), cfg: o.Config, peers: o.Hosts, lead: l,
 		log: log("voters"), kicks: newSignal(), doing: make(chan string, 1), given: map[string]time.Time{},
-		refused: map[ft.HostID]refusedSeat{},
+		refused: map[ft.HostID]refusedVoter{},
 	}
-	l.seats.doing <- ""
+	l.changer.doing <- ""
 	l.voter = VoterAPI{
-		Cluster: o.Cluster, FenceDevices: l.FenceDevices, terms: o.Terms, others: l.seats.others, help: newFenceHelp(l.FenceDevices),
+		Cluster: o.Cluster, FenceDevices: l.FenceDevices, terms: o.Terms, others: l.changer.others, help: newFenceHelp(l.FenceDevices),
 		peers: o.Hosts, reportSoon: o.Report, recovering: new(sync.Mutex), log: o.Log,
 	}
 	l.notifier = newNotifier(o.Config.Notify, l, o.Log)
@@ -123,7 +123,7 @@ func (l *Controller) VoterAPI() VoterAPI { return l.voter }
 // Run runs the controller until ctx ends.
 func (l *Controller) Run(ctx context.Context) error {
 	var all errgroup.Group
-	for _, run := range []func(context.Context) error{l.lead, l.seats.Run, l.voter.help.Run, l.notifier.Run} {
+	for _, run := range []func(context.Context) error{l.lead, l.changer.Run, l.voter.help.Run, l.notifier.Run} {
 		all.Go(func() error { return run(ctx) })
 	}
 	return all.Wait()

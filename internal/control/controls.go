@@ -30,21 +30,21 @@ func wholeTarget(s ft.Snapshot, target string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	word, _, isDomain := strings.Cut(target, "=")
+	key, _, isDomain := strings.Cut(target, "=")
 	h := s.Hosts[hosts[0]]
-	if !isDomain || word == ft.LevelHost.String() {
+	if !isDomain || key == ft.LevelHost.String() {
 		return string(h.Name), nil
 	}
 	for _, level := range ft.Levels() {
-		if word == level.String() {
-			return word + "=" + string(h.Domain(level)), nil
+		if key == level.String() {
+			return key + "=" + string(h.Domain(level)), nil
 		}
 	}
 	return target, nil // another label, which Select has found
 }
 
-// kindOf returns the controls that an operation changes, and the word for one that is set.
-func kindOf(s ft.Controls, do ledger.EntryKind) (list []ft.Control, word string) {
+// kindOf returns the controls that an operation changes, and the adjective for one that is set.
+func kindOf(s ft.Controls, do ledger.EntryKind) (list []ft.Control, state string) {
 	if do == ledger.EntryDrain || do == ledger.EntryUndrain {
 		return s.Drains, "draining"
 	}
@@ -60,14 +60,14 @@ func (l *Controller) setControl(ctx context.Context, o wire.Operation) (wire.Ope
 	if err != nil {
 		return wire.Operated{}, input("%v: %v", o.Do, err)
 	}
-	list, word := kindOf(l.Voter.Ledger().Controls, o.Do)
+	list, state := kindOf(l.Voter.Ledger().Controls, o.Do)
 	if i := slices.IndexFunc(list, func(s ft.Control) bool { return s.Target == target }); i >= 0 {
-		return wire.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, word, since(list[i].Stamped))}, nil
+		return wire.Operated{Target: target, Text: fmt.Sprintf("%s is %s already%s", target, state, since(list[i].Stamped))}, nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
-		return wire.Operated{}, unwritten(err, target+" is "+word)
+		return wire.Operated{}, unwritten(err, target+" is "+state)
 	}
-	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, word)}, nil
+	return wire.Operated{Changed: true, Target: target, Text: fmt.Sprintf("%s is %s: no secondary is moved there", target, state)}, nil
 }
 
 // since says who has set something, when and why.
@@ -85,17 +85,17 @@ func since(s ft.Stamped) string {
 // endControl ends a control. For a drain it also cancels the run. The leader then makes a new plan for the other drains.
 func (l *Controller) endControl(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	v := l.View()
-	list, word := kindOf(l.Voter.Ledger().Controls, o.Do)
+	list, state := kindOf(l.Voter.Ledger().Controls, o.Do)
 	target, err := setTarget(list, v.Snapshot, o.Target)
 	if err != nil {
 		return wire.Operated{}, input("%v: %v", o.Do, err)
 	}
-	is := wire.Operated{Target: target, Text: fmt.Sprintf("%s is not %s (already)", target, word)}
+	is := wire.Operated{Target: target, Text: fmt.Sprintf("%s is not %s (already)", target, state)}
 	if slices.ContainsFunc(list, func(s ft.Control) bool { return s.Target == target }) {
 		if err := l.Write(ctx, ledger.Entry{Kind: o.Do, Target: target, Stamped: stamp(o)}); err != nil {
-			return wire.Operated{}, unwritten(err, target+" is "+word)
+			return wire.Operated{}, unwritten(err, target+" is "+state)
 		}
-		is.Changed, is.Text = true, fmt.Sprintf("%s is not %s any more", target, word)
+		is.Changed, is.Text = true, fmt.Sprintf("%s is not %s any more", target, state)
 	}
 	if by := coveredBy(list, v.Snapshot, target); by != "" && o.Do == ledger.EntryUndrain {
 		is.Text = fmt.Sprintf("%s is still draining, as part of %s: ftctl drain --abort %s", target, by, by)

@@ -15,7 +15,7 @@ func takeovers(pairs []ft.PairLine, v *ft.View, s leader.Settings) {
 	}
 	for i := range pairs {
 		p := &pairs[i]
-		if p.Mechanism == ft.MechanismMirror && p.Primary != nil {
+		if p.Mechanism.Has(ft.DiskReplica) && p.Primary != nil {
 			hv := hosts[p.Primary.Host]
 			p.Confirm = hv != nil && s.NeedsOperator(hv)
 		}

@@ -101,20 +101,6 @@ func (f *fenceHelp) ask(o wire.FenceOrder) wire.FenceOutcome {
 	return j.is
 }
 
-// RunFence switches a host off for the leader, or returns the progress of that.
-func (b VoterAPI) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error) {
-	if err := b.terms.Admit(o.Term); err != nil {
-		return wire.FenceOutcome{}, err
-	}
-	if err := b.OnlyLeader(peer, "has hosts switched off"); err != nil {
-		return wire.FenceOutcome{}, err
-	}
-	if o.Host == b.Host || len(b.devices(o.Host)) == 0 {
-		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.Host, o.Host)}
-	}
-	return b.help.ask(o), nil
-}
-
 // off switches a host off with our own devices, or else with those of another live voter.
 func (l *Controller) off(ctx context.Context, h ft.HostID) (by string, err error) {
 	if by, err = l.powerOff(ctx, h); err == nil {

@@ -13,71 +13,71 @@ import (
 	"ftagent/internal/ledger"
 )
 
-// SetGroup makes guests a group, or changes one. Each member carries the whole mark, and the newest mark counts. So a
-// member that could not be marked is reported, but belongs to the group anyway.
+// SetGroup makes guests a group, or changes one. Each member's metadata describe the whole group, and the newest count. So a
+// member whose metadata could not be written is reported, but belongs to the group anyway.
 func (b API) SetGroup(ctx context.Context, s ft.GroupSet) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
 	v := l.View()
-	mark, err := groupMark(&v, s)
+	meta, err := groupMetadata(&v, s)
 	if err != nil {
 		return err
 	}
 	var errs []error
-	marked := markedAs(&v, s.Name)
-	for _, seat := range seatsOf(&v, func(g *ft.Guest) bool { return marked(g) || mark.Has(g.UUID) }) {
-		if seat.down {
-			continue // its old mark is not valid any more
+	member := inGroup(&v, s.Name)
+	for _, half := range halvesOf(&v, func(g *ft.Guest) bool { return member(g) || meta.Has(g.UUID) }) {
+		if half.down {
+			continue // its old metadata are not valid any more
 		}
-		is := mark
-		if !mark.Has(seat.uuid) {
+		is := meta
+		if !meta.Has(half.uuid) {
 			is = nil // not a member any more
 		}
-		errs = append(errs, l.markGroup(ctx, seat, is))
+		errs = append(errs, l.setGroup(ctx, half, is))
 	}
 	return errors.Join(errs...)
 }
 
-// UnsetGroup removes the mark from every guest that has it.
+// UnsetGroup removes the group's metadata from every guest that has them.
 func (b API) UnsetGroup(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
 	v := l.View()
-	seats := seatsOf(&v, markedAs(&v, name))
-	if len(seats) == 0 {
+	halves := halvesOf(&v, inGroup(&v, name))
+	if len(halves) == 0 {
 		return noGroup(&v, name)
 	}
 	var errs []error
-	for _, seat := range seats {
-		if seat.down {
-			errs = append(errs, seat.unreached())
+	for _, half := range halves {
+		if half.down {
+			errs = append(errs, half.unreached())
 			continue
 		}
-		errs = append(errs, l.markGroup(ctx, seat, nil))
+		errs = append(errs, l.setGroup(ctx, half, nil))
 	}
 	return errors.Join(errs...)
 }
 
-// groupSeat is a guest on a host. A mirrored guest has two, because its copy takes over with the copy's mark.
-type groupSeat struct {
+// groupHalf is a guest on a host. A mirrored guest has two, because its replica takes over with the replica's metadata.
+type groupHalf struct {
 	uuid, domain string
 	host         ft.HostID
 	down         bool
 }
 
-func (s groupSeat) unreached() error {
+func (s groupHalf) unreached() error {
 	return &ft.Fault{
-		Code: ft.FaultFailed, Text: fmt.Sprintf("guest %s keeps the mark that it has: %s is not alive", s.domain, s.host),
+		Code: ft.FaultFailed, Text: fmt.Sprintf("guest %s keeps its old metadata: %s is not alive", s.domain, s.host),
 		Hint: "repeat the command when the host is back; if it is gone for good: ftctl forget " + string(s.host),
 	}
 }
 
-// markedAs matches the guests that have a group's mark, or will have it as soon as their hosts have reported.
-func markedAs(v *ft.View, group string) func(*ft.Guest) bool {
+// inGroup matches the guests that have a group's metadata, or will have them as soon as their hosts have reported.
+func inGroup(v *ft.View, group string) func(*ft.Guest) bool {
 	of := map[string]bool{}
 	for i := range v.Hosts {
 		for _, g := range v.Hosts[i].Guests {
@@ -93,20 +93,20 @@ func markedAs(v *ft.View, group string) func(*ft.Guest) bool {
 	return func(g *ft.Guest) bool { return of[g.UUID] && (g.Group == nil || g.Group.Name == group) }
 }
 
-func seatsOf(v *ft.View, is func(*ft.Guest) bool) (out []groupSeat) {
+func halvesOf(v *ft.View, is func(*ft.Guest) bool) (out []groupHalf) {
 	for i := range v.Hosts {
 		hv := &v.Hosts[i]
 		for j := range hv.Guests {
 			if g := &hv.Guests[j]; is(g) {
-				out = append(out, groupSeat{g.UUID, g.Name, hv.Host, hv.State != ft.StateAlive})
+				out = append(out, groupHalf{g.UUID, g.Name, hv.Host, hv.State != ft.StateAlive})
 			}
 		}
 	}
 	return out
 }
 
-// groupMark returns the mark for a request.
-func groupMark(v *ft.View, s ft.GroupSet) (*ft.GroupMark, error) {
+// groupMetadata returns the metadata for a request.
+func groupMetadata(v *ft.View, s ft.GroupSet) (*ft.GroupMark, error) {
 	if err := ft.CheckName(s.Name); err != nil {
 		return nil, input("group: %v", err)
 	}
@@ -122,7 +122,7 @@ func groupMark(v *ft.View, s ft.GroupSet) (*ft.GroupMark, error) {
 		case m.Has(g.UUID):
 			return nil, input("group %s: %s is named twice", s.Name, name)
 		}
-		// Its own mark may be out of date, or not be reported yet.
+		// Its own metadata may be out of date, or not be reported yet.
 		if of := v.Snapshot.GroupOf(g.UUID); of != nil && of.Name != s.Name {
 			return nil, input("guest %s on %s is in group %s: ftctl group unset %s first, or leave it out there", g.Name, at, of.Name, of.Name)
 		}
@@ -178,12 +178,12 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 	return nil, "", noGuest(v, domain, ft.HostID(host))
 }
 
-func (l *Controller) markGroup(ctx context.Context, s groupSeat, m *ft.GroupMark) error {
+func (l *Controller) setGroup(ctx context.Context, s groupHalf, m *ft.GroupMark) error {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	err := l.peers.SetGroup(ctx, s.host, s.uuid, m)
 	if api.IsTooOld(err) {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("guest %s on %s: the agent there is older and marks no groups", s.domain, s.host), Hint: "upgrade ftagent there, and repeat the command"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("guest %s on %s: the agent there is older and does not support groups", s.domain, s.host), Hint: "upgrade ftagent there, and repeat the command"}
 	}
 	if err != nil {
 		return fmt.Errorf("guest %s on %s: %w", s.domain, s.host, err)

@@ -43,7 +43,7 @@ func (l *Controller) planLeaving(ctx context.Context, v *ft.View, r wire.PlanReq
 }
 
 // leavers returns the running guests of hosts that no other plan moves. The halves of COLO and mirrored pairs, secondaries
-// and members of groups are moved by a drain and by switches.
+// and members of groups are moved by a drain and by switchovers.
 func leavers(v *ft.View, hosts []ft.HostID) (out []planner.Leaver) {
 	primaries, others := map[ft.Half]*ft.Pair{}, map[ft.Half]bool{} // by host and UUID
 	for i := range v.Snapshot.Pairs {
@@ -81,7 +81,7 @@ func leavers(v *ft.View, hosts []ft.HostID) (out []planner.Leaver) {
 			case of != nil && of.Conflict != "":
 				x.Stays = "its pair is in conflict: " + of.Conflict
 			case of == nil && (g.Pair != nil || g.PairError != ""):
-				x.Stays = "it has the mark of a pair, but is not one of its halves"
+				x.Stays = "it has the metadata of a pair, but is not one of its halves"
 			case g.CopyGiB > 0:
 				x.Stays = fmt.Sprintf("its disks (%d GiB) are on %s itself, not on shared storage", g.CopyGiB, h)
 			}

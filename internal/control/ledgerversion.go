@@ -76,7 +76,7 @@ func (l *Controller) olderVoters() (out []ft.Alarm) {
 
 // hurtVoters returns alarms for the voters whose copy of the ledger cannot be used. A full disk has its own alarm.
 func (l *Controller) hurtVoters() (out []ft.Alarm) {
-	now := l.seats.now()
+	now := l.changer.now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, h := range now.Want {

@@ -44,7 +44,7 @@ func lags(to map[string]time.Duration, v *ft.View) {
 		for _, g := range v.Hosts[h].Guests {
 			switch {
 			case g.Pair == nil || g.Health == nil || g.Pair.Role != ft.RolePrimary || runs[g.Pair.Name] != v.Hosts[h].Host:
-			case g.Pair.Mechanism == ft.MechanismMirror:
+			case g.Pair.Mechanism.Has(ft.DiskReplica):
 				to[g.Pair.Name] = g.Health.Apart
 			case g.Health.Checkpoint > 0: // otherwise no checkpoint was seen
 				to[g.Pair.Name] = g.Health.Checkpoint

@@ -20,7 +20,7 @@ func (l *Controller) offer(ctx context.Context, v *ft.View, guest ft.Pair) (to f
 	return p.Via, ""
 }
 
-// asPair returns an unpaired guest as the COLO pair that it will become.
+// asPair returns an unpaired guest as the pair that it will become, by default in lock-step.
 func asPair(host ft.HostID, g ft.Guest, separation ft.Level, by ft.SeparateBy) ft.Pair {
 	return ft.Pair{
 		Name: ft.PairName(g.Name), Mechanism: ft.MechanismCOLO, Separation: separation, SeparateBy: by, Demand: g.Demand, CopyGiB: g.CopyGiB,
@@ -66,7 +66,7 @@ func (l *Controller) newProcess(ctx context.Context, v *ft.View, guest ft.Pair, 
 	return planner.NewProcess{}, errors.New(why)
 }
 
-// notThere returns why a guest cannot become a COLO pair after its migration to via: because of the QEMU there, or of the
+// notThere returns why a guest cannot be protected after its migration to via: because of the QEMU there, or of the
 // host that the operator wants for the secondary; empty: any.
 func (l *Controller) notThere(ctx context.Context, v *ft.View, guest ft.Pair, via, secondary ft.HostID) (*ft.Refusal, error) {
 	no, err := l.objection(ctx, v, guest, via, ft.RefusedVersion)
@@ -93,7 +93,7 @@ func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.Plan
 		return ft.Plan{}, noHost(v, wish.Host)
 	}
 	guest := asPair(host, g, wish.Separation, wish.SeparateBy)
-	if wish.Kind == ft.MechanismMirror {
+	if wish.Kind.OneGuest() {
 		guest.Mechanism = wish.Kind
 	}
 	p, err := l.newProcess(ctx, v, guest, wish)

@@ -15,14 +15,14 @@ import (
 // metadataTimeout limits writing one guest's metadata.
 const metadataTimeout = 5 * time.Second
 
-// unsetTimeout limits unmarking a half. For a COLO pair, this also ends the secondary.
+// unsetTimeout limits removing the metadata of a half. For a protected guest, this also ends the secondary.
 const unsetTimeout = 30 * time.Second
 
 func input(format string, a ...any) error {
 	return &ft.Fault{Code: ft.FaultInput, Text: fmt.Sprintf(format, a...)}
 }
 
-// SetPair makes two guests a pair. If the second one cannot be marked, the first gets its old mark back.
+// SetPair makes two guests a pair. If the second one's metadata cannot be written, the first gets its old ones back.
 func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	l, err := b.leading()
 	if err != nil {
@@ -46,28 +46,22 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	if record.Failing() {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("a failover of %s to %s is under way", p.Name, record.Failover.To), Hint: "see ftctl events --kind failover"}
 	}
-	primary, err := markable(&v, p.Name, p.Primary)
+	primary, err := pairable(&v, p.Name, p.Primary)
 	if err != nil {
 		return err
 	}
-	secondary, err := markable(&v, p.Name, p.Secondary)
+	secondary, err := pairable(&v, p.Name, p.Secondary)
 	if err != nil {
 		return err
 	}
-	for _, hv := range v.Hosts {
-		for _, g := range hv.Guests {
-			// A guest that has just moved may still be in the report of its old host.
-			if g.Pair != nil && g.Pair.Name == p.Name && g.UUID != primary.UUID && g.UUID != secondary.UUID &&
-				!(hv.State == ft.StateDead && record.Replicated && g.UUID != record.UUID) { // a lost old primary, which status names when it is back
-				return input("guest %s on %s is the %v of pair %s already: ftctl pair unset %s first", g.Name, hv.Host, g.Pair.Role, p.Name, p.Name)
-			}
-		}
-	}
-	mark := ft.PairMark{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
-	if err := l.setPair(ctx, p.Primary, &mark); err != nil {
+	if err := noOtherHalf(&v, record, p.Name, primary.UUID, secondary.UUID); err != nil {
 		return err
 	}
-	second := mark
+	meta := ft.PairMark{Name: p.Name, Role: ft.RolePrimary, Mechanism: p.Mechanism, Separation: p.Separation, SeparateBy: p.SeparateBy, Pinned: p.Pinned, Migration: p.Migration}
+	if err := l.setPair(ctx, p.Primary, &meta); err != nil {
+		return err
+	}
+	second := meta
 	second.Role = ft.RoleSecondary
 	if err := l.setPair(ctx, p.Secondary, &second); err != nil {
 		return errors.Join(err, l.setPair(context.WithoutCancel(ctx), p.Primary, primary.Pair))
@@ -84,8 +78,22 @@ func (b API) SetPair(ctx context.Context, p wire.PairSet) error {
 	return nil
 }
 
+// noOtherHalf returns an error if a guest other than these is a half of the pair. They are told by UUID, because one that
+// has just moved may still be in the report of its old host.
+func noOtherHalf(v *ft.View, record ft.ServeRecord, pair string, uuids ...string) error {
+	for _, hv := range v.Hosts {
+		for _, g := range hv.Guests {
+			formerPrimary := hv.State == ft.StateDead && record.Replicated && g.UUID != record.UUID // status names it when it is back
+			if g.Pair != nil && g.Pair.Name == pair && !slices.Contains(uuids, g.UUID) && !formerPrimary {
+				return input("guest %s on %s is the %v of pair %s already: ftctl pair unset %s first", g.Name, hv.Host, g.Pair.Role, pair, pair)
+			}
+		}
+	}
+	return nil
+}
+
 // awaitPair waits until both hosts have reported their half of a new pair. Otherwise an UnsetPair right after it could find
-// only one half, and leave the other one marked.
+// only one half, and leave the other one its metadata.
 func (l *Controller) awaitPair(ctx context.Context, p wire.PairSet) {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
@@ -100,12 +108,12 @@ func (l *Controller) awaitPair(ctx context.Context, p wire.PairSet) {
 
 // isHalf reports whether a host has reported a guest as the half of a pair.
 func isHalf(v *ft.View, pair string, half ft.Half, role ft.Role) bool {
-	g, err := markable(v, pair, half)
+	g, err := pairable(v, pair, half)
 	return err == nil && g.Pair != nil && g.Pair.Role == role
 }
 
-// markable returns a guest that may become a half of a pair, with its present mark.
-func markable(v *ft.View, pair string, half ft.Half) (ft.Guest, error) {
+// pairable returns a guest that may become a half of a pair.
+func pairable(v *ft.View, pair string, half ft.Half) (ft.Guest, error) {
 	hv := v.Host(half.Host)
 	if hv == nil {
 		return ft.Guest{}, noHost(v, half.Host)
@@ -125,17 +133,17 @@ func markable(v *ft.View, pair string, half ft.Half) (ft.Guest, error) {
 	return ft.Guest{}, noGuest(v, half.Domain, half.Host)
 }
 
-// UnsetPair removes the mark from every guest that has it.
+// UnsetPair removes the pair's metadata from every guest that has them.
 func (b API) UnsetPair(ctx context.Context, name string) error {
 	l, err := b.leading()
 	if err != nil {
 		return err
 	}
 	v := l.View()
-	if err := deleted(&v, name); err != nil { // without its mark, the copy would be a guest of its own
+	if err := deleted(&v, name); err != nil { // without its metadata, the replica would be a guest of its own
 		return err
 	}
-	var halves []ft.Half // primaries first: unmarking that of a COLO pair ends its secondary
+	var halves []ft.Half // primaries first: that of a protected guest ends its secondary
 	over := false
 	for _, hv := range v.Hosts {
 		for _, g := range hv.Guests {
@@ -172,17 +180,17 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	}
 	err = errors.Join(errs...)
 	if err == nil {
-		err = l.endCopies(ctx, &v, name)
+		err = l.outdateReplicas(ctx, &v, name)
 	}
 	if err == nil && !over && slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
-		err = l.strike(ctx, name)
+		err = l.forgetPair(ctx, name)
 	}
 	return err
 }
 
-// endCopies makes sure that nobody starts a copy of a guest that is in no pair any more. Its host may have been lost, or
+// outdateReplicas makes sure that nobody starts a replica of a guest that is in no pair any more. Its host may have been lost, or
 // the guest was shut off.
-func (l *Controller) endCopies(ctx context.Context, v *ft.View, pair string) error {
+func (l *Controller) outdateReplicas(ctx context.Context, v *ft.View, pair string) error {
 	last := ft.LeaseHolder{Pair: pair}
 	for _, hv := range v.Hosts {
 		for _, g := range hv.Guests {
@@ -195,7 +203,7 @@ func (l *Controller) endCopies(ctx context.Context, v *ft.View, pair string) err
 	if last.Generation <= committed.ServeRecord(pair).Generation {
 		return nil
 	}
-	for _, hv := range v.Hosts { // the guest itself, which may have lost its mark already
+	for _, hv := range v.Hosts { // the guest itself, which may have lost its metadata already
 		if g := hv.Guest(last.UUID); g != nil && hv.State != ft.StateDead && (g.Pair == nil || g.Pair.Role == ft.RolePrimary) {
 			last.Host = hv.Host
 		}
@@ -204,21 +212,21 @@ func (l *Controller) endCopies(ctx context.Context, v *ft.View, pair string) err
 		return nil
 	}
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &last}); err != nil {
-		return unwritten(err, "the copies of "+pair+" are obsolete")
+		return unwritten(err, "the replicas of "+pair+" are outdated")
 	}
 	return nil
 }
 
 const (
-	// reportedWithin is how long the hosts may take to report that a guest was marked, or is not any more.
+	// reportedWithin is how long the hosts may take to report a change of a guest's metadata.
 	reportedWithin = 5 * time.Second
 	reportedLook   = 300 * time.Millisecond
 )
 
-// strike removes a pair that was unset from the ledger's record. While some host does not report its guests, a recorded
+// forgetPair removes a pair that was unset from the ledger's record. While some host does not report its guests, a recorded
 // pair that no other host reports counts as lost. The leader may record the pair once more until the others have reported
-// that its marks are gone.
-func (l *Controller) strike(ctx context.Context, pair string) error {
+// that its metadata are gone.
+func (l *Controller) forgetPair(ctx context.Context, pair string) error {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
 	for clean := 0; clean < 2; {
@@ -237,7 +245,7 @@ func (l *Controller) strike(ctx context.Context, pair string) error {
 		}
 		select {
 		case <-ctx.Done():
-			return nil // the marks are gone, and that counts
+			return nil // the metadata are gone, and that counts
 		case <-time.After(reportedLook):
 		}
 	}

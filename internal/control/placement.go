@@ -14,10 +14,10 @@ var lasting = []string{
 	ft.RefusedVersion, ft.RefusedCPU, ft.RefusedMachine, ft.RefusedPages, ft.RefusedNUMA, ft.RefusedNetwork, ft.RefusedDisk, ft.RefusedPorts,
 }
 
-// noCopy returns why no host can take the copy of a guest that is to become a pair; nil: one can, or it is not
+// noPlace returns why no host can take the secondary of a guest that is to become a pair; nil: one can, or it is not
 // known. It asks the hosts in the order in which the planner would choose them. to is the only host that the operator
 // wants; empty: any.
-func (l *Controller) noCopy(ctx context.Context, v *ft.View, guest ft.Pair, to ft.HostID) *ft.Refusal {
+func (l *Controller) noPlace(ctx context.Context, v *ft.View, guest ft.Pair, to ft.HostID) *ft.Refusal {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	s := v.Snapshot
@@ -69,7 +69,7 @@ func unableAt(v *ft.View, host ft.HostID, kind ft.Mechanism) *ft.Refusal {
 	return v.Snapshot.Hosts[i].Unable.Refusal(host, kind)
 }
 
-// objection returns the first objection with one of these codes to a guest's copy on a host. Nothing is changed.
+// objection returns the first objection with one of these codes to a guest's secondary on a host. Nothing is changed.
 func (l *Controller) objection(ctx context.Context, v *ft.View, guest ft.Pair, at ft.HostID, codes ...string) (*ft.Refusal, error) {
 	list, err := l.peers.Preflight(ctx, question(v, guest, ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, To: at, Kind: ft.KindProtect}))
 	return refusal(list, codes...), err

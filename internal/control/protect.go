@@ -26,38 +26,24 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		r.Guest = v.Snapshot.Pairs[i].Name
 	}
 	c := v.ProtectedPair(r.Guest)
-	unmarked := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
-	if c != nil && !unmarked {
-		return l.again(ctx, &v, r)
+	lostMetadata := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
+	if c != nil && !lostMetadata {
+		return l.protectAgain(ctx, &v, r)
 	}
 	host, g, err := found(&v, r)
 	if err != nil {
 		return wire.Protecting{}, err
 	}
-	name := ft.PairName(g.Name)
-	if name == "" {
-		return wire.Protecting{}, input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
+	name, err := pairName(&v, g, lostMetadata)
+	if err != nil {
+		return wire.Protecting{}, err
 	}
-	if p := ft.PairByName(v.Snapshot.Pairs, name); p != nil && !unmarked {
-		if name != g.Name {
-			return wire.Protecting{}, input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
-		}
-		return wire.Protecting{}, input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
-	}
-	if r.Kind == ft.MechanismReplicated {
-		if err := r.Kind.UnmarshalText([]byte(b.cfg.Protect.Kind)); err != nil {
-			return wire.Protecting{}, err
-		}
+	if r.Kind, err = l.kind(r.Kind); err != nil {
+		return wire.Protecting{}, err
 	}
 	pair := asPair(host, g, r.Separation, r.SeparateBy)
-	read, err := l.readGuest(ctx, &v, host, g, r.Kind)
-	var no *ft.Refusal
-	if err == nil || r.Kind == ft.MechanismCOLO && errors.As(err, &no) && no.Code == ft.RefusedVersion {
-		pair.Mechanism = r.Kind
-		if no := l.noCopy(ctx, &v, pair, r.To); no != nil { // it names the versions of both hosts
-			return wire.Protecting{}, no
-		}
-	}
+	pair.Mechanism = r.Kind
+	read, err := l.protectable(ctx, &v, pair, r.To)
 	if err != nil {
 		return wire.Protecting{}, err
 	}
@@ -72,19 +58,52 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if err != nil {
 		return is, unwritten(err, "the pair begins")
 	}
-	mark := ft.PairMark{
-		Name: name, Role: ft.RolePrimary, Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy,
-		Replication: &ft.Replication{Generation: before, State: ft.ProtectionUnprotected, Strict: r.Strict},
-	}
-	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &mark); err != nil {
+	meta := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict}.Primary(name, before)
+	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &meta); err != nil {
 		return is, err
 	}
 	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
 	return is, nil
 }
 
+// pairName returns the name of the pair that a guest is to become. Unless the guest has lost its metadata, no pair may have it.
+func pairName(v *ft.View, g ft.Guest, lostMetadata bool) (string, error) {
+	name := ft.PairName(g.Name)
+	switch p := ft.PairByName(v.Snapshot.Pairs, name); {
+	case name == "":
+		return "", input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
+	case p == nil || lostMetadata:
+		return name, nil
+	case name != g.Name:
+		return "", input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
+	default:
+		return "", input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
+	}
+}
+
+// kind returns the kind of protection that was asked for, or else protect.kind.
+func (l *Controller) kind(asked ft.Mechanism) (ft.Mechanism, error) {
+	if asked != ft.MechanismReplicated { // the zero value
+		return asked, nil
+	}
+	err := asked.UnmarshalText([]byte(l.cfg.Protect.Kind))
+	return asked, err
+}
+
+// protectable reads the definition of a guest that is to become a pair, and checks that a host can take its secondary.
+func (l *Controller) protectable(ctx context.Context, v *ft.View, pair ft.Pair, to ft.HostID) (ft.GuestSpec, error) {
+	read, err := l.readGuest(ctx, v, pair.Primary.Host, ft.Guest{Name: pair.Primary.Domain, UUID: pair.Primary.UUID}, pair.Mechanism)
+	no, refused := errors.AsType[*ft.Refusal](err)
+	if err == nil || refused && no.Code == ft.RefusedVersion && pair.Mechanism.Has(ft.LockStep) {
+		if no := l.noPlace(ctx, v, pair, to); no != nil { // it names the versions of QEMU on both hosts
+			return read, no
+		}
+	}
+	return read, err
+}
+
 // beginAgain prepares the ledger for a new pair. If there was a pair with that name, its record is replaced. A lost host
-// may still have a secondary of the same guest: beginAgain returns its generation, makes it obsolete, and the new pair
+// may still have a secondary of the same guest: beginAgain returns its generation, outdates it, and the new pair
 // counts on from there.
 func (l *Controller) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest) (before int, err error) {
 	committed, pair := l.Voter.Ledger(), ft.PairName(g.Name)
@@ -130,8 +149,8 @@ func newestGeneration(v *ft.View, uuid string) (newest int) {
 	return newest
 }
 
-// again answers for a guest that is already the primary of a COLO pair.
-func (l *Controller) again(ctx context.Context, v *ft.View, r wire.ProtectRequest) (wire.Protecting, error) {
+// protectAgain answers for a guest that is already the primary of a pair.
+func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.ProtectRequest) (wire.Protecting, error) {
 	for _, p := range v.Snapshot.Pairs {
 		if p.Name != r.Guest {
 			continue
@@ -206,7 +225,7 @@ func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 			case g.State != ft.GuestRunning:
 				return "", g, input("guest %s on %s is %v: only a running guest can be protected", g.Name, hv.Host, g.State)
 			case at != "":
-				return "", g, input("there is a guest %s on %s and on %s: the halves of a COLO pair have one name; rename one", g.Name, at, hv.Host)
+				return "", g, input("there is a guest %s on %s and on %s: a protected guest and its secondary have one name; rename one", g.Name, at, hv.Host)
 			}
 			at, guest = hv.Host, g
 		}

@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// ProtectAll returns the guests that have no copy on another host, and where each would get one. It does not check
+// ProtectAll returns the guests that have no replica on another host, and where each would get one. It does not check
 // their definitions: their hosts do that when Protect is called.
 func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	l, err := b.leading()
@@ -22,10 +22,8 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	if err := settled(&v); err != nil {
 		return wire.ProtectAll{}, err
 	}
-	if r.Kind == ft.MechanismReplicated {
-		if err := r.Kind.UnmarshalText([]byte(b.cfg.Protect.Kind)); err != nil {
-			return wire.ProtectAll{}, err
-		}
+	if r.Kind, err = l.kind(r.Kind); err != nil {
+		return wire.ProtectAll{}, err
 	}
 	x := unpaired{v: &v, r: r, named: map[string][]ft.HostID{}}
 	for h := range v.Hosts {
@@ -47,10 +45,10 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	for _, h := range hosts {
 		x.host(h)
 	}
-	return x.seated()
+	return x.placed()
 }
 
-// unpaired collects the guests without a copy on another host.
+// unpaired collects the guests without a replica on another host.
 type unpaired struct {
 	v     *ft.View
 	r     wire.ProtectAllRequest
@@ -73,7 +71,7 @@ func (x *unpaired) host(h int) {
 	}
 	for i := range x.v.Snapshot.Pairs {
 		p := &x.v.Snapshot.Pairs[i]
-		if !p.Mechanism.OneGuest() || p.Primary == nil || p.Primary.Host != host.Name || p.Secondary != nil || p.Conflict != "" || p.Unseen != "" || !wanted(p.Name) {
+		if !lacksSecondary(p) || p.Primary.Host != host.Name || !wanted(p.Name) {
 			continue
 		}
 		add(wire.Protectable{Guest: p.Name, Kind: p.Mechanism, MemoryMiB: p.GuestMiB(), DiskGiB: p.CopyGiB, Paired: true})
@@ -96,6 +94,12 @@ func (x *unpaired) host(h int) {
 	}
 }
 
+// lacksSecondary reports whether a protected guest is known to have a primary and no secondary.
+func lacksSecondary(p *ft.Pair) bool {
+	known := p.Conflict == "" && p.Unseen == ""
+	return known && p.Mechanism.OneGuest() && p.Primary != nil && p.Secondary == nil
+}
+
 // whyNot returns the reason why a guest cannot be protected, however much room there is; empty if it can.
 func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 	switch at := x.named[ft.PairName(g.Name)]; {
@@ -104,7 +108,7 @@ func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 	case host.Unable.Why(x.r.Kind) != "":
 		return fmt.Sprintf("%s %s", host.Name, host.Unable.Text()), ""
 	case g.PairError != "":
-		return "its mark is malformed: " + g.PairError, "write it again with ftctl pair set"
+		return "its metadata are malformed: " + g.PairError, "write them again with ftctl pair set"
 	case g.State != ft.GuestRunning:
 		return fmt.Sprintf("it is %v", g.State), "start it"
 	case ft.PairName(g.Name) == "":
@@ -120,15 +124,15 @@ func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 // toBe returns an unpaired guest as the pair that it would become.
 func toBe(host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
 	p := asPair(host, g, r.Separation, r.SeparateBy)
-	if p.Mechanism = r.Kind; r.Kind == ft.MechanismCOLO {
+	if p.Mechanism = r.Kind; r.Kind.Has(ft.LockStep) {
 		p.Demand, p.CacheMiB = g.Demand.OfSecondary(), g.Demand.MemoryMiB
 	}
 	return p
 }
 
-// seated returns the answer: each guest with its place.
-func (x *unpaired) seated() (wire.ProtectAll, error) {
-	seats, err := planner.SecondaryHosts(x.v.Snapshot, x.pairs, x.toBe)
+// placed returns the answer: each guest with its place.
+func (x *unpaired) placed() (wire.ProtectAll, error) {
+	slots, err := planner.SecondaryHosts(x.v.Snapshot, x.pairs, x.toBe)
 	if err != nil {
 		return wire.ProtectAll{}, err
 	}
@@ -141,7 +145,7 @@ func (x *unpaired) seated() (wire.ProtectAll, error) {
 		if g.State != wire.ProspectCan {
 			continue
 		}
-		s := seats[ft.PairName(g.Guest)]
+		s := slots[ft.PairName(g.Guest)]
 		g.To, g.ToDomain, g.Why, g.Common = s.Host, domains[s.Host], s.Why, s.Common
 		if s.Host == "" {
 			g.State = wire.ProspectCannot

@@ -19,12 +19,12 @@ func (b VoterAPI) Recovery(ctx context.Context) (wire.Recovery, error) {
 	return r, nil
 }
 
-// recovery also returns the seats of the other voters that can be reached, and all hosts that are heard.
+// recovery also returns the raft server IDs of the other voters that can be reached, and all hosts that are heard.
 func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]string, []otherHost) {
-	voters, own, seats := b.Voter.Voters(), b.LedgerState(), map[ft.HostID]string{}
-	for _, seat := range b.Voter.Seats() {
-		if seat.Votes {
-			seats[seat.Host] = seat.ID
+	voters, own, servers := b.Voter.Voters(), b.LedgerState(), map[ft.HostID]string{}
+	for _, server := range b.Voter.Seats() {
+		if server.Votes {
+			servers[server.Host] = server.ID
 		}
 	}
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
@@ -49,18 +49,18 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	for _, v := range voters {
 		if v == b.Host {
 			is.There, able = append(is.There, v), append(able, v)
-			delete(seats, v)
+			delete(servers, v)
 			continue
 		}
 		i := slices.IndexFunc(others, func(o otherHost) bool { return o.Host == v })
 		if i < 0 {
 			is.Missing = append(is.Missing, v)
-			delete(seats, v)
+			delete(servers, v)
 			continue
 		}
 		is.There = append(is.There, v)
 		of, err := others[i].is, others[i].err
-		if err != nil || of.Ledger.CanApply() < ft.LedgerNewest || of.Ledger.ServerID == seats[v] { // an older agent does not tell its seat
+		if err != nil || of.Ledger.CanApply() < ft.LedgerNewest || of.Ledger.ServerID == servers[v] { // an older agent does not tell its raft server
 			able = append(able, v)
 		}
 		switch {
@@ -69,7 +69,7 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 		case of.Ledger.KnowsMore(own):
 			is.Refused = fmt.Sprintf("%s has a newer ledger: run this there", v)
 		case of.Ledger.ServerID != "":
-			seats[v] = of.Ledger.ServerID
+			servers[v] = of.Ledger.ServerID
 		}
 	}
 	switch l := b.Voter.Leadership(); {
@@ -80,7 +80,7 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	case len(able) >= ft.Majority(len(voters)):
 		is.Refused = fmt.Sprintf("%s are up, which is a majority of the %d voters: they will elect a leader", text.List(able), len(voters))
 	}
-	return is, seats, others
+	return is, servers, others
 }
 
 // otherHost is what a host says about itself before this one is recovered.
@@ -125,7 +125,7 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 	defer b.recovering.Unlock()
 	b.Recovering.Store(true) // before the others are asked: of two hosts at least one hears of the other
 	defer b.Recovering.Store(false)
-	is, seats, others := b.recovery(ctx)
+	is, servers, others := b.recovery(ctx)
 	if is.Refused != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: is.Refused, Undone: true}
 	}
@@ -143,8 +143,8 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for h, seat := range seats {
-		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.Host, Term: b.terms.Highest(), Cluster: was, Leave: seat}); err != nil {
+	for h, server := range servers {
+		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.Host, Term: b.terms.Highest(), Cluster: was, Leave: server}); err != nil {
 			return fmt.Errorf("%s keeps its part of the old ledger: %w", h, err)
 		}
 	}

@@ -15,7 +15,8 @@ const ownedWithin = 3 * time.Second
 // one that was made a moment ago. If its host does not answer, the report counts.
 func (l *Controller) withOwned(ctx context.Context, v *ft.View, is wire.FailoverView) wire.FailoverView {
 	p := ft.PairByName(v.Snapshot.Pairs, is.Pair)
-	if p == nil || p.Mechanism != ft.MechanismMirror || p.Primary == nil || is.Protection == nil || !is.Alive || is.Record.Failing() {
+	serves := is.Protection != nil && is.Alive && !is.Record.Failing()
+	if !serves || p == nil || p.Primary == nil || !p.Mechanism.Has(ft.Suspendable) {
 		return is
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownedWithin)

@@ -11,7 +11,7 @@ import (
 )
 
 // Suspend suspends the mirroring of a guest at an operator's request, extends that, or ends it. Afterwards the leader
-// gives the guest its copy again (leader.Step).
+// gives the guest its replica again (leader.Step).
 func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error) {
 	s := ft.Suspension{By: r.By}
 	l, err := b.leading()
@@ -26,7 +26,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	switch {
 	case p == nil:
 		return s, noPair(&v, r.Pair)
-	case p.Mechanism != ft.MechanismMirror:
+	case !p.Mechanism.Has(ft.Suspendable):
 		return s, input("%s is a %v pair, not a mirrored guest", r.Pair, p.Mechanism)
 	case p.Primary == nil:
 		return s, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is not seen running on any host", r.Pair), Hint: "see ftctl status", Undone: true}
@@ -34,7 +34,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	if r.ForS > 0 {
 		s.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)
 		if err := b.quiet(r.Pair); err != nil {
-			return s, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the copy of %s is being made or moved: %v", r.Pair, err)}
+			return s, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the replica of %s is being made or moved: %v", r.Pair, err)}
 		}
 	}
 	ask := wire.SuspendReplication{Suspension: s, SecondaryRef: wire.SecondaryRef{

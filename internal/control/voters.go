@@ -22,13 +22,13 @@ func (b API) Voters(context.Context) (wire.Voters, error) {
 }
 
 func (l *Controller) voterList() wire.Voters {
-	now, v := l.seats.now(), l.View()
-	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Doing: l.seats.said(), Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
+	now, v := l.changer.now(), l.View()
+	is := wire.Voters{Version: 1, Leader: l.Host, Term: v.Leadership.Term, Doing: l.changer.said(), Auto: l.Voter.Ledger().AutoVoters, Voters: []wire.Voter{}}
 	hosts := slices.Clone(now.Want)
 	votes := 0
-	for _, seat := range now.Now {
-		hosts = append(hosts, seat.Host)
-		if seat.Votes {
+	for _, server := range now.Now {
+		hosts = append(hosts, server.Host)
+		if server.Votes {
 			votes++
 		}
 	}
@@ -40,10 +40,10 @@ func (l *Controller) voterList() wire.Voters {
 			one.State, one.Domain = m.State, m.Labels.Domain(h, l.cfg.Policy.Separation)
 		}
 		of, heard := now.Hosts[h]
-		for _, seat := range now.Now {
-			if seat.Host == h && seat.Votes {
+		for _, server := range now.Now {
+			if server.Host == h && server.Votes {
 				one.Votes = true
-				if heard && of.CanApply() >= ft.LedgerNewest && of.ServerID != seat.ID {
+				if heard && of.CanApply() >= ft.LedgerNewest && of.ServerID != server.ID {
 					one.Note = "it was reinstalled, and has lost its copy of the ledger"
 				}
 			}
@@ -62,7 +62,7 @@ func (l *Controller) voterList() wire.Voters {
 	return is
 }
 
-// ChangeVoters records which hosts are to vote. The leader then changes one seat after the other.
+// ChangeVoters records which hosts are to vote. The leader then changes one raft server after the other.
 func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	l, err := b.leading()
 	if err != nil {
@@ -74,7 +74,7 @@ func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters
 	}
 	for _, h := range c.Add {
 		if slices.Contains(c.Remove, h) {
-			if err := l.seats.renew(ctx, h); err != nil {
+			if err := l.changer.renew(ctx, h); err != nil {
 				return wire.Voters{}, err
 			}
 		}
@@ -82,16 +82,16 @@ func (b API) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: c.Auto, Stamped: ft.Stamped{By: c.By, Reason: c.Reason}}); err != nil {
 		return wire.Voters{}, unwritten(err, "the voters have changed")
 	}
-	l.seats.kicks.kick()
+	l.changer.kicks.kick()
 	return l.voterList(), nil
 }
 
 // wanted returns the hosts that are to vote after a change, or an error if the change is not allowed.
 func (l *Controller) wanted(c wire.VotersChange) ([]ft.HostID, error) {
-	if !l.seats.others {
+	if !l.changer.others {
 		return nil, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate, so it is the only voter", l.Host), Hint: "ftctl cluster init creates a cluster"}
 	}
-	now := l.seats.now()
+	now := l.changer.now()
 	want := slices.Clone(now.Want)
 	for _, h := range c.Remove {
 		if !slices.Contains(want, h) {

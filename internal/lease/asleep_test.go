@@ -12,14 +12,14 @@ import (
 // counting is a host that counts how often its guest is paused or resumed.
 type counting struct {
 	connected
-	halts, resumes int
+	pauses, resumes int
 }
 
-func (h *counting) Pause(context.Context, string) error  { h.halts++; return nil }
+func (h *counting) Pause(context.Context, string) error  { h.pauses++; return nil }
 func (h *counting) Resume(context.Context, string) error { h.resumes++; return nil }
 
 // A guest that has suspended itself stays so when the leader is lost and comes back. It is paused if it wakes up meanwhile.
-func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
+func TestASuspendedGuestIsNeitherPausedNorResumed(t *testing.T) {
 	for _, wakes := range []bool{false, true} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
@@ -41,8 +41,8 @@ func TestTheGuardLeavesASuspendedGuestAlone(t *testing.T) {
 		k.check(t.Context())
 		k.Renew(time.Now())
 		k.check(t.Context())
-		if h.halts != want || h.resumes != want || k.Paused("u-1") {
-			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; halted: %v", wakes, h.halts, h.resumes, want, k.Paused("u-1"))
+		if h.pauses != want || h.resumes != want || k.Paused("u-1") {
+			t.Errorf("wakes %v: paused %d times, resumed %d times, want %d; paused: %v", wakes, h.pauses, h.resumes, want, k.Paused("u-1"))
 		}
 	}
 }

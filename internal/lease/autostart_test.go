@@ -78,8 +78,8 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 		{name: "its secondary is lost as well", generation: 2, may: ft.LeaseGranted, starts: 1, role: ft.RolePrimary},
 		{name: "its user starts it", generation: 2, off: true, may: ft.LeaseGranted, role: ft.RolePrimary},
 		{name: "its secondary waits", generation: 2, may: ft.LeaseGranted, waits: true, role: ft.RolePrimary},
-		{name: "its copy waits, and has no more", generation: 2, may: ft.LeaseGranted, waits: true, starts: 1, role: ft.RolePrimary, kind: ft.MechanismMirror},
-		{name: "its copy was started", generation: 2, may: ft.LeaseRevoked, waits: true, role: ft.RoleSecondary, kind: ft.MechanismMirror},
+		{name: "its replica waits, and has no more", generation: 2, may: ft.LeaseGranted, waits: true, starts: 1, role: ft.RolePrimary, kind: ft.MechanismMirror},
+		{name: "its replica was started", generation: 2, may: ft.LeaseRevoked, waits: true, role: ft.RoleSecondary, kind: ft.MechanismMirror},
 		{name: "it was failed over", generation: 2, may: ft.LeaseRevoked, role: ft.RoleSecondary},
 		{name: "no leader", generation: 2, silent: true, role: ft.RolePrimary},
 	} {
@@ -143,17 +143,17 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 
 // Its host crashed while a secondary was being made. That secondary may be complete by then, and must not take over any
 // more once the guest has started.
-func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
+func TestASecondaryInTheMakingIsOutdatedAfterABoot(t *testing.T) {
 	b := openBoot(t, t.TempDir())
 	h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &ft.PairMark{
 		Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Autostart: true, Next: "host-c"},
 	}}}
-	obsolete := 0
+	outdated := 0
 	k := newKeeper(Options{
 		Host: h, FenceAfter: CheckEvery, Boot: b,
 		Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
 			if q.Standalone && h.starts == 0 {
-				obsolete = max(obsolete, q.Half.Generation)
+				outdated = max(outdated, q.Half.Generation)
 			}
 			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 		},
@@ -161,8 +161,8 @@ func TestASecondaryInTheMakingIsObsoleteAfterABoot(t *testing.T) {
 	k.Renew(time.Now())
 	k.check(t.Context())
 	const all = 102 // generation 2, and all that a move may have used
-	if h.starts != 1 || obsolete != all || h.guest.Pair.Replication.Generation != all {
-		t.Errorf("started %d times; up to generation %d is obsolete, its metadata say %d: want %d", h.starts, obsolete, h.guest.Pair.Replication.Generation, all)
+	if h.starts != 1 || outdated != all || h.guest.Pair.Replication.Generation != all {
+		t.Errorf("started %d times; up to generation %d is outdated, its metadata say %d: want %d", h.starts, outdated, h.guest.Pair.Replication.Generation, all)
 	}
 }
 

@@ -60,7 +60,7 @@ func (k *Keeper) mayRun(uuid string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.primaries[uuid]
-	return !k.newest.At.IsZero() && (p == nil || p.State() == Pending || p.State() == Held)
+	return !k.newest.at.IsZero() && (p == nil || p.State() == Pending || p.State() == Held)
 }
 
 // RunSwitchover runs a switchover that the leader has ordered. It is interrupted if the lease expires.

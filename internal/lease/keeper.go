@@ -67,7 +67,7 @@ type Keeper struct {
 	// accepted is when this agent sent the last report that a leader has accepted. contact is the same, but until there
 	// is one, it is the agent's start, or the last contact of an agent that has crashed.
 	accepted, contact time.Time
-	newest            Looked // of the last check that could list the guests
+	newest            checkResult // of the last check that could list the guests
 	noLibvirt         bool
 	primaries         map[string]*primary // by UUID
 }
@@ -160,7 +160,7 @@ func (k *Keeper) guests(ctx context.Context) ([]ft.Guest, error) {
 
 // check does what each guest of this host needs now.
 func (k *Keeper) check(ctx context.Context) {
-	result := Looked{At: clock.Now(ctx)}
+	result := checkResult{at: clock.Now(ctx)}
 	guests, err := k.guests(ctx)
 	if err != nil { // if libvirt does not answer, it cannot pause a guest either
 		k.mu.Lock()
@@ -175,16 +175,16 @@ func (k *Keeper) check(ctx context.Context) {
 		switch {
 		case Needed(g) || k.unnamedReplica(ctx, g):
 			leased[g.UUID] = true
-			result.Primaries = result.Primaries || g.State.Active()
+			result.primaries = result.primaries || g.State.Active()
 			work = append(work, func(ctx context.Context) { outcomes[i] = k.keep(ctx, g) })
-		case Stray(g):
+		case stray(g):
 			work = append(work, func(ctx context.Context) { k.destroyStray(ctx, g) })
 		default:
 			outcomes[i] = mayStart
 		}
 	}
 	clock.All(ctx, work) // no guest waits for an answer about another one
-	result.Loose = slices.Contains(outcomes, notPaused)
+	result.notPaused = slices.Contains(outcomes, notPaused)
 	k.autostart(ctx, guests, outcomes)
 	k.finish(result, leased)
 	if len(leased) > 0 && k.silence(ctx) > renewEvery {
@@ -196,11 +196,11 @@ func (k *Keeper) check(ctx context.Context) {
 // in a moment, so it is left alone while a leader hears this host.
 func (k *Keeper) unnamedReplica(ctx context.Context, g ft.Guest) bool {
 	h, known := k.o.Host.Health(g.UUID)
-	return known && Joined(g, h) && (k.silence(ctx) >= k.o.FenceAfter || k.Paused(g.UUID))
+	return known && joined(g, h) && (k.silence(ctx) >= k.o.FenceAfter || k.Paused(g.UUID))
 }
 
 // finish stores the result of a check, and forgets the guests that need no lease any more.
-func (k *Keeper) finish(result Looked, leased map[string]bool) {
+func (k *Keeper) finish(result checkResult, leased map[string]bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.newest = result

@@ -29,14 +29,14 @@ func newKeeper(o Options) *Keeper {
 
 func expire(k *Keeper) { k.with("u-1", func(p *primary) { p.Expire() }) }
 
-// standing is a host whose mirrored guest is paused: by an agent, or by somebody else.
-type standing struct {
+// pausedHost is a host whose mirrored guest is paused: by an agent, or by somebody else.
+type pausedHost struct {
 	booted
 	suspended bool
 }
 
 // Guests answers as libvirt does. It says of a guest that an agent has paused that it runs.
-func (h *standing) Guests(context.Context) ([]ft.Guest, error) {
+func (h *pausedHost) Guests(context.Context) ([]ft.Guest, error) {
 	g := h.guest
 	if g.State == ft.GuestPaused && !h.suspended {
 		g.State = ft.GuestRunning
@@ -44,26 +44,26 @@ func (h *standing) Guests(context.Context) ([]ft.Guest, error) {
 	return []ft.Guest{g}, nil
 }
 
-func (h *standing) Pause(context.Context, string) error { return nil }
+func (h *pausedHost) Pause(context.Context, string) error { return nil }
 
-func (h *standing) Resume(context.Context, string) error {
+func (h *pausedHost) Resume(context.Context, string) error {
 	h.guest.State = ft.GuestRunning
 	return nil
 }
 
-func (h *standing) Health(string) (ft.ReplicationHealth, bool) {
+func (h *pausedHost) Health(string) (ft.ReplicationHealth, bool) {
 	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
-// A guest was started from its copy, and halted before the leader heard that it runs. It continues while its failover
-// is under way, because the failover ends only when it runs. A guest that has a copy waits until the leader confirms
-// that nobody starts the copy.
+// A guest was started from its replica, and paused before the leader heard that it runs. It continues while its failover
+// is under way, because the failover ends only when it runs. A guest that has a replica waits until the leader confirms
+// that nobody starts the replica.
 func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 	for peer, want := range map[ft.HostID]ft.GuestState{"": ft.GuestRunning, "host-b": ft.GuestPaused} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionUnprotected, Peer: ft.Peer{Host: peer},
 		}}
-		h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
+		h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -77,50 +77,50 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 			k.check(t.Context())
 		}
 		if h.guest.State != want {
-			t.Errorf("with a copy on %q it is %v, want %v", peer, h.guest.State, want)
+			t.Errorf("with a replica on %q it is %v, want %v", peer, h.guest.State, want)
 		}
 	}
 }
 
-// connected is a host whose halted guest has a copy that seems to be well.
-type connected struct{ standing }
+// connected is a host whose paused guest has a replica that seems to be well.
+type connected struct{ pausedHost }
 
 func (h *connected) Health(string) (ft.ReplicationHealth, bool) {
 	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
-// Writes to the copy may have failed while an earlier agent had the guest halted. An agent that has started since does
-// not know, so the guest goes on without that copy. A guest that somebody has suspended stays as it is, with its copy.
+// Writes to the replica may have failed while an earlier agent had the guest paused. An agent that has started since does
+// not know, so the guest goes on without that replica. A guest that somebody has suspended stays as it is, with its replica.
 func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 	for _, suspended := range []bool{false, true} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
-		h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}, suspended: suspended}}
-		alone := false
+		h := &connected{pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}, suspended: suspended}}
+		release := false
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
-				alone = alone || q.Standalone
+				release = release || q.Standalone
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		})
 		for range 5 {
 			k.check(t.Context())
 		}
-		state, copied := ft.GuestRunning, ft.ProtectionUnprotected
+		state, protection := ft.GuestRunning, ft.ProtectionUnprotected
 		if suspended {
-			state, copied = ft.GuestPaused, ft.ProtectionProtected
+			state, protection = ft.GuestPaused, ft.ProtectionProtected
 		}
-		if h.guest.State != state || alone == suspended || h.guest.Pair.Replication.State != copied {
-			t.Errorf("suspended %v: it is %v, %v; the leader was told: %v", suspended, h.guest.State, h.guest.Pair.Replication.State, alone)
+		if h.guest.State != state || release == suspended || h.guest.Pair.Replication.State != protection {
+			t.Errorf("suspended %v: it is %v, %v; the leader was told: %v", suspended, h.guest.State, h.guest.Pair.Replication.State, release)
 		}
 	}
 }
 
-// flapping is a host whose halted guest has a copy that becomes well again.
+// flapping is a host whose paused guest has a replica that becomes well again.
 type flapping struct {
-	standing
+	pausedHost
 	well bool
 }
 
@@ -132,15 +132,15 @@ func (h *flapping) Health(string) (ft.ReplicationHealth, bool) {
 	return is, true
 }
 
-// A halted guest asks to leave its copy, and the answer is lost. The ledger may say that the copy is obsolete, so the guest
-// leaves it even if it is well again. It keeps the copy if nothing was changed.
-func TestALostAnswerToAHaltedGuest(t *testing.T) {
+// A paused guest asks to leave its replica, and the answer is lost. The ledger may say that the replica is outdated, so the guest
+// leaves it even if it is well again. It keeps the replica if nothing was changed.
+func TestALostAnswerToAPausedGuest(t *testing.T) {
 	undone := &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	for answer, want := range map[error]ft.Protection{errors.New("no answer in time"): ft.ProtectionUnprotected, undone: ft.ProtectionProtected} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
-		h := &flapping{standing: standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
+		h := &flapping{pausedHost: pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -164,10 +164,10 @@ func TestALostAnswerToAHaltedGuest(t *testing.T) {
 	}
 }
 
-// The leader says that a guest may serve, and begins a drill. The request to halt overtakes the answer.
+// The leader says that a guest may serve, and begins a drill. The request to pause overtakes the answer.
 func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
-	h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
+	h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
 	k := newKeeper(Options{Host: h})
 	k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		k.with("u-1", (*primary).Drill)
@@ -181,16 +181,16 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	}
 }
 
-// joining is a host whose guest writes to a copy that its metadata do not name.
+// joining is a host whose guest writes to a replica that its metadata do not name.
 type joining struct{ stubborn }
 
 func (h *joining) Health(string) (ft.ReplicationHealth, bool) {
 	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionSeeding, For: time.Minute, Joined: 1}, true
 }
 
-// The copy's host may already start the copy when the guest's own metadata could not be written. If the guest's host is
-// cut off then, the guest is halted like any other.
-func TestAGuestWhoseMetadataDoNotNameItsCopy(t *testing.T) {
+// The replica's host may already start the replica when the guest's own metadata could not be written. If the guest's host is
+// cut off then, the guest is paused like any other.
+func TestAGuestWhoseMetadataDoNotNameItsReplica(t *testing.T) {
 	for _, silence := range []time.Duration{0, time.Minute} {
 		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionSeeding, Next: "host-b"}}
 		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}}
@@ -202,14 +202,14 @@ func TestAGuestWhoseMetadataDoNotNameItsCopy(t *testing.T) {
 		})
 		k.contact = time.Now().Add(-silence)
 		k.check(t.Context())
-		if halted := h.guest.State == ft.GuestPaused; halted != (silence > 0) {
+		if paused := h.guest.State == ft.GuestPaused; paused != (silence > 0) {
 			t.Errorf("no leader for %v: it is %v", silence, h.guest.State)
 		}
 	}
 }
 
-// An order has made a new copy, and asks whether the old one may be left. The leader's answer is lost, so the order asks
-// again: the ledger may say already that the old copy is obsolete.
+// An order has made a new replica, and asks whether the old one may be left. The leader's answer is lost, so the order asks
+// again: the ledger may say already that the old replica is outdated.
 func TestALostAnswerToAnOrder(t *testing.T) {
 	lost, undone := errors.New("no answer in time"), &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	for _, tt := range []struct {
@@ -239,18 +239,18 @@ func TestALostAnswerToAnOrder(t *testing.T) {
 	}
 }
 
-// A guest asks to leave its copy, and is halted before the answer arrives. The ledger says that the copy is obsolete, so
-// this must not count as a refusal, after which the guest would keep that copy.
-func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
+// A guest asks to leave its replica, and is paused before the answer arrives. The ledger says that the replica is outdated, so
+// this must not count as a refusal, after which the guest would keep that replica.
+func TestAGuestThatIsPausedWhileItReleasesItsReplica(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
-		alone   bool
+		release bool
 		may     ft.LeaseDecision
 		refused bool
 	}{
-		{"the copy is obsolete", true, ft.LeaseGranted, false},
+		{"the replica is outdated", true, ft.LeaseGranted, false},
 		{"it is failed over", true, ft.LeaseWait, true},
-		{"it keeps its copy", false, ft.LeaseGranted, true},
+		{"it keeps its replica", false, ft.LeaseGranted, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			k := newKeeper(Options{})
@@ -259,16 +259,16 @@ func TestAGuestThatIsHaltedWhileItAsksToLeaveItsCopy(t *testing.T) {
 				return wire.LeaseAnswer{May: tt.may}, nil
 			}
 			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-			err := k.Confirm(t.Context(), "u-1", mark, tt.alone)
+			err := k.Confirm(t.Context(), "u-1", mark, tt.release)
 			if no := new(ft.Refusal); err == nil || errors.As(err, &no) != tt.refused || !k.Paused("u-1") {
-				t.Errorf("%v, halted: %v; want an error, a refusal: %v, and the guest halted", err, k.Paused("u-1"), tt.refused)
+				t.Errorf("%v, paused: %v; want an error, a refusal: %v, and the guest paused", err, k.Paused("u-1"), tt.refused)
 			}
 		})
 	}
 }
 
 // After a failover the old host keeps the guest's old disks. If somebody starts the guest from them, it is stopped, but
-// only if the leader confirms that it serves elsewhere. A copy is paused, and stays.
+// only if the leader confirms that it serves elsewhere. A replica is paused, and stays.
 func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -279,12 +279,12 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 	}{
 		{"it serves elsewhere", true, ft.GuestRunning, ft.LeaseRevoked, ft.GuestShutOff},
 		{"it serves nowhere else", true, ft.GuestRunning, ft.LeaseWait, ft.GuestRunning},
-		{"an old copy", true, ft.GuestPaused, ft.LeaseRevoked, ft.GuestPaused},
-		{"the current copy", false, ft.GuestRunning, ft.LeaseRevoked, ft.GuestRunning},
+		{"an old replica", true, ft.GuestPaused, ft.LeaseRevoked, ft.GuestPaused},
+		{"the current replica", false, ft.GuestRunning, ft.LeaseRevoked, ft.GuestRunning},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.fenced}}
-			h := &standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
+			h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
 			k := newKeeper(Options{
 				Name: "host-b", Host: h,
 				Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -341,7 +341,7 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		began, done := time.Now(), make(chan struct{})
 		go func() { defer close(done); _ = k.Run(ctx) }()
-		time.Sleep(k.o.FenceAfter + HaltMargin)
+		time.Sleep(k.o.FenceAfter + pauseMargin)
 		cancel()
 		<-done
 		for _, guest := range h.guests {
@@ -352,12 +352,12 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 	})
 }
 
-// A permission is counted from the last report that a leader has accepted, not from the agent's start.
-func TestAPermissionBeginsWithAReport(t *testing.T) {
+// A lease is counted from the last report that a leader has accepted, not from the agent's start.
+func TestALeaseBeginsWithAReport(t *testing.T) {
 	k := newKeeper(Options{})
 	start := k.contact
 	if got := k.Until(); got.After(start) {
-		t.Errorf("before any report, a permission would last until %v", got)
+		t.Errorf("before any report, a lease would last until %v", got)
 	}
 	sent := start.Add(time.Second)
 	k.Renew(sent)
@@ -366,13 +366,13 @@ func TestAPermissionBeginsWithAReport(t *testing.T) {
 	}
 }
 
-// The leader says that a primary is obsolete, because it has just been switched over. What is left of it here is the replica.
+// The leader says that a primary is outdated, because it has just been switched over. What is left of it here is the replica.
 func TestAPrimaryThatHasBecomeTheReplicaIsNotEnded(t *testing.T) {
 	m := ft.Replication{Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"}}
 	half := func(role ft.Role) *ft.PairMark {
 		return &ft.PairMark{Name: "web", Role: role, Mechanism: ft.MechanismMirror, Replication: &m}
 	}
-	h := &connected{standing{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
+	h := &connected{pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: half(ft.RolePrimary)}}}}
 	k := newKeeper(Options{
 		Host: h,
 		Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {

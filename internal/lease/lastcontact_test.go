@@ -53,7 +53,7 @@ func TestAnAgentThatCrashesAgainAndAgain(t *testing.T) {
 					k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 						return wire.LeaseAnswer{}, errors.New("no leader")
 					}
-					d.open = func(time.Duration) (Device, error) { return dev, dev.Pet(WatchdogTimeoutMin) } // the kernel counts from its opening
+					d.open = func(time.Duration) (Device, error) { return dev, dev.Pet(watchdogTimeoutMin) } // the kernel counts from its opening
 					ctx, crash := context.WithTimeout(t.Context(), 3500*time.Millisecond)
 					var parts sync.WaitGroup
 					parts.Go(func() { _ = k.Run(ctx) })

@@ -42,7 +42,7 @@ func TestAPrimaryIsBound(t *testing.T) {
 		{name: "an order has it", guest: in, set: func(s *Observation) { s.Busy = true }, want: ActionNone},
 		{name: "being moved", guest: guest(3, ft.ProtectionMoving, "primary"), want: ActionNone},
 		{name: "its secondary is lost", guest: guest(3, ft.ProtectionDegraded, "primary"), want: ActionNone},
-		{name: "alone", guest: guest(3, ft.ProtectionUnprotected, "none"), want: ActionRelease},
+		{name: "standalone", guest: guest(3, ft.ProtectionUnprotected, "none"), want: ActionRelease},
 		{name: "cut off", guest: in, set: func(s *Observation) { s.Silence = 10 * time.Second }, want: ActionPause},
 	} {
 		w := Lease{state: Pending}
@@ -61,14 +61,14 @@ func TestAPrimaryIsBound(t *testing.T) {
 	var w Lease
 	w.Grant(w.Request("a", "u", *in.Pair, ActionRequest), ft.ServeRecord{Count: 7})
 	if q := w.Request("a", "u", *in.Pair, ActionBind); !q.Half.Bound || q.Half.Count != 7 || q.Half.Generation != 3 {
-		t.Errorf("asks %+v: want the word's count", q)
+		t.Errorf("asks %+v: want the record's count", q)
 	}
 }
 
-// If an agent finds a guest paused when it starts, the previous agent halted it, and the guest continues only when the
-// leader allows it. A guest that does not run asks whether it is obsolete. If somebody starts it, it must ask again
+// If an agent finds a guest paused when it starts, the previous agent paused it, and the guest continues only when the
+// leader allows it. A guest that does not run asks whether it is outdated. If somebody starts it, it must ask again
 // whether it may serve.
-func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
+func TestAPrimaryThatIsPausedOrDown(t *testing.T) {
 	guest := func(st ft.GuestState, h *ft.ReplicationHealth) ft.Guest {
 		return ft.Guest{UUID: "u", State: st, Health: h, Pair: &ft.PairMark{
 			Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionMoving},
@@ -82,9 +82,9 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 		name   string
 		guest  ft.Guest
 		want   Action
-		halted bool
+		paused bool
 	}{
-		{"it stands", guest(ft.GuestPaused, none), ActionRequest, true},
+		{"it is paused", guest(ft.GuestPaused, none), ActionRequest, true},
 		{"at a checkpoint", guest(ft.GuestPaused, in), ActionRequest, false},
 		{"QEMU has not answered yet", guest(ft.GuestPaused, nil), ActionNone, false},
 		{"nor where libvirt says that it runs", guest(ft.GuestRunning, nil), ActionNone, false},
@@ -92,8 +92,8 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 		{"it runs", guest(ft.GuestRunning, none), ActionRequest, false},
 	} {
 		var w Lease
-		if got := look(&w, tt.guest, 0); got != tt.want || w.Paused() != tt.halted {
-			t.Errorf("%s: action %v, halted %v, want %v, %v", tt.name, got, w.Paused(), tt.want, tt.halted)
+		if got := look(&w, tt.guest, 0); got != tt.want || w.Paused() != tt.paused {
+			t.Errorf("%s: action %v, paused %v, want %v, %v", tt.name, got, w.Paused(), tt.want, tt.paused)
 		}
 	}
 	var w Lease
@@ -105,7 +105,7 @@ func TestAPrimaryThatStandsOrIsDown(t *testing.T) {
 	}
 	w.Expire()
 	if look(&w, down, 0); w.Paused() {
-		t.Error("down: it counts as halted, and its order waits for ever")
+		t.Error("down: it counts as paused, and its order waits for ever")
 	}
 	if got := look(&w, down, time.Minute); got != ActionNone {
 		t.Errorf("down and cut off: action %v, want %v", got, ActionNone)

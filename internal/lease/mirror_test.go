@@ -8,22 +8,22 @@ import (
 	"ftagent/internal/ft"
 )
 
-// A mirrored guest is never bound to its copy. If it is paused just after its copy joined, nobody halted it. If it was
-// restarted, it reports at once that it runs alone.
-func TestDutiesOfAMirroredGuest(t *testing.T) {
-	// In the first look it is paused for a moment, because its copy is just joining.
+// A mirrored guest is never bound to its replica. If it is paused just after its replica joined, nobody paused it. If it was
+// restarted, it reports at once that it runs standalone.
+func TestActionsForAMirroredGuest(t *testing.T) {
+	// In the first look it is paused for a moment, because its replica is just joining.
 	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
 	joins := Lease{}
 	if got := joins.Next(Observation{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != ActionNone || joins.Paused() {
-		t.Errorf("a guest that stands for a moment: action %v, halted %v: want it let be", got, joins.Paused())
+		t.Errorf("a guest that stands for a moment: action %v, paused %v: want it let be", got, joins.Paused())
 	}
-	// It got a copy after QEMU was asked. Reporting it as alone would end that copy.
+	// It got a replica after QEMU was asked. Reporting it as standalone would end that replica.
 	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: -1}
 	moved := *mark
 	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
 	if got := (&Lease{}).Next(Observation{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != ActionNone {
-		t.Errorf("a guest that has a copy just now: action %v, want none", got)
+		t.Errorf("a guest that has a replica just now: action %v, want none", got)
 	}
 	for _, tt := range []struct {
 		name   string
@@ -33,10 +33,10 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 		want   Action
 	}{
 		{"its writes are about to fail, and may", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 11 * time.Second}, true, ActionNone},
-		{"its copy has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, ActionNone},
-		{"halted by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, ActionRequest},
+		{"its replica has just joined", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Second}, false, ActionNone},
+		{"paused by an earlier agent", ft.GuestPaused, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, false, ActionRequest},
 		{"well", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute}, true, ActionNone},
-		{"its writes wait for its copy", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, ActionNone},
+		{"its writes wait for its replica", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 9 * time.Second}, true, ActionNone},
 		{"its writes are about to fail", ft.GuestRunning, ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, For: time.Minute, Apart: 10 * time.Second}, true, ActionPause},
 		{"started anew", ft.GuestRunning, ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}, true, ActionRelease},
 	} {
@@ -48,7 +48,7 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 			w.apply(seen)
 			w.Grant(w.Request("a", "u", *g.Pair, ActionRequest), ft.ServeRecord{Count: 1})
 		}
-		may := strings.HasSuffix(tt.name, "and may") // an order is replacing that copy
+		may := strings.HasSuffix(tt.name, "and may") // an order is replacing that replica
 		if may {
 			w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
 		}
@@ -59,7 +59,7 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 			t.Errorf("%s: action %v, want %v", tt.name, got, tt.want)
 		}
 	}
-	// It has left its old copy for a new one, and its metadata could not be written. Then its host is cut off.
+	// It has left its old replica for a new one, and its metadata could not be written. Then its host is cut off.
 	for joined, want := range map[int]Action{3: ActionNone, 4: ActionPause} {
 		var w Lease
 		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, For: time.Minute, Joined: joined}, Pair: &ft.PairMark{
@@ -67,7 +67,7 @@ func TestDutiesOfAMirroredGuest(t *testing.T) {
 		}}
 		w.Grant(w.Request("a", "u", *g.Pair, ActionRelease), ft.ServeRecord{Count: 2})
 		if got := w.Next(Observation{Guest: g, Silence: time.Minute, FenceAfter: 10 * time.Second}); got != want {
-			t.Errorf("cut off, and it writes to copy %d: action %v, want %v", joined, got, want)
+			t.Errorf("cut off, and it writes to replica %d: action %v, want %v", joined, got, want)
 		}
 	}
 }

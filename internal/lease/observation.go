@@ -178,14 +178,14 @@ func hasRole(g ft.Guest, r ft.Role) bool {
 // Needed reports whether a guest needs a lease: it is a primary for which a secondary was made, so it may be failed over.
 func Needed(g ft.Guest) bool { return hasRole(g, ft.RolePrimary) && g.Pair.Replication.Generation > 0 }
 
-// Joined reports whether a primary writes to a replica that its metadata do not name, because they could not be written.
+// joined reports whether a primary writes to a replica that its metadata do not name, because they could not be written.
 // That replica's host may start it.
-func Joined(g ft.Guest, h ft.ReplicationHealth) bool {
+func joined(g ft.Guest, h ft.ReplicationHealth) bool {
 	return hasRole(g, ft.RolePrimary) && !lockStep(g) && h.Joined > g.Pair.Replication.Generation
 }
 
-// Stray reports whether a guest runs from outdated disks. After a failover its old host keeps them, and somebody may
+// stray reports whether a guest runs from outdated disks. After a failover its old host keeps them, and somebody may
 // start it there.
-func Stray(g ft.Guest) bool {
+func stray(g ft.Guest) bool {
 	return hasRole(g, ft.RoleSecondary) && !lockStep(g) && g.Pair.State().Outdated() && g.State == ft.GuestRunning
 }

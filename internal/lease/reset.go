@@ -6,109 +6,108 @@ const (
 	// WatchdogTimeout is when a host's watchdog resets it if nobody pets it. It is longer than systemd takes to restart an
 	// agent that has crashed.
 	WatchdogTimeout = 10 * time.Second
-	// WatchdogTimeoutMin is the shortest timeout (SelfReset.Timeout). The watchdog is armed with it.
-	WatchdogTimeoutMin = WatchdogTimeout / 2
-	// PetEvery is how often the watchdog is petted.
-	PetEvery = time.Second
-	// HaltMargin is how long halting the primaries may take, beyond failover.fence_after.
-	HaltMargin = 5 * time.Second
+	// watchdogTimeoutMin is the shortest timeout. The watchdog is armed with it.
+	watchdogTimeoutMin = WatchdogTimeout / 2
+	// petEvery is how often the watchdog is petted.
+	petEvery = time.Second
+	// pauseMargin is how long pausing the primaries may take, beyond failover.fence_after.
+	pauseMargin = 5 * time.Second
 )
-
-// SelfReset decides when a host's watchdog is armed, petted and disarmed. The watchdog resets the host if a protected guest
-// may run there that another host is about to start: no leader has heard the host for failover.fence_after, and its
-// primaries were not all seen paused. It only decides; its callers act.
-//
-// The leader relies on the watchdog only if the host's last report said so. So the watchdog is disarmed only after a leader
-// has accepted a report that says that it will be.
-type SelfReset struct {
-	FenceAfter time.Duration
-	leaving    time.Time // since when reports say that it is disarmed; zero: they say that it is armed
-}
-
-// Care is what a watchdog needs now.
-type Care uint8
-
-// The cares.
-const (
-	CareNone Care = iota
-	CareArm
-	CarePet
-	CareDisarm
-)
-
-// Lookout is what SelfReset must know about a host.
-type Lookout struct {
-	Armed   bool      // its watchdog is
-	Ends    bool      // its agent is ending
-	Contact time.Time // when the last report that a leader has accepted was sent
-	Newest  Looked
-	Bare    bool // the host has no libvirt
-}
-
-// Looked is the result of the last successful look at a host's guests.
-type Looked struct {
-	At        time.Time // when it began
-	Primaries bool      // some ran or were paused
-	Loose     bool      // one of them must be paused, and is not
-}
 
 // ResetsAfter is the longest time from the last report that a leader has accepted until the watchdog resets the host.
 func ResetsAfter(fenceAfter, timeout time.Duration) time.Duration {
-	return fenceAfter + HaltMargin + timeout
+	return fenceAfter + pauseMargin + timeout
 }
 
-// ArmsAtOnce reports whether an agent that starts arms the watchdog, even if there are no guests: an agent that crashed may
-// have left it running. But agents that crash again and again must not keep it from resetting the host.
-func (r *SelfReset) ArmsAtOnce(silence time.Duration) bool { return silence < r.FenceAfter+HaltMargin }
+// resetPolicy decides when a host's watchdog is armed, petted and disarmed. The watchdog resets the host if a guest may
+// run there that another host is about to start: no leader has heard the host for failover.fence_after, and its primaries
+// were not all seen paused.
+//
+// The leader relies on the watchdog only if the host's last report said so. So the watchdog is disarmed only after a leader
+// has accepted a report that says that it will be.
+type resetPolicy struct {
+	fenceAfter time.Duration
+	disarming  time.Time // since when reports say that it is disarmed; zero: they say that it is armed
+}
 
-// Promise is what a report says about an armed watchdog (ft.Report.ResetAfter): this long after the last report that a leader
+// command is what to do with a watchdog now.
+type command uint8
+
+const (
+	leave command = iota
+	arm
+	pet
+	disarm
+)
+
+// hostState is what a resetPolicy must know about a host.
+type hostState struct {
+	armed     bool
+	ends      bool      // its agent is ending
+	contact   time.Time // when the last report that a leader has accepted was sent
+	newest    checkResult
+	noLibvirt bool
+}
+
+// checkResult is the result of the last check that could list a host's guests.
+type checkResult struct {
+	at        time.Time // when it began
+	primaries bool      // some ran or were paused
+	notPaused bool      // one of them must be paused, and is not
+}
+
+// armsAtOnce reports whether an agent that starts arms the watchdog, even if there are no guests: an agent that crashed may
+// have left it running. But agents that crash again and again must not keep it from resetting the host.
+func (r *resetPolicy) armsAtOnce(silence time.Duration) bool {
+	return silence < r.fenceAfter+pauseMargin
+}
+
+// promise is what a report says about an armed watchdog (ft.Report.ResetAfter): this long after the last report that a leader
 // has accepted, no protected guest runs here, unless a leader has allowed it since. 0 means no promise.
-func (r *SelfReset) Promise() time.Duration {
-	if !r.leaving.IsZero() {
+func (r *resetPolicy) promise() time.Duration {
+	if !r.disarming.IsZero() {
 		return 0
 	}
-	return ResetsAfter(r.FenceAfter, WatchdogTimeout)
+	return ResetsAfter(r.fenceAfter, WatchdogTimeout)
 }
 
-// Timeout returns the timeout for a pet now, in whole seconds. The kernel pets once more when the agent's process ends, which
+// timeout returns the timeout for a pet now, in whole seconds. The kernel pets once more when the agent's process ends, which
 // may be just before the reset. So two timeouts must fit into what is left of the promise.
-func (r *SelfReset) Timeout(now time.Time, s Lookout) time.Duration {
+func (r *resetPolicy) timeout(now time.Time, s hostState) time.Duration {
 	if r.paused(s) {
 		return WatchdogTimeout
 	}
-	left := ResetsAfter(r.FenceAfter, WatchdogTimeout) - now.Sub(s.Contact)
-	return min(WatchdogTimeout, max(WatchdogTimeoutMin, (left/2).Truncate(time.Second)))
+	left := ResetsAfter(r.fenceAfter, WatchdogTimeout) - now.Sub(s.contact)
+	return min(WatchdogTimeout, max(watchdogTimeoutMin, (left/2).Truncate(time.Second)))
 }
 
 // paused reports whether each primary was seen paused since this host was cut off, or is one that nobody starts elsewhere.
-func (r *SelfReset) paused(s Lookout) bool {
-	return !s.Newest.Loose && s.Newest.At.Sub(s.Contact) >= r.FenceAfter
+func (r *resetPolicy) paused(s hostState) bool {
+	return !s.newest.notPaused && s.newest.at.Sub(s.contact) >= r.fenceAfter
 }
 
-// Tend returns what the watchdog needs now, and whether the next report says something else about it and is urgent.
-func (r *SelfReset) Tend(now time.Time, s Lookout) (c Care, report bool) {
-	unknown := s.Newest.At.IsZero() && !s.Bare // libvirt has not yet said whether there are primaries
-	silence, wanted := now.Sub(s.Contact), (s.Newest.Primaries || unknown) && !s.Ends
-	stand := r.paused(s)
-	if !s.Armed {
-		r.leaving = time.Time{}
-		if wanted && (silence < r.FenceAfter || stand) {
-			return CareArm, false
+// next returns what to do with the watchdog now, and whether the promise has changed, which makes the next report urgent.
+func (r *resetPolicy) next(now time.Time, s hostState) (c command, changed bool) {
+	unknown := s.newest.at.IsZero() && !s.noLibvirt // libvirt has not yet said whether there are primaries
+	silence, wanted := now.Sub(s.contact), (s.newest.primaries || unknown) && !s.ends
+	if !s.armed {
+		r.disarming = time.Time{}
+		if wanted && (silence < r.fenceAfter || r.paused(s)) {
+			return arm, false
 		}
-		return CareNone, false
+		return leave, false
+	}
+	switch changed = wanted != r.disarming.IsZero(); {
+	case changed && wanted:
+		r.disarming = time.Time{}
+	case changed:
+		r.disarming = now
 	}
 	switch {
-	case wanted == r.leaving.IsZero():
-	case wanted:
-		r.leaving, report = time.Time{}, true
-	default:
-		r.leaving, report = now, true
+	case !r.disarming.IsZero() && s.contact.After(r.disarming):
+		return disarm, changed
+	case silence < r.fenceAfter+pauseMargin || r.paused(s):
+		return pet, changed
 	}
-	switch {
-	case !r.leaving.IsZero() && s.Contact.After(r.leaving):
-		return CareDisarm, report
-	case silence < r.FenceAfter+HaltMargin || stand:
-		return CarePet, report
-	}
-	return CareNone, report
+	return leave, changed
 }

@@ -9,27 +9,27 @@ import (
 func TestThePromiseHoldsWithTheKernelsLastPet(t *testing.T) {
 	contact := time.Unix(1e9, 0)
 	for _, fenceAfter := range []time.Duration{3 * time.Second, 10 * time.Second, time.Minute} {
-		r := SelfReset{FenceAfter: fenceAfter}
-		for silence := time.Duration(0); silence < 2*r.Promise(); silence += 100 * time.Millisecond {
+		r := resetPolicy{fenceAfter: fenceAfter}
+		for silence := time.Duration(0); silence < 2*r.promise(); silence += 100 * time.Millisecond {
 			now := contact.Add(silence)
-			is := Lookout{Armed: true, Contact: contact, Newest: Looked{At: now, Primaries: true, Loose: true}}
-			if care, _ := r.Tend(now, is); care == CarePet && silence+2*r.Timeout(now, is) > r.Promise() {
-				t.Fatalf("fence_after %v: a pet after %v for %v breaks the promise of %v", fenceAfter, silence, r.Timeout(now, is), r.Promise())
+			is := hostState{armed: true, contact: contact, newest: checkResult{at: now, primaries: true, notPaused: true}}
+			if do, _ := r.next(now, is); do == pet && silence+2*r.timeout(now, is) > r.promise() {
+				t.Fatalf("fence_after %v: a pet after %v for %v breaks the promise of %v", fenceAfter, silence, r.timeout(now, is), r.promise())
 			}
-			if r.ArmsAtOnce(silence) && silence+2*WatchdogTimeoutMin > r.Promise() {
-				t.Fatalf("fence_after %v: an agent that starts after %v breaks the promise of %v", fenceAfter, silence, r.Promise())
+			if r.armsAtOnce(silence) && silence+2*watchdogTimeoutMin > r.promise() {
+				t.Fatalf("fence_after %v: an agent that starts after %v breaks the promise of %v", fenceAfter, silence, r.promise())
 			}
 		}
 	}
 }
 
 func TestAHostThatIsNoDangerHasTheWholeTimeout(t *testing.T) {
-	r, now := SelfReset{FenceAfter: 10 * time.Second}, time.Unix(1e9, 0)
-	for name, is := range map[string]Lookout{
-		"a leader hears it":     {Contact: now.Add(-5 * time.Second), Newest: Looked{At: now, Primaries: true}},
-		"its guests are paused": {Contact: now.Add(-time.Hour), Newest: Looked{At: now, Primaries: true}},
+	r, now := resetPolicy{fenceAfter: 10 * time.Second}, time.Unix(1e9, 0)
+	for name, is := range map[string]hostState{
+		"a leader hears it":     {contact: now.Add(-5 * time.Second), newest: checkResult{at: now, primaries: true}},
+		"its guests are paused": {contact: now.Add(-time.Hour), newest: checkResult{at: now, primaries: true}},
 	} {
-		if got := r.Timeout(now, is); got != WatchdogTimeout {
+		if got := r.timeout(now, is); got != WatchdogTimeout {
 			t.Errorf("%s: %v, want %v", name, got, WatchdogTimeout)
 		}
 	}

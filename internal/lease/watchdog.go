@@ -31,7 +31,7 @@ type Watchdog struct {
 	log    zerolog.Logger
 
 	mu     sync.Mutex
-	policy SelfReset
+	policy resetPolicy
 	dev    Device // nil: disarmed
 	ends   bool   // the agent is ending
 	failed string // why it could not be armed
@@ -39,7 +39,7 @@ type Watchdog struct {
 
 // NewWatchdog returns the watchdog for the leases of a keeper. open arms the device.
 func NewWatchdog(k *Keeper, open func(timeout time.Duration) (Device, error), log zerolog.Logger) *Watchdog {
-	return &Watchdog{keeper: k, open: open, log: log, policy: SelfReset{FenceAfter: k.o.FenceAfter}}
+	return &Watchdog{keeper: k, open: open, log: log, policy: resetPolicy{fenceAfter: k.o.FenceAfter}}
 }
 
 // ResetAfter returns the promise for this host's reports (ft.Report.ResetAfter); 0: none.
@@ -52,7 +52,7 @@ func (w *Watchdog) ResetAfter() time.Duration {
 	if w.dev == nil {
 		return 0
 	}
-	return w.policy.Promise()
+	return w.policy.promise()
 }
 
 // Trouble returns why the watchdog is not armed although it should be; empty if all is well.
@@ -68,10 +68,10 @@ func (w *Watchdog) Trouble() string {
 // Run arms, pets and disarms the watchdog until ctx ends.
 func (w *Watchdog) Run(ctx context.Context) error {
 	w.keeper.begin(ctx)
-	if w.policy.ArmsAtOnce(w.keeper.silence(ctx)) {
+	if w.policy.armsAtOnce(w.keeper.silence(ctx)) {
 		w.arm()
 	}
-	for clock.Sleep(ctx, PetEvery) == nil {
+	for clock.Sleep(ctx, petEvery) == nil {
 		w.tend(ctx)
 	}
 	return nil
@@ -102,14 +102,14 @@ func (w *Watchdog) Shutdown(ctx context.Context) {
 func (w *Watchdog) tend(ctx context.Context) bool {
 	k := w.keeper
 	k.mu.Lock()
-	is := Lookout{Contact: k.contact, Newest: k.newest, Bare: k.noLibvirt}
+	is := hostState{contact: k.contact, newest: k.newest, noLibvirt: k.noLibvirt}
 	k.mu.Unlock()
 	w.mu.Lock()
-	is.Armed, is.Ends = w.dev != nil, w.ends
-	care, urgent := w.policy.Tend(clock.Now(ctx), is)
-	if !is.Armed {
+	is.armed, is.ends = w.dev != nil, w.ends
+	do, urgent := w.policy.next(clock.Now(ctx), is)
+	if !is.armed {
 		w.mu.Unlock()
-		if care == CareArm {
+		if do == arm {
 			w.arm()
 		}
 		return false
@@ -118,15 +118,15 @@ func (w *Watchdog) tend(ctx context.Context) bool {
 	if urgent {
 		k.o.Report()
 	}
-	if care == CareDisarm {
+	if do == disarm {
 		w.disarm()
 		return false
 	}
-	if err := k.o.LastContact.write(clock.Now(ctx).Sub(is.Contact)); err != nil {
+	if err := k.o.LastContact.write(clock.Now(ctx).Sub(is.contact)); err != nil {
 		w.log.Warn().Err(err).Msg("the time of the last contact with a leader was not stored: if the agent crashes, this host may pause its guests too late")
 	}
-	if care == CarePet {
-		if err := w.dev.Pet(w.policy.Timeout(clock.Now(ctx), is)); err != nil {
+	if do == pet {
+		if err := w.dev.Pet(w.policy.timeout(clock.Now(ctx), is)); err != nil {
 			w.log.Error().Err(err).Msg("the watchdog does not respond, and may reset this host")
 		}
 	}
@@ -134,7 +134,7 @@ func (w *Watchdog) tend(ctx context.Context) bool {
 }
 
 func (w *Watchdog) arm() {
-	dev, err := w.open(WatchdogTimeoutMin)
+	dev, err := w.open(watchdogTimeoutMin)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil {

@@ -61,7 +61,7 @@ func watchdogOf(refuses bool) (*stubborn, *Keeper, *Watchdog, *countingWatchdog)
 	return h, k, NewWatchdog(k, func(time.Duration) (Device, error) { return dev, nil }, zerolog.Nop()), dev
 }
 
-// busyQEMU is a host whose guest is paused, but its QEMU still waits for a silent copy. So nobody but Halt knows it.
+// busyQEMU is a host whose guest is paused, but its QEMU still waits for a silent replica. So nobody but Pause knows it.
 type busyQEMU struct{ stubborn }
 
 func (h *busyQEMU) Guests(context.Context) ([]ft.Guest, error) {
@@ -75,7 +75,7 @@ func TestWhenTheWatchdogIsPetted(t *testing.T) {
 	for name, tt := range map[string]struct {
 		refuses, busy bool
 		until         time.Duration // 0: without end
-	}{"its guest stands": {}, "its guest does not": {refuses: true, until: 14 * time.Second}, "its guest stands, and QEMU is busy": {busy: true}} {
+	}{"its guest is paused": {}, "its guest does not": {refuses: true, until: 14 * time.Second}, "its guest is paused, and QEMU is busy": {busy: true}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h, k, d, dev := watchdogOf(tt.refuses)

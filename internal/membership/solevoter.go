@@ -18,7 +18,7 @@ import (
 const (
 	// beginAlone is how long a host that is to be the only voter listens for a cluster that it was told to join.
 	beginAlone = 10 * time.Second
-	// guestsWithin is how long such a host waits for its libvirt, which knows whether its guests have copies elsewhere.
+	// guestsWithin is how long such a host waits for its libvirt, which knows whether its guests have replicas elsewhere.
 	guestsWithin = time.Minute
 	// libvirtWithin is the same if the host has no socket of libvirt: at boot libvirt starts before the agent, and a new host
 	// may have none. If there is a socket, libvirt may just restart.
@@ -34,7 +34,7 @@ type soleVoter struct {
 	started time.Time
 	log     zerolog.Logger
 
-	away atomic.Pointer[[]ft.HostID] // the hosts with copies of its guests that are not there; nil: none
+	away atomic.Pointer[[]ft.HostID] // the hosts with replicas of its guests that are not there; nil: none
 }
 
 func (s *soleVoter) waitsFor() []ft.HostID {
@@ -45,7 +45,7 @@ func (s *soleVoter) waitsFor() []ft.HostID {
 }
 
 // MayBegin reports whether this host, which has no ledger, may begin one with the other hosts of its list. It may not
-// if the cluster has a ledger already: then the leader gives this host a seat, if it is to vote.
+// if the cluster has a ledger already: then the leader makes this host a raft server, if it is to vote.
 func (c *Cluster) MayBegin() bool {
 	listed, here := c.ConfiguredVoters(), 0
 	members := c.Gossip.Members()
@@ -66,7 +66,7 @@ func (c *Cluster) MayBegin() bool {
 	return here >= ft.Majority(len(listed))
 }
 
-// replicasHeard reports whether all hosts are there that have copies of this host's guests.
+// replicasHeard reports whether all hosts are there that have replicas of this host's guests.
 func (c *Cluster) replicasHeard(members []ft.Member) bool {
 	away, err := c.replicasUnheard(members)
 	switch {
@@ -79,12 +79,12 @@ func (c *Cluster) replicasHeard(members []ft.Member) bool {
 		return true
 	}
 	if c.sole.away.Swap(&away) == nil {
-		c.sole.log.Error().Interface("copies_on", away).Msg("this host has no ledger, and its guests have copies on other hosts: it does not lead itself until they are there")
+		c.sole.log.Error().Interface("replicas_on", away).Msg("this host has no ledger, and its guests have replicas on other hosts: it does not lead itself until they are there")
 	}
 	return false
 }
 
-// replicasUnheard returns the hosts with copies of this host's guests that are not heard.
+// replicasUnheard returns the hosts with replicas of this host's guests that are not heard.
 func (c *Cluster) replicasUnheard(members []ft.Member) ([]ft.HostID, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), guestsTimeout)
 	defer cancel()

@@ -20,14 +20,14 @@ import (
 )
 
 const (
-	// seatsEvery is how often a leader checks whether the right hosts vote.
-	seatsEvery = time.Second
+	// votersEvery is how often a leader checks whether the right hosts vote.
+	votersEvery = time.Second
 	// VoterTimeout limits each step: a host sets a log aside, or a change is committed.
 	VoterTimeout = 10 * time.Second
 )
 
-// seats makes the right hosts voters while this host leads.
-type seats struct {
+// voterChanger makes the right hosts voters while this host leads.
+type voterChanger struct {
 	*membership.Cluster
 	others bool // other hosts can vote: this one has a certificate
 	cfg    *config.Config
@@ -38,15 +38,15 @@ type seats struct {
 	doing  chan string             // has one element: what is being changed, or waited for
 	lost   map[ft.HostID]time.Time // since when hosts are lost, as this leader knows; used by Run only
 
-	refused map[ft.HostID]refusedSeat // hosts that could not take a seat; guarded by lead.mu
-	above   time.Time                 // since when a host has seen a higher term than this leader's; used by Run only
+	refused map[ft.HostID]refusedVoter // hosts that could not become a raft server; guarded by lead.mu
+	above   time.Time                  // since when a host has seen a higher term than this leader's; used by Run only
 
-	renewing sync.Mutex           // one host after the other gives up its seat
-	given    map[string]time.Time // when hosts were told to give up their seats; guarded by lead.mu
+	renewing sync.Mutex           // one host after the other stops its raft server
+	given    map[string]time.Time // when hosts were told to stop their raft servers; guarded by lead.mu
 }
 
-// refusedSeat is why a host could not take a seat.
-type refusedSeat struct {
+// refusedVoter is why a host could not become a raft server.
+type refusedVoter struct {
 	at  time.Time
 	why string
 }
@@ -54,25 +54,25 @@ type refusedSeat struct {
 // refusedFor is how long the other hosts go first after that.
 const refusedFor = 30 * time.Second
 
-// givenFor is how long a seat that a host was told to give up does not count, whatever the host last reported.
+// givenFor is how long a raft server that a host was told to stop does not count, whatever the host last reported.
 const givenFor = 30 * time.Second
 
-func (s *seats) say(text string) {
+func (s *voterChanger) say(text string) {
 	if was := <-s.doing; was != text && text != "" {
 		s.log.Info().Str("detail", text).Msg("who votes")
 	}
 	s.doing <- text
 }
 
-func (s *seats) said() string {
+func (s *voterChanger) said() string {
 	text := <-s.doing
 	s.doing <- text
 	return text
 }
 
 // Run makes one change after the other, until ctx ends.
-func (s *seats) Run(ctx context.Context) error {
-	tick := time.NewTicker(seatsEvery)
+func (s *voterChanger) Run(ctx context.Context) error {
+	tick := time.NewTicker(votersEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -106,7 +106,7 @@ const termMax = 1 << 48
 
 // raise makes the voters continue in a higher term if a host has seen one in another cluster, or when it was alone. It would
 // refuse all orders for ever.
-func (s *seats) raise(ctx context.Context) error {
+func (s *voterChanger) raise(ctx context.Context) error {
 	s.lead.mu.Lock()
 	term, highest, at := s.lead.term, ft.Term(0), ft.HostID("")
 	for h, r := range s.lead.reports {
@@ -131,11 +131,11 @@ func (s *seats) raise(ctx context.Context) error {
 }
 
 // now returns what this leader knows about the voters.
-func (s *seats) now() leader.VoterSet {
+func (s *voterChanger) now() leader.VoterSet {
 	is := leader.VoterSet{Self: s.Host, Now: s.Voter.Seats(), Want: s.Voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
 	if len(is.Want) == 0 {
-		for _, seat := range is.Now {
-			is.Want = append(is.Want, seat.Host)
+		for _, server := range is.Now {
+			is.Want = append(is.Want, server.Host)
 		}
 		slices.Sort(is.Want)
 		is.Want = slices.Compact(is.Want)
@@ -161,7 +161,7 @@ func (s *seats) now() leader.VoterSet {
 	return is
 }
 
-func (s *seats) look(ctx context.Context) {
+func (s *voterChanger) look(ctx context.Context) {
 	committed := s.Voter.Ledger()
 	if !s.others || committed.Version < ft.LedgerNewest || committed.Cluster == "" {
 		s.say("")
@@ -169,7 +169,7 @@ func (s *seats) look(ctx context.Context) {
 	}
 	now := s.now()
 	if len(now.Now) == 0 {
-		return // raft has just stopped here: no seat is known, which does not mean that there are none
+		return // raft has just stopped here: no raft server is known, which does not mean that there are none
 	}
 	if len(committed.Voters) == 0 {
 		if listed := s.newlyListed(now); listed != nil {
@@ -189,7 +189,7 @@ func (s *seats) look(ctx context.Context) {
 			err = s.Voter.Change(ctx, is.Seat, consensus.SeatLearns)
 		} else {
 			s.lead.mu.Lock()
-			s.refused[step.Invite] = refusedSeat{time.Now(), err.Error()}
+			s.refused[step.Invite] = refusedVoter{time.Now(), err.Error()}
 			s.lead.mu.Unlock()
 		}
 	case step.Vote != "":
@@ -209,7 +209,7 @@ func (s *seats) look(ctx context.Context) {
 }
 
 // choose changes the voters, if the leader is to choose them by itself.
-func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.VoterSet) error {
+func (s *voterChanger) choose(ctx context.Context, committed ledger.Ledger, now leader.VoterSet) error {
 	auto := committed.AutoVoters || len(committed.Voters) == 0 && s.cfg.Cluster.AutoVoters
 	lost := map[ft.HostID]time.Time{}
 	var all []leader.Candidate
@@ -243,7 +243,7 @@ func (s *seats) choose(ctx context.Context, committed ledger.Ledger, now leader.
 
 // newlyListed returns the voters of the configuration if they differ from the present ones and are all alive; otherwise nil.
 // It is used once, if the list was changed before anybody has set the voters with ftctl.
-func (s *seats) newlyListed(now leader.VoterSet) []ft.HostID {
+func (s *voterChanger) newlyListed(now leader.VoterSet) []ft.HostID {
 	listed := slices.Clone(s.ConfiguredVoters())
 	slices.Sort(listed)
 	if slices.Equal(listed, now.Want) {
@@ -257,10 +257,10 @@ func (s *seats) newlyListed(now leader.VoterSet) []ft.HostID {
 	return listed
 }
 
-// dismiss tells hosts that have lost their seats for good to leave.
-func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.VoterSet) error {
+// dismiss tells hosts that were removed from raft to stop their servers.
+func (s *voterChanger) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.VoterSet) error {
 	for h, of := range now.Hosts {
-		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
+		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(server ft.RaftServer) bool { return server.ID == of.ServerID }) {
 			continue
 		}
 		if err := s.Voter.Settle(ctx); err != nil { // makes sure that the removal is committed
@@ -273,8 +273,8 @@ func (s *seats) dismiss(ctx context.Context, ledger ledger.Ledger, now leader.Vo
 	return nil
 }
 
-// renew makes a host delete its copy of the ledger. It then gets a new seat.
-func (s *seats) renew(ctx context.Context, h ft.HostID) error {
+// renew makes a host delete its copy of the ledger. It then gets a new raft server.
+func (s *voterChanger) renew(ctx context.Context, h ft.HostID) error {
 	s.renewing.Lock()
 	defer s.renewing.Unlock()
 	now := s.asked(ctx, s.now(), h)
@@ -301,21 +301,21 @@ func (s *seats) renew(ctx context.Context, h ft.HostID) error {
 	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.Voter.Ledger(), of.ServerID))
 	if no := new(ft.Fault); errors.As(err, &no) && no.Code == ft.FaultRefused {
 		s.lead.mu.Lock()
-		delete(s.given, of.ServerID) // it keeps its seat
+		delete(s.given, of.ServerID) // it keeps its raft server
 		s.lead.mu.Unlock()
 	}
 	return err
 }
 
 // asked corrects what this leader knows about the voters, except for one host, by asking them. One may have lost its copy of the
-// ledger since its last report. If another one gave up its seat then, the cluster could lose its majority for ever.
-func (s *seats) asked(ctx context.Context, now leader.VoterSet, except ft.HostID) leader.VoterSet {
+// ledger since its last report. If another one stopped its raft server then, the cluster could lose its majority for ever.
+func (s *voterChanger) asked(ctx context.Context, now leader.VoterSet, except ft.HostID) leader.VoterSet {
 	ctx, cancel := context.WithTimeout(ctx, VoterTimeout/2)
 	defer cancel()
 	var all []otherHost
-	for _, seat := range now.Now {
-		if _, there := now.Hosts[seat.Host]; there && seat.Votes && seat.Host != s.Host && seat.Host != except {
-			all = append(all, otherHost{Member: ft.Member{Host: seat.Host}})
+	for _, server := range now.Now {
+		if _, there := now.Hosts[server.Host]; there && server.Votes && server.Host != s.Host && server.Host != except {
+			all = append(all, otherHost{Member: ft.Member{Host: server.Host}})
 		}
 	}
 	membership.AskEach(all, func(o *otherHost) { o.is, o.err = s.peers.To(o.Host).Version(ctx) })
@@ -327,7 +327,7 @@ func (s *seats) asked(ctx context.Context, now leader.VoterSet, except ft.HostID
 	return now
 }
 
-func (s *seats) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
+func (s *voterChanger) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
 	return wire.SeatOrder{Leader: s.Host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
@@ -347,48 +347,11 @@ func describe(s leader.VoterChange) string {
 	return s.Wait
 }
 
-// VoterAPI answers the leader as one of the voters.
-type VoterAPI struct {
-	*membership.Cluster
-	FenceDevices
-	terms      Terms
-	others     bool // other hosts can vote: this one has a certificate
-	help       *fenceHelp
-	peers      Hosts
-	reportSoon func()
-	recovering *sync.Mutex // held while this host becomes the only voter, or gives up its seat
-	log        zerolog.Logger
-}
-
-// TakeSeat gives this host a seat, or ends the one that it has, for the leader.
-func (b VoterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
-	if err := b.terms.Admit(o.Term); err != nil {
-		return wire.SeatAnswer{}, err
-	}
-	if own := b.ID(); own.Apart(o.Cluster) {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
-	}
-	if !b.others {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
-	}
-	if o.Leave != "" {
-		if !b.recovering.TryLock() {
-			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.Host), Hint: "see ftctl voters"}
-		}
-		defer b.recovering.Unlock()
-		b.KeepID(o.Cluster)
-		return wire.SeatAnswer{}, b.Voter.Leave(ctx, o.Leave)
-	}
-	seat, err := b.Voter.Sit(ctx, o.Cluster)
-	b.reportSoon() // the leader continues when it knows the seat
-	return wire.SeatAnswer{Seat: seat}, err
-}
-
 // giveWay ends the ledger that this host has begun alone, and that nobody has used, when it hears the cluster's. If two
 // hosts have begun one, the one whose id sorts first keeps it. This host must lead: until then it may not have read its
 // whole ledger.
-func (s *seats) giveWay(ctx context.Context) error {
-	seat, own := s.Voter.Seat(), s.Voter.Cluster()
+func (s *voterChanger) giveWay(ctx context.Context) error {
+	server, own := s.Voter.Seat(), s.Voter.Cluster()
 	if only := []ft.HostID{s.Host}; !s.others || own == "" || !slices.Equal(s.ConfiguredVoters(), only) || !slices.Equal(s.Voter.Voters(), only) || !s.LedgerState().Unused {
 		return nil
 	}
@@ -406,7 +369,7 @@ func (s *seats) giveWay(ctx context.Context) error {
 			continue
 		}
 		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")
-		if err := s.Voter.Leave(ctx, seat); err != nil {
+		if err := s.Voter.Leave(ctx, server); err != nil {
 			return err
 		}
 		s.KeepID(m.Cluster)

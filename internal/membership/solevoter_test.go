@@ -11,7 +11,7 @@ import (
 )
 
 // The first host of a cluster may have no libvirt. It leads after some seconds. If libvirt only hangs or restarts, the
-// host waits: its guests may have copies on other hosts.
+// host waits: its guests may have replicas on other hosts.
 func TestTheFirstHostHasNoLibvirt(t *testing.T) {
 	for _, tt := range []struct {
 		err  error

@@ -1,0 +1,64 @@
+package control
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/membership"
+	"ftagent/internal/wire"
+)
+
+// VoterAPI answers the leader as one of the voters.
+type VoterAPI struct {
+	*membership.Cluster
+	FenceDevices
+	terms      Terms
+	others     bool // other hosts can vote: this one has a certificate
+	help       *fenceHelp
+	peers      Hosts
+	reportSoon func()
+	recovering *sync.Mutex // held while this host becomes the only voter, or stops its raft server
+	log        zerolog.Logger
+}
+
+// TakeSeat makes this host a raft server, or stops the one that it has, for the leader.
+func (b VoterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
+	if err := b.terms.Admit(o.Term); err != nil {
+		return wire.SeatAnswer{}, err
+	}
+	if own := b.ID(); own.Apart(o.Cluster) {
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
+	}
+	if !b.others {
+		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
+	}
+	if o.Leave != "" {
+		if !b.recovering.TryLock() {
+			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.Host), Hint: "see ftctl voters"}
+		}
+		defer b.recovering.Unlock()
+		b.KeepID(o.Cluster)
+		return wire.SeatAnswer{}, b.Voter.Leave(ctx, o.Leave)
+	}
+	server, err := b.Voter.Sit(ctx, o.Cluster)
+	b.reportSoon() // the leader continues when it knows the raft server
+	return wire.SeatAnswer{Seat: server}, err
+}
+
+// RunFence switches a host off for the leader, or returns the progress of that.
+func (b VoterAPI) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error) {
+	if err := b.terms.Admit(o.Term); err != nil {
+		return wire.FenceOutcome{}, err
+	}
+	if err := b.OnlyLeader(peer, "has hosts switched off"); err != nil {
+		return wire.FenceOutcome{}, err
+	}
+	if o.Host == b.Host || len(b.devices(o.Host)) == 0 {
+		return wire.FenceOutcome{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no fence device for %s", b.Host, o.Host)}
+	}
+	return b.help.ask(o), nil
+}
