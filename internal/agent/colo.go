@@ -59,7 +59,7 @@ type coloSecondaries interface {
 	Build(ctx context.Context, b wire.CreateSecondary) (wire.Endpoint, error)
 	Drop(ctx context.Context, r wire.SecondaryRef) error
 	Fence(ctx context.Context, r wire.SecondaryRef) error
-	Promote(ctx context.Context, r wire.SecondaryRef) error
+	Promote(ctx context.Context, r wire.SecondaryRef, l protect.Lease) error
 }
 
 // coloWatch returns the health of the halves (protect.Watch).
@@ -325,19 +325,19 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 		return err
 	}
 	defer b.reportSoon.kick() // if the permission has ended, the next one lasts longer
-	ctx = protect.NeedsPermission(ctx)
-	if err := b.stillWanted(ctx, r); err != nil {
+	granted, err := b.stillWanted(ctx, r)
+	if err != nil {
 		return err
 	}
 	if unblock := b.colo.unblock; unblock != nil {
 		defer time.AfterFunc(colo.UnblockAfter, func() { unblock(r) }).Stop()
 	}
-	return h.Promote(ctx, r)
+	return h.Promote(ctx, r, granted)
 }
 
 // stillWanted asks the leader whether the failover for this promotion is still under way. An agent that was suspended
 // for a while finds old requests in its queue: nobody waits for them, and their failovers were given up.
-func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
+func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error) {
 	var until time.Time
 	if b.leases != nil {
 		until = b.leases.Until()
@@ -345,12 +345,11 @@ func (b *guestAPI) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
 	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.Host, Generation: r.Generation})
 	switch {
 	case err != nil:
-		return fmt.Errorf("whether %s is to be promoted on %s still: %w", r.Pair, b.Host, err)
+		return protect.Lease{}, fmt.Errorf("whether %s is to be promoted on %s still: %w", r.Pair, b.Host, err)
 	case a.May != ft.LeaseGranted:
-		return &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.Host, r.Generation)}
+		return protect.Lease{}, &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.Host, r.Generation)}
 	}
-	protect.Permit(ctx, until)
-	return nil
+	return protect.Lease{Until: until}, nil
 }
 
 // record asks the leader what the ledger says about the pair of a secondary here.
@@ -371,7 +370,7 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 	if err := b.forCopy(ctx, peer, r.SecondaryRef); err != nil {
 		return wire.SwitchoverTarget{}, err
 	}
-	there, err := b.colo.receive(protect.NeedsPermission(ctx), r)
+	there, err := b.colo.receive(ctx, r)
 	if r.Back != nil && err == nil {
 		b.leases.Acquire(r.UUID)
 		b.reportSoon.kick()

@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/protect"
 	"ftagent/internal/virt"
 	"ftagent/internal/watchdog"
 	"ftagent/internal/wire"
@@ -70,11 +71,8 @@ func (h leaseHost) Outdated(uuid string, generation int)           { h.colo.watc
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.colo.watch.Health(uuid) }
 
 func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	meta, err := meta.Apply(e)
-	if err != nil {
-		return err
-	}
-	return h.hypervisor.SetPair(ctx, uuid, &meta)
+	_, err := protect.Apply(ctx, h.hypervisor, uuid, meta, e)
+	return err
 }
 
 // leasedOrders is a livemigrate.Mechanism whose orders run only while their guest may.

@@ -76,7 +76,7 @@ func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire
 		if g.State != ft.GuestRunning {
 			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s on %s is %v", g.Name, b.Host, g.State)}
 		}
-		if err := b.stillWanted(ctx, r); err != nil {
+		if _, err := b.stillWanted(ctx, r); err != nil {
 			return err
 		}
 		if is, err = b.promotions.Begin(ctx, promote.Request{Promotion: *r.Promotion, Pair: r.Pair, Guest: g}); err != nil {

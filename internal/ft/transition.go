@@ -52,6 +52,7 @@ var transitions = []transition{
 	{Promote{}, DiskReplica, append(states{ReplicaInSync}, anyPrimary...), standalone},
 	{Promote{}, LockStep, states{ReplicaSyncing}, standalone},
 	{PromoteOutdated{}, DiskReplica, append(states{ReplicaInSync, ReplicaOutdated, FormerPrimary}, anyPrimary...), standalone},
+	{PromoteOutdated{}, LockStep, states{ReplicaInvalid}, standalone},
 	{Retire{}, 0, append(states{ReplicaOutdated, ReplicaInvalid, FormerPrimary}, anyPrimary...), states{FormerPrimary}},
 
 	// Switchover.

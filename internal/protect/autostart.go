@@ -18,7 +18,7 @@ func (t *Job) TakeAutostart(ctx context.Context) error {
 	if err != nil || !home.Autostart {
 		return err
 	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.Autostart = true }); err != nil {
+	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Autostart = true })); err != nil {
 		return err
 	}
 	return hv.SetAutostart(ctx, uuid, false)
@@ -38,19 +38,4 @@ func Retire(ctx context.Context, hv Hypervisor, uuid string) error {
 		return err
 	}
 	return hv.SetAutostart(ctx, uuid, false)
-}
-
-// Spent is more than the generations that a move uses. It takes another one whenever an agent was stopped while it copied.
-const Spent = 100
-
-// Restarted returns the metadata with which a primary asks to start after its host has booted. A secondary that was
-// being made may have become complete just before. So its generation counts as used, and the leader records that it is
-// obsolete, too.
-func Restarted(mark ft.PairMark) ft.PairMark {
-	m := *mark.Replication
-	if m.Next != "" {
-		m.Generation += Spent
-	}
-	mark.Replication = &m
-	return mark
 }

@@ -70,7 +70,7 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 					end := tt.order("x", "")
 					if over {
 						at.End(protecttest.GuestUUID)
-						if at = w.Hosts["x"]; at.Secondaries.Promote(t.Context(), protecttest.Request(1)) != nil {
+						if at = w.Hosts["x"]; at.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()) != nil {
 							t.Fatal("not promoted")
 						}
 						end = tt.order("", "")
@@ -105,7 +105,7 @@ func TestAGuestThatIsOverDoesNotStartWithItsHost(t *testing.T) {
 		}
 		w.Hosts["p"].End(protecttest.GuestUUID)
 		x := w.Hosts["x"]
-		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()); err != nil {
 			t.Fatal(err)
 		}
 		if x.Dom().Autostart || !x.Metadata().Replication.Autostart {
@@ -130,7 +130,7 @@ func TestOverlaysGoAfterAPromotion(t *testing.T) {
 				w := protecttest.ProtectedAs(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 2, 1))
 				x := w.Hosts["x"]
 				w.Hosts["p"].End(protecttest.GuestUUID)
-				if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
+				if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				o := protecttest.COLOOrder("", next)

@@ -31,7 +31,7 @@ type Driver interface {
 	// Create makes a secondary, unless it exists, and returns where it listens for its primary.
 	Create(ctx context.Context, c Creation) (wire.Endpoint, error)
 	// Promote makes a secondary the guest that serves, or refuses if it is not the one in the request.
-	Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error
+	Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease Lease) error
 	// Remove deletes an outdated secondary. r is zero if a secondary of another kind replaces it.
 	Remove(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error
 

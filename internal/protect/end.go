@@ -34,7 +34,7 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.Replication) e
 			return err
 		}
 	}
-	return hv.SetPair(ctx, uuid, nil)
+	return deleteMetadata(ctx, hv, uuid)
 }
 
 // ordinary defines the disk of a guest from a pair of the released version in the usual way. Its QEMU has the disk in its

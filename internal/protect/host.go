@@ -44,12 +44,12 @@ type Definition interface {
 
 // Hypervisor is the part of this host's libvirt that COLO needs.
 type Hypervisor interface {
+	MetadataStore
 	Snapshotter
 	// Guest fails with an error that IsNoGuest recognises if there is no such guest.
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	Guests(ctx context.Context) ([]ft.Guest, error)
 	IsNoGuest(err error) bool
-	SetPair(ctx context.Context, uuid string, p *ft.PairMark) error
 
 	OpenSession(ctx context.Context, uuid string) (Session, error)
 	// Occupied returns how long QEMU has been carrying out a command that it has not answered; 0: there is none.

@@ -101,19 +101,6 @@ func (t *Job) Reload(ctx context.Context) (err error) {
 	return nil
 }
 
-// Write updates the pair's metadata. It is never called while the move leaves the pair unprotected.
-func (t *Job) Write(ctx context.Context, change func(*ft.Replication)) error {
-	mark, m := t.Metadata, *t.Metadata.Replication
-	change(&m)
-	m.Images = copiedImages(*t.Metadata.Replication, m, t.Definition.Guest().Disks)
-	mark.Replication = &m
-	if err := t.Hypervisor.SetPair(ctx, t.Order.GuestUUID(), &mark); err != nil {
-		return fmt.Errorf("metadata: %w", err)
-	}
-	t.Metadata = mark
-	return nil
-}
-
 // Link describes a generation as the primary's QEMU knows it. Without a place it can only be removed, not created.
 func (t *Job) Link(generation int, place wire.Endpoint) Link {
 	g := t.Definition.Guest()
@@ -215,16 +202,11 @@ func (t *Job) StillBusy(ctx context.Context, at ft.HostID, err error) bool {
 
 // DescribeSecondary describes the secondary of a generation to the host that makes it or already has it.
 func (t *Job) DescribeSecondary(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
-	mark, m := t.Metadata, *t.Metadata.Replication
-	m.Generation, m.State, m.Outdated, m.Ports, m.Next = generation, state, false, ft.Ports{}, ""
-	m.Suspended, m.Images = nil, nil
-	m.Peer = ft.Peer{Host: t.Host}
-	mark.Role, mark.Replication = ft.RoleSecondary, &m
 	b, err := t.machine(ctx)
 	if err == nil && !t.Definition.InArguments() { // else the host may have an agent of the released version, which rejects the key
 		b.Named, err = t.p.UsesOwnNames(ctx, t.Link(generation, wire.Endpoint{}))
 	}
-	b.Order, b.Mark = t.Order, mark
+	b.Order, b.Mark = t.Order, t.Metadata.NewReplica(t.Host, generation, state == ft.ProtectionProtected)
 	// The order was accepted when it began. A new leader since then must not leave the guest unprotected.
 	b.Order.Term = max(b.Order.Term, t.Term())
 	return b, err

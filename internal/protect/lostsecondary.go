@@ -55,7 +55,7 @@ func (t *Job) GoStandalone(ctx context.Context, next ft.HostID, old *Target, why
 		return false
 	}
 	old.left, t.StandaloneSince = true, clock.Now(ctx)
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionSeeding, next }); err != nil {
+	if err := t.Apply(ctx, ft.StartSync{On: next}); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}
 	return true

@@ -86,18 +86,12 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, p Probe, why
 	log.Error().Str("why", why).Msg("the secondary is lost: the primary continues alone")
 	ctx, cancel := clock.WithTimeout(ctx, CleanupWithin)
 	defer cancel()
-	m := *mark.Replication
-	left, err := p.Leave(ctx, s, LinkOf(uuid, m), why)
+	left, err := p.Leave(ctx, s, LinkOf(uuid, *mark.Replication), why)
 	if err != nil {
 		log.Error().Err(err).Msg("the primary could not continue alone: tried again")
 		return
 	}
-	m.State, m.Generation = ft.ProtectionUnprotected, max(m.Generation, left.Newest)
-	if left.Resync && m.Suspended == nil {
-		m.Suspended = &ft.Suspension{} // it is over: the leader makes another secondary, in any mode
-	}
-	mark.Replication = &m
-	if err := w.o.Hypervisor.SetPair(ctx, uuid, &mark); err != nil {
+	if _, err := Apply(ctx, w.o.Hypervisor, uuid, mark, ft.GoStandalone{Generation: left.Newest, Resync: left.Resync}); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}
 	w.o.OnChange()

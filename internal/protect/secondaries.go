@@ -61,7 +61,7 @@ func NewSecondaries(o SecondariesOptions) (*Secondaries, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("colo options: %w", err)
 	}
-	o.Hypervisor = permittedHost{o.Hypervisor}
+	o.Hypervisor = withLease(o.Hypervisor, Lease{})
 	return &Secondaries{SecondariesOptions: o}, nil
 }
 
@@ -95,7 +95,12 @@ func (h *Secondaries) Inspect(ctx context.Context, uuid string) (g ft.Guest, st 
 
 // WithMonitor opens a session for the duration of do.
 func (h *Secondaries) WithMonitor(ctx context.Context, uuid string, do func(Monitor) error) error {
-	s, err := h.Hypervisor.OpenSession(ctx, uuid)
+	return h.WithLease(ctx, Lease{}, uuid, do)
+}
+
+// WithLease is WithMonitor for work that resumes the guest.
+func (h *Secondaries) WithLease(ctx context.Context, lease Lease, uuid string, do func(Monitor) error) error {
+	s, err := h.Leased(lease).OpenSession(ctx, uuid)
 	if err != nil {
 		return err
 	}
@@ -332,16 +337,14 @@ func (h *Secondaries) Fence(ctx context.Context, r wire.SecondaryRef) error {
 		if g.Pair.Replication.Outdated {
 			return nil
 		}
-		mark, m := *g.Pair, *g.Pair.Replication
-		m.Outdated, mark.Replication = true, &m
-		return h.Hypervisor.SetPair(ctx, r.UUID, &mark)
+		return h.Apply(ctx, g, ft.Outdate{})
 	})
 }
 
 // Promote makes a secondary the guest that serves. It serves when Promote returns. The caller must know that the
 // primary does not serve: this host cannot check that.
-func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef) error {
-	if err := permitted(ctx); err != nil {
+func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef, lease Lease) error {
+	if err := lease.check(ctx); err != nil {
 		return err
 	}
 	return h.Locked(ctx, r.UUID, func(ctx context.Context) error {
@@ -353,7 +356,7 @@ func (h *Secondaries) Promote(ctx context.Context, r wire.SecondaryRef) error {
 			return err
 		}
 		if d := h.Drivers.of(g); d != nil {
-			return d.Promote(ctx, r, g)
+			return d.Promote(ctx, r, g, lease)
 		}
 		if !g.State.Active() {
 			return Refuse(ft.RefusedNotHere, "%s does not run on %s: it has no guest to continue", g.Name, h.Host)
@@ -370,15 +373,6 @@ func (h *Secondaries) RunningDefinition(ctx context.Context, uuid string) (Defin
 		return nil, err
 	}
 	return h.Hypervisor.ReadSpec(doc)
-}
-
-// Promoted returns the metadata of a secondary that has become the primary.
-func Promoted(g ft.Guest) *ft.PairMark {
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.State, m.Peer, m.Ports, m.Autostart = ft.ProtectionUnprotected, ft.Peer{}, ft.Ports{}, false
-	m.Machine, m.Outdated = "", false
-	mark.Role, mark.Replication = ft.RolePrimary, &m
-	return &mark
 }
 
 // Bootable returns a guest's own definition as it must be to start on this host, from the images of its secondary.

@@ -166,7 +166,7 @@ func TestBridgeIsThereWhileItIsNeeded(t *testing.T) {
 		t.Fatalf("protected again: %v, the bridge exists: %v", err, there)
 	}
 	w.Hosts["p"].End(protecttest.GuestUUID)
-	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(x.Metadata().Replication.Generation)); err != nil || there {
+	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(x.Metadata().Replication.Generation), protecttest.Lease()); err != nil || there {
 		t.Errorf("promoted: %v, the bridge exists: %v", err, there)
 	}
 
@@ -268,7 +268,7 @@ func TestWhatIsNotTouched(t *testing.T) {
 		x, q = place()
 		check("fence", tt.drop, x, q, x.Secondaries.Fence(t.Context(), protecttest.Request(3)))
 		x, q = place()
-		check("promote", tt.promote, x, q, x.Secondaries.Promote(t.Context(), protecttest.Request(3)))
+		check("promote", tt.promote, x, q, x.Secondaries.Promote(t.Context(), protecttest.Request(3), protecttest.Lease()))
 	}
 }
 
@@ -339,10 +339,10 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 			i++
 		}
 	}
-	_ = x.Secondaries.Promote(t.Context(), protecttest.Request(1)) // either answer is fine
+	_ = x.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()) // either answer is fine
 	q.Before, q.Fail = nil, map[string]string{}
 	for range 2 {
-		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()); err != nil {
 			t.Fatalf("%d: %v", n, err)
 		}
 	}
@@ -395,7 +395,7 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 func TestPromoteOfOneThatIsDown(t *testing.T) {
 	w := protecttest.Protected(t)
 	w.Hosts["x"].End(protecttest.GuestUUID)
-	protecttest.WantCode(t, w.Hosts["x"].Secondaries.Promote(t.Context(), protecttest.Request(1)), ft.RefusedNotHere)
+	protecttest.WantCode(t, w.Hosts["x"].Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()), ft.RefusedNotHere)
 }
 
 // The guest has no network until it is the one that serves. When it serves, it is on its bridge.
@@ -407,7 +407,7 @@ func TestPromotionComesToItsBridgeFirst(t *testing.T) {
 			t.Errorf("it serves on %s", on)
 		}
 	}
-	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1)); err != nil {
+	if err := x.Secondaries.Promote(t.Context(), protecttest.Request(1), protecttest.Lease()); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -121,9 +121,7 @@ func (e *Engine) GoOn(ctx context.Context, uuid string) error {
 	newest, err := d.Resume(ctx, g, s)
 	if err == nil && newest > g.Pair.Replication.Generation {
 		// It was paused in the middle of a move. The new secondary may have protected the guest, and is outdated now.
-		mark, c := *g.Pair, *g.Pair.Replication
-		c.Generation, mark.Replication = newest, &c
-		err = e.Hypervisor.SetPair(ctx, uuid, &mark)
+		_, err = Apply(ctx, e.Hypervisor, uuid, *g.Pair, ft.SkipGenerations{UpTo: newest})
 	}
 	if err == nil {
 		e.copying(uuid, nil)

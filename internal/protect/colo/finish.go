@@ -25,7 +25,9 @@ func (h *Driver) Finish(ctx context.Context, uuid string) error {
 	if is, err := h.connected(ctx, g); err != nil || !is {
 		return err
 	}
-	return h.WithMonitor(ctx, uuid, func(q protect.Monitor) error { return h.promote(ctx, g, q, clock.Now(ctx)) })
+	return h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
+		return h.promote(ctx, g, q, protect.AlreadyServing(ctx), clock.Now(ctx))
+	})
 }
 
 // connected reports whether a secondary has left the isolated bridge. It was defined with that bridge, unless the promotion has

@@ -25,7 +25,7 @@ func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 				x := w.Hosts["x"]
 				x.Fail[call], x.QEMU().Fail[call] = errors.New("libvirtd restarts"), "not now"
 				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: x.Metadata().Replication.Generation}
-				if err := x.Secondaries.Promote(t.Context(), r); err == nil {
+				if err := x.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err == nil {
 					t.Fatal("the promotion was not interrupted")
 				}
 				clear(x.Fail)

@@ -136,11 +136,7 @@ func (t *job) previous(next protect.Target) *protect.Target {
 // prepareNext makes the new secondary and everything that leads to it, while the old one protects.
 func (t *job) prepareNext(ctx context.Context, next *protect.Target, old *protect.Target) (err error) {
 	t.Stage(ft.StageBuilding, fmt.Sprintf("a secondary of generation %d is made on %s", next.Generation, next.Host))
-	state := ft.ProtectionMoving
-	if old == nil {
-		state = ft.ProtectionSeeding
-	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.Host }); err != nil {
+	if err := t.Apply(ctx, protect.Start(next.Host, old)); err != nil {
 		return err
 	}
 	if next.Link, err = t.createSecondary(ctx, next.Host, next.Generation, old); err != nil {
@@ -178,11 +174,7 @@ func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *prot
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	err := t.abandon(ctx, next, old)
-	state := ft.ProtectionProtected
-	if !old.Protects() {
-		state = ft.ProtectionUnprotected
-	}
-	err = errors.Join(err, t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
+	err = errors.Join(err, t.Apply(ctx, protect.Abort(old.Protects())))
 	if err != nil {
 		t.Log.Error().Err(err).Msg("way back from a move: something is left")
 	}
@@ -361,12 +353,7 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 			t.Log.Warn().Err(err).Str("host", string(old.Host)).Int("generation", old.Generation).Msg("the old secondary is not fenced: only its generation says that it is over")
 		}
 	}
-	write := func() error {
-		return t.Write(ctx, func(m *ft.Replication) {
-			m.Generation, m.State, m.Ports, m.Next = next.Generation, ft.ProtectionProtected, next.Link.Ports, ""
-			m.Peer = ft.Peer{Host: next.Host, Address: next.Link.Address}
-		})
-	}
+	write := func() error { return t.Apply(ctx, protect.Complete(next)) }
 	err := write()
 	for began := clock.Now(ctx); err != nil && clock.Now(ctx).Sub(began) < protect.ReconnectWithin && clock.Sleep(ctx, protect.AskAgain) == nil; { // libvirtd may be restarting
 		err = write()

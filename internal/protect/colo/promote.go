@@ -16,7 +16,7 @@ import (
 //
 // Its network moves to the real bridge before the guest continues, or its first answers would be lost. Definition and
 // metadata are updated afterwards, because clients do not wait for them.
-func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
 	began := clock.Now(ctx)
 	if !g.State.Active() { // there is no monitor to ask
 		_, err := judgePromote(h.Host, r, g, protect.State{})
@@ -30,7 +30,7 @@ func (h *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) e
 		if done, err := judgePromote(h.Host, r, g, st); err != nil || done {
 			return err
 		}
-		return h.promote(ctx, g, q, began)
+		return h.promote(ctx, g, q, lease, began)
 	})
 }
 
@@ -57,7 +57,7 @@ func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.St
 }
 
 // promote promotes a COLO secondary, from whatever state an earlier attempt has left.
-func (h *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, began time.Time) error {
+func (h *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, lease protect.Lease, began time.Time) error {
 	nics := max(1, g.Pair.Replication.NICs)
 	s := NewSecondary(q)
 	if err := s.Detach(ctx, nics); err != nil {
@@ -67,16 +67,20 @@ func (h *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, beg
 	if err != nil {
 		return err
 	}
-	if err := h.Hypervisor.Connect(ctx, g.UUID, home.Definition); err != nil {
+	if err := h.Leased(lease).Connect(ctx, g.UUID, home.Definition); err != nil {
 		return err
 	}
 	if err := s.Promote(ctx, nics); err != nil {
 		return err
 	}
 	h.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
-	mark := protect.Promoted(g)
-	mark.Replication.Autostart, home.Autostart = home.Autostart, false
-	err = errors.Join(h.Hypervisor.GoHome(ctx, g.UUID, home), h.Hypervisor.SetPair(ctx, g.UUID, mark))
+	var promote ft.ReplicationEvent = ft.Promote{Generation: g.Pair.Replication.Generation}
+	if g.Pair.Replication.Outdated { // since the promotion was interrupted: as a primary it needs a lease, and gets none
+		promote = ft.PromoteOutdated{Generation: g.Pair.Replication.Generation}
+	}
+	autostart := home.Autostart
+	home.Autostart = false
+	err = errors.Join(h.Hypervisor.GoHome(ctx, g.UUID, home), h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart = autostart })))
 	h.Log.Info().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("its definition and metadata are a primary's")
 	if err == nil {
 		h.removeBridge(ctx)
@@ -90,7 +94,7 @@ func (h *Driver) home(ctx context.Context, g ft.Guest) (wire.OriginalDomain, err
 	if err != nil {
 		return wire.OriginalDomain{}, err
 	}
-	home, err := def.Home(*protect.Promoted(g))
+	home, err := def.Home(g.Pair.AsPrimary())
 	if err == nil {
 		home, err = h.Bootable(ctx, g.UUID, home)
 	}

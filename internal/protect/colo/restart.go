@@ -96,7 +96,7 @@ func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
 	if !slices.ContainsFunc(def.Guest().NICs, func(n ft.NICSpec) bool { return n.Virtio && !n.InQEMU }) {
 		return nil
 	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
+	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.VHost = true })); err != nil {
 		return err
 	}
 	if home, err = hv.Home(ctx, g.UUID); err != nil { // with the mark that was just written
@@ -149,7 +149,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 		return err
 	}
 	t.Stage(ft.StageBuilding, g.Name+" is restarted with its packets in QEMU")
-	if err := t.Write(ctx, func(m *ft.Replication) { m.VHost = true }); err != nil {
+	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.VHost = true })); err != nil {
 		return err
 	}
 	if err := t.shutDown(ctx, g.UUID); err != nil {
@@ -160,7 +160,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 	defer cancel()
 	err = hv.Define(ctx, doc)
 	if err == nil {
-		err = hv.SetPair(ctx, g.UUID, &t.Metadata)
+		err = t.Apply(ctx)
 	}
 	if err == nil {
 		err = hv.Start(ctx, g.UUID)

@@ -122,9 +122,7 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 	}
 	// One of these generations may have protected the guest, and have been left behind. This tells the leader not to
 	// promote any of them, and makes sure that none is used again.
-	err := t.Write(ctx, func(m *ft.Replication) {
-		m.State, m.Next, m.Generation = ft.ProtectionUnprotected, "", max(m.Generation, next.Generation)
-	})
+	err := t.Apply(ctx, ft.AbortSync{Generation: next.Generation})
 	return errors.Join(protect.Refuse(ft.RefusedMigration, "unprotected: the guest serves alone: %v", why), err)
 }
 
@@ -161,7 +159,7 @@ func (t *job) endPair(ctx context.Context) error {
 		return err
 	}
 	peer := t.Metadata.Replication.Peer.Host
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State = ft.ProtectionUnprotected }); err != nil {
+	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
 		return err
 	}
 	if err := t.OutdateSecondary(ctx, peer, f.Old); err != nil {

@@ -20,14 +20,5 @@ func adopt(ctx context.Context, hv protect.Hypervisor, m protect.Monitor, uuid s
 	if err != nil || newest <= mark.Replication.Generation {
 		return mark, err
 	}
-	named, c := mark, *mark.Replication
-	c.Generation, c.State = newest, ft.ProtectionUnprotected
-	if c.Peer.Host == "" { // it is the guest's first copy
-		c.Peer.Host = c.Next
-	}
-	named.Replication = &c
-	if err := hv.SetPair(ctx, uuid, &named); err != nil {
-		return mark, err
-	}
-	return named, nil
+	return protect.Apply(ctx, hv, uuid, mark, ft.AdoptReplica{Generation: newest})
 }

@@ -181,12 +181,12 @@ func (t *job) renumber(ctx context.Context, copies []int) error {
 		}
 	}
 	t.detached = nil
-	return t.Write(ctx, func(m *ft.Replication) {
-		m.State, m.Order = ft.ProtectionUnprotected, nil
+	return t.Apply(ctx, ft.GoStandalone{}, ft.Reconfigure(func(m *ft.Replication) {
+		m.Order = nil
 		for _, k := range t.Definition.Guest().Disks {
 			m.Order = append(m.Order, k.Target)
 		}
-	})
+	}))
 }
 
 // keepUp is tellCopy, and then reports what the copy cannot follow.
@@ -226,7 +226,7 @@ func (t *job) copyNew(ctx context.Context, l protect.Link) error {
 	if err := t.p.leaveNew(ctx, l); err != nil { // by an earlier agent, or because it failed
 		return err
 	}
-	if err := t.Write(ctx, func(*ft.Replication) {}); err != nil { // the order of the disks
+	if err := t.Apply(ctx); err != nil { // the order of the disks
 		return err
 	}
 	t.d.tells(t.Order.GuestUUID(), "")
@@ -259,7 +259,7 @@ func (t *job) joinNew(ctx context.Context, l protect.Link) error {
 	if err := t.p.Join(soon, l); err != nil {
 		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
 	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.SetCopied(l.Disks) }); err != nil {
+	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(l.Disks) })); err != nil {
 		return err
 	}
 	t.Log.Info().Msg("the guest's copy has all its disks again")
@@ -365,7 +365,7 @@ func (h *Replicas) adapt(ctx context.Context, b wire.CreateSecondary, def protec
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
-	stored, err := old.Home(*protect.Promoted(g))
+	stored, err := old.Home(g.Pair.AsPrimary())
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
@@ -398,7 +398,7 @@ func (h *Replicas) adapt(ctx context.Context, b wire.CreateSecondary, def protec
 		if err := hv.Define(ctx, next); err != nil {
 			return wire.Endpoint{}, err
 		}
-		if err := hv.SetPair(ctx, g.UUID, &mark); err != nil {
+		if err := h.Apply(ctx, g, ft.Reconfigure(func(m *ft.Replication) { *m = have })); err != nil {
 			return wire.Endpoint{}, err
 		}
 		h.dropMedia(ctx, g.UUID, doc, next)

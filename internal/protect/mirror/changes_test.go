@@ -97,7 +97,7 @@ func TestADiskIsAttached(t *testing.T) {
 						wantMirror(t, w, to, disks+1, "moved")
 					}
 					p.End(protecttest.GuestUUID)
-					if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 3}); err != nil {
+					if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 3}, protecttest.Lease()); err != nil {
 						t.Fatal(err)
 					}
 					if def := x.Dom().Live; x.QEMU().Run != "running" || !slices.Contains(def.Disks, added) {
@@ -232,7 +232,7 @@ func TestADefinitionChanges(t *testing.T) {
 			t.Errorf("the process of the copy has %+v: want both interfaces", x.Dom().Live.NICs)
 		}
 		p.End(protecttest.GuestUUID)
-		if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, protecttest.Lease()); err != nil {
 			t.Fatal(err)
 		}
 		if def := x.Dom().Live; def.Other != "8 GiB" || len(def.NICs) != 2 {
@@ -334,7 +334,7 @@ func TestADiskIsDetached(t *testing.T) {
 					switch then {
 					case "it takes over":
 						p.End(protecttest.GuestUUID)
-						if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}); err != nil {
+						if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, protecttest.Lease()); err != nil {
 							t.Fatal(err)
 						}
 						if def := x.Dom().Live; x.QEMU().Run != "running" || len(def.Disks) != 2 {

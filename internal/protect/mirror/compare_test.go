@@ -62,7 +62,7 @@ func TestOldImagesAreUsed(t *testing.T) {
 				}
 				x, p := w.Hosts["x"], w.Hosts["p"]
 				p.End(protecttest.GuestUUID) // its host loses power
-				if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}); err != nil {
+				if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				left, m := *p.Metadata(), *p.Metadata().Replication // see the agent's guard

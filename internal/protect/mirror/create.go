@@ -227,9 +227,7 @@ func (h *Replicas) whole(ctx context.Context, want ft.PairMark, g ft.Guest) erro
 	if want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil
 	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.State, mark.Replication = ft.ProtectionProtected, &m
-	return h.Hypervisor.SetPair(ctx, g.UUID, &mark)
+	return h.Apply(ctx, g, ft.MarkInSync{})
 }
 
 // postpone ends an attempt to make a secondary from old images, and leaves it fenced, with the images, for the next attempt.
@@ -243,9 +241,7 @@ func (h *Replicas) postpone(ctx context.Context, uuid string, generation int) er
 	if err != nil || !isReplica(g) {
 		return err
 	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.Outdated, mark.Replication = true, &m
-	return hv.SetPair(ctx, uuid, &mark)
+	return h.Apply(ctx, g, ft.Outdate{})
 }
 
 // unanswered reports whether libvirt has failed to answer. That says nothing about the images that it was asked to use.

@@ -104,7 +104,7 @@ func (e *Driver) Create(ctx context.Context, c protect.Creation) (wire.Endpoint,
 }
 
 // Promote starts the guest from its replica.
-func (e *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+func (e *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
 	h := e.Replicas
 	var st protect.State
 	if g.State.Active() {
@@ -115,7 +115,7 @@ func (e *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest) e
 	if done, err := judgeTakeOver(h.Host, r, g, st); err != nil || done {
 		return err
 	}
-	return h.takeOver(ctx, r, g)
+	return h.takeOver(ctx, r, g, lease)
 }
 
 // Remove deletes a replica, with the media that were fetched for it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 )
 
@@ -38,15 +39,12 @@ func (h *Replicas) listImages(ctx context.Context, uuid string) error {
 	if err != nil {
 		return err
 	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.Images, mark.Replication = protect.DigestsOf(def.Guest().Disks), &m
-	return h.Hypervisor.SetPair(ctx, uuid, &mark)
+	return h.Apply(ctx, g, ft.Reconfigure(func(m *ft.Replication) { m.Images = protect.DigestsOf(def.Guest().Disks) }))
 }
 
 // listImages makes a primary's metadata list the images that QEMU replicates now. A snapshot gives a disk another one.
 func (t *job) listImages(ctx context.Context) error {
-	mark, m := t.Metadata, *t.Metadata.Replication
-	disks := t.Definition.Guest().Disks
+	m, disks := t.Metadata.Replication, t.Definition.Guest().Disks
 	images := protect.DigestsOf(disks[:min(m.Copied(), len(disks))])
 	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
 		return nil
@@ -59,10 +57,6 @@ func (t *job) listImages(ctx context.Context) error {
 	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) { // it has left its replica meanwhile
 		return err
 	}
-	m.Images, mark.Replication = images, &m
-	if err := t.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
-		return err
-	}
-	t.Metadata = mark
-	return nil
+	t.Metadata, err = protect.Apply(ctx, t.Hypervisor, g.UUID, t.Metadata, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))
+	return err
 }

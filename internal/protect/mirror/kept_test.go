@@ -22,7 +22,7 @@ func failOver(t *testing.T, w *protecttest.World, from, to *protecttest.Host) {
 	t.Helper()
 	from.End(protecttest.GuestUUID)
 	r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: to.Metadata().Replication.Generation}
-	if err := to.Secondaries.Promote(t.Context(), r); err != nil {
+	if err := to.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil {
 		t.Fatal(err)
 	}
 	left, m := *from.Metadata(), *from.Metadata().Replication

@@ -62,7 +62,7 @@ func TestWhatAGuestHasLeftIsACopy(t *testing.T) {
 					t.Fatal(err)
 				}
 				w.Hosts["x"].End(protecttest.GuestUUID) // its host loses power
-				if err := w.Hosts["p"].Secondaries.Promote(t.Context(), request(w)); err != nil {
+				if err := w.Hosts["p"].Secondaries.Promote(t.Context(), request(w), protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				def := *w.Hosts["p"].Dom().Live

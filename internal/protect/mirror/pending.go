@@ -125,7 +125,7 @@ func (h *Replicas) missingReadOnly(ctx context.Context, doc string) (missing []f
 
 // lacksReadOnly names a read-only disk that a takeover would leave out or replace, or returns an empty string.
 func (h *Replicas) lacksReadOnly(ctx context.Context, g ft.Guest, def protect.Definition) (string, error) {
-	home, err := def.Home(*protect.Promoted(g))
+	home, err := def.Home(g.Pair.AsPrimary())
 	if err != nil {
 		return "", err
 	}
@@ -138,7 +138,7 @@ func (h *Replicas) lacksReadOnly(ctx context.Context, g ft.Guest, def protect.De
 
 // logLeftOut logs the disks that a takeover takes out of the guest's definition.
 func (h *Replicas) logLeftOut(ctx context.Context, g ft.Guest, def protect.Definition) {
-	home, err := def.Home(*protect.Promoted(g))
+	home, err := def.Home(g.Pair.AsPrimary())
 	if err != nil {
 		return // storedHome reports it
 	}

@@ -50,7 +50,7 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 
 // takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
 // can be called again.
-func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
 	hv, began := h.Hypervisor, clock.Now(ctx)
 	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {
@@ -95,11 +95,13 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 			return err
 		}
 	}
-	mark := protect.Promoted(g)
-	mark.Replication.Generation, mark.Replication.Autostart, mark.Replication.Images = r.Generation, starts, images
-	err := hv.SetPair(ctx, g.UUID, mark)
+	var promote ft.ReplicationEvent = ft.Promote{Generation: r.Generation}
+	if r.Outdated > 0 {
+		promote = ft.PromoteOutdated{Generation: r.Generation}
+	}
+	err := h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = starts, images }))
 	if err == nil {
-		err = hv.Start(ctx, g.UUID)
+		err = h.Leased(lease).Start(ctx, g.UUID)
 	}
 	if err == nil && transient {
 		err = hv.Undefine(ctx, g.UUID)
@@ -110,7 +112,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 
 // storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
 func (h *Replicas) storedHome(ctx context.Context, g ft.Guest, def protect.Definition) (wire.OriginalDomain, error) {
-	home, err := def.Home(*protect.Promoted(g))
+	home, err := def.Home(g.Pair.AsPrimary())
 	if err == nil {
 		home.Definition, _, err = h.mirroredOnly(ctx, g, home.Definition)
 	}

@@ -310,9 +310,7 @@ func (h *Replicas) audit(ctx context.Context, g ft.Guest) error {
 	if err != nil || why == "" {
 		return ctx.Err()
 	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.Outdated, m.State, mark.Replication = true, ft.ProtectionSeeding, &m
-	if err := h.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
+	if err := h.Apply(ctx, g, ft.Invalidate{}); err != nil {
 		return err
 	}
 	return protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is lost: %s", g.Name, h.Host, why)

@@ -131,7 +131,8 @@ func (h *Replicas) invite(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 // It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
 // old host learns that its memory is of no use any more.
 func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
-	if err := h.wanted(ctx, a); err != nil {
+	lease, err := h.wanted(ctx, a)
+	if err != nil {
 		return false, err
 	}
 	def, err := h.RunningDefinition(ctx, a.UUID)
@@ -144,7 +145,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		Disks: len(guest.Disks), HoldWrites: h.HoldWrites, TLS: a.Peer != "",
 	}
 	copied := false
-	err = h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) (err error) {
+	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		p := NewPrimary(m)
 		if copied, err = p.land(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
 			if err := h.makePrimary(ctx, a, g, copied); err != nil {
@@ -175,40 +176,41 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 }
 
 // wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
-func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) error {
+func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) (protect.Lease, error) {
 	if h.Wanted == nil {
-		return nil
+		return protect.Lease{}, nil
 	}
 	return h.Wanted(ctx, a.SecondaryRef)
 }
 
 // makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
 func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
-	mark, home := protect.Promoted(g), *a.Home
-	m := mark.Replication
-	if m.Autostart = home.Autostart; copied {
-		m.State, m.Peer, m.Ports = ft.ProtectionProtected, ft.Peer{Host: a.By, Address: a.Back.Address}, a.Back.Ports
-	} else if !a.Unlike { // a suspension that is over: the leader has the replica resynced, in any mode
-		m.Peer, m.Suspended = ft.Peer{Host: a.By}, &ft.Suspension{}
+	arrive := ft.Arrive{As: ft.Unprotected, Peer: ft.Peer{Host: a.By, Address: a.Back.Address}, Ports: a.Back.Ports}
+	if copied {
+		arrive.As = ft.Protected
+	} else if !a.Unlike {
+		arrive.As = ft.NeedsResync
 	}
-	if home, err = h.Bootable(ctx, a.UUID, home); err != nil {
+	home, err := h.Bootable(ctx, a.UUID, *a.Home)
+	if err != nil {
 		return err
 	}
 	def, err := h.RunningDefinition(ctx, a.UUID)
 	if err != nil {
 		return err
 	}
-	m.Images = protect.DigestsOf(def.Guest().Disks)
 	home.Autostart = false // the agent starts it with its host: see autostart.go
 	if err := h.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
 		return err
 	}
-	return h.Hypervisor.SetPair(ctx, a.UUID, mark)
+	return h.Apply(ctx, g, arrive, ft.Reconfigure(func(m *ft.Replication) {
+		m.Autostart, m.Images = a.Home.Autostart, protect.DigestsOf(def.Guest().Disks)
+	}))
 }
 
 // turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
 func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, why error) error {
-	err := h.Hypervisor.SetPair(ctx, a.UUID, g.Pair)
+	err := h.Apply(ctx, g, ft.TurnAway{Was: *g.Pair.Replication})
 	if err == nil {
 		err = h.keep(ctx, g)
 	}
@@ -227,13 +229,14 @@ func (h *Replicas) complete(ctx context.Context, a wire.SwitchoverRequest, g ft.
 	if st.Run != "paused" || g.State != ft.GuestPaused {
 		return nil
 	}
-	if err := h.wanted(ctx, a); err != nil {
+	lease, err := h.wanted(ctx, a)
+	if err != nil {
 		if _, over := errors.AsType[*ft.Refusal](err); over {
 			return nil
 		}
 		return err
 	}
-	return h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
+	return h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) error {
 		p := NewPrimary(m)
 		if err := p.QEMU.Cont(ctx); err != nil {
 			return undecided(err) // the old host must not take the guest back

@@ -87,7 +87,7 @@ func (t *job) run(ctx context.Context) error {
 		joined.Generation = 0
 	}
 	if old == nil && t.Metadata.Replication.Next != "" && newest == t.Metadata.Replication.Generation {
-		newest += protect.Spent
+		newest += ft.UnseenGenerations
 		if err := t.leaveUnknown(ctx, newest); err != nil {
 			return err
 		}
@@ -174,12 +174,8 @@ func (t *job) oldCopy(current []int) *protect.Target {
 
 // copy makes the new copy, and adds it to the quorums once it is current.
 func (t *job) copy(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	state := ft.ProtectionMoving
-	if old == nil {
-		state = ft.ProtectionSeeding
-	}
 	t.Stage(ft.StageBuilding, fmt.Sprintf("a copy of generation %d is made on %s", next.Generation, next.Host))
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, next.Host }); err != nil {
+	if err := t.Apply(ctx, protect.Start(next.Host, old)); err != nil {
 		return err
 	}
 	link, err := t.build(ctx, next.Host, next.Generation, old)
@@ -243,12 +239,10 @@ func (t *job) replace(ctx context.Context, next protect.Target, old *protect.Tar
 		}
 		return t.backFromCopy(ctx, next, old, err)
 	}
-	err = t.Write(ctx, func(m *ft.Replication) {
-		m.Generation, m.State, m.Ports, m.Next = next.Generation, ft.ProtectionProtected, next.Link.Ports, ""
-		m.Peer = ft.Peer{Host: next.Host, Address: next.Link.Address}
-		m.Suspended, m.Sources = nil, t.sources
+	err = t.Apply(ctx, protect.Complete(next), ft.Reconfigure(func(m *ft.Replication) {
+		m.Sources = t.sources
 		m.SetCopied(len(t.Definition.Guest().Disks))
-	})
+	}))
 	if err == nil {
 		err = t.p.forgetChanges(ctx, next.Link)
 	}
@@ -326,14 +320,18 @@ func (t *job) disown(ctx context.Context, next protect.Target) error {
 	if ctx.Err() != nil || t.OutdateSecondary(soon, next.Host, next.Generation) == nil {
 		return ctx.Err()
 	}
-	mark, m := t.Metadata, *t.Metadata.Replication
-	m.Generation, m.State, m.Next = next.Generation, ft.ProtectionUnprotected, ""
-	m.SetCopied(len(t.Definition.Guest().Disks))
-	mark.Replication = &m
+	events := []ft.ReplicationEvent{
+		ft.AbortSync{Generation: next.Generation},
+		ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(len(t.Definition.Guest().Disks)) }),
+	}
+	mark, err := t.Metadata.Apply(events...)
+	if err != nil {
+		return err
+	}
 	if err := t.Free(ctx, t.Order.GuestUUID(), mark, true); err != nil {
 		return fmt.Errorf("the copy on %s may be started, and is written to until it may not: %w", next.Host, err)
 	}
-	return t.Write(ctx, func(c *ft.Replication) { *c = m })
+	return t.Apply(ctx, events...)
 }
 
 // backFromCopy returns the pair to its earlier state. The old copy has received all writes.
@@ -348,20 +346,17 @@ func (t *job) backFromCopy(ctx context.Context, next protect.Target, old *protec
 			t.Log.Error().Err(err).Msg("the guest does not continue")
 		}
 	}
-	state := ft.ProtectionProtected
-	if !old.Protects() || t.Metadata.Replication.Generation >= next.Generation {
-		state = ft.ProtectionUnprotected
-	}
+	protected := old.Protects() && t.Metadata.Replication.Generation < next.Generation
 	err := t.p.Part(ctx, t.copyLink(next.Generation, wire.Endpoint{}))
-	if state == ft.ProtectionUnprotected && old.Protects() { // the old copy was disowned, too
+	if !protected && old.Protects() { // the old copy was disowned, too
 		err = errors.Join(err, t.p.Part(ctx, old.Link))
 	}
-	err = errors.Join(err, t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = state, "" }))
+	err = errors.Join(err, t.Apply(ctx, protect.Abort(protected)))
 	if err != nil {
 		t.Log.Error().Err(err).Msg("way back from a copy: something is left")
 	}
 	t.DropSecondary(ctx, next.Host, next.Generation)
-	if state == ft.ProtectionProtected {
+	if protected {
 		t.keepVariables(ctx, old.Link)
 	}
 	return why
@@ -373,7 +368,7 @@ func (t *job) endMirrored(ctx context.Context, current []int) error {
 	if err := t.leaveCopies(ctx, current); err != nil {
 		return err
 	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State = ft.ProtectionUnprotected }); err != nil {
+	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
 		return err
 	}
 	m := t.Metadata.Replication

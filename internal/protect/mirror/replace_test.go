@@ -244,10 +244,10 @@ func TestCopyTakesOver(t *testing.T) {
 		}
 		x := w.Hosts["x"]
 		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}
-		if err := x.Secondaries.Promote(t.Context(), r); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil {
 			t.Fatal(err)
 		}
-		if err := x.Secondaries.Promote(t.Context(), r); err != nil {
+		if err := x.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil {
 			t.Errorf("asked again: %v", err)
 		}
 		q, m := x.QEMU(), x.Metadata()

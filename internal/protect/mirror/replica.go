@@ -16,8 +16,9 @@ import (
 
 // ReplicaOptions configure Replicas. All may be zero.
 type ReplicaOptions struct {
-	// Wanted asks the leader whether a guest should still continue from its copy here. Nil means yes.
-	Wanted func(ctx context.Context, r wire.SecondaryRef) error
+	// Wanted asks the leader whether a switchover to this host is still under way, and returns the lease to resume the guest. Nil:
+	// no guest is resumed here.
+	Wanted func(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error)
 	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
 	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
@@ -183,18 +184,16 @@ func (h *Replicas) trust(ctx context.Context, g ft.Guest, by client) error {
 	if err != nil || why == "" {
 		return err
 	}
-	mark, m := *g.Pair, *g.Pair.Replication
-	m.Outdated, mark.Replication = true, &m
 	if g.State.Active() { // first, because each refusal from now on lets the guest continue on its old host
 		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
 			return err
 		}
 	}
-	if err := h.Hypervisor.SetPair(ctx, g.UUID, &mark); err != nil {
+	if err := h.Apply(ctx, g, ft.Outdate{}); err != nil {
 		return err
 	}
 	_, err = h.resume(ctx, g, by)
-	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", m.Generation).Str("its_qemu", why).Msg("the copy cannot take over until it has been brought up to date")
+	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the copy cannot take over until it has been brought up to date")
 	return protect.Refuse(ft.RefusedFenced, "the copy's QEMU on %s %s, so the copy may lack the last writes", h.Host, why)
 }
 

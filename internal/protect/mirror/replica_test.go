@@ -72,7 +72,7 @@ func (r replicated) request() wire.SecondaryRef {
 
 func (r replicated) failOver() error {
 	r.p.End(protecttest.GuestUUID)
-	return r.x.Secondaries.Promote(r.t.Context(), r.request())
+	return r.x.Secondaries.Promote(r.t.Context(), r.request(), protecttest.Lease())
 }
 
 func (r replicated) switchOver() error { return r.e.Switch(r.t.Context(), r.request()) }

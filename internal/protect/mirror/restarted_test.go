@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/protect"
+	"ftagent/internal/ft"
 	"ftagent/internal/protect/protecttest"
 )
 
@@ -29,8 +29,9 @@ func TestARestartedGuestCountsEveryCopy(t *testing.T) {
 		w.Primary().Before = nil
 		counted := 0
 		w.Told = func() error {
-			counted = protect.Restarted(*w.Hosts["p"].Metadata()).Replication.Generation
-			return nil
+			booted, err := w.Hosts["p"].Metadata().Apply(ft.Reboot{})
+			counted = booted.Replication.Generation
+			return err
 		}
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil {
 			t.Fatal(err)

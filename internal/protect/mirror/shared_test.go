@@ -73,7 +73,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				wantShared(t, w, "y", local)
 
 				p.End(protecttest.GuestUUID)
-				if err := y.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 2}); err != nil {
+				if err := y.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 2}, protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				if def := *y.Dom().Live; y.QEMU().Run != "running" || len(def.Shared) != 2 || len(def.Disks) != local {
@@ -228,7 +228,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 					t.Error("its other disks are copied in full, not what has changed")
 				}
 				p.End(protecttest.GuestUUID)
-				if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: p.Metadata().Replication.Generation}); err != nil {
+				if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: p.Metadata().Replication.Generation}, protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				if is := x.Dom().Live.Shared; len(is) != 2 || is[0].Path != night {

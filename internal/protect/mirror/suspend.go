@@ -50,7 +50,7 @@ func (e *Driver) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspensi
 	case m.Suspended == nil && s.Over(clock.Now(ctx)):
 		return nil
 	case s.Over(clock.Now(ctx)) || !mirrored:
-		return t.Write(ctx, func(m *ft.Replication) { m.Suspended = &s })
+		return t.Apply(ctx, ft.SetSuspension{Suspension: s})
 	}
 	return t.suspend(ctx, s)
 }
@@ -68,13 +68,13 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 		return protect.Refuse(ft.RefusedBusy, "the copy of %s is being moved: try again when that has ended", t.Metadata.Name)
 	}
 	// If this ends half-way, the watch leaves the copy (Health.apart).
-	if err := t.Write(ctx, func(m *ft.Replication) { m.Suspended = &s }); err != nil {
+	if err := t.Apply(ctx, ft.SetSuspension{Suspension: s}); err != nil {
 		return err
 	}
 	if err := t.leaveCopies(ctx, copies); err != nil {
 		return err
 	}
-	if err := t.Write(ctx, func(m *ft.Replication) { m.State, m.Next = ft.ProtectionUnprotected, "" }); err != nil {
+	if err := t.Apply(ctx, ft.AbortSync{}); err != nil {
 		return err
 	}
 	return t.rearrange(ctx, false)

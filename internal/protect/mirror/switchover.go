@@ -294,11 +294,11 @@ func (t *job) stay(ctx context.Context, a wire.SwitchoverRequest, why error) err
 func (t *job) follow(ctx context.Context, a wire.SwitchoverRequest, l protect.Link, back wire.Endpoint, by client) error {
 	began := clock.Now(ctx)
 	if t.Metadata.Role == ft.RolePrimary {
-		mark, m := t.Metadata, *t.Metadata.Replication
-		m.Peer, m.Ports = ft.Peer{Host: t.Order.Move.To, Address: l.Address}, back.Ports
-		m.Outdated, m.Machine, m.Images = a.Unlike, t.Definition.Machine(), protect.DigestsOf(t.Definition.Guest().Disks)
-		mark.Role, mark.Replication = ft.RoleSecondary, &m
-		if err := t.Hypervisor.SetPair(ctx, t.Order.GuestUUID(), &mark); err != nil {
+		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: back.Ports, Outdated: a.Unlike}
+		mark, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
+			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(t.Definition.Guest().Disks)
+		}))
+		if err != nil {
 			return err
 		}
 		t.Metadata = mark
@@ -317,7 +317,7 @@ func (t *job) follow(ctx context.Context, a wire.SwitchoverRequest, l protect.Li
 	for a.Sent, a.Back = true, &back; ; {
 		there, err := t.d.receive(ctx, t.Order.Move.To, a)
 		if err == nil && there.Outdated {
-			err = t.Write(ctx, func(m *ft.Replication) { m.Outdated = true })
+			err = t.Apply(ctx, ft.Outdate{})
 		}
 		if no := new(ft.Refusal); errors.As(err, &no) {
 			return t.retake(ctx, a, no)
@@ -371,13 +371,8 @@ func (t *job) retake(ctx context.Context, a wire.SwitchoverRequest, why error) e
 	if err == nil {
 		err = t.p.Attach(ctx, l)
 	}
-	mark, m := t.Metadata, *t.Metadata.Replication
-	m.Peer, m.Ports, m.Outdated = ft.Peer{Host: t.Order.Move.To, Address: l.Address}, l.Ports, false
-	if err != nil {
-		m.State = ft.ProtectionUnprotected
-	}
-	mark.Role, mark.Replication = ft.RolePrimary, &m
-	if err2 := t.Hypervisor.SetPair(ctx, t.Order.GuestUUID(), &mark); err2 != nil {
+	back := ft.TakeBack{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: l.Ports, Standalone: err != nil}
+	if _, err2 := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back); err2 != nil {
 		return undecided(why, err, err2)
 	}
 	if err != nil {

@@ -78,7 +78,7 @@ func TestSwitch(t *testing.T) {
 				wantSwapped(t, w, "x", "p", disks, "there again")
 				w.Hosts["x"].End(protecttest.GuestUUID) // its host loses power
 				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation}
-				if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r); err != nil || w.Primary().Run != "running" {
+				if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil || w.Primary().Run != "running" {
 					t.Fatalf("the disks that it had left do not start it: %v, %s", err, w.Primary().Run)
 				}
 				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
@@ -107,7 +107,7 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 			t.Errorf("the guest is %s, %+v %+v, with copies %v: want it alone", q.Run, m, m.Replication, written(q, len(d.Disks)))
 		}
 		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation}
-		if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r); err == nil {
+		if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r, protecttest.Lease()); err == nil {
 			t.Error("the disks that have failed start the guest")
 		}
 	})

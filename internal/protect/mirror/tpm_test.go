@@ -99,11 +99,11 @@ func TestTheTPMComesAlong(t *testing.T) {
 		p := w.Hosts["p"]
 		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: p.Metadata().Replication.Generation}
 		p.Fail["define"] = errors.New("no, for once") // after the state was put in place
-		if err := p.Secondaries.Promote(t.Context(), r); err == nil {
+		if err := p.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err == nil {
 			t.Fatal("it was promoted without a definition")
 		}
 		delete(p.Fail, "define")
-		if err := p.Secondaries.Promote(t.Context(), r); err != nil {
+		if err := p.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil {
 			t.Fatal(err)
 		}
 		if is := p.TPMs[protecttest.GuestUUID]; is != "keys of x" || p.QEMU().Run != "running" {

@@ -49,7 +49,7 @@ func TestCopiesOfVolumes(t *testing.T) {
 				disk(p, volume)
 				p.End(protecttest.GuestUUID)
 				r.By = "lead"
-				if err := x.Secondaries.Promote(t.Context(), r); err != nil {
+				if err := x.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil {
 					t.Fatal(err)
 				}
 				if disk(x, tt.want); x.QEMU().Run != "running" {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -198,3 +199,6 @@ func WritesTo(q *qemusim.QEMU, disk int) (all []string) {
 	}
 	return all
 }
+
+// Lease returns a lease that outlasts a test.
+func Lease() protect.Lease { return protect.Lease{Until: time.Now().Add(time.Hour)} }

@@ -125,7 +125,10 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{Identity: func() (string, error) { return "CN=" + string(name), nil }})
+		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{
+			Wanted:   func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return Lease(), nil },
+			Identity: func() (string, error) { return "CN=" + string(name), nil },
+		})
 		h.COLO = colo.New(secondaries, nil)
 		drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries}), h.COLO
 		w.Hosts[name] = h

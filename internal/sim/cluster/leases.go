@@ -72,11 +72,8 @@ func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 }
 
 func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	meta, err := meta.Apply(e)
-	if err != nil {
-		return err
-	}
-	return h.a.kvm.SetPair(ctx, uuid, &meta)
+	_, err := protect.Apply(ctx, h.a.kvm, uuid, meta, e)
+	return err
 }
 
 // Hold is called once when a pause begins.

@@ -100,11 +100,10 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 	}
 	b.run(context.Background(), "promote", func(ctx context.Context) {
 		worksOn(ctx, b.s.guest(r.UUID))
-		ctx = protect.NeedsPermission(ctx)
-		err := b.stillWanted(ctx, r)
+		granted, err := b.stillWanted(ctx, r)
 		if err == nil {
 			b.s.strikePromotion(b)
-			err = b.s.o.Mutants.promoter(b, r).Promote(ctx, r)
+			err = b.s.o.Mutants.promoter(b, r).Promote(ctx, r, granted)
 		}
 		b.kick()
 		reply(struct{}{}, err)
@@ -112,17 +111,16 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 }
 
 // stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
-func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) error {
+func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error) {
 	until := b.s.o.Mutants.permission(b.leases.Until(), b.s.shape.settings.Failover.FenceAfter)
 	w, err := b.ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
 	switch {
 	case err != nil:
-		return err
+		return protect.Lease{}, err
 	case w.May != ft.LeaseGranted && !b.s.o.Mutants.Promotion:
-		return refusal(ft.RefusedStaleTerm, "no such failover is under way")
+		return protect.Lease{}, refusal(ft.RefusedStaleTerm, "no such failover is under way")
 	}
-	protect.Permit(ctx, until)
-	return nil
+	return protect.Lease{Until: until}, nil
 }
 
 // lives starts another life of a guest.

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
-	"ftagent/internal/protect"
 	"ftagent/internal/sim/netsim"
 	"ftagent/internal/wire"
 )
@@ -72,7 +71,7 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequ
 				reply(wire.SwitchoverTarget{}, err)
 				return
 			}
-			there, err := b.halves.Receive(protect.NeedsPermission(ctx), r)
+			there, err := b.halves.Receive(ctx, r)
 			if r.Back != nil && err == nil {
 				b.leases.Acquire(r.UUID)
 				b.kick()

@@ -26,28 +26,28 @@ func (h *counting) QMP(_ context.Context, command string, _, _ any) error {
 }
 
 // An agent that was suspended after the leader had confirmed a promotion does not finish it.
-func TestAPermissionEnds(t *testing.T) {
+func TestALeaseExpires(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
-		ctx   context.Context
+		lease Lease
 		steps int // of 3
 	}{
-		{"work that needs none", t.Context(), 3},
-		{"not confirmed", NeedsPermission(t.Context()), 0},
-		{"confirmed", confirmed(t, time.Minute), 3},
-		{"confirmed too long ago", confirmed(t, -time.Nanosecond), 0},
+		{"none", Lease{}, 0},
+		{"held", Lease{Until: time.Now().Add(time.Minute)}, 3},
+		{"expired", Lease{Until: time.Now().Add(-time.Nanosecond)}, 0},
+		{"already serving", AlreadyServing(t.Context()), 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			is := &counting{}
-			h := permittedHost{is}
-			s, err := h.OpenSession(tt.ctx, "u-1")
+			h := withLease(withLease(is, Lease{}), tt.lease)
+			s, err := h.OpenSession(t.Context(), "u-1")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := s.QMP(tt.ctx, "query-status", nil, nil); err != nil {
+			if err := s.QMP(t.Context(), "query-status", nil, nil); err != nil {
 				t.Errorf("a question: %v", err)
 			}
-			for _, err := range []error{h.Connect(tt.ctx, "u-1", ""), h.Start(tt.ctx, "u-1"), s.QMP(tt.ctx, "cont", nil, nil)} {
+			for _, err := range []error{h.Connect(t.Context(), "u-1", ""), h.Start(t.Context(), "u-1"), s.QMP(t.Context(), "cont", nil, nil)} {
 				if (err == nil) != (tt.steps > 0) {
 					t.Errorf("got %v", err)
 				}
@@ -57,10 +57,4 @@ func TestAPermissionEnds(t *testing.T) {
 			}
 		})
 	}
-}
-
-func confirmed(t *testing.T, lasts time.Duration) context.Context {
-	ctx := NeedsPermission(t.Context())
-	Permit(ctx, time.Now().Add(lasts))
-	return context.WithoutCancel(ctx)
 }

@@ -1,0 +1,71 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// This file has the only calls of Hypervisor.SetPair for a protected guest's life cycle. The events, and the states in which each is
+// allowed, are in package ft.
+
+// MetadataStore is where a half's metadata are kept: libvirt.
+type MetadataStore interface {
+	SetPair(ctx context.Context, uuid string, p *ft.PairMark) error
+}
+
+// Apply stores what the events make of a half's metadata, with one write, and returns that. If the table of transitions lacks an
+// event, or the write fails, it returns the metadata unchanged.
+func Apply(ctx context.Context, to MetadataStore, uuid string, m ft.PairMark, events ...ft.ReplicationEvent) (ft.PairMark, error) {
+	next, err := m.Apply(events...)
+	if err != nil {
+		return m, err
+	}
+	if err := to.SetPair(ctx, uuid, &next); err != nil {
+		return m, fmt.Errorf("metadata: %w", err)
+	}
+	return next, nil
+}
+
+// Apply changes the metadata of the job's guest, and keeps their list of images current. Without events it stores them as they were
+// read, with the guest's present devices.
+func (t *Job) Apply(ctx context.Context, events ...ft.ReplicationEvent) (err error) {
+	was, disks := *t.Metadata.Replication, t.Definition.Guest().Disks
+	images := ft.Reconfigure(func(m *ft.Replication) { m.Images = copiedImages(was, *m, disks) })
+	t.Metadata, err = Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, append(slices.Clip(events), images)...)
+	return err
+}
+
+// Apply changes the metadata of a locked secondary.
+func (h *Secondaries) Apply(ctx context.Context, g ft.Guest, events ...ft.ReplicationEvent) error {
+	_, err := Apply(ctx, h.Hypervisor, g.UUID, *g.Pair, events...)
+	return err
+}
+
+// deleteMetadata makes a guest an ordinary one, when its pair has ended.
+func deleteMetadata(ctx context.Context, from MetadataStore, uuid string) error {
+	return from.SetPair(ctx, uuid, nil)
+}
+
+// Start returns the event with which a primary begins a secondary on a host. old is its present one, or nil.
+func Start(on ft.HostID, old *Target) ft.ReplicationEvent {
+	if old == nil {
+		return ft.StartSync{On: on}
+	}
+	return ft.StartReplacement{On: on}
+}
+
+// Abort returns the event with which a primary gives up the secondary that it was making.
+func Abort(stillProtected bool) ft.ReplicationEvent {
+	if stillProtected {
+		return ft.AbortReplacement{}
+	}
+	return ft.AbortSync{}
+}
+
+// Complete returns the event that makes a new secondary the one that protects.
+func Complete(next Target) ft.ReplicationEvent {
+	return ft.CompleteSync{Generation: next.Generation, Peer: ft.Peer{Host: next.Host, Address: next.Link.Address}, Ports: next.Link.Ports}
+}
