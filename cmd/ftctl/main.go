@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/build"
 	"ftagent/internal/ctl"
+	"ftagent/internal/ctl/setup"
 )
 
 // version is set by make and packages: -ldflags "-X main.version=1.2.3".
@@ -31,9 +32,9 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		Stderr:  stderr,
 		Getenv:  os.Getenv,
 		By:      caller(),
-		Start:   ctl.StartService,
+		Start:   setup.StartService,
 
-		ReloadLibvirt: ctl.ReloadLibvirt,
+		ReloadLibvirt: setup.ReloadLibvirt,
 		Journal:       ctl.ReadJournal,
 	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/clock"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
@@ -116,7 +116,7 @@ func (a *app) auditAnswer(is wire.Audit, o auditOptions, seen map[string]time.Ti
 			continue
 		}
 		seen[r.ID] = time.Now()
-		if err := a.Stream(r, func(p *page) { p.auditRecord(r) }); err != nil {
+		if err := a.Stream(r, func(p *ui.Page) { p.AuditRecord(r) }); err != nil {
 			return err
 		}
 	}
@@ -153,26 +153,4 @@ func ofLeader(e ft.Event) (wire.AuditRecord, bool) {
 	return wire.AuditRecord{
 		ID: fmt.Sprintf("event-%d", e.Seq), At: e.At, Who: cmp.Or(e.By, "leader"), What: e.Text, Reason: e.Reason, Outcome: cmp.Or(e.Outcome, ft.OutcomeDone),
 	}, true
-}
-
-// auditRecord prints one record as a line.
-func (p *page) auditRecord(r wire.AuditRecord) {
-	if r.Skipped > 0 {
-		p.linef("%s  … %s before this were not recorded, because there were too many", r.At.Local().Format(time.DateTime), phrase.CountOf(r.Skipped, "refused request", "refused requests"))
-	}
-	who, look := r.Who, style("")
-	if r.From != "" && r.From != "socket" {
-		who += " from " + r.From
-	}
-	if r.Outcome != ft.OutcomeDone && r.Outcome != ft.OutcomeBegun {
-		look = styleBad
-	}
-	text := r.What
-	if r.Reason != "" {
-		text += " (" + r.Reason + ")"
-	}
-	if r.Detail != "" {
-		text += ": " + r.Detail
-	}
-	p.linef("%s  %-18s  %s  %s", r.At.Local().Format(time.DateTime), who, p.paint(look, fmt.Sprintf("%-9s", r.Outcome)), text)
 }

@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/atomicfile"
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/snapshot"
@@ -64,15 +65,15 @@ files. Reasons that people typed are kept, so check the files before you send th
 			return fmt.Errorf("bundle: %w", err)
 		}
 		if name == "-" {
-			return a.write(out)
+			return a.Write(out)
 		}
 		if err := atomicfile.Write(name, out, 0o600); err != nil {
 			return fmt.Errorf("bundle: %w", err)
 		}
-		return a.print(bundleAnswer{File: name, Files: b.names(), Missing: append([]string{}, b.missing...)}, func(p *page) {
-			p.linef("%s: %s", name, phrase.Count(len(b.files), "file"))
+		return a.Print(bundleAnswer{File: name, Files: b.names(), Missing: append([]string{}, b.missing...)}, func(p *ui.Page) {
+			p.Linef("%s: %s", name, phrase.Count(len(b.files), "file"))
 			for _, m := range b.missing {
-				p.parf(4, "  without %s", m)
+				p.Parf(4, "  without %s", m)
 			}
 		})
 	})
@@ -229,7 +230,7 @@ func (b *bundle) ask(ctx context.Context, c Cluster) {
 		v, err := f.get()
 		var out []byte
 		if err == nil {
-			out, err = encodeJSON(v)
+			out, err = ui.EncodeJSON(v)
 		}
 		b.add(f.name, out, err)
 	}

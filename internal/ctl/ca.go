@@ -3,9 +3,11 @@ package ctl
 import (
 	"context"
 	"net"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/setup"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -137,7 +139,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 			if libvirt || len(addresses) > 0 {
 				return usage(c, "--address and --libvirt are for hosts, --role is not")
 			}
-			return a.machine().caIssueRole(args[0], is, out)
+			return a.machine().IssueRole(args[0], is, out)
 		}
 		var ips []net.IP
 		for _, s := range addresses {
@@ -147,7 +149,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 			}
 			ips = append(ips, ip)
 		}
-		return a.machine().caIssue(ft.HostID(args[0]), ips, out, libvirt)
+		return a.machine().Issue(ft.HostID(args[0]), ips, out, libvirt)
 	})
 }
 
@@ -161,5 +163,47 @@ It also replaces this host's older certificates for libvirt and QEMU below /etc/
 packages run it automatically, as root.`,
 		Example: "  ftctl ca install",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error { return a.machine().caInstall(ctx) })
+	}, func(ctx context.Context, _ []string) error { return a.machine().Install(ctx) })
+}
+
+// keysTimeout is the timeout for a request that asks every host several times.
+const keysTimeout = 30 * time.Second
+
+func (a *app) keyringCommand() *cobra.Command {
+	c := a.group(&cobra.Command{
+		Use:   "keyring",
+		Short: "Change the key that encrypts gossip",
+		Long: `All hosts share a key that encrypts their gossip. It is in gossip.key_file, and after a
+change also in the agent's data directory.`,
+		Example: "  ftctl keyring rotate",
+	})
+	c.AddCommand(a.keyringRotateCommand())
+	return c
+}
+
+func (a *app) keyringRotateCommand() *cobra.Command {
+	var without []string
+	c := &cobra.Command{
+		Use:   "rotate",
+		Short: "Replace the gossip key, without a restart",
+		Long: `Makes a new key and sends it to all hosts over authenticated connections. All hosts
+accept both keys before one uses the new one. The old key is dropped when nobody needs
+it.
+
+While a host is away, the old key stays valid. The host is named here and in "ftctl
+status". The change finishes within a minute of its return, or a day after it was last
+seen. A host that was not waited for gets the new key with its certificate when it
+returns. Nothing changes until all agents are new enough.`,
+		Example: `  ftctl keyring rotate
+  ftctl keyring rotate --without host-f   end it now, whether host-f is back or not`,
+		Args: noArgs,
+	}
+	c.Flags().StringSliceVar(&without, "without", nil, "do not wait for these `HOSTS`")
+	return a.runs(c, func(ctx context.Context, _ []string) error { return a.patientMachine().RotateGossipKey(ctx, without) })
+}
+
+// patientMachine is machine for a command that asks every host several times.
+func (a *app) patientMachine() *setup.Machine {
+	a.target.Timeout = max(a.target.Timeout, keysTimeout)
+	return a.machine()
 }

@@ -3,11 +3,11 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
@@ -90,7 +90,7 @@ func (a *app) pronounce(v verdict, text string, more []string, data string) erro
 	for _, m := range more {
 		out += "\n" + strings.ReplaceAll(m, "|", "/")
 	}
-	if err := a.write([]byte(out + "\n")); err != nil {
+	if err := a.Write([]byte(out + "\n")); err != nil {
 		return err
 	}
 	if v == checkOK {
@@ -105,7 +105,7 @@ func (a *app) judge(ctx context.Context, t thresholds) error {
 		return a.unheard(ctx, err)
 	}
 	v, text := t.of(s, a.snapshot != "")
-	return a.pronounce(v, text, troubles(s), performance(s, t))
+	return a.pronounce(v, text, ui.Troubles(s), performance(s, t))
 }
 
 // unheard distinguishes a cluster without a leader, which is a result, from an agent that does not answer.
@@ -173,7 +173,7 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	found(checkWarning, groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
 	found(checkWarning, len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
 	found(checkWarning, s.Unsettled != "", "not settled: %s", s.Unsettled)
-	found(checkWarning, s.ViewAgeS > t.age, "the view is %s old", age(s.ViewAgeS))
+	found(checkWarning, s.ViewAgeS > t.age, "the view is %s old", ui.Age(s.ViewAgeS))
 	if len(why) == 0 {
 		why = []string{phrase.Compliant(c)}
 	}
@@ -183,64 +183,8 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	if suspended > 0 {
 		why = append(why, "mirroring suspended for "+phrase.Count(suspended, "pair"))
 	}
-	why = append(why, maintenance(s.Hosts)...)
+	why = append(why, ui.ClosedHosts(s.Hosts)...)
 	return v, strings.Join(why, ", ")
-}
-
-// maintenance lists the hosts that take no secondaries because an operator said so.
-func maintenance(hosts []ft.HostStatus) []string {
-	var draining, cordoned []string
-	for _, h := range byHost(hosts) {
-		switch {
-		case h.Draining:
-			draining = append(draining, string(h.Name))
-		case h.Cordoned:
-			cordoned = append(cordoned, string(h.Name))
-		}
-	}
-	var out []string
-	if len(draining) > 0 {
-		out = append(out, "draining "+phrase.SomeOf(draining))
-	}
-	if len(cordoned) > 0 {
-		out = append(out, "cordoned "+phrase.SomeOf(cordoned))
-	}
-	return out
-}
-
-// troublesMax limits the lines: monitoring systems cut long texts.
-const troublesMax = 20
-
-// troubles lists the problems, those that make the state CRITICAL first.
-func troubles(s ft.Status) []string {
-	var critical, out []string
-	for _, al := range alarms(s) {
-		out = append(out, "ALARM "+al.one.Code+": "+al.one.Text+sameOf(al.also))
-	}
-	for _, p := range byPair(s.Pairs) {
-		text := fmt.Sprintf("%s %v: %s", p.Name, p.Status, p.Reason)
-		switch {
-		case p.Exposed():
-			out = append(out, fmt.Sprintf("%s %v: %s", p.Name, p.Protection.State, p.Protection.Reason))
-		case p.Critical():
-			critical = append(critical, text)
-		case p.Status != ft.PairCompliant || p.Reason != "":
-			out = append(out, text)
-		}
-	}
-	for _, g := range badGroups(s.Groups) {
-		text := fmt.Sprintf("group %s %v: %s", g.Name, g.Status, g.Reason)
-		if g.Status == ft.PairUnprotected {
-			critical = append(critical, text)
-		} else {
-			out = append(out, text)
-		}
-	}
-	out = append(critical, out...)
-	if n := len(out) - troublesMax; n > 0 {
-		out = append(slices.Clip(out[:troublesMax]), fmt.Sprintf("and %d more", n))
-	}
-	return out
 }
 
 // performance returns label=value;warning;critical;minimum;maximum for each figure.

@@ -8,6 +8,9 @@ import (
 	"ftagent/internal/ft"
 )
 
+// troublesShown is how many problems ftctl check lists.
+const troublesShown = 20
+
 // However many warnings there are, the check lists what makes it critical.
 func TestCheckListsTheWorstFirst(t *testing.T) {
 	f := &fake{status: ft.Status{Leader: new(ft.HostID("host-a")), Alarms: []ft.Alarm{{Code: ft.AlarmDisk, Host: "host-a", Text: "full"}}}}
@@ -22,7 +25,7 @@ func TestCheckListsTheWorstFirst(t *testing.T) {
 	is := ftctl(t.Context(), f, "check")
 	lines := strings.Split(strings.TrimSpace(is.stdout), "\n")[1:]
 	want := []string{"vm-22 unknown: down", "vm-23 conflict: down", "vm-24 unprotected: down", "group db unprotected: down", "ALARM disk: "}
-	if is.code != 2 || len(lines) != troublesMax+1 || lines[troublesMax] != "and 6 more" {
+	if is.code != 2 || len(lines) != troublesShown+1 || lines[troublesShown] != "and 6 more" {
 		t.Errorf("exit code %d, %d lines:\n%s", is.code, len(lines), is.stdout)
 	}
 	for i, w := range want {

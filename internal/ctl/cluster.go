@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/setup"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
@@ -30,48 +31,48 @@ instead, see "ftctl ca issue".`,
 	return c
 }
 
-func addHostFlags(c *cobra.Command, h *hostFlags) {
+func addHostFlags(c *cobra.Command, h *setup.Host) {
 	f := c.Flags()
-	f.StringVar(&h.name, "name", "", "`NAME` of this host, unique in the cluster (default: the machine's host name)")
-	f.StringVar(&h.address, "address", "", "`IP` address of this host for the other hosts (default: detected)")
-	f.StringVar(&h.labels.Rack, "rack", "", "`RACK` of this host (you are asked if you give no label)")
-	f.StringVar(&h.labels.Chassis, "chassis", "", "`CHASSIS` of this host")
-	f.StringVar(&h.labels.Pod, "pod", "", "`POD` of this host")
-	f.StringVar(&h.labels.Datacenter, "datacenter", "", "`DATACENTER` of this host")
-	f.BoolVar(&h.libvirt, "libvirt", false, "also install the certificate for libvirt and QEMU, below /etc/pki; migrations and mirrored guests need it")
-	f.BoolVar(&h.noStart, "no-start", false, "only write the files, do not start the agent")
+	f.StringVar(&h.Name, "name", "", "`NAME` of this host, unique in the cluster (default: the machine's host name)")
+	f.StringVar(&h.Address, "address", "", "`IP` address of this host for the other hosts (default: detected)")
+	f.StringVar(&h.Labels.Rack, "rack", "", "`RACK` of this host (you are asked if you give no label)")
+	f.StringVar(&h.Labels.Chassis, "chassis", "", "`CHASSIS` of this host")
+	f.StringVar(&h.Labels.Pod, "pod", "", "`POD` of this host")
+	f.StringVar(&h.Labels.Datacenter, "datacenter", "", "`DATACENTER` of this host")
+	f.BoolVar(&h.Libvirt, "libvirt", false, "also install the certificate for libvirt and QEMU, below /etc/pki; migrations and mirrored guests need it")
+	f.BoolVar(&h.NoStart, "no-start", false, "only write the files, do not start the agent")
 }
 
 // completeHost fills in missing values.
-func (a *app) completeHost(ctx context.Context, h *hostFlags) error {
-	if h.name == "" {
+func (a *app) completeHost(ctx context.Context, h *setup.Host) error {
+	if h.Name == "" {
 		name, err := os.Hostname()
 		if err != nil {
 			return fmt.Errorf("the machine's host name: %w: give --name", err)
 		}
-		h.name = name
+		h.Name = name
 	}
-	if err := ft.CheckName(h.name); err != nil {
+	if err := ft.CheckName(h.Name); err != nil {
 		return exit.New(exit.Usage, "--name: "+err.Error(), "")
 	}
-	if h.address != "" && net.ParseIP(h.address) == nil {
-		return exit.New(exit.Usage, fmt.Sprintf("--address %q is not an IP address", h.address), "")
+	if h.Address != "" && net.ParseIP(h.Address) == nil {
+		return exit.New(exit.Usage, fmt.Sprintf("--address %q is not an IP address", h.Address), "")
 	}
-	for _, l := range []string{h.labels.Rack, h.labels.Chassis, h.labels.Pod, h.labels.Datacenter} {
+	for _, l := range []string{h.Labels.Rack, h.Labels.Chassis, h.Labels.Pod, h.Labels.Datacenter} {
 		if err := ft.CheckName(l); l != "" && err != nil {
 			return exit.New(exit.Usage, "label: "+err.Error(), "")
 		}
 	}
-	if h.labels != (ft.Labels{}) {
+	if h.Labels != (ft.Labels{}) {
 		return nil
 	}
-	rack, err := a.question(ctx, "In which rack is this host? ", "give --rack")
-	h.labels.Rack = rack
+	rack, err := a.Question(ctx, "In which rack is this host? ", "give --rack")
+	h.Labels.Rack = rack
 	return err
 }
 
 func (a *app) clusterInitCommand() *cobra.Command {
-	var h hostFlags
+	var h setup.Host
 	var voters []string
 	c := &cobra.Command{
 		Use:   "init",
@@ -94,7 +95,7 @@ choose 1, 3 or 5 hosts, which may join later. "ftctl voters" changes them.`,
 		if err := a.completeHost(ctx, &h); err != nil {
 			return err
 		}
-		return a.machine().clusterInit(ctx, h, voters)
+		return a.machine().Init(ctx, h, voters)
 	})
 }
 
@@ -122,7 +123,7 @@ old host become invalid. The name of a live host cannot be used again.`,
 	f := c.Flags()
 	f.DurationVar(&lifetime, "for", 30*time.Minute, "`TIME` until the token expires")
 	f.IntVar(&hosts, "hosts", 1, "let `N` hosts join")
-	f.StringVar(&listen, "listen", ":"+joinPort, "listen on `ADDRESS:PORT`")
+	f.StringVar(&listen, "listen", ":"+setup.JoinPort, "listen on `ADDRESS:PORT`")
 	f.StringVar(&address, "address", "", "`IP` address of this host for the new hosts (default: that of gossip)")
 	return a.runs(c, func(ctx context.Context, names []string) error {
 		if lifetime <= 0 || hosts < 1 {
@@ -143,12 +144,12 @@ old host become invalid. The name of a live host cannot be used again.`,
 		if len(named) > 0 {
 			hosts = len(named)
 		}
-		return a.machine().clusterInvite(ctx, lifetime, hosts, named, listen, address)
+		return a.machine().Invite(ctx, lifetime, hosts, named, listen, address)
 	})
 }
 
 func (a *app) joinCommand() *cobra.Command {
-	var h hostFlags
+	var h setup.Host
 	c := &cobra.Command{
 		Use:   "join TOKEN",
 		Short: "Add this host to a cluster",
@@ -175,14 +176,14 @@ stay. Run it as root on a host that is not in a cluster.`,
 		if err := a.completeHost(ctx, &h); err != nil {
 			return err
 		}
-		return a.machine().join(ctx, t, h)
+		return a.machine().Join(ctx, t, h)
 	})
 }
 
 // machine returns what writes the keys and the configuration of this machine.
-func (a *app) machine() *machine {
-	return &machine{
+func (a *app) machine() *setup.Machine {
+	return &setup.Machine{
 		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr,
-		Connect: func() (keyAPI, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
+		Connect: func() (setup.Cluster, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
 	}
 }

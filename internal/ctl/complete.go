@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/workflow"
 )
@@ -80,7 +81,7 @@ func voterNames(ctx context.Context, c Cluster) (all []string, err error) {
 func planNames(ctx context.Context, c Cluster) ([]string, error) {
 	l, err := c.Plans(ctx)
 	var all []string
-	for _, line := range planLines(l) {
+	for _, line := range ui.PlanLines(l) {
 		all = append(all, line.ID)
 	}
 	return all, err

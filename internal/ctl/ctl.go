@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
@@ -68,7 +69,7 @@ func Command() *cobra.Command { return newApp(Options{}).root() }
 
 // app is one run of ftctl: its streams and its global flags.
 type app struct {
-	*console
+	*ui.Console
 	o Options
 
 	snapshot string
@@ -82,7 +83,7 @@ type app struct {
 }
 
 func newApp(o Options) *app {
-	return &app{o: o, console: &console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv}}
+	return &app{o: o, Console: &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv}}
 }
 
 const rootLong = `ftctl shows which guests would survive the loss of a host or a whole rack, plans the
@@ -140,7 +141,7 @@ func (a *app) root() *cobra.Command {
 	f.StringVar(&a.target.Key, "tls-key", "", "with --host: `FILE` with its key (default: from [tls])")
 	f.DurationVar(&a.target.Timeout, "timeout", 10*time.Second, "give up after this `TIME` without an answer")
 	f.BoolVar(&a.NoColor, "no-color", false, "print no colors (the default with NO_COLOR or without a terminal)")
-	complete(root, "output", formatNames)
+	complete(root, "output", ui.FormatNames)
 
 	for _, g := range []struct {
 		id, title string
@@ -182,7 +183,7 @@ func unknownFlag(c *cobra.Command, err error) *exit.Error {
 		return out
 	}
 	name := unknown.GetSpecifiedName()
-	if slices.Contains(formatNames, name) {
+	if slices.Contains(ui.FormatNames, name) {
 		out.Hint = "did you mean -o " + name + "?"
 		if c.Name() == "check" { // it prints one format
 			out.Hint = "did you mean ftctl status -o " + name + "?"

@@ -3,31 +3,19 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/doctor"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 )
-
-// doctorAnswer is `ftctl doctor -o json`.
-type doctorAnswer struct {
-	Version int         `json:"version"`
-	By      ft.HostID   `json:"by,omitempty"` // the host whose agent asked the others
-	Hosts   []ft.HostID `json:"hosts"`        // the hosts that answered
-	// Severity of the worst finding: `ok`, `note`, `warning` or `error`.
-	Worst    doctor.Severity  `json:"worst"`
-	Findings []doctor.Finding `json:"findings"` // worst first; findings of severity `ok` are included
-}
 
 // doctorTimeout is the timeout for a request that waits for the answers of all hosts.
 const doctorTimeout = 20 * time.Second
@@ -76,14 +64,14 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 	if err != nil {
 		return a.withoutAgent(ctx, err)
 	}
-	v := doctorAnswer{Version: 1, By: r.By, Hosts: []ft.HostID{}, Findings: doctor.Examine(r)}
+	v := ui.DoctorAnswer{Version: 1, By: r.By, Hosts: []ft.HostID{}, Findings: doctor.Examine(r)}
 	for _, h := range r.Hosts {
 		if h.Checkup != nil {
 			v.Hosts = append(v.Hosts, h.Host)
 		}
 	}
 	v.Worst = doctor.Worst(v.Findings)
-	if err := a.print(v, func(p *page) { p.doctor(v, len(r.Hosts)) }); err != nil {
+	if err := a.Print(v, func(p *ui.Page) { p.Doctor(v, len(r.Hosts)) }); err != nil {
 		return err
 	}
 	switch {
@@ -100,14 +88,14 @@ func (a *app) withoutAgent(ctx context.Context, err error) error {
 	if a.target.Host != "" || !ft.HasCode(err, ft.FaultUnavailable) || ctx.Err() != nil {
 		return err
 	}
-	v := doctorAnswer{Version: 1, Hosts: []ft.HostID{}, Worst: doctor.Error}
+	v := ui.DoctorAnswer{Version: 1, Hosts: []ft.HostID{}, Worst: doctor.Error}
 	v.Findings = append(v.Findings, doctor.Finding{
 		Code: "agent-down", Severity: doctor.Error, What: err.Error(),
 		Why: "This host's guests cannot be protected, moved or checked until the agent runs.",
 		Do:  "systemctl status ftagent; journalctl -u ftagent; ftagent validate",
 	})
 	v.Findings = append(v.Findings, a.mistakes()...)
-	if err := a.print(v, func(p *page) { p.doctor(v, 0) }); err != nil {
+	if err := a.Print(v, func(p *ui.Page) { p.Doctor(v, 0) }); err != nil {
 		return err
 	}
 	return exit.Silent(exit.Unavailable)
@@ -141,74 +129,4 @@ func (a *app) mistakes() (all []doctor.Finding) {
 		add(err)
 	}
 	return all
-}
-
-var severityStyles = map[doctor.Severity]style{doctor.OK: styleGood, doctor.Note: "", doctor.Warning: styleWarn, doctor.Error: styleBad}
-
-// doctor prints the findings, the worst first. hosts is how many were asked.
-func (p *page) doctor(v doctorAnswer, hosts int) {
-	n := map[doctor.Severity]int{}
-	var last doctor.Severity
-	for _, f := range v.Findings {
-		n[f.Severity]++
-	}
-	said := func(f *doctor.Finding) string { return fmt.Sprintln(f.Code, f.Severity, f.What, f.Why, f.Do) }
-	for _, also := range fold(byQuestion(v.Findings), func(f *doctor.Finding) ft.HostID { return f.Host }, said) {
-		f := also.one
-		if f.Severity == doctor.OK && !p.wide {
-			continue
-		}
-		if f.Severity == doctor.OK && last != doctor.OK {
-			p.linef("")
-		}
-		last = f.Severity
-		f.What += sameOf(also.also)
-		p.finding(f)
-	}
-	if last != doctor.OK || p.wide && n[doctor.OK] > 0 {
-		p.linef("")
-	}
-	if hosts > 0 {
-		p.linef("%d of %s answered, asked by %s", len(v.Hosts), phrase.Count(hosts, "host"), v.By)
-	}
-	parts := []string{
-		p.paint(some(styleBad, n[doctor.Error]), phrase.Count(n[doctor.Error], "error")),
-		p.paint(some(styleWarn, n[doctor.Warning]), phrase.Count(n[doctor.Warning], "warning")),
-		phrase.Count(n[doctor.Note], "note"),
-	}
-	more := ""
-	if k := n[doctor.OK]; k > 0 && !p.wide {
-		more = "; " + phrase.Count(k, "question") + " answered well (-o wide)"
-	}
-	p.linef("%s%s", strings.Join(parts, ", "), more)
-}
-
-// byQuestion sorts the findings of each check in the natural order of the hosts.
-func byQuestion(all []doctor.Finding) []doctor.Finding {
-	out := make([]doctor.Finding, 0, len(all))
-	for len(all) > 0 {
-		n := slices.IndexFunc(all, func(f doctor.Finding) bool { return f.Code != all[0].Code || f.Severity != all[0].Severity })
-		if n < 0 {
-			n = len(all)
-		}
-		out = append(out, phrase.ByName(all[:n], func(f *doctor.Finding) ft.HostID { return f.Host })...)
-		all = all[n:]
-	}
-	return out
-}
-
-// finding prints a paragraph: what is wrong, why, and what to do.
-func (p *page) finding(f doctor.Finding) {
-	at := ""
-	if f.Host != "" {
-		at = string(f.Host) + ": "
-	}
-	word := strings.ToUpper(f.Severity.String())
-	p.parf(9, "%s%s  %s%s  [%s]", p.paint(severityStyles[f.Severity], word), strings.Repeat(" ", len("WARNING")-len(word)), at, f.What, f.Code)
-	if f.Why != "" {
-		p.parf(9, "         %s", f.Why)
-	}
-	if f.Do != "" {
-		p.parf(12, "         -> %s", f.Do)
-	}
 }

@@ -1,21 +1,14 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"math"
-	"slices"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -114,7 +107,7 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 			for i := range v.Drills {
 				outage(&v.Drills[i])
 			}
-			err = d.print(v, func(p *page) { p.survey(&v) })
+			err = d.Print(v, func(p *ui.Page) { p.Survey(&v) })
 		}
 	} else {
 		v, drillErr := planner.Drill(s, args, o)
@@ -122,190 +115,10 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 			return exit.New(exit.Usage, drillErr.Error(), "")
 		}
 		outage(&v)
-		err, ok = d.print(v, func(p *page) { p.drill(&v, is.Failover) }), v.OK()
+		err, ok = d.Print(v, func(p *ui.Page) { p.Drill(&v, is.Failover) }), v.OK()
 	}
 	if err == nil && d.exitCode && !ok {
 		return answerNo
 	}
 	return err
-}
-
-// drill prints the consequences of losing some fault domains.
-func (p *page) drill(v *planner.DrillResult, f *ft.FailoverTerms) {
-	s := &v.Summary
-	p.parf(4, "DRILL %s: %s: %s", strings.Join(v.Domains, " and "), phrase.CountOf(len(v.Hosts), "host fails", "hosts fail"), phrase.SomeHosts(phrase.InOrder(v.Hosts)))
-	if len(v.Unsure) > 0 {
-		p.parf(4, "%s: %s may fail, too: a label is missing that would tell (see ftctl doctor)", p.paint(styleWarn, "UNCLEAR"), phrase.SomeHosts(phrase.InOrder(v.Unsure)))
-	}
-	p.linef("")
-	for _, g := range v.Groups {
-		p.parf(4, "%s: %d left, and %d must run: the loss takes %d", p.paint(styleLoud, "GROUP "+g.Group), g.Leaves, g.Keep, g.Takes)
-	}
-	if s.Pairs == s.Unharmed {
-		if len(v.Groups) == 0 {
-			p.parf(4, "%s: no pair has a half there", p.paint(styleGood, "NOTHING IS LOST"))
-		}
-		p.afterwards(v.Outage, f)
-		return
-	}
-	if s.Lost > 0 {
-		text := "both halves fail"
-		if s.LostUnprotected == s.Lost {
-			text = "no secondary"
-		} else if s.LostUnprotected > 0 {
-			text += fmt.Sprintf(", or the only one (%d)", s.LostUnprotected)
-		}
-		p.parf(4, "%s: %s: %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(s.Lost, "pair"), text)
-	} else {
-		p.parf(4, "%s", p.paint(styleGood, "NO SERVICE IS LOST"))
-	}
-	p.parf(4, "%s over to the secondary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair goes", "pairs go"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
-	p.afterwards(v.Outage, f)
-	if s.Unclear > 0 {
-		p.parf(4, "%s: %s in conflict, or without a primary that is seen", p.paint(styleWarn, "UNCLEAR"), is(s.Unclear, "pair"))
-	}
-	p.protectedAgain(s)
-	p.missing("", v.MissingOn, v.Missing)
-	p.parf(8, "    assumed: %s", v.Assumed)
-	p.linef("")
-	p.drillPairs(v.Pairs)
-}
-
-// missing says where more room would let all pairs be protected again.
-func (p *page) missing(what string, all []planner.HostRoom, total ft.Resources) {
-	const most = 4
-	switch {
-	case len(all) == 0:
-		return
-	case len(all) > most:
-		p.parf(8, "    missing%s: %s more, on %d hosts (-o json lists them)", what, demandText(total), len(all))
-		return
-	}
-	text := make([]string, len(all))
-	for i, x := range phrase.ByName(all, func(x *planner.HostRoom) ft.HostID { return x.Host }) {
-		text[i] = fmt.Sprintf("%s more on %s", demandText(x.Room), x.Host)
-	}
-	p.parf(8, "    missing%s: %s", what, strings.Join(text, "; "))
-}
-
-func (p *page) protectedAgain(s *planner.DrillSummary) {
-	survivors := s.ProtectedAgain + s.NotProtected
-	switch {
-	case survivors == 0:
-	case s.NotProtected == 0:
-		p.parf(4, "%s: all %d that lose a half and run on, the last after %s", p.paint(styleGood, "CAN BE PROTECTED AGAIN"), survivors, seconds(s.ProtectedAgainS))
-	case s.ProtectedAgain == 0:
-		p.parf(4, "%s: none of the %d that run on", p.paint(styleBad, "CANNOT BE PROTECTED AGAIN"), survivors)
-	default:
-		p.parf(4, "%s: %d of the %d that run on; the others can, the last after %s", p.paint(styleBad, "CANNOT BE PROTECTED AGAIN"),
-			s.NotProtected, survivors, seconds(s.ProtectedAgainS))
-	}
-}
-
-// drillPairs lists the consequences for each pair, the worst first.
-func (p *page) drillPairs(all []planner.DrillPair) {
-	rank := func(d planner.DrillPair) int {
-		switch {
-		case d.Loses == planner.LossBoth || d.Loses == planner.LossOnly:
-			return 0
-		case d.Loses == planner.LossUnclear:
-			return 1
-		case d.NewSecondary == "":
-			return 2
-		}
-		return 3
-	}
-	sorted := phrase.ByName(all, func(d *planner.DrillPair) string { return d.Pair })
-	slices.SortStableFunc(sorted, func(a, b planner.DrillPair) int { return cmp.Compare(rank(a), rank(b)) })
-	g := p.grid("PAIR", "LOSES", "RUNS ON", "NEW SECONDARY ON", "AFTER", "WHY NOT")
-	g.rights("AFTER")
-	hidden := 0
-	for i, d := range sorted {
-		if !p.wide && i >= pairsMax {
-			hidden++
-			continue
-		}
-		switch rank(d) {
-		case 0:
-			g.row(d.Pair, p.paint(styleLoud, d.Loses.String()), p.paint(styleLoud, "nowhere"), "-", "-", "")
-		case 1:
-			g.row(d.Pair, p.paint(styleWarn, d.Loses.String()), "?", "-", "-", "")
-		case 2:
-			g.row(d.Pair, d.Loses.String(), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
-		default:
-			g.row(d.Pair, d.Loses.String(), string(d.RunsOn), string(d.NewSecondary), seconds(d.ProtectedAfterS), "")
-		}
-	}
-	g.end()
-	if hidden > 0 {
-		p.parf(4, "and %s that can be protected again or are no worse: -o wide lists all", phrase.Count(hidden, "more pair"))
-	}
-}
-
-// nPlusOne prints whether any single fault domain may fail, and what that means, or why not.
-func (p *page) nPlusOne(by []string, yes bool, means string, why []string) {
-	answer := p.paint(styleLoud, "NO")
-	if yes {
-		answer = p.paint(styleGood, "yes") + fmt.Sprintf(": any one %s %s", strings.Join(by, " or "), means)
-	}
-	p.parf(4, "N+1 BY %s: %s", strings.ToUpper(strings.Join(by, " AND ")), answer)
-	for _, line := range why {
-		p.parf(8, "    %s", line)
-	}
-}
-
-// survey prints the consequences of losing each fault domain of a level.
-func (p *page) survey(v *planner.Survey) {
-	if len(v.Drills) == 0 {
-		p.linef("no fault domains: no host has a label of level %v or wider", v.Level)
-		return
-	}
-	p.nPlusOne(v.By, v.NPlusOne, "may fail: every pair keeps running and can be protected again", v.Why)
-	p.missing(", enough for each alone", v.MissingOn, v.Missing)
-	p.parf(4, "WORST %s   ASSUMED %s", v.Worst, v.Assumed)
-	p.linef("")
-	g := p.grid("DOMAIN", "HOSTS", "LOSE PRIMARY", "LOSE SECONDARY", "LOST", "GROUPS LOST", "UNCLEAR", "PROTECTED AGAIN", "WITHIN")
-	g.rights("HOSTS", "LOSE PRIMARY", "LOSE SECONDARY", "LOST", "GROUPS LOST", "UNCLEAR", "WITHIN")
-	var zero []string // columns without a number above 0
-	if !slices.ContainsFunc(v.Drills, func(d planner.DrillResult) bool { return d.Summary.Unclear > 0 }) {
-		zero = append(zero, "UNCLEAR")
-	}
-	if !slices.ContainsFunc(v.Drills, func(d planner.DrillResult) bool { return len(d.Groups) > 0 }) {
-		zero = append(zero, "GROUPS LOST")
-	}
-	g.spares(zero...)
-	hidden := 0
-	drills := phrase.ByName(v.Drills, func(d *planner.DrillResult) string { return d.Domains[0] })
-	for i := range drills {
-		d := &drills[i]
-		if !p.wide && len(v.Drills) > pairsMax && d.OK() && d.Domains[0] != v.Worst {
-			hidden++
-			continue
-		}
-		p.surveyRow(g, d)
-	}
-	g.end()
-	if hidden > 0 {
-		p.parf(4, "and %s whose loss does no harm: -o wide lists all", phrase.Count(hidden, "more domain"))
-	}
-}
-
-func (p *page) surveyRow(g *grid, d *planner.DrillResult) {
-	s := &d.Summary
-	again := fmt.Sprintf("%d of %d", s.ProtectedAgain, s.ProtectedAgain+s.NotProtected)
-	within := "-"
-	if s.ProtectedAgain > 0 {
-		within = seconds(s.ProtectedAgainS)
-	}
-	g.row(d.Domains[0], strconv.Itoa(len(d.Hosts)), strconv.Itoa(s.LosePrimary), strconv.Itoa(s.LoseSecondary),
-		p.paint(some(styleLoud, s.Lost), strconv.Itoa(s.Lost)), p.paint(some(styleLoud, len(d.Groups)), strconv.Itoa(len(d.Groups))), p.paint(some(styleWarn, s.Unclear), strconv.Itoa(s.Unclear)),
-		p.paint(some(styleBad, s.NotProtected), again), within)
-}
-
-// seconds formats a time for people: 0.4s, 12s, 3m20s.
-func seconds(s float64) string {
-	if s < 10 {
-		return strconv.FormatFloat(math.Ceil(s*10)/10, 'f', -1, 64) + "s"
-	}
-	return (time.Duration(math.Ceil(s)) * time.Second).String()
 }

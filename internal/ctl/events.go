@@ -2,10 +2,10 @@ package ctl
 
 import (
 	"context"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -60,7 +60,7 @@ func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
 			if broken = err; err != nil {
 				break
 			}
-			if err := a.Stream(e, func(p *page) { p.event(e) }); err != nil {
+			if err := a.Stream(e, func(p *ui.Page) { p.Event(e) }); err != nil {
 				return err
 			}
 			f.After, f.Since = e.Seq, 0
@@ -81,33 +81,4 @@ func (a *app) tail(ctx context.Context, c Cluster, f wire.EventFilter) error {
 			return err
 		}
 	}
-}
-
-func (p *page) event(e ft.Event) {
-	text := e.Text
-	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
-		text += whoAndWhy(e)
-	}
-	p.linef("%s  %-8s  %s", e.At.Local().Format("2006-01-02 15:04:05"), e.Kind, p.paint(eventStyle(e.Kind), text))
-}
-
-func whoAndWhy(e ft.Event) string {
-	switch {
-	case e.By == "", strings.Contains(e.Text, e.By): // the text of a pause has it already
-		return ""
-	case e.Reason == "":
-		return " (" + e.By + ")"
-	}
-	return " (" + e.By + ": " + e.Reason + ")"
-}
-
-func eventStyle(k ft.EventKind) style {
-	switch k {
-	case ft.EventOperator:
-		return styleHead
-	case ft.EventPair, ft.EventFailover:
-		return styleWarn
-	case ft.EventUnset, ft.EventLeader, ft.EventPlan, ft.EventMove:
-	}
-	return ""
 }

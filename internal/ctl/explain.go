@@ -1,20 +1,16 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
-	"fmt"
-	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
+	"ftagent/internal/wire"
 )
 
 const explainLong = `Shows what is wrong with a pair, what the plan for the cluster does about it, and why. A
@@ -60,7 +56,7 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		if err := a.print(e, func(p *page) { p.explanation(&e) }); err != nil {
+		if err := a.Print(e, func(p *ui.Page) { p.Explanation(&e) }); err != nil {
 			return err
 		}
 		if a.exitCode && e.Problem != nil {
@@ -70,183 +66,42 @@ func (a *app) explainCommand() *cobra.Command {
 	})
 }
 
-func (p *page) explanation(e *planner.Explanation) {
-	status := e.Status.String()
-	if e.Reason != "" {
-		status += ": " + e.Reason
-	}
-	p.parf(4, "PAIR %s   %s", e.Pair, p.paint(statusStyle(e.Status), status))
-	half := func(h *ft.Half, d ft.Domain) string {
-		if h == nil {
-			return "-"
-		}
-		return h.Domain + " on " + hostIn(h.Host, d)
-	}
-	p.parts([]string{"PRIMARY " + half(e.Primary, e.PrimaryDomain), "SECONDARY " + half(e.Secondary, e.SecondaryDomain)})
-	needs := demandText(e.Demand)
-	if e.CacheMiB > 0 {
-		needs += fmt.Sprintf(" (%v of the memory for COLO's checkpoints)", ft.MiB(e.CacheMiB))
-	}
-	p.parts([]string{"NEEDS " + needs, "SEPARATION " + strings.Join(append([]string{e.Level.String()}, e.Keys...), "+")})
-	p.linef("")
-	p.decision(e)
-	p.linef("")
-	question := "HOSTS FOR ITS SECONDARY, AS THINGS ARE NOW"
-	if e.Secondary == nil {
-		question = "HOSTS FOR A NEW SECONDARY, AS THINGS ARE NOW"
-	}
-	p.parf(4, "%s   (rank: by %s)", p.paint(styleHead, question), e.RankedBy)
-	goal := ft.HostID("")
-	if n := len(e.Moves); n > 0 {
-		goal = e.Moves[n-1].To
-	}
-	p.candidates(e.Hosts, goal)
-}
+func (a *app) preflightCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "preflight PAIR HOST",
+		Short: "Check whether a pair's secondary could move to a host",
+		Long: `Runs all checks of a real move on both hosts, without moving anything: fault domains,
+the primary, name and uuid, room and huge pages, versions, machine type, CPU model,
+disks, networks, host devices and ports.
 
-// decision prints what will happen to the pair.
-func (p *page) decision(e *planner.Explanation) {
-	switch {
-	case len(e.Moves) > 0:
-		for i := range e.Moves {
-			m := &e.Moves[i]
-			word := p.paint(styleGood, "MOVES")
-			if m.Kind == ft.KindRelay {
-				word = p.paint(styleWarn, "MAKES WAY")
+Each check has the result ok, warning (unknown, or worth a look) or fails, and a code
+for programs. The exit code is 5 if a check fails.`,
+		Example: "  ftctl preflight vm-1 host-c\n  ftctl preflight vm-1 host-c -o json | jq '.checks[] | select(.result == \"fails\")'",
+		Args: func(c *cobra.Command, args []string) error {
+			switch {
+			case len(args) < 2:
+				return usage(c, "%q: want the pair's name and the host's", c.CommandPath())
+			case len(args) > 2:
+				return usage(c, "%q takes two arguments: %q is too much", c.CommandPath(), args[2])
 			}
-			p.parf(4, "%s to %s: move %d of %d of plan %s, %s, wave %d", word, m.To, m.ID, e.Plan.Moves, e.Plan.ID, kind(m.Move), m.Wave)
-			p.parf(16, "    what for:   %s", m.Reason)
-			p.parf(16, "    why there:  %s", m.WhyThere)
-			p.parf(16, "    when:       %s", when(m, e.Now, i == 0))
-			if n := len(m.WaitsFor); n > 1 {
-				for _, w := range m.WaitsFor[1:] {
-					p.parf(16, "                and for move %d (%s): %s", w.ID, w.Move, w.Why)
-				}
-			}
+			return nil
+		},
+	}
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		pair, err := askPairNamed(ctx, cl, args[0])
+		if err != nil {
+			return err
 		}
-	case e.Outcome == planner.OutcomeFine:
-		p.parf(4, "%s: %s", p.paint(styleGood, "STAYS"), e.Now)
-	}
-	if e.Problem != nil {
-		word := "STUCK"
-		if len(e.Moves) > 0 {
-			word = "STILL WRONG THEN"
+		f, err := cl.Preflight(ctx, wire.PreflightRequest{Pair: pair, To: ft.HostID(args[1])})
+		if err != nil {
+			return err
 		}
-		p.parf(4, "%s, %v: %s", p.paint(styleBad, word), e.Problem.Code, e.Problem.Reason)
-		p.parf(8, "    remedy: %s", e.Problem.Remedy)
-	}
-}
-
-func when(m *planner.PairMove, now string, first bool) string {
-	if first {
-		return now
-	}
-	if len(m.WaitsFor) > 0 {
-		return fmt.Sprintf("it waits for move %d (%s): %s", m.WaitsFor[0].ID, m.WaitsFor[0].Move, m.WaitsFor[0].Why)
-	}
-	return "it waits for no other move"
-}
-
-const (
-	candidatesMax   = 24 // up to this many hosts are all listed; of more, only the best
-	candidatesFirst = 10 // how many are listed then
-)
-
-// candidates lists the hosts with their verdicts. goal is the host that the plan chooses.
-func (p *page) candidates(all []planner.Candidate, goal ft.HostID) {
-	head := []string{"RANK", "HOST", "FAULT DOMAIN", "RA", "VERDICT"}
-	if p.wide {
-		head = []string{"RANK", "HOST", "FAULT DOMAIN", "RA", "FREE CPU", "FREE MEMORY", "FREE DISK", "FREE NIC", "VERDICT"}
-	}
-	g := p.grid(head...)
-	g.rights("RANK", "RA")
-	short := !p.wide && len(all) > candidatesMax
-	var rest []planner.Candidate
-	all = phrase.ByName(all, func(c *planner.Candidate) ft.HostID { return c.Host })
-	slices.SortStableFunc(all, func(a, b planner.Candidate) int { return cmp.Compare(uint(a.Rank-1), uint(b.Rank-1)) }) // rank 0 comes last
-	for _, c := range all {
-		if short && c.Host != goal && (c.Rank == 0 || c.Rank > candidatesFirst) {
-			rest = append(rest, c)
-			continue
+		if err := a.Print(f, func(p *ui.Page) { p.Preflight(&f) }); err != nil {
+			return err
 		}
-		g.row(p.candidate(c, goal)...)
-	}
-	g.end()
-	p.candidatesInShort(rest)
-}
-
-func (p *page) candidate(c planner.Candidate, goal ft.HostID) []string {
-	rank, verdict := "-", c.Why
-	if c.Rank > 0 {
-		rank, verdict = strconv.Itoa(c.Rank), "may take it"
-	}
-	switch {
-	case c.Host == goal && c.Rank > 0:
-		verdict = p.paint(styleGood, "may take it: the plan sends it here")
-	case c.Host == goal:
-		verdict = p.paint(styleGood, "the plan sends it here") + ", though now: " + c.Why
-	}
-	row := []string{rank, string(c.Host), dash(string(c.FaultDomain)), fmt.Sprintf("%.1f", c.RA)}
-	if p.wide {
-		disk := "not known"
-		if c.Free.DiskKnown() {
-			disk = fmt.Sprintf("%d GiB", c.Free.DiskGiB)
+		if f.Fails() {
+			return exit.Silent(exit.Refused)
 		}
-		row = append(row, strconv.FormatInt(c.Free.CPU, 10), ft.MiB(c.Free.MemoryMiB).String(),
-			disk, fmt.Sprintf("%d Mbit/s", c.Free.NICMbps))
-	}
-	return append(row, verdict)
-}
-
-// candidatesInShort counts the hosts that are not listed by the reason that excludes them. For each reason it names the
-// host with the most room.
-func (p *page) candidatesInShort(rest []planner.Candidate) {
-	if len(rest) == 0 {
-		return
-	}
-	number := map[ft.Exclusion]int{}
-	example := map[ft.Exclusion]planner.Candidate{}
-	last := ft.ExcludedNot
-	for _, c := range rest {
-		if number[c.Excluded]++; number[c.Excluded] == 1 || c.RA > example[c.Excluded].RA {
-			example[c.Excluded] = c
-		}
-		last = max(last, c.Excluded)
-	}
-	p.linef("and %s (-o wide lists all):", phrase.Count(len(rest), "more host"))
-	for e := ft.ExcludedNot; e <= last; e++ {
-		switch n := number[e]; {
-		case n == 0:
-		case e == ft.ExcludedNot:
-			p.linef("  %d may take it, of later rank", n)
-		case n == 1:
-			p.parf(6, "  1 %v: %s %s", e, example[e].Host, example[e].Why)
-		default:
-			p.parf(6, "  %d %v, such as %s: %s", n, e, example[e].Host, example[e].Why)
-		}
-	}
-}
-
-// demandText lists the resources that are not 0: "4 cpu, 8 GiB memory".
-func demandText(r ft.Resources) string {
-	memory := fmt.Sprintf("%v memory", ft.MiB(r.MemoryMiB))
-	switch r.HugeMiB {
-	case 0:
-	case r.MemoryMiB:
-		memory += " in huge pages"
-	default:
-		memory += fmt.Sprintf(" (%v in huge pages)", ft.MiB(r.HugeMiB))
-	}
-	var parts []string
-	for n, text := range [4]string{
-		fmt.Sprintf("%d cpu", r.CPU), memory,
-		fmt.Sprintf("%d GiB disk", r.DiskGiB), fmt.Sprintf("%d Mbit/s network", r.NICMbps),
-	} {
-		if r.At(n) != 0 {
-			parts = append(parts, text)
-		}
-	}
-	if len(parts) == 0 {
-		return "nothing"
-	}
-	return strings.Join(parts, ", ")
+		return nil
+	})
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
-	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -101,10 +101,10 @@ func (a *app) failover(ctx context.Context, cl Cluster, r wire.FailoverRequest) 
 	case a.dry && v.Refusal(r) != nil:
 		return v.Refusal(r)
 	case a.dry:
-		return a.print(v, func(p *page) { p.wouldFailOver(v, r) })
+		return a.Print(v, func(p *ui.Page) { p.WouldFailOver(v, r) })
 	case !v.Record.Failing() && v.Refusal(r) == nil: // if it is refused, the leader says why
-		asks, is := !a.Yes && terminal(a.Stdin), v.For(r)
-		for _, text := range cautions(is, asks) {
+		asks, is := !a.Yes && ui.Terminal(a.Stdin), v.For(r)
+		for _, text := range ui.Cautions(is, asks) {
 			a.Say("%s.", text)
 		}
 		a.Yes = !asks || is.Look == "" && is.Changes == ""
@@ -115,7 +115,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, r wire.FailoverRequest) 
 	if v, err = a.runner(cl).Failover(ctx, r); err != nil {
 		return err
 	}
-	return a.print(v, func(p *page) { p.failedOver(v) })
+	return a.Print(v, func(p *ui.Page) { p.FailedOver(v) })
 }
 
 type takeoversAnswer struct {
@@ -131,9 +131,9 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 	if len(all) == 0 {
 		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no pair has lost its primary's host")
 	}
-	a.Show(func(p *page) { p.takeovers(all) })
+	a.Show(func(p *ui.Page) { p.Takeovers(all) })
 	if a.dry {
-		return a.Result(takeoversAnswer{1, all}, dryRunEnds)
+		return a.Result(takeoversAnswer{1, all}, ui.DryRun)
 	}
 	good := func() int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.Why != "" }))
@@ -144,30 +144,20 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		}
 	}
 	r.FailoverAll(ctx, all, request)
-	err = a.print(takeoversAnswer{1, all}, func(p *page) {
+	err = a.Print(takeoversAnswer{1, all}, func(p *ui.Page) {
 		for _, t := range all {
 			if t.Why == "" {
-				p.linef("%s serves on %s", t.Pair, t.To)
+				p.Linef("%s serves on %s", t.Pair, t.To)
 			} else {
-				p.linef("%s was not failed over: %s", t.Pair, t.Why)
+				p.Linef("%s was not failed over: %s", t.Pair, t.Why)
 			}
 		}
-		p.linef("%d of %s failed over; ftctl protect --all gives them new secondaries", good(), phrase.Count(len(all), "pair"))
+		p.Linef("%d of %s failed over; ftctl protect --all gives them new secondaries", good(), phrase.Count(len(all), "pair"))
 	})
 	if err = cmp.Or(err, ctx.Err()); err != nil || good() == len(all) {
 		return err
 	}
 	return exit.New(exit.Failed, phrase.CountOf(len(all)-good(), "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
-}
-
-func (p *page) failedOver(v wire.FailoverView) {
-	f := v.Record.Failover
-	p.linef("%s serves on %s after a failover%s", v.Pair, f.To, f.Whence())
-	if f.Replicated {
-		p.linef("it has no secondary now: set up a new standby, then use ftctl pair set %s", v.Pair)
-		return
-	}
-	p.linef("it has no secondary until one is made: ftctl protect %s", v.Pair)
 }
 
 const drillPairLong = `Tests a failover and the protection afterwards on a healthy COLO pair. The primary is
@@ -219,56 +209,4 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 	}
 	a.Say("%s serves on %s", pair, v.Record.Failover.To)
 	return r.AddSecondary(ctx, wire.ProtectWish{Pair: pair})
-}
-
-// wouldFailOver prints the dry run of a failover that the leader would not refuse.
-func (p *page) wouldFailOver(v wire.FailoverView, r wire.FailoverRequest) {
-	unready := v.Protection != nil && v.Protection.Unready != "" && !v.UsesOutdated(r)
-	v = v.For(r)
-	p.linef("%s would be failed over to %s", r.Pair, v.To)
-	for _, text := range cautions(v, true) {
-		p.parf(4, "%s.", text)
-	}
-	if unready {
-		p.parf(4, "%s: the failover may fail: %s.", r.Pair, v.Protection.Unready)
-	}
-	p.linef(dryRunEnds)
-}
-
-// cautions lists what a failover changes and, if look is true, what to check before.
-func cautions(v wire.FailoverView, look bool) (all []string) {
-	if v.Changes != "" {
-		all = append(all, v.Pair+": "+v.Changes)
-	}
-	if look && v.Look != "" {
-		all = append(all, v.Look)
-	}
-	return all
-}
-
-func (p *page) takeovers(all []workflow.Takeover) {
-	g := p.grid("PAIR", "LOST WITH", "CONTINUES ON", "WHY NOT")
-	for _, t := range all {
-		to := string(t.To)
-		if t.Why != "" {
-			to = p.paint(styleBad, "nowhere")
-		}
-		g.row(t.Pair, string(t.From), to, t.Why)
-	}
-	g.end()
-	var unsure []ft.HostID
-	for _, t := range all {
-		for _, note := range t.Notes {
-			p.linef("%s: %s", t.Pair, note)
-		}
-		if t.Why == "" && t.Changes != "" {
-			p.linef("%s: %s.", t.Pair, t.Changes)
-		}
-		if t.Why == "" && t.Look != "" && !slices.Contains(unsure, t.From) {
-			unsure = append(unsure, t.From)
-		}
-	}
-	for _, h := range phrase.InOrder(unsure) {
-		p.linef("First check whether %s has power, and whether its guests answer their clients: if only the agent is dead, they may still run. If %s has a fence device, use ftctl fence %s to be certain.", h, h, h)
-	}
 }

@@ -3,23 +3,18 @@ package ctl
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 )
 
-const (
-	// fenceTimeout is the timeout for a test, which waits for the devices' answers.
-	fenceTimeout = 25 * time.Second
-	// fencedNames limits how many guests are named before a host is switched off.
-	fencedNames = 10
-)
+// fenceTimeout is the timeout for a test, which waits for the devices' answers.
+const fenceTimeout = 25 * time.Second
 
 // fencesAnswer is `ftctl fence --test -o json`.
 type fencesAnswer struct {
@@ -83,7 +78,7 @@ func (a *app) fence(ctx context.Context, cl Cluster, r wire.FenceRequest) error 
 	if v.Refused != nil {
 		return v.Refused
 	}
-	a.Say("%s is %v. %s", v.Host, v.State, endWith(v.Guests))
+	a.Say("%s is %v. %s", v.Host, v.State, ui.EndWith(v.Guests))
 	if err := a.ask(ctx, notDone, "Switch %s off?", v.Host); err != nil {
 		return err
 	}
@@ -91,25 +86,6 @@ func (a *app) fence(ctx context.Context, cl Cluster, r wire.FenceRequest) error 
 		return err
 	}
 	return a.Result(v, fmt.Sprintf("%s was switched off by %s", v.Host, v.Detail))
-}
-
-// endWith says which guests stop with their host.
-func endWith(all []ft.FencedGuest) string {
-	if len(all) == 0 {
-		return "No guest is known to run there."
-	}
-	var named []string
-	for _, g := range all[:min(len(all), fencedNames)] {
-		one := g.Name
-		if g.Pair != "" {
-			one += fmt.Sprintf(" (%v of %s)", g.Role, g.Pair)
-		}
-		named = append(named, one)
-	}
-	if more := len(all) - len(named); more > 0 {
-		named = append(named, fmt.Sprintf("and %d more", more))
-	}
-	return fmt.Sprintf("%s there, as last reported: %s", phrase.CountOf(len(all), "guest runs", "guests run"), strings.Join(named, ", "))
 }
 
 // testFences asks the fence devices of some hosts, or of all.
@@ -123,7 +99,7 @@ func (a *app) testFences(ctx context.Context, cl Cluster, hosts []string) (err e
 	if err != nil {
 		return err
 	}
-	err = a.print(fencesAnswer{1, all}, func(p *page) { p.fences(all) })
+	err = a.Print(fencesAnswer{1, all}, func(p *ui.Page) { p.Fences(all) })
 	for _, h := range all {
 		wrong := len(h.Devices) == 0
 		for _, d := range h.Devices {
@@ -134,20 +110,4 @@ func (a *app) testFences(ctx context.Context, cl Cluster, hosts []string) (err e
 		}
 	}
 	return err
-}
-
-func (p *page) fences(all []wire.FenceView) {
-	if len(all) > 0 {
-		p.linef("asked by %s", all[0].By)
-	}
-	g := p.grid("HOST", "DEVICE", "POWER", "NOTES")
-	for _, h := range all {
-		if len(h.Devices) == 0 {
-			g.row(string(h.Host), "-", "-", p.paint(styleWarn, "no fence device: see [[fence]] in ftagent.toml"))
-		}
-		for _, d := range h.Devices {
-			g.row(string(h.Host), d.Agent, d.Power.String(), p.paint(styleBad, d.Wrong(h.State)))
-		}
-	}
-	g.end()
 }

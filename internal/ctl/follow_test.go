@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -282,7 +283,7 @@ func TestRebalanceJSONIsTheRunAlone(t *testing.T) {
 	f := &fake{plan: twoMoves, status: ft.Status{Summary: ft.Compliance{Pairs: 2, Compliant: 2}}}
 	f.follow = streams([]wire.RunView{at(ft.RunDone, done, done, 0)})
 	got := ftctl(t.Context(), f, "rebalance", "--yes", "-o", "json")
-	want, err := encodeJSON(at(ft.RunDone, done, done, 0))
+	want, err := ui.EncodeJSON(at(ft.RunDone, done, done, 0))
 	if diff := cmp.Diff(string(want), got.stdout); diff != "" || err != nil || got.code != 0 {
 		t.Errorf("exit %d, error %v, stdout (-want +got):\n%s", got.code, err, diff)
 	}

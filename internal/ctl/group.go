@@ -4,14 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -83,8 +82,8 @@ is moved, started or stopped. A member may also belong to a pair.`,
 		if err := cl.SetGroup(ctx, set); err != nil {
 			return err
 		}
-		return a.print(set, func(p *page) {
-			p.linef("group %s is set: %d of %s must survive the loss of any one fault domain", set.Name, keep, strings.Join(set.Members, ", "))
+		return a.Print(set, func(p *ui.Page) {
+			p.Linef("group %s is set: %d of %s must survive the loss of any one fault domain", set.Name, keep, strings.Join(set.Members, ", "))
 		})
 	})
 }
@@ -123,8 +122,6 @@ type groupsAnswer struct {
 	Groups  []ft.GroupLine `json:"groups"` // the groups, sorted by name
 }
 
-const noGroups = `no groups: "ftctl group set" creates one`
-
 func (a *app) groupListCommand() *cobra.Command {
 	return a.runs(&cobra.Command{
 		Use:   "list",
@@ -142,13 +139,7 @@ func (a *app) groupListCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.print(groupsAnswer{1, append([]ft.GroupLine{}, s.Groups...)}, func(p *page) {
-			if len(s.Groups) == 0 {
-				p.linef(noGroups)
-				return
-			}
-			p.groups(s.Groups)
-		})
+		return a.Print(groupsAnswer{1, append([]ft.GroupLine{}, s.Groups...)}, func(p *ui.Page) { p.Groups(s.Groups) })
 	})
 }
 
@@ -172,100 +163,10 @@ each fault domain would stop and leave.`,
 		for i := range s.Groups {
 			g := &s.Groups[i]
 			if g.Name == args[0] {
-				return a.print(g, func(p *page) { p.group(g) })
+				return a.Print(g, func(p *ui.Page) { p.Group(g) })
 			}
 			names = append(names, g.Name)
 		}
 		return exit.New(exit.Usage, fmt.Sprintf("no group %q", args[0]), text.Suggest(args[0], names, "ftctl group list shows them"))
 	})
-}
-
-// groups prints the table of all groups.
-func (p *page) groups(all []ft.GroupLine) {
-	g := p.grid("GROUP", "KEEP", "MEMBERS", "STATUS", "WHY")
-	for _, l := range phrase.ByName(all, func(l *ft.GroupLine) string { return l.Name }) {
-		var at []string
-		for _, m := range l.Members {
-			at = append(at, m.Domain)
-		}
-		g.row(l.Name, fmt.Sprintf("%d of %d", l.Keep, len(l.Members)), strings.Join(phrase.InOrder(at), ", "), p.paint(statusStyle(l.Status), l.Status.String()), l.Reason)
-	}
-	g.end()
-}
-
-func (p *page) group(l *ft.GroupLine) {
-	by := ""
-	if len(l.SeparateBy) > 0 {
-		by = "   SEPARATE BY " + strings.Join(l.SeparateBy, "+")
-	}
-	p.parf(4, "GROUP %s   KEEP %d of %d   RUN %d%s   %s", l.Name, l.Keep, len(l.Members), l.Running, by, p.paint(statusStyle(l.Status), strings.ToUpper(l.Status.String())))
-	if l.Reason != "" {
-		p.parf(4, "    %s", l.Reason)
-	}
-	p.linef("")
-	g := p.grid("MEMBER", "HOST", "FAULT DOMAIN", "NOTE")
-	for _, m := range phrase.ByName(l.Members, func(m *ft.GroupMemberLine) string { return m.Domain }) {
-		var notes []string
-		if m.Why != "" {
-			notes = append(notes, m.Why)
-		}
-		if m.Pinned {
-			notes = append(notes, "pinned")
-		}
-		if m.Pair != "" {
-			notes = append(notes, "half of pair "+m.Pair)
-		}
-		g.row(m.Domain, string(m.Host), string(m.FaultDomain), strings.Join(notes, ", "))
-	}
-	g.end()
-	p.linef("")
-	t := p.grid("LOSS OF", "TAKES", "LEAVES")
-	t.rights("TAKES", "LEAVES")
-	for _, x := range phrase.ByName(l.Losses, func(x *ft.GroupLoss) string { return x.Domain }) {
-		t.row(x.Domain, strconv.Itoa(x.Takes), p.paint(some(styleBad, max(0, l.Keep-x.Leaves)), strconv.Itoa(x.Leaves)))
-	}
-	t.end()
-}
-
-// badGroups returns the groups that have a problem.
-func badGroups(all []ft.GroupLine) (out []ft.GroupLine) {
-	for i := range all {
-		if all[i].Status != ft.PairCompliant || all[i].Reason != "" {
-			out = append(out, all[i])
-		}
-	}
-	return out
-}
-
-// groupsInShort lists all groups of a small cluster. Of a large one it lists those that need attention.
-func (p *page) groupsInShort(all []ft.GroupLine) {
-	if len(all) <= pairsMax {
-		p.groups(all)
-		return
-	}
-	bad := badGroups(all)
-	if len(bad) > 0 {
-		p.groups(bad)
-	}
-	p.linef("%s are compliant: ftctl group list", phrase.CountOf(len(all)-len(bad), "group", "groups"))
-}
-
-// groupOutcomes prints what a plan does for groups, and what remains.
-func (p *page) groupOutcomes(all []ft.GroupOutcome) {
-	if len(all) == 0 {
-		return
-	}
-	p.linef("\n%s", p.paint(styleHead, "GROUPS"))
-	for _, g := range phrase.ByName(all, func(g *ft.GroupOutcome) string { return g.Name }) {
-		p.parf(4, "%s: %v → %s", g.Name, g.Before, p.paint(statusStyle(g.After), g.After.String()))
-		if g.Reason != "" {
-			p.parf(8, "    %s", g.Reason)
-		}
-		if g.Remedy != "" {
-			p.parf(8, "    remedy: %s", g.Remedy)
-		}
-		for _, m := range g.Staying {
-			p.parf(8, "    %s stays on %s: %s", m.Domain, m.Host, m.Reason)
-		}
-	}
 }

@@ -2,16 +2,15 @@ package ctl
 
 import (
 	"context"
-	"fmt"
-	"math"
-	"strconv"
+	"encoding/json"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -54,13 +53,13 @@ discovery (file_sd_configs).`,
 				return exit.New(exit.Usage, "hosts: "+err.Error(), "")
 			}
 		}
-		if a.Format == formatDiscovery {
+		if a.Format == ui.FormatDiscovery {
 			return a.discover(ctx, s.Hosts)
 		}
 		v := hostsAnswer{s.Version, s.Level, sorted(s.Hosts, &order, hostKeys), s.Controls}
-		return a.print(v, func(p *page) {
+		return a.Print(v, func(p *ui.Page) {
 			a.explainDrains(ctx, p, &s)
-			p.hosts(sorted(byHost(s.Hosts), &order, hostKeys), s.Controls)
+			p.Hosts(sorted(ui.ByHost(s.Hosts), &order, hostKeys), s.Controls)
 		})
 	})
 }
@@ -79,128 +78,62 @@ func hostsIn(s ft.Status, place string) ([]ft.HostStatus, error) {
 	return out, err
 }
 
-func (p *page) hosts(all []ft.HostStatus, set *ft.Controls) {
-	if set != nil {
-		p.pause(set.Pause)
-		for _, f := range byTarget(set.Forgotten) {
-			p.linef("%s  %s is gone for good%s", p.paint(styleWarn, "FORGOTTEN"), f.Target, phrase.Stamp(f.Stamped))
+// hostsFormat is the value of -o of ftctl hosts, which has one more format.
+type hostsFormat struct{ *ui.Format }
+
+// Set parses the flag's value.
+func (f hostsFormat) Set(s string) error {
+	if s == ui.DiscoveryName {
+		*f.Format = ui.FormatDiscovery
+		return nil
+	}
+	if err := f.Format.Set(s); err != nil {
+		return errors.New(err.Error() + ", " + ui.DiscoveryName)
+	}
+	return nil
+}
+
+func (a *app) discovery(c *cobra.Command) {
+	c.Flags().VarP(hostsFormat{&a.Format}, "output", "o", "print a table, wide table, json, yaml or "+ui.DiscoveryName)
+	complete(c, "output", append(ui.FormatNames[:len(ui.FormatNames):len(ui.FormatNames)], ui.DiscoveryName))
+}
+
+// targetGroup is an entry of Prometheus' file-based discovery.
+type targetGroup struct {
+	Targets []string          `json:"targets"`
+	Labels  map[string]string `json:"labels"`
+}
+
+// discover prints the hosts as targets for Prometheus, labelled with their names.
+func (a *app) discover(ctx context.Context, hosts []ft.HostStatus) error {
+	if a.snapshot != "" {
+		return usage(a.command, "-o %s: a snapshot does not say where agents have metrics", ui.DiscoveryName)
+	}
+	c, err := a.cluster()
+	if err != nil {
+		return err
+	}
+	v, err := c.Version(ctx)
+	if err != nil {
+		return err
+	}
+	var lines []string // one for each host
+	for _, h := range ui.ByHost(hosts) {
+		if h.Metrics == "" {
+			continue
 		}
-	}
-	if len(all) == 0 {
-		p.linef("no hosts")
-		return
-	}
-	head := []string{"HOST", "FAULT DOMAIN", "STATE", "PRIM", "SEC", "FREE CPU", "FREE MEMORY", "FREE DISK", "FREE NIC", "RA"}
-	if p.wide {
-		head = append(head, "DRIVER", "LABELS")
-	}
-	g := p.grid(append(head, "NOTES")...)
-	g.rights("PRIM", "SEC", "RA")
-	g.spares("FREE NIC", "FREE DISK")
-	g.needs("RA", "FREE CPU")
-	for _, h := range all {
-		row := []string{
-			string(h.Name), dash(string(h.FaultDomain)), p.paint(stateStyle(h.State), h.State.String()),
-			strconv.Itoa(h.Primaries), strconv.Itoa(h.Secondaries),
-			amount(h.Free.CPU, h.Capacity.CPU, 1, ""),
-			memory(h.Free.MemoryMiB, h.Capacity.MemoryMiB),
-			storage(h.Free, h.Capacity),
-			network(h.Free.NICMbps, h.Capacity.NICMbps),
-			fmt.Sprintf("%.1f", h.RA),
+		labels := map[string]string{"instance": string(h.Name)}
+		if v.Cluster != "" {
+			labels["cluster"] = string(v.Cluster)
 		}
-		if p.wide {
-			row = append(row, dash(h.Driver), labels(h.Labels))
+		line, err := json.Marshal(targetGroup{[]string{h.Metrics}, labels})
+		if err != nil {
+			return err
 		}
-		g.row(append(row, p.notes(h, set))...)
+		lines = append(lines, string(line))
 	}
-	g.end()
-}
-
-// notes says why a host takes no guests, and what is wrong with it.
-func (p *page) notes(h ft.HostStatus, set *ft.Controls) string {
-	var n []string
-	cordon, drain := holding(set, h)
-	if set != nil && set.Fence(h.Name) != nil {
-		n = append(n, "switched off"+phrase.Stamp(set.Fence(h.Name).Stamped))
+	if len(lines) == 0 {
+		return exit.New(exit.Failed, "no agent has an address for Prometheus", "set metrics.bind on each host")
 	}
-	if h.Cordoned {
-		n = append(n, cordon)
-	}
-	if h.Draining {
-		n = append(n, before(p.drained.left([]ft.HostStatus{h}, string(h.Name)))+drain)
-	}
-	if h.FaultDomain == "" {
-		n = append(n, "no label: never a destination")
-	}
-	if h.Detail != "" {
-		n = append(n, h.Detail)
-	}
-	return p.paint(styleWarn, strings.Join(n, "; "))
-}
-
-func stateStyle(s ft.HostState) style {
-	switch s {
-	case ft.StateAlive:
-		return ""
-	case ft.StateSuspect:
-		return styleWarn
-	case ft.StateDead:
-	}
-	return styleBad
-}
-
-// amount formats free/capacity, both divided by scale.
-func storage(free, capacity ft.Resources) string {
-	if !capacity.DiskKnown() {
-		return "not known"
-	}
-	return amount(free.DiskGiB, capacity.DiskGiB, 1, " GiB")
-}
-
-func amount(free, capacity, scale int64, unit string) string {
-	return fmt.Sprintf("%s of %s%s", scaled(free, scale), scaled(capacity, scale), unit)
-}
-
-// scaled formats n/scale with two decimals if needed, from ten with one, from a hundred with none.
-func scaled(n, scale int64) string {
-	v, keep := float64(n)/float64(scale), 100.0
-	for limit := 10.0; limit <= 100 && v >= limit; limit *= 10 {
-		keep /= 10
-	}
-	return strconv.FormatFloat(math.Round(v*keep)/keep, 'f', -1, 64)
-}
-
-func memory(free, capacity int64) string {
-	if capacity < 1024 {
-		return amount(free, capacity, 1, " MiB")
-	}
-	return amount(free, capacity, 1024, " GiB")
-}
-
-func network(free, capacity int64) string {
-	if capacity < 1000 {
-		return amount(free, capacity, 1, " Mbit/s")
-	}
-	return amount(free, capacity, 1000, " Gbit/s")
-}
-
-func dash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
-
-// labels returns the path of a host's labels, the widest first.
-func labels(l ft.Labels) string {
-	var out []string
-	for _, kv := range [][2]string{{"datacenter", l.Datacenter}, {"pod", l.Pod}, {"rack", l.Rack}, {"chassis", l.Chassis}} {
-		if kv[1] != "" {
-			out = append(out, kv[0]+"="+kv[1])
-		}
-	}
-	for _, key := range l.More.Keys() {
-		out = append(out, key+"="+strings.Join(l.More.Values(key), "+"))
-	}
-	return dash(strings.Join(out, ","))
+	return a.Write([]byte("[\n  " + strings.Join(lines, ",\n  ") + "\n]\n"))
 }

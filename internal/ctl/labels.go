@@ -3,16 +3,15 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/setup"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/text"
 )
 
@@ -51,14 +50,14 @@ func (a *app) labelsCommand() *cobra.Command {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
 		if write != "" {
-			is, left, err := a.machine().writeLabels(args[0], file, write, more)
+			is, left, err := a.machine().WriteLabels(args[0], file, write, more)
 			if err != nil {
 				return err
 			}
-			if len(left) > 0 {
-				a.Say("%s", leftOutText(left))
-			}
-			a.Say("%s: %s; systemctl reload ftagent takes it", write, labels(is))
+			a.Show(func(p *ui.Page) {
+				p.LeftOut(left)
+				p.Linef("%s: %s; systemctl reload ftagent takes it", write, ui.Labels(is))
+			})
 			return nil
 		}
 		s, err := a.now(ctx)
@@ -69,27 +68,12 @@ func (a *app) labelsCommand() *cobra.Command {
 		for i := range s.Hosts {
 			hosts[i], keys = s.Hosts[i].Name, append(keys, s.Hosts[i].Labels.More.Keys()...)
 		}
-		want, left, err := readLabels(file, keys, hosts)
+		want, left, err := setup.ReadLabels(file, keys, hosts)
 		if err != nil {
 			return exit.New(exit.Usage, args[0]+": "+err.Error(), "")
 		}
 		changes := compareLabels(s.Hosts, want)
-		err = a.print(labelsFileAnswer{changes, left}, func(p *page) {
-			defer p.leftOut(left)
-			if len(changes) == 0 {
-				p.linef("the labels of all %s are the same as in %s", phrase.Count(len(s.Hosts), "host"), args[0])
-				return
-			}
-			g := p.grid("HOST", "NOW", "IN THE FILE")
-			for _, x := range changes {
-				then := x.Then
-				if !x.InFile {
-					then = "(not in the file)"
-				}
-				g.row(string(x.Host), dash(x.Now), then)
-			}
-			g.end()
-		})
+		err = a.Print(labelsFileAnswer{changes, left}, func(p *ui.Page) { p.LabelChanges(args[0], len(s.Hosts), changes, left) })
 		if err == nil && a.exitCode && len(changes) > 0 {
 			return answerNo
 		}
@@ -98,31 +82,13 @@ func (a *app) labelsCommand() *cobra.Command {
 }
 
 type labelsFileAnswer struct {
-	Hosts []labelChange `json:"hosts"` // the hosts whose labels differ from those in the file
+	Hosts []ui.LabelChange `json:"hosts"` // the hosts whose labels differ from those in the file
 	// LeftOut are the columns that were not compared: --label takes them.
 	LeftOut []string `json:"left_out,omitempty"`
 }
 
-func (p *page) leftOut(columns []string) {
-	if len(columns) > 0 {
-		p.parf(4, "%s", leftOutText(columns))
-	}
-}
-
-func leftOutText(columns []string) string {
-	return fmt.Sprintf("left out: %s (%s); --label takes a column as a label", phrase.Count(len(columns), "column"), strings.Join(columns, ", "))
-}
-
-// labelChange is a host whose labels the table would change, or that is missing from it.
-type labelChange struct {
-	Host   ft.HostID `json:"host"`    // the host's name
-	InFile bool      `json:"in_file"` // whether the table has a row for the host
-	Now    string    `json:"now"`     // its present labels, such as rack=r1,power=feed-A; empty: none
-	Then   string    `json:"then"`    // its labels according to the file
-}
-
-func compareLabels(hosts []ft.Host, table map[ft.HostID]ft.Labels) []labelChange {
-	out := []labelChange{}
+func compareLabels(hosts []ft.Host, table map[ft.HostID]ft.Labels) []ui.LabelChange {
+	out := []ui.LabelChange{}
 	for i := range hosts {
 		h := &hosts[i]
 		row, there := table[h.Name]
@@ -130,13 +96,13 @@ func compareLabels(hosts []ft.Host, table map[ft.HostID]ft.Labels) []labelChange
 		if there && then == h.Labels {
 			continue
 		}
-		x := labelChange{Host: h.Name, InFile: there, Then: labels(then)}
+		x := ui.LabelChange{Host: h.Name, InFile: there, Then: ui.Labels(then)}
 		if h.Labels != (ft.Labels{}) {
-			x.Now = labels(h.Labels)
+			x.Now = ui.Labels(h.Labels)
 		}
 		out = append(out, x)
 	}
-	slices.SortFunc(out, func(a, b labelChange) int { return text.CompareNatural(a.Host, b.Host) })
+	slices.SortFunc(out, func(a, b ui.LabelChange) int { return text.CompareNatural(a.Host, b.Host) })
 	return out
 }
 

@@ -3,52 +3,18 @@ package ctl
 import (
 	"io"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 )
-
-// Tables are read in the formats that spreadsheets and NetBox save.
-func TestReadLabels(t *testing.T) {
-	power, err := ft.Labels{}.More.With("power", "feed-A", "feed-B")
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := ft.Labels{Datacenter: "Basel-1", Rack: "r1", More: power}
-	for name, table := range map[string]string{
-		"NetBox":            "Name,Status,Site,Rack,Power\nhost-a,Active,Basel 1,r1,feed-A;feed-B\n",
-		"byte-order mark":   "\ufeffname,site,rack,power\r\nhost-a,Basel 1,r1,feed-A+feed-B\r\n",
-		"semicolons":        "Device;Site;Rack;Power\nhost-a;Basel 1;r1;\"feed-A;feed-B\"\n;;;\n",
-		"tabs":              "Host\tPod\tSite\tRack\tPower\nhost-a\t\tBasel 1\tr1\tfeed-A+feed-B\n",
-		"Excel's word":      "sep=,\nhost,site,rack,power\nhost-a,Basel 1,r1,feed-A + feed-B\n",
-		"title, empty rows": "Our racks,,,\n,,,\nhost,site,rack,power\n\n,,,\n host-a , Basel 1 ,r1,feed-A+feed-B\n",
-		"Unicode text":      "\xff\xfe" + strings.Join(strings.Split("host,site,rack,power\nhost-a,Basel 1,r1,feed-A+feed-B\n", ""), "\x00") + "\x00",
-		"other machines":    "name,site,rack,power\nPrinter (old),?,=,\n,,,\nhost-a,Basel 1,r1,feed-A+feed-B\nPrinter (old),,,\n",
-		"old line ends":     "host,site,rack,power\rhost-a,Basel 1,r1,feed-A+feed-B\r",
-	} {
-		got, _, err := readLabels([]byte(table), []string{"rack", "power"}, []ft.HostID{"host-a.example.com"})
-		if err != nil || len(got) != 1 || got["host-a.example.com"] != want {
-			t.Errorf("%s: %+v, %v", name, got, err)
-		}
-	}
-	for table, says := range map[string]string{
-		"":                           "there is no column host",
-		"rack,site\nr1,b\n":          `"rack" "site"`,
-		"host,rack\na,r1\na,r2\n":    "line 3: a is there twice",
-		"host,rack\na,r\"1\n":        "line 2",
-		"host,rack\na,r=1\n":         "line 2: rack: ",
-		"h\x00o\x00s\x00t\x00\n\x00": "UTF-16",
-	} {
-		if _, _, err := readLabels([]byte(table), nil, []ft.HostID{"a"}); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%q: %v, not %q", table, err, says)
-		}
-	}
-}
 
 // A column that is no known label is named, not dropped in silence. --label takes it.
 func TestColumnsLeftOut(t *testing.T) {
@@ -82,7 +48,7 @@ func TestCompareLabels(t *testing.T) {
 	}
 	table := map[ft.HostID]ft.Labels{"a": {Rack: "r1"}, "b": {Rack: "r2"}}
 	got := compareLabels(hosts, table)
-	want := []labelChange{{"b", true, "rack=r1", "rack=r2"}, {"c", false, "rack=r3", "rack=r3"}}
+	want := []ui.LabelChange{{"b", true, "rack=r1", "rack=r2"}, {"c", false, "rack=r3", "rack=r3"}}
 	if len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("%+v, not %+v", got, want)
 	}
@@ -120,10 +86,10 @@ func TestWriteLabels(t *testing.T) {
 		t.Fatal(err)
 	}
 	want, gid := os.FileMode(0o600), os.Getgid()
-	if d := newClusterDir(file); d.gid >= 0 {
+	if g, err := user.LookupGroup("ftagent"); err == nil {
 		want = 0o640
 		if os.Geteuid() == 0 {
-			gid = d.gid
+			gid, _ = strconv.Atoi(g.Gid)
 		}
 	}
 	if st.Mode().Perm() != want || int(st.Sys().(*syscall.Stat_t).Gid) != gid {

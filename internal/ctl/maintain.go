@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/workflow"
 )
 
@@ -114,14 +114,14 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err != nil {
 		return err
 	}
-	m.Show(func(p *page) { p.batches(batches, skipped, obstacles.Staying) })
+	m.Show(func(p *ui.Page) { p.Batches(batches, skipped, obstacles.Staying) })
 	for _, pair := range s.Pairs {
 		round.NoteEmptying(pair, hosts)
 	}
 	if err := obstacles.Refusal(m.restart); err != nil {
 		return err
 	}
-	if err := m.confirm(ctx, "Begin?", notDone, "--yes begins without asking"); err != nil {
+	if err := m.Confirm(ctx, "Begin?", notDone, "--yes begins without asking"); err != nil {
 		return err
 	}
 	next := &ft.Maintenance{Each: m.each, On: here(), Batches: batches, Restart: m.restart, Between: m.between, WaitS: int64(m.patience / time.Second)}
@@ -137,7 +137,7 @@ func (m *maintain) load(ctx context.Context) (*workflow.Round, *ft.Status, error
 		Runner: *m.runner(nil), Contact: m.target.Host, Reason: m.reason,
 		Connect: func(host string) (workflow.Cluster, error) { return m.connect(host) },
 		Program: func(ctx context.Context, each string, h ft.HostID, concurrent bool) error {
-			return program(ctx, each, h, m.people(), concurrent)
+			return program(ctx, each, h, m.People(), concurrent)
 		},
 	}
 	s, err := round.Load(ctx)
@@ -202,7 +202,7 @@ stopped.`,
 		if round.State == nil {
 			return m.Result(struct{}{}, "there has been no maintenance")
 		}
-		return m.print(round.State, func(p *page) { p.maintenance(round.State) })
+		return m.Print(round.State, func(p *ui.Page) { p.Maintenance(round.State) })
 	})
 }
 
@@ -259,44 +259,4 @@ runs again for a host for which it has not finished.`,
 		}
 		return m.runRound(ctx, round)
 	})
-}
-
-// batches prints a round before it begins: its batches, the hosts that it skips, and the guests that cannot leave.
-func (p *page) batches(all [][]ft.HostID, skipped []string, staying []ft.Problem) {
-	p.linef("MAINTENANCE of %s in %s", phrase.Count(len(slices.Concat(all...)), "host"), phrase.CountOf(len(all), "batch", "batches"))
-	for i, b := range all {
-		p.parf(8, "%4d  %s", i+1, phrase.SomeHosts(b))
-	}
-	if len(skipped) > 0 {
-		p.parf(4, "%s  %s", p.paint(styleWarn, "LEFT OUT"), strings.Join(skipped, "; "))
-	}
-	if len(staying) > 0 {
-		p.linef("%s", p.paint(styleWarn, "CANNOT LEAVE: "+phrase.Count(len(staying), "guest")))
-		for _, c := range byCause(staying, func(u *ft.Problem) string { return phrase.Guest(u.Pair) }, func(u *ft.Problem) string { return u.Reason }) {
-			p.parf(8, "    %s: %s", strings.Join(c.names, ", "), c.first.Reason)
-		}
-	}
-}
-
-func (p *page) maintenance(m *ft.Maintenance) {
-	p.parf(4, "%s%s", m, phrase.Stamp(m.Stamped))
-	p.parf(4, "%s, on %s", m.Each, m.On)
-	if m.Silent(time.Now()) {
-		p.parf(4, "%s", p.paint(styleWarn, "nothing has been heard from there since "+m.Seen.Format("15:04 (2 Jan)")+": ftctl maintain resume --here continues on this machine"))
-	}
-	if m.Between != "" {
-		p.parf(4, "batches start between %s", m.Between)
-	}
-	for i, b := range m.Batches {
-		state := "waits"
-		switch {
-		case i < m.Done:
-			state = "done"
-		case i == m.Done && !m.Over():
-			state = m.Phase.String()
-		case m.Phase == ft.MaintenanceAborted:
-			state = "left out"
-		}
-		p.parf(8, "%4d  %-10s %s", i+1, state, phrase.SomeHosts(b))
-	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"ftagent/internal/doctor"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
@@ -89,16 +88,6 @@ type elected struct{ *fake }
 
 func (elected) Voters(context.Context) (wire.Voters, error) {
 	return wire.Voters{Voters: []wire.Voter{{Host: "it-10"}, {Host: "it-2"}}}, nil
-}
-
-func TestFindingsAreInNaturalOrder(t *testing.T) {
-	var got []string
-	for _, f := range byQuestion([]doctor.Finding{{Code: "clock", Host: "h10"}, {Code: "clock", Host: "h2"}, {Code: "tls", Host: "h1"}, {Code: "clock", Host: "h1"}}) {
-		got = append(got, f.Code+" "+string(f.Host))
-	}
-	if d := cmp.Diff([]string{"clock h2", "clock h10", "tls h1", "clock h1"}, got); d != "" {
-		t.Errorf("(-want +got):\n%s", d)
-	}
 }
 
 // offlineOn runs a command on a snapshot, and returns its output.

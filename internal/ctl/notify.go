@@ -2,9 +2,11 @@ package ctl
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/wire"
 )
@@ -32,23 +34,8 @@ begins, and once when it is over. "ftctl status" shows the same problems.`,
 		if err != nil {
 			return err
 		}
-		failed := false
-		err = a.print(all, func(p *page) {
-			if len(all) == 0 {
-				p.linef("there are no receivers: the leader has no [[notify]] in its ftagent.toml")
-			}
-			for _, r := range all {
-				if r.Error == "" {
-					p.linef("%s  %s", r.Name, p.paint(styleGood, "told"))
-				} else {
-					p.parf(4, "%s  %s: %s", r.Name, p.paint(styleLoud, "NOT TOLD"), r.Error)
-				}
-			}
-		})
-		for _, r := range all {
-			failed = failed || r.Error != ""
-		}
-		if err == nil && failed {
+		err = a.Print(all, func(p *ui.Page) { p.Notified(all) })
+		if err == nil && slices.ContainsFunc(all, func(r wire.NotifyResult) bool { return r.Error != "" }) {
 			return exit.Silent(exit.Failed)
 		}
 		return err

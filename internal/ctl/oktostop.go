@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
-	"ftagent/internal/phrase"
 	"ftagent/internal/workflow"
 )
 
@@ -47,25 +47,10 @@ func (a *app) okToStopCommand() *cobra.Command {
 			return err
 		}
 		v := workflow.JudgeStop(&s, hosts, run, false)
-		err = a.print(v, func(p *page) { p.mayStop(&v) })
+		err = a.Print(v, func(p *ui.Page) { p.MayStop(&v) })
 		if err == nil && !v.OK {
 			return exit.Silent(exit.Failed)
 		}
 		return err
 	})
-}
-
-func (p *page) mayStop(v *workflow.MayStop) {
-	names := phrase.SomeHosts(phrase.InOrder(v.Hosts))
-	if v.OK {
-		p.parf(4, "%s to stop %s", p.paint(styleGood, "OK"), names)
-	} else {
-		p.parf(4, "%s to stop %s", p.paint(styleLoud, "NOT OK"), names)
-	}
-	for _, why := range v.Why {
-		p.parf(8, "    %s", why)
-	}
-	for _, is := range v.Meanwhile {
-		p.parf(8, "    meanwhile: %s", is)
-	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
@@ -21,14 +22,7 @@ func (a *app) operate(ctx context.Context, o wire.Operation) error {
 	if err != nil {
 		return err
 	}
-	return a.print(is, func(p *page) { p.operated(is) })
-}
-
-func (p *page) operated(is wire.Operated) {
-	p.linef("%s", is.Text)
-	if is.Note != "" {
-		p.linef("%s", is.Note)
-	}
+	return a.Print(is, func(p *ui.Page) { p.Operated(is) })
 }
 
 // reasonFlag adds --reason.
@@ -114,7 +108,7 @@ func (a *app) forgetCommand() *cobra.Command {
 	reasonFlag(c, &o.Reason)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		o.Target = args[0]
-		if err := a.confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), "nothing was changed", "--yes forgets the host without asking"); err != nil {
+		if err := a.Confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), "nothing was changed", "--yes forgets the host without asking"); err != nil {
 			return err
 		}
 		return a.operate(ctx, o)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
@@ -102,8 +103,8 @@ secondary. If the pair exists with the same guests, its settings are replaced.`,
 		if err := cl.SetPair(ctx, set); err != nil {
 			return err
 		}
-		return a.print(set, func(p *page) {
-			p.linef("pair %s is set: primary %s on %s, secondary %s on %s", set.Name,
+		return a.Print(set, func(p *ui.Page) {
+			p.Linef("pair %s is set: primary %s on %s, secondary %s on %s", set.Name,
 				set.Primary.Domain, set.Primary.Host, set.Secondary.Domain, set.Secondary.Host)
 		})
 	})

@@ -3,15 +3,13 @@ package ctl
 import (
 	"context"
 	"errors"
-	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -77,7 +75,7 @@ func (a *app) placeCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		if err := a.print(v, func(p *page) { p.placement(&v) }); err != nil {
+		if err := a.Print(v, func(p *ui.Page) { p.Placement(&v) }); err != nil {
 			return err
 		}
 		if a.exitCode && len(v.Places) < v.Copies && (v.Group == nil || len(v.Group.Places) == 0) {
@@ -132,88 +130,4 @@ func (f *placeFlags) ask(c *cobra.Command) (ft.Resources, planner.PlaceOptions, 
 		}
 	}
 	return r, o, nil
-}
-
-func (p *page) placement(v *planner.Placement) {
-	if v.Group != nil {
-		p.placedGroup(v)
-		return
-	}
-	size := demandText(v.Demand)
-	if v.CacheMiB > 0 {
-		size += fmt.Sprintf(" (COLO: the secondary %v more)", ft.MiB(v.CacheMiB))
-	}
-	p.linef("PLACE %s   SEPARATION %s", copiesOf(v.Copies, size), strings.Join(append([]string{v.Level.String()}, v.Keys...), "+"))
-	p.linef("")
-	if len(v.Places) > 0 {
-		g := p.grid("", "PRIMARY", "SECONDARY", "RA LEFT")
-		for i, at := range v.Places {
-			if !p.wide && i >= pairsMax {
-				break
-			}
-			word := "best"
-			if v.Copies > 1 {
-				word = fmt.Sprintf("pair %d", i+1)
-			}
-			g.row(p.placeRow(p.paint(styleGood, word), at)...)
-		}
-		if v.Copies == 1 {
-			for _, at := range v.Others {
-				g.row(p.placeRow("next", at)...)
-			}
-		}
-		g.end()
-		if n := len(v.Places) - pairsMax; !p.wide && n > 0 {
-			p.linef("and %s: -o wide lists all", phrase.Count(n, "more pair"))
-		}
-	}
-	if len(v.Places) < v.Copies {
-		if len(v.Places) > 0 {
-			p.linef("")
-		}
-		word := "NO PLACE"
-		if v.Copies > 1 {
-			word = fmt.Sprintf("ROOM FOR %d OF %d", len(v.Places), v.Copies)
-		}
-		p.parf(4, "%s: %s", p.paint(styleBad, word), v.Reason)
-		p.parf(8, "    remedy: %s", v.Remedy)
-	}
-	if p.wide || len(v.Places) == 0 {
-		p.linef("")
-		p.candidates(v.Hosts, "")
-	}
-}
-
-// placedGroup prints the places for new members of a group.
-func (p *page) placedGroup(v *planner.Placement) {
-	g := v.Group
-	p.linef("PLACE %s for group %s: %d of %d must survive the loss of any one %s", phrase.CountOf(v.Copies, "member", "members")+" of "+demandText(v.Demand), g.Name, g.Keep, g.Members,
-		strings.Join(append([]string{v.Level.String()}, v.Keys...), " or "))
-	p.linef("")
-	if len(g.Places) > 0 {
-		t := p.grid("HOST", "RA LEFT")
-		for _, at := range g.Places {
-			t.row(hostIn(at.Host, at.FaultDomain), fmt.Sprintf("%.1f", at.RA))
-		}
-		t.end()
-	} else {
-		p.parf(4, "%s: %s", p.paint(styleBad, "NO PLACE"), v.Reason)
-		p.parf(8, "    remedy: %s", v.Remedy)
-	}
-	if p.wide || len(g.Places) == 0 {
-		p.linef("")
-		p.candidates(v.Hosts, "")
-	}
-}
-
-func (p *page) placeRow(word string, at planner.PlacedPair) []string {
-	return []string{word, hostIn(at.Primary, at.PrimaryDomain), hostIn(at.Secondary, at.SecondaryDomain),
-		fmt.Sprintf("%.1f and %.1f", at.PrimaryRA, at.SecondaryRA)}
-}
-
-func copiesOf(n int, size string) string {
-	if n == 1 {
-		return size
-	}
-	return fmt.Sprintf("%d pairs of %s", n, size)
 }

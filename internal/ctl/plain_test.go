@@ -42,11 +42,6 @@ func TestNamesStayText(t *testing.T) {
 	if is := ftctl(t.Context(), f, "status"); text.Visible(is.stderr) != is.stderr || !strings.Contains(is.stderr, "web") {
 		t.Errorf("an error: %q", is.stderr)
 	}
-	for _, own := range []string{"\x1b[3A\x1b[Jmove 1", "\x1b[1;31mlost\x1b[0m", "plain → text"} {
-		if got := plain(own); got != own {
-			t.Errorf("%q became %q", own, got)
-		}
-	}
 }
 
 // turning is a cluster with a host that has not taken the new gossip key.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -118,7 +119,7 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 		if request.To == "" { // an older leader cannot answer
 			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{Guest: request.Guest, Kind: is.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy})
 		}
-		return a.print(is, func(p *page) { p.wouldProtect(request, is, all.Guests) })
+		return a.Print(is, func(p *ui.Page) { p.WouldProtect(request, is, all.Guests) })
 	case is.Restart:
 		err = a.ask(ctx, notChanged, "Restart %s on %s, and make it a COLO pair?", is.Pair, is.Host)
 	case is.Kind.Has(ft.DiskReplica):
@@ -139,10 +140,10 @@ func (a *app) migrateFirst(ctx context.Context, r *workflow.Runner, request wire
 		return err
 	}
 	if a.dry {
-		return a.print(plan, func(p *page) {
+		return a.Print(plan, func(p *ui.Page) {
 			hosts, pause := r.Surroundings(ctx)
-			p.proposal(plan, hosts, pause)
-			p.linef("then it is protected; " + dryRunEnds)
+			p.Proposal(plan, hosts, pause)
+			p.Linef("then it is protected; " + ui.DryRun)
 		})
 	}
 	if err := r.Preview(ctx, plan); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
@@ -14,30 +15,30 @@ import (
 // protectAll protects the guests of a host or fault domain; of the cluster if target is empty.
 func (a *app) protectAll(ctx context.Context, cl Cluster, target string, request wire.ProtectRequest) error {
 	w := &workflow.ProtectAll{Runner: a.runner(cl), Request: request}
-	w.Counting = func(of int) func(bool) { return a.counting("the hosts are asked about their guests", of) }
+	w.Counting = func(of int) func(bool) { return a.Counting("the hosts are asked about their guests", of) }
 	if err := w.Survey(ctx, target); err != nil {
 		return err
 	}
 	todo := len(w.Guests(wire.ProspectCan))
 	s, _ := cl.Snapshot(ctx) // without it, the estimate assumes no limit
 	total, serial := w.Volume()
-	takes := estimate(total, serial, a.lastRun(ctx), s.Policy.COLOBandwidthMiB, "colo.bandwidth")
-	survey := func(p *page) {
-		if p.protectable(w.All.Guests); takes != "" {
-			p.linef("\n%s", takes)
+	takes := ui.Estimate(total, serial, a.lastRun(ctx), s.Policy.COLOBandwidthMiB, "colo.bandwidth")
+	survey := func(p *ui.Page) {
+		if p.Protectable(w.All.Guests); takes != "" {
+			p.Linef("\n%s", takes)
 		} else if a.dry && todo > 0 {
-			p.linef("")
+			p.Linef("")
 		}
 		if a.dry && todo > 0 {
-			p.linef(dryRunEnds)
+			p.Linef(ui.DryRun)
 		}
 	}
 	if a.dry {
-		return a.print(w.All, survey)
+		return a.Print(w.All, survey)
 	}
 	a.Show(survey)
 	switch {
-	case todo+len(w.Guests(wire.ProspectCannot)) == 0 && a.Format.text():
+	case todo+len(w.Guests(wire.ProspectCannot)) == 0 && a.Format.ForPeople():
 		return nil
 	case todo == 0:
 		return a.protected(ctx, w, nil)
@@ -57,7 +58,7 @@ func (a *app) runBatches(ctx context.Context, w *workflow.ProtectAll) error {
 	said := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(said)
-		if !terminal(a.people()) { // on a terminal this is shown below the bars
+		if !ui.Terminal(a.People()) { // on a terminal this is shown below the bars
 			a.Warn("interrupted: ending after the running syncs")
 		}
 	})

@@ -156,3 +156,20 @@ func TestDryRunSaysWhere(t *testing.T) {
 		}
 	}
 }
+
+// Guests that lack room are listed together, although another host comes nearest for each.
+func TestGuestsWithoutRoomShareALine(t *testing.T) {
+	lacking := func(name, nearest string) wire.Protectable {
+		return wire.Protectable{Guest: name, Host: "h1", State: wire.ProspectCannot, Why: "all are full; try " + nearest, Common: "all are full"}
+	}
+	inTime(t, func(t *testing.T) {
+		c := newMany()
+		c.all = func(wire.ProtectAllRequest) wire.ProtectAll {
+			return wire.ProtectAll{Guests: []wire.Protectable{lacking("a", "h2"), lacking("b", "h3")}}
+		}
+		got := ftctl(t.Context(), c, "protect", "--all", "--dry-run")
+		if n := strings.Count(got.stdout, "all are full"); n != 1 {
+			t.Errorf("the reason is given %d times, want once: %+v", n, got)
+		}
+	})
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
@@ -115,13 +116,13 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 	if primariesLeave {
 		d.plan.Staying = nil
 	}
-	err = a.print(d.plan, func(p *page) {
-		if p.proposal(d.plan, d.hosts, d.pause); len(d.plan.Moves) > 0 {
-			if text := a.copying(ctx, d.plan); text != "" {
-				p.linef("%s", text)
+	err = a.Print(d.plan, func(p *ui.Page) {
+		if p.Proposal(d.plan, d.hosts, d.pause); len(d.plan.Moves) > 0 {
+			if text := a.estimate(ctx, d.plan); text != "" {
+				p.Linef("%s", text)
 			}
-			p.refusals(&d.plan)
-			p.linef("dry run: nothing was moved")
+			p.Refusals(&d.plan)
+			p.Linef("dry run: nothing was moved")
 		}
 	})
 	switch {
@@ -155,7 +156,7 @@ func (a *app) draft(ctx context.Context, request wire.PlanRequest, preflight boo
 	if d.plan, err = r.Propose(ctx, request); err != nil {
 		return d, err
 	}
-	if a.Format.text() {
+	if a.Format.ForPeople() {
 		if d.hosts, d.pause = r.Surroundings(ctx); len(d.plan.Moves) == 0 {
 			d.pause = nil
 		}

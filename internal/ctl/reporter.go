@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/workflow"
@@ -23,21 +24,21 @@ type reporter struct {
 func (r reporter) Progress() workflow.Progress { return r.progress() }
 
 func (r reporter) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause) {
-	r.Show(func(p *page) { p.proposal(plan, hosts, pause) })
+	r.Show(func(p *ui.Page) { p.Proposal(plan, hosts, pause) })
 }
 
 func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 	if len(plan.Moves) == 0 {
 		return r.Err()
 	}
-	if text := r.copying(ctx, plan); text != "" {
+	if text := r.estimate(ctx, plan); text != "" {
 		r.Say("%s", text)
 	}
-	return r.confirm(ctx, fmt.Sprintf("Carry out %s?", phrase.Count(len(plan.Moves), "move")), "nothing was moved", "--yes carries the plan out without asking")
+	return r.Confirm(ctx, fmt.Sprintf("Carry out %s?", phrase.Count(len(plan.Moves), "move")), "nothing was moved", "--yes carries the plan out without asking")
 }
 
 func (r reporter) Detached(ctx context.Context, plan string) error {
-	if r.Format.text() {
+	if r.Format.ForPeople() {
 		return r.Result(nil, fmt.Sprintf("plan %s is being carried out; \"ftctl plan show --follow\" watches it", plan))
 	}
 	cl, err := r.cluster()
@@ -53,14 +54,14 @@ func (r reporter) Detached(ctx context.Context, plan string) error {
 
 func (r reporter) ShowDrains(ctx context.Context, s ft.Status) {
 	s.CountHalves()
-	r.Show(func(p *page) {
+	r.Show(func(p *ui.Page) {
 		r.explainDrains(ctx, p, &s)
-		p.controls(&ft.Controls{Drains: s.Controls.Drains}, &s)
+		p.Controls(&ft.Controls{Drains: s.Controls.Drains}, &s)
 	})
 }
 
 // explainDrains tells a page why secondaries are still on the drained hosts of a status.
-func (a *app) explainDrains(ctx context.Context, p *page, s *ft.Status) {
+func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *ft.Status) {
 	p.SetDrains(s, workflow.WhyStaying(ctx, a.optional(), s, a.now))
 }
 
@@ -70,10 +71,29 @@ const (
 	notChanged = "nothing was changed"
 )
 
-// dryRunEnds is the last line of a dry run.
-const dryRunEnds = "dry run: nothing was changed"
-
 // ask asks the question of a command that has --yes.
 func (a *app) ask(ctx context.Context, nothing, format string, args ...any) error {
-	return a.confirm(ctx, fmt.Sprintf(format, args...), nothing, "--yes does it without asking")
+	return a.Confirm(ctx, fmt.Sprintf(format, args...), nothing, "--yes does it without asking")
+}
+
+// estimate says how much a plan copies and how long that takes; empty if it is not known.
+func (a *app) estimate(ctx context.Context, plan ft.Plan) string {
+	if len(plan.Moves) == 0 {
+		return ""
+	}
+	s, err := a.now(ctx)
+	if err != nil {
+		return ""
+	}
+	return ui.PlanEstimate(plan, s.Movable(), a.lastRun(ctx), s.Policy.BandwidthMiB)
+}
+
+// lastRun returns the run by which speeds are estimated; the zero Run if there is none.
+func (a *app) lastRun(ctx context.Context) ft.Run {
+	if c := a.optional(); c != nil {
+		if v, err := c.Run(ctx, workflow.CurrentRun); err == nil {
+			return v.Run
+		}
+	}
+	return ft.Run{}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -69,7 +70,7 @@ func shot(t *testing.T, to *strings.Builder, c Cluster, columns int, command str
 	}
 	lines := strings.SplitAfter(strings.TrimSuffix(stdout.String(), "\n"), "\n")
 	for _, line := range lines {
-		if n := width(strings.TrimSuffix(line, "\n")); n > columns {
+		if n := utf8.RuneCountInString(strings.TrimSuffix(line, "\n")); n > columns {
 			t.Errorf("%s: %d columns: %s", command, n, line)
 		}
 	}

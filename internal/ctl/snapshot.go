@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/atomicfile"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/phrase"
 )
 
@@ -35,7 +36,7 @@ same state always gives the same bytes.`,
 		Args: maybeArg,
 	}
 	return a.runs(c, func(ctx context.Context, args []string) error {
-		if a.Format == formatWide || a.Format == formatYAML {
+		if a.Format == ui.FormatWide || a.Format == ui.FormatYAML {
 			return usage(c, "-o %v: a snapshot is JSON", a.Format)
 		}
 		cl, err := a.cluster()
@@ -48,7 +49,7 @@ same state always gives the same bytes.`,
 		}
 		out := s.Canonical()
 		if len(args) == 0 || args[0] == "-" {
-			return a.write(out)
+			return a.Write(out)
 		}
 		if err := replaceFile(args[0], out); err != nil {
 			return fmt.Errorf("save snapshot: %w", err)

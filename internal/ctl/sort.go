@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
 )
@@ -41,7 +42,7 @@ var hostKeys = keys[ft.HostStatus]{
 
 var pairKeys = keys[ft.PairLine]{
 	{"name", byNatural(func(l *ft.PairLine) string { return l.Name })},
-	{"status", by(func(l *ft.PairLine) int { return urgency(*l) })},
+	{"status", by(func(l *ft.PairLine) int { return ui.Urgency(*l) })},
 	{"primary", byNatural(func(l *ft.PairLine) ft.HostID { return hostOf(l.Primary) })},
 	{"secondary", byNatural(func(l *ft.PairLine) ft.HostID { return hostOf(l.Secondary) })},
 }

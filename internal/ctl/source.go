@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"strings"
 	"time"
 
+	"ftagent/internal/ctl/setup"
 	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
@@ -18,7 +20,7 @@ import (
 // Cluster is the part of an agent's API that the commands need. Errors that a host returns are *ft.Fault.
 type Cluster interface {
 	workflow.Cluster
-	keyAPI
+	setup.Cluster
 
 	// Plan returns a plan that may be applied, or the one that runs or ran last.
 	Plan(ctx context.Context, id string) (ft.Plan, error)
@@ -115,4 +117,32 @@ func (a *app) readSnapshot() (ft.Snapshot, error) {
 	}
 	a.read = &s
 	return s, nil
+}
+
+// pairNamed returns the pair that an argument means: the one of that name, or else the one whose guest has that name in
+// libvirt. Any other name is returned as it is, and the command says what it makes of that.
+func pairNamed(s ft.Status, name string) (string, error) {
+	is := func(h *ft.HalfStatus) bool { return h != nil && h.Domain == name }
+	var pairs []string
+	for _, p := range s.Pairs {
+		if p.Name == name {
+			return name, nil
+		}
+		if is(p.Primary) || is(p.Secondary) {
+			pairs = append(pairs, p.Name)
+		}
+	}
+	switch len(pairs) {
+	case 0:
+		return name, nil
+	case 1:
+		return pairs[0], nil
+	}
+	return "", exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, strings.Join(pairs, ", ")), "give the name of the pair")
+}
+
+// askPairNamed is pairNamed for a command that does not depend on the status. Without one, the name is taken for a pair's.
+func askPairNamed(ctx context.Context, cl Cluster, name string) (string, error) {
+	s, _ := cl.Status(ctx) // the command's own request reports what is wrong
+	return pairNamed(s, name)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
@@ -70,9 +71,9 @@ func (a *app) unprotect(ctx context.Context, r *workflow.Runner, s ft.Status, na
 		return err
 	}
 	r.NoteRemoval(*pair, ft.Move{})
-	return a.print(plan, func(p *page) {
-		p.planText(plan, s.Hosts)
-		p.linef("\n" + dryRunEnds)
+	return a.Print(plan, func(p *ui.Page) {
+		p.PlanText(plan, s.Hosts)
+		p.Linef("\n" + ui.DryRun)
 	})
 }
 
@@ -84,13 +85,13 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 	if len(todo) == 0 {
 		return a.Result(pairsAnswer{s.Version, s.Level, todo}, "nothing to do: no guest is protected")
 	}
-	a.Show(func(p *page) { p.pairs(todo) })
+	a.Show(func(p *ui.Page) { p.Pairs(todo) })
 	r.NoteRestarts(todo...)
 	for _, l := range todo {
 		r.NoteRemoval(l, ft.Move{})
 	}
 	if a.dry {
-		return a.Result(pairsAnswer{s.Version, s.Level, todo}, dryRunEnds)
+		return a.Result(pairsAnswer{s.Version, s.Level, todo}, ui.DryRun)
 	}
 	if err := workflow.HeldBy(workflow.PauseOf(s)); err != nil {
 		return err
@@ -122,7 +123,7 @@ func protectedOn(s ft.Status, target string) ([]ft.PairLine, error) {
 		}
 	}
 	out := []ft.PairLine{}
-	for _, l := range byPair(s.Pairs) {
+	for _, l := range ui.ByPair(s.Pairs) {
 		on := func(h ft.HostStatus) bool { return l.Primary != nil && l.Primary.Host == h.Name }
 		if l.Mechanism.OneGuest() && (target == "" || slices.ContainsFunc(hosts, on)) {
 			out = append(out, l)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/wire"
 )
 
@@ -35,13 +36,13 @@ when you report a problem.`,
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return a.print(v, func(p *page) {
-			p.linef("ftctl   %s", v.Ftctl)
+		return a.Print(v, func(p *ui.Page) {
+			p.Linef("ftctl   %s", v.Ftctl)
 			switch i := v.Agent; {
 			case i == nil:
-				p.linef("agent   not reachable: %s", v.Error)
+				p.Linef("agent   not reachable: %s", v.Error)
 			default:
-				p.linef("agent   %s on %s, %s (driver %s)", i.Version, i.Host, dash(i.Hypervisor), dash(i.Driver))
+				p.Linef("agent   %s on %s, %s (driver %s)", i.Version, i.Host, ui.Dash(i.Hypervisor), ui.Dash(i.Driver))
 			}
 		})
 	})

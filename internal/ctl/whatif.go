@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/config"
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -75,7 +75,7 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		err = a.print(v, func(p *page) { p.whatIf(&v) })
+		err = a.Print(v, func(p *ui.Page) { p.WhatIf(&v) })
 		room := len(v.Homeless) == 0
 		for _, g := range v.Added {
 			room = room && g.Fit == g.Count
@@ -147,42 +147,4 @@ func parseLabels(text string) (l ft.Labels, err error) {
 		}
 	}
 	return l, nil
-}
-
-func (p *page) whatIf(v *planner.WhatIf) {
-	then := phrase.Count(v.Hosts, "host")
-	if v.Moves > 0 {
-		then += fmt.Sprintf(", after a rebalance with %s", phrase.Count(v.Moves, "move"))
-	}
-	p.linef("THEN %s", then)
-	if n := len(v.Homeless); n > 0 {
-		p.parf(4, "%s", p.paint(styleLoud, fmt.Sprintf("NO ROOM for %s: %s", phrase.Count(n, "guest"), phrase.SomeOf(v.Homeless))))
-	}
-	for i := range v.Added {
-		g := &v.Added[i]
-		p.room(fmt.Sprintf("ADDED %d of %s", g.Fit, phrase.Count(g.Count, "protected guest")), g, g.Fit < g.Count)
-	}
-	if v.More.Count > 0 {
-		p.room("ROOM FOR "+phrase.Count(v.More.Fit, "more protected guest"), &v.More, false)
-	}
-	p.nPlusOne(v.By, v.NPlusOne, "may fail", v.Why)
-	if b := v.Buy; b != nil {
-		at := "at " + labels(b.Labels)
-		if b.Apart {
-			at += ", each in new fault domains of its own"
-		}
-		p.parf(4, "ENOUGH FOR N+1: %s of %s %s", phrase.Count(b.Count, "more host"), demandText(b.Capacity), at)
-	}
-}
-
-// room prints for how many guests of a size there is room.
-func (p *page) room(title string, g *planner.AddedGuests, short bool) {
-	text := title + " of " + demandText(g.Demand)
-	if short {
-		text = p.paint(styleLoud, text)
-	}
-	if g.Reason != "" {
-		text += ": then " + g.Reason
-	}
-	p.parf(4, "%s", text)
 }

@@ -18,7 +18,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 // base. Those under internal are named without it. For a new package or import, add it here.
 var layers = map[string]string{
 	"cmd/ftagent":         "agent build config virt",
-	"cmd/ftctl":           "build ctl",
+	"cmd/ftctl":           "build ctl ctl/setup",
 	"agent":               "api atomicfile audit checkup config consensus control gossip hostinfo leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror sockdiag virt watchdog wire",
 	"api":                 "connlimit ledger snapshot wire",
 	"api/apitest":         "",
@@ -31,7 +31,9 @@ var layers = map[string]string{
 	"connlimit":           "",
 	"consensus":           "atomicfile ledger",
 	"control":             "api config consensus fdmatrix fence gossip leader lease ledger membership metrics notify planner wire",
-	"ctl":                 "api atomicfile config doctor exit fdmatrix ledger phrase pki planner snapshot wire workflow",
+	"ctl":                 "api atomicfile config ctl/setup ctl/ui doctor exit fdmatrix ledger phrase pki planner snapshot wire workflow",
+	"ctl/setup":           "atomicfile config ctl/ui exit phrase pki wire",
+	"ctl/ui":              "doctor exit phrase planner wire workflow",
 	"doctor":              "wire",
 	"enum":                "",
 	"exit":                "",

@@ -187,7 +187,7 @@ func TestEveryKeyIsNamed(t *testing.T) {
 
 // Every type with which ftctl itself answers is listed in outputs.
 func TestEveryAnswerIsAnOutput(t *testing.T) {
-	l, err := read(filepath.Join("..", ".."), "ctl")
+	l, err := read(filepath.Join("..", ".."), "ctl", "ctl/ui")
 	if err != nil {
 		t.Fatal(err)
 	}

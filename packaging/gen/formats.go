@@ -32,10 +32,10 @@ var outputs = []output{
 	{"Group", "`ftctl group show NAME`", "ft.GroupLine"},
 	{"Matrix", "`ftctl matrix`", "ctl.matrixAnswer"},
 	{"Plans", "`ftctl plan list`; one that is over alone: `ftctl plan show ID`", "ctl.plansAnswer"},
-	{"Migrations", "`ftctl migrations`", "ctl.migrationsAnswer"},
+	{"Migrations", "`ftctl migrations`", "ui.MigrationsAnswer"},
 	{"Event", "`ftctl events`, one a line", "ft.Event"},
 	{"Audit", "`ftctl audit`, one a line; `audit.jsonl` of an agent", "wire.AuditRecord"},
-	{"History", "`ftctl history`", "ctl.historyAnswer"},
+	{"History", "`ftctl history`", "ui.HistoryAnswer"},
 	{"Bundle", "`ftctl bundle`", "ctl.bundleAnswer"},
 	{"Explanation", "`ftctl explain PAIR`", "planner.Explanation"},
 	{"Drill", "`ftctl drill LEVEL=NAME`", "planner.DrillResult"},
@@ -48,7 +48,7 @@ var outputs = []output{
 	{"Notified", "`ftctl notify test`", "wire.NotifyResult"},
 	{"Message", "the standard input of a program of `[[notify]]`, and the body of a webhook", "notify.Message"},
 	{"Preflight", "`ftctl preflight PAIR HOST`", "ft.Preflight"},
-	{"Doctor", "`ftctl doctor`", "ctl.doctorAnswer"},
+	{"Doctor", "`ftctl doctor`", "ui.DoctorAnswer"},
 	{"Leader", "`ftctl leader`", "wire.LeaderInfo"},
 	{"Voters", "`ftctl voters`", "wire.Voters"},
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
@@ -130,7 +130,7 @@ func read(root string, packages ...string) (*library, error) {
 				return nil, err
 			}
 			for _, d := range f.Decls {
-				l.take(name, d)
+				l.take(filepath.Base(name), d)
 			}
 		}
 	}
@@ -310,7 +310,7 @@ func formName(name string) string {
 
 // forms reads the types of all outputs and of what they contain, in the order in which the document describes them.
 func forms(root string) (*library, error) {
-	l, err := read(root, "ft", "wire", "planner", "doctor", "ctl", "workflow", "notify")
+	l, err := read(root, "ft", "wire", "planner", "doctor", "ctl", "ctl/ui", "workflow", "notify")
 	if err != nil {
 		return nil, err
 	}

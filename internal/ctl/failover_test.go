@@ -1,0 +1,63 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// A failover says beforehand what it changes or loses: in its refusal, its dry run, and when it is carried out.
+func TestAFailoverSaysWhatItChanges(t *testing.T) {
+	const starts, lacks = "the guest was shut off on host-a, and a failover starts it", "it lacks at least all writes since 14:00:00 (2 Jan)"
+	off := wire.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Insist: starts, Changes: starts, Protection: &ft.PairProtection{}}
+	old := wire.FailoverView{Pair: "web", Mode: "confirm", Unsafe: "none is current", Protection: &ft.PairProtection{}, Outdated: &ft.OutdatedReplica{Host: "host-c", Loses: lacks}}
+	const cannot = "host-b could not start the guest: its image is gone"
+	unready := wire.FailoverView{Pair: "web", Mode: "confirm", To: "host-b", Protection: &ft.PairProtection{Unready: cannot}}
+	for _, tt := range []struct {
+		args   string
+		is     wire.FailoverView
+		code   int
+		says   string
+		begins bool
+	}{
+		{args: "web --dry-run", is: off, code: exit.Refused, says: starts},
+		{args: "web --dry-run --force", is: off, says: "web would be failed over to host-b\nweb: " + starts},
+		{args: "web --force --yes", is: off, says: starts, begins: true},
+		{args: "web --dry-run --force", is: old, code: exit.Refused, says: "ftctl failover web --outdated starts it; " + lacks},
+		{args: "web --dry-run --outdated", is: old, says: "web would be failed over to host-c\nweb: " + lacks},
+		{args: "web --outdated", is: old, says: lacks, begins: true},
+		{args: "web --dry-run", is: unready, says: "web: the failover may fail: " + cannot},
+		{args: "--all --outdated", is: old, code: exit.Usage, says: "takes one pair"},
+	} {
+		inTime(t, func(t *testing.T) {
+			c := &fake{standing: []wire.FailoverView{tt.is, standing(ft.FailoverDone, "")}}
+			got := ftctl(t.Context(), c, strings.Fields("failover "+tt.args)...)
+			if got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) || (len(c.failovers) > 0) != tt.begins {
+				t.Errorf("%s: %d, %q, %q, began %v; want %d and %q", tt.args, got.code, got.stdout, got.stderr, c.failovers, tt.code, tt.says)
+			}
+		})
+	}
+}
+
+// A pair whose halves are apart, but whose replica could not take over, is not just compliant, and is not switched.
+func TestAnUnreadyReplicaIsShown(t *testing.T) {
+	const why = "no client would reach the guest on host-b: no link on br0"
+	web := ft.PairLine{
+		Name: "web", Mechanism: ft.MechanismMirror, Status: ft.PairCompliant, Primary: &ft.HalfStatus{}, Secondary: &ft.HalfStatus{},
+		Protection: &ft.PairProtection{State: ft.ProtectionDegraded, Reason: why, Unready: why},
+	}
+	s := ft.Status{Pairs: []ft.PairLine{web}}
+	if err := workflow.MaySwitch(web); err == nil || !strings.Contains(err.Error(), why) {
+		t.Errorf("switch: %v", err)
+	}
+	for range 50 { // so that the status lists only the pairs that need attention
+		s.Pairs = append(s.Pairs, ft.PairLine{Name: "db", Status: ft.PairCompliant})
+	}
+	if got := ftctl(t.Context(), &fake{status: s}, "status").stdout; !strings.Contains(got, "NOT PROTECTED NOW 1") || !strings.Contains(got, "degraded: no client") {
+		t.Errorf("the status of a large cluster:\n%s", got)
+	}
+}

@@ -1,0 +1,139 @@
+package ctl
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/planner"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
+)
+
+// planFlags are the flags that control planning.
+type planFlags struct {
+	approach    string
+	repairRules bool
+	drain       []string
+	level       share
+	even        share
+}
+
+var approaches = []string{"auto", "swap", "move", "optimal"}
+
+func (p *planFlags) add(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&p.approach, "approach", "", "`HOW` to plan: auto, swap, move or optimal (default: from the policy)")
+	f.StringArrayVar(&p.drain, "drain", nil, "also move all secondaries away from `HOST`, or from a fault domain such as rack=fd2; may be repeated")
+	f.BoolVar(&p.repairRules, "repair-rules", false, "also move secondaries that break a placement rule")
+	f.Var(&p.level, "level-load", "also move secondaries to even out the load, if a move removes this `SHARE` of the imbalance")
+	f.Lookup("level-load").NoOptDefVal = share(planner.DefaultLevelGain).String()
+	f.Var(&p.even, "even", "even out the hosts' use of memory to within this `SHARE`, with as few moves as possible")
+	f.Lookup("even").NoOptDefVal = share(planner.DefaultEven).String()
+	complete(c, "approach", approaches)
+}
+
+// request returns the request for the flags.
+func (p *planFlags) request(c *cobra.Command) (wire.PlanRequest, error) {
+	r := wire.PlanRequest{RepairRules: p.repairRules, Drain: p.drain, LevelLoad: float64(p.level), Even: float64(p.even)}
+	if p.even > 0 && p.level > 0 {
+		return r, usage(c, "--even and --level-load: give one of them")
+	}
+	if c.Flags().Changed("approach") {
+		r.Approach = new(ft.Approach)
+		if err := r.Approach.UnmarshalText([]byte(p.approach)); err != nil {
+			return r, usage(c, "--approach: %v", err)
+		}
+	}
+	for _, d := range p.drain {
+		if d == "" {
+			return r, usage(c, "--drain: the name is empty")
+		}
+	}
+	return r, nil
+}
+
+// share is a fraction from 0 to 1, given as "5%" or "0.05".
+type share float64
+
+func (s share) String() string {
+	return strconv.FormatFloat(float64(s)*100, 'g', 6, 64) + "%"
+}
+
+// Type returns the placeholder for the flag's value in the help.
+func (s *share) Type() string { return "SHARE" }
+
+// Set parses the flag's value.
+func (s *share) Set(text string) error {
+	number, percent := strings.CutSuffix(text, "%")
+	v, err := strconv.ParseFloat(number, 64)
+	if percent {
+		v /= 100
+	}
+	if err != nil || !(v > 0 && v <= 1) {
+		return fmt.Errorf("want more than 0%% and at most 100%%, such as 5%%")
+	}
+	*s = share(v)
+	return nil
+}
+
+// separateByFlag adds --separate-by to a command.
+func separateByFlag(c *cobra.Command, by *ft.SeparateBy, usage string) {
+	c.Flags().Var((*separateBy)(by), "separate-by", usage)
+	complete(c, "separate-by", levelNames())
+}
+
+// separateBy is the value of --separate-by.
+type separateBy ft.SeparateBy
+
+func (v *separateBy) String() string { return ft.SeparateBy(*v).String() }
+
+func (v *separateBy) Type() string { return "LABELS" }
+
+func (v *separateBy) Set(s string) error {
+	by, err := ft.ParseSeparateBy(s)
+	*v = separateBy(by)
+	return err
+}
+
+// oneSeparation refuses a level that --separate-by would replace.
+func oneSeparation(c *cobra.Command, by ft.SeparateBy) error {
+	if len(by) > 0 && c.Flags().Changed("separation") {
+		return usage(c, "--separation and --separate-by: give one of them")
+	}
+	return nil
+}
+
+// span makes a flag for a duration accept days: 2d, 1d12h.
+type span struct{ pflag.Value }
+
+func (s span) Set(typed string) error {
+	d, err := text.ParseDuration(strings.TrimSpace(typed))
+	if err != nil {
+		return fmt.Errorf("%q is not a valid duration: write such as 30m, 2h or 1d", typed)
+	}
+	return s.Value.Set(d.String())
+}
+
+// acceptDays does this for all flags of a command and of those below it.
+func acceptDays(c *cobra.Command) {
+	accept := func(f *pflag.Flag) {
+		if _, done := f.Value.(span); done || f.Value.Type() != "duration" {
+			return
+		}
+		f.Value = span{f.Value}
+		if f.DefValue == time.Duration(0).String() {
+			f.DefValue = "" // the help shows no default
+		}
+	}
+	c.PersistentFlags().VisitAll(accept)
+	c.Flags().VisitAll(accept)
+	for _, sub := range c.Commands() {
+		acceptDays(sub)
+	}
+}

@@ -1,0 +1,325 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/exit"
+	"ftagent/internal/fdmatrix"
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
+
+// fleet is a cluster of three hosts without guests, with a real ledger.
+type fleet struct {
+	fake
+	lock   sync.Mutex
+	ledger ledger.Ledger
+	before func(f *fleet, o wire.Operation) // is called before each change
+	away   time.Time                        // until when no leader answers
+	deaf   time.Time                        // until when the leader has not heard all hosts
+	dead   map[ft.HostID]bool
+	voters []ft.HostID
+	leads  ft.HostID // empty: host-1
+	copies ft.Protection
+}
+
+func (f *fleet) Status(context.Context) (ft.Status, error) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	if time.Now().Before(f.away) {
+		return ft.Status{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
+	}
+	s := fdmatrix.Status(f.snapshot)
+	s.Settled, s.Leader = true, new(cmp.Or(f.leads, "host-1"))
+	controls := f.ledger.Controls
+	s.Controls = &controls
+	for i := range s.Pairs {
+		s.Pairs[i].Protection = &ft.PairProtection{State: f.copies}
+	}
+	if len(f.voters) > 0 {
+		s.Failover = &ft.FailoverTerms{Voters: f.voters}
+	}
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		h.Others, h.Draining = new(0), controls.Draining(h.Name, h.Labels)
+		if f.dead[h.Name] {
+			h.State = ft.StateDead
+		}
+	}
+	return s, nil
+}
+
+func (f *fleet) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	if time.Now().Before(f.deaf) {
+		return ft.Plan{}, &ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseUnsettled, Text: "no plan is made from a view that is not settled: no fresh report from host-1"}
+	}
+	return f.fake.Propose(ctx, r)
+}
+
+func (f *fleet) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	if time.Now().Before(f.away) {
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader"}
+	}
+	alive := o.Maintenance != nil && f.ledger.Controls.Maintenance != nil && o.Maintenance.Count == f.ledger.Controls.Maintenance.Count
+	if f.before != nil && !alive {
+		f.before(f, o)
+	}
+	if err := f.apply(o); err != nil {
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultRefused, Text: err.Error()}
+	}
+	return wire.Operated{Changed: true, Text: o.Do.String()}, nil
+}
+
+func (f *fleet) apply(o wire.Operation) error {
+	return f.ledger.Apply(1, ledger.Entry{Kind: o.Do, Term: 1, Leader: "host-1", Target: o.Target, Maintenance: o.Maintenance, Stamped: ft.Stamped{At: time.Now(), By: o.By}})
+}
+
+// changed changes the round as somebody on another machine would.
+func (f *fleet) changed(t *testing.T, change func(m *ft.Maintenance)) {
+	t.Helper()
+	next := *f.ledger.Controls.Maintenance
+	next.Count++
+	change(&next)
+	if err := f.apply(wire.Operation{Do: ledger.EntryMaintain, Maintenance: &next}); err != nil {
+		t.Error(err)
+	}
+}
+
+// inRound runs a test of a round in a bubble with its own time.
+func inRound(t *testing.T, f func(*testing.T)) {
+	t.Helper()
+	all := make(chan os.Signal, 1) // starts the runtime's goroutine for signals, which must not be part of the bubble
+	signal.Notify(all, syscall.SIGPIPE)
+	defer signal.Stop(all)
+	synctest.Test(t, f)
+}
+
+// logged writes a program for --each: it notes its host, and then does the rest. It returns the program and its notes.
+func logged(t *testing.T, rest string) (program string, ran func() string) {
+	t.Helper()
+	log, program := filepath.Join(t.TempDir(), "log"), filepath.Join(t.TempDir(), "program")
+	if err := os.WriteFile(program, []byte("#!/bin/sh -e\necho $1 >>"+log+"\n"+rest+"\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return program, func() string {
+		b, err := os.ReadFile(log)
+		if err != nil && !os.IsNotExist(err) {
+			t.Error(err)
+		}
+		return strings.Join(strings.Fields(string(b)), " ")
+	}
+}
+
+func pause(m *ft.Maintenance) { m.Before, m.Phase = m.Phase, ft.MaintenancePaused }
+
+func TestRound(t *testing.T) {
+	for _, tt := range []struct {
+		name    string
+		flags   string
+		program string // for each host, after it was noted; $1 is the host
+		// upset is called before each change; it returns whether it is done
+		upset func(t *testing.T, f *fleet, o wire.Operation) bool
+		ran   string // the hosts for which the program ran
+		phase ft.MaintenancePhase
+		code  int
+		says  string
+		opens bool // whether all hosts take guests again
+	}{
+		{name: "all goes well", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "host-3 is empty"},
+		{
+			name: "the program fails", program: "[ $1 != host-3 ]", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exit.Failed,
+			says: "the maintenance has stopped: ", opens: false,
+		},
+		{
+			name: "it is aborted while a host is emptied", ran: "host-2", phase: ft.MaintenanceAborted, opens: true,
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
+					return false
+				}
+				f.changed(t, func(m *ft.Maintenance) { m.Phase = ft.MaintenanceAborted })
+				return true
+			},
+		},
+		{
+			name: "it is paused while the program runs", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "paused while working",
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryMaintain || len(o.Maintenance.Worked) == 0 {
+					return false
+				}
+				f.changed(t, pause)
+				time.AfterFunc(10*time.Minute, func() {
+					f.lock.Lock()
+					defer f.lock.Unlock()
+					f.changed(t, func(m *ft.Maintenance) { m.Phase = m.Before })
+				})
+				return true
+			},
+		},
+		{
+			name: "another machine takes it over while a host is emptied", ran: "host-2", phase: ft.MaintenanceEmptying, code: exit.Failed, says: "taken over",
+			upset: func(t *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
+					return false
+				}
+				f.changed(t, func(m *ft.Maintenance) { m.On = "adm2, process 7" })
+				return true
+			},
+		},
+		{
+			name: "the leader dies while a host is worked on", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "tried again",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryMaintain || o.Maintenance.Phase != ft.MaintenanceWorking {
+					return false
+				}
+				f.away = time.Now().Add(time.Minute) // and this change is written, but nobody hears of it
+				return true
+			},
+		},
+		{
+			name: "a new leader has not heard the hosts while one is emptied", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true, says: "not settled",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do != ledger.EntryDrain || o.Target != "host-3" {
+					return false
+				}
+				f.deaf = time.Now().Add(2 * time.Minute)
+				return true
+			},
+		},
+		{
+			name: "a host does not come back", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-2 is dead",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+					f.dead = map[ft.HostID]bool{"host-2": true}
+				}
+				return false
+			},
+		},
+		{name: "a healthy host needs no patience", flags: "--wait 5s", ran: "host-2 host-3 host-1", phase: ft.MaintenanceDone, opens: true},
+		{
+			name: "another host leads meanwhile", ran: "host-2 host-1 host-3", phase: ft.MaintenanceDone, opens: true, says: "host-3 leads now: its batch comes last",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+					f.leads = "host-3"
+				}
+				return f.leads != ""
+			},
+		},
+		{
+			name: "a host of a later batch dies", flags: "--wait 5m", ran: "host-2", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-1 is dead",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryMaintain && o.Maintenance.Phase == ft.MaintenanceReturning {
+					f.dead = map[ft.HostID]bool{"host-1": true}
+				}
+				return false
+			},
+		},
+		{
+			name: "a host of an earlier batch dies", flags: "--wait 5m", ran: "host-2 host-3", phase: ft.MaintenanceStopped, code: exit.Failed, says: "not healthy after 5m0s: host-2 is dead",
+			upset: func(_ *testing.T, f *fleet, o wire.Operation) bool {
+				if o.Do == ledger.EntryDrain && o.Target == "host-3" {
+					f.dead = map[ft.HostID]bool{"host-2": true}
+				}
+				return false
+			},
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inRound(t, func(t *testing.T) {
+				program, ran := logged(t, tt.program)
+				f := &fleet{}
+				f.snapshot = numbered(3, 3, 0)
+				f.before = func(f *fleet, o wire.Operation) {
+					if tt.upset != nil && tt.upset(t, f, o) {
+						f.before = nil
+					}
+				}
+				got := ftctl(t.Context(), f, append([]string{"maintain", "--all", "--each", program, "--yes"}, strings.Fields(tt.flags)...)...)
+				if is := ran(); is != tt.ran {
+					t.Errorf("the program ran for %s, want %s", is, tt.ran)
+				}
+				is := f.ledger.Controls
+				if is.Maintenance.Phase != tt.phase || got.code != tt.code || !strings.Contains(got.stdout+got.stderr, tt.says) {
+					t.Errorf("%v, exit %d, want %v, %d, %q\n%s%s", is.Maintenance, got.code, tt.phase, tt.code, tt.says, got.stdout, got.stderr)
+				}
+				even := 0
+				for _, r := range f.asked {
+					if r.Even > 0 {
+						even++
+					}
+				}
+				if even != is.Maintenance.Done {
+					t.Errorf("the load was evened out %d times, want it after each of %d batches", even, is.Maintenance.Done)
+				}
+				if opens := len(is.Drains) == 0; opens != tt.opens {
+					t.Errorf("drains: %+v", is.Drains)
+				}
+			})
+		})
+	}
+}
+
+// In a rack with a single host, a secondary may have nowhere else to go. Its pair runs without it meanwhile.
+func TestRoundWithASecondaryThatStays(t *testing.T) {
+	inRound(t, func(t *testing.T) {
+		f := &fleet{}
+		f.snapshot = numbered(2, 2, 1)
+		p := &f.snapshot.Pairs[0]
+		p.Primary.Host, p.Secondary.Host = "host-1", "host-2"
+		f.plan = ft.Plan{Unresolved: []ft.Problem{{Pair: p.Name, Code: ft.ProblemNoFaultDomain, Reason: "no other rack"}}}
+		got := ftctl(t.Context(), f, "maintain", "host-2", "--each", "true", "--yes")
+		if is := f.ledger.Controls.Maintenance; got.code != 0 || is.Phase != ft.MaintenanceDone || !strings.Contains(got.stdout, "run without them meanwhile") {
+			t.Errorf("exit %d, %v\n%s%s", got.code, is, got.stdout, got.stderr)
+		}
+	})
+}
+
+// Guests that a drain does not move leave by live migration. Those that cannot are listed before the round begins, which
+// then needs permission.
+func TestRoundWithGuestsInNoPair(t *testing.T) {
+	for _, tt := range []struct {
+		name, flags string
+		stays       []ft.Problem
+		says        string
+		code        int
+		applied     bool
+	}{
+		{name: "all leave", says: "host-2 is empty", applied: true},
+		{
+			name: "one stays", stays: []ft.Problem{{Pair: "host-2/old", Reason: "its disks are there"}}, code: exit.Refused,
+			says: "CANNOT LEAVE: 1 guest\n    old on host-2: its disks are there\n",
+		},
+		{
+			name: "one may go down", flags: "--restart-guests", stays: []ft.Problem{{Pair: "host-2/old", Reason: "its disks are there"}}, applied: true,
+			says: "old on host-2 stays: its disks are there",
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			inRound(t, func(t *testing.T) {
+				f := &fleet{}
+				f.snapshot = numbered(2, 2, 0)
+				f.leave = ft.Plan{ID: "p-away", Moves: []ft.Move{{ID: 1, Pair: "host-2/web", Domain: "web", From: "host-2", To: "host-1", Unpaired: true}}, Unresolved: tt.stays}
+				f.view = wire.RunView{Run: ft.Run{Plan: f.leave, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: ft.MoveDone}}}}
+				f.follow = func(_ context.Context, each func(wire.RunView) error) error { return each(f.view) }
+				got := ftctl(t.Context(), f, append([]string{"maintain", "host-2", "--each", "true", "--yes"}, strings.Fields(tt.flags)...)...)
+				if applied := len(f.applied) > 0 && f.applied[0] == "p-away"; got.code != tt.code || applied != tt.applied || !strings.Contains(got.stdout, tt.says) {
+					t.Errorf("exit %d, applied %v, want %d, %v, %q\n%s%s", got.code, f.applied, tt.code, tt.applied, tt.says, got.stdout, got.stderr)
+				}
+			})
+		})
+	}
+}

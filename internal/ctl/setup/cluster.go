@@ -1,0 +1,310 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/config"
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/pki"
+)
+
+// The ports of a host that others connect to.
+const (
+	gossipPort = "7946"
+	JoinPort   = "7948"
+)
+
+// Host describes a host that enters a cluster.
+type Host struct {
+	Name    string
+	Address string // empty: it is detected
+	Labels  ft.Labels
+	Libvirt bool // libvirt and QEMU get the certificate, too
+	NoStart bool // the agent is not started
+}
+
+// Init creates a cluster with this machine as its first host. Without voters, the leader chooses them.
+func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
+	d := m.dir()
+	if err := d.free(); err != nil {
+		return err
+	}
+	auto := len(voters) == 0
+	if auto {
+		voters = []string{h.Name}
+	}
+	if !slices.Contains([]int{1, 3, 5}, len(voters)) {
+		return exit.New(exit.Usage, fmt.Sprintf("--voters: %d hosts: want 1, 3 or 5", len(voters)), "")
+	}
+	address, err := ownAddress(h.Address)
+	if err != nil {
+		return err
+	}
+	if err := m.libvirtFree(h); err != nil {
+		return err
+	}
+	ca, err := pki.CreateCA(d.ca(), h.Name)
+	if err != nil {
+		return err
+	}
+	id, err := selfIssued(ca, ft.HostID(h.Name), address)
+	if err != nil {
+		return err
+	}
+	edits := append(labelEdits(h.Labels),
+		config.Edit{Key: "host.name", Value: config.Text(h.Name)},
+		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
+		config.Edit{Key: "protect.kind", Value: config.Text("mirror")},
+		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address.String(), gossipPort))})
+	if auto {
+		edits = append(edits, config.Edit{Key: "cluster.auto_voters", Value: "true"})
+	}
+	if err := d.settle(id, edits...); err != nil {
+		return errors.Join(err, os.RemoveAll(d.ca())) // it was just created, and nobody uses it
+	}
+	m.say("%s is the first host of a new cluster, at %v. The authority is in %s: keep a copy safe.", h.Name, address, d.ca())
+	if err := m.enter(ctx, d, id, h, "", len(voters) > 1); err != nil {
+		return err
+	}
+	m.say("Let the next host in:  ftctl cluster invite")
+	return nil
+}
+
+// selfIssued makes the first host's credentials, and the cluster's gossip key.
+func selfIssued(ca *pki.CA, host ft.HostID, address net.IP) (credentials, error) {
+	key, request, err := pki.NewKey(host)
+	if err != nil {
+		return credentials{}, err
+	}
+	c, err := ca.Issue(host, request, []net.IP{address})
+	if err != nil {
+		return credentials{}, err
+	}
+	secret := make([]byte, 32)
+	_, _ = rand.Read(secret) // never fails
+	return credentials{ca: c.CA, cert: c.Cert, key: key, gossipKey: []byte(base64.StdEncoding.EncodeToString(secret) + "\n")}, nil
+}
+
+// Invite prints a token, and lets this many hosts join with it: those with these names, or any. listen is where it
+// waits for them, and address what they connect to; empty: that of gossip.
+func (m *Machine) Invite(ctx context.Context, lifetime time.Duration, hosts int, names []ft.HostID, listen, address string) error {
+	d := m.dir()
+	ca, err := issuer(d, "invite hosts")
+	if err != nil {
+		return err
+	}
+	c, gossipKey, pair, err := d.own()
+	if err != nil {
+		return err
+	}
+	if address == "" {
+		address, _, _ = net.SplitHostPort(c.Gossip.Advertise)
+	}
+	ip, err := ownAddress(address)
+	if err != nil {
+		return err
+	}
+	ln, err := net.Listen("tcp", listen)
+	if err != nil {
+		return fmt.Errorf("invite: %w", err)
+	}
+	_, port, _ := net.SplitHostPort(ln.Addr().String())
+	server := &pki.JoinServer{
+		CA: ca, Token: pki.NewToken(net.JoinHostPort(ip.String(), port), ca, lifetime),
+		Cert: pair, Names: names,
+		Admit: func(r pki.Request, from net.IP) (pki.Welcome, error) {
+			if r.Host == c.Host.Name {
+				return pki.Welcome{}, fmt.Errorf("%s is the name of this host: give the new one another, with --name", r.Host)
+			}
+			if err := m.takesThePlace(ctx, ca, r.Host); err != nil {
+				return pki.Welcome{}, err
+			}
+			m.say("%s joins from %v", r.Host, from)
+			voters := c.Cluster.Voters
+			if len(voters) == 0 {
+				voters = []ft.HostID{c.Host.Name}
+			}
+			return pki.Welcome{Cluster: m.clusterID(ctx), GossipKey: gossipKey, Join: []string{net.JoinHostPort(ip.String(), gossipPort)}, Voters: voters, Protect: c.Protect.Kind, Settings: c.Shared()}, nil
+		},
+	}
+	m.say("%s", server.Token)
+	m.warn("On the new host, as root:  ftctl join TOKEN   (until %s; waiting, Ctrl-C ends it)", server.Token.Expires.Format("15:04"))
+	n, err := server.Serve(ctx, ln, hosts)
+	if err != nil {
+		return err
+	}
+	if n < hosts {
+		return exit.New(exit.Failed, fmt.Sprintf("the token has expired: %s joined", phrase.Count(n, "host")), "ftctl cluster invite prints a new one")
+	}
+	return nil
+}
+
+// clusterID returns the cluster id from this host's agent; empty if the agent does not run, or knows none yet.
+func (m *Machine) clusterID(ctx context.Context) ft.ClusterID {
+	c, err := m.Connect()
+	if err != nil {
+		return ""
+	}
+	is, err := c.Version(ctx)
+	if err != nil {
+		return ""
+	}
+	return is.Cluster
+}
+
+// own returns the credentials of a host that is in a cluster.
+func (d clusterDir) own() (*config.Config, string, tls.Certificate, error) {
+	fail := func(err error) (*config.Config, string, tls.Certificate, error) {
+		return nil, "", tls.Certificate{}, err
+	}
+	c, err := d.read()
+	if err != nil {
+		return fail(err)
+	}
+	s := d.store(c)
+	ring, err := gossipKeys(c, s)
+	if err != nil {
+		return fail(err)
+	}
+	cert, key, err := s.Identity()
+	if err != nil {
+		return fail(err)
+	}
+	ca, err := s.Authorities()
+	if err != nil {
+		return fail(err)
+	}
+	pair, err := tls.X509KeyPair(slices.Concat(cert, ca), key)
+	return c, string(keyFile(ring)), pair, err
+}
+
+// ownAddress returns the given address, or else the first one that is not loopback.
+func ownAddress(given string) (net.IP, error) {
+	if given != "" {
+		if ip := net.ParseIP(given); ip != nil {
+			return ip, nil
+		}
+		return nil, exit.New(exit.Usage, fmt.Sprintf("%q is not an IP address", given), "")
+	}
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP, nil
+		}
+	}
+	return nil, exit.New(exit.Usage, "this host has no address", "give --address")
+}
+
+// enter does the rest for a host whose configuration is written: it writes libvirt's files, moves away the ledger from
+// when the host was alone, and starts the service.
+func (m *Machine) enter(ctx context.Context, d clusterDir, id credentials, h Host, cluster ft.ClusterID, newLedger bool) error {
+	if err := d.setCluster(cluster); err != nil {
+		return err
+	}
+	if h.Libvirt {
+		pki := d
+		pki.gid = qemuGroup()
+		for _, f := range libvirtFiles(id) {
+			if err := pki.write(filepath.Join("/", m.Root, f.path), f.b, f.secret); err != nil {
+				return err
+			}
+		}
+		m.say("libvirt and QEMU find this host's certificate below /etc/pki.")
+	}
+	if newLedger {
+		old, err := d.setAside(time.Now())
+		if err != nil {
+			return fmt.Errorf("set the old ledger aside: %w", err)
+		}
+		if old != "" {
+			m.say("The ledger of this host from before it joined is set aside: %s", old)
+		}
+	}
+	return m.startService(ctx, h.NoStart)
+}
+
+// startService starts the agent as a systemd service, or says how to do it.
+func (m *Machine) startService(ctx context.Context, no bool) error {
+	const command = "systemctl enable --now ftagent"
+	if no || m.Start == nil {
+		m.say("Now start the agent:  %s", command)
+		return nil
+	}
+	if err := m.Start(ctx); err != nil {
+		return fmt.Errorf("%s: %w: see journalctl -u ftagent", command, err)
+	}
+	m.say("ftagent runs, and starts with the host.")
+	return nil
+}
+
+// StartService starts the agent with systemd, and restarts it if it runs with another configuration.
+func StartService(ctx context.Context) error {
+	for _, args := range [][]string{{"enable", "ftagent.service"}, {"restart", "ftagent.service"}} {
+		if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
+		}
+	}
+	return nil
+}
+
+// Join makes this machine a host of the cluster that has issued a token.
+func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
+	if err := m.libvirtFree(h); err != nil {
+		return err
+	}
+	d := m.dir()
+	key, request, err := pki.NewKey(ft.HostID(h.Name))
+	if err != nil {
+		return err
+	}
+	w, err := pki.Join(ctx, t, pki.Request{Host: ft.HostID(h.Name), CSR: request, Gossip: net.JoinHostPort(h.Address, gossipPort), Version: m.Version})
+	if err != nil {
+		return err
+	}
+	address := h.Address
+	if address == "" {
+		address = w.Address // as the cluster sees it
+	}
+	edits := append(labelEdits(h.Labels),
+		config.Edit{Key: "host.name", Value: config.Text(h.Name)},
+		config.Edit{Key: "cluster.join", Value: config.List(w.Join)},
+		config.Edit{Key: "cluster.voters", Value: config.List(w.Voters)},
+		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address, gossipPort))})
+	if w.Protect != "" {
+		edits = append(edits, config.Edit{Key: "protect.kind", Value: config.Text(w.Protect)})
+	}
+	if shared := config.SharedEdits(w.Settings); len(shared) > 0 {
+		if _, err := d.edited(shared...); err != nil { // the other host may be newer
+			m.warn("the cluster's settings are not taken over: %v", err)
+		} else {
+			edits = append(edits, shared...)
+		}
+	}
+	id := credentials{ca: w.CA, cert: w.Cert, key: key, gossipKey: []byte(w.GossipKey)}
+	if err := d.settle(id, edits...); err != nil {
+		return err
+	}
+	m.say("%s is in the cluster of %v, at %s.", h.Name, w.Voters, address)
+	if err := m.enter(ctx, d, id, h, w.Cluster, true); err != nil {
+		return err
+	}
+	m.say("See:  ftctl status")
+	return nil
+}

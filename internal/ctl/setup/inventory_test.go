@@ -1,0 +1,45 @@
+package setup
+
+import (
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+// Tables are read in the formats that spreadsheets and NetBox save.
+func TestReadLabels(t *testing.T) {
+	power, err := ft.Labels{}.More.With("power", "feed-A", "feed-B")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := ft.Labels{Datacenter: "Basel-1", Rack: "r1", More: power}
+	for name, table := range map[string]string{
+		"NetBox":            "Name,Status,Site,Rack,Power\nhost-a,Active,Basel 1,r1,feed-A;feed-B\n",
+		"byte-order mark":   "\ufeffname,site,rack,power\r\nhost-a,Basel 1,r1,feed-A+feed-B\r\n",
+		"semicolons":        "Device;Site;Rack;Power\nhost-a;Basel 1;r1;\"feed-A;feed-B\"\n;;;\n",
+		"tabs":              "Host\tPod\tSite\tRack\tPower\nhost-a\t\tBasel 1\tr1\tfeed-A+feed-B\n",
+		"Excel's word":      "sep=,\nhost,site,rack,power\nhost-a,Basel 1,r1,feed-A + feed-B\n",
+		"title, empty rows": "Our racks,,,\n,,,\nhost,site,rack,power\n\n,,,\n host-a , Basel 1 ,r1,feed-A+feed-B\n",
+		"Unicode text":      "\xff\xfe" + strings.Join(strings.Split("host,site,rack,power\nhost-a,Basel 1,r1,feed-A+feed-B\n", ""), "\x00") + "\x00",
+		"other machines":    "name,site,rack,power\nPrinter (old),?,=,\n,,,\nhost-a,Basel 1,r1,feed-A+feed-B\nPrinter (old),,,\n",
+		"old line ends":     "host,site,rack,power\rhost-a,Basel 1,r1,feed-A+feed-B\r",
+	} {
+		got, _, err := ReadLabels([]byte(table), []string{"rack", "power"}, []ft.HostID{"host-a.example.com"})
+		if err != nil || len(got) != 1 || got["host-a.example.com"] != want {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+	for table, says := range map[string]string{
+		"":                           "there is no column host",
+		"rack,site\nr1,b\n":          `"rack" "site"`,
+		"host,rack\na,r1\na,r2\n":    "line 3: a is there twice",
+		"host,rack\na,r\"1\n":        "line 2",
+		"host,rack\na,r=1\n":         "line 2: rack: ",
+		"h\x00o\x00s\x00t\x00\n\x00": "UTF-16",
+	} {
+		if _, _, err := ReadLabels([]byte(table), nil, []ft.HostID{"a"}); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%q: %v, not %q", table, err, says)
+		}
+	}
+}

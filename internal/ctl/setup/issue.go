@@ -1,0 +1,81 @@
+package setup
+
+import (
+	"net"
+	"path/filepath"
+
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/pki"
+	"ftagent/internal/wire"
+)
+
+// issuer returns the authority for a new certificate. There is none while it is being replaced: the old one would have to
+// stay for that certificate, and not all hosts may trust the new one. then is what the operator wants to do.
+func issuer(d clusterDir, then string) (*pki.CA, error) {
+	ca, err := pki.OpenCA(d.ca())
+	if err != nil {
+		return nil, err
+	}
+	next, err := ca.Successor()
+	if err != nil {
+		return nil, err
+	}
+	if next != nil {
+		return nil, exit.New(exit.Refused, "the CA is being replaced", "finish that with ftctl ca rotate, then "+then)
+	}
+	return ca, nil
+}
+
+// IssueRole writes the certificate of a person or a program.
+func (m *Machine) IssueRole(name string, role wire.Access, out string) error {
+	d := m.dir()
+	ca, err := issuer(d, "issue the certificate")
+	if err != nil {
+		return err
+	}
+	d.gid = -1 // the agent does not need the key
+	key, request, err := pki.NewKey(ft.HostID(name))
+	if err != nil {
+		return exit.New(exit.Usage, err.Error(), "")
+	}
+	cert, err := ca.IssueRole(name, role, request)
+	if err != nil {
+		return exit.New(exit.Usage, err.Error(), "")
+	}
+	return m.writeIssued(d, out, []file{{"ca.pem", cert.CA, false}, {name + ".pem", cert.Cert, false}, {name + ".key", key, true}})
+}
+
+func (m *Machine) writeIssued(d clusterDir, out string, files []file) error {
+	for _, f := range files {
+		path := filepath.Join(out, f.path)
+		if err := d.write(path, f.b, f.secret); err != nil {
+			return err
+		}
+		m.say("%s", path)
+	}
+	return nil
+}
+
+// Issue writes the key and the certificate of a host below out: for the agent, or for libvirt and QEMU.
+func (m *Machine) Issue(host ft.HostID, ips []net.IP, out string, libvirt bool) error {
+	d := m.dir()
+	ca, err := issuer(d, "issue the certificate")
+	if err != nil {
+		return err
+	}
+	key, request, err := pki.NewKey(host)
+	if err != nil {
+		return exit.New(exit.Usage, err.Error(), "")
+	}
+	cert, err := ca.Issue(host, request, ips)
+	if err != nil {
+		return exit.New(exit.Usage, err.Error(), "")
+	}
+	id := credentials{ca: cert.CA, cert: cert.Cert, key: key}
+	files := []file{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}}
+	if libvirt {
+		files, d.gid = libvirtFiles(id), qemuGroup()
+	}
+	return m.writeIssued(d, out, files)
+}

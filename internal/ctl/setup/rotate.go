@@ -1,0 +1,219 @@
+package setup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/exit"
+	"ftagent/internal/pki"
+	"ftagent/internal/wire"
+)
+
+// installedWithin is how long to wait until the files of libvirt and QEMU are updated.
+const installedWithin = 30 * time.Second
+
+// Rotate replaces the authority in dir, or continues with that. It does not wait for the hosts and operators in without.
+func (m *Machine) Rotate(ctx context.Context, dir string, without []string) error {
+	ca, err := m.authority(dir)
+	if err != nil {
+		return err
+	}
+	next, err := ca.Successor()
+	if err != nil {
+		return err
+	}
+	r := rotation{Machine: m, ca: ca, next: next, without: without}
+	return r.run(ctx)
+}
+
+// rotation replaces one certificate authority by another.
+type rotation struct {
+	*Machine
+	ca, next *pki.CA // next is nil until it is made
+	without  []string
+	anew     []string // hosts that get a new certificate even if theirs is from the new authority
+	cluster  Cluster
+}
+
+func (r *rotation) run(ctx context.Context) error {
+	unlock, err := r.ca.Lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if r.cluster, err = r.Connect(); err != nil {
+		return err
+	}
+	if r.next == nil {
+		if err := r.begin(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.introduce(ctx); err != nil {
+		return err
+	}
+	if err := r.renew(ctx); err != nil {
+		return err
+	}
+	return r.finish(ctx)
+}
+
+// begin makes the new authority. It refuses if an agent is too old to follow.
+func (r *rotation) begin(ctx context.Context) error {
+	is, err := r.cluster.KeyRound(ctx)
+	if err != nil {
+		return tooOld(err)
+	}
+	var old []string
+	for _, h := range is.Hosts {
+		if h.TooOld {
+			old = append(old, string(h.Host))
+		}
+	}
+	if len(old) > 0 {
+		return exit.New(exit.Refused, "agents are too old for this: "+strings.Join(old, ", ")+": nothing was changed", "upgrade them first")
+	}
+	r.next, err = r.ca.CreateSuccessor()
+	return err
+}
+
+// now asks all hosts for their keys, and returns them with the present trust.
+func (r *rotation) now(ctx context.Context) (is wire.KeyRound, t pki.Trust, err error) {
+	if is, err = r.cluster.KeyRound(ctx); err == nil {
+		t, err = pki.ReadTrust(is.Trust, slices.Concat(r.ca.PEM(), r.next.PEM()))
+	}
+	return is, t, err
+}
+
+// introduce makes all hosts trust the new authority in addition to the old one.
+func (r *rotation) introduce(ctx context.Context) error {
+	_, t, err := r.now(ctx)
+	if err != nil {
+		return err
+	}
+	if !t.Knows(r.next) {
+		s, err := r.ca.Introduce(t, r.next)
+		if err != nil {
+			return err
+		}
+		if _, err := r.cluster.GiveTrust(ctx, s); err != nil {
+			return err
+		}
+		t.Number++
+	}
+	return r.all(ctx, "trust the new CA", func(k wire.HostKeys) string {
+		if k.Trust < t.Number {
+			return "it does not trust the new CA yet"
+		}
+		return k.Behind
+	})
+}
+
+// renew gives every host a certificate of the new authority, and renews those that are due: the rotation may wait for years.
+func (r *rotation) renew(ctx context.Context) error {
+	is, t, err := r.now(ctx)
+	if err != nil {
+		return err
+	}
+	if err := areHosts(r.anew, is); err != nil {
+		return err
+	}
+	for _, h := range is.Hosts {
+		if h.Keys == nil {
+			continue
+		}
+		due := r.next.Signed(*h.Keys) && !slices.Contains(r.anew, string(h.Host))
+		if _, err := renew(ctx, r.cluster, r.next, t, h, due); err != nil {
+			r.warn("%s: %v", h.Host, err)
+		}
+	}
+	return r.all(ctx, "have a certificate from the new CA", func(k wire.HostKeys) string {
+		if !r.next.Signed(k) {
+			return "its certificate is from the old CA"
+		}
+		return k.Behind
+	})
+}
+
+// finish replaces the old authority by the new one.
+func (r *rotation) finish(ctx context.Context) error {
+	is, t, err := r.now(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.elsewhere(is); err != nil {
+		return err
+	}
+	if t.Knows(r.ca) {
+		s, err := r.next.Alone(t)
+		if err != nil {
+			return err
+		}
+		if _, err := r.cluster.GiveTrust(ctx, s); err != nil { // hosts that are away have a certificate of the new authority, and receive the trust later
+			return err
+		}
+	}
+	old, err := r.ca.Succeed()
+	if err != nil {
+		return err
+	}
+	r.say("All hosts have certificates from the new CA and trust no other. Keep a copy of it in a safe place. The old one is in %s.", old)
+	return nil
+}
+
+// elsewhere names the holders of certificates from the old authority that the cluster does not see now: operators, and
+// hosts that have been away for more than a day.
+func (r *rotation) elsewhere(is wire.KeyRound) error {
+	names, err := r.ca.Names(time.Now())
+	if err != nil {
+		return err
+	}
+	names = slices.DeleteFunc(names, func(n string) bool {
+		return slices.Contains(r.without, n) || slices.ContainsFunc(is.Hosts, func(h wire.KeyAnswer) bool { return string(h.Host) == n })
+	})
+	if len(names) == 0 {
+		return nil
+	}
+	return exit.New(
+		exit.Failed, "all hosts have certificates from the new CA, but these are away and still have old ones: "+strings.Join(names, ", "),
+		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+strings.Join(append(names, r.without...), ","))
+
+}
+
+// all waits until no host lacks anything. If the missing files are not just being written, it returns an error that
+// names the hosts.
+func (r *rotation) all(ctx context.Context, what string, lacks func(wire.HostKeys) string) error {
+	end := time.Now().Add(installedWithin)
+	for {
+		is, err := r.cluster.KeyRound(ctx)
+		if err != nil {
+			return err
+		}
+		var lines []string
+		soon := true
+		for _, h := range is.Hosts {
+			why := h.Error
+			if h.Keys != nil {
+				why = lacks(*h.Keys)
+			}
+			if why == "" || slices.Contains(r.without, string(h.Host)) {
+				continue
+			}
+			soon = soon && h.Keys != nil && why == h.Keys.Behind
+			lines = append(lines, fmt.Sprintf("%s: %s", h.Host, why))
+		}
+		if len(lines) == 0 {
+			return nil
+		}
+		if !soon || time.Now().After(end) {
+			return exit.New(exit.Failed, fmt.Sprintf("not all hosts %s:\n%s", what, strings.Join(lines, "\n")), "both CAs are valid until then; run this again, or let the daily ftctl ca renew --due finish it")
+		}
+		if err := clock.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}

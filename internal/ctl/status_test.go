@@ -1,0 +1,112 @@
+package ctl
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+// cluster returns a status with n pairs, the first of them not compliant, in this many racks.
+func cluster(n, racks int) ft.Status {
+	leader := ft.HostID("host-a")
+	s := ft.Status{Version: 1, Leader: &leader, Term: 4, ViewAgeS: 1.2, Settled: true, Level: ft.LevelRack,
+		Summary: ft.Compliance{Pairs: n, Compliant: n - 1, NonCompliant: 1}}
+	for i := range racks {
+		s.Matrix.Domains = append(s.Matrix.Domains, ft.Domain(fmt.Sprintf("r%02d", i)))
+		s.Matrix.Cells = append(s.Matrix.Cells, make([]int, racks))
+	}
+	for i := range n {
+		l := ft.PairLine{Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
+			Primary:   &ft.HalfStatus{Half: ft.Half{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
+			Secondary: &ft.HalfStatus{Half: ft.Half{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}}
+		if i == 0 {
+			l.Status, l.Reason, l.Secondary.FaultDomain = ft.PairNonCompliant, "both halves in rack r00", "r00"
+		}
+		s.Pairs = append(s.Pairs, l)
+	}
+	return s
+}
+
+// If thousands of pairs are bad, the causes come first, then the worst pairs.
+func TestStatusOfManyBadPairs(t *testing.T) {
+	s := cluster(4000, 17)
+	for i := range s.Pairs {
+		l := &s.Pairs[i]
+		l.Status, l.Reason = ft.PairNonCompliant, fmt.Sprintf("both halves in rack r%02d", i%2)
+	}
+	s.Pairs[3999].Lost, s.Pairs[3999].Status, s.Pairs[3999].Reason = ft.LostBoth, ft.PairUnknown, "host-a and host-b, where its halves are, are dead"
+	got := ftctl(t.Context(), &fake{status: s}, "status")
+	if n := strings.Count(got.stdout, "\n"); n > 40 {
+		t.Errorf("%d lines", n)
+	}
+	_, story, _ := strings.Cut(got.stdout, "shows the matrix\n\n")
+	for _, want := range []string{" 3999   non-compliant   both halves in one rack: r00 (2000), r01 (1999)\n", "\nvm-3999 ", "\nand 3980 more: ftctl pairs --status unknown,non-compliant\n"} {
+		if !strings.Contains(story, want) {
+			t.Errorf("no %q in\n%s", want, story)
+		}
+	}
+	if first := strings.Index(story, "vm-3999"); first > strings.Index(story, "vm-0 ") {
+		t.Error("a pair that is lost does not come first")
+	}
+}
+
+// In a large cluster the problems are still easy to see.
+func TestStatusOfALargeCluster(t *testing.T) {
+	got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "status")
+	want := `LEVEL rack   PAIRS 480   COMPLIANT 479   NON-COMPLIANT 1   LEADER host-a (term 4)   VIEW 1.2s old
+
+17 fault domains: "ftctl matrix" shows the matrix
+
+PAIR   PRIMARY        SECONDARY      STATUS          WHY
+vm-0   host-a (r00)   host-b (r00)   non-compliant   same rack
+
+479 pairs are compliant: "ftctl pairs" lists all 480
+`
+	if diff := cmp.Diff(want, got.stdout); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	if got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "matrix", "-o", "wide"); strings.Count(got.stdout, "\n") != 19 {
+		t.Errorf("matrix has %d lines, want all 19:\n%s", strings.Count(got.stdout, "\n"), got.stdout)
+	}
+	if got := ftctl(t.Context(), &fake{status: cluster(480, 17)}, "pairs"); strings.Count(got.stdout, "\n") != 481 {
+		t.Errorf("pairs has %d lines, want all 481", strings.Count(got.stdout, "\n"))
+	}
+}
+
+// JSON is also for people: a < is not written as \u003c.
+func TestJSONIsPlain(t *testing.T) {
+	s := cluster(1, 1)
+	s.Pairs[0].Reason = "a < b & c > d"
+	got := ftctl(t.Context(), &fake{status: s}, "status", "-o", "json")
+	if !strings.Contains(got.stdout, `      "reason": "a < b & c > d"`) || !strings.HasSuffix(got.stdout, "\n}\n") {
+		t.Errorf("got\n%s", got.stdout)
+	}
+}
+
+func TestOutputErrorIsNotSuccess(t *testing.T) {
+	var stderr strings.Builder
+	code := Run(t.Context(), Options{Args: []string{"status"}, Stdin: strings.NewReader(""), Stdout: full{}, Stderr: &stderr,
+		Connect: func(Target) (Cluster, error) { return &fake{}, nil }})
+	if want := "ftctl: write to standard output: no space left on device\n"; code != 1 || stderr.String() != want {
+		t.Errorf("exit %d, stderr %q; want 1, %q", code, stderr.String(), want)
+	}
+}
+
+func TestStatusOfAHostThatIsBeingSwitchedOff(t *testing.T) {
+	at := time.Date(2026, 1, 5, 3, 12, 0, 0, time.Local)
+	is := ft.SwitchOff{Control: ft.Control{Target: "host-b", Stamped: ft.Stamped{At: at, Reason: "it is lost, and web could continue elsewhere"}}, Attempt: 1, Running: true}
+	c := &fake{status: ft.Status{Controls: &ft.Controls{SwitchOffs: []ft.SwitchOff{is}}}}
+	const line = "FENCE  host-b is being switched off since 03:12 (5 Jan): it is lost, and web could continue elsewhere"
+	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"\n") {
+		t.Errorf("%s\nwant the line %s", got, line)
+	}
+	c.status.Controls.SwitchOffs[0].Detail = "fence_x: no answer"
+	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"; it may be on: fence_x: no answer\n") {
+		t.Errorf("%s\nwant why it may be on", got)
+	}
+}

@@ -1,0 +1,138 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/text"
+)
+
+const (
+	// badMax is how many bad pairs status lists for a large cluster, and causesMax how many causes.
+	badMax    = 20
+	causesMax = 12
+)
+
+// cause is a problem that several pairs have, independent of the place.
+type cause struct {
+	status ft.PairStatus
+	reason string
+}
+
+// causeOf returns the problem of a pair without its place, and the place: the host, if the reason names one, and the
+// fault domain.
+func causeOf(l ft.PairLine) (c cause, host, domain string) {
+	if m := sharedIn.FindStringSubmatch(l.Reason); m != nil {
+		return cause{l.Status, fmt.Sprintf("both halves %s one %s", m[1], m[2]) + beside(l, l.Reason[len(m[0]):])}, "", m[3]
+	}
+	if l.Exposed() && l.Reason == "" {
+		return cause{l.Status, "not protected now: " + l.Protection.State.String()}, "", ""
+	}
+	c = cause{l.Status, beside(l, l.Reason)}
+	for _, h := range []*ft.HalfStatus{l.Secondary, l.Primary} {
+		if h != nil && masked(l.Reason, string(h.Host)) != l.Reason {
+			host, domain = string(h.Host), string(h.FaultDomain)
+			c.reason = strings.ReplaceAll(strings.ReplaceAll(c.reason, "host "+host+" ", "a host "), host+" has no ", "a host has no ")
+		}
+	}
+	return c, host, domain
+}
+
+// sharedIn matches the reason of a pair with both halves "in rack fd1" or "on host h3".
+var sharedIn = regexp.MustCompile(`^both halves (in|on) (\S+) ([^\s;]+)`)
+
+// causes counts the bad pairs by problem and place.
+func (p *Page) causes(bad []ft.PairLine) {
+	n, hosts, domains := map[cause]int{}, map[cause]map[string]int{}, map[cause]map[string]int{}
+	for _, l := range bad {
+		c, host, domain := causeOf(l)
+		if n[c]++; n[c] == 1 {
+			hosts[c], domains[c] = map[string]int{}, map[string]int{}
+		}
+		if host != "" {
+			hosts[c][host]++
+		}
+		if domain != "" {
+			domains[c][domain]++
+		}
+	}
+	all := slices.SortedFunc(maps.Keys(n), func(a, b cause) int {
+		return cmp.Or(cmp.Compare(n[b], n[a]), cmp.Compare(a.status, b.status), text.CompareNatural(a.reason, b.reason))
+	})
+	g := p.grid("PAIRS", "STATUS", "WHY")
+	g.rights("PAIRS")
+	for _, c := range all[:min(causesMax, len(all))] {
+		g.row(strconv.Itoa(n[c]), p.paint(statusStyle(c.status), c.status.String()), c.reason+places(hosts[c], domains[c]))
+	}
+	g.end()
+	if more := len(all) - causesMax; more > 0 {
+		p.Linef("and %s", phrase.Count(more, "more cause"))
+	}
+}
+
+// hostsMax is up to how many hosts a problem is listed by host; beyond that it is listed by fault domain.
+const hostsMax = 8
+
+// places names the hosts or the fault domains with the most pairs: ": r9 (17), r11 (17) and 38 more".
+func places(hosts, domains map[string]int) string {
+	n := hosts
+	if len(n) == 0 || len(n) > hostsMax && len(domains) > 0 {
+		n = domains
+	}
+	if len(n) == 0 {
+		return ""
+	}
+	all := slices.SortedFunc(maps.Keys(n), func(a, b string) int { return cmp.Or(cmp.Compare(n[b], n[a]), text.CompareNatural(a, b)) })
+	for i, name := range all {
+		all[i] = fmt.Sprintf("%s (%d)", name, n[name])
+	}
+	return ": " + phrase.SomeOf(all)
+}
+
+// worst lists the pairs that need a person first, and says how to see the others.
+func (p *Page) worst(bad []ft.PairLine) {
+	if len(bad) <= badMax {
+		p.Pairs(bad)
+		return
+	}
+	statuses := map[string]bool{}
+	for _, l := range bad {
+		statuses[l.Status.String()] = true
+	}
+	sorted := slices.Clone(bad)
+	slices.SortStableFunc(sorted, func(a, b ft.PairLine) int { return cmp.Compare(Urgency(a), Urgency(b)) })
+	p.Pairs(sorted[:badMax])
+	var only []string
+	for _, s := range PairStatuses() {
+		if statuses[s] {
+			only = append(only, s)
+		}
+	}
+	p.Linef("and %d more: %s", len(bad)-badMax, fmt.Sprintf("ftctl pairs --status %s", strings.Join(only, ",")))
+}
+
+// Urgency returns how much is at stake for a pair: the lowest is the most urgent.
+func Urgency(l ft.PairLine) int {
+	switch {
+	case l.Lost == ft.LostBoth:
+		return 0
+	case l.Status == ft.PairConflict:
+		return 1
+	case l.Lost != ft.LostNothing:
+		return 2
+	case l.Status == ft.PairUnprotected:
+		return 3
+	case l.Status == ft.PairNonCompliant:
+		return 4
+	case l.Status == ft.PairUnknown:
+		return 5
+	}
+	return 6
+}

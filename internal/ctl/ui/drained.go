@@ -1,0 +1,147 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/workflow"
+)
+
+// drained says for drained hosts whether they may be switched off. All commands use it, so that they agree.
+type drained struct {
+	pairs   []ft.PairLine     // by name
+	members []ft.PairLine     // running members of groups that are in no pair, as secondaries
+	stays   map[string]string // by pair: why its secondary is still there
+	in      *ft.Status
+}
+
+// SetDrains gives a page the status whose drained hosts it will print, and why secondaries are still there.
+func (p *Page) SetDrains(s *ft.Status, stays map[string]string) {
+	p.drained = drained{pairs: ByPair(s.Pairs), members: workflow.UnpairedMembers(s.Groups), stays: stays, in: s}
+}
+
+// leftOn returns the answer for the hosts of a drain; empty if these are not known.
+func (d drained) leftOn(w ft.Control, in *ft.Status) string {
+	if in == nil {
+		return ""
+	}
+	var hosts []ft.HostStatus
+	for _, h := range in.Hosts {
+		if (ft.Controls{Drains: []ft.Control{w}}).Draining(h.Name, h.Labels) {
+			hosts = append(hosts, h)
+		}
+	}
+	return d.left(hosts, w.Target)
+}
+
+// left says what still runs on drained hosts and what to do about it, or that they may be switched off.
+func (d drained) left(hosts []ft.HostStatus, target string) string {
+	there, others, sure := map[ft.HostID]bool{}, 0, true
+	names := make([]ft.HostID, 0, len(hosts))
+	for _, h := range hosts {
+		names = append(names, h.Name)
+		if h.State != ft.StateAlive {
+			return fmt.Sprintf("%s is %v: what runs there is not known", h.Name, h.State)
+		}
+		there[h.Name] = true
+		if h.Others == nil {
+			sure = false
+			continue
+		}
+		others += *h.Others
+	}
+	members, n := d.still(d.members, there, "member of a group", "members of groups")
+	others -= n
+	secondaries, _ := d.still(d.pairs, there, "secondary", "secondaries")
+	parts := []string{secondaries, members, d.primaries(there, target)}
+	if others > 0 {
+		parts = append(parts, fmt.Sprintf("%s here: ftctl drain %s --primaries, or by hand", phrase.CountOf(others, "guest in no pair runs", "guests in no pair run"), target))
+	}
+	parts = slices.DeleteFunc(parts, func(s string) bool { return s == "" })
+	switch {
+	case len(hosts) == 0:
+		return "no such host is here"
+	case len(parts) > 0:
+		return strings.Join(parts, "; ")
+	case !sure:
+		return "empty of pairs"
+	}
+	if why := workflow.VotersLost(d.in, names); why != "" {
+		return "empty, but " + why
+	}
+	return "empty: safe to switch off"
+}
+
+// reasonsMax is how many reasons are named.
+const reasonsMax = 2
+
+// still says which secondaries, or members of groups, are left on hosts, and why. It also returns their number.
+func (d drained) still(all []ft.PairLine, there map[ft.HostID]bool, one, many string) (string, int) {
+	var here []ft.PairLine
+	for _, p := range all {
+		if p.Secondary != nil && there[p.Secondary.Host] {
+			here = append(here, p)
+		}
+	}
+	if len(here) == 0 {
+		return "", 0
+	}
+	why := func(p *ft.PairLine) string { return cmp.Or(d.stays[p.Name], workflow.Details(p.Name)) }
+	reasons := byCause(here, func(p *ft.PairLine) string { return p.Name }, why)
+	text := phrase.CountOf(len(here), one, many) + " left: "
+	if len(reasons) == 1 {
+		return text + why(&here[0]), len(here)
+	}
+	mostFirst(reasons)
+	told := 0
+	for i, r := range reasons[:min(len(reasons), reasonsMax)] {
+		if i > 0 {
+			text += "; "
+		}
+		who := strings.Join(r.names, ", ")
+		if len(r.names) > alikeMax {
+			who = strconv.Itoa(len(r.names))
+		}
+		text += who + ": " + why(&r.first)
+		told += len(r.names)
+	}
+	if told < len(here) {
+		text += fmt.Sprintf("; and %d more: ftctl explain PAIR", len(here)-told)
+	}
+	return text, len(here)
+}
+
+// primaries says how the primaries on hosts can leave.
+func (d drained) primaries(there map[ft.HostID]bool, target string) string {
+	n, leaving := 0, 0
+	for _, p := range d.pairs {
+		if p.Primary != nil && there[p.Primary.Host] {
+			n++
+			if p.Mechanism.OneGuest() && p.Secondary != nil {
+				leaving++
+			}
+		}
+	}
+	text := phrase.CountOf(n, "primary runs", "primaries run") + " here: "
+	leave := fmt.Sprintf("ftctl drain %s --primaries", target)
+	switch {
+	case n == 0:
+		return ""
+	case leaving == n:
+		return text + leave + " has them leave without a stop"
+	}
+	return text + leave + ", or by hand" // it moves a replicated one only if its disks are on shared storage
+}
+
+// before adds a separator, for another note that follows.
+func before(left string) string {
+	if left == "" {
+		return ""
+	}
+	return left + "; "
+}

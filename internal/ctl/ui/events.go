@@ -1,0 +1,63 @@
+package ui
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+)
+
+// Event prints one event as a line.
+func (p *Page) Event(e ft.Event) {
+	text := e.Text
+	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
+		text += whoAndWhy(e)
+	}
+	p.Linef("%s  %-8s  %s", e.At.Local().Format("2006-01-02 15:04:05"), e.Kind, p.paint(eventStyle(e.Kind), text))
+}
+
+func whoAndWhy(e ft.Event) string {
+	switch {
+	case e.By == "", strings.Contains(e.Text, e.By): // the text of a pause has it already
+		return ""
+	case e.Reason == "":
+		return " (" + e.By + ")"
+	}
+	return " (" + e.By + ": " + e.Reason + ")"
+}
+
+func eventStyle(k ft.EventKind) style {
+	switch k {
+	case ft.EventOperator:
+		return styleHead
+	case ft.EventPair, ft.EventFailover:
+		return styleWarn
+	case ft.EventUnset, ft.EventLeader, ft.EventPlan, ft.EventMove:
+	}
+	return ""
+}
+
+// AuditRecord prints one record as a line.
+func (p *Page) AuditRecord(r wire.AuditRecord) {
+	if r.Skipped > 0 {
+		p.Linef("%s  … %s before this were not recorded, because there were too many", r.At.Local().Format(time.DateTime), phrase.CountOf(r.Skipped, "refused request", "refused requests"))
+	}
+	who, look := r.Who, style("")
+	if r.From != "" && r.From != "socket" {
+		who += " from " + r.From
+	}
+	if r.Outcome != ft.OutcomeDone && r.Outcome != ft.OutcomeBegun {
+		look = styleBad
+	}
+	text := r.What
+	if r.Reason != "" {
+		text += " (" + r.Reason + ")"
+	}
+	if r.Detail != "" {
+		text += ": " + r.Detail
+	}
+	p.Linef("%s  %-18s  %s  %s", r.At.Local().Format(time.DateTime), who, p.paint(look, fmt.Sprintf("%-9s", r.Outcome)), text)
+}

@@ -1,0 +1,115 @@
+package ui
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// FailedOver prints the result of a failover.
+func (p *Page) FailedOver(v wire.FailoverView) {
+	f := v.Record.Failover
+	p.Linef("%s serves on %s after a failover%s", v.Pair, f.To, f.Whence())
+	if f.Replicated {
+		p.Linef("it has no secondary now: set up a new standby, then use ftctl pair set %s", v.Pair)
+		return
+	}
+	p.Linef("it has no secondary until one is made: ftctl protect %s", v.Pair)
+}
+
+// WouldFailOver prints the dry run of a failover that the leader would not refuse.
+func (p *Page) WouldFailOver(v wire.FailoverView, r wire.FailoverRequest) {
+	unready := v.Protection != nil && v.Protection.Unready != "" && !v.UsesOutdated(r)
+	v = v.For(r)
+	p.Linef("%s would be failed over to %s", r.Pair, v.To)
+	for _, text := range Cautions(v, true) {
+		p.Parf(4, "%s.", text)
+	}
+	if unready {
+		p.Parf(4, "%s: the failover may fail: %s.", r.Pair, v.Protection.Unready)
+	}
+	p.Linef(DryRun)
+}
+
+// Cautions lists what a failover changes and, if look is true, what to check before.
+func Cautions(v wire.FailoverView, look bool) (all []string) {
+	if v.Changes != "" {
+		all = append(all, v.Pair+": "+v.Changes)
+	}
+	if look && v.Look != "" {
+		all = append(all, v.Look)
+	}
+	return all
+}
+
+// Takeovers lists the pairs whose primaries are lost, and what to check before they are failed over.
+func (p *Page) Takeovers(all []workflow.Takeover) {
+	g := p.grid("PAIR", "LOST WITH", "CONTINUES ON", "WHY NOT")
+	for _, t := range all {
+		to := string(t.To)
+		if t.Why != "" {
+			to = p.paint(styleBad, "nowhere")
+		}
+		g.row(t.Pair, string(t.From), to, t.Why)
+	}
+	g.end()
+	var unsure []ft.HostID
+	for _, t := range all {
+		for _, note := range t.Notes {
+			p.Linef("%s: %s", t.Pair, note)
+		}
+		if t.Why == "" && t.Changes != "" {
+			p.Linef("%s: %s.", t.Pair, t.Changes)
+		}
+		if t.Why == "" && t.Look != "" && !slices.Contains(unsure, t.From) {
+			unsure = append(unsure, t.From)
+		}
+	}
+	for _, h := range phrase.InOrder(unsure) {
+		p.Linef("First check whether %s has power, and whether its guests answer their clients: if only the agent is dead, they may still run. If %s has a fence device, use ftctl fence %s to be certain.", h, h, h)
+	}
+}
+
+// fencedNames limits how many guests are named before a host is switched off.
+const fencedNames = 10
+
+// EndWith says which guests stop with their host.
+func EndWith(all []ft.FencedGuest) string {
+	if len(all) == 0 {
+		return "No guest is known to run there."
+	}
+	var named []string
+	for _, g := range all[:min(len(all), fencedNames)] {
+		one := g.Name
+		if g.Pair != "" {
+			one += fmt.Sprintf(" (%v of %s)", g.Role, g.Pair)
+		}
+		named = append(named, one)
+	}
+	if more := len(all) - len(named); more > 0 {
+		named = append(named, fmt.Sprintf("and %d more", more))
+	}
+	return fmt.Sprintf("%s there, as last reported: %s", phrase.CountOf(len(all), "guest runs", "guests run"), strings.Join(named, ", "))
+}
+
+// Fences lists the answers of the hosts' fence devices.
+func (p *Page) Fences(all []wire.FenceView) {
+	if len(all) > 0 {
+		p.Linef("asked by %s", all[0].By)
+	}
+	g := p.grid("HOST", "DEVICE", "POWER", "NOTES")
+	for _, h := range all {
+		if len(h.Devices) == 0 {
+			g.row(string(h.Host), "-", "-", p.paint(styleWarn, "no fence device: see [[fence]] in ftagent.toml"))
+		}
+		for _, d := range h.Devices {
+			g.row(string(h.Host), d.Agent, d.Power.String(), p.paint(styleBad, d.Wrong(h.State)))
+		}
+	}
+	g.end()
+}

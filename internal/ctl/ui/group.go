@@ -1,0 +1,105 @@
+package ui
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+)
+
+// Groups prints the table of all groups.
+func (p *Page) Groups(all []ft.GroupLine) {
+	if len(all) == 0 {
+		p.Linef(`no groups: "ftctl group set" creates one`)
+		return
+	}
+	g := p.grid("GROUP", "KEEP", "MEMBERS", "STATUS", "WHY")
+	for _, l := range phrase.ByName(all, func(l *ft.GroupLine) string { return l.Name }) {
+		var at []string
+		for _, m := range l.Members {
+			at = append(at, m.Domain)
+		}
+		g.row(l.Name, fmt.Sprintf("%d of %d", l.Keep, len(l.Members)), strings.Join(phrase.InOrder(at), ", "), p.paint(statusStyle(l.Status), l.Status.String()), l.Reason)
+	}
+	g.end()
+}
+
+// Group prints a group with its members, and what the loss of each fault domain would leave of it.
+func (p *Page) Group(l *ft.GroupLine) {
+	by := ""
+	if len(l.SeparateBy) > 0 {
+		by = "   SEPARATE BY " + strings.Join(l.SeparateBy, "+")
+	}
+	p.Parf(4, "GROUP %s   KEEP %d of %d   RUN %d%s   %s", l.Name, l.Keep, len(l.Members), l.Running, by, p.paint(statusStyle(l.Status), strings.ToUpper(l.Status.String())))
+	if l.Reason != "" {
+		p.Parf(4, "    %s", l.Reason)
+	}
+	p.Linef("")
+	g := p.grid("MEMBER", "HOST", "FAULT DOMAIN", "NOTE")
+	for _, m := range phrase.ByName(l.Members, func(m *ft.GroupMemberLine) string { return m.Domain }) {
+		var notes []string
+		if m.Why != "" {
+			notes = append(notes, m.Why)
+		}
+		if m.Pinned {
+			notes = append(notes, "pinned")
+		}
+		if m.Pair != "" {
+			notes = append(notes, "half of pair "+m.Pair)
+		}
+		g.row(m.Domain, string(m.Host), string(m.FaultDomain), strings.Join(notes, ", "))
+	}
+	g.end()
+	p.Linef("")
+	t := p.grid("LOSS OF", "TAKES", "LEAVES")
+	t.rights("TAKES", "LEAVES")
+	for _, x := range phrase.ByName(l.Losses, func(x *ft.GroupLoss) string { return x.Domain }) {
+		t.row(x.Domain, strconv.Itoa(x.Takes), p.paint(some(styleBad, max(0, l.Keep-x.Leaves)), strconv.Itoa(x.Leaves)))
+	}
+	t.end()
+}
+
+// BadGroups returns the groups that have a problem.
+func BadGroups(all []ft.GroupLine) (out []ft.GroupLine) {
+	for i := range all {
+		if all[i].Status != ft.PairCompliant || all[i].Reason != "" {
+			out = append(out, all[i])
+		}
+	}
+	return out
+}
+
+// groupsInShort lists all groups of a small cluster. Of a large one it lists those that need attention.
+func (p *Page) groupsInShort(all []ft.GroupLine) {
+	if len(all) <= pairsMax {
+		p.Groups(all)
+		return
+	}
+	bad := BadGroups(all)
+	if len(bad) > 0 {
+		p.Groups(bad)
+	}
+	p.Linef("%s are compliant: ftctl group list", phrase.CountOf(len(all)-len(bad), "group", "groups"))
+}
+
+// groupOutcomes prints what a plan does for groups, and what remains.
+func (p *Page) groupOutcomes(all []ft.GroupOutcome) {
+	if len(all) == 0 {
+		return
+	}
+	p.Linef("\n%s", p.paint(styleHead, "GROUPS"))
+	for _, g := range phrase.ByName(all, func(g *ft.GroupOutcome) string { return g.Name }) {
+		p.Parf(4, "%s: %v → %s", g.Name, g.Before, p.paint(statusStyle(g.After), g.After.String()))
+		if g.Reason != "" {
+			p.Parf(8, "    %s", g.Reason)
+		}
+		if g.Remedy != "" {
+			p.Parf(8, "    remedy: %s", g.Remedy)
+		}
+		for _, m := range g.Staying {
+			p.Parf(8, "    %s stays on %s: %s", m.Domain, m.Host, m.Reason)
+		}
+	}
+}

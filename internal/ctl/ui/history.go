@@ -1,0 +1,230 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+)
+
+// HistoryAnswer is `ftctl history -o json`. The exposures are counted up to Now
+// and sorted, the worst first.
+type HistoryAnswer struct {
+	Version int `json:"version"`
+	// The end of the period that the pairs' times cover, by the leader's clock.
+	Now time.Time `json:"now"`
+	// The compliance after each change, oldest first; empty if a pair is named.
+	Samples []ft.Sample       `json:"samples"`
+	Groups  []ft.PairExposure `json:"groups,omitempty"` // the same for groups; left out if a pair is named
+	Pairs   []ft.PairExposure `json:"pairs"`            // how long each pair was not protected, worst first
+	// The plans that were carried out, oldest first; empty if a pair is named.
+	Runs   []ft.RunSummary `json:"runs"`
+	Events []ft.Event      `json:"events,omitempty"` // the events of the named pair
+	// Why no change is recorded at present, such as a live host that does not report; left out: changes are recorded.
+	Unsettled string `json:"unsettled,omitempty"`
+}
+
+// HistoryOf counts the exposures of the leader's history up to now.
+func HistoryOf(h wire.History) HistoryAnswer {
+	v := HistoryAnswer{Version: 1, Now: h.Now, Samples: append([]ft.Sample{}, h.Record.Samples...), Pairs: []ft.PairExposure{}, Runs: h.Runs}
+	for _, x := range h.Record.Pairs {
+		v.Pairs = append(v.Pairs, x.At(h.Now))
+	}
+	slices.SortStableFunc(v.Pairs, worse)
+	for _, x := range h.Record.Groups {
+		v.Groups = append(v.Groups, x.At(h.Now))
+	}
+	slices.SortStableFunc(v.Groups, worse)
+	return v
+}
+
+// worse compares how long two pairs were not protected, the longest first.
+func worse(a, b ft.PairExposure) int {
+	return cmp.Or(cmp.Compare(b.UnprotectedS, a.UnprotectedS), cmp.Compare(b.NonCompliantS, a.NonCompliantS), cmp.Compare(b.UnknownS, a.UnknownS))
+}
+
+const (
+	historyPairsMax   = 20
+	historySamplesMax = 10
+	historyRunsMax    = 10
+)
+
+// notRecorded says that changes are missing in what follows, and why.
+func (p *Page) notRecorded(why string) {
+	if why != "" {
+		p.Parf(4, "%s: no change is recorded until this is over: %s", p.paint(styleWarn, "STANDS STILL"), why)
+	}
+}
+
+// History prints the history of the cluster.
+func (p *Page) History(v HistoryAnswer) {
+	p.notRecorded(v.Unsettled)
+	if len(v.Samples) == 0 {
+		p.Linef("nothing is recorded yet: the leader writes down each change of a pair that it sees")
+		return
+	}
+	p.chart(v.Samples, v.Now)
+	p.Linef("")
+	p.samples(v.Samples, v.Now)
+	p.Linef("")
+	p.exposures("PAIR", v.Pairs)
+	if len(v.Groups) > 0 {
+		p.Linef("")
+		p.exposures("GROUP", v.Groups)
+	}
+	if len(v.Runs) == 0 {
+		return
+	}
+	p.Linef("\n%s", p.paint(styleHead, "PLANS"))
+	runs := v.Runs
+	if n := len(runs) - historyRunsMax; n > 0 && !p.wide {
+		p.Linef("and %d earlier: ftctl plan list", n)
+		runs = runs[n:]
+	}
+	for _, r := range runs {
+		p.Parf(4, "%s", p.PastLine(r))
+	}
+}
+
+// samples prints the latest changes of compliance as a table.
+func (p *Page) samples(all []ft.Sample, now time.Time) {
+	first := 0
+	if !p.wide {
+		first = max(0, len(all)-historySamplesMax)
+	}
+	g := p.grid("FROM", "FOR", "PAIRS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
+	g.rights("FOR", "PAIRS", "COMPLIANT", "NON-COMPLIANT", "UNPROTECTED", "UNKNOWN")
+	for i, s := range all[first:] {
+		until := now
+		if n := first + i + 1; n < len(all) {
+			until = all[n].At
+		}
+		c := s.Compliance
+		g.row(phrase.Clock(s.At), long(int64(until.Sub(s.At)/time.Second)), fmt.Sprint(c.Pairs), fmt.Sprint(c.Compliant), fmt.Sprint(c.NonCompliant), fmt.Sprint(c.Unprotected), fmt.Sprint(c.Unknown))
+	}
+	g.end()
+	if first > 0 {
+		p.Linef("and %d earlier: -o wide lists all", first)
+	}
+}
+
+// exposures lists how long pairs, or groups, were not protected.
+func (p *Page) exposures(what string, all []ft.PairExposure) {
+	noun := strings.ToLower(what)
+	rest := 0
+	shown := slices.DeleteFunc(phrase.ByName(all, func(x *ft.PairExposure) string { return x.Pair }), func(x ft.PairExposure) bool { return x.UnprotectedS+x.NonCompliantS+x.UnknownS == 0 })
+	slices.SortStableFunc(shown, worse)
+	good := len(all) - len(shown)
+	if n := len(shown) - historyPairsMax; n > 0 && !p.wide {
+		shown, rest = shown[:historyPairsMax], n
+	}
+	if len(shown) == 0 {
+		p.Linef("every %s was always compliant", noun)
+		return
+	}
+	g := p.grid(what, "NOW", "UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
+	g.rights("UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
+	for _, x := range shown {
+		g.row(x.Pair, p.paint(statusStyle(x.Status), x.Status.String()), long(x.UnprotectedS), long(x.NonCompliantS), long(x.UnknownS))
+	}
+	g.end()
+	if rest > 0 {
+		p.Linef("and %d more: -o wide lists all", rest)
+	}
+	if good > 0 {
+		p.Linef("%s: never less than compliant", phrase.Count(good, "other "+noun))
+	}
+}
+
+// PairHistory prints the history of one pair.
+func (p *Page) PairHistory(v HistoryAnswer) {
+	p.notRecorded(v.Unsettled)
+	p.exposures("PAIR", v.Pairs)
+	if len(v.Events) == 0 {
+		return
+	}
+	p.Linef("")
+	for _, e := range v.Events {
+		p.Event(e)
+	}
+}
+
+// long formats a number of seconds for people: "3d 4h", "2h 5m", "40s", "-" for none.
+func long(seconds int64) string {
+	d, h, m := seconds/86400, seconds/3600%24, seconds/60%60
+	switch {
+	case seconds <= 0:
+		return "-"
+	case d > 0:
+		return fmt.Sprintf("%dd %dh", d, h)
+	case h > 0:
+		return fmt.Sprintf("%dh %dm", h, m)
+	case m > 0:
+		return fmt.Sprintf("%dm %ds", m, seconds%60)
+	}
+	return fmt.Sprintf("%ds", seconds)
+}
+
+// The chart of compliance. A column is a span of time, and its height is the lowest share of compliant pairs in it, so
+// that short violations are visible.
+const (
+	chartColumns = 60
+	chartRows    = 4
+)
+
+var eighths = []rune(" ▁▂▃▄▅▆▇█")
+
+// chart draws samples from the first to now.
+func (p *Page) chart(all []ft.Sample, now time.Time) {
+	start := all[0].At
+	span := max(now.Sub(start), time.Second)
+	share := make([]float64, chartColumns)
+	for i := range share {
+		from := start.Add(span * time.Duration(i) / chartColumns)
+		to := start.Add(span * time.Duration(i+1) / chartColumns)
+		share[i] = leastShare(all, from, to)
+	}
+	for row := chartRows; row > 0; row-- {
+		label := ""
+		switch row {
+		case chartRows:
+			label = "100 %"
+		case 1:
+			label = "0 %"
+		}
+		var line strings.Builder
+		for _, s := range share {
+			line.WriteRune(eighth(s*chartRows - float64(row-1)))
+		}
+		p.Linef("%5s ┤%s", label, p.paint(styleGood, strings.TrimRight(line.String(), " ")))
+	}
+	left, right := phrase.Clock(start), "now"
+	p.Linef("      └%s", strings.Repeat("─", chartColumns))
+	p.Linef("       %s%s%s", left, strings.Repeat(" ", max(1, chartColumns-len(left)-len(right))), right)
+	last := all[len(all)-1].Compliance
+	p.Linef("       compliant pairs, the least of each %s; now %s", long(max(1, int64(span/time.Second)/chartColumns)), fmt.Sprintf("%d of %d", last.Compliant, last.Pairs))
+}
+
+// eighth returns the character for the filled part of one cell, 0 to 1.
+func eighth(part float64) rune {
+	return eighths[int(max(0, min(1, part))*8+0.5)]
+}
+
+// leastShare returns the lowest share of compliant pairs at any moment of a span, including the value when it begins.
+// Without pairs the share is 1.
+func leastShare(all []ft.Sample, from, to time.Time) float64 {
+	least := 1.0
+	for i, s := range all {
+		ended := i+1 < len(all) && !all[i+1].At.After(from)
+		if ended || !s.At.Before(to) || s.Compliance.Pairs == 0 {
+			continue
+		}
+		least = min(least, float64(s.Compliance.Compliant)/float64(s.Compliance.Pairs))
+	}
+	return least
+}

@@ -1,0 +1,139 @@
+package ui
+
+import (
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+)
+
+// Hosts prints the table of hosts. set may be nil.
+func (p *Page) Hosts(all []ft.HostStatus, set *ft.Controls) {
+	if set != nil {
+		p.Paused(set.Pause)
+		for _, f := range byTarget(set.Forgotten) {
+			p.Linef("%s  %s is gone for good%s", p.paint(styleWarn, "FORGOTTEN"), f.Target, phrase.Stamp(f.Stamped))
+		}
+	}
+	if len(all) == 0 {
+		p.Linef("no hosts")
+		return
+	}
+	head := []string{"HOST", "FAULT DOMAIN", "STATE", "PRIM", "SEC", "FREE CPU", "FREE MEMORY", "FREE DISK", "FREE NIC", "RA"}
+	if p.wide {
+		head = append(head, "DRIVER", "LABELS")
+	}
+	g := p.grid(append(head, "NOTES")...)
+	g.rights("PRIM", "SEC", "RA")
+	g.spares("FREE NIC", "FREE DISK")
+	g.needs("RA", "FREE CPU")
+	for _, h := range all {
+		row := []string{
+			string(h.Name), Dash(string(h.FaultDomain)), p.paint(stateStyle(h.State), h.State.String()),
+			strconv.Itoa(h.Primaries), strconv.Itoa(h.Secondaries),
+			amount(h.Free.CPU, h.Capacity.CPU, 1, ""),
+			memory(h.Free.MemoryMiB, h.Capacity.MemoryMiB),
+			storage(h.Free, h.Capacity),
+			network(h.Free.NICMbps, h.Capacity.NICMbps),
+			fmt.Sprintf("%.1f", h.RA),
+		}
+		if p.wide {
+			row = append(row, Dash(h.Driver), Labels(h.Labels))
+		}
+		g.row(append(row, p.notes(h, set))...)
+	}
+	g.end()
+}
+
+// notes says why a host takes no guests, and what is wrong with it.
+func (p *Page) notes(h ft.HostStatus, set *ft.Controls) string {
+	var n []string
+	cordon, drain := holding(set, h)
+	if set != nil && set.Fence(h.Name) != nil {
+		n = append(n, "switched off"+phrase.Stamp(set.Fence(h.Name).Stamped))
+	}
+	if h.Cordoned {
+		n = append(n, cordon)
+	}
+	if h.Draining {
+		n = append(n, before(p.drained.left([]ft.HostStatus{h}, string(h.Name)))+drain)
+	}
+	if h.FaultDomain == "" {
+		n = append(n, "no label: never a destination")
+	}
+	if h.Detail != "" {
+		n = append(n, h.Detail)
+	}
+	return p.paint(styleWarn, strings.Join(n, "; "))
+}
+
+func stateStyle(s ft.HostState) style {
+	switch s {
+	case ft.StateAlive:
+		return ""
+	case ft.StateSuspect:
+		return styleWarn
+	case ft.StateDead:
+	}
+	return styleBad
+}
+
+// amount formats free/capacity, both divided by scale.
+func storage(free, capacity ft.Resources) string {
+	if !capacity.DiskKnown() {
+		return "not known"
+	}
+	return amount(free.DiskGiB, capacity.DiskGiB, 1, " GiB")
+}
+
+func amount(free, capacity, scale int64, unit string) string {
+	return fmt.Sprintf("%s of %s%s", scaled(free, scale), scaled(capacity, scale), unit)
+}
+
+// scaled formats n/scale with two decimals if needed, from ten with one, from a hundred with none.
+func scaled(n, scale int64) string {
+	v, keep := float64(n)/float64(scale), 100.0
+	for limit := 10.0; limit <= 100 && v >= limit; limit *= 10 {
+		keep /= 10
+	}
+	return strconv.FormatFloat(math.Round(v*keep)/keep, 'f', -1, 64)
+}
+
+func memory(free, capacity int64) string {
+	if capacity < 1024 {
+		return amount(free, capacity, 1, " MiB")
+	}
+	return amount(free, capacity, 1024, " GiB")
+}
+
+func network(free, capacity int64) string {
+	if capacity < 1000 {
+		return amount(free, capacity, 1, " Mbit/s")
+	}
+	return amount(free, capacity, 1000, " Gbit/s")
+}
+
+// Dash returns "-" for an empty cell.
+func Dash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
+}
+
+// Labels returns the path of a host's labels, the widest first.
+func Labels(l ft.Labels) string {
+	var out []string
+	for _, kv := range [][2]string{{"datacenter", l.Datacenter}, {"pod", l.Pod}, {"rack", l.Rack}, {"chassis", l.Chassis}} {
+		if kv[1] != "" {
+			out = append(out, kv[0]+"="+kv[1])
+		}
+	}
+	for _, key := range l.More.Keys() {
+		out = append(out, key+"="+strings.Join(l.More.Values(key), "+"))
+	}
+	return Dash(strings.Join(out, ","))
+}

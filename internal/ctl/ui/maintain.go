@@ -1,0 +1,68 @@
+package ui
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/workflow"
+)
+
+// Batches prints a round before it begins: its batches, the hosts that it skips, and the guests that cannot leave.
+func (p *Page) Batches(all [][]ft.HostID, skipped []string, staying []ft.Problem) {
+	p.Linef("MAINTENANCE of %s in %s", phrase.Count(len(slices.Concat(all...)), "host"), phrase.CountOf(len(all), "batch", "batches"))
+	for i, b := range all {
+		p.Parf(8, "%4d  %s", i+1, phrase.SomeHosts(b))
+	}
+	if len(skipped) > 0 {
+		p.Parf(4, "%s  %s", p.paint(styleWarn, "LEFT OUT"), strings.Join(skipped, "; "))
+	}
+	if len(staying) > 0 {
+		p.Linef("%s", p.paint(styleWarn, "CANNOT LEAVE: "+phrase.Count(len(staying), "guest")))
+		for _, c := range byCause(staying, func(u *ft.Problem) string { return phrase.Guest(u.Pair) }, func(u *ft.Problem) string { return u.Reason }) {
+			p.Parf(8, "    %s: %s", strings.Join(c.names, ", "), c.first.Reason)
+		}
+	}
+}
+
+// Maintenance prints the progress of a round.
+func (p *Page) Maintenance(m *ft.Maintenance) {
+	p.Parf(4, "%s%s", m, phrase.Stamp(m.Stamped))
+	p.Parf(4, "%s, on %s", m.Each, m.On)
+	if m.Silent(time.Now()) {
+		p.Parf(4, "%s", p.paint(styleWarn, "nothing has been heard from there since "+m.Seen.Format("15:04 (2 Jan)")+": ftctl maintain resume --here continues on this machine"))
+	}
+	if m.Between != "" {
+		p.Parf(4, "batches start between %s", m.Between)
+	}
+	for i, b := range m.Batches {
+		state := "waits"
+		switch {
+		case i < m.Done:
+			state = "done"
+		case i == m.Done && !m.Over():
+			state = m.Phase.String()
+		case m.Phase == ft.MaintenanceAborted:
+			state = "left out"
+		}
+		p.Parf(8, "%4d  %-10s %s", i+1, state, phrase.SomeHosts(b))
+	}
+}
+
+// MayStop prints whether hosts can be stopped, with the reasons.
+func (p *Page) MayStop(v *workflow.MayStop) {
+	names := phrase.SomeHosts(phrase.InOrder(v.Hosts))
+	if v.OK {
+		p.Parf(4, "%s to stop %s", p.paint(styleGood, "OK"), names)
+	} else {
+		p.Parf(4, "%s to stop %s", p.paint(styleLoud, "NOT OK"), names)
+	}
+	for _, why := range v.Why {
+		p.Parf(8, "    %s", why)
+	}
+	for _, is := range v.Meanwhile {
+		p.Parf(8, "    meanwhile: %s", is)
+	}
+}

@@ -1,0 +1,226 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/text"
+)
+
+const (
+	matrixDomainsMax = 16  // with more domains, status and plans omit the matrix: the matrix command prints it
+	matrixWidthMax   = 100 // of two matrices side by side, in columns
+)
+
+func (p *Page) lines(all []string) {
+	for _, l := range all {
+		p.Linef("%s", l)
+	}
+}
+
+// Matrix draws an FDMatrix: '!' marks the diagonal, '·' is 0.
+func (p *Page) Matrix(domains []ft.Domain, cells [][]int) {
+	p.lines(p.draw(p.choose(domains, cells), cells))
+}
+
+// axes are the fault domains for which a matrix is drawn, in their natural order.
+type axes struct {
+	domains []ft.Domain // of the whole matrix
+	shown   []int       // indexes of the domains that are drawn
+	narrow  bool        // the parts of a domain's path are stacked in the header
+}
+
+// others is the label for all domains that are not shown.
+const others = "rest"
+
+// choose selects all fault domains if they fit the page. Otherwise it prefers those with the most pairs on the
+// diagonal, then those with the most pairs.
+func (p *Page) choose(domains []ft.Domain, matrices ...[][]int) axes {
+	a := axes{domains: domains, shown: make([]int, len(domains))}
+	for i := range a.shown {
+		a.shown[i] = i
+	}
+	byDomain := func(i, j int) int { return text.CompareNatural(domains[i], domains[j]) }
+	slices.SortFunc(a.shown, byDomain)
+	fits := func() bool {
+		return p.columns == 0 || p.wide || slices.IndexFunc(matrices, func(m [][]int) bool { return a.width(m) > p.columns }) < 0
+	}
+	if fits() {
+		return a
+	}
+	if a.narrow = true; fits() {
+		return a
+	}
+	bad, all := make([]int, len(domains)), make([]int, len(domains))
+	for _, m := range matrices {
+		for i, row := range m {
+			bad[i] += row[i]
+			for j, n := range row {
+				all[i] += n
+				all[j] += n
+			}
+		}
+	}
+	most := slices.Clone(a.shown)
+	slices.SortStableFunc(most, func(i, j int) int { return cmp.Or(cmp.Compare(bad[j], bad[i]), cmp.Compare(all[j], all[i])) })
+	for n := len(most) - 1; n > 0; n-- {
+		if a.shown = most[:n]; fits() {
+			break
+		}
+	}
+	slices.SortFunc(a.shown, byDomain)
+	return a
+}
+
+// of returns the part of the matrix that is shown, with the sums of all others as the last row and column. bad marks
+// the domains that have pairs on the diagonal.
+func (a axes) of(m [][]int) (names []string, cells [][]int, bad []bool) {
+	at := make([]int, len(a.domains)) // the row and column of each domain
+	for i := range at {
+		at[i] = len(a.shown)
+	}
+	for n, i := range a.shown {
+		at[i] = n
+		names = append(names, string(a.domains[i]))
+	}
+	if len(a.shown) < len(a.domains) {
+		names = append(names, others)
+	}
+	cells, bad = make([][]int, len(names)), make([]bool, len(names))
+	for i := range cells {
+		cells[i] = make([]int, len(names))
+	}
+	for i, row := range m {
+		for j, n := range row {
+			cells[at[i]][at[j]] += n
+		}
+		bad[at[i]] = bad[at[i]] || row[i] > 0
+	}
+	return names, cells, bad
+}
+
+const corner = "PRIMARY IN"
+
+// sizes returns the width of the header column, and that of the others: all domains have the same.
+func (a axes) sizes(names []string, cells [][]int) (head int, columns []int) {
+	head, columns = width(corner), make([]int, len(names))
+	for j, name := range names {
+		head, columns[j] = max(head, width(name)), 3
+		for _, part := range a.title(name) {
+			columns[j] = max(columns[j], width(part))
+		}
+		for i := range names {
+			columns[j] = max(columns[j], len(fmt.Sprint(cells[i][j]))+1)
+		}
+	}
+	widest := slices.Max(columns[:len(a.shown)])
+	for j := range a.shown {
+		columns[j] = widest
+	}
+	return head + 4, columns
+}
+
+// title returns the lines of a column's header.
+func (a axes) title(name string) []string {
+	if a.narrow {
+		return strings.Split(name, "/")
+	}
+	return []string{name}
+}
+
+// width returns how many columns of text a matrix takes.
+func (a axes) width(m [][]int) int {
+	names, cells, _ := a.of(m)
+	total, columns := a.sizes(names, cells)
+	for _, n := range columns {
+		total += n + 2
+	}
+	return total - 2
+}
+
+// draw draws the selected part of a matrix.
+func (p *Page) draw(a axes, m [][]int) []string {
+	names, cells, bad := a.of(m)
+	head, columns := a.sizes(names, cells)
+	lines := []string{strings.Repeat(" ", head) + "SECONDARY IN"}
+	rows := 1
+	for _, name := range names {
+		rows = max(rows, len(a.title(name)))
+	}
+	var b strings.Builder
+	for r := range rows {
+		b.Reset()
+		fmt.Fprintf(&b, "%-*s", head, map[bool]string{true: corner}[r == rows-1])
+		for i, name := range names {
+			part := ""
+			if title := a.title(name); r >= rows-len(title) {
+				part = title[r-rows+len(title)]
+			}
+			b.WriteString(strings.Repeat(" ", columns[i]-width(part)) + part + gap(i, len(names)))
+		}
+		lines = append(lines, strings.TrimRight(b.String(), " "))
+	}
+	for i, name := range names {
+		b.Reset()
+		b.WriteString(name + strings.Repeat(" ", head-width(name)))
+		for j := range names {
+			n := cells[i][j]
+			text, st := fmt.Sprint(n)+" ", style("")
+			switch {
+			case n == 0:
+				text = "· "
+			case i == j && bad[i]:
+				text, st = fmt.Sprint(n)+"!", styleBad
+			}
+			b.WriteString(strings.Repeat(" ", columns[j]-width(text)) + p.paint(st, text) + gap(j, len(names)))
+		}
+		lines = append(lines, strings.TrimRight(b.String(), " "))
+	}
+	if n := len(a.domains) - len(a.shown); n > 0 {
+		lines = append(lines, fmt.Sprintf("others: %s with fewer violations or fewer pairs; -o wide shows all", phrase.Count(n, "domain")))
+	}
+	return lines
+}
+
+// gap returns the space after the i-th of n columns.
+func gap(i, n int) string {
+	if i == n-1 {
+		return ""
+	}
+	return "  "
+}
+
+// twoMatrices draws an empty line, and then before and after side by side if they fit, else one below the other.
+func (p *Page) twoMatrices(m ft.PlanMatrix) {
+	if len(m.Domains) == 0 {
+		return
+	}
+	p.Linef("")
+	if n := len(m.Domains); n > matrixDomainsMax {
+		p.Linef("%d fault domains: the matrix before and after is in -o json", n)
+		return
+	}
+	a := p.choose(m.Domains, m.Before, m.After)
+	before, after := p.draw(a, m.Before), p.draw(a, m.After)
+	left := 0
+	for _, l := range before {
+		left = max(left, width(l))
+	}
+	const titleBefore, titleAfter, between = "BEFORE", "AFTER", 6
+	if 2*left+between > min(matrixWidthMax, cmp.Or(p.columns, matrixWidthMax)) {
+		p.Linef("%s", p.paint(styleHead, titleBefore))
+		p.lines(before)
+		p.Linef("\n%s", p.paint(styleHead, titleAfter))
+		p.lines(after)
+		return
+	}
+	pad := func(s string) string { return s + strings.Repeat(" ", left-width(s)+between) }
+	p.Linef("%s%s", pad(p.paint(styleHead, titleBefore)), p.paint(styleHead, titleAfter))
+	for i := range before {
+		p.Linef("%s%s", pad(before[i]), after[i])
+	}
+}

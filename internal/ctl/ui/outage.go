@@ -1,0 +1,97 @@
+package ui
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+)
+
+// worstLoss prints which fault domain's loss would be worst.
+func (p *Page) worstLoss(s *ft.Status) {
+	if o := s.WorstLoss; o != nil {
+		p.Parf(6, "%s  of %s would be worst: %s", p.paint(styleHead, "LOSS"), o.Domain, strings.Join(p.outage(o, s.Failover), ", "))
+	}
+}
+
+// outage says what would happen to the guests of lost hosts, with one part for each kind. f is nil if the leader's
+// settings are not known.
+func (p *Page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
+	var parts []string
+	add := func(n int, one, many string) {
+		if n > 0 {
+			parts = append(parts, phrase.CountOf(n, one, many))
+		}
+	}
+	add(o.Groups, "group has too few members left", "groups have too few members left")
+	if o.NoQuorum {
+		parts = append(parts, p.paint(styleLoud, fmt.Sprintf("nothing takes over, since %d of %s are there", o.VotersLost, phrase.Count(len(f.Voters), "voter"))))
+		add(o.Paused, "mirrored guest elsewhere is paused", "mirrored guests elsewhere are paused")
+		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
+	} else {
+		start, again := "starts again", "start again"
+		on, goes := "goes on", "go on"
+		if f != nil && f.Mode != "auto" {
+			start, again = "can be started again", "can be started again"
+			on, goes = "can go on", "can go on"
+		}
+		add(o.StartAgain-o.Confirm, "mirrored guest "+start+within(o.StartAgainS), "mirrored guests "+again+within(o.StartAgainS))
+		add(o.Confirm, "mirrored guest waits for you to confirm that its host is off", "mirrored guests wait for you to confirm that their hosts are off")
+		add(o.Continue, "COLO guest "+on+within(o.ContinueS), "COLO guests "+goes+within(o.ContinueS))
+		promoted, are := "can be promoted when its host is known to be off", "can be promoted when their hosts are known to be off"
+		if f != nil && f.Fence {
+			promoted, are = "is promoted when its host has been switched off", "are promoted when their hosts have been switched off"
+		}
+		add(o.Promote, "replicated pair "+promoted, "replicated pairs "+are)
+		add(o.Wait, "replicated pair waits for you", "replicated pairs wait for you")
+	}
+	add(o.Down, "pair has no half elsewhere and stays down", "pairs have no half elsewhere and stay down")
+	if o.Unpaired != nil {
+		add(*o.Unpaired, "guest is in no pair and stays down", "guests are in no pair and stay down")
+	}
+	return parts
+}
+
+func within(s float64) string {
+	if s == 0 {
+		return ""
+	}
+	return " after about " + seconds(math.Ceil(s))
+}
+
+// afterwards is the same for a drill. It adds how the times are made up, and what can be done now.
+func (p *Page) afterwards(o *ft.Outage, f *ft.FailoverTerms) {
+	parts := p.outage(o, f)
+	if len(parts) == 0 {
+		return
+	}
+	p.Linef("%s", p.paint(styleHead, "GUESTS THAT SERVE THERE"))
+	for _, part := range parts {
+		p.Parf(8, "    %s", part)
+	}
+	if f != nil && !o.NoQuorum && o.StartAgain+o.Continue > 0 {
+		text := fmt.Sprintf("a silent host counts as lost after %s at most", seconds(math.Ceil(f.LostAfterS)))
+		if o.StartAgain > 0 {
+			after := fmt.Sprintf("failover.promote_after (%s) after its host was last heard", seconds(f.PromoteAfterS))
+			if o.StartAgainS > max(f.PromoteAfterS, f.LostAfterS) {
+				after = fmt.Sprintf("%s after its host was last heard, when its watchdog has reset it", seconds(o.StartAgainS))
+			}
+			text += "; a mirrored guest starts " + after + ", and has to boot"
+			if f.Fence {
+				text += "; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it"
+			}
+		}
+		if o.Confirm > 0 {
+			text += "; a host without a watchdog and a fence device may still run its guests: check it, then use ftctl failover --all"
+		}
+		if f.Mode != "auto" {
+			text += fmt.Sprintf("; failover.mode is %s: use ftctl failover --all", f.Mode)
+		}
+		p.Parf(8, "    reckoned: %s", text)
+	}
+	if o.Unpaired != nil && *o.Unpaired > 0 {
+		p.Parf(8, "    ftctl protect --all protects the guests that are in no pair")
+	}
+}

@@ -1,0 +1,58 @@
+package ui
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+// A drill says when the guests start, and why not earlier.
+func TestWhenGuestsStartAgain(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		after float64
+		fence bool
+		want  string
+	}{
+		{"by the clock", 20, false, "a mirrored guest starts failover.promote_after (20s) after its host was last heard, and has to boot\n"},
+		{"after the watchdog", 30, false, "a mirrored guest starts 30s after its host was last heard, when its watchdog has reset it, and has to boot\n"},
+		{"with a fence device", 20, true, "and has to boot; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it\n"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := &Page{}
+			p.afterwards(&ft.Outage{StartAgain: 1, StartAgainS: tt.after}, &ft.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20, Fence: tt.fence})
+			if !strings.HasSuffix(p.String(), tt.want) {
+				t.Errorf("%s\nwant at its end %s", p, tt.want)
+			}
+		})
+	}
+}
+
+// A drill says for each kind of guest what would happen, and how long that takes.
+func TestWhatHappensToEachKind(t *testing.T) {
+	unpaired := 1
+	o := ft.Outage{StartAgain: 41, StartAgainS: 39.5, Continue: 6, ContinueS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
+	got := (&Page{}).outage(&o, &ft.FailoverTerms{Mode: "auto", Fence: true})
+	want := []string{
+		"41 mirrored guests start again after about 40s", "6 COLO guests go on after about 5s",
+		"1 replicated pair is promoted when its host has been switched off", "2 replicated pairs wait for you",
+		"3 pairs have no half elsewhere and stay down", "1 guest is in no pair and stays down",
+	}
+	if diff := cmp.Diff(got, want); diff != "" {
+		t.Errorf("-got +want:\n%s", diff)
+	}
+}
+
+// Without a watchdog or a fence device, the automatic mode waits for an operator.
+func TestWhoWaitsForAnOperator(t *testing.T) {
+	p := &Page{}
+	p.afterwards(&ft.Outage{StartAgain: 3, Confirm: 2, StartAgainS: 30}, &ft.FailoverTerms{Mode: "auto", LostAfterS: 5, PromoteAfterS: 20})
+	for _, want := range []string{"1 mirrored guest starts again after about 30s", "2 mirrored guests wait for you to confirm that their hosts are off", "check it, then use ftctl failover --all"} {
+		if !strings.Contains(strings.Join(strings.Fields(p.String()), " "), want) {
+			t.Errorf("%s\nwant %s", p, want)
+		}
+	}
+}

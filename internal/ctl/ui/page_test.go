@@ -1,0 +1,193 @@
+package ui
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"ftagent/internal/ft"
+)
+
+// The most important lines come first.
+func TestStatusInTrouble(t *testing.T) {
+	s := cluster(2, 2)
+	none := ft.HostID("")
+	s.Leader, s.ViewAgeS = &none, 75
+	s.Summary = ft.Compliance{Pairs: 4, Compliant: 1, NonCompliant: 1, Unknown: 1, Unprotected: 1}
+	s.Pairs = []ft.PairLine{{Name: "db", Status: ft.PairConflict, Reason: "two primaries"}}
+	s.Matrix = ft.StatusMatrix{}
+	s.Unsettled = "1 of 3 voters answers"
+	s.Auto = &ft.AutoStatus{Mode: "auto", Held: "3 of 12 hosts lost in 20s (rack fd3)"}
+	s.Alarms = []ft.Alarm{{Code: ft.AlarmSplitBrain, Pair: "db", Text: "db-s is active on host-a and host-b"}}
+	s.Run = &ft.RunSummary{Plan: "p-1", By: "ann@host-a", Outcome: ft.RunRunning, Moves: 4, Done: 1, Failed: 1, Running: 2}
+	want := `LEVEL rack   PAIRS 4   COMPLIANT 1   NON-COMPLIANT 1   UNKNOWN 1   UNPROTECTED 1   LEADER none
+ALARM seen-twice db: db-s is active on host-a and host-b
+HOLD  no plan can be made now: 1 of 3 voters answers
+HOLD  automatic mode held: 3 of 12 hosts lost in 20s (rack fd3)
+PLAN  p-1 by ann@host-a: 1 of 4 moves done, 1 not made, 2 under way (watch: ftctl plan show --follow)
+
+PAIR   PRIMARY   SECONDARY   STATUS     WHY
+db     -         -           conflict   two primaries
+`
+	p := &Page{}
+	p.Status(s, "")
+	if diff := cmp.Diff(want, p.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Colors do not move the columns.
+func TestColorsKeepTheColumns(t *testing.T) {
+	plain, colored := &Page{}, &Page{color: true}
+	for _, p := range []*Page{plain, colored} {
+		p.Status(cluster(3, 2), "")
+		p.PlanText(twoMoves, nil)
+		p.Hosts([]ft.HostStatus{{Host: ft.Host{Name: "host-a", State: ft.StateDead, Cordoned: true}}}, nil)
+	}
+	if !strings.Contains(colored.String(), "\x1b[31mnon-compliant\x1b[0m") {
+		t.Errorf("no color in\n%q", colored.String())
+	}
+	bare := colored.String()
+	for _, s := range []style{styleGood, styleWarn, styleBad, styleHead, styleLoud, "0"} {
+		bare = strings.ReplaceAll(bare, "\x1b["+string(s)+"m", "")
+	}
+	trimmed := ""
+	for l := range strings.Lines(bare) { // there may be a space before the end of a color
+		trimmed += strings.TrimRight(l, " \n") + "\n"
+	}
+	if diff := cmp.Diff(plain.String(), trimmed); diff != "" {
+		t.Errorf("(-plain +colored):\n%s", diff)
+	}
+}
+
+func TestMatrixGrowsWithItsContent(t *testing.T) {
+	p := &Page{}
+	p.Matrix([]ft.Domain{"dc1/p1/r1", "r2"}, [][]int{{1000, 0}, {7, 0}})
+	got := strings.TrimSuffix(p.String(), "\n")
+	want := `              SECONDARY IN
+PRIMARY IN    dc1/p1/r1         r2
+dc1/p1/r1         1000!         ·
+r2                   7          ·`
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Two wide matrices are printed one below the other.
+func TestWideMatricesAreStacked(t *testing.T) {
+	m := ft.PlanMatrix{Domains: []ft.Domain{"datacenter-1/pod-1/rack-1", "datacenter-1/pod-1/rack-2"}, Before: [][]int{{1, 0}, {0, 1}}, After: [][]int{{0, 1}, {1, 0}}}
+	p := &Page{}
+	p.twoMatrices(m)
+	if got := p.String(); !strings.HasPrefix(got, "\nBEFORE\n") || !strings.Contains(got, "\n\nAFTER\n") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+func TestPlanThatSolvesLittle(t *testing.T) {
+	plan := twoMoves
+	plan.Reason = "auto: swap, the spread of RA is 4 %"
+	plan.Unresolved = []ft.Problem{{Pair: "vm-9", Code: ft.ProblemNoCapacity, Reason: "host-c lacks memory 2 GiB", Remedy: "add memory to rack fd2"}}
+	p := &Page{}
+	p.PlanText(plan, []ft.HostStatus{{Host: ft.Host{Name: "host-b"}, FaultDomain: "fd1"}, {Host: ft.Host{Name: "host-c"}, FaultDomain: "fd2"}})
+	want := `PLAN p-1   APPROACH swap   MOVES 2   COMPLIANT 0 → 2 of 2
+auto: swap, the spread of RA is 4 %
+
+ID   PAIR   GUEST   MOVE                          AFTER   WAVE   WHY
+ 1   vm-1   vm-1s   host-b (fd1) → host-c (fd2)   -          1   both halves there; swaps with vm-2
+ 2   vm-2   vm-2s   host-c (fd2) → host-b (fd1)   1          2   both halves there; swaps with vm-1
+
+NOT SOLVED: 1 pair
+vm-9: no-capacity: host-c lacks memory 2 GiB
+    remedy: add memory to rack fd2
+`
+	if diff := cmp.Diff(want, p.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	plan.Moves = nil
+	plan.Compliance.After = plan.Compliance.Before
+	p.Reset()
+	p.PlanText(plan, nil)
+	if got := p.String(); !strings.HasPrefix(got, "no move helps: 0 of 2 pairs compliant\n\nNOT SOLVED") {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+// Pairs with the same rule and remedy share a line; others have their own.
+func TestProblemsOfOneRule(t *testing.T) {
+	p := &Page{}
+	p.problems([]ft.Problem{
+		{Pair: "x", Code: ft.ProblemRule, Rule: "apart", Reason: "it is with y", Remedy: "mend it"},
+		{Pair: "y", Code: ft.ProblemRule, Rule: "apart", Reason: "it is with x", Remedy: "mend it"},
+		{Pair: "z", Code: ft.ProblemRule, Rule: "apart", Reason: "it is pinned", Remedy: "unpin it"},
+		{Pair: "zz", Code: ft.ProblemPinned, Reason: "both halves in fd1", Remedy: "unpin it"},
+	})
+	want := `
+NOT SOLVED: 4 pairs
+x, y: rule apart: x: it is with y
+    remedy: mend it
+z: rule: it is pinned
+    remedy: unpin it
+zz: pinned: both halves in fd1
+    remedy: unpin it
+`
+	if diff := cmp.Diff(want, p.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestAge(t *testing.T) {
+	for in, want := range map[float64]string{0: "0.0s", -1: "0.0s", 1.23: "1.2s", 37.4: "37s", 75: "1m15s", 7261: "2h1m1s"} {
+		if got := Age(in); got != want {
+			t.Errorf("age(%v) = %q, want %q", in, got, want)
+		}
+	}
+}
+
+// On a terminal no line is wider than the terminal, and no word is lost. Elsewhere nothing is wrapped.
+func TestTextFitsTheTerminal(t *testing.T) {
+	plan := twoMoves
+	plan.Reason = "goal load-levelling: free resources are spread unevenly over the hosts (spread of RA 0.124, above 0.10 is uneven)"
+	plan.Unresolved = []ft.Problem{{Pair: "vm-9", Code: ft.ProblemNoCapacity, Reason: "both halves in rack fd1, and no order of moves was found that makes room for it outside rack fd1", Remedy: "4 cpu, 8 GiB of memory, 40 GiB of disk and 400 Mbit/s of network more on host-c, or vm-3s taken off it"}}
+	text := func(columns int) string {
+		p := &Page{color: true, columns: columns, wraps: columns > 0}
+		p.PlanText(plan, nil)
+		return p.String()
+	}
+	narrow, wide := text(90), text(0)
+	for line := range strings.Lines(narrow) {
+		if n := width(strings.TrimSuffix(line, "\n")); n > 90 {
+			t.Errorf("%d columns: %s", n, line)
+		}
+	}
+	words := func(s string) []string {
+		return slices.Sorted(slices.Values(strings.Fields(colors.ReplaceAllString(s, ""))))
+	}
+	if d := cmp.Diff(words(wide), words(narrow)); d != "" || strings.Count(narrow, "\n") <= strings.Count(wide, "\n") {
+		t.Errorf("words differ, or nothing was wrapped (-wide +narrow):\n%s", d)
+	}
+}
+
+// colors matches the color codes, which are repeated on wrapped lines.
+var colors = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// WHY does not repeat the source of a move, which stands beside it.
+func TestWhyAMove(t *testing.T) {
+	member := ft.Move{Pair: "db/pg-1", From: "host-2", To: "host-3", Reason: "group db has 2 of 3 in rack dc1/r1: losing it loses the majority; host-3 in dc1/r2 has room"}
+	if got, want := whyMove(member, "dc1/r1"), "2 of 3 there: losing it loses the majority"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	for _, tt := range []struct{ reason, want string }{
+		{"vm-1 has both halves in dc1/r1", "both halves there"},
+		{"vm-1 has both halves on host-2", "both halves there"},
+		{"vm-1 has both halves in power=a", "both halves in power=a"},
+		{"vm-1 leaves host-2, which is draining; host-3 in dc1/r2 has room", "leaves a draining host"},
+		{"host-2 is draining; host-3 in dc1/r2 has room", "leaves a draining host"},
+	} {
+		if got := whyMove(ft.Move{Pair: "vm-1", From: "host-2", To: "host-3", Reason: tt.reason}, "dc1/r1"); got != tt.want {
+			t.Errorf("%q: got %q, want %q", tt.reason, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,163 @@
+package ui
+
+import (
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+)
+
+// pairsMax is how many pairs status lists. If there are more, it lists only those that are not compliant.
+const pairsMax = 50
+
+// PairStatuses returns the names of all statuses of a pair.
+func PairStatuses() []string {
+	var out []string
+	for s := ft.PairUnknown; s <= ft.PairConflict; s++ {
+		out = append(out, s.String())
+	}
+	return out
+}
+
+const noPairs = `no pairs: "ftctl pair set" makes one of two guests`
+
+// pairsInShort lists all pairs of a small cluster. Of a large one it lists those that need attention.
+func (p *Page) pairsInShort(all []ft.PairLine) {
+	if len(all) <= pairsMax {
+		p.Pairs(all)
+		return
+	}
+	var bad []ft.PairLine
+	for _, l := range all {
+		if l.Status != ft.PairCompliant || l.Reason != "" || l.Exposed() {
+			bad = append(bad, l)
+		}
+	}
+	if len(bad) > badMax {
+		p.causes(bad)
+		p.Linef("")
+	}
+	if len(bad) > 0 {
+		p.worst(bad)
+		p.Linef("")
+	}
+	p.Linef("%s compliant: \"ftctl pairs\" lists all %d", is(len(all)-len(bad), "pair"), len(all))
+}
+
+// is returns a number with its noun and verb: "1 pair is", "4 pairs are".
+func is(n int, noun string) string { return phrase.CountOf(n, noun+" is", noun+"s are") }
+
+// Pairs prints the table of pairs.
+func (p *Page) Pairs(all []ft.PairLine) {
+	if len(all) == 0 {
+		p.Linef(noPairs)
+		return
+	}
+	if p.wide {
+		p.pairsWide(all)
+		return
+	}
+	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
+	for _, l := range all {
+		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), beside(l, l.Why()))
+	}
+	g.end()
+}
+
+// beside removes from a reason the names of hosts and fault domains that the table shows already: "both halves in rack
+// fd1" becomes "same rack".
+func beside(l ft.PairLine, why string) string {
+	if l.Primary == nil || l.Secondary == nil {
+		return why
+	}
+	a, b := string(l.Primary.Host), string(l.Secondary.Host)
+	if m := sharedIn.FindStringSubmatch(why); m != nil && (m[3] == a || m[3] == string(l.Primary.FaultDomain)) {
+		why = "same " + m[2] + why[len(m[0]):]
+	}
+	return strings.NewReplacer(
+		a+", where its primary is,", "primary's host",
+		b+", where its secondary is,", "secondary's host",
+		a+", where both halves are,", "their host",
+		a+" and "+b+", where its halves are,", "both hosts",
+		"host "+a+" has no ", a+" has no ",
+		"host "+b+" has no ", b+" has no ",
+	).Replace(why)
+}
+
+func (p *Page) pairsWide(all []ft.PairLine) {
+	g := p.grid("PAIR", "MECHANISM", "PRIMARY", "DOMAIN", "UUID", "SECONDARY", "DOMAIN", "UUID", "STATUS", "WHY")
+	for _, l := range all {
+		pd, pu := identity(l.Primary)
+		sd, su := identity(l.Secondary)
+		g.row(l.Name, l.Mechanism.String(), place(l.Primary), pd, pu, place(l.Secondary), sd, su,
+			p.paint(lineStyle(l), l.Status.String()), l.Why())
+	}
+	g.end()
+}
+
+// place returns where a half runs: "host-a (fd1)"; "-" if there is none, or none was seen.
+func place(h *ft.HalfStatus) string {
+	if h == nil {
+		return "-"
+	}
+	return hostIn(h.Host, h.FaultDomain)
+}
+
+// hostIn returns a host with its fault domain.
+func hostIn(h ft.HostID, d ft.Domain) string {
+	if d == "" {
+		return fmt.Sprintf("%s (no label)", h)
+	}
+	around := strings.TrimSuffix(strings.TrimSuffix(string(d), string(h)), "/") // at level host, the domain ends with the host
+	if around == "" {
+		return string(h)
+	}
+	return fmt.Sprintf("%s (%s)", h, around)
+}
+
+func identity(h *ft.HalfStatus) (domain, uuid string) {
+	if h == nil {
+		return "-", "-"
+	}
+	if h.UUID == "" {
+		return h.Domain, "-"
+	}
+	return h.Domain, h.UUID
+}
+
+// lineStyle returns the color of a pair's status. A compliant pair has a reason only if the host of a half is not
+// alive.
+func lineStyle(l ft.PairLine) style {
+	if l.Status == ft.PairCompliant && l.Reason != "" || l.Exposed() {
+		return styleWarn
+	}
+	return statusStyle(l.Status)
+}
+
+func statusStyle(s ft.PairStatus) style {
+	switch s {
+	case ft.PairCompliant:
+		return styleGood
+	case ft.PairNonCompliant:
+		return styleBad
+	case ft.PairConflict:
+		return styleLoud
+	case ft.PairUnprotected, ft.PairUnknown:
+	}
+	return styleWarn
+}
+
+// ByHost sorts hosts by name.
+func ByHost(all []ft.HostStatus) []ft.HostStatus {
+	return phrase.ByName(all, func(h *ft.HostStatus) ft.HostID { return h.Name })
+}
+
+// ByPair sorts pairs by name.
+func ByPair(all []ft.PairLine) []ft.PairLine {
+	return phrase.ByName(all, func(l *ft.PairLine) string { return l.Name })
+}
+
+func byTarget(all []ft.Control) []ft.Control {
+	return phrase.ByName(all, func(s *ft.Control) string { return s.Target })
+}

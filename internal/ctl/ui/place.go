@@ -1,0 +1,134 @@
+package ui
+
+import (
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/planner"
+)
+
+// Placement prints where new pairs, or new members of a group, would go.
+func (p *Page) Placement(v *planner.Placement) {
+	if v.Group != nil {
+		p.placedGroup(v)
+		return
+	}
+	size := demandText(v.Demand)
+	if v.CacheMiB > 0 {
+		size += fmt.Sprintf(" (COLO: the secondary %v more)", ft.MiB(v.CacheMiB))
+	}
+	p.Linef("PLACE %s   SEPARATION %s", copiesOf(v.Copies, size), strings.Join(append([]string{v.Level.String()}, v.Keys...), "+"))
+	p.Linef("")
+	if len(v.Places) > 0 {
+		g := p.grid("", "PRIMARY", "SECONDARY", "RA LEFT")
+		for i, at := range v.Places {
+			if !p.wide && i >= pairsMax {
+				break
+			}
+			word := "best"
+			if v.Copies > 1 {
+				word = fmt.Sprintf("pair %d", i+1)
+			}
+			g.row(p.placeRow(p.paint(styleGood, word), at)...)
+		}
+		if v.Copies == 1 {
+			for _, at := range v.Others {
+				g.row(p.placeRow("next", at)...)
+			}
+		}
+		g.end()
+		if n := len(v.Places) - pairsMax; !p.wide && n > 0 {
+			p.Linef("and %s: -o wide lists all", phrase.Count(n, "more pair"))
+		}
+	}
+	if len(v.Places) < v.Copies {
+		if len(v.Places) > 0 {
+			p.Linef("")
+		}
+		word := "NO PLACE"
+		if v.Copies > 1 {
+			word = fmt.Sprintf("ROOM FOR %d OF %d", len(v.Places), v.Copies)
+		}
+		p.Parf(4, "%s: %s", p.paint(styleBad, word), v.Reason)
+		p.Parf(8, "    remedy: %s", v.Remedy)
+	}
+	if p.wide || len(v.Places) == 0 {
+		p.Linef("")
+		p.candidates(v.Hosts, "")
+	}
+}
+
+// placedGroup prints the places for new members of a group.
+func (p *Page) placedGroup(v *planner.Placement) {
+	g := v.Group
+	p.Linef("PLACE %s for group %s: %d of %d must survive the loss of any one %s", phrase.CountOf(v.Copies, "member", "members")+" of "+demandText(v.Demand), g.Name, g.Keep, g.Members,
+		strings.Join(append([]string{v.Level.String()}, v.Keys...), " or "))
+	p.Linef("")
+	if len(g.Places) > 0 {
+		t := p.grid("HOST", "RA LEFT")
+		for _, at := range g.Places {
+			t.row(hostIn(at.Host, at.FaultDomain), fmt.Sprintf("%.1f", at.RA))
+		}
+		t.end()
+	} else {
+		p.Parf(4, "%s: %s", p.paint(styleBad, "NO PLACE"), v.Reason)
+		p.Parf(8, "    remedy: %s", v.Remedy)
+	}
+	if p.wide || len(g.Places) == 0 {
+		p.Linef("")
+		p.candidates(v.Hosts, "")
+	}
+}
+
+func (p *Page) placeRow(word string, at planner.PlacedPair) []string {
+	return []string{word, hostIn(at.Primary, at.PrimaryDomain), hostIn(at.Secondary, at.SecondaryDomain),
+		fmt.Sprintf("%.1f and %.1f", at.PrimaryRA, at.SecondaryRA)}
+}
+
+func copiesOf(n int, size string) string {
+	if n == 1 {
+		return size
+	}
+	return fmt.Sprintf("%d pairs of %s", n, size)
+}
+
+// WhatIf prints how a changed cluster would fare.
+func (p *Page) WhatIf(v *planner.WhatIf) {
+	then := phrase.Count(v.Hosts, "host")
+	if v.Moves > 0 {
+		then += fmt.Sprintf(", after a rebalance with %s", phrase.Count(v.Moves, "move"))
+	}
+	p.Linef("THEN %s", then)
+	if n := len(v.Homeless); n > 0 {
+		p.Parf(4, "%s", p.paint(styleLoud, fmt.Sprintf("NO ROOM for %s: %s", phrase.Count(n, "guest"), phrase.SomeOf(v.Homeless))))
+	}
+	for i := range v.Added {
+		g := &v.Added[i]
+		p.room(fmt.Sprintf("ADDED %d of %s", g.Fit, phrase.Count(g.Count, "protected guest")), g, g.Fit < g.Count)
+	}
+	if v.More.Count > 0 {
+		p.room("ROOM FOR "+phrase.Count(v.More.Fit, "more protected guest"), &v.More, false)
+	}
+	p.nPlusOne(v.By, v.NPlusOne, "may fail", v.Why)
+	if b := v.Buy; b != nil {
+		at := "at " + Labels(b.Labels)
+		if b.Apart {
+			at += ", each in new fault domains of its own"
+		}
+		p.Parf(4, "ENOUGH FOR N+1: %s of %s %s", phrase.Count(b.Count, "more host"), demandText(b.Capacity), at)
+	}
+}
+
+// room prints for how many guests of a size there is room.
+func (p *Page) room(title string, g *planner.AddedGuests, short bool) {
+	text := title + " of " + demandText(g.Demand)
+	if short {
+		text = p.paint(styleLoud, text)
+	}
+	if g.Reason != "" {
+		text += ": then " + g.Reason
+	}
+	p.Parf(4, "%s", text)
+}

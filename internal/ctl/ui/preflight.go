@@ -1,0 +1,90 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+)
+
+var checkStyles = map[ft.CheckResult]style{ft.CheckOK: styleGood, ft.CheckWarning: styleWarn, ft.CheckFails: styleBad}
+
+// Preflight prints the checks of one move.
+func (p *Page) Preflight(f *ft.Preflight) {
+	p.Linef("PAIR %s   %s %s -> %s", f.Pair, f.Domain, f.From, f.To)
+	p.Linef("")
+	g := p.grid("RESULT", "CODE", "ASKED", "")
+	n := map[ft.CheckResult]int{}
+	for _, c := range f.Checks {
+		n[c.Result]++
+		g.row(p.paint(checkStyles[c.Result], c.Result.String()), c.Code, string(c.Host), c.Text)
+	}
+	g.end()
+	p.Linef("")
+	switch {
+	case n[ft.CheckFails] > 0:
+		p.Linef("%s: a move would be refused", p.paint(styleBad, phrase.Count(n[ft.CheckFails], "check")+" failed"))
+	case n[ft.CheckWarning] > 0:
+		p.Linef("nothing speaks against it; %s", phrase.Count(n[ft.CheckWarning], "warning"))
+	default:
+		p.Linef("nothing speaks against it")
+	}
+}
+
+// unasked reports whether a host did not answer, and nothing else speaks against the move.
+func unasked(f *ft.Preflight) bool {
+	return f.Fails() && !slices.ContainsFunc(f.Checks, func(c ft.Check) bool { return c.Result == ft.CheckFails && c.Code != ft.RefusedUnreachable })
+}
+
+// Refusals lists the moves of a plan that would be refused, with the reasons.
+func (p *Page) Refusals(plan *ft.Plan) {
+	if len(plan.Preflight) == 0 {
+		return
+	}
+	refused, silent, warnings := 0, 0, 0
+	for i := range plan.Preflight {
+		f := &plan.Preflight[i]
+		refused, silent = refused+one(f.Fails() && !unasked(f)), silent+one(unasked(f))
+		for _, c := range plan.Preflight[i].Checks {
+			warnings += one(c.Result == ft.CheckWarning)
+		}
+	}
+	if refused+silent == 0 {
+		text := fmt.Sprintf("%s: no objections to %s", p.paint(styleGood, "THE HOSTS WERE ASKED"), phrase.Count(len(plan.Preflight), "move"))
+		if warnings > 0 {
+			text += "; " + phrase.Count(warnings, "warning") + " (ftctl preflight PAIR HOST)"
+		}
+		p.Parf(4, "%s", text)
+		return
+	}
+	p.objections(plan.Preflight, "WOULD BE REFUSED", refused, func(f *ft.Preflight) bool { return !unasked(f) })
+	p.objections(plan.Preflight, "NOT ASKED, BECAUSE A HOST DOES NOT ANSWER", silent, unasked)
+}
+
+// objections lists those of n moves.
+func (p *Page) objections(all []ft.Preflight, title string, n int, of func(*ft.Preflight) bool) {
+	if n == 0 {
+		return
+	}
+	p.Parf(4, "%s: %d of %s", p.paint(styleBad, title), n, phrase.Count(len(all), "move"))
+	for i := range all {
+		f := &all[i]
+		if !of(f) {
+			continue
+		}
+		for _, c := range f.Checks {
+			if c.Result == ft.CheckFails {
+				p.Parf(8, "    move %d, %s %s → %s: %s: %s", f.Move, f.Pair, f.From, f.To, c.Code, cmp.Or(c.Text, "it says no"))
+			}
+		}
+	}
+}
+
+func one(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

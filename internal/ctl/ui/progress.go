@@ -1,0 +1,281 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// step is the progress of a move: as text, and in percent while it migrates, else -1.
+type step struct {
+	move    ft.Move
+	phase   ft.MovePhase
+	attempt int
+	text    string // empty: nothing has happened yet
+	percent int
+	live    ft.Progress // of the running migration
+	syncing string      // replaces text if the move makes a replica; empty: text fits
+}
+
+// steps combines the phases in the ledger with what the source hosts report.
+func steps(v wire.RunView) []step {
+	orders := make(map[string]ft.OrderStatus, len(v.Orders))
+	for _, o := range v.Orders {
+		orders[o.ID] = o
+	}
+	moves := make(map[int]ft.Move, len(v.Run.Plan.Moves))
+	for _, m := range v.Run.Plan.Moves {
+		moves[m.ID] = m
+	}
+	out := make([]step, 0, len(v.Run.Moves))
+	for _, r := range v.Run.Moves {
+		s := step{move: moves[r.Move], phase: r.Phase, attempt: r.Attempt, percent: -1}
+		o, known := orders[ft.OrderID(&v.Run, r.Move, r.Attempt)]
+		switch r.Phase {
+		case ft.MoveWaiting:
+			if r.Attempt > 0 {
+				s.text = because("is tried again", r.Code, r.Detail)
+			}
+		case ft.MoveIntent:
+			if known {
+				s.order(o)
+			}
+		case ft.MoveDone:
+			s.text = "done"
+		case ft.MoveFailed:
+			s.text = because("failed", r.Code, r.Detail)
+		case ft.MoveSkipped:
+			s.text = because("skipped", r.Code, r.Detail)
+		}
+		out = append(out, s)
+	}
+	return out
+}
+
+func (s *step) order(o ft.OrderStatus) {
+	switch o.Phase {
+	case ft.OrderUnknown:
+		s.text = because("no word from the source host; looking where the guest runs", "", o.Detail)
+	case ft.OrderChecking:
+		s.text = "checking"
+	case ft.OrderMigrating:
+		s.percent, s.live = int(100*o.Progress.Fraction()), o.Progress
+		s.text = because(fmt.Sprintf("migrating %d %%", s.percent), "", o.Detail)
+		s.syncing = because(fmt.Sprintf("copying %d %%", s.percent), "", o.Detail)
+	case ft.OrderDone:
+		s.text, s.syncing = "migrated, waiting until both hosts confirm it", "copied, waiting until both hosts confirm it"
+	case ft.OrderFailed:
+		s.text = because("broke off, looking where the guest runs", o.Code, o.Detail)
+	}
+}
+
+// because appends a code and a reason, if there are any.
+func because(what, code, detail string) string {
+	if code != "" {
+		what += " (" + code + ")"
+	}
+	if detail != "" {
+		what += ": " + detail
+	}
+	return what
+}
+
+// line returns a step as plain output: "move 1 vm-1s host-b -> host-c: migrating 42 %".
+func (s step) line() string { return fmt.Sprintf("move %d %v: %s", s.move.ID, s.move, s.text) }
+
+// percentStep is by how many percent a migration must advance for another plain line. Logs do not need every second.
+const percentStep = 10
+
+// teller returns what is new in each state of a run.
+type teller struct{ told map[int]step }
+
+// news returns the steps that deserve a line since the last call.
+func (t *teller) news(v wire.RunView) []step {
+	if t.told == nil {
+		t.told = map[int]step{}
+	}
+	var out []step
+	for _, s := range steps(v) {
+		last, ok := t.told[s.move.ID]
+		if s.text == "" || s.text == last.text {
+			continue
+		}
+		if ok && s.percent >= 0 && last.percent >= 0 && s.percent < last.percent+percentStep {
+			continue
+		}
+		t.told[s.move.ID] = s
+		out = append(out, s)
+	}
+	return out
+}
+
+// Progress returns the display for a run.
+func (c *Console) Progress() workflow.Progress { return c.display(step.line, footOf) }
+
+// SyncProgress returns the displays for the runs that protect this many guests. ctx ends when no more runs follow.
+func (c *Console) SyncProgress(ctx context.Context, guests int) func() workflow.Progress {
+	done := 0
+	say := func(s step) string {
+		if s.phase == ft.MoveDone {
+			done++
+			return fmt.Sprintf("%s is protected on %s (%d of %d)", s.move.Domain, s.move.To, done, guests)
+		}
+		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, cmp.Or(s.syncing, s.text))
+	}
+	foot := func(r ft.RunSummary) string {
+		if ctx.Err() != nil {
+			return "ending after these; press Ctrl-C again to leave them to the cluster"
+		}
+		return fmt.Sprintf("%d of %s protected, %d under way   (Ctrl-C starts no more)", done, phrase.Count(guests, "guest"), r.Running)
+	}
+	return func() workflow.Progress { return c.display(say, foot) }
+}
+
+// display returns bars for a terminal, and plain lines for everything else.
+func (c *Console) display(say func(step) string, foot func(ft.RunSummary) string) workflow.Progress {
+	to := c.People()
+	if !c.redraws(to) {
+		return &lines{to: to, say: say}
+	}
+	return &bars{page: c.page(to), to: to, columns: func() int { return cmp.Or(columns(to), columnsMin) }, say: say, foot: foot} // the window may be resized
+}
+
+// lines is the display for logs and pipes.
+type lines struct {
+	to   io.Writer
+	held string // the last printed reason why the run is held up
+	say  func(step) string
+	teller
+}
+
+func (l *lines) Show(v wire.RunView) error {
+	for _, s := range l.news(v) {
+		if _, err := fmt.Fprintln(l.to, plain(l.say(s))); err != nil {
+			return err
+		}
+	}
+	if v.Held == "" || v.Held == l.held || v.Run.Outcome != ft.RunRunning {
+		return nil
+	}
+	l.held = v.Held
+	_, err := fmt.Fprintf(l.to, "no move can start now: %s\n", plain(v.Held))
+	return err
+}
+
+func (l *lines) Close() error { return nil }
+
+// bars is the display for a terminal. Finished moves stay as lines; below them each running move has a bar that is
+// redrawn with each update.
+type bars struct {
+	page    *Page // for its colors; each show writes it out and empties it
+	to      io.Writer
+	columns func() int
+	drawn   int // lines that the next show overwrites
+	told    map[int]string
+	say     func(step) string          // returns the line for a move that has ended
+	foot    func(ft.RunSummary) string // returns the line below the bars
+}
+
+func footOf(r ft.RunSummary) string {
+	return fmt.Sprintf("%d of %s done, %d under way, %d not made   (Ctrl-C stops watching, not the plan)", r.Done, phrase.Count(r.Moves, "move"), r.Running, r.Failed)
+}
+
+func (b *bars) Show(v wire.RunView) error {
+	if b.told == nil {
+		b.told = map[int]string{}
+	}
+	b.erase()
+	all := steps(v)
+	for _, s := range all {
+		if !s.phase.Ended() || b.told[s.move.ID] == s.text {
+			continue
+		}
+		b.told[s.move.ID] = s.text
+		st := styleBad
+		if s.phase == ft.MoveDone {
+			st = styleGood
+		}
+		b.page.Linef("%s", b.page.paint(st, b.say(s)))
+	}
+	if v.Run.Outcome == ft.RunRunning {
+		b.draw(all, v)
+	}
+	return b.flush()
+}
+
+// barsMax limits the number of bars, so that they fit a small terminal. A cluster runs five moves at the same time by
+// default.
+const barsMax = 16
+
+func (b *bars) draw(all []step, v wire.RunView) {
+	columns := b.columns()
+	put := func(line string) {
+		b.page.Linef("%s", clip(line, columns-1))
+		b.drawn++
+	}
+	for _, s := range all {
+		if s.phase == ft.MoveIntent && b.drawn < barsMax {
+			put(bar(s))
+		}
+	}
+	if v.Held != "" {
+		put("no move can start now: " + v.Held)
+	}
+	put(b.foot(v.Run.Summary()))
+}
+
+// barCells is the length of a bar: each cell is 5 %.
+const barCells = 20
+
+// bar returns a running move as one line.
+func bar(s step) string {
+	if s.percent < 0 {
+		text := s.text
+		if text == "" {
+			text = "ordered"
+		}
+		return fmt.Sprintf("%v  %s", s.move, text)
+	}
+	full := s.percent * barCells / 100
+	line := fmt.Sprintf("%v  [%s%s] %3d %%", s.move, strings.Repeat("#", full), strings.Repeat(".", barCells-full), s.percent)
+	if s.live.BytesPerSecond > 0 {
+		line += fmt.Sprintf("  %d MiB/s", s.live.BytesPerSecond>>20)
+	}
+	return line + fmt.Sprintf("  %v", s.live.Elapsed.Round(time.Second))
+}
+
+// clip prevents a line from wrapping: exactly as many lines must be overwritten as were written.
+func clip(line string, columns int) string {
+	r := []rune(line)
+	if columns < 1 || len(r) <= columns {
+		return line
+	}
+	return string(r[:columns])
+}
+
+func (b *bars) erase() {
+	if b.drawn > 0 {
+		fmt.Fprintf(b.page, "\x1b[%dA\x1b[J", b.drawn)
+		b.drawn = 0
+	}
+}
+
+func (b *bars) flush() error {
+	_, err := b.to.Write(b.page.Bytes())
+	b.page.Reset()
+	return err
+}
+
+// Close removes the bars. The result is printed after them.
+func (b *bars) Close() error {
+	b.erase()
+	return b.flush()
+}

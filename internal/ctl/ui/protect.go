@@ -1,0 +1,135 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// Protectable lists the guests without a copy. Those that cannot have one come first, with the reason.
+func (p *Page) Protectable(all []wire.Protectable) {
+	n := map[wire.Prospect]int{}
+	var running []wire.Protectable
+	var off []string
+	for _, g := range phrase.ByName(all, func(g *wire.Protectable) string { return g.Guest }) {
+		n[g.State]++
+		switch g.State {
+		case wire.ProspectOff:
+			off = append(off, g.Guest)
+			continue
+		case wire.ProspectCan, wire.ProspectCannot, wire.ProspectProtected, wire.ProspectFailed, wire.ProspectLeft:
+		}
+		running = append(running, g)
+	}
+	if len(running) == 0 {
+		p.Linef("nothing to do: every running guest is protected")
+		p.notRunning(off)
+		return
+	}
+	parts := []string{fmt.Sprintf("TO PROTECT %d", n[wire.ProspectCan])}
+	if n[wire.ProspectCannot] > 0 {
+		parts = append(parts, p.paint(styleBad, fmt.Sprintf("CANNOT BE %d", n[wire.ProspectCannot])))
+	}
+	p.parts(parts)
+	p.placed(slices.DeleteFunc(slices.Clone(running), func(g wire.Protectable) bool { return g.State == wire.ProspectCannot }))
+	p.cannot(slices.DeleteFunc(running, func(g wire.Protectable) bool { return g.State != wire.ProspectCannot }))
+	p.notRunning(off)
+}
+
+// placed lists guests with the destinations of their copies.
+func (p *Page) placed(all []wire.Protectable) {
+	if len(all) == 0 {
+		return
+	}
+	p.Linef("")
+	g := p.grid("GUEST", "RUNS ON", "KIND", "COPY ON", "MEMORY", "DISK")
+	g.rights("MEMORY", "DISK")
+	for i, x := range all {
+		if !p.wide && i == pairsMax {
+			break
+		}
+		disk := "-" // the disk is shared, or there is none
+		if x.DiskGiB > 0 {
+			disk = fmt.Sprintf("%d GiB", x.DiskGiB)
+		}
+		g.row(x.Guest, hostIn(x.Host, x.Domain), x.Kind.String(), hostIn(x.To, x.ToDomain), ft.MiB(x.MemoryMiB).String(), disk)
+	}
+	g.end()
+	if more := len(all) - pairsMax; more > 0 && !p.wide {
+		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more guest"))
+	}
+}
+
+// cannot lists guests that cannot have a copy, grouped by reason.
+func (p *Page) cannot(all []wire.Protectable) {
+	if len(all) == 0 {
+		return
+	}
+	p.Linef("\n%s", p.paint(styleWarn, fmt.Sprintf("CANNOT BE PROTECTED: %s", phrase.Count(len(all), "guest"))))
+	name := func(g *wire.Protectable) string { return fmt.Sprintf("%s on %s", g.Guest, g.Host) }
+	causes := byCause(all, name, func(g *wire.Protectable) string {
+		if p.wide {
+			return name(g)
+		}
+		return cmp.Or(g.Common, g.Why)
+	})
+	more := 0
+	if !p.wide {
+		more = max(0, len(causes)-causesMax)
+	}
+	for _, c := range causes[:len(causes)-more] {
+		p.Parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), c.first.Why)
+		if c.first.Remedy != "" {
+			p.Parf(8, "    remedy: %s", c.first.Remedy)
+		}
+	}
+	if more > 0 {
+		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more reason"))
+	}
+	colo := slices.ContainsFunc(all, func(g wire.Protectable) bool { return g.Kind.Has(ft.LockStep) && !g.Paired })
+	if colo {
+		p.Parf(4, "a COLO secondary needs twice the guest's memory, and more than mirrored disks do: try --kind mirror")
+	}
+}
+
+func (p *Page) notRunning(names []string) {
+	if len(names) > 0 {
+		p.Parf(4, "\nskipped, because they do not run: %s", phrase.SomeOf(names))
+	}
+}
+
+// much formats an amount of data that may be very large.
+func much(mib int64) string {
+	if tib := float64(mib) / (1 << 20); tib >= 10 {
+		return fmt.Sprintf("%.0f TiB", tib)
+	}
+	return ft.MiB(mib).String()
+}
+
+// WouldProtect prints the dry run for one guest. placed has the guest with the host for its secondary; it is empty if the
+// leader is too old to say.
+func (p *Page) WouldProtect(r wire.ProtectRequest, is wire.Protecting, placed []wire.Protectable) {
+	if is.Restart {
+		p.Linef("%s on %s would be shut down and started: %s", is.Pair, is.Host, workflow.WhyNewProcess(is))
+	} else {
+		p.Linef("%s on %s can be protected as it runs", is.Pair, is.Host)
+	}
+	switch {
+	case r.To != "":
+		p.Parf(4, "its secondary goes to %s, if there is room", r.To)
+	case len(placed) != 1:
+	case placed[0].To != "":
+		p.Parf(4, "its secondary goes to %s", hostIn(placed[0].To, placed[0].ToDomain))
+	default:
+		p.Parf(4, "but there is no place for its secondary: %s", placed[0].Why)
+	}
+	if is.Pair != r.Guest {
+		p.Parf(4, "its pair will be named %s", is.Pair)
+	}
+	p.Linef(DryRun)
+}

@@ -1,0 +1,278 @@
+package ui
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// Run prints a run for people. copying says how much it copies; empty: nothing is said about it.
+func (p *Page) Run(v wire.RunView, copying string) {
+	r := v.Run
+	p.planHead(r.Plan)
+	p.Parf(4, "%s", p.runLine(r.Summary()))
+	if copying != "" {
+		p.Parf(4, "%s", copying)
+	}
+	if !v.MendedUntil.IsZero() {
+		p.Parf(4, "%s (ftctl cancel ends this)", phrase.Replans(v.MendedUntil))
+	}
+	if r.Cancel != nil {
+		p.Linef("%s%s", p.paint(styleWarn, "cancelled"), phrase.Stamp(r.Cancel.Stamped))
+	}
+	if v.Held != "" && r.Outcome == ft.RunRunning {
+		p.Parf(6, "%s  no move starts: %s", p.paint(styleWarn, "HELD"), v.Held)
+	}
+	p.Linef("")
+	g := p.grid("ID", "PAIR", "GUEST", "MOVE", "KIND", "AFTER", "TRY", "STATE")
+	g.rights("ID", "TRY")
+	g.spares("GUEST", "AFTER", "TRY")
+	g.onlyWide("KIND")
+	all := steps(v)
+	listed := all
+	if !p.wide {
+		listed = firstSteps(all)
+	}
+	for _, s := range listed {
+		m := s.move
+		g.row(strconv.Itoa(m.ID), m.Pair, m.Domain, moveIn(m, nil), kind(m), after(m.After), tries(s.attempt), p.paint(phaseStyle(s.phase), state(s)))
+	}
+	g.end()
+	if more := len(all) - len(listed); more > 0 {
+		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more move"))
+	}
+	p.problems(r.Plan.Unresolved)
+}
+
+// firstSteps returns all steps of a small plan. For a large one they are sorted by interest: what failed, what is under
+// way, what comes next, and what is done.
+func firstSteps(all []step) []step {
+	if len(all) <= movesMax {
+		return all
+	}
+	turn := map[ft.MovePhase]int{ft.MoveFailed: 0, ft.MoveSkipped: 0, ft.MoveIntent: 1, ft.MoveWaiting: 2, ft.MoveDone: 3}
+	sorted := slices.Clone(all)
+	slices.SortStableFunc(sorted, func(a, b step) int { return cmp.Compare(turn[a.phase], turn[b.phase]) })
+	return sorted[:movesMax]
+}
+
+// state returns a step's text, also for a move that has not begun.
+func state(s step) string {
+	switch {
+	case s.text != "":
+		return s.text
+	case s.phase == ft.MoveIntent:
+		return "ordered"
+	}
+	return s.phase.String()
+}
+
+func tries(n int) string {
+	if n == 0 {
+		return "-"
+	}
+	return fmt.Sprint(n)
+}
+
+func phaseStyle(ph ft.MovePhase) style {
+	switch ph {
+	case ft.MoveDone:
+		return styleGood
+	case ft.MoveFailed, ft.MoveSkipped:
+		return styleBad
+	case ft.MoveWaiting, ft.MoveIntent:
+	}
+	return ""
+}
+
+// PlanLine is a plan of `ftctl plan list`.
+type PlanLine struct {
+	ID string `json:"id"` // the id to use with `ftctl plan show` and `ftctl plan apply`
+	// `stored`: it can be applied; `running`, `done`, `partly` and `cancelled`: it is being, or was, carried out.
+	State    string      `json:"state"`
+	Moves    int         `json:"moves"`    // total number of moves
+	Done     int         `json:"done"`     // number of completed moves
+	Failed   int         `json:"failed"`   // number of moves that failed or were skipped
+	Approach ft.Approach `json:"approach"` // how the planner found the moves
+	// How many pairs are compliant before the plan and, as predicted, after it.
+	Compliance ft.BeforeAfter `json:"compliance"`
+	// The hosts and fault domains that the plan is to empty; only for stored plans.
+	Drain []string `json:"drain,omitempty"`
+	// Who proposed or applied it, as user@host; `auto`: the automatic mode.
+	By string    `json:"by"`
+	At time.Time `json:"at"` // when it was stored, or started
+}
+
+// PlanLines returns the plans: first the running one, then those that may be applied, then those that have run, each
+// newest first.
+func PlanLines(l wire.PlanList) []PlanLine {
+	var out []PlanLine
+	ran := map[string]bool{}
+	runs := slices.Clone(l.History)
+	if l.Run != nil {
+		runs = append(runs, *l.Run)
+	}
+	var past []PlanLine
+	for _, r := range slices.Backward(runs) {
+		ran[r.Plan] = true
+		line := PlanLine{ID: r.Plan, State: r.Outcome.String(), Moves: r.Moves, Done: r.Done, Failed: r.Failed, Approach: r.Approach, Compliance: r.Compliance, By: r.By, At: r.Started}
+		if r.Outcome == ft.RunRunning {
+			out = append(out, line)
+		} else {
+			past = append(past, line)
+		}
+	}
+	for _, p := range slices.Backward(l.Stored) {
+		if !ran[p.Plan.ID] {
+			out = append(out, PlanLine{
+				ID: p.Plan.ID, State: "stored", Moves: len(p.Plan.Moves), Approach: p.Plan.Approach, Compliance: p.Plan.Compliance,
+				Drain: p.Drain, By: p.Stored.By, At: p.Stored.At,
+			})
+		}
+	}
+	return append(out, past...)
+}
+
+// plansMax is how many plans the table lists.
+const plansMax = 20
+
+// Plans prints the table of plans.
+func (p *Page) Plans(all []PlanLine) {
+	if len(all) == 0 {
+		p.Linef("no plans: \"ftctl rebalance --dry-run\" makes one")
+		return
+	}
+	more := 0
+	if n := len(all) - plansMax; n > 0 && !p.wide {
+		all, more = all[:plansMax], n
+	}
+	g := p.grid("PLAN", "STATE", "MOVES", "COMPLIANT", "APPROACH", "WHEN", "BY")
+	for _, l := range all {
+		state := l.State
+		moves := fmt.Sprint(l.Moves)
+		if l.State != "stored" {
+			moves = fmt.Sprintf("%d of %d done", l.Done, l.Moves)
+		}
+		if l.Failed > 0 {
+			moves += fmt.Sprintf(", %d not", l.Failed)
+		}
+		c := l.Compliance
+		g.row(l.ID, p.paint(planStyle(state), state), moves, fmt.Sprintf("%d → %d of %d", c.Before.Compliant, c.After.Compliant, c.After.Pairs), l.Approach.String(), phrase.Clock(l.At), Dash(l.By))
+	}
+	g.end()
+	if more > 0 {
+		p.Linef("and %d more: -o wide lists all", more)
+	}
+}
+
+func planStyle(state string) style {
+	switch state {
+	case "done":
+		return styleGood
+	case "partly", "cancelled":
+		return styleBad
+	case "running":
+		return styleHead
+	}
+	return ""
+}
+
+// PastLine prints the summary of a run in one line.
+func (p *Page) PastLine(r ft.RunSummary) string {
+	return fmt.Sprintf("%s   %s   %v%s: %d of %s done, %d not   compliant %d → %d of %d   by %s", r.Plan, phrase.Clock(r.Started), r.Outcome, lasted(r),
+		r.Done, phrase.Count(r.Moves, "move"), r.Moves-r.Done, r.Compliance.Before.Compliant, r.Compliance.After.Compliant, r.Compliance.After.Pairs, Dash(r.By))
+}
+
+// Migration is a running move, for `ftctl migrations`.
+type Migration struct {
+	Move     int         `json:"move"`     // the move's id in the plan
+	Pair     string      `json:"pair"`     // the pair whose secondary moves
+	Domain   string      `json:"domain"`   // the name of the moving guest in libvirt
+	From     ft.HostID   `json:"from"`     // the source host
+	To       ft.HostID   `json:"to"`       // the destination host
+	Attempt  int         `json:"attempt"`  // counts from 1; a move is retried if its failure may be temporary
+	State    string      `json:"state"`    // the progress in a few words, for people
+	Percent  *int        `json:"percent"`  // how much of the data has been sent; null while nothing is being sent
+	Progress ft.Progress `json:"progress"` // the progress in bytes, with the transfer rate
+	Started  time.Time   `json:"started"`  // when this attempt began, by the leader's clock
+}
+
+// MigrationsAnswer is `ftctl migrations -o json`.
+type MigrationsAnswer struct {
+	Version int `json:"version"`
+	// The running plan, or the last one that ran; null: no plan has run yet.
+	Run        *ft.RunSummary `json:"run"`
+	Held       string         `json:"held,omitempty"` // why no further move starts at present; left out: moves can start
+	Migrations []Migration    `json:"migrations"`     // the running moves
+}
+
+// MigrationsOf returns the running moves of a run.
+func MigrationsOf(v wire.RunView) MigrationsAnswer {
+	sum := v.Run.Summary()
+	out := MigrationsAnswer{Version: 1, Run: &sum, Migrations: []Migration{}}
+	if v.Run.Outcome == ft.RunRunning {
+		out.Held = v.Held
+	}
+	for i, s := range steps(v) {
+		if s.phase != ft.MoveIntent {
+			continue
+		}
+		r, m := v.Run.Moves[i], s.move
+		one := Migration{Move: m.ID, Pair: m.Pair, Domain: m.Domain, From: m.From, To: m.To, Attempt: r.Attempt, State: state(s), Progress: s.live, Started: r.Started}
+		if s.percent >= 0 {
+			one.Percent = &s.percent
+		}
+		out.Migrations = append(out.Migrations, one)
+	}
+	return out
+}
+
+// Migrations prints the table of running moves.
+func (p *Page) Migrations(v wire.RunView) {
+	p.Linef("%s  %s", p.paint(styleHead, "PLAN"), p.runLine(v.Run.Summary()))
+	all := MigrationsOf(v).Migrations
+	if len(all) == 0 {
+		p.Linef("no migration is under way")
+		return
+	}
+	p.Linef("")
+	g := p.grid("MOVE", "PAIR", "GUEST", "FROM → TO", "TRY", "SENT", "REMAINING", "RATE", "FOR", "STATE")
+	g.rights("MOVE", "TRY", "SENT", "REMAINING", "RATE", "FOR")
+	g.spares("GUEST", "TRY")
+	for _, m := range all {
+		sent, left, rate := "-", "-", "-"
+		if m.Progress.TotalBytes > 0 {
+			sent, left = fmt.Sprintf("%d %%", int(100*m.Progress.Fraction())), bytesOf(m.Progress.RemainingBytes)
+		}
+		if m.Progress.BytesPerSecond > 0 {
+			rate = bytesOf(m.Progress.BytesPerSecond) + "/s"
+		}
+		g.row(strconv.Itoa(m.Move), m.Pair, m.Domain, way(string(m.From), string(m.To), ft.Move{From: m.From, To: m.To}), tries(m.Attempt), sent, left, rate,
+			m.Progress.Elapsed.Round(time.Second).String(), m.State)
+	}
+	g.end()
+}
+
+// bytesOf formats an amount of data for people: "512 MiB", "1.5 GiB".
+func bytesOf(n uint64) string { return ft.MiB(n >> 20).String() }
+
+// ProgressLines returns the display of a run for programs.
+func (c *Console) ProgressLines() workflow.Progress { return &migrationLines{c.Stdout} }
+
+// migrationLines is the display for -f -o json: one object per line.
+type migrationLines struct{ to io.Writer }
+
+func (l *migrationLines) Show(v wire.RunView) error {
+	return json.NewEncoder(l.to).Encode(MigrationsOf(v))
+}
+
+func (l *migrationLines) Close() error { return nil }
