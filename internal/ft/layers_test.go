@@ -60,7 +60,7 @@ var layers = map[string]string{
 	"protect/mirror":      "protect qmp wire",
 	"protect/protecttest": "protect protect/colo protect/mirror qmp sim/qemusim wire",
 	"qmp":                 "",
-	"sim/cluster":         "leader lease ledger livemigrate planner protect protect/colo protect/mirror qmp sim/netsim sim/qemusim sim/raftsim sim/vtime wire",
+	"sim/cluster":         "control leader lease ledger livemigrate planner protect protect/colo protect/mirror qmp sim/netsim sim/qemusim sim/raftsim sim/vtime wire",
 	"sim/memnet":          "",
 	"sim/netsim":          "sim/vtime",
 	"sim/qemusim":         "qmp wire",

@@ -47,7 +47,7 @@ func (a *agent) noteAble() {
 	heard := l != "" && s.net.Loss == 0 && s.net.Late == 0 && s.net.Link(h, s.host(l))
 	if heard {
 		b := s.host(l).agent
-		heard = b != nil && !b.proc.Frozen() && b.lead != nil && b.lead.leading() && b.voter.Leads
+		heard = b != nil && !b.proc.Frozen() && b.lead != nil && b.lead.Leading() && b.voter.Leads
 	}
 	if !heard {
 		h.unheard = s.now
@@ -253,7 +253,7 @@ func (s *Sim) checkServed() {
 // checkPromise is called when everything has settled. A pair that the leader calls protected must have a secondary that
 // could take over.
 func (s *Sim) checkPromise(l *lead) {
-	v, _ := l.view()
+	v := l.View()
 	for _, g := range s.guests {
 		if g.protected == nil {
 			continue

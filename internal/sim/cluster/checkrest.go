@@ -37,7 +37,7 @@ func (s *Sim) open() (why []string) {
 	if l == nil {
 		add("nobody leads")
 	} else {
-		if v, _ := l.view(); v.Unsettled != "" {
+		if v := l.View(); v.Unsettled != "" {
 			add("the view is not settled: %s", v.Unsettled)
 		}
 		if voters := s.votersOpen(l); voters != "" {
@@ -51,7 +51,7 @@ func (s *Sim) open() (why []string) {
 		if g.protected != nil && !s.served(g) && !s.hopeless(g) {
 			says := ""
 			if l != nil {
-				is, _, _ := l.judge(g.protected.pair)
+				is := l.judge(g.protected.pair).Verdict
 				says = "the leader says: " + cmp.Or(is.Unsafe, is.Insist)
 			}
 			add("%s does not serve: %s%s", g.name, s.whereHalves(g), says)
@@ -69,7 +69,7 @@ func (s *Sim) leaderSees(r *ft.Run, i int) string {
 	if l == nil || r.Moves[i].Phase != ft.MoveIntent {
 		return ""
 	}
-	v, _ := l.view()
+	v := l.View()
 	m, text := r.Plan.Moves[i], ""
 	for _, h := range []ft.HostID{r.Carrier(m), m.From, m.To} {
 		if h == "" {

@@ -27,7 +27,7 @@ func (s *Sim) checkWrite(h *qemusim.Host, was, is *ft.PairMark) {
 // checkAgreement is called when everything has settled. If the leader calls a guest protected, then by the true ledger, metadata
 // and QEMU exactly one half is Protected, and a secondary of its generation can take over.
 func (s *Sim) checkAgreement(l *lead) {
-	v, _ := l.view()
+	v := l.View()
 	for _, pair := range v.Protected {
 		if pair.Protection.State != ft.ProtectionProtected {
 			continue

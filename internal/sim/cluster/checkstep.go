@@ -224,7 +224,7 @@ func (s *Sim) unsettled(l *lead, in leader.Inputs) string {
 			return fmt.Sprintf("%s has not reported", m.Host)
 		}
 	}
-	if in.Now.Sub(l.since) < leader.SettleFor {
+	if in.Now.Sub(in.MembersSince) < leader.SettleFor {
 		return "hosts came or went just now"
 	}
 	return ""

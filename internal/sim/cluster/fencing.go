@@ -1,69 +1,27 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
-	"ftagent/internal/ledger"
 )
 
-// fencing is a leader's attempt to switch a host off (agent.fencing).
-type fencing struct {
-	attempt int
-	running bool
-}
-
-// fenceItself switches off the hosts that the newest Step wants to be off, and aborts what it does not want any more
-// (agent.lead.fenceItself).
-func (l *lead) fenceItself(wanted map[ft.HostID]int) {
-	for _, h := range l.a.s.hosts {
-		f, attempt := l.fences[h.name], wanted[h.name]
-		if f != nil && f.running && f.attempt != attempt {
-			f.running = false
-			continue
-		}
-		if is := l.a.voter.Ledger.Controls.SwitchOff(h.name); attempt > 0 && (f == nil || !f.running) && is != nil && is.Running && is.Attempt == attempt {
-			l.switchHostOff(h, attempt)
+// fence switches a host off for the leader, and waits for the device until ctx ends.
+func (a *agent) fence(ctx context.Context, h ft.HostID) (by string, err error) {
+	answered := false
+	a.s.powerOff(a.s.host(h), func(e error) { answered, err = true, e })
+	for !answered {
+		if err := clock.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return "", err
 		}
 	}
-}
-
-// dropFences aborts the fences of a leader that does not lead any more.
-func (l *lead) dropFences() {
-	for _, f := range l.fences {
-		f.running = false
+	if a.s.o.Mutants.Fenced {
+		err = nil
 	}
-	l.fences = map[ft.HostID]*fencing{}
-}
-
-// switchHostOff carries out one attempt and writes the result to the ledger.
-func (l *lead) switchHostOff(h *host, attempt int) {
-	f := &fencing{attempt: attempt, running: true}
-	l.fences[h.name] = f
-	l.a.s.powerOff(h, func(err error) {
-		l.a.after(0, "fence has ended", func() {
-			if !f.running {
-				return
-			}
-			e := ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h.name), Attempt: attempt}
-			if err == nil || l.a.s.o.Mutants.Fenced {
-				e.Detail, e.Seen = "its fence device", new(l.newestStamp(h))
-			} else {
-				e.Detail = err.Error()
-			}
-			l.write(e, func(error) { f.running = false })
-		})
-	})
-}
-
-// newestStamp returns the stamp of the newest report of a host, whoever received it.
-func (l *lead) newestStamp(h *host) ft.Stamp {
-	newest := l.reports[h.name].Report.Availability.Stamp
-	if a, ok := h.availabilitySeenBy(l.a.host); ok && a.Stamp.Newer(newest) {
-		newest = a.Stamp
-	}
-	return newest
+	return "its fence device", err
 }
 
 // bootTakes is how long a host that was switched off is off at least.

@@ -1,45 +1,57 @@
 package cluster
 
 import (
-	"errors"
+	"context"
 	"slices"
 	"time"
 
+	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/sim/raftsim"
+	"ftagent/internal/sim/vtime"
+	"ftagent/internal/wire"
 )
 
-var errStale = errors.New("not the newest report")
-
-// lead is what a voter's agent does while it leads. It corresponds to agent.lead, but uses events.
+// lead is what a voter's agent does while it leads: the product's control.Core, and the loop that calls it.
 type lead struct {
-	a       *agent
-	term    ft.Term // the term in which we lead and have settled; 0: we do not lead
-	reports map[ft.HostID]leader.Received
-	alive   map[ft.HostID]bool
-	since   time.Time
-	state   leader.State
-	newest  leader.State // of the newest Step, also if its batch is not committed
-	replies leader.Replies
-	lost    map[ft.HostID]time.Duration // for the checks: since when hosts are silent
-	looked  int                         // commit index at the last look
-	at      time.Duration               // time of the last look
-	busy    bool                        // a batch of actions is in progress
-	off     map[ft.HostID]int           // the hosts that this batch wants to be off, by attempt
-	fences  map[ft.HostID]*fencing
-	urgent  bool // a report has news that cannot wait for the next look
-	awake   bool // a look is planned
+	*control.Core
+	a *agent
 
-	arranging bool                     // the voters are being changed
-	given     map[string]time.Duration // when hosts were told to give up their seats
-	reigns    time.Duration            // when this leader settled
-	aligned   time.Duration            // when it last gave all voters the same ledger
+	awake    bool          // a look is planned
+	looked   int           // commit index at the last look
+	stepping *vtime.Thread // carries out a step; nil: none is in progress
+	last     step
+
+	// For the checks, and for the changes of the voters.
+	reports   map[ft.HostID]ft.Report
+	lost      map[ft.HostID]time.Duration // since when hosts are silent
+	arranging bool                        // the voters are being changed
+	given     map[string]time.Duration    // when hosts were told to give up their servers
+	reigns    time.Duration               // when this leader settled
+	aligned   time.Duration               // when it last gave all voters the same ledger
 }
 
-func newLead(a *agent) *lead { return &lead{a: a} }
+// step describes a call of leader.Step.
+type step struct {
+	term        ft.Term // of the state before it
+	acted       bool
+	interrupted bool // one of its entries was not committed
+}
 
-func (l *lead) leading() bool { return l.term != 0 }
+var modeNames = map[leader.FailoverMode]string{leader.FailoverOff: "off", leader.FailoverConfirm: "confirm", leader.FailoverAuto: "auto"}
+
+func newLead(a *agent) *lead {
+	l, settings := &lead{a: a}, a.s.o.Mutants.settings(a.s.shape.settings)
+	l.Core = control.NewCore(control.CoreOptions{
+		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: settings, FailoverMode: modeNames[settings.Failover.Mode],
+		Inputs: a.gossiped, Decide: l.decide, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
+		Committed: func(ledger.Entry, *ft.Run) {}, DiskFull: func() string { return "" },
+		Go: func(ctx context.Context, request func(context.Context)) { a.run(ctx, "request", request) },
+	})
+	return l
+}
 
 func (l *lead) tick() {
 	if !l.a.votes() {
@@ -61,201 +73,138 @@ func (l *lead) wake() {
 }
 
 func (l *lead) look() {
-	l.awake = false
-	if l.busy {
-		return // the end of the batch wakes us
-	}
 	v := l.a.voter
-	if !v.Leads {
-		l.term, l.state = 0, leader.State{}
-		l.dropFences()
-		return
-	}
-	if l.term != v.Term {
-		if !v.Settled() {
-			l.term, l.state = 0, leader.State{}
-			return // a commit wakes us
-		}
-		l.term, l.reports, l.alive = v.Term, map[ft.HostID]leader.Received{}, nil
-		l.lost, l.newest = nil, leader.State{}
-		l.replies = nil
-		l.dropFences()
-		l.reigns, l.aligned = l.a.s.now, 0
+	switch l.awake = false; {
+	case l.stepping != nil:
+		return // its end wakes us
+	case !v.Leads, l.Term() != v.Term && !v.Settled():
+		l.Resign()
+		return // a commit wakes us
+	case l.Term() != v.Term:
+		l.Begin(v.Term)
+		l.reports, l.lost, l.reigns, l.aligned = map[ft.HostID]ft.Report{}, nil, l.a.s.now, 0
 		l.a.s.settledTerm(l)
 	}
-	l.noteMembers(l.a.members())
-	l.step()
+	l.NoteMembers(l.a.members())
+	changed := v.Commit != l.looked
+	l.looked, l.last.acted = v.Commit, false
+	l.a.run(context.Background(), "step", func(ctx context.Context) {
+		l.stepping = vtime.ThreadOf(ctx)
+		l.Step(ctx, changed)
+		if l.stepping = nil; l.last.acted {
+			l.wake()
+		}
+	})
 }
 
-// take stores a host's report if it is the newest one. Then a leader with quorum has heard the host.
-func (l *lead) take(r ft.Report) error {
-	if !l.a.voter.Leads {
-		return raftsim.ErrNotLeader
+// decide is leader.Step, or a mutant of it, with the checks of its decisions.
+func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.State, []leader.Action) {
+	s := l.a.s
+	if s.o.Mutants.Undone && l.last.interrupted {
+		state.Term = l.last.term
 	}
-	old, ok := l.reports[r.Availability.Host]
-	l.wake()
-	if ok && r.Availability.Stamp == old.Report.Availability.Stamp {
-		return nil // it came twice
+	next, actions := s.o.Mutants.step(now, state, view)
+	if l.a.old { // the released version has no such entries
+		actions = slices.DeleteFunc(actions, func(a leader.Action) bool { return a.Propose != nil && a.Propose.Needs() > ft.LedgerReleased })
 	}
-	if ok && !r.Availability.Stamp.Newer(old.Report.Availability.Stamp) {
-		l.a.s.fig.count("stale report")
-		return errStale
+	l.last = step{term: state.Term, acted: len(actions) > 0}
+	for _, w := range state.Ledger.Records {
+		if w.Failing() && l.Newest().Attempt(w).Abandoned.IsZero() && !next.Attempt(w).Abandoned.IsZero() {
+			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
+		}
 	}
-	l.urgent = l.urgent || leader.Urgent(old.Report, r)
-	l.reports[r.Availability.Host] = leader.Received{Report: r, At: l.a.clock()}
-	l.a.s.host(r.Availability.Host).dog.promised = r.ResetAfter > 0
-	return nil
+	s.fig.Steps++
+	l.noteLost(&view)
+	if len(actions) > 0 {
+		in := l.Inputs()
+		s.checkRuns(l, in, &view, actions)
+		if run := state.Ledger.Run; run != nil && run.Outcome == ft.RunRunning {
+			s.checkDecision(l, in, &view, run, actions)
+		}
+	}
+	return next, actions
 }
 
-// inputs returns what the leader has heard.
-func (l *lead) inputs() leader.Inputs {
-	a := l.a
-	in := leader.Inputs{
-		Now: a.clock(), Policy: a.s.policy, Members: a.members(), Settle: leader.SettleFor, MaxAge: leader.MissedReports * a.s.shape.interval,
-		Quorum: a.voter.Leads, Run: a.voter.Ledger.Clone().Run, Controls: a.voter.Ledger.Controls, Leadership: ft.Leadership{Leader: a.name, Term: l.term},
-		Records: a.voter.Ledger.Records, Record: a.voter.Ledger.Record,
-	}
-	in.MembersSince = l.noteMembers(in.Members)
+// gossiped returns what membership and the configuration add to a view.
+func (a *agent) gossiped() leader.Inputs {
+	in := leader.Inputs{Policy: a.s.policy, Members: a.members(), MaxAge: leader.MissedReports * a.s.shape.interval}
 	for _, h := range a.s.hosts {
 		if av, ok := h.availabilitySeenBy(a.host); ok {
 			in.Availabilities = append(in.Availabilities, av)
-		}
-		if r, ok := l.reports[h.name]; ok {
-			in.Reports = append(in.Reports, r)
 		}
 	}
 	return in
 }
 
-func (l *lead) view() (ft.View, leader.Inputs) {
-	in := l.inputs()
-	return leader.BuildView(in), in
+// take gives the leader a host's report.
+func (l *lead) take(r ft.Report) error {
+	err := l.Take(r)
+	if err == nil {
+		l.reports[r.Availability.Host] = r
+		l.a.s.host(r.Availability.Host).dog.promised = r.ResetAfter > 0
+	}
+	return err
 }
 
-// noteMembers returns since when the set of live hosts has not changed.
-func (l *lead) noteMembers(members []ft.Member) time.Time {
-	n, same := 0, l.alive != nil
-	for _, m := range members {
-		if m.State == ft.StateAlive && !m.Left {
-			n++
-			same = same && l.alive[m.Host]
-		}
-	}
-	if !same || n != len(l.alive) {
-		l.alive, l.since = map[ft.HostID]bool{}, l.a.clock()
-		for _, m := range members {
-			if m.State == ft.StateAlive && !m.Left {
-				l.alive[m.Host] = true
-			}
-		}
-	}
-	return l.since
-}
-
-// step makes decisions and carries them out.
-func (l *lead) step() {
-	s := l.a.s
-	v := l.a.voter
-	running := v.Ledger.Run != nil && v.Ledger.Run.Outcome == ft.RunRunning
-	waits := slices.ContainsFunc(v.Ledger.Controls.SwitchOffs, func(o ft.SwitchOff) bool { return o.Running }) ||
-		slices.ContainsFunc(v.Ledger.Records, ft.ServeRecord.Failing)
-	if !running && !waits && !l.urgent && v.Commit == l.looked && s.now-l.at < leader.LookEvery {
+// grantLease answers a request for a lease.
+func (a *agent) grantLease(q wire.LeaseRequest, reply func(wire.LeaseAnswer, error)) {
+	if a.lead == nil {
+		reply(wire.LeaseAnswer{}, raftsim.ErrNotLeader)
 		return
 	}
-	l.looked, l.at, l.urgent = v.Commit, s.now, false
-	state := l.state
-	state.Ledger, state.Settings = v.Ledger.Clone(), s.shape.settings
-	state.Replies = l.replies
-	view, in := l.view()
-	next, actions := s.o.Mutants.step(l, in, state, view)
-	for _, w := range v.Ledger.Records {
-		if w.Failing() && l.newest.Attempt(w).Abandoned.IsZero() && !next.Attempt(w).Abandoned.IsZero() {
-			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
+	a.run(context.Background(), "grant", func(ctx context.Context) { reply(a.lead.Grant(ctx, q)) })
+}
+
+// write writes an entry for an operator. done may be nil.
+func (l *lead) write(e ledger.Entry, done func(error)) {
+	l.a.run(context.Background(), "write", func(ctx context.Context) {
+		if err := l.Write(ctx, e); done != nil {
+			done(err)
 		}
-	}
-	l.newest = next
-	s.fig.Steps++
-	l.noteLost(&view)
-	s.checkRuns(l, in, &view, actions)
-	if running {
-		s.checkDecision(l, in, &view, state.Ledger.Run, actions)
-	}
-	l.off = map[ft.HostID]int{}
-	l.do(next, actions)
+	})
 }
 
-// do carries out actions in order. If an entry is not committed, the rest is dropped.
-func (l *lead) do(next leader.State, actions []leader.Action) {
-	for i, act := range actions {
-		switch {
-		case act.SwitchOff != nil:
-			l.off[act.SwitchOff.Host] = act.SwitchOff.Attempt
-			continue
-		case act.Order != nil:
-			l.send(*act.Order)
-			continue
-		case act.Abort != nil:
-			l.abort(*act.Abort)
-			continue
-		case act.Promote != nil:
-			l.promote(*act.Promote)
-			continue
-		case act.Pause != nil:
-			l.pause(*act.Pause)
-			continue
-		case act.Restore != nil:
-			l.restore(*act.Restore)
-			continue
-		}
-		if l.mayWrite(*act.Propose) != nil {
-			continue
-		}
-		l.busy = true
-		l.a.voter.Propose(*act.Propose, func(err error) {
-			l.busy = false
-			if err = l.a.s.heard(*act.Propose, err); err != nil {
-				l.a.s.trace.add("%s: %v not committed: %v", l.a.name, act.Propose.Kind, err)
-				l.state = l.a.s.o.Mutants.undone(l.state, next) // what was sent stays recorded
-				l.wake()
-				return
-			}
-			l.do(next, actions[i+1:])
-		})
-		return
-	}
-	l.state = next
-	l.fenceItself(l.off)
-	if len(actions) > 0 {
-		l.wake()
-	}
+// leaderRaft implements control.Raft.
+type leaderRaft struct {
+	l *lead
+	// A snapshot of the ledger, and what it was taken of.
+	ledger  ledger.Ledger
+	server  string
+	applied int
 }
 
-// send sends an order to the host that carries it out. The result comes with that host's reports.
-func (l *lead) send(o ft.Order) {
-	s := l.a.s
-	if !s.calm && s.chance(s.faults.pause) {
-		s.fig.count("leader stalls before an order")
-		l.a.freeze(s.between(time.Second, 20*time.Second))
-		l.a.after(0, "order leaves", func() { l.sendNow(o) })
-		return
+func (r *leaderRaft) HasQuorum() bool { return r.l.a.voter.Leads }
+
+func (r *leaderRaft) Ledger() ledger.Ledger {
+	if v := r.l.a.voter; v.ID != r.server || v.Applied != r.applied {
+		r.ledger, r.server, r.applied = v.Ledger.Clone(), v.ID, v.Applied
 	}
-	l.sendNow(o)
+	return r.ledger
 }
 
-func (l *lead) sendNow(o ft.Order) {
-	s := l.a.s
-	s.checkOrder(l, o)
-	s.trace.add("%s: order %s of term %d: %v", l.a.name, o.ID, o.Term, o.Move)
-	call(l.a, s.host(o.Carrier()), "order", leader.OrderTimeout, func(b *agent) (ft.OrderStatus, error) { return b.take(o) },
-		func(ft.OrderStatus, error) { l.wake() })
+// Voters returns the other voters. A mutant knows of none, so it minds no older agent.
+func (r *leaderRaft) Voters() (hosts []ft.HostID) {
+	if r.l.a.s.o.Mutants.Newer {
+		return nil
+	}
+	others, _ := r.l.a.voter.Others()
+	for _, o := range others {
+		hosts = append(hosts, o.Host)
+	}
+	return hosts
 }
 
-// abort asks a source to abort an order.
-func (l *lead) abort(a leader.Abort) {
-	l.a.s.fig.count("(orders aborted)")
-	l.a.s.trace.add("%s: abort %s", l.a.name, a.Order.ID)
-	call(l.a, l.a.s.host(a.Source), "abort", leader.OrderTimeout, func(b *agent) (ft.OrderStatus, error) { return b.abortOrder(a.Order) },
-		func(ft.OrderStatus, error) { l.wake() })
+func (r *leaderRaft) Propose(ctx context.Context, e ledger.Entry) error {
+	l := r.l
+	if l.a.old && e.Needs() > ft.LedgerReleased {
+		return raftsim.ErrUnread
+	}
+	_, err := vtime.Await(ctx, func(done func(struct{}, error)) { l.a.voter.Propose(e, func(err error) { done(struct{}{}, err) }) })
+	if vtime.ThreadOf(ctx) == l.stepping {
+		err = l.a.s.heard(e, err)
+		l.last.interrupted = err != nil
+	}
+	return err
 }
 
 // noteLost records, for the checks only, when this leader saw hosts fall silent. Those that an operator has declared gone

@@ -36,7 +36,7 @@ func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer,
 	if l.Leader == "" {
 		return wire.LeaseAnswer{}, raftsim.ErrNotLeader
 	}
-	r, err := request(ctx, a, l.Leader, "lease", lease.CallTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.mayServe(q, reply) })
+	r, err := request(ctx, a, l.Leader, "lease", lease.CallTimeout, func(b *agent, reply func(wire.LeaseAnswer, error)) { b.grantLease(q, reply) })
 	if err == nil && r.May == ft.LeaseWait {
 		a.mustPause[q.Half.UUID] = a.s.now
 	}

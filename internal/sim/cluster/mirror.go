@@ -285,14 +285,15 @@ func (l libvirt) Start(ctx context.Context, uuid string) error {
 // start makes the operator start a mirrored guest that is shut off: where the leader suggests it, or where the guest
 // last served if it has no replica that could be started.
 func (p *operator) start(l *lead, g *guest) bool {
-	is, v, record := l.judge(g.protected.pair)
+	j := l.judge(g.protected.pair)
+	is, record := j.Verdict, j.Status.Record
 	at := is.Failover.From
 	switch {
 	case record.Failing():
 		return false
 	case is.Failover.To == "":
 		at = cmp.Or(record.Host, at) // the ledger has no record of a guest that ended early
-	case !suggestsStart(&v, is):
+	case !suggestsStart(&j.View, is):
 		return false
 	}
 	if at == "" {

@@ -126,29 +126,29 @@ func (b Mutants) grant(a *agent, r wire.ReservationRequest) error {
 	return a.reservations.Grant(a.clock(), r, a.capacity.Sub(a.used()).Clamp(a.capacity), a.guests())
 }
 
-func (b Mutants) step(l *lead, in leader.Inputs, st leader.State, v ft.View) (leader.State, []leader.Action) {
+func (b Mutants) step(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	if b.protection() {
-		return b.stepFailover(in.Now, st, v)
+		return b.stepFailover(now, st, v)
 	}
 	if run := st.Ledger.Run; run == nil || run.Outcome != ft.RunRunning {
-		return leader.Step(in.Now, st, v)
+		return leader.Step(now, st, v)
 	}
 	switch {
 	case b.Room:
-		return stepWithoutRoom(l, st, v)
+		return stepWithoutRoom(now, st, v)
 	case b.Settle:
 		if acts := dropOpen(st.Ledger.Run, v.Leadership.Term); len(acts) > 0 {
 			return st, acts
 		}
 	case b.Intent:
-		next, acts := leader.Step(in.Now, st, v)
+		next, acts := leader.Step(now, st, v)
 		return next, orderFirst(st.Ledger.Run, v, acts)
 	}
-	return leader.Step(in.Now, st, v)
+	return leader.Step(now, st, v)
 }
 
 // stepWithoutRoom calls Step with hosts that appear as free as if no move were open.
-func stepWithoutRoom(l *lead, st leader.State, v ft.View) (leader.State, []leader.Action) {
+func stepWithoutRoom(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	v.Snapshot.Hosts = slices.Clone(v.Snapshot.Hosts)
 	for i, m := range st.Ledger.Run.Plan.Moves {
 		if st.Ledger.Run.Moves[i].Phase != ft.MoveIntent {
@@ -164,7 +164,7 @@ func stepWithoutRoom(l *lead, st leader.State, v ft.View) (leader.State, []leade
 			}
 		}
 	}
-	next, acts := leader.Step(l.a.clock(), st, v)
+	next, acts := leader.Step(now, st, v)
 	for i, a := range acts {
 		if a.Propose != nil && a.Propose.Kind == ledger.EntryIntent {
 			return next, acts[:i+1] // moves started in this call are not counted either
@@ -204,8 +204,6 @@ func orderFirst(run *ft.Run, v ft.View, acts []leader.Action) (out []leader.Acti
 // stepFailover breaks Step's decisions about failovers.
 func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	switch {
-	case b.Wait:
-		st.Settings = b.settings(st.Settings)
 	case b.Generation:
 		v = ungenerated(v, st.Ledger)
 	case b.Shared:
@@ -240,15 +238,6 @@ func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader
 		acts = promotionFirst(v, acts)
 	}
 	return next, acts
-}
-
-// undone returns the leader's state after a batch was interrupted. A broken one keeps the term from before the batch.
-func (b Mutants) undone(was, next leader.State) leader.State {
-	is := was.Interrupted(next)
-	if b.Undone {
-		is.Term = was.Term
-	}
-	return is
 }
 
 // switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it

@@ -57,7 +57,7 @@ func (p *operator) act() {
 // say makes the operator set or end a control, or cancel the current run.
 func (p *operator) say(l *lead) {
 	s := p.s
-	e := ledger.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
+	e := ledger.Entry{Stamped: ft.Stamped{By: "sim"}}
 	h, _ := pick(s, s.hosts)
 	e.Target = string(h.name)
 	if s.chance(0.2) {
@@ -68,7 +68,7 @@ func (p *operator) say(l *lead) {
 	switch k := s.rng.IntN(6); {
 	case k == 0:
 		e.Kind = ledger.EntryPause
-		e.Until = e.At.Add(s.between(time.Second, 20*time.Second))
+		e.Until = l.a.clock().Add(s.between(time.Second, 20*time.Second))
 	case k == 1 && committed.Controls.Pause != nil:
 		e.Kind = ledger.EntryResume
 	case k <= 3 && committed.Run != nil && committed.Run.Outcome == ft.RunRunning:
@@ -92,14 +92,14 @@ func (p *operator) say(l *lead) {
 	}
 	s.fig.count(what + e.Kind.String())
 	s.trace.add("%s: operator says %v %s", l.a.name, e.Kind, e.Target)
-	l.a.voter.Propose(e, func(error) { l.wake() })
+	l.write(e, nil)
 }
 
 // leader returns one of the agents that believe that they lead.
 func (p *operator) leader() *lead {
 	var all []*lead
 	for _, h := range p.s.hosts {
-		if h.agent != nil && h.agent.lead != nil && h.Talks() && h.agent.lead.leading() {
+		if h.agent != nil && h.agent.lead != nil && h.Talks() && h.agent.lead.Leading() {
 			all = append(all, h.agent.lead)
 		}
 	}
@@ -134,7 +134,7 @@ func (p *operator) rebalance(l *lead) {
 
 func (p *operator) propose(l *lead) (ft.Plan, []ft.Pair, bool) {
 	s := p.s
-	v, in := l.view()
+	v, in := l.View(), l.Inputs()
 	if v.Unsettled != "" {
 		s.fig.count("plan refused: view not settled")
 		return ft.Plan{}, nil, false
@@ -196,10 +196,10 @@ func (p *operator) twice(snap ft.Snapshot, plan ft.Plan, o planner.Options) {
 // apply corresponds to backend.Apply.
 func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 	s := p.s
-	if !l.leading() {
+	if !l.Leading() {
 		return
 	}
-	v, in := l.view()
+	v, in := l.View(), l.Inputs()
 	if err := leader.CheckPlan(&v, plan, pairs); err != nil {
 		s.fig.count("plan refused: stale")
 		return
@@ -219,7 +219,7 @@ func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 
 // clear ends one control, and reports whether there was one.
 func (p *operator) clear(l *lead) bool {
-	e := ledger.Entry{Term: l.term, Leader: l.a.name, Stamped: ft.Stamped{By: "sim", At: l.a.clock()}}
+	e := ledger.Entry{Stamped: ft.Stamped{By: "sim"}}
 	switch sw := l.a.voter.Ledger.Controls; {
 	case sw.Pause != nil:
 		e.Kind = ledger.EntryResume
@@ -230,7 +230,7 @@ func (p *operator) clear(l *lead) bool {
 	default:
 		return false
 	}
-	l.a.voter.Propose(e, func(error) { l.wake() })
+	l.write(e, nil)
 	return true
 }
 

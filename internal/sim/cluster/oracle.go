@@ -238,7 +238,7 @@ func (s *Sim) settledTerm(l *lead) {
 		s.fig.Elected = append(s.fig.Elected, s.now-s.truth.died)
 		s.truth.died = 0
 	}
-	is := ft.Leadership{Leader: l.a.name, Term: l.term}
+	is := ft.Leadership{Leader: l.a.name, Term: l.Term()}
 	l.a.follow(is)
 	for _, h := range s.hosts {
 		if a := h.agent; a != nil && s.net.Connected(l.a, h) {
@@ -274,7 +274,7 @@ func (s *Sim) failoverCommitted(e ledger.Entry) {
 		s.fig.Failovers = append(s.fig.Failovers, s.now-s.truth.failing[f.Pair])
 	case e.Kind == ledger.EntryFailoverResult:
 		s.fig.count("(failovers failed)")
-		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.newest.Attempts[f.Pair].Abandoned.IsZero() {
+		if l := s.host(e.Leader).agent; l != nil && l.lead != nil && !l.lead.Newest().Attempts[f.Pair].Abandoned.IsZero() {
 			s.fig.count(countGivenUp)
 		}
 		if f.Void && s.guest(f.UUID).protected.asked == f.Count+1 {

@@ -211,6 +211,6 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 
 // alarmsSplitBrain reports whether ftctl status shows a split brain.
 func (l *lead) alarmsSplitBrain() bool {
-	v, _ := l.view()
-	return slices.ContainsFunc(slices.Concat(v.Alarms, l.newest.Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain })
+	v := l.View()
+	return slices.ContainsFunc(slices.Concat(v.Alarms, l.Newest().Alarms), func(a ft.Alarm) bool { return a.Code == ft.AlarmSplitBrain })
 }

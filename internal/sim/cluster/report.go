@@ -49,7 +49,7 @@ func (a *agent) report() {
 		}
 		a.reportAt(s.now + next)
 		call(a, s.host(l.Leader), "report", leader.ReportTimeout, func(b *agent) (struct{}, error) {
-			if b.lead == nil || !b.lead.leading() {
+			if b.lead == nil || !b.lead.Leading() {
 				return struct{}{}, raftsim.ErrNotLeader
 			}
 			return struct{}{}, b.lead.take(r)

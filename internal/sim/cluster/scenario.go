@@ -201,7 +201,7 @@ func (s *Sim) act(f []string) string {
 		for _, h := range at {
 			e.Voters = append(e.Voters, h.name)
 		}
-		leader.write(e, func(error) {})
+		leader.write(e, nil)
 	case f[0] == "expect" && f[1] == "voters" && leader != nil:
 		now := leader.a.voter.Servers()
 		is := ""

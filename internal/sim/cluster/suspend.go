@@ -68,7 +68,7 @@ func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duratio
 // called if the operator hears that it has succeeded.
 func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*half)) bool {
 	s := p.s
-	v, _ := l.view()
+	v := l.View()
 	pair := ft.PairByName(v.Snapshot.Pairs, g.protected.pair)
 	if pair == nil || pair.Mechanism != ft.MechanismMirror || pair.Primary == nil || d > 0 && l.moving(pair.Name) {
 		return false

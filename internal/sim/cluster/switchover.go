@@ -122,7 +122,7 @@ func (s *Sim) checkArrived(x *half) {
 
 // switchOver corresponds to ftctl switch, for a mirrored guest.
 func (p *operator) switchOver(l *lead, g *guest) bool {
-	if !p.planned(l, g.protected.pair, ft.MechanismMirror) {
+	if !p.request(l, l.judge(g.protected.pair), wire.FailoverRequest{Switch: true}) {
 		return false
 	}
 	p.s.fig.count(countSwitch)

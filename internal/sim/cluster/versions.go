@@ -9,11 +9,10 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
-	"ftagent/internal/sim/raftsim"
 )
 
 // Agents of different versions. An older one ignores the entries of the ledger that it does not know, and may store what
-// is left. This file models how leaders deal with that (agent.lead.mayWrite and align).
+// is left. This file models how leaders deal with that (control.Controller.align).
 
 const (
 	// unheardFor and alignAgain are those of the agent.
@@ -21,84 +20,27 @@ const (
 	alignAgain = time.Minute
 )
 
-// ledgers is what the voters report about their ledgers (agent.ledgers).
-type ledgers struct {
-	older, unheard []ft.HostID
-	behind         bool
-	ahead          ft.HostID
-}
-
-func (l *lead) ledgers() (is ledgers) {
-	others, _ := l.a.voter.Others()
-	for _, seat := range others {
-		r, heard := l.reports[seat.Host]
-		switch of := r.Report.Ledger; {
-		case !heard:
-			is.unheard = append(is.unheard, seat.Host)
-		case l.a.clock().Sub(r.At) >= unheardFor:
-		case of.CanApply() < ft.LedgerNewest:
-			is.older = append(is.older, seat.Host)
-		case of.Has < l.a.voter.Ledger.Version:
-			is.behind = true
-		case of.Has > l.a.voter.Ledger.Version:
-			is.ahead = seat.Host
-		}
-	}
-	return is
-}
-
-// mayWrite returns an error unless every voter will apply an entry in the same way (agent.lead.mayWrite).
-func (l *lead) mayWrite(e ledger.Entry) error {
-	if e.Needs() <= ft.LedgerReleased || l.a.s.o.Mutants.Newer {
-		return nil
-	}
-	if l.a.old {
-		return raftsim.ErrUnread // an older agent has no such entries
-	}
-	committed := &l.a.voter.Ledger
-	if e.Kind == ledger.EntryFenceResult || e.Failover != nil && committed.ServeRecord(e.Failover.Pair).Failing() {
-		return nil
-	}
-	if is := l.ledgers(); len(is.older) > 0 || committed.Version < e.Needs() {
-		return fmt.Errorf("%w: %v %v", ledger.ErrLedgerVersion, is.older, is.unheard)
-	}
-	return nil
-}
-
-// write writes an entry of an operator (agent.lead.write).
-func (l *lead) write(e ledger.Entry, done func(error)) {
-	e.Term, e.Leader, e.At = l.term, l.a.name, l.a.clock()
-	if err := l.mayWrite(e); err != nil {
-		done(err)
-		return
-	}
-	l.a.voter.Propose(e, func(err error) {
-		l.wake()
-		done(err)
-	})
-}
-
 // align gives every voter the same ledger, of the newest version (agent.lead.align).
 func (l *lead) align() {
 	v, s := l.a.voter, l.a.s
-	if !l.leading() || !v.Leads || l.a.old || l.busy {
+	if !l.Leading() || !v.Leads || l.a.old || l.stepping != nil {
 		return
 	}
-	is := l.ledgers()
-	if len(is.older) > 0 || len(is.unheard) > 0 && s.now-l.reigns < unheardFor || l.aligned != 0 && s.now-l.aligned < alignAgain {
+	is := l.Ledgers(v.Ledger)
+	if len(is.Older) > 0 || len(is.Unheard) > 0 && s.now-l.reigns < unheardFor || l.aligned != 0 && s.now-l.aligned < alignAgain {
 		return
 	}
-	if is.ahead != "" && !s.o.Mutants.Ahead {
+	if is.Ahead != "" && !s.o.Mutants.Ahead {
 		l.aligned = s.now
 		s.fig.count("(handed over to a complete ledger)")
-		_ = v.Transfer(is.ahead) // tried again
+		_ = v.Transfer(is.Ahead) // tried again
 		return
 	}
-	if v.Ledger.Version >= ft.LedgerNewest && !is.behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
+	if v.Ledger.Version >= ft.LedgerNewest && !is.Behind || v.Applied < len(v.Log) { // nothing may come between reading and writing
 		return
 	}
 	all := v.Ledger.Clone()
-	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.term, Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
+	e := ledger.Entry{Kind: ledger.EntryLedger, Term: l.Term(), Leader: l.a.name, Version: ft.LedgerNewest, Target: "sim", Ledger: &all}
 	e.At = l.a.clock()
 	l.aligned = s.now
 	s.fig.count("(ledgers aligned)")
@@ -114,7 +56,7 @@ func (s raftChecks) Proposed(leader ft.HostID, e ledger.Entry) {
 	others, _ := by.voter.Others()
 	for _, seat := range others {
 		h := s.host(seat.Host)
-		if r, heard := by.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Report.Availability.Stamp.Epoch == h.epoch {
+		if r, heard := by.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Availability.Stamp.Epoch == h.epoch {
 			s.fail(checkLedger, "%s writes %v, which the agent of %s does not know", leader, e.Kind, h.name)
 		}
 	}
@@ -332,7 +274,7 @@ func (p *operator) settleVoters(l *lead) bool {
 	now := l.seatsNow()
 	want := slices.DeleteFunc(slices.Clone(now.Want), func(h ft.HostID) bool { return !s.host(h).up })
 	if len(want) > 0 && len(want) < len(now.Want) {
-		l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want}, func(error) {})
+		l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want}, nil)
 	}
 	return true
 }

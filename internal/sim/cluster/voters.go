@@ -101,10 +101,10 @@ func (l *lead) seatsNow() leader.VoterSet {
 		is.Want = slices.Compact(is.Want)
 	}
 	for h, r := range l.reports {
-		if !l.alive[h] {
+		if m, _ := l.a.Member(h); m.State != ft.StateAlive || m.Left {
 			continue
 		}
-		of := r.Report.Ledger
+		of := r.Ledger
 		if at, gone := l.given[of.ServerID]; gone && l.a.s.now-at < givenFor {
 			of.ServerID = ""
 		}
@@ -117,7 +117,7 @@ func (l *lead) seatsNow() leader.VoterSet {
 // arrange makes the next change of the voters (agent.seats.look).
 func (l *lead) arrange() {
 	v, s := l.a.voter, l.a.s
-	if !l.leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerNewest {
+	if !l.Leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerNewest {
 		return
 	}
 	l.arranging = true
@@ -165,7 +165,7 @@ func hostOf(all []ft.RaftServer, id string) ft.HostID {
 
 // takeSeat asks a host to take a seat, or to give one up (agent.backend.TakeSeat).
 func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
-	term := l.term
+	term := l.Term()
 	call(l.a, l.a.s.host(at), "take seat", leader.OrderTimeout, func(b *agent) (string, error) {
 		b.sees(term)
 		if err := b.terms.Admit(term); err != nil {
@@ -186,7 +186,7 @@ func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
 func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 	asked := 1
 	next := func() {
-		if asked--; asked > 0 || !now.Spares(h) || !l.leading() {
+		if asked--; asked > 0 || !now.Spares(h) || !l.Leading() {
 			return
 		}
 		if l.given == nil {

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/sim/vtime"
+	"ftagent/internal/wire"
+)
+
+// agents sends the leader's requests over the simulated network (control.Agents).
+type agents struct{ *lead }
+
+// requestTimeout is no shorter than the deadlines of control.Core.
+const requestTimeout = 15 * time.Second
+
+// stalling sends a request, before which the leader's agent may stall. It leaves then, however long that has taken.
+func stalling[T any](ctx context.Context, a *agent, what string, send func(done func(T, error))) (T, error) {
+	s := a.s
+	return vtime.Await(ctx, func(done func(T, error)) {
+		if s.calm || !s.chance(s.faults.pause) {
+			send(done)
+			return
+		}
+		s.fig.count("leader stalls before " + what)
+		a.freeze(s.between(time.Second, 20*time.Second))
+		a.after(0, what+" leaves", func() { send(done) })
+	})
+}
+
+func (l agents) Order(ctx context.Context, o ft.Order) (ft.OrderStatus, error) {
+	s := l.a.s
+	return stalling(ctx, l.a, "an order", func(done func(ft.OrderStatus, error)) {
+		s.checkOrder(l.lead, o)
+		s.trace.add("%s: order %s of term %d: %v", l.a.name, o.ID, o.Term, o.Move)
+		call(l.a, s.host(o.Carrier()), "order", leader.OrderTimeout, func(b *agent) (ft.OrderStatus, error) { return b.take(o) }, done)
+	})
+}
+
+func (l agents) Abort(ctx context.Context, source ft.HostID, o wire.OrderAbort) (ft.OrderStatus, error) {
+	l.a.s.fig.count("(orders aborted)")
+	l.a.s.trace.add("%s: abort %s", l.a.name, o.ID)
+	return request(ctx, l.a, source, "abort", leader.OrderTimeout, func(b *agent, reply func(ft.OrderStatus, error)) { reply(b.abortOrder(o)) })
+}
+
+func (l agents) Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	s, failover := l.a.s, l.a.voter.Ledger.ServeRecord(r.Pair).Failover
+	_, err := stalling(ctx, l.a, "a promotion", func(done func(struct{}, error)) {
+		s.checkAsked(l.lead, r, at)
+		if failover != nil {
+			s.guest(r.UUID).protected.asked = failover.Count + 1
+		}
+		s.trace.add("%s: promote %s on %s, generation %d", l.a.name, r.Pair, at, r.Generation)
+		callLong(l.a, s.host(at), "promote", requestTimeout, func(b *agent, reply func(struct{}, error)) { b.promote(l.a.host, r, reply) }, done)
+	})
+	return err
+}
+
+func (l agents) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	_, err := request(ctx, l.a, at, "pause", requestTimeout, func(b *agent, reply func(struct{}, error)) { b.pauseFor(l.a.host, r, reply) })
+	return err
+}
+
+// SetPair restores the metadata of a guest that has lost them.
+func (l agents) SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.PairMark) error {
+	guests := l.a.s.guests
+	uuid := guests[slices.IndexFunc(guests, func(g *guest) bool { return g.name == domain })].uuid
+	_, err := request(ctx, l.a, at, "restore", requestTimeout, func(b *agent, reply func(struct{}, error)) {
+		b.run(context.Background(), "restore", func(ctx context.Context) {
+			g, err := b.kvm.Guest(ctx, uuid)
+			if err == nil && !leader.Overtaken(m, g.Pair) {
+				b.watch.Anew(uuid)
+				err = b.kvm.SetPair(ctx, uuid, m)
+			}
+			b.kick()
+			reply(struct{}{}, err)
+		})
+	})
+	return err
+}
