@@ -42,7 +42,7 @@ type Hypervisor interface {
 	Ping(ctx context.Context) error
 	// Offer returns what the host has of the things that a guest needs.
 	Offer(ctx context.Context, n ft.GuestNeeds) (ft.HostOffer, error)
-	SetPair(ctx context.Context, uuid string, mark *ft.PairMark) error
+	SetPair(ctx context.Context, uuid string, meta *ft.PairMark) error
 	// SetAutostart sets whether a guest starts when this host boots.
 	SetAutostart(ctx context.Context, uuid string, on bool) error
 	// Changes receives an element when a guest, or the connection, may have changed.
@@ -103,10 +103,7 @@ type Agent struct {
 	destination *livemigrate.Destination
 	probePorts  *checkup.Ports // nil: there is no real network to probe
 	peers       *peers
-	colo        *coloParts    // nil: the hypervisor does not support COLO pairs
-	leases      *lease.Keeper // of this host's primaries; nil if colo is nil
 	promotions  *promote.Runner
-	switchovers *switchovers // nil on a host without COLO
 	server      *api.Server
 	audit       *audit.Log
 	metrics     *metrics.Metrics
@@ -207,29 +204,35 @@ func (a *Agent) buildConsensus() (err error) {
 }
 
 func (a *Agent) buildHost() (err error) {
-	c := a.cfg
 	if a.info, err = a.newHost(); err != nil {
 		return err
 	}
-	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, terms: a.terms, askLeader: a.askLeader, reportSoon: a.reportSoon, log: a.log}
+	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, info: a.info, terms: a.terms, askLeader: a.askLeader, reportSoon: a.reportSoon, log: a.log}
 	to := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
 	if a.peers, err = newPeers(to, a.guests); err != nil {
 		return err
 	}
-	journal, err := livemigrate.OpenJournal(c.Cluster.DataDir, a.component("livemigrate"))
-	if err != nil {
-		return err
-	}
-	if err := a.buildCOLO(); err != nil {
+	if err := a.buildProtection(); err != nil {
 		return err
 	}
 	if err := a.buildPromotions(); err != nil {
 		return err
 	}
-	a.guests.colo, a.guests.leases, a.guests.switchovers, a.guests.promotions = a.colo, a.leases, a.switchovers, a.promotions
-	var coloMoves livemigrate.Mechanism
-	if a.colo != nil {
-		coloMoves = leasedOrders{a.colo.engine, a.leases}
+	a.guests.promotions = a.promotions
+	a.buildProbePorts()
+	return a.buildMoves()
+}
+
+// buildMoves builds what carries out the leader's orders, and what reserves room for guests that come here.
+func (a *Agent) buildMoves() error {
+	c := a.cfg
+	journal, err := livemigrate.OpenJournal(c.Cluster.DataDir, a.component("livemigrate"))
+	if err != nil {
+		return err
+	}
+	var protected livemigrate.Mechanism
+	if p := a.guests.protection; p != nil {
+		protected = leasedOrders{p.engine, p.leases}
 	}
 	a.executor, err = livemigrate.New(livemigrate.Options{
 		Host: a.Host, Hypervisor: a.o.Hypervisor, Peers: a.peers, Directory: a, Terms: a.terms, Journal: journal, NoGuest: a.o.Hypervisor.IsNoGuest,
@@ -239,7 +242,7 @@ func (a *Agent) buildHost() (err error) {
 			Connections: c.Migration.Connections, PostCopy: c.Migration.PostCopy, TLS: c.Migration.TLS, Unsafe: c.Migration.Unsafe,
 		},
 		Limits:    livemigrate.Limits{Timeout: c.Migration.Timeout, PerGiB: c.Migration.TimeoutPerGiB, Stall: c.Migration.StallTimeout},
-		Protected: coloMoves,
+		Protected: protected,
 		MayLeave:  a.leave().Check,
 		OnChange:  a.reportSoon.kick, Log: a.component("livemigrate"),
 	})
@@ -252,14 +255,19 @@ func (a *Agent) buildHost() (err error) {
 		Reservation: wire.Reservation{DestURI: c.MigrationURI(), MigrateURI: c.MigrateURI()},
 		Dir:         c.Cluster.DataDir, Log: a.component("livemigrate"),
 	})
-	if a.o.Net == nil && a.o.Hypervisor.Driver() != "sim" && !a.witness() { // there is a real network to probe
-		var colo checkup.PortRange
-		if a.colo != nil {
-			colo = checkup.PortRange{Host: a.colo.at, First: c.COLO.Ports.First, Last: c.COLO.Ports.Last}
-		}
-		a.probePorts = checkup.NewPorts(checkup.PortRange{Host: checkup.MemoryHost(c), First: a.info.ports.First, Last: a.info.ports.Last}, colo)
-	}
 	return err
+}
+
+// buildProbePorts builds the ports for the checkups of other hosts, if there is a real network to probe.
+func (a *Agent) buildProbePorts() {
+	if a.o.Net != nil || a.o.Hypervisor.Driver() == "sim" || a.witness() {
+		return
+	}
+	var secondaries checkup.PortRange
+	if p := a.guests.protection; p != nil {
+		secondaries = checkup.PortRange{Host: p.address, First: a.cfg.COLO.Ports.First, Last: a.cfg.COLO.Ports.Last}
+	}
+	a.probePorts = checkup.NewPorts(checkup.PortRange{Host: checkup.MemoryHost(a.cfg), First: a.info.ports.First, Last: a.info.ports.Last}, secondaries)
 }
 
 func (a *Agent) buildLead() (err error) {
@@ -301,26 +309,14 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"reporter", a.reporter.Run},
 		{"promotions", a.promotions.Run},
 	}
-	if a.colo != nil {
-		parts = append(parts, part{"colo", a.colo.watch.Run}, part{"guard", a.leases.Run})
-	}
-	if a.colo != nil && a.colo.keepTPMs != nil {
-		parts = append(parts, part{"TPMs", a.colo.keepTPMs})
-	}
-	if a.colo != nil && a.colo.check != nil {
-		parts = append(parts, part{"replicas", a.colo.check})
-	}
-	if a.colo != nil && a.colo.kept != nil {
-		parts = append(parts, part{"kept images", a.colo.kept.Run})
+	if p := a.guests.protection; p != nil {
+		parts = append(parts, p.parts(a.reportSoon.kick)...)
 	}
 	if a.keys.store != nil {
 		parts = append(parts, part{"keys", a.keys.share})
 	}
 	if a.watchdog != nil {
 		parts = append(parts, part{"watchdog", a.watchdog.Run})
-	}
-	if a.switchovers != nil {
-		parts = append(parts, part{"switchovers", a.switchovers.Run})
 	}
 	if a.probePorts != nil {
 		parts = append(parts, part{"probe ports", a.probePorts.Run})

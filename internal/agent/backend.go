@@ -88,24 +88,6 @@ func (b moveAPI) Autostart(ctx context.Context, peer ft.HostID, uuid string) err
 	return b.guests.hypervisor.SetAutostart(ctx, uuid, true)
 }
 
-// Hung returns the protected guests of this host whose QEMU does not answer.
-func (b *guestAPI) Hung(context.Context) ([]string, error) {
-	if b.colo == nil {
-		return []string{}, nil
-	}
-	return b.colo.watch.Hung()
-}
-
-// Guest asks libvirt for the current state of a guest of this host.
-func (b *guestAPI) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
-	g, err := b.hypervisor.Guest(ctx, uuid)
-	if err != nil && b.hypervisor.IsNoGuest(err) {
-		// A definite no. The caller may rely on this error, and on no other.
-		return g, &ft.Refusal{Code: ft.RefusedNotHere, Detail: err.Error()}
-	}
-	return b.withCOLO([]ft.Guest{g})[0], err
-}
-
 // CheckOrder makes all checks of an order, for the leader.
 func (b moveAPI) CheckOrder(ctx context.Context, _ ft.HostID, o ft.Order) ([]ft.Check, error) {
 	return b.executor.Preflight(ctx, o)

@@ -95,7 +95,7 @@ func TestGroupSetRefused(t *testing.T) {
 		lead := c.leader("b")
 		to := c.other(lead)
 		err := c.pretend(c.other(lead, to), to).SetGuestGroup(t.Context(), uuidOf("pg-3"), nil)
-		wantFault(t, "mark by a host that does not lead", err, ft.FaultForbidden, "only the leader marks guests")
+		wantFault(t, "metadata from a host that does not lead", err, ft.FaultForbidden, "only the leader writes metadata")
 	})
 }
 

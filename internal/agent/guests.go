@@ -2,10 +2,12 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"github.com/rs/zerolog"
 
-	"ftagent/internal/lease"
+	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/membership"
 	"ftagent/internal/promote"
@@ -20,9 +22,50 @@ type guestAPI struct {
 	askLeader  func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	reportSoon signal
 	log        zerolog.Logger
-	// The following are as in Agent.
-	colo        *coloParts
-	leases      *lease.Keeper
-	switchovers *switchovers
-	promotions  *promote.Runner
+	info       *host
+	protection *protection // nil: the hypervisor can have no protected guests
+	promotions *promote.Runner
+}
+
+// Guest asks libvirt for the current state of a guest of this host.
+func (b *guestAPI) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
+	g, err := b.hypervisor.Guest(ctx, uuid)
+	if err != nil && b.hypervisor.IsNoGuest(err) {
+		// A definite no. The caller may rely on this error, and on no other.
+		return g, &ft.Refusal{Code: ft.RefusedNotHere, Detail: err.Error()}
+	}
+	return b.withHealth([]ft.Guest{g})[0], err
+}
+
+// withHealth adds to protected guests what libvirt does not know, such as whether an agent has paused them.
+func (b *guestAPI) withHealth(guests []ft.Guest) []ft.Guest {
+	p := b.protection
+	if p == nil {
+		return guests
+	}
+	guests = slices.Clone(guests)
+	for i, g := range guests {
+		if h, ok := p.watch.Health(g.UUID); ok {
+			g = h.Shown(g)
+		}
+		g.NoLink = b.info.noLink(g)
+		if p.replicas != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
+			g.Unready = p.replicas.Unready(g.UUID)
+			if drives, known := p.replicas.Loaded(g.UUID); known {
+				g.Loaded = drives
+			}
+		}
+		guests[i] = g
+	}
+	return guests
+}
+
+// noProtection is the answer of a host whose hypervisor can have no protected guests.
+func (b *guestAPI) noProtection() error {
+	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no protected guests", b.Host)}
+}
+
+// noSecondaries is the answer of a host that has no address for secondaries.
+func (b *guestAPI) noSecondaries() error {
+	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no secondary of a protected guest: see colo.address", b.Host)}
 }

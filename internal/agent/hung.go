@@ -12,7 +12,7 @@ import (
 // hungFor is how long another host's answer about the processes of its guests is reused.
 const hungFor = time.Second
 
-// hung knows which copies' QEMU processes do not answer. All guests that have a copy on the same host share one request
+// hung knows which replicas' QEMU processes do not answer. All guests that have a replica on the same host share one request
 // to that host.
 type hung struct {
 	ask func(ctx context.Context, at ft.HostID) ([]string, error)
@@ -28,7 +28,7 @@ type hungHost struct {
 	err    error
 }
 
-// Hangs reports whether the QEMU process of a guest's copy on a host does not answer.
+// Hangs reports whether the QEMU process of a guest's replica on a host does not answer.
 func (h *hung) Hangs(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
 	h.mu.Lock()
 	host := h.hosts[at]

@@ -18,7 +18,7 @@ import (
 // keptLook is how often the agent looks whether the images that it has kept are still left over.
 const keptLook = 5 * time.Second
 
-// keptImages are the images of removed replicas that this host has kept: see colo/kept.go and colo/snapshots.go. The leader may have removed
+// keptImages are the images of removed replicas that this host has kept, such as for their snapshots. The leader may have removed
 // the replica by itself, so each is reported until somebody has renamed, deleted or used it. A nil *keptImages has none.
 type keptImages struct {
 	file    string // where they are remembered
@@ -31,10 +31,10 @@ type keptImages struct {
 }
 
 func (b *guestAPI) keptImages() []string {
-	if b.colo == nil {
+	if b.protection == nil {
 		return nil
 	}
-	return b.colo.kept.list()
+	return b.protection.kept.list()
 }
 
 // load reads what an earlier agent has kept.

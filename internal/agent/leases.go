@@ -16,27 +16,25 @@ import (
 // Watchdog is an armed watchdog.
 type Watchdog = lease.Device
 
-// buildLeases builds the keeper of the leases, and the watchdog if one is configured. A boot empties contactDir; empty:
-// the last contact with a leader is not stored.
-func (a *Agent) buildLeases(bootID, contactDir string) error {
+// buildLeases builds the keeper of the leases, and the watchdog if one is configured.
+func (a *Agent) buildLeases(p *protection, bootID string) error {
 	boot, err := lease.OpenBoot(lease.Dir(a.cfg.Cluster.DataDir), bootID)
 	if err != nil {
 		return err
 	}
 	o := lease.Options{
-		Name: a.Host, Host: leaseHost{a.guests}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
-		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("guard"),
+		Name: a.Host, Host: leaseHost{p}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
+		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("lease"),
 	}
-	if contactDir != "" {
-		o.LastContact = lease.LastContact{Store: lease.Dir(contactDir), Uptime: lease.Uptime}
+	if p.contactDir != "" {
+		o.LastContact = lease.LastContact{Store: lease.Dir(p.contactDir), Uptime: lease.Uptime}
 	}
-	a.leases = lease.NewKeeper(o)
-	a.switchovers = newSwitchovers(a)
+	p.leases = lease.NewKeeper(o)
 	path := a.cfg.Failover.Watchdog
 	if path == "" {
 		return nil
 	}
-	a.watchdog = lease.NewWatchdog(a.leases, func(timeout time.Duration) (lease.Device, error) {
+	a.watchdog = lease.NewWatchdog(p.leases, func(timeout time.Duration) (lease.Device, error) {
 		if a.o.Watchdog != nil {
 			return a.o.Watchdog(path, timeout)
 		}
@@ -58,20 +56,22 @@ func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseA
 }
 
 // leaseHost implements lease.Host.
-type leaseHost struct{ *guestAPI }
+type leaseHost struct{ *protection }
 
-func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.hypervisor.Guests(ctx) }
-func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.colo.start(ctx, uuid) }
-func (h leaseHost) Pause(ctx context.Context, uuid string) error   { return h.colo.halt(ctx, uuid) }
-func (h leaseHost) Resume(ctx context.Context, uuid string) error  { return h.colo.goOn(ctx, uuid) }
-func (h leaseHost) Destroy(ctx context.Context, uuid string) error { return h.colo.end(ctx, uuid) }
-func (h leaseHost) Hold(uuid string) func()                        { return h.colo.watch.Hold(uuid) }
-func (h leaseHost) Outdated(uuid string, generation int)           { h.colo.watch.Obsolete(uuid, generation) }
+func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.libvirt.Guests(ctx) }
+func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.libvirt.Start(ctx, uuid) }
+func (h leaseHost) Pause(ctx context.Context, uuid string) error   { return h.engine.Halt(ctx, uuid) }
+func (h leaseHost) Resume(ctx context.Context, uuid string) error  { return h.engine.GoOn(ctx, uuid) }
+func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
+	return protect.Retire(ctx, h.libvirt, uuid)
+}
+func (h leaseHost) Hold(uuid string) func()              { return h.watch.Hold(uuid) }
+func (h leaseHost) Outdated(uuid string, generation int) { h.watch.Obsolete(uuid, generation) }
 
-func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.colo.watch.Health(uuid) }
+func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.watch.Health(uuid) }
 
 func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error {
-	_, err := protect.Apply(ctx, h.hypervisor, uuid, meta, e)
+	_, err := protect.Apply(ctx, h.libvirt, uuid, meta, e)
 	return err
 }
 

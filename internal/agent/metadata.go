@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -13,53 +14,52 @@ import (
 const metadataTimeout = 5 * time.Second
 
 // SetGuestPair writes the metadata of a guest of this host, for the leader.
-func (b *guestAPI) SetGuestPair(ctx context.Context, peer ft.HostID, domain string, mark *ft.PairMark) error {
-	if err := b.OnlyLeader(peer, "marks guests"); err != nil {
+func (b *guestAPI) SetGuestPair(ctx context.Context, peer ft.HostID, domain string, meta *ft.PairMark) error {
+	if err := b.OnlyLeader(peer, "writes metadata"); err != nil {
 		return err
 	}
-	return b.setGuestPair(ctx, domain, mark)
+	return b.setGuestPair(ctx, domain, meta)
 }
 
-func (b *guestAPI) setGuestPair(ctx context.Context, domain string, mark *ft.PairMark) error {
+func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.PairMark) error {
 	guests, err := b.hypervisor.Guests(ctx)
 	if err != nil {
 		return err
 	}
-	for _, g := range guests {
-		if g.Name == domain {
-			defer b.reportSoon.kick()
-			if mark == nil && g.Pair != nil && g.Pair.Replication != nil && g.Pair.Role == ft.RolePrimary && b.colo != nil && b.colo.unset != nil {
-				return b.colo.unset(ctx, g)
-			}
-			if leader.Overtaken(mark, g.Pair) {
-				return nil
-			}
-			if g.Pair == nil && b.colo != nil {
-				b.colo.watch.Anew(g.UUID)
-			}
-			return b.hypervisor.SetPair(ctx, g.UUID, mark)
-		}
+	i := slices.IndexFunc(guests, func(g ft.Guest) bool { return g.Name == domain })
+	if i < 0 {
+		return input("no guest %q on %s", domain, b.Host)
 	}
-	return input("no guest %q on %s", domain, b.Host)
+	defer b.reportSoon.kick()
+	g, p := guests[i], b.protection
+	switch {
+	case p != nil && meta == nil && isProtectedPrimary(g):
+		return p.engine.End(ctx, g)
+	case leader.Overtaken(meta, g.Pair):
+		return nil
+	case p != nil && g.Pair == nil:
+		p.watch.Anew(g.UUID)
+	}
+	return b.hypervisor.SetPair(ctx, g.UUID, meta)
 }
 
 // SetGuestGroup writes the metadata of a guest of this host, for the leader.
 func (b *guestAPI) SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, m *ft.GroupMark) error {
-	if err := b.OnlyLeader(peer, "marks guests"); err != nil {
+	if err := b.OnlyLeader(peer, "writes metadata"); err != nil {
 		return err
 	}
 	return b.setGuestGroup(ctx, uuid, m)
 }
 
-// groupMarker is a hypervisor that can store a group's mark with a guest.
-type groupMarker interface {
+// groupWriter is a hypervisor that can store a group's metadata with a guest.
+type groupWriter interface {
 	SetGroup(ctx context.Context, uuid string, m *ft.GroupMark) error
 }
 
 func (b *guestAPI) setGuestGroup(ctx context.Context, uuid string, m *ft.GroupMark) error {
-	h, can := b.hypervisor.(groupMarker)
+	h, can := b.hypervisor.(groupWriter)
 	if !can { // such as one from tests with agents of several versions
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the hypervisor of %s keeps no marks of groups", b.Host)}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the hypervisor of %s stores no metadata of groups", b.Host)}
 	}
 	defer b.reportSoon.kick()
 	return h.SetGroup(ctx, uuid, m)

@@ -199,7 +199,7 @@ func TestPairSetRefused(t *testing.T) {
 		lead := c.leader("b")
 		to := c.other(lead)
 		err := c.pretend(c.other(lead, to), to).SetGuestPair(t.Context(), "db-1", nil)
-		wantFault(t, "mark by a host that does not lead", err, ft.FaultForbidden, "only the leader marks guests")
+		wantFault(t, "metadata from a host that does not lead", err, ft.FaultForbidden, "only the leader writes metadata")
 		err = c.pretend(lead, to).SetGuestPair(t.Context(), "db-9", nil)
 		wantFault(t, "mark of a guest that is not there", err, ft.FaultInput, `no guest "db-9"`)
 	})

@@ -3,8 +3,11 @@ package agent
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"syscall"
+	"time"
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
@@ -71,7 +74,7 @@ func (p *peers) Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) 
 	return p.PromoteSecondary(ctx, at, r)
 }
 
-// Pause tells a host to halt its primary, for a drill.
+// Pause tells a host to pause its primary for a drill, or to switch it over.
 func (p *peers) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
 		return p.guests.HaltPrimary(ctx, at, r)
@@ -87,12 +90,12 @@ func (p *peers) Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error) {
 	return p.To(o.Carrier()).CheckOrder(ctx, o)
 }
 
-// receiveGuest makes a guest continue from its copy on another host.
+// receiveGuest makes a guest continue from its replica on another host.
 func (p *peers) receiveGuest(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	return p.To(at).ReceiveGuest(ctx, r)
 }
 
-// storeTPM gives the host of a guest's copy the state of the guest's TPM.
+// storeTPM gives the host of a guest's replica the state of the guest's TPM.
 func (p *peers) storeTPM(ctx context.Context, at ft.HostID, s wire.TPMState) error {
 	return p.To(at).StoreTPM(ctx, s)
 }
@@ -109,11 +112,11 @@ func (p *peers) ReadGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef
 	return p.To(at).ReadGuest(ctx, r)
 }
 
-func (p *peers) SetPair(ctx context.Context, at ft.HostID, domain string, mark *ft.PairMark) error {
+func (p *peers) SetPair(ctx context.Context, at ft.HostID, domain string, meta *ft.PairMark) error {
 	if at == p.host {
-		return p.guests.setGuestPair(ctx, domain, mark)
+		return p.guests.setGuestPair(ctx, domain, meta)
 	}
-	return p.To(at).SetGuestPair(ctx, domain, mark)
+	return p.To(at).SetGuestPair(ctx, domain, meta)
 }
 
 // raftNet is raft's part of the API port (consensus.StreamLayer).
@@ -150,4 +153,41 @@ func (p *peers) Suspend(ctx context.Context, at ft.HostID, r wire.SuspendReplica
 		return p.guests.SuspendGuest(ctx, at, r)
 	}
 	return p.To(at).SuspendGuest(ctx, r)
+}
+
+// vouches reports whether the agent of another host says that its half of a pair is protected.
+func (a *Agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
+	if at == "" {
+		return false
+	}
+	g, err := a.peers.Guest(ctx, at, uuid)
+	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
+}
+
+// silentWithin limits how long to wait for a host's kernel to answer.
+const silentWithin = 700 * time.Millisecond
+
+// silent reports whether a host is unreachable: membership does not see it, and its kernel does not answer our
+// connection either. If only the agent is gone, the guests still run and the kernel refuses the connection.
+func (a *Agent) silent(ctx context.Context, at ft.HostID) bool {
+	m, known := a.Gossip.Member(at)
+	if !known || m.State == ft.StateAlive || m.Left {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, silentWithin)
+	defer cancel()
+	dial := a.dialer()
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	conn, err := dial(ctx, "tcp", m.API)
+	if err == nil {
+		_ = conn.Close() // only the connection itself was of interest
+	}
+	return err != nil && !errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// medium asks the host of a mirrored guest about one of its read-only images.
+func (p *peers) medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
+	return p.To(at).Medium(ctx, r)
 }

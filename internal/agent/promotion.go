@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// This file is only about replicated pairs. For mirrored guests and COLO pairs, see failover.go.
+// This file is only about replicated pairs. For mirrored guests and COLO pairs, see secondaries.go.
 
 func (a *Agent) buildPromotions() (err error) {
 	inGuests, _ := a.o.Hypervisor.(promote.GuestAgent) // a hypervisor in memory has none
@@ -76,7 +76,7 @@ func (b *guestAPI) promoteReplicated(ctx context.Context, peer ft.HostID, r wire
 		if g.State != ft.GuestRunning {
 			return &ft.Refusal{Code: ft.RefusedNotHere, Detail: fmt.Sprintf("%s on %s is %v", g.Name, b.Host, g.State)}
 		}
-		if _, err := b.stillWanted(ctx, r); err != nil {
+		if _, err := b.leaseToPromote(ctx, r); err != nil {
 			return err
 		}
 		if is, err = b.promotions.Begin(ctx, promote.Request{Promotion: *r.Promotion, Pair: r.Pair, Guest: g}); err != nil {
@@ -101,9 +101,9 @@ func (b *guestAPI) promoted(ctx context.Context, uuid string) {
 	defer b.reportSoon.kick()
 	g, err := b.hypervisor.Guest(ctx, uuid)
 	if err == nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
-		mark := *g.Pair
-		mark.Role = ft.RolePrimary
-		err = b.hypervisor.SetPair(ctx, uuid, &mark)
+		meta := *g.Pair
+		meta.Role = ft.RolePrimary
+		err = b.hypervisor.SetPair(ctx, uuid, &meta)
 	}
 	if err != nil {
 		b.log.Error().Err(err).Str("guest", uuid).Msg("it is promoted, but its metadata do not say so yet")

@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/hostinfo"
 	"ftagent/internal/livemigrate"
-	"ftagent/internal/wire"
 )
 
 // startNeeds is a hypervisor that knows what a definition needs to start.
@@ -17,7 +16,7 @@ type startNeeds interface {
 	NeedsToStart(doc string) (ft.GuestNeeds, error)
 }
 
-// lacks returns what this host lacks to start the guest of a replica with a definition (colo.SecondariesOptions.Lacks).
+// lacks returns what this host lacks to start the guest of a replica with a definition (mirror.ReplicaOptions.Lacks).
 func (h *host) lacks(ctx context.Context, replica ft.Guest, doc string) (string, error) {
 	hv, ok := h.hypervisor.(startNeeds)
 	if !ok {
@@ -48,24 +47,11 @@ func (h *host) lacks(ctx context.Context, replica ft.Guest, doc string) (string,
 // noLink returns the bridges and devices of this host that a half of a pair needs, and that have no link.
 func (h *host) noLink(g ft.Guest) []string {
 	uplinks := slices.Clone(g.Uplinks)
-	if m := g.Pair; len(uplinks) > 0 && m.Mechanism == ft.MechanismCOLO && m.Role == ft.RoleSecondary {
+	if m := g.Pair; len(uplinks) > 0 && m.Mechanism.Has(ft.LockStep) && m.Role == ft.RoleSecondary {
 		uplinks = strings.Fields(m.Replication.Bridge) // it waits on the isolated bridge
 	}
 	if uplinks = slices.DeleteFunc(uplinks, func(name string) bool { return hostinfo.HasLink(h.root, name) }); len(uplinks) == 0 {
 		return nil
 	}
 	return uplinks
-}
-
-// Medium answers the host of a guest's replica about one of the guest's read-only images.
-func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
-	if b.colo == nil || b.colo.medium == nil {
-		return wire.MediumPart{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s has no mirrored guests", b.Host)}
-	}
-	return b.colo.medium(ctx, r)
-}
-
-// medium asks the host of a mirrored guest about one of its read-only images.
-func (p *peers) medium(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error) {
-	return p.To(at).Medium(ctx, r)
 }

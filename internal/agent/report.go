@@ -89,7 +89,7 @@ func (r *reporter) Run(ctx context.Context) error {
 	}
 }
 
-// followTerm raises the fence to a term that membership announces.
+// followTerm raises the highest term to one that membership announces.
 func (r *reporter) followTerm(l ft.Leadership) {
 	if l.Term == 0 {
 		return
@@ -136,8 +136,8 @@ func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
 
 // renew renews the leases of this host, because a leader has accepted a report that was sent at this time.
 func (r *reporter) renew(sent time.Time) {
-	if r.guests.leases != nil {
-		r.guests.leases.Renew(sent)
+	if p := r.guests.protection; p != nil {
+		p.leases.Renew(sent)
 	}
 }
 
@@ -156,9 +156,9 @@ func (r *reporter) abandon(ctx context.Context, cancel context.CancelFunc, l ft.
 }
 
 func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
-	// The order matters. The fence is read first: whatever it admits later is newer than these orders. The orders are
+	// The order matters. The highest term is read first: whatever is admitted later is newer than these orders. The orders are
 	// read before the guests: the guests then show the result of every order that has ended.
-	fence := r.terms.Highest()
+	highest := r.terms.Highest()
 	orders := r.executor.Orders()
 	seen, err := r.info.observe(ctx)
 	if err != nil {
@@ -171,8 +171,8 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 			Host: r.Host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},
 			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter,
 		},
-		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withCOLO(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
-		HighestTerm: fence, Cordoned: at.cordoned, Version: r.version,
+		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withHealth(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
+		HighestTerm: highest, Cordoned: at.cordoned, Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,
 		KeptImages: r.guests.keptImages(),

@@ -18,7 +18,7 @@ import (
 // the drill of a member of a group, whose application is asked first. The leader repeats its request. While the work is
 // under way a repetition does nothing, and the reason for a refusal is returned once.
 type switchovers struct {
-	run        func(ctx context.Context, r wire.SecondaryRef) error // nil: no guest here can have a replica
+	run        func(ctx context.Context, r wire.SecondaryRef) error
 	hypervisor Hypervisor
 	leave      *promote.Leave
 	leases     *lease.Keeper
@@ -41,9 +41,9 @@ type switchoverRefusal struct {
 // to a switchover that has ended.
 const refusalFor = 15 * time.Second
 
-func newSwitchovers(a *Agent) *switchovers {
+func newSwitchovers(a *Agent, p *protection) *switchovers {
 	return &switchovers{
-		hypervisor: a.o.Hypervisor, leave: a.leave(), leases: a.leases, reportSoon: a.reportSoon, log: a.component("guard"),
+		hypervisor: a.o.Hypervisor, leave: a.leave(), leases: p.leases, reportSoon: a.reportSoon, log: a.component("lease"),
 		asked: make(chan wire.SecondaryRef), under: map[string]bool{}, no: map[string]switchoverRefusal{},
 	}
 }

@@ -9,14 +9,14 @@ import (
 	"ftagent/internal/atomicfile"
 )
 
-// copyLinks implements colo.Links with a file for each guest.
-type copyLinks struct {
+// replicaLinks implements mirror.Links with a file for each guest.
+type replicaLinks struct {
 	dir  string
 	boot string // the id of this boot
 }
 
 // Recall returns what was stored since this boot.
-func (c copyLinks) Recall(uuid string) string {
+func (c replicaLinks) Recall(uuid string) string {
 	text, err := os.ReadFile(filepath.Join(c.dir, uuid))
 	boot, links, _ := strings.Cut(string(text), "\n")
 	if err != nil || boot != c.boot {
@@ -26,7 +26,7 @@ func (c copyLinks) Recall(uuid string) string {
 }
 
 // Keep stores the connections of a guest; "" removes its file.
-func (c copyLinks) Keep(uuid, links string) error {
+func (c replicaLinks) Keep(uuid, links string) error {
 	file := filepath.Join(c.dir, uuid)
 	if links == "" {
 		if err := os.Remove(file); !errors.Is(err, os.ErrNotExist) {

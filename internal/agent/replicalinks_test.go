@@ -8,7 +8,7 @@ import (
 // What is stored counts until the next boot, because the kernel numbers connections anew.
 func TestConnectionsAreRememberedUntilABoot(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "copies")
-	now, later := copyLinks{dir, "boot-1"}, copyLinks{dir, "boot-2"}
+	now, later := replicaLinks{dir, "boot-1"}, replicaLinks{dir, "boot-2"}
 	keep := func(links string) {
 		t.Helper()
 		if err := now.Keep("u-1", links); err != nil {

@@ -1,0 +1,154 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/lease"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/wire"
+)
+
+// secondaries returns the part that makes and promotes secondaries here, after checking the request's term.
+func (b *guestAPI) secondaries(term ft.Term) (*protect.Secondaries, error) {
+	if !b.protection.hasSecondaries() {
+		return nil, b.noSecondaries()
+	}
+	return b.protection.secondaries, b.terms.Admit(term)
+}
+
+// BuildSecondary makes a secondary for the primary's host.
+func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
+	h, err := b.secondaries(r.Order.Term)
+	if err != nil {
+		return wire.Endpoint{}, err
+	}
+	defer b.reportSoon.kick()
+	return h.Build(ctx, r)
+}
+
+// DropSecondary removes a secondary of this host, for its primary's host.
+func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	if err := b.authorize(ctx, peer, r); err != nil {
+		return err
+	}
+	defer b.reportSoon.kick()
+	return b.protection.secondaries.Drop(ctx, r)
+}
+
+// FenceSecondary outdates a secondary of this host, so that it is never promoted.
+func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	if err := b.authorize(ctx, peer, r); err != nil {
+		return err
+	}
+	defer b.reportSoon.kick()
+	return b.protection.secondaries.Fence(ctx, r)
+}
+
+// authorize checks a peer's request about a secondary of this host. It allows only the leader and the primary's host, as
+// named in the secondary's own metadata.
+func (b *guestAPI) authorize(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	if _, err := b.secondaries(r.Term); err != nil {
+		return err
+	}
+	if b.Leadership().Leader == peer {
+		return nil
+	}
+	g, err := b.hypervisor.Guest(ctx, r.UUID)
+	if err != nil && b.hypervisor.IsNoGuest(err) {
+		return nil // there is nothing to protect
+	}
+	if err != nil {
+		return err
+	}
+	if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Replication.Peer.Host != peer {
+		return &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s on %s does not belong to a primary on %s", g.Name, b.Host, peer)}
+	}
+	return nil
+}
+
+// PromoteSecondary makes a secondary of this host the serving guest, for the leader.
+func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	if r.Promotion != nil {
+		return b.promoteReplicated(ctx, peer, r)
+	}
+	h, err := b.secondaries(r.Term)
+	if err != nil {
+		return err
+	}
+	if err := b.OnlyLeader(peer, "promotes"); err != nil {
+		return err
+	}
+	defer b.reportSoon.kick() // if the lease has expired, the next one lasts longer
+	granted, err := b.leaseToPromote(ctx, r)
+	if err != nil {
+		return err
+	}
+	p := b.protection
+	defer time.AfterFunc(colo.UnblockAfter, func() {
+		colo.Unblock(r, p.watch.Metadata(r.UUID), p.sever, b.log.With().Str("component", "protect").Logger())
+	}).Stop()
+	return h.Promote(ctx, r, granted)
+}
+
+// leaseToPromote asks the leader for a lease, which it grants while the failover is under way. An agent that was suspended
+// for a while finds old requests in its queue: nobody waits for them, and their failovers were given up.
+func (b *guestAPI) leaseToPromote(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error) {
+	var until time.Time
+	if b.protection != nil {
+		until = b.protection.leases.Until()
+	}
+	a, err := b.askAbout(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.Host, Generation: r.Generation})
+	switch {
+	case err != nil:
+		return protect.Lease{}, fmt.Errorf("no lease to promote %s on %s: %w", r.Pair, b.Host, err)
+	case a.May != ft.LeaseGranted:
+		return protect.Lease{}, &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.Host, r.Generation)}
+	}
+	return protect.Lease{Until: until}, nil
+}
+
+// record asks the leader what the ledger says about the pair of a secondary here.
+func (b *guestAPI) record(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error) {
+	a, err := b.askAbout(ctx, s)
+	return a.Record, err
+}
+
+// askAbout asks the leader about a half of this host that does not serve.
+func (b *guestAPI) askAbout(ctx context.Context, s ft.LeaseHolder) (wire.LeaseAnswer, error) {
+	quick, cancel := context.WithTimeout(ctx, lease.CallTimeout)
+	defer cancel()
+	return b.askLeader(quick, wire.LeaseRequest{Half: s, Down: true})
+}
+
+// ReceiveGuest makes a guest continue from its replica on this host, at the request of the guest's host.
+func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	if err := b.authorize(ctx, peer, r.SecondaryRef); err != nil {
+		return wire.SwitchoverTarget{}, err
+	}
+	there, err := b.protection.replicas.Receive(ctx, r)
+	if r.Back != nil && err == nil {
+		b.protection.leases.Acquire(r.UUID)
+		b.reportSoon.kick()
+	}
+	return there, err
+}
+
+// StoreTPM stores the state of a guest's TPM for its replica on this host, at the request of the guest's host.
+func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error {
+	if err := b.authorize(ctx, peer, s.SecondaryRef); err != nil {
+		return err
+	}
+	return b.protection.replicas.StoreTPM(ctx, s)
+}
+
+// ImageSums returns digests of an old image of this host, at the request of the guest's host.
+func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error) {
+	if err := b.authorize(ctx, peer, r.SecondaryRef); err != nil {
+		return nil, err
+	}
+	return b.protection.replicas.Sums(ctx, r)
+}
