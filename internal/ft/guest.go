@@ -126,6 +126,13 @@ type Guest struct {
 	PromotionError string `json:"promotion_error,omitempty"`
 }
 
+// IsReplica reports whether a domain only holds the data of a guest that runs elsewhere: it is the secondary of a mirrored guest
+// or a COLO pair, and nobody has started it.
+func (g *Guest) IsReplica() bool {
+	started := g.Health != nil && g.Health.Runs
+	return g.Pair != nil && g.Pair.Mechanism.OneGuest() && g.Pair.Role == RoleSecondary && !started
+}
+
 // Takes returns the resources that an active guest uses on its host.
 func (g Guest) Takes() Resources {
 	if g.Pair != nil && g.Pair.Mechanism.Has(LockStep) && g.Pair.Role == RoleSecondary {

@@ -22,7 +22,7 @@ func (s *Status) CountOthers(v *View) {
 		for j := range hv.Guests {
 			g := &hv.Guests[j]
 			arriving := g.Pair != nil && g.State == GuestIncoming
-			replica := g.Pair != nil && g.Pair.Mechanism.Has(DiskReplica) && g.Pair.Role == RoleSecondary && (g.Health == nil || !g.Health.Runs)
+			replica := g.IsReplica() && g.Pair.Mechanism.Has(DiskReplica)
 			if g.State.Active() && !arriving && !replica && !shown[Half{Host: hv.Host, UUID: g.UUID}] {
 				n++
 			}

@@ -132,22 +132,7 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			to, too := in[p.Secondary.Host]
 			other = !too || to != at
 		}
-		switch {
-		case !other || !p.Protection.takesOver() || p.Protection != nil && p.Protection.Unready != "":
-			o.Down++
-		case p.Mechanism.Has(DiskReplica):
-			if wait := waits[p.Primary.Host]; o.StartAgain == 0 || wait < o.StartAgainS {
-				o.StartAgainS = wait
-			}
-			o.StartAgain++
-			o.Confirm += btoi(p.Confirm)
-		case p.Mechanism.Has(LockStep):
-			o.Continue++
-		case p.Promotes:
-			o.Promote++
-		default:
-			o.Wait++
-		}
+		o.count(p, other, waits[p.Primary.Host])
 	}
 	for i := range s.Groups {
 		s.Groups[i].outages(out, in)
@@ -162,19 +147,46 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			continue
 		}
 		o.ContinueS, o.StartAgainS = s.Failover.LostAfterS, max(s.Failover.LostAfterS, s.Failover.PromoteAfterS, o.StartAgainS)
-		left := 0
-		for _, v := range s.Failover.Voters {
-			if to, lost := in[v]; lost && to == at && !dead[v] {
-				o.VotersLost++
-			} else {
-				left += btoi(!dead[v])
-			}
-		}
-		if o.NoQuorum = o.VotersLost > 0 && 2*left <= len(s.Failover.Voters); !o.NoQuorum {
-			o.Paused = 0
-		}
+		o.countVoters(s.Failover.Voters, dead, func(h HostID) bool { to, lost := in[h]; return lost && to == at })
 	}
 	return out
+}
+
+// count counts a pair whose primary is lost. other says that its secondary is not, and wait is when a mirrored guest could start.
+func (o *Outage) count(p *PairLine, other bool, wait float64) {
+	switch {
+	case !other || !p.Protection.takesOver() || p.Protection != nil && p.Protection.Unready != "":
+		o.Down++
+	case p.Mechanism.Has(DiskReplica):
+		if o.StartAgain == 0 || wait < o.StartAgainS {
+			o.StartAgainS = wait
+		}
+		o.StartAgain++
+		o.Confirm += btoi(p.Confirm)
+	case p.Mechanism.Has(LockStep):
+		o.Continue++
+	case p.Promotes:
+		o.Promote++
+	default:
+		o.Wait++
+	}
+}
+
+// countVoters says whether the loss takes the quorum. Otherwise no guest is paused.
+func (o *Outage) countVoters(voters []HostID, dead map[HostID]bool, lost func(HostID) bool) {
+	left := 0
+	for _, v := range voters {
+		switch {
+		case dead[v]:
+		case lost(v):
+			o.VotersLost++
+		default:
+			left++
+		}
+	}
+	if o.NoQuorum = o.VotersLost > 0 && 2*left <= len(voters); !o.NoQuorum {
+		o.Paused = 0
+	}
 }
 
 // outages counts the group in each loss that leaves too few of its members.

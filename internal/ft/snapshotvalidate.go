@@ -169,7 +169,7 @@ func (p *Pair) validate() error {
 	if err := checkName(p.Name); err != nil {
 		return SnapshotErrorf("name", "%v", err)
 	}
-	if p.Mechanism > MechanismMirror {
+	if p.Mechanism >= MechanismUnknown {
 		return SnapshotErrorf("mechanism", "not a mechanism")
 	}
 	if p.Separation > LevelDatacenter {

@@ -247,7 +247,10 @@ func (l *PairLine) Exposed() bool {
 // should be.
 func (l *PairLine) Why() string {
 	x := l.Protection
-	if x == nil || x.State == ProtectionProtected || x.Reason != "" && x.Reason == l.Reason && x.State == ProtectionUnknown {
+	if x == nil || x.State == ProtectionProtected {
+		return l.Reason
+	}
+	if x.State == ProtectionUnknown && x.Reason != "" && x.Reason == l.Reason { // it would say the same twice
 		return l.Reason
 	}
 	text := x.State.String()

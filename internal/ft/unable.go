@@ -14,12 +14,11 @@ type Unable struct {
 
 // Why returns the reason for a kind of pair; empty: the host can run it.
 func (u Unable) Why(kind Mechanism) string {
-	switch kind {
-	case MechanismMirror:
-		return u.Mirror
-	case MechanismCOLO:
+	switch {
+	case kind.Has(LockStep):
 		return cmp.Or(u.Mirror, u.COLO)
-	case MechanismReplicated, MechanismUnknown:
+	case kind.Has(DiskReplica):
+		return u.Mirror
 	}
 	return ""
 }
@@ -52,7 +51,7 @@ type Unfit struct {
 // Why returns the reason for a kind of pair.
 func (u Unfit) Why(kind Mechanism) string {
 	switch {
-	case kind != MechanismMirror || u.Mirror == "":
+	case !kind.Has(DiskReplica) || u.Mirror == "":
 		return u.Any
 	case u.Any == "":
 		return u.Mirror

@@ -41,7 +41,7 @@ func checkMove(v *ft.View, planned *ft.Pair, m ft.Move) (code, why string) {
 		return ft.RefusedNotHere, fmt.Sprintf("pair %s is gone", m.Pair)
 	case pair.Conflict != "":
 		return codeConflict, fmt.Sprintf("pair %s is frozen: %s", m.Pair, pair.Conflict)
-	case pair.Mechanism.OneGuest() && (pair.Primary == nil || planned.Primary == nil || pair.Primary.Host != planned.Primary.Host || pair.Primary.UUID != planned.Primary.UUID):
+	case pair.Mechanism.OneGuest() && !sameHalf(pair.Primary, planned.Primary):
 		return ft.RefusedPrimary, fmt.Sprintf("the primary of %s has moved since the plan was made", m.Pair)
 	case m.Kind == ft.KindProtect && pair.Secondary != nil:
 		return ft.RefusedNotHere, fmt.Sprintf("%s has a secondary already, on %s", m.Pair, pair.Secondary.Host)

@@ -25,8 +25,7 @@ const (
 // plans and changes of leader, and as soon as there is room. All drains are handled in one plan. After
 // a cancelled plan it does nothing until somebody applies another one, or drains another host.
 func (d *decision) empty() {
-	if d.run != nil || d.begun || d.busy() || d.state.Held != "" || d.state.Brake != nil || d.now.Before(d.state.EmptyNext) ||
-		d.state.Ledger.Run.HoldsDrains(d.state.Ledger.Controls) {
+	if !d.mayPlan() || d.now.Before(d.state.EmptyNext) || d.state.Ledger.Run.HoldsDrains(d.state.Ledger.Controls) {
 		return
 	}
 	targets, by := d.drained()

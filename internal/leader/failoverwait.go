@@ -46,7 +46,8 @@ func (s Settings) StartsAfter(v *ft.View, h ft.HostID) time.Duration {
 // automatic, because nothing can make certain that the host is off.
 func (s Settings) NeedsOperator(hv *ft.HostView) bool {
 	f := s.Failover
-	return f.Mode == FailoverAuto && hv.ResetAfter == 0 && !hv.Off && (f.HasFence == nil || !f.HasFence(hv.Host))
+	certain := hv.ResetAfter != 0 || hv.Off || f.HasFence != nil && f.HasFence(hv.Host)
+	return f.Mode == FailoverAuto && !certain
 }
 
 // tooEarly returns why a lost host has not been silent for long enough, and how long that still applies.

@@ -57,7 +57,7 @@ func isDown(hv *ft.HostView, uuid string) bool {
 
 // hasNotStarted reports whether a host says that it has at most a replica of a guest running.
 func hasNotStarted(hv *ft.HostView, uuid string) bool {
-	return isDown(hv, uuid) || hasTold(hv) && isReplica(hv.Guest(uuid))
+	return isDown(hv, uuid) || hasTold(hv) && hv.Guest(uuid).IsReplica()
 }
 
 // isBack reports whether a host says that it has the guest of a primary.

@@ -12,11 +12,6 @@ import (
 
 // A guest is its UUID. Its metadata may be lost or old, so whether it runs somewhere is never judged by them alone.
 
-// isReplica reports whether a domain only holds the data of a guest that runs elsewhere.
-func isReplica(g *ft.Guest) bool {
-	return ofOneGuest(*g) && g.Pair.Role == ft.RoleSecondary && (g.Health == nil || !g.Health.Runs)
-}
-
 // isPrimary reports whether a domain exists and has the metadata of a primary.
 func isPrimary(g *ft.Guest) bool { return g != nil && g.Pair != nil && g.Pair.Role == ft.RolePrimary }
 
@@ -33,7 +28,7 @@ func activeOn(v *ft.View, uuid string, except func(reportedHalf) bool) ft.HostID
 		if hv.State == ft.StateDead {
 			continue
 		}
-		if g := hv.Guest(uuid); g != nil && g.State.Active() && !isReplica(g) && !except(reportedHalf{hv, *g}) {
+		if g := hv.Guest(uuid); g != nil && g.State.Active() && !g.IsReplica() && !except(reportedHalf{hv, *g}) {
 			return hv.Host
 		}
 	}
@@ -67,7 +62,7 @@ func (d *decision) findSplitBrain() {
 		for j := range hv.Guests {
 			g := &hv.Guests[j]
 			switch {
-			case !g.State.Active() || g.State == ft.GuestIncoming || isReplica(g) || isPausedPrimary(g):
+			case !g.State.Active() || g.State == ft.GuestIncoming || g.IsReplica() || isPausedPrimary(g):
 			case first[g.UUID] == nil:
 				first[g.UUID] = hv
 			default:

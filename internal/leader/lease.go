@@ -57,7 +57,7 @@ func ServedElsewhere(v *ft.View, h ft.LeaseHolder) ft.HostID {
 		if hv.Host == h.Host {
 			continue
 		}
-		if g := hv.Guest(h.UUID); g != nil && g.State.Active() && !isReplica(g) {
+		if g := hv.Guest(h.UUID); g != nil && g.State.Active() && !g.IsReplica() {
 			return hv.Host
 		}
 	}

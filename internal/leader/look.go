@@ -47,3 +47,8 @@ func holds(h *ft.HostView, uuid string) bool {
 	g := h.Guest(uuid)
 	return g != nil && g.State.Active()
 }
+
+// sameHalf reports whether both halves exist, and are the same guest on the same host.
+func sameHalf(a, b *ft.Half) bool {
+	return a != nil && b != nil && a.Host == b.Host && a.UUID == b.UUID
+}

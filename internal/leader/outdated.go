@@ -61,7 +61,7 @@ func (j *evidence) isLastResort(s reportedHalf) bool {
 		return false
 	}
 	// A process in which the guest itself may have run must be destroyed first.
-	return !s.guest.State.Active() || state != ft.FormerPrimary && isReplica(&s.guest)
+	return !s.guest.State.Active() || state != ft.FormerPrimary && s.guest.IsReplica()
 }
 
 // loses says what is lost if the guest starts from an outdated replica.

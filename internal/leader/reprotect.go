@@ -19,14 +19,13 @@ const reprotectEvery = time.Minute
 // operator.
 func (d *decision) reprotect() {
 	every := d.state.Settings.Auto.On || d.state.Settings.Failover.Mode == FailoverAuto
-	resumed := d.resyncs()
-	if !every && len(resumed) == 0 || d.run != nil || d.begun || d.busy() ||
-		d.paused() != "" || d.state.Brake != nil || d.view.Unsettled != "" || d.now.Before(d.state.ReprotectNext) {
+	resyncs := d.resyncs()
+	if !every && len(resyncs) == 0 || !d.mayPlan() || d.now.Before(d.state.ReprotectNext) {
 		return
 	}
 	wanted := d.unprotected(nil)
 	if !every {
-		wanted = slices.DeleteFunc(wanted, func(name string) bool { return !resumed[name] })
+		wanted = slices.DeleteFunc(wanted, func(name string) bool { return !resyncs[name] })
 	}
 	if len(wanted) == 0 {
 		return
@@ -71,7 +70,8 @@ func (d *decision) unprotected(of map[string]bool) []string {
 	out := []string{}
 	for p, row := range t.Rows {
 		pair := &t.Snapshot.Pairs[p]
-		if !pair.Mechanism.OneGuest() || row.Placed != ft.PairUnprotected || pair.Suspended != "" || of != nil && !of[pair.Name] {
+		lacks := pair.Mechanism.OneGuest() && row.Placed == ft.PairUnprotected && pair.Suspended == ""
+		if !lacks || of != nil && !of[pair.Name] {
 			continue
 		}
 		c := d.view.ProtectedPair(pair.Name)

@@ -104,7 +104,8 @@ func (d *decision) manyUnprotected(m ft.Move) bool {
 // COLO pair that is not strict.
 func (d *decision) unprotects(m ft.Move) bool {
 	p := d.pairOfRun(m.Pair)
-	return p != nil && p.Mechanism.Has(ft.LockStep) && !p.Strict && m.From != "" && m.To != ""
+	replaces := m.From != "" && m.To != ""
+	return replaces && p != nil && p.Mechanism.Has(ft.LockStep) && !p.Strict
 }
 
 func one(b bool) int {

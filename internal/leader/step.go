@@ -225,6 +225,12 @@ func (d *decision) busy() bool {
 	})
 }
 
+// mayPlan reports whether the leader may start a plan of its own: none is running, and nothing holds moves back.
+func (d *decision) mayPlan() bool {
+	idle := d.run == nil && !d.begun && !d.busy()
+	return idle && d.state.Held == "" && d.state.Brake == nil
+}
+
 // resume ends a pause that has expired.
 func (d *decision) resume() {
 	if p := d.state.Ledger.Controls.Pause; p != nil && p.Over(d.now) {

@@ -21,7 +21,11 @@ func (l *Ledger) switchOff(e Entry) error {
 		if p := l.Controls.Pause; p != nil && !p.Over(e.At) {
 			return fmt.Errorf("ledger %v of %s: %s", e.Kind, e.Target, p)
 		}
-		if was == nil && e.Attempt != 1 || was != nil && (was.Running || was.Attempt+1 != e.Attempt) || l.Controls.Fence(ft.HostID(e.Target)) != nil {
+		inTurn := e.Attempt == 1
+		if was != nil {
+			inTurn = !was.Running && e.Attempt == was.Attempt+1
+		}
+		if !inTurn || l.Controls.Fence(ft.HostID(e.Target)) != nil {
 			return no
 		}
 		if was != nil {

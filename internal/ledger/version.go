@@ -15,16 +15,16 @@ var ErrLedgerVersion = errors.New("not every voter could keep this in the ledger
 // Needs returns the version that voters need so that all apply the entry in the same way. Keys that
 // only add information do not count: EntryLedger makes all ledgers equal later.
 func (e Entry) Needs() int {
-	newer := e.Kind == EntryFence || e.Kind == EntryFenceResult || e.Kind == EntryLedger || e.Kind == EntryMaintain || e.Kind == EntryNotified || e.Kind == EntryVoters || len(e.Groups) > 0
+	newer := slices.Contains([]EntryKind{EntryFence, EntryFenceResult, EntryLedger, EntryMaintain, EntryNotified, EntryVoters}, e.Kind) || len(e.Groups) > 0
 	if f := e.Failover; f != nil {
 		newer = newer || f.Replicated || f.Switch || f.Swapped
 	}
-	mirrored := func(p ft.Pair) bool { return p.Mechanism == ft.MechanismMirror }
+	newerKind := func(p ft.Pair) bool { return p.Mechanism == ft.MechanismMirror }
 	if r := e.Run; r != nil {
-		newer = newer || slices.ContainsFunc(r.Pairs, mirrored) || slices.ContainsFunc(r.Plan.Moves, func(m ft.Move) bool { return m.Unpaired })
+		newer = newer || slices.ContainsFunc(r.Pairs, newerKind) || slices.ContainsFunc(r.Plan.Moves, func(m ft.Move) bool { return m.Unpaired })
 	}
 	if p := e.Plan; p != nil {
-		newer = newer || slices.ContainsFunc(p.Pairs, mirrored)
+		newer = newer || slices.ContainsFunc(p.Pairs, newerKind)
 	}
 	if newer {
 		return ft.LedgerNewest
