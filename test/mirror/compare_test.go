@@ -90,7 +90,7 @@ func TestAnOldImage(t *testing.T) {
 	}
 	defer p.conn.Close()
 	p.span = 256
-	err = primary.CatchUp(ctx, &l, 64<<20, func() error {
+	err = primary.Resync(ctx, &l, 64<<20, func() error {
 		return p.write(p.conn, func() (bool, error) {
 			_, ready, err := primary.ResyncProgress(ctx, l)
 			return !ready, err
@@ -99,7 +99,7 @@ func TestAnOldImage(t *testing.T) {
 	if err != nil || l.Since == 0 {
 		t.Fatalf("since %d: %v", l.Since, err)
 	}
-	if err := primary.Join(ctx, l); err != nil {
+	if err := primary.AttachReplica(ctx, l); err != nil {
 		t.Fatal(err)
 	}
 	p.span = 0

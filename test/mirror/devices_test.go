@@ -66,7 +66,7 @@ func (p *pair) thereAndBack(ctx context.Context, t *testing.T, image string, gen
 		func() error { return p.protect(ctx, generation) },
 		func() error { return p.some(300) },
 		func() error { return errors.Join(p.check(p.here.image), p.check(image)) },
-		func() error { return primary.Part(ctx, protect.Link{Generation: generation, Disks: 1}) },
+		func() error { return primary.DetachReplica(ctx, protect.Link{Generation: generation, Disks: 1}) },
 		func() error { return p.here.QMP(ctx, "stop", nil, nil) },
 		func() error { return errors.Join(p.conn.Close(), p.here.QMP(ctx, "nbd-server-stop", nil, nil)) },
 		func() error { return primary.RemoveQuorums(ctx, disks) },

@@ -50,7 +50,7 @@ func TestAReplicaFailsDuringAResync(t *testing.T) {
 				}
 				t.Log(err)
 				f.writes(200) // before anybody has cleaned up
-				if err := f.primary.Part(ctx, f.link); err != nil {
+				if err := f.primary.DetachReplica(ctx, f.link); err != nil {
 					t.Fatal(err)
 				}
 				f.writes(200)
@@ -96,7 +96,7 @@ func outdated(ctx context.Context, t *testing.T, kill bool) *failing {
 	f.primary = mirror.NewPrimary(f.here)
 	f.link = protect.Link{Generation: 2, Since: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: f.port}, Disks: 1, HoldWrites: f.holds}
 	if err == nil {
-		err = f.primary.Part(ctx, f.link.Earlier())
+		err = f.primary.DetachReplica(ctx, f.link.Earlier())
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func (f *failing) readyCopy(ctx context.Context) error {
 	}
 	f.fail()
 	f.writes(200)
-	return f.primary.Join(ctx, f.link)
+	return f.primary.AttachReplica(ctx, f.link)
 }
 
 func (f *failing) comparison(ctx context.Context) error {
@@ -203,12 +203,12 @@ func (f *failing) comparison(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return f.primary.CatchUp(ctx, &f.link, 0, func() error { return f.sent(ctx, f.link) })
+	return f.primary.Resync(ctx, &f.link, 0, func() error { return f.sent(ctx, f.link) })
 }
 
 func (f *failing) round(ctx context.Context) error {
 	f.writes(500)
-	return f.primary.CatchUp(ctx, &f.link, 4<<20, func() error {
+	return f.primary.Resync(ctx, &f.link, 4<<20, func() error {
 		f.fail()
 		f.writes(200)
 		return f.sent(ctx, f.link)
@@ -219,11 +219,11 @@ func (f *failing) round(ctx context.Context) error {
 func (f *failing) lastRound(ctx context.Context) error {
 	f.span = 256
 	f.writes(100)
-	if err := f.primary.CatchUp(ctx, &f.link, 0, func() error { return errors.New("a round was needed") }); err != nil {
+	if err := f.primary.Resync(ctx, &f.link, 0, func() error { return errors.New("a round was needed") }); err != nil {
 		return err
 	}
 	f.fail()
-	return mirror.NewPrimary(impatient{f.here}).Join(ctx, f.link)
+	return mirror.NewPrimary(impatient{f.here}).AttachReplica(ctx, f.link)
 }
 
 // impatient is a monitor that does not say how far jobs are.
@@ -279,7 +279,7 @@ func (f *failing) again(ctx context.Context) (err error) {
 	l := f.link
 	l.Generation, l.Since, f.span = 3, max(l.Since, 1), 256
 	if err == nil {
-		err = f.primary.CatchUp(ctx, &l, 0, func() error { return f.sent(ctx, l) })
+		err = f.primary.Resync(ctx, &l, 0, func() error { return f.sent(ctx, l) })
 	}
 	if err == nil && l.Since == 0 {
 		err = errors.New("the whole disk was copied")
@@ -287,5 +287,5 @@ func (f *failing) again(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return f.primary.Join(ctx, l)
+	return f.primary.AttachReplica(ctx, l)
 }

@@ -109,11 +109,11 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 					return err
 				}
 			}
-			return primary.Join(ctx, l)
+			return primary.AttachReplica(ctx, l)
 		}
 	}
 	parts := func(generation int) func() error {
-		return func() error { return primary.Part(ctx, link(generation)) }
+		return func() error { return primary.DetachReplica(ctx, link(generation)) }
 	}
 	catchUp := func() error { // the third copy gets what has changed: more than fits into a pause, where QEMU allows it
 		for range 100 {
@@ -123,7 +123,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		}
 		l := link(4)
 		l.Since, l.Ports.NBD = 3, port
-		err := primary.CatchUp(ctx, &l, 0, func() error {
+		err := primary.Resync(ctx, &l, 0, func() error {
 			for ready := false; !ready; {
 				err := writes()
 				if err == nil {
@@ -141,7 +141,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 		if err != nil {
 			return err
 		}
-		return primary.Join(ctx, l)
+		return primary.AttachReplica(ctx, l)
 	}
 	for i, step := range []func() error{
 		writes,

@@ -112,7 +112,7 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	if err != nil {
 		return err
 	}
-	if err := primary.Join(ctx, link); err != nil { // nothing writes now, as if the guest were paused
+	if err := primary.AttachReplica(ctx, link); err != nil { // nothing writes now, as if the guest were paused
 		return err
 	}
 	return errors.Join(p.check(p.here.image), p.check(p.away.image))

@@ -56,7 +56,7 @@ func TestThePortOfAnotherGuest(t *testing.T) {
 				}
 			}
 		},
-		func() error { return primary.Join(ctx, l) },
+		func() error { return primary.AttachReplica(ctx, l) },
 		func() error { return p.some(100) },
 		func() error { all[1].kill(); return offer(all[2], "u-2") },
 		func() error { return p.some(100) }, // they wait, and then only the guest's own disk has them

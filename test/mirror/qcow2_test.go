@@ -73,15 +73,15 @@ func TestACopyInQcow2(t *testing.T) {
 		return errors.Join(err, p.away.process.Wait(), begin())
 	}
 	renewed := func() error {
-		if err := primary.Part(ctx, l); err != nil {
+		if err := primary.DetachReplica(ctx, l); err != nil {
 			return err
 		}
 		l.Since = l.Generation
 		l.Generation++
-		if err := primary.CatchUp(ctx, &l, 0, sent); err != nil {
+		if err := primary.Resync(ctx, &l, 0, sent); err != nil {
 			return err
 		}
-		return primary.Join(ctx, l)
+		return primary.AttachReplica(ctx, l)
 	}
 	for i, step := range []func() error{
 		begin,
@@ -89,7 +89,7 @@ func TestACopyInQcow2(t *testing.T) {
 		func() error { return p.here.serve(ctx, "colo-disk0") },
 		func() error { p.conn, err = connect(ctx, p.here.socket(), "load"); return err },
 		func() error { return primary.StartResync(ctx, l, 0) }, sent,
-		func() error { return primary.Join(ctx, l) }, killed, renewed, equal,
+		func() error { return primary.AttachReplica(ctx, l) }, killed, renewed, equal,
 		writes, ended, equal,
 		writes, killed, renewed, equal,
 		writes, killed, renewed, killed, renewed, equal,

@@ -75,7 +75,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 	if err != nil {
 		return l, err
 	}
-	if err := primary.Part(ctx, l.Earlier()); err != nil {
+	if err := primary.DetachReplica(ctx, l.Earlier()); err != nil {
 		return l, err
 	}
 	if p.away, err = start(ctx, t, image); err != nil {
@@ -86,7 +86,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 	}
 	p.span = 256
 	defer func() { p.span = 0 }()
-	err = primary.CatchUp(ctx, &l, 64<<20, func() error {
+	err = primary.Resync(ctx, &l, 64<<20, func() error {
 		return p.write(p.conn, func() (bool, error) {
 			_, ready, err := primary.ResyncProgress(ctx, l)
 			return !ready, err
@@ -95,7 +95,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 	if err != nil {
 		return l, err
 	}
-	if err := primary.Join(ctx, l); err != nil {
+	if err := primary.AttachReplica(ctx, l); err != nil {
 		return l, err
 	}
 	if err := p.write(p.conn, func() (bool, error) { left++; return left < 100, nil }); err != nil {

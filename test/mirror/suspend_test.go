@@ -79,8 +79,8 @@ func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error 
 		func() error { return p.snapshot(ctx, filepath.Join(t.TempDir(), "overlay")) },
 		func() error { return p.some(300) },
 
-		func() error { return primary.Part(ctx, old) },
-		func() error { return primary.NoteBelow(ctx, disks, old) },
+		func() error { return primary.DetachReplica(ctx, old) },
+		func() error { return primary.TrackBelow(ctx, disks, old) },
 		func() error { return primary.RemoveQuorums(ctx, disks) },
 		func() error { return p.writesTo(ctx, "libvirt-2-format") },
 		func() error { return p.some(300) },
@@ -93,18 +93,18 @@ func (p *pair) backsUp(ctx context.Context, t *testing.T, generation int) error 
 		},
 		func() error { return p.here.QMP(ctx, "nbd-server-stop", nil, nil) },
 		func() error { return primary.InsertQuorums(ctx, disks) },
-		func() error { return primary.NoteAbove(ctx, disks, old) },
+		func() error { return primary.TrackAbove(ctx, disks, old) },
 		func() error { return p.here.serve(ctx, "colo-disk0") },
 		func() error { p.conn, err = connect(ctx, p.here.socket(), "load"); return err },
 		func() error {
-			return primary.CatchUp(ctx, &l, 64<<20, func() error {
+			return primary.Resync(ctx, &l, 64<<20, func() error {
 				return p.write(p.conn, func() (bool, error) {
 					_, ready, err := primary.ResyncProgress(ctx, l)
 					return !ready, err
 				})
 			})
 		},
-		func() error { return primary.Join(ctx, l) },
+		func() error { return primary.AttachReplica(ctx, l) },
 		func() error { return p.some(100) },
 		func() error { return p.check(p.here.image) },
 		func() error { return p.check(image) },

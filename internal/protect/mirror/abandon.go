@@ -21,23 +21,23 @@ func refusedThere(err error) bool {
 	return is && no.Code != ft.RefusedStaleTerm
 }
 
-// estranged reports whether the other half's metadata no longer name this host, as after virsh define there. Asking again does not help.
-func estranged(err error) bool {
+// peerReplaced reports whether the other half's metadata no longer name this host, as after virsh define there. Asking again does not help.
+func peerReplaced(err error) bool {
 	f, is := errors.AsType[*ft.Fault](err)
 	return is && f.Code == ft.FaultForbidden
 }
 
-// unlessEstranged turns such an error into a refusal, which ends the switchover and leaves both halves as they are.
-func unlessEstranged(err error) error {
-	if estranged(err) {
+// refuseIfPeerReplaced turns such an error into a refusal, which ends the switchover and leaves both halves as they are.
+func refuseIfPeerReplaced(err error) error {
+	if peerReplaced(err) {
 		return asRefusal(err)
 	}
 	return err
 }
 
-// abandon ends the switchover of a guest whose QEMU has ended here, such as with its host. Unless the guest has become the primary on
+// abortStopped ends the switchover of a guest whose QEMU has ended here, such as with its host. Unless the guest has become the primary on
 // the other host, that host discards what it has of the guest's memory.
-func (e *Driver) abandon(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
+func (e *Driver) abortStopped(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
 	if m := g.Pair; m != nil && m.Replication != nil && m.Role == ft.RoleSecondary {
 		if err := e.Replicas.Settle(ctx, r.UUID); err != nil {
 			return undecided(err)
@@ -52,7 +52,7 @@ func (e *Driver) abandon(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (
 	switch there, err := e.receive(ctx, r.To, a); {
 	case there.Runs:
 		return nil
-	case estranged(err):
+	case peerReplaced(err):
 		return err
 	case err != nil && !refusedThere(err):
 		return undecided(err)

@@ -17,9 +17,9 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// An order was stopped when its copy had just been declared complete, and the metadata still name the old one. Whoever makes the guest
-// go on without any copy must first have the leader rule out the new one, too.
-func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
+// An order was stopped when its replica had just been declared complete, and the metadata still name the old one. Whoever makes the guest
+// continue without any replica must first have the leader rule out the new one, too.
+func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 	between := func(t *testing.T) *protecttest.World {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -50,10 +50,10 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := e.GoOn(t.Context(), protecttest.GuestUUID); !errors.Is(err, mirror.ErrNewerCopy) || w.Primary().Run != "paused" || p.Metadata().Replication.Generation != 2 {
-			t.Errorf("%v, it is %s, and its metadata say %+v: want it halted, and the new copy named", err, w.Primary().Run, p.Metadata().Replication)
+			t.Errorf("%v, it is %s, and its metadata say %+v: want it paused, and the new replica named", err, w.Primary().Run, p.Metadata().Replication)
 		}
 		if !new(lease.Lease).MustRelease(p.Described(t)) {
-			t.Error("the leader is not asked about the new copy")
+			t.Error("the leader is not asked about the new replica")
 		}
 		if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" || len(written(w.Primary(), 1)) > 0 {
 			t.Errorf("asked again: %v, it is %s, and writes to %v", err, w.Primary().Run, written(w.Primary(), 1))
@@ -78,7 +78,7 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 		w.Told, w.Freed = nil, errors.New("no leader")
 		w.Primary().Before = func(command string) {
 			if s := staleReplica(w, 1); s != "" {
-				t.Errorf("before %s a stale copy could be started: %s", command, s)
+				t.Errorf("before %s a stale replica could be started: %s", command, s)
 			}
 		}
 		for range 2 {
@@ -89,7 +89,7 @@ func TestAGuestLeavesACopyThatItsMetadataDoNotName(t *testing.T) {
 			w.Freed = nil
 		}
 		if x, y := w.Hosts["x"].Dom(), w.Hosts["y"].Dom(); x != nil || y != nil {
-			t.Errorf("copies are left behind: %+v, %+v", x, y)
+			t.Errorf("replicas are left behind: %+v, %+v", x, y)
 		}
 	})
 	synctest.Test(t, func(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 // A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
 // written since, and in what was being written when the host was lost, which nobody has recorded. So both hosts read their
 // disks, and exchange a digest of each block. The blocks that differ are noted in a dirty bitmap, like the changes since a
-// copy was disconnected, and CatchUp sends them.
+// replica was disconnected, and CatchUp sends them.
 //
 // QEMU begins to note the guest's writes before the first block is read, so that a block which is written meanwhile is
 // sent, too, whatever its digest was.
@@ -36,15 +36,15 @@ func marksOf(disk int) string { return protect.Nth(marks, disk) }
 // comparedOf names the export of a guest's disk.
 func comparedOf(disk int) string { return protect.Nth(compared, disk) }
 
-// compare prepares the images from before to be brought up to date. If it cannot, they are written in full.
+// compare prepares the old images to be brought up to date. If it cannot, they are written in full.
 func (t *job) compare(ctx context.Context, next, old *protect.Target) {
 	began := clock.Now(ctx)
 	different, err := t.differ(ctx, next, old)
 	if err != nil {
-		t.Log.Warn().Err(err).Msg("the disks cannot be compared with the images from before, and are copied in full")
+		t.Log.Warn().Err(err).Msg("the disks cannot be compared with the old images, and are copied in full")
 		return
 	}
-	t.Log.Info().Int64("different_bytes", different).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the disks were compared with the images from before")
+	t.Log.Info().Int64("different_bytes", different).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the disks were compared with the old images")
 }
 
 func (t *job) differ(ctx context.Context, next, old *protect.Target) (int64, error) {
@@ -93,7 +93,7 @@ func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, erro
 	case err != nil:
 		return nil, err
 	case m.Generation != r.Generation || m.State == ft.ProtectionProtected || h.Agent == nil || r.Disk < 0 || r.Offset < 0 || r.Length < 1 || r.Length > comparePart:
-		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no images from before for generation %d of %s", h.Host, r.Generation, r.Pair)
+		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no old images for generation %d of %s", h.Host, r.Generation, r.Pair)
 	}
 	e := Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host)}
 	return e.Sums(ctx, m.Ports.NBD, protect.OwnName(r.UUID, protect.ExportOf(r.Disk)), r.Offset, r.Length)
@@ -131,15 +131,15 @@ type Comparison struct {
 	Tell func(ft.Progress) error
 }
 
-// Compare makes QEMU note all changes from now on, and the blocks in which the images from before differ. Afterwards the
+// Compare makes QEMU note all changes from now on, and the blocks in which the old images differ. Afterwards the
 // link can CatchUp. The guest continues to run.
 func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (different int64, err error) {
-	all, err := p.exposed(ctx, l.Disks)
+	all, err := p.diskSizes(ctx, l.Disks)
 	if err != nil {
 		return 0, err
 	}
-	if err := p.expose(ctx, *l, c, all); err != nil {
-		return 0, errors.Join(err, p.Conceal(context.WithoutCancel(ctx)))
+	if err := p.exportForCompare(ctx, *l, c, all); err != nil {
+		return 0, errors.Join(err, p.endCompare(context.WithoutCancel(ctx)))
 	}
 	total, done := uint64(0), uint64(0)
 	for _, bytes := range all {
@@ -160,14 +160,14 @@ func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (d
 			"node": protect.QuorumOf(disk), "target": l.ID(bitmaps), "bitmaps": []protect.Args{{"node": marksOf(disk), "name": marks}},
 		})
 	}
-	if err = errors.Join(err, p.Conceal(context.WithoutCancel(ctx))); err == nil {
+	if err = errors.Join(err, p.endCompare(context.WithoutCancel(ctx))); err == nil {
 		l.Since = l.Generation
 	}
 	return different, err
 }
 
-// exposed returns the sizes of the disks on the quorums.
-func (p *Primary) exposed(ctx context.Context, disks int) ([]uint64, error) {
+// diskSizes returns the sizes of the disks on the quorums.
+func (p *Primary) diskSizes(ctx context.Context, disks int) ([]uint64, error) {
 	found, err := p.QEMU.Devices(ctx)
 	if err != nil {
 		return nil, err
@@ -188,9 +188,9 @@ func (p *Primary) exposed(ctx context.Context, disks int) ([]uint64, error) {
 	return all, nil
 }
 
-// expose notes changes from now on, and exports the disks and the marks to this host's agent.
-func (p *Primary) expose(ctx context.Context, l protect.Link, c Comparison, all []uint64) error {
-	if err := p.Conceal(ctx); err != nil {
+// exportForCompare notes changes from now on, and exports the disks and the marks to this host's agent.
+func (p *Primary) exportForCompare(ctx context.Context, l protect.Link, c Comparison, all []uint64) error {
+	if err := p.endCompare(ctx); err != nil {
 		return err
 	}
 	start, err := restrictPeers(ctx, p.QEMU, protect.Args{"addr": protect.Inet(c.Here.Address, c.Port)}, c.Peers...)
@@ -222,8 +222,8 @@ func (p *Primary) expose(ctx context.Context, l protect.Link, c Comparison, all 
 	return nil
 }
 
-// Conceal ends what an agent has left that compared the disks.
-func (p *Primary) Conceal(ctx context.Context) error {
+// endCompare ends what an agent has left that compared the disks.
+func (p *Primary) endCompare(ctx context.Context) error {
 	var offered []struct {
 		ID   string `json:"id"`
 		Node string `json:"node-name"`

@@ -35,7 +35,7 @@ func withCertificate(t *testing.T, name string) *tls.Config {
 	}}
 }
 
-// After a takeover, the host that was lost comes back with the disks that the guest had there. A new copy begins with
+// After a takeover, the host that was lost comes back with the disks that the guest had there. A new replica begins with
 // them if they can be used, and otherwise with empty ones. (test/mirror compares them.)
 func TestOldImagesAreUsed(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -77,7 +77,7 @@ func TestOldImagesAreUsed(t *testing.T) {
 				if _, err := w.Carry(t.Context(), t, o, false); err != nil {
 					t.Fatal(err)
 				}
-				wantSwapped(t, w, "x", "p", 3, "its copy is on p again")
+				wantSwapped(t, w, "x", "p", 3, "its replica is on p again")
 				if calls := strings.Join(p.Calls, " "); strings.Contains(calls, "create") == tt.kept {
 					t.Errorf("libvirt was told to %s: want the old images used: %v", calls, tt.kept)
 				}

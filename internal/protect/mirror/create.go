@@ -15,7 +15,7 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 	uuid, g := c.Definition.Guest().UUID, c.Existing
 	defer h.ready.again(uuid)
 	if c.Found != protect.FindNothing {
-		err = h.audit(ctx, g)
+		err = h.invalidateIfLost(ctx, g)
 	}
 	if errors.As(err, new(*ft.Refusal)) && c.Found != protect.FindSame { // a new generation replaces it anyway
 		g, err = h.Hypervisor.Guest(ctx, uuid)
@@ -27,31 +27,31 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		return place, err
 	}
 	b := c.Request
-	if c.Found == protect.FindSame && isWhole(g) && b.Home != nil {
-		return h.adapt(ctx, b, c.Definition, g)
+	if c.Found == protect.FindSame && inSync(g) && b.Home != nil {
+		return h.update(ctx, b, c.Definition, g)
 	}
 	if c.Found == protect.FindSame && g.State.Active() {
 		if place, err = h.reopen(ctx, b, g, c.State); err == nil {
-			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.whole(ctx, b.Mark, g)
+			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.markInSync(ctx, b.Mark, g)
 		}
-		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("secondary does not listen: it is made again")
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("replica does not listen: it is made again")
 	}
 	if b.Mark.Replication.State == ft.ProtectionProtected { // it would be empty
-		return place, protect.Refuse(ft.RefusedNotHere, "%s has no copy of %s of generation %d that could be whole", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
+		return place, protect.Refuse(ft.RefusedNotHere, "%s has no replica of %s of generation %d that could be in sync", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
 	}
 	if err := h.CheckRoom(ctx, c); err != nil {
 		return place, err
 	}
-	var images found
+	var images reusedImages
 	if c.Found != protect.FindNothing {
-		if images, err = h.takeUp(ctx, b, c.Definition, g); err != nil {
+		if images, err = h.reuseOrRemove(ctx, b, c.Definition, g); err != nil {
 			return place, err
 		}
 	}
 	place, err = h.make(ctx, c, images)
 	if err != nil && images.old && !unanswered(err) { // such as because the disk has another size now
-		h.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the images from before are of no use, and were deleted")
-		return h.make(ctx, c, found{})
+		h.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the old images are of no use, and were deleted")
+		return h.make(ctx, c, reusedImages{})
 	}
 	return place, err
 }
@@ -60,18 +60,18 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 // recognised by the definition.
 //
 // kept are the images that exist already.
-func (h *Replicas) make(ctx context.Context, c protect.Creation, kept found) (place wire.Endpoint, err error) {
+func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImages) (place wire.Endpoint, err error) {
 	hv, b, g := h.Hypervisor, c.Request, c.Definition.Guest()
 	images, err := c.Images()
 	if err == nil {
-		err = h.sees(ctx, b)
+		err = h.checkShared(ctx, b)
 	}
 	if err != nil {
 		return place, err
 	}
 	images = slices.DeleteFunc(images, func(i protect.Image) bool { return i.Overlay })
 	var ours []protect.Image
-	if kept != (found{}) {
+	if kept != (reusedImages{}) {
 		ours, images = images, nil
 	}
 	m := *b.Mark.Replication
@@ -106,21 +106,21 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept found) (pl
 	case err != nil:
 		return place, err
 	}
-	h.Log.Info().Str("guest", g.Name).Int("generation", m.Generation).Str("address", place.Address).Int("port", m.Ports.Migrate).Msg("secondary waits for its primary")
+	h.Log.Info().Str("guest", g.Name).Int("generation", m.Generation).Str("address", place.Address).Int("port", m.Ports.Migrate).Msg("replica waits for its primary")
 	return place, nil
 }
 
 // reopen is open for a replica whose process was found running. It leaves one alone that is in use.
 func (h *Replicas) reopen(ctx context.Context, b wire.CreateSecondary, g ft.Guest, st protect.State) (wire.Endpoint, error) {
 	m := *g.Pair.Replication
-	if isWhole(g) && !st.Running || st.Migrate != "" && st.Migrate != "none" {
+	if inSync(g) && !st.Running || st.Migrate != "" && st.Migrate != "none" {
 		return wire.Endpoint{Address: h.Address, Ports: m.Ports}, nil
 	}
-	return h.open(ctx, g.UUID, b, m, found{})
+	return h.open(ctx, g.UUID, b, m, reusedImages{})
 }
 
 // open makes a replica export its images, if it does not yet.
-func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary, m ft.Replication, kept found) (wire.Endpoint, error) {
+func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary, m ft.Replication, kept reusedImages) (wire.Endpoint, error) {
 	place := wire.Endpoint{Address: h.Address, Ports: m.Ports}
 	def, err := h.RunningDefinition(ctx, uuid)
 	if err != nil {
@@ -148,89 +148,89 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 	})
 }
 
-// found are images that a new copy begins with.
-type found struct {
-	since int  // the generation of the copy that they were; 0: they are none that its primary knows
+// reusedImages are images that a new replica begins with.
+type reusedImages struct {
+	since int  // the generation of the replica that they were; 0: they are none that its primary knows
 	old   bool // they may differ from the guest's disks anywhere
 }
 
 // in describes them to the primary.
-func (f found) in(p wire.Endpoint) wire.Endpoint {
+func (f reusedImages) in(p wire.Endpoint) wire.Endpoint {
 	p.Since, p.Old = f.since, f.old
 	return p
 }
 
-// beginning is what the secondary of a generation began with.
+// beginning is what the replica of a generation began with.
 type beginning struct {
 	generation int
-	images     found
+	images     reusedImages
 }
 
-func (h *Replicas) began(uuid string, generation int) found {
+func (h *Replicas) began(uuid string, generation int) reusedImages {
 	if b, ok := h.begun.Load(uuid); ok && b.(beginning).generation == generation {
 		return b.(beginning).images
 	}
-	return found{}
+	return reusedImages{}
 }
 
-// takeUp makes room for a new secondary where an old one exists. It keeps the images if the primary can bring them up to
+// reuseOrRemove makes room for a new replica where an old one exists. It keeps the images if the primary can bring them up to
 // date, and otherwise removes them.
-func (h *Replicas) takeUp(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (found, error) {
+func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (reusedImages, error) {
 	m, hv := g.Pair.Replication, h.Hypervisor
 	if !isReplica(g) {
-		return found{}, h.Evict(ctx, g, def)
+		return reusedImages{}, h.Evict(ctx, g, def)
 	}
-	if err := h.mayEnd(ctx, g); err != nil {
-		return found{}, err
+	if err := h.prepareEnd(ctx, g); err != nil {
+		return reusedImages{}, err
 	}
 	defer h.RetirePorts(g)
 	g = protect.WithImageList(g, def)
 	own, others, err := h.OwnDisks(ctx, g)
 	if err != nil {
-		return found{}, err
+		return reusedImages{}, err
 	}
 	kept := !def.InArguments()
 	for _, d := range def.Guest().Disks {
 		there, err := hv.HasImage(ctx, d.Image)
 		if err != nil {
-			return found{}, err
+			return reusedImages{}, err
 		}
 		kept = kept && there && protect.HasImage(own, d)
 	}
 	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.Replication.Peer.Host
 	if !kept || !known && h.Agent == nil {
-		return found{}, h.Delete(ctx, g)
+		return reusedImages{}, h.Delete(ctx, g)
 	}
 	disks := def.Guest().Disks
 	if !known && !slices.EqualFunc(own, disks, sameImage) {
-		return found{}, h.Delete(ctx, g)
+		return reusedImages{}, h.Delete(ctx, g)
 	}
 	if err := h.SpareImages(ctx, g.UUID, others); err != nil {
-		return found{}, err
+		return reusedImages{}, err
 	}
 	if known {
-		h.Log.Info().Str("guest", g.Name).Int("since", b.Since).Msg("the copy from before is brought up to date")
+		h.Log.Info().Str("guest", g.Name).Int("since", b.Since).Msg("the old replica is brought up to date")
 		err = hv.Destroy(ctx, g.UUID)
 		for _, d := range own {
 			if err == nil && !protect.HasImage(disks, d) {
 				err = h.DeleteImage(ctx, g.UUID, protect.Image{Path: d.Image, Format: d.Format}) // it was detached since
 			}
 		}
-		return found{since: b.Since}, err
+		return reusedImages{since: b.Since}, err
 	}
-	h.Log.Info().Str("guest", g.Name).Msg("the images from before are compared with the guest's disks")
-	return found{old: true}, hv.Destroy(ctx, g.UUID)
+	h.Log.Info().Str("guest", g.Name).Msg("the old images are compared with the guest's disks")
+	return reusedImages{old: true}, hv.Destroy(ctx, g.UUID)
 }
 
-// whole records that a copy is complete, when its primary says so: from then on it receives each write.
-func (h *Replicas) whole(ctx context.Context, want ft.PairMark, g ft.Guest) error {
+// markInSync records that a replica is complete, when its primary says so: from then on it receives each write.
+func (h *Replicas) markInSync(ctx context.Context, want ft.PairMark, g ft.Guest) error {
 	if want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil
 	}
 	return h.Apply(ctx, g, ft.MarkInSync{})
 }
 
-// postpone ends an attempt to make a secondary from old images, and leaves it fenced, with the images, for the next attempt.
+// postpone ends an attempt to make a replica from old images, and leaves it outdated, with the images, for the next attempt.
 func (h *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
 	hv := h.Hypervisor
 	h.postponed.Store(uuid, generation)

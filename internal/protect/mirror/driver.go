@@ -13,19 +13,19 @@ import (
 
 // Options configure a Driver. All may be nil, as described.
 type Options struct {
-	// Replicas are those of this host. Receive asks the host of a guest's copy to take over the running guest. If
-	// they are nil, no guest can switch to its copy.
+	// Replicas are those of this host. Receive asks the host of a guest's replica to take over the running guest. If
+	// they are nil, no guest can switch to its replica.
 	Replicas *Replicas
 	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
-	// Identity returns the name in the certificate of this host's QEMUs. Nil means that copies of disks are not
+	// Identity returns the name in the certificate of this host's QEMUs. Nil means that replicas of disks are not
 	// encrypted.
 	Identity func() (string, error)
 	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
 	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
-	// MayLeave asks, right before a guest switches to its copy, whether its application allows that. Nil: nobody is asked.
+	// MayLeave asks, right before a guest switches to its replica, whether its application allows that. Nil: nobody is asked.
 	MayLeave func(ctx context.Context, uuid string, to ft.HostID) error
-	// StoreTPM gives the host of a guest's copy the state of the guest's TPM. If it is nil, a guest with a TPM gets no
-	// copy.
+	// StoreTPM gives the host of a guest's replica the state of the guest's TPM. If it is nil, a guest with a TPM gets no
+	// replica.
 	StoreTPM func(ctx context.Context, at ft.HostID, s wire.TPMState) error
 	// Agent is this agent's side of TLS connections, and Sums asks the host of an old image for its digests. If they are
 	// nil, a disk is copied in full to such an image.
@@ -37,9 +37,9 @@ type Options struct {
 	Connections func(address string, port int) ([]uint64, error)
 	// Unanswered reports whether what this host sends to a port of an address does not arrive any more. Nil: it always does.
 	Unanswered func(address string, port int) (bool, error)
-	// Links may be nil: then an agent that starts trusts each copy that its guest is connected to.
+	// Links may be nil: then an agent that starts trusts each replica that its guest is connected to.
 	Links Links
-	// Hangs asks the agent of another host whether the process of a guest's copy there has stopped answering. An error
+	// Hangs asks the agent of another host whether the process of a guest's replica there has stopped answering. An error
 	// means that this is not known. Nil: it never hangs.
 	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
 }
@@ -50,7 +50,7 @@ type Driver struct {
 	Options
 
 	mu   sync.Mutex
-	told map[string]string // by UUID: see toldOf
+	sent map[string]string // by UUID: see toldOf
 }
 
 // New returns the driver for the guests of an engine. Without an engine it only keeps replicas and watches halves.
@@ -61,7 +61,7 @@ func New(e *protect.Engine, o Options) *Driver {
 	if o.Unanswered == nil {
 		o.Unanswered = func(string, int) (bool, error) { return false, nil }
 	}
-	return &Driver{Engine: e, Options: o, told: map[string]string{}}
+	return &Driver{Engine: e, Options: o, sent: map[string]string{}}
 }
 
 // Check refuses a guest with a disk on shared storage that other hosts could not recognise.
@@ -90,7 +90,7 @@ func (e *Driver) Replace(ctx context.Context, j *protect.Job) error { return e.n
 // Sync says how much of its guest a replica has. Only the metadata tell: QEMU just exports images.
 func (*Driver) Sync(g ft.Guest, st protect.State) protect.Sync {
 	switch active := g.State.Active(); {
-	case active && isWhole(g) && !st.Running:
+	case active && inSync(g) && !st.Running:
 		return protect.SyncCurrent
 	case active && st.Run == "inmigrate", !active && g.Pair.Replication.State == ft.ProtectionSeeding:
 		return protect.SyncIncomplete
@@ -124,7 +124,7 @@ func (e *Driver) Remove(ctx context.Context, r wire.SecondaryRef, g ft.Guest) er
 	if h.postponed.CompareAndDelete(g.UUID, r.Generation) && !g.State.Active() {
 		return nil // the failed order cleans up, and the next one needs the images
 	}
-	if err := h.mayEnd(ctx, g); err != nil {
+	if err := h.prepareEnd(ctx, g); err != nil {
 		return err
 	}
 	was, err := h.Hypervisor.DomainXML(ctx, g.UUID)

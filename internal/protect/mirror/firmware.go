@@ -12,7 +12,7 @@ import (
 )
 
 // The firmware of a guest that boots with UEFI keeps its variables in a small file. For a mirrored guest, a job that
-// never ends copies this file: each change reaches the copy before the guest continues.
+// never ends copies this file: each change reaches the replica before the guest continues.
 
 // variablesWithin limits the copy of these few MiB, and its end.
 const variablesWithin = 20 * time.Second

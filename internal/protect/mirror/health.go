@@ -15,20 +15,20 @@ type health struct {
 	protect.Health
 	seen observation
 
-	outdated string // why the secondary must not take over
-	fenced   string // why the replica's host has outdated it
-	behind   string // what a takeover would lack
-	bad      string // why the replica may lack a write
-	early    int    // generation of a newer replica that lacks a write: it has joined, and the metadata do not name it yet
+	staleSources string // why the replica must not take over
+	refused      string // why the replica's host has outdated it
+	behind       string // what a takeover would lack
+	bad          string // why the replica may lack a write
+	early        int    // generation of a newer replica that lacks a write: it has joined, and the metadata do not name it yet
 
-	closed     time.Time // since when the guest has no connection to its replica
-	renewed    bool      // a restart of the replica's process was requested since then
-	hung       time.Time // since when the replica's process does not answer
-	cut        time.Time // since when nothing that the guest writes arrives at its replica
-	waits      time.Time // since when the guest's writes may be waiting for its replica
-	waitedTill time.Time // when they last seemed to go on
-	waitedFrom time.Time // since when they may have waited then
-	deaf       time.Time // when a replica was heard again after longer than writes wait
+	closed       time.Time // since when the guest has no connection to its replica
+	restartAsked bool      // a restart of the replica's process was requested since then
+	hung         time.Time // since when the replica's process does not answer
+	cut          time.Time // since when nothing that the guest writes arrives at its replica
+	waits        time.Time // since when the guest's writes may be waiting for its replica
+	waitedTill   time.Time // when they last seemed to continue
+	waitedFrom   time.Time // since when they may have waited then
+	deaf         time.Time // when a replica was heard again after longer than writes wait
 
 	links     string // the connections to the replica, as stored
 	linksSeen string // and as they were seen last
@@ -46,8 +46,8 @@ type observation struct {
 	Generation, Joined int
 }
 
-// noCopy is the generation of a guest that never had a copy.
-const noCopy = -1
+// noReplica is the generation of a guest that never had a replica.
+const noReplica = -1
 
 const missedEarly = "a write to the replica has failed at the end of its resync"
 
@@ -64,7 +64,7 @@ func (v *health) Marked(m ft.PairMark) {
 		if v.early != 0 && v.early == m.Replication.Generation {
 			v.bad = missedEarly
 		}
-		v.NoCopy()
+		v.NoReplica()
 	}
 	v.Health.Marked(m)
 }
@@ -101,7 +101,7 @@ func (v *health) Poll(now time.Time, o observation) {
 	if o.Replicates != ft.RoleUnset && o.Replicates != v.seen.Replicates {
 		v.bad, v.LeftBecause = "", ""                                                                    // these were about another replica
 		if o.Replicates == ft.RolePrimary && !v.deaf.IsZero() && now.Sub(v.deaf) < protect.SilentAfter { // it may have been the primary for all that time
-			v.bad = unheardOf
+			v.bad = eventsMissed
 		}
 	}
 	if v.early > o.Joined { // it was given up, and the next one may have its number
@@ -112,13 +112,13 @@ func (v *health) Poll(now time.Time, o observation) {
 	v.seen, v.QEMU, v.Answered = o, o.State, now
 }
 
-// Unheard notes that nobody has received QEMU's events until now. If the guest's writes have been waiting for its
+// Deaf notes that nobody has received QEMU's events until now. If the guest's writes have been waiting for its
 // replica for late by then, they may have failed, and QEMU cannot be asked about that afterwards.
-func (v *health) Unheard(now time.Time, late time.Duration) {
+func (v *health) Deaf(now time.Time, late time.Duration) {
 	switch {
 	case late == 0:
 	case v.Role == ft.RolePrimary && v.bad == "" && v.waited(now) >= late:
-		v.bad = unheardOf
+		v.bad = eventsMissed
 	case v.Role == ft.RoleSecondary && !v.Answered.IsZero() && now.Sub(v.Answered) >= late:
 		v.deaf = now
 	}
@@ -148,7 +148,7 @@ func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 
 // protection judges a half that takes part in the replication.
 func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, string) {
-	switch why := v.apart(now, late); {
+	switch why := v.trouble(now, late); {
 	case why != "":
 		return ft.ProtectionDegraded, why
 	case v.State == ft.ProtectionMoving:
@@ -164,68 +164,68 @@ func (v *health) Lost(now time.Time, late time.Duration) string {
 	if !v.writesToReplica() {
 		return ""
 	}
-	return v.apart(now, late)
+	return v.trouble(now, late)
 }
 
-// apartFor is how long a mirrored guest and its copy may be disconnected before we report it. The guest's writes wait
+// troubleAfter is how long a mirrored guest and its replica may be disconnected before we report it. The guest's writes wait
 // meanwhile, and continue by themselves.
-const apartFor = 4 * time.Second
+const troubleAfter = 4 * time.Second
 
-// apart returns why a mirrored guest and its copy are no longer identical, or may soon not be.
-func (v *health) apart(now time.Time, late time.Duration) string {
-	long := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= apartFor }
+// trouble returns why a mirrored guest and its replica are no longer identical, or may soon not be.
+func (v *health) trouble(now time.Time, late time.Duration) string {
+	long := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= troubleAfter }
 	switch {
-	case v.Suspended != nil && v.Role == ft.RolePrimary: // by an agent that was stopped before it had left the copy
+	case v.Suspended != nil && v.Role == ft.RolePrimary: // by an agent that was stopped before it had left the replica
 		return "its mirroring is suspended"
 	case v.State == ft.ProtectionUnprotected && v.Role == ft.RolePrimary && v.seen.Generation == v.Generation:
 		return "an order that failed or was stopped has ended it" // and QEMU did not answer when the guest was to leave it
-	case v.outdated != "":
-		return v.outdated
-	case v.fenced != "":
-		return v.fenced
+	case v.staleSources != "":
+		return v.staleSources
+	case v.refused != "":
+		return v.refused
 	case v.bad != "":
 		return v.bad
 	case long(v.SilentSince) && v.Role == ft.RolePrimary:
-		return "the host of its copy answers to nobody"
+		return "the host of its replica answers to nobody"
 	case long(v.SilentSince):
 		return "the host of its primary answers to nobody"
 	case long(v.hung):
-		return "the process of its copy hangs"
+		return "the process of its replica hangs"
 	case long(v.cut):
-		return "what it writes does not arrive on the host of its copy: is the network between them cut?"
+		return "what it writes does not arrive on the host of its replica: is the network between them cut?"
 	case long(v.closed):
-		return fmt.Sprintf("the connection between the guest and its copy is closed, for %v", now.Sub(v.closed).Round(time.Second))
+		return fmt.Sprintf("the connection between the guest and its replica is closed, for %v", now.Sub(v.closed).Round(time.Second))
 	case late > 0 && v.Role == ft.RolePrimary && v.waited(now) >= late: // one trouble followed another
-		return fmt.Sprintf("the copy has not been well for %v", v.waited(now).Round(time.Second))
+		return fmt.Sprintf("the replica has not been well for %v", v.waited(now).Round(time.Second))
 	}
 	return ""
 }
 
-// Closed notes whether the connection between a mirrored guest and its copy is closed.
+// Closed notes whether the connection between a mirrored guest and its replica is closed.
 func (v *health) Closed(now time.Time, closed bool) {
 	protect.Since(&v.closed, now, closed)
-	v.renewed = v.renewed && closed
+	v.restartAsked = v.restartAsked && closed
 }
 
-// Parted reports, once, that a copy's process may have stopped listening: the guest's writes wait for it, and have
-// not failed yet. A guest that was restarted does not write to its old copy, and must not be connected to it again.
-func (v *health) Parted(now time.Time) bool {
-	is := v.writesToReplica() && v.bad == "" && v.SilentSince.IsZero() && !v.closed.IsZero() && now.After(v.closed) && !v.renewed
-	v.renewed = v.renewed || is
+// NeedsRestart reports, once, that a replica's process may have stopped listening: the guest's writes wait for it, and have
+// not failed yet. A guest that was restarted does not write to its old replica, and must not be connected to it again.
+func (v *health) NeedsRestart(now time.Time) bool {
+	is := v.writesToReplica() && v.bad == "" && v.SilentSince.IsZero() && !v.closed.IsZero() && now.After(v.closed) && !v.restartAsked
+	v.restartAsked = v.restartAsked || is
 	return is
 }
 
-// Renewed notes that the copy's process listens again. The guest reconnects by itself.
-func (v *health) Renewed(now time.Time) { v.closed = now }
+// Restarted notes that the replica's process listens again. The guest reconnects by itself.
+func (v *health) Restarted(now time.Time) { v.closed = now }
 
-// Hung notes whether the process of a mirrored guest's copy exists but does not answer.
+// Hung notes whether the process of a mirrored guest's replica exists but does not answer.
 func (v *health) Hung(now time.Time, hung bool) { protect.Since(&v.hung, now, hung) }
 
-// Cut notes whether nothing that a mirrored guest writes arrives at its copy any more, although they are still connected.
+// Cut notes whether nothing that a mirrored guest writes arrives at its replica any more, although they are still connected.
 func (v *health) Cut(now time.Time, cut bool) { protect.Since(&v.cut, now, cut) }
 
-// Waits notes whether a mirrored guest's writes may be waiting for its copy. This lasts from the first sign of trouble
-// until the copy is known to be well, even if its process is restarted meanwhile.
+// Waits notes whether a mirrored guest's writes may be waiting for its replica. This lasts from the first sign of trouble
+// until the replica is known to be well, even if its process is restarted meanwhile.
 func (v *health) Waits(now time.Time, known bool) {
 	switch { // it has been silent for that long before anybody said so
 	case !v.hung.IsZero():
@@ -245,7 +245,7 @@ func (v *health) Waits(now time.Time, known bool) {
 	}
 }
 
-// waited returns how long a mirrored guest's writes may have been waiting for its copy.
+// waited returns how long a mirrored guest's writes may have been waiting for its replica.
 func (v *health) waited(now time.Time) time.Duration {
 	if v.waits.IsZero() {
 		return 0
@@ -253,7 +253,7 @@ func (v *health) waited(now time.Time) time.Duration {
 	return now.Sub(v.waits)
 }
 
-// NoCopy notes that a mirrored guest has no copy that it could wait for.
-func (v *health) NoCopy() {
-	v.closed, v.hung, v.cut, v.waits, v.waitedTill, v.renewed = time.Time{}, time.Time{}, time.Time{}, time.Time{}, time.Time{}, false
+// NoReplica notes that a mirrored guest has no replica that it could wait for.
+func (v *health) NoReplica() {
+	v.closed, v.hung, v.cut, v.waits, v.waitedTill, v.restartAsked = time.Time{}, time.Time{}, time.Time{}, time.Time{}, time.Time{}, false
 }

@@ -37,8 +37,8 @@ func TestAnEarlyFailedWriteIsRemembered(t *testing.T) {
 	}
 }
 
-// A primary that a switchover has left paused is resumed by the guard, once the leader allows it.
-func TestAGuestThatASwitchHasLeftPaused(t *testing.T) {
+// A primary that a switchover has left paused is resumed by the lease keeper, once the leader allows it.
+func TestAGuestThatASwitchoverHasLeftPaused(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected}}
 	v := health{}
 	v.Marked(mark)
@@ -52,12 +52,12 @@ func TestAGuestThatASwitchHasLeftPaused(t *testing.T) {
 			duty = w.Next(lease.Observation{Guest: g, FenceAfter: time.Minute, Busy: carried})
 		}
 		if w.Paused() == carried || (duty == lease.ActionRequest) == carried {
-			t.Errorf("the switchover goes on: %v: halted %v, duty %d", carried, w.Paused(), duty)
+			t.Errorf("the switchover continues: %v: paused %v, duty %d", carried, w.Paused(), duty)
 		}
 	}
 }
 
-// A failed backup, or the failed copy of a new disk, says nothing about the copy that protects.
+// A failed backup, or the failed replica of a new disk, says nothing about the replica that protects.
 func TestAJobFails(t *testing.T) {
 	now := time.Now()
 	v := &health{}
@@ -67,13 +67,13 @@ func TestAJobFails(t *testing.T) {
 		v.bad = ""
 		v.Event(now, qmp.Event{Event: "BLOCK_JOB_ERROR", Data: []byte(`{"device":"` + device + `","operation":"write","action":"report"}`)})
 		if why := v.Lost(now, 0); (why != "") != left {
-			t.Errorf("%s fails: %q, want the copy left: %v", device, why, left)
+			t.Errorf("%s fails: %q, want the replica left: %v", device, why, left)
 		}
 	}
 }
 
-// Failed writes to an old copy that is being left say nothing about the new one.
-func TestAnOldCopyIsNotHeard(t *testing.T) {
+// Failed writes to an old replica that is being left say nothing about the new one.
+func TestAnOldReplicaIsNotHeard(t *testing.T) {
 	now := time.Now()
 	mark := func(generation int) ft.PairMark {
 		return ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: generation, State: ft.ProtectionProtected}}
@@ -86,20 +86,20 @@ func TestAnOldCopyIsNotHeard(t *testing.T) {
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	v.Event(now, bad("nbd1"))
 	if v.Lost(now, 0) == "" {
-		t.Error("writes to its copy fail: want it left")
+		t.Error("writes to its replica fail: want it left")
 	}
 	v.Marked(mark(2))
 	v.Event(now, bad("nbd1"))
 	if why := v.Lost(now, 0); why != "" {
-		t.Errorf("the new copy is left: %s", why)
+		t.Errorf("the new replica is left: %s", why)
 	}
 	if v.Event(now, bad("nbd2.1")); v.Lost(now, 0) == "" {
-		t.Error("writes to the copy of its second disk fail: want it left")
+		t.Error("writes to the replica of its second disk fail: want it left")
 	}
 }
 
-// Writes may be waiting from the first sign of trouble until the copy is known to be well again. This includes the time
-// when nobody can tell, and a restart of the copy's process.
+// Writes may be waiting from the first sign of trouble until the replica is known to be well again. This includes the time
+// when nobody can tell, and a restart of the replica's process.
 func TestHowLongWritesMayWait(t *testing.T) {
 	at := time.Now()
 	v := health{Health: protect.Health{Role: ft.RolePrimary}}
@@ -112,7 +112,7 @@ func TestHowLongWritesMayWait(t *testing.T) {
 		{func(now time.Time) { v.Hung(now, true) }, true, protect.SilentAfter}, // it has not answered for that long
 		{func(time.Time) {}, false, protect.SilentAfter + time.Second},
 		{func(now time.Time) { v.Hung(now, false); v.Closed(now, true) }, true, protect.SilentAfter + 2*time.Second},
-		{func(now time.Time) { v.Renewed(now) }, true, protect.SilentAfter + 3*time.Second},
+		{func(now time.Time) { v.Restarted(now) }, true, protect.SilentAfter + 3*time.Second},
 		{func(now time.Time) { v.Closed(now, false) }, false, protect.SilentAfter + 4*time.Second},
 		{func(time.Time) {}, true, 0},
 	} {
@@ -125,8 +125,8 @@ func TestHowLongWritesMayWait(t *testing.T) {
 	}
 }
 
-// The network is back, so the copy seems well. But its process had begun to hang before that, and the writes have waited all along.
-func TestACopyThatHangsWhenTheNetworkIsBack(t *testing.T) {
+// The network is back, so the replica seems well. But its process had begun to hang before that, and the writes have waited all along.
+func TestAReplicaThatHangsWhenTheNetworkIsBack(t *testing.T) {
 	at := time.Now()
 	v := health{Health: protect.Health{Role: ft.RolePrimary}}
 	for s := range 30 {
@@ -141,8 +141,8 @@ func TestACopyThatHangsWhenTheNetworkIsBack(t *testing.T) {
 	}
 }
 
-// A copy that has one trouble after another is left before the guest must be halted because of it.
-func TestACopyWithManyTroublesIsLeft(t *testing.T) {
+// A replica that has one trouble after another is left before the guest must be paused because of it.
+func TestAReplicaWithManyTroublesIsLeft(t *testing.T) {
 	begin := time.Now()
 	v := health{}
 	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
@@ -171,8 +171,8 @@ func TestOwnDiskThatFails(t *testing.T) {
 	bad := func(kind, node string) {
 		v.Event(now, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"type":"` + kind + `","node-name":"` + node + `","error":"No space left on device"}`)})
 	}
-	bad("read", "libvirt-1-format") // the copy serves the read
-	bad("write", "nbd0")            // an old copy
+	bad("read", "libvirt-1-format") // the replica serves the read
+	bad("write", "nbd0")            // an old replica
 	if h := v.Judge(now, 0); h.OwnDisk != "" {
 		t.Errorf("%+v", h)
 	}
@@ -181,12 +181,12 @@ func TestOwnDiskThatFails(t *testing.T) {
 		t.Errorf("%+v", h)
 	}
 	if why := v.Lost(now, 0); why != "" {
-		t.Errorf("its copy, which is well, is left: %s", why)
+		t.Errorf("its replica, which is well, is left: %s", why)
 	}
 	gone := mark
 	gone.Role = ft.RoleSecondary
 	if v.Marked(gone); v.Judge(now, 0).OwnDisk != "" {
-		t.Error("the guest has gone to its copy, and its old disk is told")
+		t.Error("the guest has gone to its replica, and its old disk is told")
 	}
 	v.Marked(mark)
 	later := now.Add(protect.OwnDiskFor)
@@ -201,13 +201,13 @@ func TestOwnDiskThatFails(t *testing.T) {
 	mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
 	v.Marked(mark)
 	if h := v.Judge(now, 0); h.OwnDisk != "" {
-		t.Errorf("with a new copy: %+v", h)
+		t.Errorf("with a new replica: %+v", h)
 	}
 }
 
-// A guest that has just gone on where its copy was still has the verdict about that copy. To report it as alone would end
-// its new copy.
-func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
+// A guest that has just continued where its replica was still has the verdict about that replica. To report it as alone would end
+// its new replica.
+func TestAGuestThatHasChangedPlacesIsNotStandalone(t *testing.T) {
 	const late = 7 * time.Second
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	mark := func(r ft.Role) *ft.PairMark {
@@ -216,7 +216,7 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 	v := health{}
 	var w lease.Lease
 	v.Marked(*mark(ft.RoleSecondary))
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}}) // its mark is written last
+	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}}) // its metadata is written last
 	_ = v.Judge(now, late)
 	v.Marked(*mark(ft.RolePrimary))
 	for s := range 5 { // for so long QEMU is not asked again
@@ -234,8 +234,8 @@ func TestAGuestThatHasChangedPlacesIsNotAlone(t *testing.T) {
 	}
 }
 
-// A restart of the copy's process is requested once, and not if a write has failed or the copy's host is silent.
-func TestWhenACopyIsAskedFor(t *testing.T) {
+// A restart of the replica's process is requested once, and not if a write has failed or the replica's host is silent.
+func TestWhenAReplicaIsAskedFor(t *testing.T) {
 	begin := time.Now()
 	at := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
 	fresh := func() *health {
@@ -246,59 +246,59 @@ func TestWhenACopyIsAskedFor(t *testing.T) {
 		return v
 	}
 	v := fresh()
-	if !v.Parted(at(1)) || v.Parted(at(2)) {
+	if !v.NeedsRestart(at(1)) || v.NeedsRestart(at(2)) {
 		t.Error("want it asked for once")
 	}
-	v.Renewed(at(3))
+	v.Restarted(at(3))
 	if why := v.Lost(at(6), 0); why != "" {
-		t.Errorf("the guest leaves the copy that was started anew: %s", why)
+		t.Errorf("the guest leaves the replica that was started anew: %s", why)
 	}
 	if v.Lost(at(8), 0) == "" {
-		t.Error("the guest waits for a copy that does not come back")
+		t.Error("the guest waits for a replica that does not come back")
 	}
 	v = fresh()
 	v.Event(at(0), qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"nbd1","error":"Input/output error"}`)})
-	if v.Parted(at(1)) {
-		t.Error("a copy that lacks a write is asked for")
+	if v.NeedsRestart(at(1)) {
+		t.Error("a replica that lacks a write is asked for")
 	}
 	v = fresh()
 	v.Closed(at(0), false)
 	v.Hung(at(0), true)
 	if v.Lost(at(1), 0) != "" || v.Lost(at(5), 0) == "" {
-		t.Error("a copy whose process hangs: want it left after some seconds, since writes wait for it")
+		t.Error("a replica whose process hangs: want it left after some seconds, since writes wait for it")
 	}
 	v = fresh()
 	v.Silence(at(0), true)
-	if v.Parted(at(1)) {
-		t.Error("a copy on a silent host is asked for")
+	if v.NeedsRestart(at(1)) {
+		t.Error("a replica on a silent host is asked for")
 	}
 	v = fresh()
 	v.Poll(at(1), observation{State: protect.State{Run: "running", Running: true}})
-	if v.Parted(at(2)) {
-		t.Error("the old copy of a guest that was restarted is asked for")
+	if v.NeedsRestart(at(2)) {
+		t.Error("the old replica of a guest that was restarted is asked for")
 	}
 }
 
-// An agent has seen a write fail, and is stopped before the leader lets the guest leave its copy. The next one knows.
+// An agent has seen a write fail, and is stopped before the leader lets the guest leave its replica. The next one knows.
 func TestAFailedWriteOutlastsItsAgent(t *testing.T) {
 	for name, connection := range map[string]uint64{"with the same connection": 1, "after it has seen the next connection": 2} {
 		t.Run(name, func(t *testing.T) {
 			w := &probe{d: New(nil, Options{Links: storedLinks{}})}
 			first, next := &health{Health: protect.Health{Generation: 1}}, &health{Health: protect.Health{Generation: 1}}
-			w.compare(first, []uint64{1})
-			w.compare(first, []uint64{connection})
+			w.checkConnections(first, []uint64{1})
+			w.checkConnections(first, []uint64{connection})
 			if connection == 1 { // else it has not received the event yet
 				first.bad = "a write has failed"
-				w.compare(first, []uint64{connection})
+				w.checkConnections(first, []uint64{connection})
 			}
-			if w.compare(next, []uint64{connection}); next.bad != unheardOf {
-				t.Errorf("the next agent trusts the copy: %q", next.bad)
+			if w.checkConnections(next, []uint64{connection}); next.bad != eventsMissed {
+				t.Errorf("the next agent trusts the replica: %q", next.bad)
 			}
 		})
 	}
 }
 
-// An agent that was stopped after it had noted a suspension leaves a copy that still gets every write. The watch of the
+// An agent that was stopped after it had noted a suspension leaves a replica that still gets every write. The watch of the
 // next one leaves it.
 func TestASuspensionThatWasInterrupted(t *testing.T) {
 	now := time.Now()
@@ -307,11 +307,11 @@ func TestASuspensionThatWasInterrupted(t *testing.T) {
 	v.Marked(mark)
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	if why := v.Lost(now, 0); why != "" {
-		t.Errorf("its copy is well, and is left: %s", why)
+		t.Errorf("its replica is well, and is left: %s", why)
 	}
 	mark.Replication.Suspended = &ft.Suspension{Until: now.Add(time.Hour), By: "ann@p"}
 	if v.Marked(mark); v.Lost(now, 0) == "" {
-		t.Error("the copy is kept: the leader may have said that it is obsolete")
+		t.Error("the replica is kept: the leader may have said that it is outdated")
 	}
 	mark.Replication.State = ft.ProtectionUnprotected
 	v.Marked(mark)

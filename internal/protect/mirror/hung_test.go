@@ -41,9 +41,9 @@ func (s hangingSession) QMP(ctx context.Context, command string, in, out any) er
 	return s.Session.QMP(ctx, command, in, out)
 }
 
-// The guest of a copy that hangs is halted when its writes may have waited for too long, and finds that out from this
+// The guest of a replica that hangs is paused when its writes may have waited for too long, and finds that out from this
 // answer. So it comes soon, and an agent that has just started does not call a QEMU well that it has not heard.
-func TestACopyThatHangsIsReportedSoon(t *testing.T) {
+func TestAReplicaThatHangsIsReportedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {

@@ -29,10 +29,10 @@ func (h *Replicas) foreignImage(ctx context.Context, uuid string) (string, error
 // listImages adds the list of images to the metadata of a locked replica that a released agent has made, if it still exports them.
 func (h *Replicas) listImages(ctx context.Context, uuid string) error {
 	g, err := h.Hypervisor.Guest(ctx, uuid)
-	if err != nil || !isWhole(g) || len(g.Pair.Replication.Images) > 0 {
+	if err != nil || !inSync(g) || len(g.Pair.Replication.Images) > 0 {
 		return err
 	}
-	if why, err := h.doubt(ctx, g); err != nil || why != "" {
+	if why, err := h.whyUntrusted(ctx, g); err != nil || why != "" {
 		return err
 	}
 	def, err := h.RunningDefinition(ctx, uuid)
@@ -49,12 +49,12 @@ func (t *job) listImages(ctx context.Context) error {
 	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
 		return nil
 	}
-	if current, _, err := t.copies(ctx); err != nil || !slices.Contains(current, m.Generation) {
+	if current, _, err := t.replicas(ctx); err != nil || !slices.Contains(current, m.Generation) {
 		return err // the guest was restarted, perhaps with other images
 	}
 	defer t.Hold(t.Order.GuestUUID())()
 	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
-	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) { // it has left its replica meanwhile
+	if err != nil || g.Pair == nil || !hasReplica(*g.Pair) { // it has left its replica meanwhile
 		return err
 	}
 	t.Metadata, err = protect.Apply(ctx, t.Hypervisor, g.UUID, t.Metadata, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))

@@ -2,7 +2,7 @@ package mirror
 
 // What the external tests need of this package.
 
-const ApartFor = apartFor
+const TroubleAfter = troubleAfter
 const Bitmaps = bitmaps
 const MediumPart = mediumPart
 const TpmEvery = tpmEvery
@@ -12,6 +12,6 @@ type StoredLinks = storedLinks
 
 var ErrNewerCopy = errNewerCopy
 var IsExporting = isExporting
-var IsWhole = isWhole
+var InSync = inSync
 var MediaNotes = mediaNotes
 var VariablesOf = variablesOf

@@ -18,15 +18,15 @@ type job struct {
 	d *Driver
 	p *Primary
 
-	// detached are disks that the guest had when its copy was made. The numbers of the quorums still count them.
+	// detached are disks that the guest had when its replica was made. The numbers of the quorums still count them.
 	detached []string
-	// since is the generation of the existing copy on the new host that is brought up to date; 0: none.
+	// since is the generation of the existing replica on the new host that is brought up to date; 0: none.
 	since int
-	// missed is set if an event said that a write to a copy has failed.
+	// missed is set if an event said that a write to a replica has failed.
 	missed string
-	// failed is the generation of a newer copy for which an event said so.
+	// failed is the generation of a newer replica for which an event said so.
 	failed int
-	// sources is the Replication.Sources of the secondary that this order has made; empty: an earlier agent made it.
+	// sources is the Replication.Sources of the replica that this order has made; empty: an earlier agent made it.
 	sources string
 }
 
@@ -34,7 +34,7 @@ type job struct {
 func (e *Driver) newJob(j *protect.Job) *job {
 	t := &job{Job: j, d: e, p: NewPrimary(j.Session)}
 	j.OnEvent = t.notice
-	j.Detach = func(ctx context.Context, old *protect.Target) error { return t.p.Part(ctx, old.Link) }
+	j.Detach = func(ctx context.Context, old *protect.Target) error { return t.p.DetachReplica(ctx, old.Link) }
 	m := t.Metadata.Replication
 	for _, k := range t.Definition.Guest().Disks {
 		m.Order = append(m.Order, k.Target)
@@ -49,8 +49,8 @@ func (e *Driver) newJob(j *protect.Job) *job {
 	return t
 }
 
-// of opens a mirrored guest of this host.
-func (e *Driver) of(ctx context.Context, r wire.SecondaryRef) (*job, error) {
+// open opens a mirrored guest of this host.
+func (e *Driver) open(ctx context.Context, r wire.SecondaryRef) (*job, error) {
 	j, err := e.NewJob(ctx, ft.Order{
 		ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.Host, To: r.To},
 		Pair: ft.Pair{Name: r.Pair, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Host: e.Host, UUID: r.UUID}},
@@ -59,14 +59,14 @@ func (e *Driver) of(ctx context.Context, r wire.SecondaryRef) (*job, error) {
 		return nil, err
 	}
 	t := e.newJob(j)
-	if err := t.p.Conceal(ctx); err != nil {
+	if err := t.p.endCompare(ctx); err != nil {
 		t.Session.Close()
 		return nil, err
 	}
 	return t, nil
 }
 
-// notice notes that a write to a copy has failed.
+// notice notes that a write to a replica has failed.
 func (t *job) notice(e qmp.Event) {
 	if e.Event == "QUORUM_REPORT_BAD" {
 		v := health{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
@@ -89,21 +89,21 @@ func (t *job) describe(ctx context.Context, generation int, state ft.Protection)
 	return b, err
 }
 
-// build asks a host to make a replica. Meanwhile it watches the old one; nil means that there is none.
-func (t *job) build(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
+// createReplica asks a host to make a replica. Meanwhile it watches the old one; nil means that there is none.
+func (t *job) createReplica(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
 	b, err := t.describe(ctx, generation, ft.ProtectionSeeding)
 	if err != nil {
 		return protect.Link{}, err
 	}
-	if t.sources, err = t.described(ctx); err != nil {
+	if t.sources, err = t.sourcesDigest(ctx); err != nil {
 		return protect.Link{}, err
 	}
 	b.Mark.Replication.Sources = t.sources
 	return t.CreateSecondary(ctx, at, b, old)
 }
 
-// copyDisk waits until the disks are copied, unless the new replica's host falls silent.
-func (t *job) copyDisk(ctx context.Context, next *protect.Target, old *protect.Target) error {
+// awaitResync waits until the disks are copied, unless the new replica's host falls silent.
+func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protect.Target) error {
 	return t.AwaitResync(ctx, next, old, func() error {
 		if t.Silent(ctx, next.Host) {
 			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
@@ -120,15 +120,15 @@ func (t *job) rearrange(ctx context.Context, enclose bool) error {
 	if t.Metadata.Replication.Suspended == nil {
 		return t.Rearrange(ctx, enclose, steps)
 	}
-	l := t.copyLink(t.Metadata.Replication.Generation, wire.Endpoint{})
+	l := t.link(t.Metadata.Replication.Generation, wire.Endpoint{})
 	steps.Insert = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
 		if err := p.InsertQuorums(ctx, disks); err != nil {
 			return err
 		}
-		return (&Primary{p}).NoteAbove(ctx, disks, l)
+		return (&Primary{p}).TrackAbove(ctx, disks, l)
 	}
 	steps.Remove = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-		if err := (&Primary{p}).NoteBelow(ctx, disks, l); err != nil {
+		if err := (&Primary{p}).TrackBelow(ctx, disks, l); err != nil {
 			return err
 		}
 		return p.RemoveQuorums(ctx, disks)

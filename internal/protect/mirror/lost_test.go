@@ -12,9 +12,9 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// The new copy's host may take long to hear that the copy is complete. If the old copy is lost meanwhile, the guest
+// The new replica's host may take long to hear that the replica is complete. If the old replica is lost meanwhile, the guest
 // leaves it, and does not wait.
-func TestOldCopyLostWhileTheNewHostIsTold(t *testing.T) {
+func TestOldReplicaLostWhileTheNewHostIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -25,7 +25,7 @@ func TestOldCopyLostWhileTheNewHostIsTold(t *testing.T) {
 			w.Mu.Lock()
 			first := began.IsZero()
 			if first {
-				began, w.Cut["x"], w.Lost = time.Now(), true, "the host of its copy answers to nobody"
+				began, w.Cut["x"], w.Lost = time.Now(), true, "the host of its replica answers to nobody"
 			}
 			w.Mu.Unlock()
 			if first {
@@ -40,7 +40,7 @@ func TestOldCopyLostWhileTheNewHostIsTold(t *testing.T) {
 			w.Mu.Lock()
 			defer w.Mu.Unlock()
 			if all := written(q, 1); began.IsZero() || !slices.Equal(all, []int{2}) {
-				t.Errorf("after 5 s writes go to generations %v, want the new copy alone", all)
+				t.Errorf("after 5 s writes go to generations %v, want the new replica alone", all)
 			}
 		}()
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
@@ -50,9 +50,9 @@ func TestOldCopyLostWhileTheNewHostIsTold(t *testing.T) {
 	})
 }
 
-// An order that failed may leave its copy in QEMU, while the copy's host has removed it. The next order must not take it
-// for its own copy on another host, which would be empty.
-func TestACopyThatIsLeftIsNotAnother(t *testing.T) {
+// An order that failed may leave its replica in QEMU, while the replica's host has removed it. The next order must not take it
+// for its own replica on another host, which would be empty.
+func TestAReplicaThatIsLeftIsNotAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		q := w.Primary()
@@ -75,9 +75,9 @@ func TestACopyThatIsLeftIsNotAnother(t *testing.T) {
 	})
 }
 
-// If the agent is stopped after a copy has joined, and the copy's process dies before its host is told that it is
-// complete, the copy is made again. An empty one is never declared complete.
-func TestACopyThatDiesBeforeItIsWhole(t *testing.T) {
+// If the agent is stopped after a replica has joined, and the replica's process dies before its host is told that it is
+// complete, the replica is made again. An empty one is never declared complete.
+func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		ctx, kill := context.WithCancel(t.Context())
@@ -90,7 +90,7 @@ func TestACopyThatDiesBeforeItIsWhole(t *testing.T) {
 		}
 		_, err := w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
 		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
-			t.Fatalf("%v; writes go to %v: want it stopped after the copy joined", err, written(q, 1))
+			t.Fatalf("%v; writes go to %v: want it stopped after the replica joined", err, written(q, 1))
 		}
 		w.Hosts["x"].End(protecttest.GuestUUID)
 		copied := false
@@ -100,25 +100,25 @@ func TestACopyThatDiesBeforeItIsWhole(t *testing.T) {
 				break
 			}
 			if d := w.Hosts["x"].Dom(); d != nil && d.Mark().Replication.State == ft.ProtectionProtected {
-				t.Errorf("after %v the copy counts as complete", err)
+				t.Errorf("after %v the replica counts as complete", err)
 			}
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		if wantMirror(t, w, "x", 1, "made again"); !copied {
-			t.Error("the new copy is empty, and counts as complete")
+			t.Error("the new replica is empty, and counts as complete")
 		}
 	})
 }
 
-// wantCopied checks that the guest's writes go to the copy on this host, which has all earlier data.
+// wantCopied checks that the guest's writes go to the replica on this host, which has all earlier data.
 func wantCopied(t *testing.T, w *protecttest.World, at ft.HostID, what string) {
 	t.Helper()
 	w.Lock()
 	defer w.Unlock()
 	if goes, copied := w.Primary().WritesTo(w.Hosts[at].Host, w.Hosts[at].Metadata().Replication.Generation); !goes || !copied {
-		t.Errorf("%s: writes go to the copy on %s: %v, copied: %v", what, at, goes, copied)
+		t.Errorf("%s: writes go to the replica on %s: %v, copied: %v", what, at, goes, copied)
 	}
 }
 

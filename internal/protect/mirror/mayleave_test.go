@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A guest that its application wants to stay does not switch to its copy. Nothing changes on either host.
-func TestSwitchAsksTheApplication(t *testing.T) {
+// A guest that its application wants to stay does not switch to its replica. Nothing changes on either host.
+func TestSwitchoverAsksTheApplication(t *testing.T) {
 	for name, d := range protecttest.MirrorShapes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

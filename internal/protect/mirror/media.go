@@ -129,7 +129,7 @@ func (m mediaOf) forProcess(ctx context.Context, guest, doc string) (string, err
 	return hv.WithMedia(doc, all)
 }
 
-// forHome returns the guest's own definition with the media that this host has. It goes on naming the others.
+// forHome returns the guest's own definition with the media that this host has. It continues naming the others.
 func (m mediaOf) forHome(ctx context.Context, doc string) (string, error) {
 	hv := m.h.Hypervisor
 	all, err := hv.Media(doc)

@@ -13,11 +13,11 @@ import (
 func (h *Replicas) Check(ctx context.Context, uuid string) { h.check(ctx, uuid) }
 
 func (h *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (wire.Endpoint, error) {
-	return h.renew(ctx, g, client{knows: ownNames})
+	return h.restart(ctx, g, client{knows: ownNames})
 }
 
-func (p *Primary) Copies(ctx context.Context, disks int) (current, others []int, err error) {
-	return p.copies(ctx, disks)
+func (p *Primary) Replicas(ctx context.Context, disks int) (current, others []int, err error) {
+	return p.replicas(ctx, disks)
 }
 
 func (p *Primary) Changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {

@@ -12,9 +12,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A copy has ended, and another guest's copy listens on its port. A primary that still writes to the first one does not reach
+// A replica has ended, and another guest's replica listens on its port. A primary that still writes to the first one does not reach
 // the other.
-func TestNobodyWritesToAnotherGuestsCopy(t *testing.T) {
+func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -35,18 +35,18 @@ func TestNobodyWritesToAnotherGuestsCopy(t *testing.T) {
 		}
 		other := x.Domain("u-2")
 		if got := other.Mark().Replication.Ports; got.NBD != first.Ports.NBD {
-			t.Fatalf("the other copy listens on %d, not on %d", got.NBD, first.Ports.NBD)
+			t.Fatalf("the other replica listens on %d, not on %d", got.NBD, first.Ports.NBD)
 		}
 		if w.Primary().Replicated(other.QEMU) { // the world fails the test, too
-			t.Error("web writes to the copy of db")
+			t.Error("web writes to the replica of db")
 		}
 	})
 }
 
 // Agents that name all exports alike work with those that do not, on either side, and also if one of them is upgraded while
-// the guest has its copy.
+// the guest has its replica.
 func TestExportsOfOlderAgents(t *testing.T) {
-	for name, older := range map[string][]ft.HostID{"the copy's host": {"x"}, "the guest's host": {"p"}, "both": {"p", "x"}, "none": nil} {
+	for name, older := range map[string][]ft.HostID{"the replica's host": {"x"}, "the guest's host": {"p"}, "both": {"p", "x"}, "none": nil} {
 		for _, upgraded := range [][]ft.HostID{nil, {"x"}, {"p"}, {"p", "x"}} {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) { exportsOfOlderAgents(t, older, upgraded) })
@@ -66,7 +66,7 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 		t.Helper()
 		wantMirror(t, w, at, disks, what)
 		if !w.Primary().Replicated(w.Hosts[at].QEMU()) {
-			t.Errorf("%s: the writes do not reach the copy", what)
+			t.Errorf("%s: the writes do not reach the replica", what)
 		}
 	}
 	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -107,6 +107,6 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 		}
 	}
 	if alike := w.Hosts["p"].Older; alike != (names > 0) {
-		t.Errorf("the copy on y has %d exports with the names of all guests", names)
+		t.Errorf("the replica on y has %d exports with the names of all guests", names)
 	}
 }

@@ -17,10 +17,10 @@ func TestWhichOutdatedDisksMayStart(t *testing.T) {
 		ok    bool
 	}{
 		{"a replica", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionProtected}, ft.GuestPaused, true},
-		{"a fenced replica", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionProtected, Outdated: true}, ft.GuestShutOff, true},
+		{"a outdated replica", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionProtected, Outdated: true}, ft.GuestShutOff, true},
 		{"a former primary", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionUnprotected, Outdated: true}, ft.GuestShutOff, true},
 		{"one that has not heard of it", ft.RolePrimary, ft.Replication{Generation: 3}, ft.GuestShutOff, true},
-		{"one that is halted", ft.RolePrimary, ft.Replication{Generation: 3}, ft.GuestPaused, false},
+		{"one that is paused", ft.RolePrimary, ft.Replication{Generation: 3}, ft.GuestPaused, false},
 		{"never complete", ft.RoleSecondary, ft.Replication{Generation: 3, State: ft.ProtectionSeeding, Outdated: true}, ft.GuestShutOff, false},
 		{"a resync has begun since", ft.RoleSecondary, ft.Replication{Generation: 4, State: ft.ProtectionSeeding}, ft.GuestIncoming, false},
 	} {

@@ -78,7 +78,7 @@ func TestAPausedGuestStaysPaused(t *testing.T) {
 	}
 }
 
-// A switch of a guest that its owner pauses, before or while its memory is sent, is refused. It works once the guest runs.
+// A switchover of a guest that its owner pauses, before or while its memory is sent, is refused. It works once the guest runs.
 func TestAPausedGuestIsNotSwitched(t *testing.T) {
 	for _, at := range []string{"query-status", "migrate"} {
 		t.Run(at, func(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"ftagent/internal/protect"
 )
 
-// errNewerCopy says that a guest has a copy that the leader does not know of.
-var errNewerCopy = errors.New("a newer copy of it may be started: it waits until the leader has ruled that out")
+// errNewerCopy says that a guest has a replica that the leader does not know of.
+var errNewerCopy = errors.New("a newer replica of it may be started: it waits until the leader has ruled that out")
 
 // Pause pauses a mirrored guest, also while its writes wait for the replica.
 func (e *Driver) Pause(ctx context.Context, uuid string, m protect.Monitor) error {

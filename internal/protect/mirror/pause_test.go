@@ -10,14 +10,14 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// QEMU pauses a guest at once, but answers only when the writes to a silent copy have failed. That is soon enough for the
+// QEMU pauses a guest at once, but answers only when the writes to a silent replica have failed. That is soon enough for the
 // watchdog, if it is certain that QEMU is at it.
 func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		full, hangs bool
 		paused      bool
 	}{
-		"it writes to a silent copy":           {paused: true},
+		"it writes to a silent replica":        {paused: true},
 		"libvirt does not pass the command on": {full: true},
 		"QEMU hangs for another reason":        {hangs: true},
 	} {
@@ -58,8 +58,8 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 	}
 }
 
-// The same while the copy of a mirrored guest gets a new disk, which no order does.
-func TestAHaltedGuestStaysPausedWhileItsCopyGetsADisk(t *testing.T) {
+// The same while the replica of a mirrored guest gets a new disk, which no order does.
+func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
@@ -67,7 +67,7 @@ func TestAHaltedGuestStaysPausedWhileItsCopyGetsADisk(t *testing.T) {
 		e.Halted = func(string) bool { return halted }
 		q.Before = func(command string) { halted = halted || command == "stop" }
 		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !halted || q.Run != "paused" {
-			t.Errorf("%v: halted %v, it is %s", err, halted, q.Run)
+			t.Errorf("%v: paused %v, it is %s", err, halted, q.Run)
 		}
 		if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 			t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)
@@ -75,7 +75,7 @@ func TestAHaltedGuestStaysPausedWhileItsCopyGetsADisk(t *testing.T) {
 	})
 }
 
-// writing is a host whose guest has a write under way to a silent copy. After a `stop`, QEMU answers nothing until that
+// writing is a host whose guest has a write under way to a silent replica. After a `stop`, QEMU answers nothing until that
 // write has failed.
 type writing struct {
 	*protecttest.Host

@@ -14,8 +14,8 @@ import (
 // The definition for a guest's next start may name images that the running guest lacks (virsh attach-disk --config). Nothing
 // mirrors them. So the pair is degraded, a switchover is refused, and a takeover starts the guest with the images that it ran with.
 
-// pending refuses a guest whose next start would give it local images that it does not run with.
-func (t *job) pending(ctx context.Context) error {
+// checkNextStart refuses a guest whose next start would give it local images that it does not run with.
+func (t *job) checkNextStart(ctx context.Context) error {
 	hv, uuid := t.Hypervisor, t.Order.GuestUUID()
 	home, err := hv.Home(ctx, uuid)
 	if err != nil {

@@ -40,7 +40,7 @@ func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 // Standalone makes the guest run without the replica of a link, and without any other that a failed move has left. They may hang. It
 // returns the newest of their generations.
 func (p *Primary) Standalone(ctx context.Context, l protect.Link) (newest int, err error) {
-	current, others, err := p.copies(ctx, l.Disks)
+	current, others, err := p.replicas(ctx, l.Disks)
 	if err != nil {
 		return 0, err
 	}

@@ -19,13 +19,13 @@ type probe struct {
 	protect.Half
 	d      *Driver
 	v      health
-	paused bool // by this probe, until nobody can start a copy that lacks a write
+	paused bool // by this probe, until nobody can start a replica that lacks a write
 
 	mu     sync.Mutex // for what Run finds out
 	behind string     // why the replica could not be brought up to date
-	// fenced is why the replica's host has outdated the replica of generation fencedOf, which the guest must leave.
-	fenced   string
-	fencedOf int
+	// refusal is why the replica's host has outdated the replica of generation fencedOf, which the guest must leave.
+	refusal   string
+	refusalOf int
 }
 
 // NewProbe returns the probe of a guest or a replica.
@@ -33,9 +33,9 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 	return &probe{Half: h, d: e, v: health{Health: protect.Health{Begun: h.Begun}}}
 }
 
-// renewWithin limits the restart of a copy's process. The guest's writes wait longer than that. If they have waited
+// restartWithin limits the restart of a replica's process. The guest's writes wait longer than that. If they have waited
 // before, there is less time.
-const renewWithin = 8 * time.Second
+const restartWithin = 8 * time.Second
 
 // late returns how long the guest's writes may wait for its replica.
 func (w *probe) late() time.Duration { return w.Settings.LeaveAfter() }
@@ -47,14 +47,14 @@ func (w *probe) Run(ctx context.Context) {
 		if isReplica(ft.Guest{Pair: mark}) {
 			w.calm(ctx)
 		}
-		if mark == nil || !hasCopy(*mark) {
+		if mark == nil || !hasReplica(*mark) {
 			continue
 		}
 		err := w.d.Update(ctx, w.UUID)
 		if failed++; err == nil {
 			failed = 0
 		} else {
-			w.Log.Warn().Err(err).Msg("the guest's copy does not have what has changed in the guest's definition")
+			w.Log.Warn().Err(err).Msg("the guest's replica does not have what has changed in the guest's definition")
 			w.refused(err)
 		}
 		w.mu.Lock()
@@ -74,7 +74,7 @@ func (w *probe) Forget() {
 	}
 }
 
-func (w *probe) Opened(now time.Time) { w.v.Unheard(now, w.late()) }
+func (w *probe) Opened(now time.Time) { w.v.Deaf(now, w.late()) }
 
 // Event pauses a guest whose replica lacks a write, until nobody can start the replica any more.
 func (w *probe) Event(ctx context.Context, s protect.Session, e qmp.Event) (urgent bool) {
@@ -88,7 +88,7 @@ func (w *probe) Event(ctx context.Context, s protect.Session, e qmp.Event) (urge
 	defer cancel()
 	w.paused = true // also if the answer is lost
 	if err := (protect.QEMU{s}).Do(ctx, "stop", nil); err != nil {
-		w.Log.Warn().Err(err).Msg("the copy lacks a write, and the guest could not be paused")
+		w.Log.Warn().Err(err).Msg("the replica lacks a write, and the guest could not be paused")
 	}
 	return true
 }
@@ -112,7 +112,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 }
 
 func (w *probe) Offline(ctx context.Context) {
-	w.v.Unheard(clock.Now(ctx), w.late())
+	w.v.Deaf(clock.Now(ctx), w.late())
 	w.listen(ctx)
 }
 
@@ -120,9 +120,9 @@ func (w *probe) Described(g ft.Guest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.v.Marked(*g.Pair)
-	w.v.outdated, w.v.behind, w.v.fenced = outdated(g), lags(lacking(g), w.behind), ""
-	if w.fencedOf == g.Pair.Replication.Generation {
-		w.v.fenced = w.fenced
+	w.v.staleSources, w.v.behind, w.v.refused = staleSources(g), lags(unsyncedDisks(g), w.behind), ""
+	if w.refusalOf == g.Pair.Replication.Generation {
+		w.v.refused = w.refusal
 	}
 }
 
@@ -131,11 +131,11 @@ func (w *probe) Described(g ft.Guest) {
 func lags(lacks []string, behind string) string {
 	switch {
 	case len(lacks) > 0 && behind != "":
-		return notCopied(lacks) + ": " + behind
+		return notInSync(lacks) + ": " + behind
 	case len(lacks) > 0:
-		return notCopied(lacks)
+		return notInSync(lacks)
 	case behind != "":
-		return "its copy would start with an older definition: " + behind
+		return "its replica would start with an older definition: " + behind
 	}
 	return ""
 }
@@ -172,7 +172,7 @@ func (w *probe) Leave(ctx context.Context, s protect.Session, l protect.Link, wh
 	}
 	w.Tend(ctx, s)
 	w.v.bad, w.v.LeftBecause = "", why
-	return protect.Departure{Newest: newest, Resync: w.v.outdated+w.v.fenced != ""}, nil
+	return protect.Departure{Newest: newest, Resync: w.v.staleSources+w.v.refused != ""}, nil
 }
 
 // observe queries QEMU, and compares the replicas that the guest writes to with its metadata.
@@ -183,13 +183,13 @@ func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, 
 		return o, err
 	}
 	if mark.Role != ft.RolePrimary {
-		if isWhole(ft.Guest{Pair: mark}) && !o.Running {
+		if inSync(ft.Guest{Pair: mark}) && !o.Running {
 			o.Replicates = ft.RoleSecondary
 		}
 		return o, nil
 	}
 	idle := !w.Held()
-	current, _, err := NewPrimary(m).copies(ctx, mark.Replication.Copied())
+	current, _, err := NewPrimary(m).replicas(ctx, mark.Replication.Copied())
 	if err != nil {
 		return o, err
 	}
@@ -207,7 +207,7 @@ func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, 
 	if o.Generation = mark.Replication.Generation; slices.Contains(current, o.Generation) {
 		o.Replicates = ft.RolePrimary
 	} else if o.Generation == 0 {
-		o.Generation = noCopy
+		o.Generation = noReplica
 	}
 	return o, nil
 }
@@ -221,7 +221,7 @@ func (w *probe) listen(ctx context.Context) {
 	m := mark.Replication
 	v.Silence(clock.Now(ctx), m.Peer.Host != "" && w.Silent(ctx, m.Peer.Host))
 	if m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
-		v.NoCopy()
+		v.NoReplica()
 		return
 	}
 	known := true
@@ -246,19 +246,19 @@ func (w *probe) listen(ctx context.Context) {
 	v.Waits(clock.Now(ctx), known && err == nil)
 	switch {
 	case mark.Role == ft.RoleSecondary:
-		w.forget(v)
+		w.forgetConnections(v)
 	case m.State == ft.ProtectionProtected:
-		w.compare(v, all)
+		w.checkConnections(v, all)
 	}
 }
 
 // renew has the replica's process restarted if the guest is not connected to it any more, before the guest has to continue without it.
 func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uuid string) error) {
 	v := &w.v
-	if w.Held() || !v.Parted(clock.Now(ctx)) {
+	if w.Held() || !v.NeedsRestart(clock.Now(ctx)) {
 		return
 	}
-	limit := renewWithin
+	limit := restartWithin
 	if late := w.late(); late > 0 {
 		limit = min(limit, late-v.waited(clock.Now(ctx)))
 	}
@@ -266,12 +266,12 @@ func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uui
 	defer cancel()
 	if err := restart(soon, w.UUID); err != nil {
 		w.refused(err)
-		w.Log.Warn().Err(err).Msg("the guest's copy is not there, and does not come back")
+		w.Log.Warn().Err(err).Msg("the guest's replica is not there, and does not come back")
 		// Without a verdict it is asked again: the process may have been just ending.
-		_, v.renewed = errors.AsType[*ft.Refusal](err)
+		_, v.restartAsked = errors.AsType[*ft.Refusal](err)
 		return
 	}
-	v.Renewed(clock.Now(ctx))
+	v.Restarted(clock.Now(ctx))
 }
 
 // refused notes that the replica's host has outdated the replica.
@@ -280,7 +280,7 @@ func (w *probe) refused(err error) {
 	if mark := w.Metadata(); is && no.Code == ft.RefusedFenced && mark != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.fenced, w.fencedOf = no.Detail, mark.Replication.Generation
+		w.refusal, w.refusalOf = no.Detail, mark.Replication.Generation
 	}
 }
 
@@ -289,7 +289,7 @@ func (w *probe) calm(ctx context.Context) {
 	if w.d.Replicas == nil {
 		return
 	}
-	ctx, cancel := clock.WithTimeout(ctx, renewWithin)
+	ctx, cancel := clock.WithTimeout(ctx, restartWithin)
 	defer cancel()
 	if err := w.d.Replicas.Calm(ctx, w.UUID); err != nil {
 		w.Log.Debug().Err(err).Msg("the process of a replica is looked at again")

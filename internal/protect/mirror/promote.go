@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// judgeTakeOver is JudgePromote for the copy of a mirrored guest. It needs no running process: only the disks count.
+// judgeTakeOver is JudgePromote for the replica of a mirrored guest. It needs no running process: only the disks count.
 func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
 	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation <= r.Generation && st.Run != "inmigrate" {
 		if r.Outdated > 0 && p.Replication.Generation < r.Generation {
@@ -26,11 +26,11 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	case r.Outdated > 0:
 		return false, judgeOutdated(host, r, g, st)
 	case have.Outdated:
-		return false, protect.Refuse(ft.RefusedFenced, "the copy of %s on %s is fenced: another one is current", g.Name, host)
+		return false, protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is outdated: another one is current", g.Name, host)
 	case have.Generation != r.Generation:
-		return false, protect.Refuse(ft.RefusedFenced, "the copy of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
+		return false, protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
 	case have.State != ft.ProtectionProtected:
-		return false, protect.Refuse(ft.RefusedNotSecondary, "the copy of %s on %s was never complete", g.Name, host)
+		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	}
 	return false, nil
 }
@@ -48,13 +48,13 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	return nil
 }
 
-// takeOver starts the guest from a copy's disks, with the definition of its user. If the agent is stopped half-way, it
+// takeOver starts the guest from a replica's disks, with the definition of its user. If the agent is stopped half-way, it
 // can be called again.
 func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
 	hv, began := h.Hypervisor, clock.Now(ctx)
 	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {
-		if err := h.keep(ctx, g); err != nil {
+		if err := h.redefineAsReplica(ctx, g); err != nil {
 			return err
 		}
 		doc, err := hv.DomainXML(ctx, g.UUID) // what runs may be the guest itself, which has since moved away
@@ -69,7 +69,7 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		if err != nil {
 			return err
 		}
-		if err := h.audit(ctx, g); err != nil {
+		if err := h.invalidateIfLost(ctx, g); err != nil {
 			return err
 		}
 		runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
@@ -106,11 +106,11 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	if err == nil && transient {
 		err = hv.Undefine(ctx, g.UUID)
 	}
-	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its copy")
+	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its replica")
 	return err
 }
 
-// storedHome returns what the definition of a secondary says that it becomes, with the secondary's own images.
+// storedHome returns what the definition of a replica says that it becomes, with the replica's own images.
 func (h *Replicas) storedHome(ctx context.Context, g ft.Guest, def protect.Definition) (wire.OriginalDomain, error) {
 	home, err := def.Home(g.Pair.AsPrimary())
 	if err == nil {

@@ -131,7 +131,7 @@ func (h *Replicas) list(ctx context.Context) error {
 	return nil
 }
 
-// isReplica reports whether a guest is the secondary of a mirrored guest, in sync or not.
+// isReplica reports whether a guest is the replica of a mirrored guest, in sync or not.
 func isReplica(g ft.Guest) bool {
 	m := g.Pair
 	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil
@@ -167,12 +167,12 @@ func (h *Replicas) unready(ctx context.Context, uuid string) (string, error) {
 		return "", err
 	case isReplica(g) && g.Pair.Replication.Outdated:
 		return h.Unready(uuid), nil // perhaps that is why
-	case !isWhole(g):
+	case !inSync(g):
 		return "", nil
 	}
 	if why, err := h.lostImage(ctx, g); why != "" || err != nil {
 		if err == nil {
-			err = h.Locked(ctx, uuid, func(ctx context.Context) error { return h.auditNow(ctx, uuid) })
+			err = h.Locked(ctx, uuid, func(ctx context.Context) error { return h.invalidateNowIfLost(ctx, uuid) })
 		}
 		if no := new(ft.Refusal); errors.As(err, &no) {
 			return no.Detail, nil
@@ -248,7 +248,7 @@ func (h *Replicas) undefined(ctx context.Context, g ft.Guest, err error) (string
 
 // lostImage returns why an image that a replica's process exports is not the file of that name any more.
 func (h *Replicas) lostImage(ctx context.Context, g ft.Guest) (string, error) {
-	if !isWhole(g) {
+	if !inSync(g) {
 		return "", nil
 	}
 	if image, err := h.foreignImage(ctx, g.UUID); err != nil || image != "" {
@@ -289,18 +289,18 @@ func (h *Replicas) isExported(ctx context.Context, uuid string, disk int) (bool,
 	return false, err
 }
 
-// auditNow is audit for the replica as it is now.
-func (h *Replicas) auditNow(ctx context.Context, uuid string) error {
+// invalidateNowIfLost is audit for the replica as it is now.
+func (h *Replicas) invalidateNowIfLost(ctx context.Context, uuid string) error {
 	g, err := h.Hypervisor.Guest(ctx, uuid)
 	if err != nil {
 		return err
 	}
-	return h.audit(ctx, g)
+	return h.invalidateIfLost(ctx, g)
 }
 
-// audit refuses a held replica that has lost an image, and marks it as one that never was in sync. Nothing starts it then, and
+// invalidateIfLost refuses a held replica that has lost an image, and marks it as one that never was in sync. Nothing starts it then, and
 // no resync relies on what its files have. If that cannot be found out soon, nothing waits for it.
-func (h *Replicas) audit(ctx context.Context, g ft.Guest) error {
+func (h *Replicas) invalidateIfLost(ctx context.Context, g ft.Guest) error {
 	soon, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
 	why, err := h.lostImage(soon, g)

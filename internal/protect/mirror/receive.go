@@ -10,9 +10,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// The host of a copy takes over the running guest: see switch.go.
+// The host of a replica takes over the running guest: see switch.go.
 
-// Receive handles a request to take over a guest. After a refusal only the complete copy is left here, nothing of the
+// Receive handles a request to take over a guest. After a refusal only the replica that is in sync is left here, nothing of the
 // guest's memory.
 func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there wire.SwitchoverTarget, err error) {
 	there.Named = true
@@ -34,7 +34,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		}
 		if there.Runs {
 			there.Outdated = g.Pair.Replication.State == ft.ProtectionUnprotected
-			return h.complete(ctx, a, g, st)
+			return h.resumeArrived(ctx, a, g, st)
 		}
 		there.Endpoint = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
 		switch {
@@ -44,12 +44,12 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		case a.Sent:
 			return nil
 		}
-		return h.await(ctx, a, g, st)
+		return h.awaitMemory(ctx, a, g, st)
 	})
 	return there, err
 }
 
-// judgeArrival checks that a guest may continue from this copy. runs means that it has become the primary here, so it may
+// judgeArrival checks that a guest may continue from this replica. runs means that it has become the primary here, so it may
 // have run, whatever has happened to it since.
 func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (runs bool, err error) {
 	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.Replication != nil && m.Replication.Generation == a.Generation {
@@ -59,17 +59,17 @@ func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st prote
 	switch {
 	case err != nil:
 		return false, err
-	case have.Generation != a.Generation || !isWhole(g):
-		return false, protect.Refuse(ft.RefusedFenced, "%s has no current copy of %s of generation %d", host, a.Pair, a.Generation)
+	case have.Generation != a.Generation || !inSync(g):
+		return false, protect.Refuse(ft.RefusedFenced, "%s has no replica in sync of %s of generation %d", host, a.Pair, a.Generation)
 	case a.Sent && !st.Running && st.Run != "paused" && st.Run != "io-error": // io-error: its own disk was full
 		return false, protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, host, st.Run)
 	}
 	return false, nil
 }
 
-// await makes the copy's process wait for the guest's memory. If the process has already received some, or needs other disks on
+// awaitMemory makes the replica's process wait for the guest's memory. If the process has already received some, or needs other disks on
 // shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
-func (h *Replicas) await(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
+func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
 	}
@@ -80,7 +80,7 @@ func (h *Replicas) await(ctx context.Context, a wire.SwitchoverRequest, g ft.Gue
 	by := client{a.Peer, a.Named}
 	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
 	if fresh {
-		if err := h.trust(ctx, g, by); err != nil {
+		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 			return err
 		}
 		restart, err := h.needsRestart(ctx, def)
@@ -89,19 +89,19 @@ func (h *Replicas) await(ctx context.Context, a wire.SwitchoverRequest, g ft.Gue
 		}
 	}
 	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
-		if _, err := h.renew(ctx, g, by, a.Attach...); err != nil {
+		if _, err := h.restart(ctx, g, by, a.Attach...); err != nil {
 			return err
 		}
 	}
-	if err = h.invite(ctx, a, g, def); err != nil && len(a.Attach) > 0 {
-		_, err2 := h.renew(ctx, g, by) // without the disks on shared storage
+	if err = h.listenForMemory(ctx, a, g, def); err != nil && len(a.Attach) > 0 {
+		_, err2 := h.restart(ctx, g, by) // without the disks on shared storage
 		err = errors.Join(err, err2)
 	}
 	return err
 }
 
-// invite gives the copy's process what it needs for the guest's memory, and makes it listen.
-func (h *Replicas) invite(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition) error {
+// listenForMemory gives the replica's process what it needs for the guest's memory, and makes it listen.
+func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition) error {
 	creds, authz := "", ""
 	if a.Peer != "" {
 		creds, authz = serverCredentials, serverPeer
@@ -126,9 +126,9 @@ func (h *Replicas) invite(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 	})
 }
 
-// arrive resumes the guest here. The disks that it left on the other host become its copy, unless they are outdated.
+// arrive resumes the guest here. The disks that it left on the other host become its replica, unless they are outdated.
 //
-// It becomes the primary before it runs. If this agent is stopped in between, the guard halts it like any other primary, and the
+// It becomes the primary before it runs. If this agent is stopped in between, the lease keeper pauses it like any other primary, and the
 // old host learns that its memory is of no use any more.
 func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
 	lease, err := h.wanted(ctx, a)
@@ -147,7 +147,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 	copied := false
 	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		p := NewPrimary(m)
-		if copied, err = p.land(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
+		if copied, err = p.prepareArrived(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
 			if err := h.makePrimary(ctx, a, g, copied); err != nil {
 				return err
 			}
@@ -161,7 +161,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		if err != nil {
 			return undecided(err)
 		}
-		if err := p.introduce(ctx); err != nil {
+		if err := p.announce(ctx); err != nil {
 			return err
 		}
 		if copied {
@@ -208,24 +208,24 @@ func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g 
 	}))
 }
 
-// turnAway makes a guest that has not run here the copy g again. That discards its memory, so it may continue on its old host.
+// turnAway makes a guest that has not run here the replica g again. That discards its memory, so it may continue on its old host.
 func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, why error) error {
 	err := h.Apply(ctx, g, ft.TurnAway{Was: *g.Pair.Replication})
 	if err == nil {
-		err = h.keep(ctx, g)
+		err = h.redefineAsReplica(ctx, g)
 	}
 	if err == nil {
-		_, err = h.renew(ctx, g, client{a.Peer, a.Named})
+		_, err = h.restart(ctx, g, client{a.Peer, a.Named})
 	}
 	if err != nil {
 		return err
 	}
-	return protect.Refuse(ft.RefusedMigration, "%s cannot go on on %s: %v", g.Name, h.Host, why)
+	return protect.Refuse(ft.RefusedMigration, "%s cannot continue on %s: %v", g.Name, h.Host, why)
 }
 
-// complete resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
-// it as paused since its process was started. One that it shows as running has run, and was halted by the guard.
-func (h *Replicas) complete(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
+// resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
+// it as paused since its process was started. One that it shows as running has run, and was paused by the lease keeper.
+func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
 	if st.Run != "paused" || g.State != ft.GuestPaused {
 		return nil
 	}
@@ -241,11 +241,11 @@ func (h *Replicas) complete(ctx context.Context, a wire.SwitchoverRequest, g ft.
 		if err := p.QEMU.Cont(ctx); err != nil {
 			return undecided(err) // the old host must not take the guest back
 		}
-		return p.introduce(ctx)
+		return p.announce(ctx)
 	})
 }
 
-// Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its copy.
+// Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its replica.
 func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, copied bool) error {
 	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
 		return err
@@ -261,13 +261,13 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Lin
 		return p.attach(ctx, l, g)
 	})
 	if err == nil && copied {
-		err = p.note(ctx, l)
+		err = p.trackChanges(ctx, l)
 	}
 	return err
 }
 
-// introduce tells the network's switches where a guest is that has just continued here.
-func (p *Primary) introduce(ctx context.Context) error {
+// announce tells the network's switches where a guest is that has just continued here.
+func (p *Primary) announce(ctx context.Context) error {
 	if err := p.QEMU.May(ctx, "announce-self", protect.Args{"initial": 50, "max": 550, "rounds": 5, "step": 100}); err != nil {
 		return err
 	}

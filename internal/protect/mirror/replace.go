@@ -13,31 +13,31 @@ import (
 )
 
 // A mirrored guest runs once. Its disks are on quorums, like those of a COLO primary, and QEMU writes each block both
-// here and to a copy on another host before it tells the guest that the write is complete. The secondary is the same
+// here and to a replica on another host before it tells the guest that the write is complete. The replica is the same
 // guest, started but never resumed. Its QEMU exports the images. This way libvirt sets their owner and label, and the
 // resources for a takeover stay reserved.
 
-// run moves the pair to a new copy, or ends it. The new copy joins the quorums beside the old one. The old one
-// leaves only when it is certain that it can never be started. So there is always a copy, and no stale one can be
+// run moves the pair to a new replica, or ends it. The new replica joins the quorums beside the old one. The old one
+// leaves only when it is certain that it can never be started. So there is always a replica, and no stale one can be
 // mistaken for the guest.
 func (t *job) run(ctx context.Context) error {
-	if err := t.p.Conceal(ctx); err != nil {
+	if err := t.p.endCompare(ctx); err != nil {
 		return err
 	}
 	if err := reclaimDisks(ctx, t.p.QEMU); err != nil {
 		return err
 	}
 	disks := t.Definition.Guest().Disks
-	if err := t.p.leaveNew(ctx, t.newDisks()); err != nil { // they get a copy with all others
+	if err := t.p.detachNewDisks(ctx, t.newDisks()); err != nil { // they get a replica with all others
 		return err
 	}
-	current, others, err := t.copies(ctx)
+	current, others, err := t.replicas(ctx)
 	if err != nil {
 		return err
 	}
 	newest := slices.Max(append(slices.Concat(current, others), t.Metadata.Replication.Generation))
 	if t.Metadata.Replication.State == ft.ProtectionUnprotected { // whoever wrote that was stopped before the guest had left them
-		current, err = nil, t.leaveCopies(ctx, current)
+		current, err = nil, t.leaveReplicas(ctx, current)
 	} else {
 		current, err = t.partOld(ctx, current)
 	}
@@ -54,20 +54,20 @@ func (t *job) run(ctx context.Context) error {
 		current, others = nil, nil
 	}
 	for _, g := range others { // an earlier agent was stopped while it copied
-		if err := t.p.Abandon(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+		if err := t.p.Abandon(ctx, t.link(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 		t.DropSecondary(ctx, t.NextHost(), g)
 	}
 	if t.Order.Move.To == "" {
-		return t.endMirrored(ctx, current)
+		return t.unprotect(ctx, current)
 	}
 	if is, err := t.p.HasQuorums(ctx, disks); err != nil {
 		return err
 	} else if !is {
 		enclose := func() error { return t.rearrange(ctx, true) }
 		if len(current) > 0 {
-			enclose = func() error { return t.encloseNew(ctx) }
+			enclose = func() error { return t.insertNewQuorums(ctx) }
 		}
 		if err := enclose(); err != nil {
 			return err
@@ -76,10 +76,10 @@ func (t *job) run(ctx context.Context) error {
 	if err := t.TakeAutostart(ctx); err != nil {
 		return err
 	}
-	old := t.oldCopy(current)
-	// A copy that is newer joined before an agent was stopped, or an order failed.
+	old := t.oldReplica(current)
+	// A replica that is newer joined before an agent was stopped, or an order failed.
 	joined := protect.Target{Host: t.NextHost(), Generation: slices.Max(append(current, 0))}
-	joined.Link = t.copyLink(joined.Generation, wire.Endpoint{})
+	joined.Link = t.link(joined.Generation, wire.Endpoint{})
 	if joined.Generation > t.Metadata.Replication.Generation && joined.Host != t.Order.Move.To {
 		if old, err = t.leaveJoined(ctx, joined, old); err != nil {
 			return err
@@ -88,12 +88,12 @@ func (t *job) run(ctx context.Context) error {
 	}
 	if old == nil && t.Metadata.Replication.Next != "" && newest == t.Metadata.Replication.Generation {
 		newest += ft.UnseenGenerations
-		if err := t.leaveUnknown(ctx, newest); err != nil {
+		if err := t.outdateUnseen(ctx, newest); err != nil {
 			return err
 		}
 	}
 	if old == nil {
-		if err := t.forget(ctx); err != nil {
+		if err := t.outdateLost(ctx); err != nil {
 			return err
 		}
 	}
@@ -104,20 +104,20 @@ func (t *job) run(ctx context.Context) error {
 	next := protect.Target{Host: t.Order.Move.To, Generation: newest + 1}
 	if joined.Generation > t.Metadata.Replication.Generation {
 		next = joined
-	} else if err := t.copy(ctx, &next, old); err != nil {
-		return t.backFromCopy(ctx, next, old, err)
+	} else if err := t.resync(ctx, &next, old); err != nil {
+		return t.rollBack(ctx, next, old, err)
 	}
-	return t.replace(ctx, next, old)
+	return t.commit(ctx, next, old)
 }
 
-// partOld removes copies from the quorums that are older than the pair's current one, because an earlier agent was
+// partOld removes replicas from the quorums that are older than the pair's current one, because an earlier agent was
 // stopped before it did so. It also removes those that an order left when it went back. Nobody may start either, and
 // their hosts may have removed them.
 func (t *job) partOld(ctx context.Context, current []int) (left []int, err error) {
 	m := t.Metadata.Replication
 	for _, g := range current {
 		if g > m.Generation && m.Next == "" {
-			if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+			if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
 				return nil, err
 			}
 			continue
@@ -126,7 +126,7 @@ func (t *job) partOld(ctx context.Context, current []int) (left []int, err error
 			left = append(left, g)
 			continue
 		}
-		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+		if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
 			return nil, err
 		}
 		t.DropSecondary(ctx, t.Order.Move.From, g)
@@ -134,8 +134,8 @@ func (t *job) partOld(ctx context.Context, current []int) (left []int, err error
 	return left, nil
 }
 
-// copyLink describes the copy of a generation as the primary's QEMU knows it.
-func (t *job) copyLink(generation int, place wire.Endpoint) protect.Link {
+// link describes the replica of a generation as the primary's QEMU knows it.
+func (t *job) link(generation int, place wire.Endpoint) protect.Link {
 	l := t.Link(generation, place)
 	if len(t.detached) > 0 {
 		l.Disks = max(l.Disks, len(t.Metadata.Replication.Order))
@@ -144,8 +144,8 @@ func (t *job) copyLink(generation int, place wire.Endpoint) protect.Link {
 	return l
 }
 
-// forget ends a copy that the metadata name but QEMU does not write to, because the guest was restarted.
-func (t *job) forget(ctx context.Context) error {
+// outdateLost ends a replica that the metadata name but QEMU does not write to, because the guest was restarted.
+func (t *job) outdateLost(ctx context.Context) error {
 	m := t.Metadata.Replication
 	if m.Generation == 0 || m.Peer.Host == "" {
 		return nil
@@ -154,35 +154,35 @@ func (t *job) forget(ctx context.Context) error {
 		return err
 	}
 	if err := t.OutdateSecondary(ctx, m.Peer.Host, m.Generation); err != nil {
-		t.Log.Warn().Err(err).Msg("the old copy is not fenced: the ledger says that it is over")
+		t.Log.Warn().Err(err).Msg("the old replica is not outdated: the ledger says that it is over")
 	}
-	since, err := t.kept(ctx)
+	since, err := t.resyncBase(ctx)
 	if t.since = since; since == 0 && (t.d.Agent == nil || m.Peer.Host != t.Order.Move.To) { // there it is compared
 		t.DropSecondary(ctx, m.Peer.Host, m.Generation)
 	}
 	return err
 }
 
-// oldCopy returns the copy that the metadata name if QEMU writes to it, else nil.
-func (t *job) oldCopy(current []int) *protect.Target {
+// oldReplica returns the replica that the metadata name if QEMU writes to it, else nil.
+func (t *job) oldReplica(current []int) *protect.Target {
 	m := t.Metadata.Replication
 	if m.Generation == 0 || !slices.Contains(current, m.Generation) {
 		return nil
 	}
-	return &protect.Target{Host: m.Peer.Host, Generation: m.Generation, Link: t.copyLink(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
+	return &protect.Target{Host: m.Peer.Host, Generation: m.Generation, Link: t.link(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
 }
 
-// copy makes the new copy, and adds it to the quorums once it is current.
-func (t *job) copy(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	t.Stage(ft.StageBuilding, fmt.Sprintf("a copy of generation %d is made on %s", next.Generation, next.Host))
+// resync makes the new replica, and adds it to the quorums once it is current.
+func (t *job) resync(ctx context.Context, next *protect.Target, old *protect.Target) error {
+	t.Stage(ft.StageBuilding, fmt.Sprintf("a replica of generation %d is made on %s", next.Generation, next.Host))
 	if err := t.Apply(ctx, protect.Start(next.Host, old)); err != nil {
 		return err
 	}
-	link, err := t.build(ctx, next.Host, next.Generation, old)
+	link, err := t.createReplica(ctx, next.Host, next.Generation, old)
 	if err != nil {
 		return err
 	}
-	next.Link = t.copyLink(next.Generation, wire.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
+	next.Link = t.link(next.Generation, wire.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
 	if link.Old {
 		t.compare(ctx, next, old)
 	}
@@ -190,10 +190,10 @@ func (t *job) copy(ctx context.Context, next *protect.Target, old *protect.Targe
 		return why
 	}
 	if next.Link.Since > 0 {
-		t.Log.Info().Int("since", next.Link.Since).Msg("the copy from before gets what has changed since")
-		err = t.p.CatchUp(ctx, &next.Link, t.Settings.Bandwidth, func() error { return t.copyDisk(ctx, next, nil) })
+		t.Log.Info().Int("since", next.Link.Since).Msg("the old replica gets what has changed since")
+		err = t.p.Resync(ctx, &next.Link, t.Settings.Bandwidth, func() error { return t.awaitResync(ctx, next, nil) })
 	} else if err = t.p.StartResync(ctx, next.Link, t.Settings.Bandwidth); err == nil {
-		err = t.copyDisk(ctx, next, old)
+		err = t.awaitResync(ctx, next, old)
 	}
 	if err != nil {
 		return err
@@ -210,34 +210,34 @@ func (t *job) copy(ctx context.Context, next *protect.Target, old *protect.Targe
 	soon, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
 	defer cancel()
 	began := clock.Now(ctx)
-	err = t.p.Join(soon, next.Link)
-	t.Log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the copy is written with the guest's own disks")
+	err = t.p.AttachReplica(soon, next.Link)
+	t.Log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the replica is written with the guest's own disks")
 	return err
 }
 
-// replace makes the new copy the pair's current one, and ends the old one.
-func (t *job) replace(ctx context.Context, next protect.Target, old *protect.Target) error {
+// commit makes the new replica the pair's current one, and ends the old one.
+func (t *job) commit(ctx context.Context, next protect.Target, old *protect.Target) error {
 	t.Stage(ft.StageCleaning, "")
 	b, err := t.describe(ctx, next.Generation, ft.ProtectionProtected)
 	place := wire.Endpoint{}
 	if err == nil {
-		err = t.inSync(ctx, next)
+		err = t.checkInSync(ctx, next)
 	}
 	if err == nil {
-		place, err = t.toPeer(ctx, next.Host, b, old)
+		place, err = t.declareInSync(ctx, next.Host, b, old)
 	}
 	if next.Link.Address == "" {
 		next.Link.Address, next.Link.Ports = place.Address, place.Ports
 	}
 	if err == nil && old.Protects() {
-		// Once the leader has confirmed this, nobody starts the old copy any more, wherever its host is.
+		// Once the leader has confirmed this, nobody starts the old replica any more, wherever its host is.
 		err = t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true)
 	}
 	if err != nil {
-		if err := t.disown(ctx, next); err != nil {
+		if err := t.outdateNew(ctx, next); err != nil {
 			return err
 		}
-		return t.backFromCopy(ctx, next, old, err)
+		return t.rollBack(ctx, next, old, err)
 	}
 	err = t.Apply(ctx, protect.Complete(next), ft.Reconfigure(func(m *ft.Replication) {
 		m.Sources = t.sources
@@ -249,19 +249,19 @@ func (t *job) replace(ctx context.Context, next protect.Target, old *protect.Tar
 	if err != nil || old == nil {
 		return err
 	}
-	if err := t.p.Part(ctx, old.Link); err != nil {
+	if err := t.p.DetachReplica(ctx, old.Link); err != nil {
 		return err
 	}
-	t.ReleaseWatch() // the old host may take long to answer, and the new copy may be lost meanwhile
+	t.ReleaseWatch() // the old host may take long to answer, and the new replica may be lost meanwhile
 	if err := t.OutdateSecondary(ctx, old.Host, old.Generation); err != nil {
-		t.Log.Warn().Err(err).Msg("the old copy is not fenced: the ledger says that it is over")
+		t.Log.Warn().Err(err).Msg("the old replica is not outdated: the ledger says that it is over")
 	}
 	t.DropSecondary(ctx, old.Host, old.Generation)
 	return nil
 }
 
-// inSync refuses a new copy that has missed a write since it was complete. The watch notices later ones (Health.early).
-func (t *job) inSync(ctx context.Context, next protect.Target) error {
+// checkInSync refuses a new replica that has missed a write since it was complete. The watch notices later ones (Health.early).
+func (t *job) checkInSync(ctx context.Context, next protect.Target) error {
 	if err := t.p.VariablesKept(ctx, next.Link); err != nil {
 		return err
 	}
@@ -271,9 +271,9 @@ func (t *job) inSync(ctx context.Context, next protect.Target) error {
 	return nil
 }
 
-// toPeer tells the host of a copy that the copy is complete. The host refuses if it does not have it any more. If it is cut off, the
-// guest's writes wait for it already, and the copy must be disowned before they fail.
-func (t *job) toPeer(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *protect.Target) (wire.Endpoint, error) {
+// declareInSync tells the host of a replica that the replica is complete. The host refuses if it does not have it any more. If it is cut off, the
+// guest's writes wait for it already, and the replica must be outdated before they fail.
+func (t *job) declareInSync(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *protect.Target) (wire.Endpoint, error) {
 	limit := protect.BuildSoon
 	if after := t.Settings.LeaveAfter(); after > 0 {
 		limit = min(limit, after)
@@ -288,33 +288,33 @@ func (t *job) toPeer(ctx context.Context, at ft.HostID, b wire.CreateSecondary, 
 	}
 }
 
-// leaveUnknown leaves the copy that an order was making when the guest's QEMU ended. It may have been declared complete,
+// outdateUnseen leaves the replica that an order was making when the guest's QEMU ended. It may have been declared complete,
 // and lacks what the guest has written since.
-func (t *job) leaveUnknown(ctx context.Context, generation int) error {
+func (t *job) outdateUnseen(ctx context.Context, generation int) error {
 	lost := protect.Target{Host: t.Metadata.Replication.Next, Generation: generation}
-	if err := t.disown(ctx, lost); err != nil {
+	if err := t.outdateNew(ctx, lost); err != nil {
 		return err
 	}
 	t.DropSecondary(ctx, lost.Host, lost.Generation)
 	return nil
 }
 
-// leaveJoined leaves a copy that an earlier order has made on another host than this one wants. It returns the old copy,
+// leaveJoined leaves a replica that an earlier order has made on another host than this one wants. It returns the old replica,
 // or nil if that had to be left, too.
 func (t *job) leaveJoined(ctx context.Context, joined protect.Target, old *protect.Target) (*protect.Target, error) {
-	if err := t.disown(ctx, joined); err != nil {
+	if err := t.outdateNew(ctx, joined); err != nil {
 		return old, err
 	}
 	over := t.Metadata.Replication.Generation >= joined.Generation
-	if err := t.backFromCopy(ctx, joined, old, nil); err != nil || over {
+	if err := t.rollBack(ctx, joined, old, nil); err != nil || over {
 		return nil, err
 	}
 	return old, nil
 }
 
-// disown makes sure that nobody starts a copy that was declared complete, before the guest writes without it. If the
-// copy's host does not answer, the leader records in the ledger that all copies so far are obsolete.
-func (t *job) disown(ctx context.Context, next protect.Target) error {
+// outdateNew makes sure that nobody starts a replica that was declared complete, before the guest writes without it. If the
+// replica's host does not answer, the leader records in the ledger that all replicas so far are outdated.
+func (t *job) outdateNew(ctx context.Context, next protect.Target) error {
 	soon, cancel := clock.WithTimeout(ctx, protect.DropWithin)
 	defer cancel()
 	if ctx.Err() != nil || t.OutdateSecondary(soon, next.Host, next.Generation) == nil {
@@ -329,31 +329,31 @@ func (t *job) disown(ctx context.Context, next protect.Target) error {
 		return err
 	}
 	if err := t.Free(ctx, t.Order.GuestUUID(), mark, true); err != nil {
-		return fmt.Errorf("the copy on %s may be started, and is written to until it may not: %w", next.Host, err)
+		return fmt.Errorf("the replica on %s may be started, and is written to until it may not: %w", next.Host, err)
 	}
 	return t.Apply(ctx, events...)
 }
 
-// backFromCopy returns the pair to its earlier state. The old copy has received all writes.
-func (t *job) backFromCopy(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+// rollBack returns the pair to its earlier state. The old replica has received all writes.
+func (t *job) rollBack(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	if s, err := protect.Ask(ctx, t.Session); err == nil && !s.Running { // whoever halts the guest ends this order first
+	if s, err := protect.Ask(ctx, t.Session); err == nil && !s.Running { // whoever pauses the guest ends this order first
 		if err := t.p.QEMU.Resume(ctx); err != nil {
 			t.Log.Error().Err(err).Msg("the guest does not continue")
 		}
 	}
 	protected := old.Protects() && t.Metadata.Replication.Generation < next.Generation
-	err := t.p.Part(ctx, t.copyLink(next.Generation, wire.Endpoint{}))
-	if !protected && old.Protects() { // the old copy was disowned, too
-		err = errors.Join(err, t.p.Part(ctx, old.Link))
+	err := t.p.DetachReplica(ctx, t.link(next.Generation, wire.Endpoint{}))
+	if !protected && old.Protects() { // the old replica was outdated, too
+		err = errors.Join(err, t.p.DetachReplica(ctx, old.Link))
 	}
 	err = errors.Join(err, t.Apply(ctx, protect.Abort(protected)))
 	if err != nil {
-		t.Log.Error().Err(err).Msg("way back from a copy: something is left")
+		t.Log.Error().Err(err).Msg("way back from a replica: something is left")
 	}
 	t.DropSecondary(ctx, next.Host, next.Generation)
 	if protected {
@@ -362,19 +362,19 @@ func (t *job) backFromCopy(ctx context.Context, next protect.Target, old *protec
 	return why
 }
 
-// endMirrored ends the pair. Its guest continues as an ordinary one.
-func (t *job) endMirrored(ctx context.Context, current []int) error {
+// unprotect ends the pair. Its guest continues as an ordinary one.
+func (t *job) unprotect(ctx context.Context, current []int) error {
 	t.Stage(ft.StageCleaning, "the pair is ended")
-	if err := t.leaveCopies(ctx, current); err != nil {
+	if err := t.leaveReplicas(ctx, current); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
 		return err
 	}
 	m := t.Metadata.Replication
-	for _, at := range []ft.HostID{m.Peer.Host, m.Next} { // an order may have been stopped between two copies
+	for _, at := range []ft.HostID{m.Peer.Host, m.Next} { // an order may have been stopped between two replicas
 		if err := t.OutdateSecondary(ctx, at, m.Generation); err != nil {
-			t.Log.Warn().Err(err).Str("host", string(at)).Msg("the copy is not fenced")
+			t.Log.Warn().Err(err).Str("host", string(at)).Msg("the replica is not outdated")
 		}
 		t.DropSecondary(ctx, at, m.Generation)
 	}
@@ -393,11 +393,11 @@ func (t *job) endMirrored(ctx context.Context, current []int) error {
 	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
 }
 
-// copies returns the generations of the copies that receive each write, and of others that have objects in QEMU. The
-// current copy may lack disks that were attached since it was made.
-func (t *job) copies(ctx context.Context) (current, others []int, err error) {
+// replicas returns the generations of the replicas that receive each write, and of others that have objects in QEMU. The
+// replica in sync may lack disks that were attached since it was made.
+func (t *job) replicas(ctx context.Context) (current, others []int, err error) {
 	m := t.Metadata.Replication
-	return t.p.copiesOf(ctx, func(generation int) int {
+	return t.p.replicasOf(ctx, func(generation int) int {
 		if generation == m.Generation {
 			return m.Copied()
 		}
@@ -405,12 +405,12 @@ func (t *job) copies(ctx context.Context) (current, others []int, err error) {
 	})
 }
 
-// copies is for a guest whose copies all have this number of disks.
-func (p *Primary) copies(ctx context.Context, disks int) (current, others []int, err error) {
-	return p.copiesOf(ctx, func(int) int { return disks })
+// replicas is for a guest whose replicas all have this number of disks.
+func (p *Primary) replicas(ctx context.Context, disks int) (current, others []int, err error) {
+	return p.replicasOf(ctx, func(int) int { return disks })
 }
 
-func (p *Primary) copiesOf(ctx context.Context, disks func(generation int) int) (current, others []int, err error) {
+func (p *Primary) replicasOf(ctx context.Context, disks func(generation int) int) (current, others []int, err error) {
 	g, err := p.QEMU.Graph(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -436,11 +436,11 @@ func (p *Primary) copiesOf(ctx context.Context, disks func(generation int) int) 
 	return current, others, nil
 }
 
-// Join stops copying the disks and adds the copies to the quorums, beside the existing ones. The guest is paused for
+// AttachReplica stops copying the disks and adds the replicas to the quorums, beside the existing ones. The guest is paused for
 // some milliseconds.
-func (p *Primary) Join(ctx context.Context, l protect.Link) error {
+func (p *Primary) AttachReplica(ctx context.Context, l protect.Link) error {
 	if l.Disks == 0 {
-		return p.meet(ctx, l)
+		return p.connectLobby(ctx, l)
 	}
 	s, err := protect.Ask(ctx, p.QEMU.Monitor)
 	if err != nil {
@@ -459,7 +459,7 @@ func (p *Primary) Join(ctx context.Context, l protect.Link) error {
 		err = p.AttachDisks(ctx, l)
 	}
 	if err == nil {
-		err = p.note(ctx, l)
+		err = p.trackChanges(ctx, l)
 	}
 	if s.Running { // whatever went wrong, the guest must serve
 		err = errors.Join(err, p.QEMU.Continue(context.WithoutCancel(ctx)))
@@ -467,9 +467,9 @@ func (p *Primary) Join(ctx context.Context, l protect.Link) error {
 	return err
 }
 
-// Part removes the copies of a generation from the quorums, in whatever state they are. The caller knows that nobody
+// DetachReplica removes the replicas of a generation from the quorums, in whatever state they are. The caller knows that nobody
 // starts them.
-func (p *Primary) Part(ctx context.Context, l protect.Link) error {
+func (p *Primary) DetachReplica(ctx context.Context, l protect.Link) error {
 	if err := p.Cut(ctx, l); err != nil {
 		return err
 	}

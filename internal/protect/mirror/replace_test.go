@@ -21,7 +21,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// written returns the generations of the copies that receive each write of the guest.
+// written returns the generations of the replicas that receive each write of the guest.
 func written(q *qemusim.QEMU, disks int) (all []int) {
 	made := map[int]bool{}
 	for _, node := range q.Nodes() {
@@ -42,7 +42,7 @@ func written(q *qemusim.QEMU, disks int) (all []int) {
 	return all
 }
 
-// staleReplica returns the name of a copy that could be started although the running guest writes without it, or an empty
+// staleReplica returns the name of a replica that could be started although the running guest writes without it, or an empty
 // string. The world must be locked.
 func staleReplica(w *protecttest.World, disks int) string {
 	q := w.Primary()
@@ -62,16 +62,16 @@ func staleReplica(w *protecttest.World, disks int) string {
 	return ""
 }
 
-// wantMirror checks that the guest runs, and that each write goes to the copy on this host and to no other.
+// wantMirror checks that the guest runs, and that each write goes to the replica on this host and to no other.
 func wantMirror(t *testing.T, w *protecttest.World, at ft.HostID, disks int, what string) {
 	t.Helper()
 	q, d := w.Primary(), w.Hosts[at].Dom()
 	if d == nil || d.QEMU == nil {
-		t.Fatalf("%s: %s has no copy", what, at)
+		t.Fatalf("%s: %s has no replica", what, at)
 	}
 	m, o := w.Hosts["p"].Metadata().Replication, d.Mark().Replication
 	if q.Run != "running" || d.QEMU.Run != "inmigrate" || m.State != ft.ProtectionProtected || o.State != ft.ProtectionProtected || o.Outdated || m.Peer.Host != at || m.Generation != o.Generation {
-		t.Errorf("%s: guest %s, %+v; copy %s, %+v: want a pair", what, q.Run, m, d.QEMU.Run, o)
+		t.Errorf("%s: guest %s, %+v; replica %s, %+v: want a pair", what, q.Run, m, d.QEMU.Run, o)
 	}
 	if all := written(q, disks); !slices.Equal(all, []int{m.Generation}) {
 		t.Errorf("%s: writes go to generations %v, want %d alone", what, all, m.Generation)
@@ -87,7 +87,7 @@ func wantMirror(t *testing.T, w *protecttest.World, at ft.HostID, disks int, wha
 	}
 }
 
-// A running guest gets a copy, the copy moves while there is always one, and finally the guest becomes an ordinary one
+// A running guest gets a replica, the replica moves while there is always one, and finally the guest becomes an ordinary one
 // again.
 func TestMirrorMoveAndEnd(t *testing.T) {
 	for name, d := range protecttest.MirrorShapes {
@@ -101,7 +101,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				wantMirror(t, w, "x", disks, "protected")
 				q.Before = func(command string) {
 					if q.Run == "running" && len(written(q, disks)) == 0 {
-						t.Errorf("before %s: no copy", command)
+						t.Errorf("before %s: no replica", command)
 					}
 				}
 				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
@@ -110,7 +110,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				q.Before = nil
 				wantMirror(t, w, "y", disks, "moved")
 				if o := w.Hosts["y"].QEMU().Objects(); len(o) != 2 || len(q.Objects()) != 1 {
-					t.Errorf("the copy has %v, the guest %v: want certificates on both sides, and who may connect", o, q.Objects())
+					t.Errorf("the replica has %v, the guest %v: want certificates on both sides, and who may connect", o, q.Objects())
 				}
 				if w.Hosts["x"].Dom() != nil || len(w.Hosts["x"].Images) > 0 {
 					t.Errorf("the old host keeps %+v, %v", w.Hosts["x"].Dom(), w.Hosts["x"].Images)
@@ -127,11 +127,11 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 	}
 }
 
-// Whichever QEMU command fails, or is the last before the agent is stopped: a copy that misses writes of the guest can
+// Whichever QEMU command fails, or is the last before the agent is stopped: a replica that misses writes of the guest can
 // never be started.
 //
 //test:long
-func TestNoStaleCopyCanBeStarted(t *testing.T) {
+func TestNoStaleReplicaCanBeStarted(t *testing.T) {
 	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
 		t.Run(name, func(t *testing.T) { noStaleCopyCanBeStarted(t, protecttest.MirrorShapes[name]) })
 	}
@@ -141,7 +141,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 	t.Helper()
 	disks := len(d.Disks)
 	for i, o := range []ft.Order{protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), protecttest.MirrorOrder("x", ""), protecttest.MirrorOrder("", "x")} {
-		away := i == 3 // the copy on x was disconnected, and is brought up to date
+		away := i == 3 // the replica on x was disconnected, and is brought up to date
 		for _, stopped := range []bool{false, true} {
 			for n, more := 0, true; more; n++ {
 				synctest.Test(t, func(t *testing.T) {
@@ -164,7 +164,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
 					q.Before = func(command string) {
 						if s := staleReplica(w, disks); s != "" {
-							t.Errorf("%s: before %s a stale copy could be started: %s", what(), command, s)
+							t.Errorf("%s: before %s a stale replica could be started: %s", what(), command, s)
 						}
 						if qemusim.Changes(command) {
 							breaks(command)
@@ -174,7 +174,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 					more = i > n
 					q.Fail = map[string]string{}
 					if s := staleReplica(w, disks); s != "" || q.Run != "running" {
-						t.Errorf("%s: %v: the guest is %s; a stale copy could be started: %q", what(), err, q.Run, s)
+						t.Errorf("%s: %v: the guest is %s; a stale replica could be started: %q", what(), err, q.Run, s)
 					}
 					again := o
 					if m := w.Hosts["p"].Metadata(); m != nil && m.Replication.State == ft.ProtectionUnprotected && o.Move.To != "" {
@@ -194,8 +194,8 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 	}
 }
 
-// An old copy that may still be started receives all writes until the leader says that nobody will start it.
-func TestNoCopyIsLeftWithoutAWord(t *testing.T) {
+// An old replica that may still be started receives all writes until the leader says that nobody will start it.
+func TestNoReplicaIsLeftWithoutARecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -211,9 +211,9 @@ func TestNoCopyIsLeftWithoutAWord(t *testing.T) {
 	})
 }
 
-// The host of a new copy is cut off just when it has been told that the copy is complete. The guest's writes wait for the copy then, and
+// The host of a new replica is cut off just when it has been told that the replica is complete. The guest's writes wait for the replica then, and
 // the leader must rule it out before they fail.
-func TestANewCopyIsDisownedBeforeWritesFail(t *testing.T) {
+func TestANewReplicaIsOutdatedBeforeWritesFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		e := w.Engine(t, "p")
@@ -229,13 +229,13 @@ func TestANewCopyIsDisownedBeforeWritesFail(t *testing.T) {
 		}
 		err := e.Carry(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 		if took := time.Since(began); err == nil || w.Over != 1 || took > e.Settings.FenceAfter {
-			t.Errorf("%v; after %v copies up to generation %d are ruled out: want 1, within %v", err, took, w.Over, e.Settings.FenceAfter)
+			t.Errorf("%v; after %v replicas up to generation %d are ruled out: want 1, within %v", err, took, w.Over, e.Settings.FenceAfter)
 		}
 	})
 }
 
-// When its host is asked to promote a copy, the guest starts with the definition of its user.
-func TestCopyTakesOver(t *testing.T) {
+// When its host is asked to promote a replica, the guest starts with the definition of its user.
+func TestReplicaTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
@@ -261,9 +261,9 @@ func TestCopyTakesOver(t *testing.T) {
 	})
 }
 
-// If a copy is missing, or its process died before its host was told that it is complete, no new copy may be made and
+// If a replica is missing, or its process died before its host was told that it is complete, no new replica may be made and
 // declared complete: it would be empty, and could be started.
-func TestNoEmptyCopyIsWhole(t *testing.T) {
+func TestNoEmptyReplicaIsInSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["one disk"]
 		w := protecttest.NewWorld(t, d)
@@ -285,9 +285,9 @@ func TestNoEmptyCopyIsWhole(t *testing.T) {
 	})
 }
 
-// An order has failed when its copy was already written to, and nobody could confirm that the copy is never started. The
+// An order has failed when its replica was already written to, and nobody could confirm that the replica is never started. The
 // next order is for another host, and takes the guest there.
-func TestACopyThatAFailedOrderHasLeft(t *testing.T) {
+func TestAReplicaThatAFailedOrderHasLeft(t *testing.T) {
 	for _, from := range []ft.HostID{"", "y"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
@@ -310,15 +310,15 @@ func TestACopyThatAFailedOrderHasLeft(t *testing.T) {
 			}
 			wantMirror(t, w, "y", 1, "ordered to another host")
 			if s := staleReplica(w, 1); s != "" {
-				t.Errorf("a stale copy could be started: %s", s)
+				t.Errorf("a stale replica could be started: %s", s)
 			}
 		})
 	}
 }
 
-// The guest's host crashed after a new copy was declared complete, and before the guest's own metadata said so. That copy
+// The guest's host crashed after a new replica was declared complete, and before the guest's own metadata said so. That replica
 // lacks what the guest writes after its restart.
-func TestACopyThatItsGuestDoesNotKnow(t *testing.T) {
+func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
@@ -338,15 +338,15 @@ func TestACopyThatItsGuestDoesNotKnow(t *testing.T) {
 			}
 			wantMirror(t, w, "y", 1, "after a crash")
 			if x := w.Hosts["x"].Dom(); x != nil && !x.Mark().Replication.Outdated && x.Mark().Replication.Generation > w.Over {
-				t.Errorf("cut off %v: the copy on x could be started: %+v", cut, x.Mark().Replication)
+				t.Errorf("cut off %v: the replica on x could be started: %+v", cut, x.Mark().Replication)
 			}
 		})
 	}
 }
 
-// A write to the copy fails, because its pool is full. The guest believes that the write is done, so it stands until the
-// leader has confirmed that nobody starts the copy.
-func TestAGuestStandsWhileItsCopyLacksAWrite(t *testing.T) {
+// A write to the replica fails, because its pool is full. The guest believes that the write is done, so it stands until the
+// leader has confirmed that nobody starts the replica.
+func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -396,7 +396,7 @@ func TestAGuestStandsWhileItsCopyLacksAWrite(t *testing.T) {
 	})
 }
 
-// asksToFence is called before a request to fence a secondary.
+// asksToFence is called before a request to fence a replica.
 type asksToFence struct {
 	*protecttest.World
 	before func(at ft.HostID)
@@ -407,8 +407,8 @@ func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r wire.Se
 	return w.World.FenceSecondary(ctx, at, r)
 }
 
-// Once the new copy protects the guest, the watch looks after it, even if the old host does not answer for long.
-func TestTheWatchGoesOnWhileAnOldCopyIsRemoved(t *testing.T) {
+// Once the new replica protects the guest, the watch looks after it, even if the old host does not answer for long.
+func TestTheWatchContinuesWhileAnOldReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {

@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// The copy of a mirrored guest, on its own host: see mirror.go.
+// The replica of a mirrored guest, on its own host: see mirror.go.
 
 // ReplicaOptions configure Replicas. All may be zero.
 type ReplicaOptions struct {
@@ -36,7 +36,7 @@ type Replicas struct {
 	*protect.Secondaries
 	ReplicaOptions
 	ready readiness
-	// begun has, for each guest, what its newest secondary began with: a primary that missed the answer asks again.
+	// begun has, for each guest, what its newest replica began with: a primary that missed the answer asks again.
 	begun sync.Map
 	// postponed has, for each guest, the generation that was not made from old images only because libvirt did not answer.
 	postponed sync.Map
@@ -53,14 +53,14 @@ type Secondary struct{ q protect.QEMU }
 // NewSecondary returns the Secondary behind m.
 func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{m}} }
 
-// isWhole reports whether a guest is a complete copy of all disks that was not fenced.
-func isWhole(g ft.Guest) bool {
+// inSync reports whether a guest is a replica that is in sync of all disks that was not outdated.
+func inSync(g ft.Guest) bool {
 	m := g.Pair
 	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil &&
 		m.Replication.State == ft.ProtectionProtected && !m.Replication.Outdated
 }
 
-// Offering is how the images of a copy are exported over NBD.
+// Offering is how the images of a replica are exported over NBD.
 type Offering struct {
 	protect.Names
 	Address string
@@ -70,7 +70,7 @@ type Offering struct {
 	Peers []string
 }
 
-// Offer exports the images of a copy, so that the primary can write to them. The copy's QEMU does not touch them: it waits
+// Offer exports the images of a replica, so that the primary can write to them. The replica's QEMU does not touch them: it waits
 // for a migration. Calling Offer again is harmless.
 func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) error {
 	if err := s.listen(ctx, o); err != nil {
@@ -99,7 +99,7 @@ func (s *Secondary) exports(ctx context.Context, names protect.Names, images []s
 		}
 	}
 	if len(images) == 0 {
-		if err := s.greet(ctx, names); err != nil {
+		if err := s.exportLobby(ctx, names); err != nil {
 			return err
 		}
 	}
@@ -146,13 +146,13 @@ func (h *Replicas) offering(uuid string, p ft.Ports, by client, others ...string
 	return o
 }
 
-// renew restarts the process of a copy. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
+// restart restarts the process of a replica. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
 // has the given disks on shared storage.
-func (h *Replicas) renew(ctx context.Context, g ft.Guest, by client, shared ...string) (wire.Endpoint, error) {
-	if err := h.trust(ctx, g, by); err != nil {
+func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ...string) (wire.Endpoint, error) {
+	if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 		return wire.Endpoint{}, err
 	}
-	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a copy is restarted")
+	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a replica is restarted")
 	if g.State.Active() {
 		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
 			return wire.Endpoint{}, err
@@ -167,20 +167,20 @@ func (h *Replicas) renew(ctx context.Context, g ft.Guest, by client, shared ...s
 			no = protect.Refuse(ft.RefusedDisk, "%s cannot open the disks of %s that are on shared storage: %v", h.Host, g.Name, err)
 		}
 	}
-	place, err := h.resume(ctx, g, by)
+	place, err := h.startAndExport(ctx, g, by)
 	return place, cmp.Or(err, no)
 }
 
-// trust refuses a copy whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
+// outdateIfUntrusted refuses a replica whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
 // or is flushed. So the image may lack writes that the guest was told are done, and the guest's next flush would succeed in
-// a new process, which knows nothing of them. Such a copy is fenced before its process is started again. That is done
-// because the guest cannot leave the copy quickly while writes wait for it. The same holds if somebody else has started the
+// a new process, which knows nothing of them. Such a replica is outdated before its process is started again. That is done
+// because the guest cannot leave the replica quickly while writes wait for it. The same holds if somebody else has started the
 // process again, or has let the guest write in it.
-func (h *Replicas) trust(ctx context.Context, g ft.Guest, by client) error {
+func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client) error {
 	if g.Pair.Replication.Copied() == 0 {
 		return nil
 	}
-	why, err := h.doubt(ctx, g)
+	why, err := h.whyUntrusted(ctx, g)
 	if err != nil || why == "" {
 		return err
 	}
@@ -192,13 +192,13 @@ func (h *Replicas) trust(ctx context.Context, g ft.Guest, by client) error {
 	if err := h.Apply(ctx, g, ft.Outdate{}); err != nil {
 		return err
 	}
-	_, err = h.resume(ctx, g, by)
-	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the copy cannot take over until it has been brought up to date")
-	return protect.Refuse(ft.RefusedFenced, "the copy's QEMU on %s %s, so the copy may lack the last writes", h.Host, why)
+	_, err = h.startAndExport(ctx, g, by)
+	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica cannot take over until it has been brought up to date")
+	return protect.Refuse(ft.RefusedFenced, "the replica's QEMU on %s %s, so the replica may lack the last writes", h.Host, why)
 }
 
-// resume starts the process of a complete copy, unless it runs, and exports its images.
-func (h *Replicas) resume(ctx context.Context, g ft.Guest, by client) (wire.Endpoint, error) {
+// startAndExport starts the process of a replica that is in sync, unless it runs, and exports its images.
+func (h *Replicas) startAndExport(ctx context.Context, g ft.Guest, by client) (wire.Endpoint, error) {
 	m := g.Pair.Replication
 	place := wire.Endpoint{Address: h.Address, Ports: m.Ports}
 	if image, err := h.foreignImage(ctx, g.UUID); err != nil || image != "" {

@@ -133,7 +133,7 @@ func TestAReplicaWhoseDefinitionNamesTheGuestsOverlay(t *testing.T) {
 }
 
 // After a switchover from an overlay, the guest's path is that of the replica's backing file.
-func TestAResyncLeavesTheReplicasBackingFileAlone(t *testing.T) {
+func TestAResyncLeavesTheReplicasBackingFileStandalone(t *testing.T) {
 	onReplicated(t, protecttest.MirrorShapes["one disk"], nil, func(r replicated) {
 		r.p.Snapshot(protecttest.GuestUUID, ".night")
 		if err := r.switchOver(); err != nil {

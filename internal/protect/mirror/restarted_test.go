@@ -9,9 +9,9 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// An agent is stopped while it copies the disks, and the next one makes another copy. If the host loses power as soon as that one is
+// An agent is stopped while it replicas the disks, and the next one makes another replica. If the host loses power as soon as that one is
 // complete, the guest may start there again only after the leader has ruled it out.
-func TestARestartedGuestCountsEveryCopy(t *testing.T) {
+func TestARestartedGuestCountsEveryReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -37,7 +37,7 @@ func TestARestartedGuestCountsEveryCopy(t *testing.T) {
 			t.Fatal(err)
 		}
 		if copied := w.Hosts["y"].Metadata().Replication.Generation; counted < copied {
-			t.Errorf("the copy is of generation %d, and the guest counts %d", copied, counted)
+			t.Errorf("the replica is of generation %d, and the guest counts %d", copied, counted)
 		}
 	})
 }

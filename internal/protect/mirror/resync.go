@@ -10,11 +10,11 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A copy that was disconnected only needs what has changed since. From the moment at which a copy joins, QEMU records
+// A replica that was disconnected only needs what has changed since. From the moment at which a replica joins, QEMU records
 // changes in a dirty bitmap on each disk's quorum. They are sent in rounds, the last one while the guest is paused. A
 // bitmap lasts as long as the QEMU process: after a restart of the guest, the disks are copied in full.
 
-// bitmaps is the prefix of the bitmaps' names. The copy's generation follows it.
+// bitmaps is the prefix of the bitmaps' names. The replica's generation follows it.
 const bitmaps = "since"
 
 const (
@@ -25,8 +25,8 @@ const (
 	tooMuch = 16 << 20
 )
 
-// note makes QEMU record changes from now on. The guest is paused. If QEMU refuses, the next copy is made in full.
-func (p *Primary) note(ctx context.Context, l protect.Link) error {
+// trackChanges makes QEMU record changes from now on. The guest is paused. If QEMU refuses, the next replica is made in full.
+func (p *Primary) trackChanges(ctx context.Context, l protect.Link) error {
 	for n := range l.EachDisk() {
 		if err := p.QEMU.May(ctx, "block-dirty-bitmap-add", protect.Args{"node": protect.QuorumOf(n), "name": l.ID(bitmaps)}); err != nil {
 			return err
@@ -41,8 +41,8 @@ type bitmap struct {
 	bytes      int64
 }
 
-// notes returns our bitmaps on the guest's disks.
-func (p *Primary) notes(ctx context.Context) (all []bitmap, err error) {
+// bitmaps returns our bitmaps on the guest's disks.
+func (p *Primary) bitmaps(ctx context.Context) (all []bitmap, err error) {
 	var nodes []struct {
 		Name    string `json:"node-name"`
 		Bitmaps []struct {
@@ -63,10 +63,10 @@ func (p *Primary) notes(ctx context.Context) (all []bitmap, err error) {
 	return all, nil
 }
 
-// changed returns how many bytes have changed on all disks since the copy of a generation joined. known is false if a
+// changed returns how many bytes have changed on all disks since the replica of a generation joined. known is false if a
 // disk has no such bitmap.
 func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
-	all, err := p.notes(ctx)
+	all, err := p.bitmaps(ctx)
 	disks := 0
 	for _, b := range all {
 		if b.name == l.ID(bitmaps) {
@@ -79,7 +79,7 @@ func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, kno
 
 // forgetChanges removes all bitmaps except those of one generation.
 func (p *Primary) forgetChanges(ctx context.Context, l protect.Link) error {
-	all, err := p.notes(ctx)
+	all, err := p.bitmaps(ctx)
 	for _, b := range all {
 		if b.name != l.ID(bitmaps) {
 			err = errors.Join(err, p.QEMU.May(ctx, "block-dirty-bitmap-remove", protect.Args{"node": b.node, "name": b.name}))
@@ -98,7 +98,7 @@ func viewOf(l protect.Link, disk int) string { return protect.Nth(l.ID(protect.V
 
 func roundOf(l protect.Link) string { return l.ID("round") }
 
-// sendChanges starts to send what has changed since an earlier copy joined. That stays in its bitmap until endRound.
+// sendChanges starts to send what has changed since an earlier replica joined. That stays in its bitmap until endRound.
 func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int64) error {
 	limits, err := p.Limits(ctx, l, bandwidth)
 	if err != nil {
@@ -181,24 +181,24 @@ func (p *Primary) sendLast(ctx context.Context, l protect.Link) error {
 	return p.QEMU.Do(ctx, "stop", nil)
 }
 
-// kept returns the generation of an earlier copy on the new host that can be brought up to date, or 0.
-func (t *job) kept(ctx context.Context) (int, error) {
+// resyncBase returns the generation of an earlier replica on the new host that can be brought up to date, or 0.
+func (t *job) resyncBase(ctx context.Context) (int, error) {
 	m := t.Metadata.Replication
 	if m.Generation == 0 || m.Peer.Host != t.Order.Move.To {
 		return 0, nil
 	}
-	_, known, err := t.p.changed(ctx, t.copyLink(m.Generation, wire.Endpoint{}))
+	_, known, err := t.p.changed(ctx, t.link(m.Generation, wire.Endpoint{}))
 	if err != nil || !known {
 		return 0, err
 	}
 	return m.Generation, nil
 }
 
-// CatchUp connects to an earlier copy and brings it up to date, except for the last changes, which Join sends while the
+// Resync connects to an earlier replica and brings it up to date, except for the last changes, which Join sends while the
 // guest is paused. wait blocks until everything that is being sent has arrived. If the guest writes faster than we can
 // send, the disks are copied in full instead. So are those of a guest whose I/O threads do not allow a backup job, unless
 // little has changed.
-func (p *Primary) CatchUp(ctx context.Context, l *protect.Link, bandwidth int64, wait func() error) error {
+func (p *Primary) Resync(ctx context.Context, l *protect.Link, bandwidth int64, wait func() error) error {
 	for n := range l.Disks {
 		if err := p.ConnectDisk(ctx, *l, n); err != nil {
 			return err

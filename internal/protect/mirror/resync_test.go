@@ -13,7 +13,7 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// loseCopy ends the copy on x, and makes the guest run alone, as its watch would.
+// loseCopy ends the replica on x, and makes the guest run standalone, as its watch would.
 func loseCopy(t *testing.T, w *protecttest.World) {
 	t.Helper()
 	w.Hosts["x"].End(protecttest.GuestUUID)
@@ -52,9 +52,9 @@ func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
 	})
 }
 
-// A copy that was disconnected gets only what has changed since, every time. A copy on another host, or of a guest that
+// A replica that was disconnected gets only what has changed since, every time. A replica on another host, or of a guest that
 // was restarted, is made in full.
-func TestACopyIsBroughtUpToDate(t *testing.T) {
+func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 	for name, d := range protecttest.MirrorShapes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -66,7 +66,7 @@ func TestACopyIsBroughtUpToDate(t *testing.T) {
 					}
 					wantMirror(t, w, at, disks, what)
 					if _, copied := w.Primary().WritesTo(w.Hosts[at].Host, w.Hosts["p"].Metadata().Replication.Generation); !copied {
-						t.Errorf("%s: the copy lacks something", what)
+						t.Errorf("%s: the replica lacks something", what)
 					}
 					if hasSent(w, "blockdev-mirror") != whole || hasSent(w, "blockdev-backup") == whole {
 						t.Errorf("%s: all of it is copied: %v, want %v", what, !whole, whole)

@@ -18,38 +18,38 @@ import (
 // lobby names the node behind that export.
 const lobby = "ftagent-lobby"
 
-// greet exports it. If an earlier agent did so, it changes nothing.
-func (s *Secondary) greet(ctx context.Context, names protect.Names) error {
+// exportLobby exports it. If an earlier agent did so, it changes nothing.
+func (s *Secondary) exportLobby(ctx context.Context, names protect.Names) error {
 	if err := s.q.May(ctx, "blockdev-add", protect.Args{"driver": "null-co", "node-name": lobby, "size": 1 << 20, "read-zeroes": true}); err != nil {
 		return err
 	}
 	return protect.Export(ctx, s.q, names, protect.ExportOf(0), lobby)
 }
 
-// meet connects to it, also if an earlier connection was closed: QEMU would only open it again for a write.
-func (p *Primary) meet(ctx context.Context, l protect.Link) error {
+// connectLobby connects to it, also if an earlier connection was closed: QEMU would only open it again for a write.
+func (p *Primary) connectLobby(ctx context.Context, l protect.Link) error {
 	if err := p.QEMU.Sweep(ctx, l.Node(0)); err != nil {
 		return err
 	}
 	return p.Connect(ctx, l, l.Node(0), protect.ExportOf(0))
 }
 
-// hailing names the node of hail.
-const hailing = "hail"
+// extraConnection names the node of hail.
+const extraConnection = "hail"
 
-// hail opens another connection to a copy whose process may have been restarted. QEMU opens the old ones only for a write. If the guest
-// writes to none of the copied disks, it would leave the copy meanwhile.
-func (p *Primary) hail(ctx context.Context, l protect.Link) error {
-	if err := p.QEMU.Sweep(ctx, l.ID(hailing)); err != nil {
+// connectAnew opens another connection to a replica whose process may have been restarted. QEMU opens the old ones only for a write. If the guest
+// writes to none of the copied disks, it would leave the replica meanwhile.
+func (p *Primary) connectAnew(ctx context.Context, l protect.Link) error {
+	if err := p.QEMU.Sweep(ctx, l.ID(extraConnection)); err != nil {
 		return err
 	}
 	l.HoldWrites = 0 // it does not wait when it is closed
-	return p.Connect(ctx, l, l.ID(hailing), protect.ExportOf(0))
+	return p.Connect(ctx, l, l.ID(extraConnection), protect.ExportOf(0))
 }
 
-// described returns the Replication.Sources of a secondary whose definition was just taken from the running guest. It is
-// empty if they have changed since the order began: then the watch finds the secondary outdated, and it is made again.
-func (t *job) described(ctx context.Context) (string, error) {
+// sourcesDigest returns the Replication.Sources of a replica whose definition was just taken from the running guest. It is
+// empty if they have changed since the order began: then the watch finds the replica outdated, and it is made again.
+func (t *job) sourcesDigest(ctx context.Context) (string, error) {
 	if len(t.Metadata.Replication.Shared) == 0 {
 		return "", nil
 	}
@@ -64,18 +64,18 @@ func (t *job) described(ctx context.Context) (string, error) {
 	return def.Mark().Sources, nil
 }
 
-// outdated returns why the secondary of a guest must not take over: libvirt has put a disk on shared storage elsewhere,
-// and the secondary would start from the old image, below the new one. Empty: it may.
-func outdated(g ft.Guest) string {
+// staleSources returns why the replica of a guest must not take over: libvirt has put a disk on shared storage elsewhere,
+// and the replica would start from the old image, below the new one. Empty: it may.
+func staleSources(g ft.Guest) string {
 	m := g.Pair.Replication
 	if g.Pair.Role != ft.RolePrimary || len(m.Shared) == 0 || g.Sources == m.Sources {
 		return ""
 	}
-	return fmt.Sprintf("a snapshot or similar has changed the image of a disk on shared storage (%s), and its secondary would start from the old one", strings.Join(m.Shared, ", "))
+	return fmt.Sprintf("a snapshot or similar has changed the image of a disk on shared storage (%s), and its replica would start from the old one", strings.Join(m.Shared, ", "))
 }
 
-// sees refuses a secondary whose primary has disks on shared storage that this host does not see.
-func (h *Replicas) sees(ctx context.Context, b wire.CreateSecondary) error {
+// checkShared refuses a replica whose primary has disks on shared storage that this host does not see.
+func (h *Replicas) checkShared(ctx context.Context, b wire.CreateSecondary) error {
 	for _, d := range b.Shared {
 		if d.Path == "" {
 			continue

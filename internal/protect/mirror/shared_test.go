@@ -34,7 +34,7 @@ func onShared(local int) qemusim.Definition {
 	return d
 }
 
-// A guest with disks on shared storage gets a secondary that has none of them open. Only its other disks are copied.
+// A guest with disks on shared storage gets a replica that has none of them open. Only its other disks are copied.
 // When its host is lost, it starts with all of them, and never twice. Nothing is ever deleted from shared storage.
 func TestDisksOnSharedStorage(t *testing.T) {
 	for name, local := range map[string]int{"all of them": 0, "one of two": 1, "one of three": 2} {
@@ -80,7 +80,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 					t.Errorf("it is %s with %+v, %+v: want the guest with all its disks", y.QEMU().Run, def.Disks, def.Shared)
 				}
 
-				old, m := *p.Metadata(), *p.Metadata().Replication // as the guard leaves a primary that was replaced
+				old, m := *p.Metadata(), *p.Metadata().Replication // as the lease keeper leaves a primary that was replaced
 				old.Role, m.State, m.Outdated, old.Replication = ft.RoleSecondary, ft.ProtectionUnprotected, true, &m
 				if err := p.SetPair(t.Context(), protecttest.GuestUUID, &old); err != nil {
 					t.Fatal(err)
@@ -90,7 +90,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				if _, err := w.Carry(t.Context(), t, back, false); err != nil {
 					t.Fatal(err)
 				}
-				if s := p.Dom(); s.QEMU == nil || len(s.Live.Shared) > 0 || !mirror.IsWhole(p.Described(t)) {
+				if s := p.Dom(); s.QEMU == nil || len(s.Live.Shared) > 0 || !mirror.InSync(p.Described(t)) {
 					t.Errorf("back on its first host: %+v, want a secondary without the shared disks", s)
 				}
 				for _, h := range w.Hosts {
@@ -103,8 +103,8 @@ func TestDisksOnSharedStorage(t *testing.T) {
 	}
 }
 
-// A guest with some of its disks on shared storage moves to its copy, and back. What it leaves could not write to them.
-func TestSwitchWithADiskOnSharedStorage(t *testing.T) {
+// A guest with some of its disks on shared storage moves to its replica, and back. What it leaves could not write to them.
+func TestSwitchoverWithADiskOnSharedStorage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, onShared(2))
 		w.Shared = map[string]bool{lunImage: true}
@@ -132,7 +132,7 @@ func TestSwitchWithADiskOnSharedStorage(t *testing.T) {
 	})
 }
 
-// wantShared checks that the guest runs, connected to a secondary on this host that has only copies open.
+// wantShared checks that the guest runs, connected to a replica on this host that has only replicas open.
 func wantShared(t *testing.T, w *protecttest.World, at ft.HostID, local int) {
 	t.Helper()
 	q, s := w.Primary(), w.Hosts[at].Dom()
@@ -140,13 +140,13 @@ func wantShared(t *testing.T, w *protecttest.World, at ft.HostID, local int) {
 		t.Fatalf("%s has no secondary", at)
 	}
 	m, o := w.Hosts["p"].Metadata().Replication, s.Mark().Replication
-	if q.Run != "running" || !mirror.IsWhole(w.Hosts[at].Described(t)) || m.Peer.Host != at || m.Generation != o.Generation || len(s.Live.Shared) > 0 || len(s.Live.Disks) != local {
+	if q.Run != "running" || !mirror.InSync(w.Hosts[at].Described(t)) || m.Peer.Host != at || m.Generation != o.Generation || len(s.Live.Shared) > 0 || len(s.Live.Disks) != local {
 		t.Errorf("guest %s, %+v; secondary %+v, %+v", q.Run, m, o, s.Live)
 	}
 	if !slices.Equal(m.Shared, []string{"vdz", "vdy"}) || !slices.Equal(o.Shared, m.Shared) || m.Copied() != local {
 		t.Errorf("metadata: %v and %v are shared, %d copied; want vdz and vdy, and %d", m.Shared, o.Shared, m.Copied(), local)
 	}
-	if all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Copies(t.Context(), local); err != nil || !slices.Equal(all, []int{m.Generation}) {
+	if all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Replicas(t.Context(), local); err != nil || !slices.Equal(all, []int{m.Generation}) {
 		t.Errorf("connected to generations %v, %v; want %d alone", all, err, m.Generation)
 	}
 	if all, err := w.Hosts["p"].Connections(w.Hosts[at].Address, m.Ports.NBD); err != nil || len(all) == 0 {
@@ -187,7 +187,7 @@ func TestStorageThatIsNotShared(t *testing.T) {
 	}
 }
 
-// After a snapshot, a disk on shared storage is on another image. A secondary that would start from the old one is left
+// After a snapshot, a disk on shared storage is on another image. A replica that would start from the old one is left
 // at once, and the next one starts from the new image.
 func TestSnapshotOnSharedStorage(t *testing.T) {
 	for name, local := range map[string]int{"all disks": 0, "one of three": 2} {
@@ -213,7 +213,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 				putShared(p, night)
 				watchAWhile(t, w)
 				m := p.Metadata().Replication
-				if all, _, err := mirror.NewPrimary(mustSession(t, p)).Copies(t.Context(), local); err != nil || len(all) > 0 || m.State != ft.ProtectionUnprotected {
+				if all, _, err := mirror.NewPrimary(mustSession(t, p)).Replicas(t.Context(), local); err != nil || len(all) > 0 || m.State != ft.ProtectionUnprotected {
 					t.Fatalf("%v, connected to %v, %+v: want the secondary left", err, all, m)
 				}
 				if m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.Primary().Run != "running" {
@@ -267,7 +267,7 @@ func watchAWhile(t *testing.T, w *protecttest.World) {
 	}
 }
 
-// A secondary that was made in the middle of a snapshot is not trusted, even if the disk is back on its image since.
+// A replica that was made in the middle of a snapshot is not trusted, even if the disk is back on its image since.
 func TestSnapshotWhileASecondaryIsMade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, onShared(0))
@@ -292,7 +292,7 @@ func TestSnapshotWhileASecondaryIsMade(t *testing.T) {
 	})
 }
 
-// A secondary without copies is left, too, while an operator has the mirroring suspended.
+// A replica without replicas is left, too, while an operator has the mirroring suspended.
 func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, onShared(0))
@@ -304,7 +304,7 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 			if err := suspendFor(t.Context(), t, w, time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Copies(t.Context(), 0)
+			all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Replicas(t.Context(), 0)
 			if m := w.Hosts["p"].Metadata().Replication; err != nil || len(all) > 0 || w.Over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.Primary().Run != "running" {
 				t.Errorf("%v, connected to %v, over up to %d, %+v: want the secondary left", err, all, w.Over, m)
 			}
@@ -319,8 +319,8 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 	})
 }
 
-// A volume that LVM has rounded up is refused as a copy, and removed again.
-func TestACopyOfAnotherSize(t *testing.T) {
+// A volume that LVM has rounded up is refused as a replica, and removed again.
+func TestAReplicaOfAnotherSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		w.Rounds = 4 << 20

@@ -42,8 +42,8 @@ func wantBusy(t *testing.T, err error) {
 	}
 }
 
-// A switch is refused during a job of libvirt, before the replica is touched.
-func TestNoSwitchDuringAJob(t *testing.T) {
+// A switchover is refused during a job of libvirt, before the replica is touched.
+func TestNoSwitchoverDuringAJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, d := owned(t, plainGuest)
 		replica := w.Hosts["x"].QEMU()
@@ -57,7 +57,7 @@ func TestNoSwitchDuringAJob(t *testing.T) {
 }
 
 // A backup that begins at any moment before the guest's memory is sent stays intact, and the guest stays.
-func TestABackupThatBeginsDuringASwitch(t *testing.T) {
+func TestABackupThatBeginsDuringASwitchover(t *testing.T) {
 	for _, pull := range []bool{false, true} {
 		for n, more := 0, true; more; n++ {
 			synctest.Test(t, func(t *testing.T) {

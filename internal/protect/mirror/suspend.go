@@ -12,25 +12,25 @@ import (
 )
 
 // While a disk is on a quorum, QEMU refuses some of libvirt's work on it: blockcommit, blockcopy and blockresize. So an
-// operator can suspend the mirroring. The copy becomes obsolete, the disks return to where libvirt expects them, and
-// QEMU records changes on libvirt's own nodes. Afterwards the copy gets what has changed.
+// operator can suspend the mirroring. The replica becomes outdated, the disks return to where libvirt expects them, and
+// QEMU records changes on libvirt's own nodes. Afterwards the replica gets what has changed.
 //
 // libvirt may replace the node of a disk meanwhile:
 //
 //   - A blockcommit ends on a node of the old chain. Whatever the guest has written since is written to that node, by the
 //     guest or by the commit. So each node of the chain has a bitmap, and that of the last top node has every change.
 //   - After a blockcopy the disk is on a new node without a bitmap, and is copied in full.
-//   - A resized disk is copied in full, too: the copy needs another size. The name of a bitmap has the size.
+//   - A resized disk is copied in full, too: the replica needs another size. The name of a bitmap has the size.
 
 // Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
-// then makes a new copy. A refusal means that nothing has changed.
+// then makes a new replica. A refusal means that nothing has changed.
 func (e *Driver) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error {
 	if !e.TryLock(r.UUID) {
-		return protect.Refuse(ft.RefusedBusy, "the copy of %s is being made or moved: try again when that has ended", r.Pair)
+		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being made or moved: try again when that has ended", r.Pair)
 	}
 	defer e.Unlock(r.UUID)
 	defer e.Hold(r.UUID)()
-	t, err := e.of(ctx, r)
+	t, err := e.open(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (e *Driver) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspensi
 	}
 	disks := t.Definition.Guest().Disks
 	mirrored, err := t.p.onQuorum(ctx, disks)
-	if len(disks) == 0 { // all are on shared storage, where the copy would look for them at their old places
+	if len(disks) == 0 { // all are on shared storage, where the replica would look for them at their old places
 		mirrored = m.State != ft.ProtectionUnprotected
 	}
 	switch {
@@ -59,19 +59,19 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 	if err := t.p.CheckNoJob(ctx); err != nil {
 		return err
 	}
-	current, others, err := t.copies(ctx)
+	current, others, err := t.replicas(ctx)
 	if err != nil {
 		return err
 	}
 	generation, copies := t.Metadata.Replication.Generation, append(current, others...)
 	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
-		return protect.Refuse(ft.RefusedBusy, "the copy of %s is being moved: try again when that has ended", t.Metadata.Name)
+		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved: try again when that has ended", t.Metadata.Name)
 	}
-	// If this ends half-way, the watch leaves the copy (Health.apart).
+	// If this ends half-way, the watch leaves the replica (Health.apart).
 	if err := t.Apply(ctx, ft.SetSuspension{Suspension: s}); err != nil {
 		return err
 	}
-	if err := t.leaveCopies(ctx, copies); err != nil {
+	if err := t.leaveReplicas(ctx, copies); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, ft.AbortSync{}); err != nil {
@@ -80,8 +80,8 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 	return t.rearrange(ctx, false)
 }
 
-// leaveCopies makes the guest run alone, after the leader has recorded that its copies are obsolete.
-func (t *job) leaveCopies(ctx context.Context, current []int) (err error) {
+// leaveReplicas makes the guest run standalone, after the leader has recorded that its replicas are outdated.
+func (t *job) leaveReplicas(ctx context.Context, current []int) (err error) {
 	if len(current) == 0 {
 		return nil
 	}
@@ -92,14 +92,14 @@ func (t *job) leaveCopies(ctx context.Context, current []int) (err error) {
 		return err
 	}
 	for _, g := range current {
-		if err := t.p.Part(ctx, t.copyLink(g, wire.Endpoint{})); err != nil {
+		if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unsuspend prepares a guest whose mirroring was suspended for its next copy. It returns the copies that are current.
+// unsuspend prepares a guest whose mirroring was suspended for its next replica. It returns the replicas that are current.
 func (t *job) unsuspend(ctx context.Context, current []int) ([]int, error) {
 	s := t.Metadata.Replication.Suspended
 	switch {
@@ -108,7 +108,7 @@ func (t *job) unsuspend(ctx context.Context, current []int) ([]int, error) {
 	case !s.Over(clock.Now(ctx)):
 		return nil, protect.Refuse(ft.RefusedBlocked, "%v", s)
 	}
-	if err := t.leaveCopies(ctx, current); err != nil { // an earlier agent was stopped before it did so
+	if err := t.leaveReplicas(ctx, current); err != nil { // an earlier agent was stopped before it did so
 		return nil, err
 	}
 	return nil, t.rearrange(ctx, true)
@@ -130,9 +130,9 @@ func bitmapBelow(l protect.Link, node string, bytes uint64) string {
 	return fmt.Sprintf("%s.%s.%d", l.ID(bitmaps), node, bytes)
 }
 
-// NoteBelow makes QEMU record the changes since the copy of a link joined on libvirt's nodes, too. The guest must be
+// TrackBelow makes QEMU record the changes since the replica of a link joined on libvirt's nodes, too. The guest must be
 // paused.
-func (p *Primary) NoteBelow(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
+func (p *Primary) TrackBelow(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
 	all, err := p.QEMU.DisksOf(ctx, disks)
 	if err != nil {
 		return err
@@ -151,8 +151,8 @@ func (p *Primary) NoteBelow(ctx context.Context, disks []ft.DiskSpec, l protect.
 	return nil
 }
 
-// NoteAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
-func (p *Primary) NoteAbove(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
+// TrackAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
+func (p *Primary) TrackAbove(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
 	all, err := p.QEMU.DisksOf(ctx, disks)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func suspendFor(ctx context.Context, t *testing.T, w *protecttest.World, d time.
 	return w.Engine(t, "p").Suspend(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, s)
 }
 
-// While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the copy gets what has
+// While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the replica gets what has
 // changed, or everything if the disk is another one.
 func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 	shapes := maps.Clone(protecttest.MirrorShapes)
@@ -65,14 +65,14 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 						t.Fatal(err)
 					}
 					if s := staleReplica(w, disks); s != "" || q.Run != "running" || !strings.HasPrefix(q.Drives()[0], "libvirt-") {
-						t.Errorf("suspended: guest %s on %v, a copy that could be started: %q", q.Run, q.Drives(), s)
+						t.Errorf("suspended: guest %s on %v, a replica that could be started: %q", q.Run, q.Drives(), s)
 					}
 					for n := 0; tt.work != nil && n < disks; n++ {
 						tt.work(q, n)
 					}
 					_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
 					if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "by ann@p") {
-						t.Errorf("a copy is made in the middle: %v", err)
+						t.Errorf("a replica is made in the middle: %v", err)
 					}
 					if err := suspendFor(t.Context(), t, w, 0); err != nil {
 						t.Fatal(err)
@@ -95,8 +95,8 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 	}
 }
 
-// Whichever command fails, or is the last before the agent is stopped: no stale copy can be started, the guest runs, and
-// a copy that gets only the changes gets all of them.
+// Whichever command fails, or is the last before the agent is stopped: no stale replica can be started, the guest runs, and
+// a replica that gets only the changes gets all of them.
 //
 //test:long
 func TestSuspendMayFailAnywhere(t *testing.T) {
@@ -124,7 +124,7 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
 					look := func() {
 						if s := staleReplica(w, disks); s != "" {
-							t.Errorf("%s: a stale copy could be started: %s", what(), s)
+							t.Errorf("%s: a stale replica could be started: %s", what(), s)
 						}
 						missed = missed || q.Run == "running" && !q.Noted(mirror.Bitmaps)
 					}
@@ -156,12 +156,12 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 						t.Errorf("%s: ended: %v", what(), err)
 					}
 					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
-						t.Errorf("%s: a new copy: %v", what(), err)
+						t.Errorf("%s: a new replica: %v", what(), err)
 					}
 					q.Before = nil
 					wantMirror(t, w, "x", disks, what())
 					if missed && !hasSent(w, "blockdev-mirror") {
-						t.Errorf("%s: the copy lacks what was written in between", what())
+						t.Errorf("%s: the replica lacks what was written in between", what())
 					}
 				})
 			}
@@ -195,7 +195,7 @@ func TestNoSuspensionInTheMiddle(t *testing.T) {
 		refused(e.Suspend(t.Context(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
 		w.Freed = errors.New("no leader")
 		if err := suspendFor(t.Context(), t, w, time.Hour); !errors.Is(err, w.Freed) || !slices.Equal(written(q, 1), []int{1}) {
-			t.Errorf("%v, copies %v: want the copy kept until the leader says that nobody starts it", err, written(q, 1))
+			t.Errorf("%v, replicas %v: want the replica kept until the leader says that nobody starts it", err, written(q, 1))
 		}
 	})
 }

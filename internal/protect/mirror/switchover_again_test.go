@@ -39,7 +39,7 @@ func (s lateSession) QMP(ctx context.Context, command string, in, out any) error
 
 // The old host's agent is stopped just after the guest has continued on the new host. Asked again, it gets no answer to one
 // command. It must not resume the old QEMU beside the new one.
-func TestSwitchIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
+func TestSwitchoverIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
 	for name, shape := range map[string]qemusim.Definition{"copied disks": protecttest.MirrorShapes["by vhost, several disks"], "a shared disk": onShared(1)} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

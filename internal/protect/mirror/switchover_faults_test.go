@@ -13,7 +13,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// switching returns a world with a guest on p and its copy on x, the engine of p, and the request to switch over.
+// switching returns a world with a guest on p and its replica on x, the engine of p, and the request to switch over.
 func switching(t *testing.T) (*protecttest.World, *mirror.Driver, wire.SecondaryRef) {
 	t.Helper()
 	w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
@@ -24,7 +24,7 @@ func switching(t *testing.T) (*protecttest.World, *mirror.Driver, wire.Secondary
 }
 
 // The new host refuses an old term without saying whether the guest runs there. So the old host does not take the guest back.
-func TestTheLeaderChangesDuringASwitch(t *testing.T) {
+func TestTheLeaderChangesDuringASwitchover(t *testing.T) {
 	for name, heard := range map[string]bool{"the old host has heard of it": true, "it has not, and the guest has continued": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -59,9 +59,9 @@ func TestTheLeaderChangesDuringASwitch(t *testing.T) {
 	}
 }
 
-// Nobody halts a copy. So a guest runs only as a primary, and its old host never takes it back from one.
+// Nobody pauses a replica. So a guest runs only as a primary, and its old host never takes it back from one.
 func TestAGuestArrivesAsAPrimary(t *testing.T) {
-	for _, then := range []string{"its agent is killed before it runs", "it is halted", "its host crashes"} {
+	for _, then := range []string{"its agent is killed before it runs", "it is paused", "its host crashes"} {
 		t.Run(then, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, e, r := switching(t)
@@ -74,13 +74,13 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 					q := x.QEMU()
 					q.Before = func(command string) {
 						if command == "cont" && x.Dom().Mark().Role != ft.RolePrimary {
-							t.Error("the guest is resumed as a copy")
+							t.Error("the guest is resumed as a replica")
 						}
 						q.Hangs = command == "cont" && then == "its agent is killed before it runs"
 					}
 					_, _ = receive(ctx, at, a) // the answer is lost
 					switch q.Before, q.Hangs = nil, false; then {
-					case "it is halted":
+					case "it is paused":
 						_ = q.QMP(ctx, "stop", nil, nil) // the states below show whether that has worked
 					case "its host crashes":
 						x.End(protecttest.GuestUUID)
@@ -103,7 +103,7 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 }
 
 // The leader asks until it has an answer. It gets one for a guest whose QEMU has ended, too.
-func TestAGuestStopsDuringASwitch(t *testing.T) {
+func TestAGuestStopsDuringASwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, e, r := switching(t)
 		ctx, kill := context.WithCancel(t.Context())
@@ -120,13 +120,13 @@ func TestAGuestStopsDuringASwitch(t *testing.T) {
 		_ = e.Switch(ctx, r) // its host crashes
 		err := w.Engine(t, "p").Switch(t.Context(), r)
 		if _, refused := errors.AsType[*ft.Refusal](err); !refused || w.Hosts["x"].QEMU().Run != "inmigrate" || !w.Hosts["p"].Dom().Config.Waits {
-			t.Errorf("%v, and the process on x is %s: want a refusal, and two copies without the guest's memory", err, w.Hosts["x"].QEMU().Run)
+			t.Errorf("%v, and the process on x is %s: want a refusal, and two replicas without the guest's memory", err, w.Hosts["x"].QEMU().Run)
 		}
 	})
 }
 
-// The copy has lost its metadata, so its host takes no request about it from this one. The leader must not ask for ever.
-func TestASwitchToAHalfOfAnotherPrimary(t *testing.T) {
+// The replica has lost its metadata, so its host takes no request about it from this one. The leader must not ask for ever.
+func TestASwitchoverToAHalfOfAnotherPrimary(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, e, r := switching(t)
 		e.Receive = func(context.Context, ft.HostID, wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {

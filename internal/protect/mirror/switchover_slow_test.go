@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// mirroredOnShared returns a world in which a guest with a disk on shared storage has its copy on x.
+// mirroredOnShared returns a world in which a guest with a disk on shared storage has its replica on x.
 func mirroredOnShared(t *testing.T) *protecttest.World {
 	t.Helper()
 	w := protecttest.NewWorld(t, onShared(1))
@@ -23,8 +23,8 @@ func mirroredOnShared(t *testing.T) *protecttest.World {
 	return w
 }
 
-// The copy's process takes longer to restart than the guest's host waits for an answer. It is restarted once, and the guest moves.
-func TestSwitchToAHostThatIsSlow(t *testing.T) {
+// The replica's process takes longer to restart than the guest's host waits for an answer. It is restarted once, and the guest moves.
+func TestSwitchoverToAHostThatIsSlow(t *testing.T) {
 	for name, listens := range map[string]string{"QEMU 7.2": "", "QEMU 10.0": "setup"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -39,7 +39,7 @@ func TestSwitchToAHostThatIsSlow(t *testing.T) {
 						return false
 					}
 					last, restarts = x.QEMU(), restarts+1
-					last.Migrate, w.Lost = listens, "the connection between the guest and its copy is closed"
+					last.Migrate, w.Lost = listens, "the connection between the guest and its replica is closed"
 					return true
 				}
 				e := w.Engine(t, "p")
@@ -53,9 +53,9 @@ func TestSwitchToAHostThatIsSlow(t *testing.T) {
 	}
 }
 
-// The copy's host lives, but never answers in time. When the guest has lost its copy, the switch is refused. Otherwise the leader would ask
+// The replica's host lives, but never answers in time. When the guest has lost its replica, the switchover is refused. Otherwise the leader would ask
 // for it again and again, and the guest would stay paused.
-func TestSwitchToAHostThatIsTooSlow(t *testing.T) {
+func TestSwitchoverToAHostThatIsTooSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := mirroredOnShared(t)
 		w.Slow = func(wire.SwitchoverRequest) bool { w.Lost = "writes to the secondary's disk fail"; return true }

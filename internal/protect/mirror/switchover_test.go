@@ -19,7 +19,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// switchOver moves the guest from one host to another, where its copy is.
+// switchOver moves the guest from one host to another, where its replica is.
 func switchOver(ctx context.Context, t *testing.T, w *protecttest.World, from, to ft.HostID) error {
 	t.Helper()
 	m := w.Hosts[from].Metadata()
@@ -36,19 +36,19 @@ func wantSwapped(t *testing.T, w *protecttest.World, at, copied ft.HostID, disks
 	}
 	if q.Run != "running" || o.Run == "running" || o.Run == "paused" || m.Role != ft.RolePrimary || c.Role != ft.RoleSecondary || m.Replication.Generation != c.Replication.Generation ||
 		m.Replication.State != ft.ProtectionProtected || c.Replication.State != ft.ProtectionProtected || m.Replication.Peer.Host != copied || c.Replication.Peer.Host != at {
-		t.Errorf("%s: %s has the guest %s, %+v %+v; %s its copy %s, %+v %+v", what, at, q.Run, m, m.Replication, copied, o.Run, c, c.Replication)
+		t.Errorf("%s: %s has the guest %s, %+v %+v; %s its replica %s, %+v %+v", what, at, q.Run, m, m.Replication, copied, o.Run, c, c.Replication)
 	}
 	if !q.Writes(lun) && len(w.Hosts[at].Dom().Live.Shared) > 0 || o.Run == "postmigrate" && o.Writes(lun) {
 		t.Errorf("%s: the disk on shared storage: written on %s: %v, on %s: %v", what, at, q.Writes(lun), copied, o.Writes(lun))
 	}
 	if all := written(q, disks); !slices.Equal(all, []int{m.Replication.Generation}) || !q.Replicated(o) {
-		t.Errorf("%s: writes go to generations %v, to the copy on %s: %v", what, all, copied, q.Replicated(o))
+		t.Errorf("%s: writes go to generations %v, to the replica on %s: %v", what, all, copied, q.Replicated(o))
 	}
 }
 
-// A running guest moves to its copy, and back. The disks that it leaves become the copy, and it keeps its user's
+// A running guest moves to its replica, and back. The disks that it leaves become the replica, and it keeps its user's
 // definition.
-func TestSwitch(t *testing.T) {
+func TestSwitchover(t *testing.T) {
 	for name, d := range protecttest.MirrorShapes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -84,14 +84,14 @@ func TestSwitch(t *testing.T) {
 				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
 					t.Fatal(err)
 				}
-				wantMirror(t, w, "y", disks, "its copy moved")
+				wantMirror(t, w, "y", disks, "its replica moved")
 			})
 		})
 	}
 }
 
-// The disks that a guest leaves are not used as a copy if one of its writes has failed there.
-func TestSwitchFromADiskThatFails(t *testing.T) {
+// The disks that a guest leaves are not used as a replica if one of its writes has failed there.
+func TestSwitchoverFromADiskThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
@@ -104,7 +104,7 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 		}
 		q, m := w.Hosts["x"].QEMU(), w.Hosts["x"].Metadata()
 		if q.Run != "running" || m.Role != ft.RolePrimary || m.Replication.State != ft.ProtectionUnprotected || len(written(q, len(d.Disks))) > 0 {
-			t.Errorf("the guest is %s, %+v %+v, with copies %v: want it alone", q.Run, m, m.Replication, written(q, len(d.Disks)))
+			t.Errorf("the guest is %s, %+v %+v, with replicas %v: want it alone", q.Run, m, m.Replication, written(q, len(d.Disks)))
 		}
 		r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation}
 		if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r, protecttest.Lease()); err == nil {
@@ -114,10 +114,10 @@ func TestSwitchFromADiskThatFails(t *testing.T) {
 }
 
 // Whichever command fails on either host, or is the last before the agent is stopped: the guest never runs twice, never
-// writes without a copy that could be started, and serves in the end.
+// writes without a replica that could be started, and serves in the end.
 //
 //test:long
-func TestASwitchMayFailAnywhere(t *testing.T) {
+func TestASwitchoverMayFailAnywhere(t *testing.T) {
 	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
 		t.Run(name, func(t *testing.T) { aSwitchMayFailAnywhere(t, protecttest.MirrorShapes[name]) })
 	}
@@ -159,7 +159,7 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 					if no := new(ft.Refusal); errors.As(err, &no) {
 						wantSwapped(t, w, "p", "x", disks, what()+": "+err.Error())
 						if w.Hosts["x"].QEMU().Writes(lun) {
-							t.Errorf("%s: the copy's process keeps the disk on shared storage", what())
+							t.Errorf("%s: the replica's process keeps the disk on shared storage", what())
 						}
 						return
 					}
@@ -173,13 +173,13 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 	}
 }
 
-// From some command on, a QEMU refuses everything for half a minute. A switch that is refused then has left the guest here, as a
+// From some command on, a QEMU refuses everything for half a minute. A switchover that is refused then has left the guest here, as a
 // primary. After any other error it is asked for again.
 //
 //test:long
-func TestAHostFailsDuringASwitch(t *testing.T) {
+func TestAHostFailsDuringASwitchover(t *testing.T) {
 	d := protecttest.MirrorShapes["by vhost, several disks"]
-	for name, where := range map[string]ft.HostID{"the guest's": "p", "the copy's": "x", "the guest's, and the copy's process has lost the memory": "p"} {
+	for name, where := range map[string]ft.HostID{"the guest's": "p", "the replica's": "x", "the guest's, and the replica's process has lost the memory": "p"} {
 		for n, more := 0, true; more; n++ {
 			synctest.Test(t, func(t *testing.T) {
 				w, forgets := protecttest.NewWorld(t, d), strings.Contains(name, "lost")
@@ -221,8 +221,8 @@ func TestAHostFailsDuringASwitch(t *testing.T) {
 	}
 }
 
-// A guest does not move to a copy that may lack one of its writes, whether that was known before or happens on the way.
-func TestSwitchToACopyThatLacksAWrite(t *testing.T) {
+// A guest does not move to a replica that may lack one of its writes, whether that was known before or happens on the way.
+func TestSwitchoverToAReplicaThatLacksAWrite(t *testing.T) {
 	for _, before := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			d := protecttest.MirrorShapes["by vhost, several disks"]
@@ -259,10 +259,10 @@ func whereItRuns(w *protecttest.World) (all []ft.HostID) {
 	return all
 }
 
-// If the process of a copy has ended by itself, the copy may lack acknowledged writes. So the guest leaves it, and it gets
+// If the process of a replica has ended by itself, the replica may lack acknowledged writes. So the guest leaves it, and it gets
 // what has changed.
-func TestACopyWhoseProcessHasEnded(t *testing.T) {
-	for name, switched := range map[string]bool{"the guest's host notices": false, "a switch was tried": true} {
+func TestAReplicaWhoseProcessHasEnded(t *testing.T) {
+	for name, switched := range map[string]bool{"the guest's host notices": false, "a switchover was tried": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := protecttest.MirrorShapes["by vhost, several disks"]
@@ -273,12 +273,12 @@ func TestACopyWhoseProcessHasEnded(t *testing.T) {
 				w.Hosts["x"].End(protecttest.GuestUUID)
 				if switched {
 					if no := new(ft.Refusal); !errors.As(switchOver(t.Context(), t, w, "p", "x"), &no) || w.Primary().Run != "running" {
-						t.Errorf("%+v, the guest is %s: want it refused to move to that copy", no, w.Primary().Run)
+						t.Errorf("%+v, the guest is %s: want it refused to move to that replica", no, w.Primary().Run)
 					}
 				}
 				watchAWhile(t, w)
 				if m := w.Hosts["p"].Metadata().Replication; !w.Hosts["x"].Metadata().Replication.Outdated || m.State != ft.ProtectionUnprotected || m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.Primary().Run != "running" {
-					t.Fatalf("%+v, the guest is %s: want it alone, and the leader to bring the copy up to date", m, w.Primary().Run)
+					t.Fatalf("%+v, the guest is %s: want it alone, and the leader to bring the replica up to date", m, w.Primary().Run)
 				}
 				w.Primary().Said = nil
 				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -294,8 +294,8 @@ func TestACopyWhoseProcessHasEnded(t *testing.T) {
 	}
 }
 
-// The process of a copy that does not listen is restarted, with its disks as they are.
-func TestACopyIsStartedAnew(t *testing.T) {
+// The process of a replica that does not listen is restarted, with its disks as they are.
+func TestAReplicaIsStartedAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
@@ -310,7 +310,7 @@ func TestACopyIsStartedAnew(t *testing.T) {
 		}
 		wantMirror(t, w, "x", len(d.Disks), "renewed")
 		if x.QEMU() == before || !w.Primary().Replicated(x.QEMU()) || !maps.Equal(images, x.Images) || slices.ContainsFunc(x.Calls, func(c string) bool { return strings.HasPrefix(c, "delete") }) {
-			t.Errorf("want another process with the same copy: %v", x.Calls)
+			t.Errorf("want another process with the same replica: %v", x.Calls)
 		}
 	})
 }

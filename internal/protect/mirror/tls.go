@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/protect"
 )
 
-// IDs of the objects that hold the certificates of a copy's server, and the name of the peer that may connect.
+// IDs of the objects that hold the certificates of a replica's server, and the name of the peer that may connect.
 const (
 	serverCredentials = "ftagent-tls"
 	serverPeer        = "ftagent-peer"

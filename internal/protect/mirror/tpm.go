@@ -13,7 +13,7 @@ import (
 )
 
 // The keys of a guest's TPM are in a file, which QEMU does not copy with the disks. The guest's host sends the file to
-// the host of the copy before that is complete, and again after each change. A takeover starts the guest with it.
+// the host of the replica before that is complete, and again after each change. A takeover starts the guest with it.
 
 const (
 	// tpmEvery is how often we look whether the state of a TPM has changed. It changes when the guest stores a key, and
@@ -23,7 +23,7 @@ const (
 	tpmWithin = 10 * time.Second
 )
 
-// sendTPM sends the state of the guest's TPM to the host of a copy.
+// sendTPM sends the state of the guest's TPM to the host of a replica.
 func (t *job) sendTPM(ctx context.Context, at ft.HostID, generation int) error {
 	version := t.Metadata.Replication.TPM
 	if version == "" {
@@ -44,7 +44,7 @@ func (t *job) sendTPM(ctx context.Context, at ft.HostID, generation int) error {
 	return nil
 }
 
-// sentTPM is what the host of a copy has.
+// sentTPM is what the host of a replica has.
 type sentTPM struct {
 	at         ft.HostID
 	generation int
@@ -53,7 +53,7 @@ type sentTPM struct {
 	failed     bool
 }
 
-// KeepTPMs sends the state of the TPM of each mirrored guest to the host of its copy whenever it has changed, until ctx
+// KeepTPMs sends the state of the TPM of each mirrored guest to the host of its replica whenever it has changed, until ctx
 // ends.
 func (e *Driver) KeepTPMs(ctx context.Context) error {
 	sent := map[string]sentTPM{}
@@ -72,7 +72,7 @@ func (e *Driver) KeepTPMs(ctx context.Context) error {
 			was := sent[g.UUID]
 			is, err := e.keepTPM(ctx, g, was)
 			if is.failed = err != nil; is.failed && !was.failed {
-				e.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(m.Replication.Peer.Host)).Msg("the state of the guest's TPM is not sent to its copy: tried again")
+				e.Log.Warn().Err(err).Str("guest", g.Name).Str("host", string(m.Replication.Peer.Host)).Msg("the state of the guest's TPM is not sent to its replica: tried again")
 			}
 			sent[g.UUID] = is
 		}
@@ -80,7 +80,7 @@ func (e *Driver) KeepTPMs(ctx context.Context) error {
 	return nil
 }
 
-// keepTPM sends the state of a guest's TPM if the host of its copy does not have it. It returns what that has now.
+// keepTPM sends the state of a guest's TPM if the host of its replica does not have it. It returns what that has now.
 func (e *Driver) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM, error) {
 	ctx, cancel := clock.WithTimeout(ctx, tpmWithin)
 	defer cancel()
@@ -105,7 +105,7 @@ func (e *Driver) keepTPM(ctx context.Context, g ft.Guest, was sentTPM) (sentTPM,
 	return is, nil
 }
 
-// StoreTPM stores the state of a guest's TPM for the copy of its disks here.
+// StoreTPM stores the state of a guest's TPM for the replica of its disks here.
 func (h *Replicas) StoreTPM(ctx context.Context, s wire.TPMState) error {
 	return h.Locked(ctx, s.UUID, func(ctx context.Context) error {
 		g, err := h.Hypervisor.Guest(ctx, s.UUID)
@@ -117,7 +117,7 @@ func (h *Replicas) StoreTPM(ctx context.Context, s wire.TPMState) error {
 		case err != nil:
 			return err
 		case m.Generation != s.Generation || m.TPM == "" || len(s.State) == 0:
-			return protect.Refuse(ft.RefusedFenced, "%s has no copy of %s of generation %d with a TPM", h.Host, s.Pair, s.Generation)
+			return protect.Refuse(ft.RefusedFenced, "%s has no replica of %s of generation %d with a TPM", h.Host, s.Pair, s.Generation)
 		}
 		return h.Hypervisor.KeepTPM(ctx, g.UUID, m.TPM, s.State)
 	})

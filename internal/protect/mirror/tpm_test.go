@@ -14,7 +14,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// withTPM returns a world with a mirrored guest that has a TPM with this state. Its copy is on x.
+// withTPM returns a world with a mirrored guest that has a TPM with this state. Its replica is on x.
 func withTPM(t *testing.T, state string) *protecttest.World {
 	t.Helper()
 	d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
@@ -23,7 +23,7 @@ func withTPM(t *testing.T, state string) *protecttest.World {
 	w.Hosts["p"].TPMs[protecttest.GuestUUID] = state
 	w.Told = func() error {
 		if kept := w.Hosts["x"].KeptTPMs[protecttest.GuestUUID]; kept != state {
-			t.Errorf("the copy is complete, with the TPM %q", kept)
+			t.Errorf("the replica is complete, with the TPM %q", kept)
 		}
 		return nil
 	}
@@ -71,7 +71,7 @@ func cutOff(w *protecttest.World, at ft.HostID, on bool) {
 	w.Cut[at] = on
 }
 
-// The host of a copy has the state of the guest's TPM before the copy is complete, and after each change. The guest
+// The host of a replica has the state of the guest's TPM before the replica is complete, and after each change. The guest
 // starts with it, wherever it has been.
 func TestTheTPMComesAlong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -112,8 +112,8 @@ func TestTheTPMComesAlong(t *testing.T) {
 	})
 }
 
-// A copy without the state of the guest's TPM is none.
-func TestNoCopyWithoutTheTPM(t *testing.T) {
+// A replica without the state of the guest's TPM is none.
+func TestNoReplicaWithoutTheTPM(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1)
 		d.TPM = "2.0"

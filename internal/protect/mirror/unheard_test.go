@@ -16,8 +16,8 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// watched runs a watch over the mirrored guest of a host until stop is called. While the copy's host is silent, the watch
-// finds the copy lost, and asks with free whether the guest may leave it.
+// watched runs a watch over the mirrored guest of a host until stop is called. While the replica's host is silent, the watch
+// finds the replica lost, and asks with free whether the guest may leave it.
 func watched(t *testing.T, hv protect.Hypervisor, silent func() bool, free func() error) (stop func()) {
 	t.Helper()
 	watch, err := protect.NewWatch(protect.WatchOptions{
@@ -39,8 +39,8 @@ func watched(t *testing.T, hv protect.Hypervisor, silent func() bool, free func(
 	}
 }
 
-// Writes to a copy may fail while libvirtd restarts, and nobody hears of it. If they have waited for long, the guest
-// leaves the copy as soon as the leader can confirm that, although the copy seems to be well again.
+// Writes to a replica may fail while libvirtd restarts, and nobody hears of it. If they have waited for long, the guest
+// leaves the replica as soon as the leader can confirm that, although the replica seems to be well again.
 func TestWritesThatFailUnheard(t *testing.T) {
 	for cut, want := range map[time.Duration]ft.Protection{3 * time.Second: ft.ProtectionProtected, 12 * time.Second: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
@@ -70,7 +70,7 @@ func TestWritesThatFailUnheard(t *testing.T) {
 	}
 }
 
-// The leader may have recorded that a copy is obsolete, although its answer was lost. The guest leaves that copy, even if
+// The leader may have recorded that a replica is outdated, although its answer was lost. The guest leaves that replica, even if
 // it is well again, because nobody could start it.
 func TestAnAnswerThatIsLost(t *testing.T) {
 	for _, tt := range []struct {
@@ -87,7 +87,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 				t.Fatal(err)
 			}
 			begin := time.Now()
-			silent := func() bool { return time.Since(begin) < mirror.ApartFor+2*protect.WatchEvery }
+			silent := func() bool { return time.Since(begin) < mirror.TroubleAfter+2*protect.WatchEvery }
 			stop := watched(t, w.Hosts["p"], silent, func() error {
 				if silent() {
 					return tt.err
@@ -103,16 +103,16 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 	}
 }
 
-// The ledger says that a copy is obsolete as soon as the leader allows the guest to leave it. If QEMU does not answer at
-// that moment, the guest leaves the copy afterwards, even if it is well again: nobody could start it.
-func TestACopyThatIsObsoleteIsLeftLater(t *testing.T) {
+// The ledger says that a replica is outdated as soon as the leader allows the guest to leave it. If QEMU does not answer at
+// that moment, the guest leaves the replica afterwards, even if it is well again: nobody could start it.
+func TestAReplicaThatIsOutdatedIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
-		silent := func() bool { return time.Since(begin) < mirror.ApartFor+2*protect.WatchEvery }
+		silent := func() bool { return time.Since(begin) < mirror.TroubleAfter+2*protect.WatchEvery }
 		q := w.Hosts["p"].QEMU()
 		hangs := func(yes bool) {
 			w.Lock()
@@ -129,14 +129,14 @@ func TestACopyThatIsObsoleteIsLeftLater(t *testing.T) {
 		time.Sleep(3 * time.Minute)
 		stop()
 		if got := w.Hosts["p"].Metadata().Replication.State; got != ft.ProtectionUnprotected {
-			t.Errorf("its metadata say %v, and no leader would start the copy", got)
+			t.Errorf("its metadata say %v, and no leader would start the replica", got)
 		}
 	})
 }
 
-// An order that failed has given up its copy, and QEMU did not answer when the guest was to leave it. The guest leaves it later. It
-// must not count as protected, because then nobody would make another copy.
-func TestACopyThatWasGivenUpIsLeftLater(t *testing.T) {
+// An order that failed has given up its replica, and QEMU did not answer when the guest was to leave it. The guest leaves it later. It
+// must not count as protected, because then nobody would make another replica.
+func TestAReplicaThatWasGivenUpIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
@@ -151,8 +151,8 @@ func TestACopyThatWasGivenUpIsLeftLater(t *testing.T) {
 		stop := watched(t, p, func() bool { return false }, func() error { return nil })
 		time.Sleep(5 * time.Second)
 		stop()
-		if all, others, err := mirror.NewPrimary(mustSession(t, p)).Copies(t.Context(), 1); err != nil || len(all)+len(others) > 0 || w.Primary().Run != "running" {
-			t.Errorf("%v, it is %s and has the copies %v, %v: want it to run alone", err, w.Primary().Run, all, others)
+		if all, others, err := mirror.NewPrimary(mustSession(t, p)).Replicas(t.Context(), 1); err != nil || len(all)+len(others) > 0 || w.Primary().Run != "running" {
+			t.Errorf("%v, it is %s and has the replicas %v, %v: want it to run standalone", err, w.Primary().Run, all, others)
 		}
 	})
 }

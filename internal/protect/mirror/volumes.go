@@ -121,13 +121,13 @@ func (h *Replicas) needsRestart(ctx context.Context, def protect.Definition) (bo
 	}), nil
 }
 
-// checkSizes refuses a copy whose images are not as large as the guest's disks. LVM rounds the size of a volume up to whole
+// checkSizes refuses a replica whose images are not as large as the guest's disks. LVM rounds the size of a volume up to whole
 // extents, and QEMU cannot keep disks of different sizes identical.
 func checkSizes(ctx context.Context, q protect.QEMU, g ft.GuestSpec, sizes []uint64) error {
 	all, err := q.DisksOf(ctx, g.Disks)
 	for i, d := range all {
 		if i < len(sizes) && d.Bytes != sizes[i] {
-			return protect.Refuse(ft.RefusedDisk, "disk %s of %s has %d bytes, but its copy in %s would have %d: want a multiple of the extents of both volume groups",
+			return protect.Refuse(ft.RefusedDisk, "disk %s of %s has %d bytes, but its replica in %s would have %d: want a multiple of the extents of both volume groups",
 				g.Disks[i].Target, g.Name, sizes[i], g.Disks[i].Image, d.Bytes)
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// The copy of an LVM volume is a volume on a host that has the volume group, and a file on any other. Wherever the
+// The replica of an LVM volume is a volume on a host that has the volume group, and a file on any other. Wherever the
 // guest runs, its definition names the disk that this host has.
-func TestCopiesOfVolumes(t *testing.T) {
+func TestReplicasOfVolumes(t *testing.T) {
 	const volume, file = "/dev/vg0/web", "/images/vg0-web"
 	for name, tt := range map[string]struct {
 		lvm  bool

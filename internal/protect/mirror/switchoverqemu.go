@@ -8,9 +8,9 @@ import (
 	"ftagent/internal/protect"
 )
 
-// The QMP commands of a guest that moves to its copy, on the host that it leaves: see switch.go.
+// The QMP commands of a guest that moves to its replica, on the host that it leaves: see switch.go.
 
-// Send starts to send a guest's memory to the process of its copy.
+// Send starts to send a guest's memory to the process of its replica.
 func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) error {
 	creds := ""
 	if l.TLS {
@@ -19,7 +19,7 @@ func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) err
 	if err := p.QEMU.Do(ctx, "migrate-set-capabilities", protect.Args{"capabilities": []protect.Args{{"capability": "auto-converge", "state": true}}}); err != nil {
 		return err
 	}
-	return p.SendMemory(ctx, l, bandwidth, protect.Args{"downtime-limit": standsFor.Milliseconds(), "tls-creds": creds, "tls-hostname": ""})
+	return p.SendMemory(ctx, l, bandwidth, protect.Args{"downtime-limit": downtimeLimit.Milliseconds(), "tls-creds": creds, "tls-hostname": ""})
 }
 
 // StopSending cancels Send, and clears the TLS credentials that it set.
@@ -30,7 +30,7 @@ func (p *Primary) StopSending(ctx context.Context) error {
 	return p.QEMU.May(ctx, "migrate-set-parameters", protect.Args{"tls-creds": ""})
 }
 
-// writesFailed reports whether the guest has seen a failed write. Its disks and their copies may then differ.
+// writesFailed reports whether the guest has seen a failed write. Its disks and their replicas may then differ.
 func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	var all []struct {
 		QDev  string `json:"qdev"`
@@ -47,9 +47,9 @@ func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, 
 	return false, err
 }
 
-// Yield detaches the disks from a guest that has left, so that another QEMU can write to them. It returns the nodes of their
+// DetachDisks detaches the disks from a guest that has left, so that another QEMU can write to them. It returns the nodes of their
 // images and of the firmware's variables. The guest waits meanwhile, so what does not prevent that stays: see leftBehind.
-func (p *Primary) Yield(ctx context.Context, disks []ft.DiskSpec) (images []string, variables string, err error) {
+func (p *Primary) DetachDisks(ctx context.Context, disks []ft.DiskSpec) (images []string, variables string, err error) {
 	all, err := p.QEMU.DisksOf(ctx, disks)
 	if err != nil {
 		return nil, "", err
@@ -89,8 +89,8 @@ func leftBehind(disks []ft.DiskSpec, l protect.Link) (nodes []string) {
 	return nodes
 }
 
-// Retake undoes Yield.
-func (p *Primary) Retake(ctx context.Context, disks []ft.DiskSpec) error {
+// ReattachDisks undoes Yield.
+func (p *Primary) ReattachDisks(ctx context.Context, disks []ft.DiskSpec) error {
 	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (p *Primary) Retake(ctx context.Context, disks []ft.DiskSpec) error {
 	return p.InsertQuorums(ctx, disks)
 }
 
-// Attach adds copies that are already identical to the guest's disks to the quorums. The guest must be paused.
-func (p *Primary) Attach(ctx context.Context, l protect.Link) error {
+// AttachInSync adds replicas that are already identical to the guest's disks to the quorums. The guest must be paused.
+func (p *Primary) AttachInSync(ctx context.Context, l protect.Link) error {
 	if err := p.LoadCredentials(ctx, l); err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (p *Primary) Attach(ctx context.Context, l protect.Link) error {
 	if err != nil {
 		return err
 	}
-	return p.note(ctx, l)
+	return p.trackChanges(ctx, l)
 }
 
 // attach is Attach with the certificates of identify, for quorums in the main thread.

@@ -8,11 +8,11 @@ import (
 	"ftagent/internal/protect"
 )
 
-// A guest that has moved to its copy leaves a process behind, which exports the new copy: see switch.go. The leader asks nobody
-// again once the guest serves, so the agent here may have been stopped before it had finished. Whoever needs the copy next does
+// A guest that has moved to its replica leaves a process behind, which exports the new replica: see switch.go. The leader asks nobody
+// again once the guest serves, so the agent here may have been stopped before it had finished. Whoever needs the replica next does
 // what is missing.
 
-// Settle finishes a switch on the host that the guest has left. The guest must have continued on the other one.
+// Settle finishes a switchover on the host that the guest has left. The guest must have continued on the other one.
 func (h *Replicas) Settle(ctx context.Context, uuid string) error {
 	defer h.ready.again(uuid)
 	return h.Locked(ctx, uuid, func(ctx context.Context) error {
@@ -24,15 +24,15 @@ func (h *Replicas) Settle(ctx context.Context, uuid string) error {
 	})
 }
 
-// settle is Settle for a locked guest. It does not change any other copy.
+// settle is Settle for a locked guest. It does not change any other replica.
 func (h *Replicas) settle(ctx context.Context, g ft.Guest) error {
-	if err := h.keep(ctx, g); err != nil {
+	if err := h.redefineAsReplica(ctx, g); err != nil {
 		return err
 	}
 	if err := h.unplug(ctx, g); err != nil {
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still has its network interfaces")
 	}
-	return h.release(ctx, g)
+	return h.releaseShared(ctx, g)
 }
 
 // unplug takes a process that its guest has left off the network: its interfaces have the guest's addresses.
@@ -51,8 +51,8 @@ func (h *Replicas) unplug(ctx context.Context, g ft.Guest) error {
 	return s.Unplug(ctx)
 }
 
-// keep redefines a guest that has moved away as a copy. If somebody starts it here, its process only waits.
-func (h *Replicas) keep(ctx context.Context, g ft.Guest) error {
+// redefineAsReplica redefines a guest that has moved away as a replica. If somebody starts it here, its process only waits.
+func (h *Replicas) redefineAsReplica(ctx context.Context, g ft.Guest) error {
 	hv, m := h.Hypervisor, g.Pair.Replication
 	if done, err := hv.DefinedAsSecondary(ctx, g.UUID); done || err != nil {
 		return err
@@ -81,8 +81,8 @@ func (h *Replicas) keep(ctx context.Context, g ft.Guest) error {
 	return hv.Define(ctx, doc)
 }
 
-// release takes the disks on shared storage away from a process that its guest has left.
-func (h *Replicas) release(ctx context.Context, g ft.Guest) error {
+// releaseShared takes the disks on shared storage away from a process that its guest has left.
+func (h *Replicas) releaseShared(ctx context.Context, g ft.Guest) error {
 	if !g.State.Active() || len(g.Pair.Replication.Shared) == 0 {
 		return nil
 	}
@@ -94,25 +94,25 @@ func (h *Replicas) release(ctx context.Context, g ft.Guest) error {
 		if err != nil {
 			return err
 		}
-		if err := NewPrimary(m).putAway(ctx, def.Guest().Shared); err != nil {
+		if err := NewPrimary(m).detachShared(ctx, def.Guest().Shared); err != nil {
 			return err
 		}
 		return h.Hypervisor.Disown(ctx, g.UUID)
 	})
 }
 
-// mayEnd prepares the end of a secondary's process. It fails if that would take files away from a guest that has left this process.
-func (h *Replicas) mayEnd(ctx context.Context, g ft.Guest) error {
-	err := h.release(ctx, g)
+// prepareEnd prepares the end of a replica's process. It fails if that would take files away from a guest that has left this process.
+func (h *Replicas) prepareEnd(ctx context.Context, g ft.Guest) error {
+	err := h.releaseShared(ctx, g)
 	if err == nil || h.Hypervisor.Disown(ctx, g.UUID) == nil { // its QEMU may hang, and have none
 		return nil
 	}
 	return fmt.Errorf("the old process of %s on %s is not ended, because libvirt would take its files on shared storage away from the guest: %w", g.Name, h.Host, err)
 }
 
-// putAway takes the disks on shared storage away from a guest that has gone on elsewhere. If somebody resumed what it has left, a
+// detachShared takes the disks on shared storage away from a guest that has continued elsewhere. If somebody resumed what it has left, a
 // second guest would write to them.
-func (p *Primary) putAway(ctx context.Context, disks []ft.SharedDisk) error {
+func (p *Primary) detachShared(ctx context.Context, disks []ft.SharedDisk) error {
 	g, err := p.QEMU.Graph(ctx)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// Somebody resumes the replica before or during a switch. The guest arrives. It keeps its replica unless it has written
+// Somebody resumes the replica before or during a switchover. The guest arrives. It keeps its replica unless it has written
 // without it: then that is outdated, and the next order makes another.
 func TestAReplicaIsResumed(t *testing.T) {
 	for shape, d := range protecttest.MirrorShapes {
@@ -18,7 +18,7 @@ func TestAReplicaIsResumed(t *testing.T) {
 			name   string
 			during bool
 			wrote  int64 // if it runs
-		}{{"before a switch", false, 1}, {"during a switch", true, 0}, {"during a switch, and the guest writes", true, 1}} {
+		}{{"before a switchover", false, 1}, {"during a switchover", true, 0}, {"during a switchover, and the guest writes", true, 1}} {
 			t.Run(shape+"/"+tt.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					w := withReplica(t, d)
@@ -79,7 +79,7 @@ func TestAReplicaIsStartedByHand(t *testing.T) {
 		"the guest misses it": func(t *testing.T, w *protecttest.World) error {
 			return w.Engine(t, "p").Renew(t.Context(), protecttest.GuestUUID)
 		},
-		"a switch": func(t *testing.T, w *protecttest.World) error { return switchOver(t.Context(), t, w, "p", "x") },
+		"a switchover": func(t *testing.T, w *protecttest.World) error { return switchOver(t.Context(), t, w, "p", "x") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 // added is a disk that is attached to a running guest.
 var added = ft.DiskSpec{Target: "vdb", Device: "virtio-disk7", Image: "/images/web-new.qcow2", Format: "qcow2"}
 
-// withCopy returns a mirrored guest with a copy on x.
+// withCopy returns a mirrored guest with a replica on x.
 func withCopy(t *testing.T, d qemusim.Definition) *protecttest.World {
 	t.Helper()
 	w := protecttest.NewWorld(t, d)
@@ -34,7 +34,7 @@ func withCopy(t *testing.T, d qemusim.Definition) *protecttest.World {
 	return w
 }
 
-// healthAfterUpdates lets the guest's host keep its copy up to date for a while, and returns the last health.
+// healthAfterUpdates lets the guest's host keep its replica up to date for a while, and returns the last health.
 func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft.ReplicationHealth {
 	t.Helper()
 	p := w.Hosts["p"]
@@ -43,7 +43,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft
 		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
 		Vouches: func(context.Context, ft.HostID, string) bool { return false },
 		Free: func(context.Context, string, ft.PairMark) error {
-			return errors.New("nobody leaves a copy that is well")
+			return errors.New("nobody leaves a replica that is well")
 		}, Log: zerolog.Nop(),
 	}
 	if e != nil {
@@ -65,7 +65,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft
 	return h
 }
 
-// A disk that is attached to a mirrored guest is reported, and then copied, too, while the other disks keep their copy.
+// A disk that is attached to a mirrored guest is reported, and then copied, too, while the other disks keep their replica.
 func TestADiskIsAttached(t *testing.T) {
 	for name, d := range protecttest.MirrorShapes {
 		for place := range len(d.Disks) + 1 {
@@ -79,7 +79,7 @@ func TestADiskIsAttached(t *testing.T) {
 					}
 					w.Primary().Before = func(command string) {
 						if w.Primary().Run == "running" && len(written(w.Primary(), disks)) == 0 {
-							t.Errorf("before %s: the other disks have no copy", command)
+							t.Errorf("before %s: the other disks have no replica", command)
 						}
 					}
 					if h := healthAfterUpdates(t, w, w.Engine(t, "p")); h.Protection != ft.ProtectionProtected {
@@ -88,7 +88,7 @@ func TestADiskIsAttached(t *testing.T) {
 					w.Primary().Before = nil
 					wantMirror(t, w, "x", disks+1, "with the new disk")
 					if m := p.Metadata().Replication; m.Generation != 1 || m.Copied() != disks+1 {
-						t.Errorf("%+v: want the same copy, with one disk more", m)
+						t.Errorf("%+v: want the same replica, with one disk more", m)
 					}
 					for _, to := range []ft.HostID{"y", "x"} {
 						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(p.Metadata().Replication.Peer.Host, to), false); err != nil {
@@ -113,7 +113,7 @@ func TestADiskIsAttached(t *testing.T) {
 // The world must be locked.
 func misleadingReplica(w *protecttest.World, disks int) string {
 	if s := staleReplica(w, disks); s != "" {
-		return "a stale copy could be started: " + s
+		return "a stale replica could be started: " + s
 	}
 	q, x := w.Primary(), w.Hosts["x"].Dom()
 	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Mark().Replication.State != ft.ProtectionProtected || x.Mark().Replication.Outdated || x.Mark().Replication.Generation <= w.Over {
@@ -129,14 +129,14 @@ func misleadingReplica(w *protecttest.World, disks int) string {
 	return ""
 }
 
-// Whichever command fails, or is the last before the agent is stopped, while a new disk is copied or the copy moves: the
-// old copy stays good, and in the end all disks are copied.
+// Whichever command fails, or is the last before the agent is stopped, while a new disk is copied or the replica moves: the
+// old replica stays good, and in the end all disks are copied.
 //
 //test:long
 func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 	const disks = 2
 	for _, tt := range []struct {
-		to      ft.HostID // x: the new disk joins the copy there
+		to      ft.HostID // x: the new disk joins the replica there
 		updates int       // how far that gets before
 	}{{"x", 4}, {"y", 0}, {"y", 1}, {"", 1}} {
 		to := tt.to
@@ -197,7 +197,7 @@ func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 	}
 }
 
-// What a user changes in a guest's definition reaches its copy. The process of the copy is restarted only for other
+// What a user changes in a guest's definition reaches its replica. The process of the replica is restarted only for other
 // devices.
 func TestADefinitionChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -215,7 +215,7 @@ func TestADefinitionChanges(t *testing.T) {
 		p.Dom().Config.Other = "8 GiB"
 		update()
 		if x.QEMU() != process {
-			t.Error("the process of the copy was restarted for a change that it does not have")
+			t.Error("the process of the replica was restarted for a change that it does not have")
 		}
 		asked := len(w.Asked)
 		update()
@@ -229,7 +229,7 @@ func TestADefinitionChanges(t *testing.T) {
 		}
 		update()
 		if x.QEMU() == process || len(x.Dom().Live.NICs) != 2 {
-			t.Errorf("the process of the copy has %+v: want both interfaces", x.Dom().Live.NICs)
+			t.Errorf("the process of the replica has %+v: want both interfaces", x.Dom().Live.NICs)
 		}
 		p.End(protecttest.GuestUUID)
 		if err := x.Secondaries.Promote(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, protecttest.Lease()); err != nil {
@@ -241,7 +241,7 @@ func TestADefinitionChanges(t *testing.T) {
 	})
 }
 
-// If the host of a copy has no place for a new disk, or cannot start the process with it, the copy stays as good as it was,
+// If the host of a replica has no place for a new disk, or cannot start the process with it, the replica stays as good as it was,
 // and the status says why.
 func TestNoPlaceForANewDisk(t *testing.T) {
 	full := errors.New("no space left on device")
@@ -281,7 +281,7 @@ func TestNoPlaceForANewDisk(t *testing.T) {
 	}
 }
 
-// The limit for copies holds for all disks of a guest together.
+// The limit for replicas holds for all disks of a guest together.
 func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 	const limit = 400 << 20
 	for _, resync := range []bool{false, true} {
@@ -314,7 +314,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 }
 
 // A disk that is detached from a mirrored guest is closed, so that others can use its image, and a takeover starts the guest
-// without it. The other disks keep their copies until the copy moves.
+// without it. The other disks keep their replicas until the replica moves.
 func TestADiskIsDetached(t *testing.T) {
 	for gone, target := range []string{"vda", "sdb", "sdc"} {
 		for _, then := range []string{"it takes over", "it moves", "it ends", "it is suspended", "its process is restarted"} {
@@ -386,8 +386,8 @@ func TestADiskIsDetached(t *testing.T) {
 	}
 }
 
-// Whichever command fails, or is the last before the agent is stopped, after a disk was detached: no stale copy can be
-// started, and the copy moves in the end.
+// Whichever command fails, or is the last before the agent is stopped, after a disk was detached: no stale replica can be
+// started, and the replica moves in the end.
 //
 //test:long
 func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
@@ -407,7 +407,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 					}
 					q.Before = func(command string) {
 						if s := staleReplica(w, 3); s != "" {
-							t.Errorf("%s: before %s a stale copy could be started: %s", what(), command, s)
+							t.Errorf("%s: before %s a stale replica could be started: %s", what(), command, s)
 						}
 						if qemusim.Changes(command) {
 							breaks(command)
@@ -420,7 +420,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 					more = i > n
 					clear(q.Fail)
 					if s := staleReplica(w, 3); s != "" || q.Run != "running" {
-						t.Errorf("%s: %v: the guest is %s; a stale copy could be started: %q", what(), err, q.Run, s)
+						t.Errorf("%s: %v: the guest is %s; a stale replica could be started: %q", what(), err, q.Run, s)
 					}
 					if err != nil && w.Hosts["p"].Metadata() != nil {
 						from := ft.HostID("x")

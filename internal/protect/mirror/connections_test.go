@@ -36,8 +36,8 @@ func runWatch(t *testing.T, h *protecttest.Host, links mirror.Links) {
 	_ = watch.Run(ctx) // it ends with ctx
 }
 
-// While no agent runs, writes to a copy may fail, and the connection comes back later. The next agent makes the guest leave
-// that copy, although it seems to be well. If the connection was never closed, the guest keeps its copy.
+// While no agent runs, writes to a replica may fail, and the connection comes back later. The next agent makes the guest leave
+// that replica, although it seems to be well. If the connection was never closed, the guest keeps its replica.
 func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	for closed, want := range map[bool]ft.Protection{false: ft.ProtectionProtected, true: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
@@ -61,8 +61,8 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	}
 }
 
-// A guest moves to its copy and comes back, and its agent restarts meanwhile. The connections that it had before its journey say
-// nothing about its copy now.
+// A guest moves to its replica and comes back, and its agent restarts meanwhile. The connections that it had before its journey say
+// nothing about its replica now.
 func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
@@ -96,7 +96,7 @@ func (r *speechless) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	return r.Hypervisor.Guest(ctx, uuid)
 }
 
-// A write to a copy fails while libvirt restarts. Afterwards the agent still knows that the copy lacks it.
+// A write to a replica fails while libvirt restarts. Afterwards the agent still knows that the replica lacks it.
 func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
@@ -172,10 +172,10 @@ func TestConnectionsHaveNumbers(t *testing.T) {
 	}
 }
 
-// Only the network between a guest and its copy is cut, and everybody else hears both hosts. The guest leaves the copy, because its
+// Only the network between a guest and its replica is cut, and everybody else hears both hosts. The guest leaves the replica, because its
 // writes would wait for a quarter of an hour. It keeps one that is back soon.
 func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
-	for lasts, want := range map[time.Duration]ft.Protection{mirror.ApartFor - protect.WatchEvery: ft.ProtectionProtected, time.Hour: ft.ProtectionUnprotected} {
+	for lasts, want := range map[time.Duration]ft.Protection{mirror.TroubleAfter - protect.WatchEvery: ft.ProtectionProtected, time.Hour: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {

@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// Links remembers the connections of mirrored guests to their copies while no agent runs. QEMU reports a failed write to a
-// copy once, and only to an agent that listens. A write can fail only if the connection is closed. So if the connection is
-// still the same one, the copy has everything.
+// Links remembers the connections of mirrored guests to their replicas while no agent runs. QEMU reports a failed write to a
+// replica once, and only to an agent that listens. A write can fail only if the connection is closed. So if the connection is
+// still the same one, the replica has everything.
 type Links interface {
 	// Recall returns what Keep has stored last since this host's boot, or "".
 	Recall(uuid string) string
 	Keep(uuid, links string) error
 }
 
-// unheardOf is why a mirrored guest leaves a copy that may lack a write.
-const unheardOf = "writes to the copy may have failed while QEMU's events were not received"
+// eventsMissed is why a mirrored guest leaves a replica that may lack a write.
+const eventsMissed = "writes to the replica may have failed while QEMU's events were not received"
 
-// noLink is stored for a copy that the guest must leave. No connection is like it, so the next agent knows, too.
+// noLink is stored for a replica that the guest must leave. No connection is like it, so the next agent knows, too.
 const noLink = "lost"
 
-// compare compares, once, a guest's connections to its copy with those that an earlier agent has seen. Afterwards it keeps
+// checkConnections compares, once, a guest's connections to its replica with those that an earlier agent has seen. Afterwards it keeps
 // them up to date.
-func (w *probe) compare(v *health, connections []uint64) {
+func (w *probe) checkConnections(v *health, connections []uint64) {
 	if w.d.Links == nil || v.Generation == 0 || len(connections) == 0 {
 		return
 	}
@@ -35,7 +35,7 @@ func (w *probe) compare(v *health, connections []uint64) {
 	if v.links == "" {
 		was := strings.Split(w.d.Links.Recall(w.UUID), "\n")
 		if was[0] == all[0] && slices.ContainsFunc(was, func(c string) bool { return !slices.Contains(all, c) }) && v.bad == "" {
-			v.bad = unheardOf
+			v.bad = eventsMissed
 		}
 	}
 	now, before := strings.Join(all, "\n"), v.linksSeen
@@ -47,15 +47,15 @@ func (w *probe) compare(v *health, connections []uint64) {
 	}
 	if v.links != now {
 		if err := w.d.Links.Keep(w.UUID, now); err != nil {
-			w.Log.Debug().Err(err).Msg("the connections of a guest to its copy are not stored: after a restart, it gets another copy")
+			w.Log.Debug().Err(err).Msg("the connections of a guest to its replica are not stored: after a restart, it gets another replica")
 			return
 		}
 		v.links, v.unlinked = now, false
 	}
 }
 
-// forget forgets the connections of a guest that has moved to its copy. When it comes back, it has others.
-func (w *probe) forget(v *health) {
+// forgetConnections forgets the connections of a guest that has moved to its replica. When it comes back, it has others.
+func (w *probe) forgetConnections(v *health) {
 	if w.d.Links != nil && !v.unlinked && w.d.Links.Keep(w.UUID, "") == nil {
 		v.links, v.unlinked = "", true
 	}

@@ -15,31 +15,31 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A mirrored guest changes while it runs: it gets disks, memory, CPUs and interfaces. Its copy follows. The process of
-// the copy is restarted with the new devices, and the guest's writes wait for it. A new disk is then copied
+// A mirrored guest changes while it runs: it gets disks, memory, CPUs and interfaces. Its replica follows. The process of
+// the replica is restarted with the new devices, and the guest's writes wait for it. A new disk is then copied
 // beside the others, which stay copied all the time. A takeover starts the guest with the new disk once all of it is
 // there.
 
 const (
-	// updateEvery is how often the definition of a mirrored guest is compared with what its copy has.
+	// updateEvery is how often the definition of a mirrored guest is compared with what its replica has.
 	updateEvery = 10 * time.Second
 	// lagsAfter is how often in a row that may fail before the pair is degraded: agents restart.
 	lagsAfter = 3
 )
 
-func notCopied(disks []string) string {
+func notInSync(disks []string) string {
 	if len(disks) == 1 {
-		return "its disk " + disks[0] + " is not copied yet"
+		return "its disk " + disks[0] + " is not in sync yet"
 	}
-	return "its disks " + strings.Join(disks, ", ") + " are not copied yet"
+	return "its disks " + strings.Join(disks, ", ") + " are not in sync yet"
 }
 
-// hasCopy reports whether a guest is mirrored and has a complete copy.
-func hasCopy(m ft.PairMark) bool {
+// hasReplica reports whether a guest is mirrored and has a replica that is in sync.
+func hasReplica(m ft.PairMark) bool {
 	return m.Mechanism == ft.MechanismMirror && m.Role == ft.RolePrimary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected && m.Replication.Suspended == nil
 }
 
-// Update tells the host of a guest's copy what has changed in the guest's definition, and takes the next step in copying
+// Update tells the host of a guest's replica what has changed in the guest's definition, and takes the next step in copying
 // disks that were attached since. QEMU's state says which one that is. It does nothing while an order works on the guest.
 // For a replica it is Replicas.Calm.
 func (e *Driver) Update(ctx context.Context, uuid string) error {
@@ -51,23 +51,23 @@ func (e *Driver) Update(ctx context.Context, uuid string) error {
 	if err == nil && isReplica(g) && e.Replicas != nil {
 		return e.Replicas.Calm(ctx, uuid)
 	}
-	if err != nil || g.Pair == nil || !hasCopy(*g.Pair) {
+	if err != nil || g.Pair == nil || !hasReplica(*g.Pair) {
 		return err
 	}
-	t, err := e.of(ctx, wire.SecondaryRef{Term: e.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.Replication.Generation, To: g.Pair.Replication.Peer.Host})
+	t, err := e.open(ctx, wire.SecondaryRef{Term: e.Term(), Pair: g.Pair.Name, UUID: uuid, Generation: g.Pair.Replication.Generation, To: g.Pair.Replication.Peer.Host})
 	if err != nil {
 		return err
 	}
 	defer func() { t.Session.Close() }()
-	if err := t.allMirrored(ctx); err != nil {
+	if err := t.checkSameDisks(ctx); err != nil {
 		return err
 	}
 	if err := t.listImages(ctx); err != nil {
 		return err
 	}
 	if e.Replica != nil {
-		if r, err := e.Replica(ctx, g.Pair.Replication.Peer.Host, uuid); err == nil && (r.Unready != "" || !isWhole(r)) {
-			e.tells(uuid, "") // its host mends it with the guest's definition, or refuses that
+		if r, err := e.Replica(ctx, g.Pair.Replication.Peer.Host, uuid); err == nil && (r.Unready != "" || !inSync(r)) {
+			e.setLastSent(uuid, "") // its host mends it with the guest's definition, or refuses that
 		}
 	}
 	if len(t.detached) > 0 {
@@ -75,28 +75,28 @@ func (e *Driver) Update(ctx context.Context, uuid string) error {
 			return err
 		}
 		if missing := t.Metadata.Replication.NotCopied(g.Disks); len(missing) > 0 {
-			return protect.Refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new copy, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
+			return protect.Refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new replica, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
 		}
-		return t.keepUp(ctx)
+		return t.updateReplica(ctx)
 	}
 	l := t.newDisks()
 	if l.First >= l.Disks {
-		return t.keepUp(ctx)
+		return t.updateReplica(ctx)
 	}
 	_, ready, err := t.p.ResyncProgress(ctx, l)
 	switch {
 	case protect.OutcomeUnknown(err):
 		return err
 	case err != nil:
-		return t.copyNew(ctx, l)
+		return t.resyncNewDisks(ctx, l)
 	case !ready:
 		return nil
 	}
-	return t.joinNew(ctx, l)
+	return t.attachNewDisks(ctx, l)
 }
 
-// allMirrored refuses the replica if a disk that it counts was detached, and another one attached under the same name.
-func (t *job) allMirrored(ctx context.Context) error {
+// checkSameDisks refuses the replica if a disk that it counts was detached, and another one attached under the same name.
+func (t *job) checkSameDisks(ctx context.Context) error {
 	m := t.Metadata.Replication
 	g, err := t.p.QEMU.Graph(ctx)
 	if err != nil || !slices.ContainsFunc(g.Nodes, func(n protect.GraphNode) bool { return protect.IsReplicaNode(n.Name) }) {
@@ -115,10 +115,10 @@ func (t *job) allMirrored(ctx context.Context) error {
 	return nil
 }
 
-// newDisks describes the copies of the disks that were attached after the guest's copy was made.
+// newDisks describes the replicas of the disks that were attached after the guest's replica was made.
 func (t *job) newDisks() protect.Link {
 	m := t.Metadata.Replication
-	l := t.copyLink(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
+	l := t.link(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
 	if l.First = l.Disks; t.Metadata.Mechanism == ft.MechanismMirror && m.Generation > 0 {
 		l.First = min(m.Copied(), l.Disks)
 	}
@@ -164,9 +164,9 @@ func (t *job) closeDetached(ctx context.Context) error {
 	return nil
 }
 
-// renumber gives the disks that are left the numbers that their definition gives them, which their copies cannot keep.
+// renumber gives the disks that are left the numbers that their definition gives them, which their replicas cannot keep.
 func (t *job) renumber(ctx context.Context, copies []int) error {
-	if err := t.leaveCopies(ctx, copies); err != nil {
+	if err := t.leaveReplicas(ctx, copies); err != nil {
 		return err
 	}
 	if err := t.closeDetached(ctx); err != nil {
@@ -189,16 +189,16 @@ func (t *job) renumber(ctx context.Context, copies []int) error {
 	}))
 }
 
-// keepUp is tellCopy, and then reports what the copy cannot follow.
-func (t *job) keepUp(ctx context.Context) error {
-	if err := t.tellCopy(ctx); err != nil {
+// updateReplica is tellCopy, and then reports what the replica cannot follow.
+func (t *job) updateReplica(ctx context.Context) error {
+	if err := t.sendDefinition(ctx); err != nil {
 		return err
 	}
-	return t.pending(ctx)
+	return t.checkNextStart(ctx)
 }
 
-// tellCopy sends the guest's definition to the host of its copy, if it has changed since that was last done.
-func (t *job) tellCopy(ctx context.Context) error {
+// sendDefinition sends the guest's definition to the host of its replica, if it has changed since that was last done.
+func (t *job) sendDefinition(ctx context.Context) error {
 	m := t.Metadata.Replication
 	b, err := t.describe(ctx, m.Generation, ft.ProtectionProtected)
 	if err != nil {
@@ -209,32 +209,32 @@ func (t *job) tellCopy(ctx context.Context) error {
 		return err
 	}
 	told := fmt.Sprint(m.Generation, m.Peer.Host, m.Copied(), b.Mark.Replication.Machine, *b.Home, media)
-	if t.d.toldOf(t.Order.GuestUUID()) == told {
+	if t.d.lastSent(t.Order.GuestUUID()) == told {
 		return nil
 	}
-	soon, cancel := clock.WithTimeout(ctx, renewWithin)
+	soon, cancel := clock.WithTimeout(ctx, restartWithin)
 	defer cancel()
 	if _, err := t.Peers.BuildSecondary(soon, m.Peer.Host, b); err != nil {
 		return fmt.Errorf("%s: %w", m.Peer.Host, err)
 	}
-	t.d.tells(t.Order.GuestUUID(), told)
+	t.d.setLastSent(t.Order.GuestUUID(), told)
 	return nil
 }
 
-// copyNew begins to copy the new disks.
-func (t *job) copyNew(ctx context.Context, l protect.Link) error {
-	if err := t.p.leaveNew(ctx, l); err != nil { // by an earlier agent, or because it failed
+// resyncNewDisks begins to copy the new disks.
+func (t *job) resyncNewDisks(ctx context.Context, l protect.Link) error {
+	if err := t.p.detachNewDisks(ctx, l); err != nil { // by an earlier agent, or because it failed
 		return err
 	}
 	if err := t.Apply(ctx); err != nil { // the order of the disks
 		return err
 	}
-	t.d.tells(t.Order.GuestUUID(), "")
-	if err := t.tellCopy(ctx); err != nil {
+	t.d.setLastSent(t.Order.GuestUUID(), "")
+	if err := t.sendDefinition(ctx); err != nil {
 		return err
 	}
 	defer t.Hold(t.Order.GuestUUID())()
-	err := t.encloseNew(ctx)
+	err := t.insertNewQuorums(ctx)
 	for n := range l.EachDisk() {
 		if err == nil {
 			err = t.p.Connect(ctx, l, l.Node(n), protect.ExportOf(n))
@@ -244,30 +244,30 @@ func (t *job) copyNew(ctx context.Context, l protect.Link) error {
 		err = t.p.StartMirrorJobs(ctx, l, t.Settings.Bandwidth)
 	}
 	if err != nil {
-		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
+		return errors.Join(err, t.p.detachNewDisks(context.WithoutCancel(ctx), l))
 	}
 	t.Log.Info().Strs("disks", t.Metadata.Replication.Order[l.First:]).Msg("disks that were attached to the guest are copied")
 	return nil
 }
 
-// joinNew adds the complete copies of the new disks to those of the others. The guest's mark counts them before the host
-// of the copy does: that one must never start with a disk that is not written to.
-func (t *job) joinNew(ctx context.Context, l protect.Link) error {
+// attachNewDisks adds the replicas that is in sync of the new disks to those of the others. The guest's metadata counts them before the host
+// of the replica does: that one must never start with a disk that is not written to.
+func (t *job) attachNewDisks(ctx context.Context, l protect.Link) error {
 	defer t.Hold(t.Order.GuestUUID())()
 	soon, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
 	defer cancel()
-	if err := t.p.Join(soon, l); err != nil {
-		return errors.Join(err, t.p.leaveNew(context.WithoutCancel(ctx), l))
+	if err := t.p.AttachReplica(soon, l); err != nil {
+		return errors.Join(err, t.p.detachNewDisks(context.WithoutCancel(ctx), l))
 	}
 	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(l.Disks) })); err != nil {
 		return err
 	}
-	t.Log.Info().Msg("the guest's copy has all its disks again")
-	return t.tellCopy(ctx)
+	t.Log.Info().Msg("the guest's replica has all its disks again")
+	return t.sendDefinition(ctx)
 }
 
-// encloseNew puts disks that were attached since onto quorums, while the others keep their copies.
-func (t *job) encloseNew(ctx context.Context) error {
+// insertNewQuorums puts disks that were attached since onto quorums, while the others keep their replicas.
+func (t *job) insertNewQuorums(ctx context.Context) error {
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
 	defer cancel()
 	before, err := t.CheckRearrange(ctx)
@@ -278,15 +278,15 @@ func (t *job) encloseNew(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	back := t.p.releaseNew(ctx, t.Definition.Guest().Disks, t.newDisks().First)
+	back := t.p.removeNewQuorums(ctx, t.Definition.Guest().Disks, t.newDisks().First)
 	if before.Running {
 		back = errors.Join(back, t.p.QEMU.Resume(ctx))
 	}
 	return errors.Join(err, back)
 }
 
-// releaseNew puts the disks from a number on back where libvirt expects them. The guest must be paused.
-func (p *Primary) releaseNew(ctx context.Context, disks []ft.DiskSpec, first int) error {
+// removeNewQuorums puts the disks from a number on back where libvirt expects them. The guest must be paused.
+func (p *Primary) removeNewQuorums(ctx context.Context, disks []ft.DiskSpec, first int) error {
 	return p.QEMU.InMain(ctx, func() error {
 		all, err := p.QEMU.DisksOf(ctx, disks)
 		for n := first; err == nil && n < len(all); n++ {
@@ -296,8 +296,8 @@ func (p *Primary) releaseNew(ctx context.Context, disks []ft.DiskSpec, first int
 	})
 }
 
-// leaveNew removes copies of new disks that are not complete, or were not counted yet. The copies of the other disks stay.
-func (p *Primary) leaveNew(ctx context.Context, l protect.Link) error {
+// detachNewDisks removes replicas of new disks that are not complete, or were not counted yet. The replicas of the other disks stay.
+func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 	if l.First >= l.Disks {
 		return nil
 	}
@@ -335,26 +335,26 @@ func (p *Primary) leaveNew(ctx context.Context, l protect.Link) error {
 	return nil
 }
 
-// toldOf and tells remember what the host of a guest's copy was last told about the guest's definition.
-func (e *Driver) toldOf(uuid string) string {
+// lastSent and tells remember what the host of a guest's replica was last told about the guest's definition.
+func (e *Driver) lastSent(uuid string) string {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return e.told[uuid]
+	return e.sent[uuid]
 }
 
-func (e *Driver) tells(uuid, what string) {
+func (e *Driver) setLastSent(uuid, what string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.told[uuid] = what
+	e.sent[uuid] = what
 }
 
-// adapt gives a complete copy what has changed in its guest's definition, and makes sure that it listens.
-func (h *Replicas) adapt(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (wire.Endpoint, error) {
+// update gives a replica that is in sync what has changed in its guest's definition, and makes sure that it listens.
+func (h *Replicas) update(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (wire.Endpoint, error) {
 	hv, have, want := h.Hypervisor, *g.Pair.Replication, b.Mark.Replication
 	if err := h.settle(ctx, g); err != nil {
 		return wire.Endpoint{}, err
 	}
-	if err := h.trust(ctx, g, clientOf(b)); err != nil {
+	if err := h.outdateIfUntrusted(ctx, g, clientOf(b)); err != nil {
 		return wire.Endpoint{}, err
 	}
 	doc, err := hv.DomainXML(ctx, g.UUID)
@@ -393,7 +393,7 @@ func (h *Replicas) adapt(ctx context.Context, b wire.CreateSecondary, def protec
 			return wire.Endpoint{}, err
 		}
 		if another {
-			return h.rebuild(ctx, b, old, def, g, doc, next)
+			return h.changeDevices(ctx, b, old, def, g, doc, next)
 		}
 		if err := hv.Define(ctx, next); err != nil {
 			return wire.Endpoint{}, err
@@ -404,19 +404,19 @@ func (h *Replicas) adapt(ctx context.Context, b wire.CreateSecondary, def protec
 		h.dropMedia(ctx, g.UUID, doc, next)
 	}
 	if g.State.Active() {
-		place, err := h.open(ctx, g.UUID, b, have, found{})
+		place, err := h.open(ctx, g.UUID, b, have, reusedImages{})
 		if err == nil {
 			return place, nil
 		}
-		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("a copy does not listen: its process is restarted")
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("a replica does not listen: its process is restarted")
 	}
-	return h.renew(ctx, g, clientOf(b))
+	return h.restart(ctx, g, clientOf(b))
 }
 
-// rebuild restarts the process of a copy with other devices. doc is its new definition. The metadata of the process that
+// changeDevices restarts the process of a replica with other devices. doc is its new definition. The metadata of the process that
 // runs say what it has, so an agent that is stopped half-way begins again. If the new process cannot start, the old one
 // comes back.
-func (h *Replicas) rebuild(ctx context.Context, b wire.CreateSecondary, old, def protect.Definition, g ft.Guest, before, doc string) (place wire.Endpoint, err error) {
+func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, old, def protect.Definition, g ft.Guest, before, doc string) (place wire.Endpoint, err error) {
 	hv, disks := h.Hypervisor, def.Guest().Disks
 	if len(b.Sizes) != len(disks) {
 		return place, protect.Refuse(ft.RefusedMechanism, "the request names the sizes of %d disks, its definition has %d", len(b.Sizes), len(disks))
@@ -437,16 +437,16 @@ func (h *Replicas) rebuild(ctx context.Context, b wire.CreateSecondary, old, def
 	}
 	ended := err == nil
 	if ended {
-		place, err = h.resume(ctx, g, clientOf(b))
+		place, err = h.startAndExport(ctx, g, clientOf(b))
 	}
 	if err == nil {
-		h.Log.Info().Str("guest", g.Name).Int("disks", len(disks)).Msg("the copy has the guest's present devices")
+		h.Log.Info().Str("guest", g.Name).Int("disks", len(disks)).Msg("the replica has the guest's present devices")
 		return place, nil
 	}
 	back := hv.Define(ctx, before)
 	if back == nil && ended {
 		if back = hv.Destroy(ctx, g.UUID); back == nil {
-			_, back = h.resume(ctx, g, clientOf(b))
+			_, back = h.startAndExport(ctx, g, clientOf(b))
 		}
 	}
 	for _, i := range made {
@@ -457,8 +457,8 @@ func (h *Replicas) rebuild(ctx context.Context, b wire.CreateSecondary, old, def
 	return place, errors.Join(err, back)
 }
 
-// lacking returns the disks of a guest that are not copied.
-func lacking(g ft.Guest) []string {
+// unsyncedDisks returns the disks of a guest that are not copied.
+func unsyncedDisks(g ft.Guest) []string {
 	if g.Pair.Mechanism != ft.MechanismMirror || g.Pair.Role != ft.RolePrimary {
 		return nil
 	}

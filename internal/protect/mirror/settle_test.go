@@ -32,8 +32,8 @@ func leaves(t *testing.T) *protecttest.World {
 }
 
 // The leader asks nobody again once the guest serves on its new host. Even if the agent of the old one was stopped before it had
-// finished, the guest's disks there are a copy like any other.
-func TestWhatAGuestHasLeftIsACopy(t *testing.T) {
+// finished, the guest's disks there are a replica like any other.
+func TestWhatAGuestHasLeftIsAReplica(t *testing.T) {
 	request := func(w *protecttest.World) wire.SecondaryRef {
 		return wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation}
 	}
@@ -86,9 +86,9 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 	}
 	for name, ends := range map[string]func(*testing.T, *protecttest.World) error{
 		"the guest comes back": func(t *testing.T, w *protecttest.World) error { return switchOver(t.Context(), t, w, "x", "p") },
-		"the copy moves":       order("p", "y"),
+		"the replica moves":    order("p", "y"),
 		"the pair ends":        order("p", ""),
-		"the copy is made again": func(t *testing.T, w *protecttest.World) error {
+		"the replica is made again": func(t *testing.T, w *protecttest.World) error {
 			r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}
 			for _, s := range []ft.Suspension{{By: "ann@x", Until: time.Now().Add(time.Hour)}, {By: "ann@x"}} {
 				if err := w.Engine(t, "x").Suspend(t.Context(), r, s); err != nil {

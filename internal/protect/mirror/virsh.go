@@ -45,7 +45,7 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	if moved, err := hv.DefinedAsSecondary(ctx, uuid); err != nil || !moved {
 		return err
 	}
-	if err := h.mayEnd(ctx, g); err != nil {
+	if err := h.prepareEnd(ctx, g); err != nil {
 		return err
 	}
 	return hv.Quit(ctx, uuid) // it may have changed the variables of its firmware
@@ -62,8 +62,8 @@ func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 	return false, err
 }
 
-// doubt returns why the images of a replica may not be like the guest's disks, or an empty string.
-func (h *Replicas) doubt(ctx context.Context, g ft.Guest) (why string, err error) {
+// whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.
+func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, err error) {
 	if !g.State.Active() {
 		return "has ended unexpectedly", nil
 	}
@@ -125,9 +125,9 @@ func guestWrote(ctx context.Context, q protect.QEMU) (wrote bool, err error) {
 	return wrote, err
 }
 
-// land is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
+// prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
 // It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) land(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, copied bool) (bool, error) {
+func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, copied bool) (bool, error) {
 	if runs {
 		enclosed, err := p.HasQuorums(ctx, disks)
 		if err != nil {
@@ -155,6 +155,6 @@ func (p *Primary) land(ctx context.Context, disks []ft.DiskSpec, l protect.Link,
 
 // writesTo reports whether each write of the guest goes to the replica of a link.
 func (p *Primary) writesTo(ctx context.Context, l protect.Link) (bool, error) {
-	current, _, err := p.copies(ctx, l.Disks)
+	current, _, err := p.replicas(ctx, l.Disks)
 	return slices.Contains(current, l.Generation), err
 }
