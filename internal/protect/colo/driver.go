@@ -56,15 +56,6 @@ func (*Driver) Replace(ctx context.Context, j *protect.Job) error {
 	return t.move(ctx, j.Resumed)
 }
 
-// detach ends COLO with a secondary that is lost.
-func (t *job) detach(ctx context.Context, old *protect.Target) error {
-	t.KillConnections(t.Order.Move.Domain, old.Host, old.Link) // QEMU may be blocked, waiting for it
-	if err := t.Reconnect(ctx); err != nil {
-		return err
-	}
-	return t.p.GoStandalone(ctx, old.Link, old.Generation)
-}
-
 // createSecondary asks a host to make a secondary. Meanwhile it watches the old one; nil means that there is none.
 func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
 	b, err := t.DescribeSecondary(ctx, generation, ft.ProtectionSeeding)
@@ -72,11 +63,4 @@ func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int,
 		return protect.Link{}, err
 	}
 	return t.CreateSecondary(ctx, at, b, old)
-}
-
-// rearrange moves the guest's disks onto quorums, or back to where libvirt expects them.
-func (t *job) rearrange(ctx context.Context, enclose bool) error {
-	return t.Rearrange(ctx, enclose, protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-		return (&Primary{p}).RemoveQuorums(ctx, disks)
-	}})
 }

@@ -4,25 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
-)
-
-const (
-	// seedings is how often we try to seed a secondary once the primary is alone: twice on the host that was asked for,
-	// then on the old one.
-	seedings = 3
-	// checkpointWithin limits the wait for the first checkpoint.
-	checkpointWithin = 20 * time.Second
-	// leaveWithin is how long COLO with the old secondary may take to end before we break its connections.
-	leaveWithin = 3 * time.Second
-	// seedLook is how often we poll the copy of memory, in addition to its events.
-	seedLook = 50 * time.Millisecond
 )
 
 // move moves the pair to its new secondary, from whatever state it is in.
@@ -165,23 +152,6 @@ func (t *job) awaitDisks(ctx context.Context, next *protect.Target, old *protect
 	return err
 }
 
-// rollBackResync returns the pair to its state before the move.
-func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
-	if ctx.Err() != nil {
-		return ctx.Err() // the next agent checks and continues
-	}
-	t.LeaveLostSecondary(ctx, next.Host, old) // the end of the copy also waits for writes to the old secondary
-	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
-	defer cancel()
-	err := t.abandon(ctx, next, old)
-	err = errors.Join(err, t.Apply(ctx, protect.Abort(old.Protects())))
-	if err != nil {
-		t.Log.Error().Err(err).Msg("way back from a move: something is left")
-	}
-	t.DropSecondary(ctx, next.Host, next.Generation)
-	return why
-}
-
 // replaceOld hands the pair over. It talks only to QEMU's monitor, not to libvirt or other hosts, because the pair is
 // unprotected meanwhile, or paused in strict mode.
 func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.Target) error {
@@ -226,118 +196,18 @@ func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.
 	return t.cleanUp(ctx, next, old)
 }
 
-// swapDisks hands the disk over within a time limit, because the guest is paused meanwhile.
-func (t *job) swapDisks(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
-	ctx, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
-	defer cancel()
-	return t.p.SwapDisks(ctx, old, l, stay)
-}
+// errRestarted is the reason when a primary turns out to have been seeded on its old host.
+var errRestarted = errors.New("the agent was restarted meanwhile")
 
-// leave ends COLO with the old secondary, even if that does not answer.
-func (t *job) leave(ctx context.Context, l protect.Link) error {
-	soon, cancel := clock.WithTimeout(ctx, leaveWithin)
-	defer cancel()
-	err := t.p.Leave(soon, l)
-	if err == nil || ctx.Err() != nil {
+// finishMove finishes a move. If the new secondary is on the old host, the move has failed.
+func (t *job) finishMove(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+	if err := t.cleanUp(ctx, next, old); err != nil {
 		return err
 	}
-	t.Log.Warn().Err(err).Msg("the old secondary does not let go: its connections are closed")
-	if err := t.p.Yank(ctx, l); err != nil {
-		return err
+	if next.Host == t.Order.Move.To {
+		return nil
 	}
-	soon, cancel = clock.WithTimeout(ctx, checkpointWithin)
-	defer cancel()
-	return t.p.Leave(soon, l)
-}
-
-// seed copies the memory, and makes the new secondary protect.
-func (t *job) seed(ctx context.Context, next protect.Target) error {
-	t.Stage(ft.StageSeeding, "memory is copied to "+string(next.Host))
-	err := t.p.Seed(ctx, next.Link, t.Settings.CheckpointDelay, t.Settings.Bandwidth)
-	if err != nil && !t.stillSeeding(ctx, next, err) {
-		return err
-	}
-	return t.awaitSeeding(ctx, next)
-}
-
-// awaitSeeding waits for the copy of memory, and then makes the new secondary protect. A restart of libvirtd does not end it.
-func (t *job) awaitSeeding(ctx context.Context, next protect.Target) error {
-	for times := 0; ; times++ {
-		err := t.awaitMemory(ctx, next)
-		if err == nil {
-			t.copied = clock.Now(ctx)
-			err = t.awaitCheckpoint(ctx, next)
-		}
-		if err == nil || times == reconnectsMax || !t.stillSeeding(ctx, next, err) {
-			return err
-		}
-	}
-}
-
-// awaitMemory waits for the copy of memory.
-func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
-	// QEMU sends an event (MIGRATION) when COLO begins. We rarely poll in addition, because QEMU answers on the thread
-	// that also copies.
-	s, rest := protect.Stall{After: protect.StallAfter}, downtimeLimit(0)
-	for told := clock.Now(ctx); ; {
-		c, err := t.p.Seeded(ctx)
-		if err != nil {
-			return err
-		}
-		if c.InCOLO {
-			return nil
-		}
-		if d := downtimeLimit(c.Iteration); d > rest {
-			if err := qmp.IgnoreRefusal(qmp.On(t.p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &d})); err != nil {
-				return err
-			}
-			rest = d
-		}
-		if s.Stalled(clock.Now(ctx), float64(c.DoneBytes)) {
-			return protect.Refuse(ft.RefusedStalled, "the copy of memory to %s has made no progress for %v", next.Host, protect.StallAfter)
-		}
-		if clock.Now(ctx).Sub(told) > protect.LookAgain {
-			if err := t.checkTarget(ctx, next); err != nil {
-				return err
-			}
-			told = clock.Now(ctx)
-			t.Status.Progress = c.Progress
-			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.StandaloneSince)
-			t.Report(t.Status)
-		}
-		if err := t.AwaitEvent(ctx, seedLook, qmp.EventMigration); err != nil {
-			return err
-		}
-	}
-}
-
-// awaitCheckpoint lets packets through the comparison, and waits for the first checkpoint after that.
-func (t *job) awaitCheckpoint(ctx context.Context, next protect.Target) error {
-	t.DrainEvents()
-	if err := t.p.EnableFilters(ctx, next.Link, t.Settings.CheckpointDelay); err != nil {
-		return err
-	}
-	ctx, cancel := clock.WithTimeout(ctx, checkpointWithin)
-	defer cancel()
-	for stopped := false; ; {
-		e, err := qmp.NextEvent(ctx, targetEvery, t.Events)
-		switch {
-		case errors.Is(err, context.DeadlineExceeded):
-			return fmt.Errorf("no checkpoint was made within %v", checkpointWithin)
-		case err != nil:
-			return fmt.Errorf("before the first checkpoint: %w", err)
-		case e.Event == "":
-			if err := t.checkTarget(ctx, next); err != nil {
-				return err
-			}
-		case e.Event == qmp.EventCOLOExit:
-			return errors.New("COLO has ended before the first checkpoint")
-		case e.Event == qmp.EventStop:
-			stopped = true
-		case e.Event == qmp.EventResume && stopped:
-			return nil
-		}
-	}
+	return protect.Refuse(ft.RefusedMigration, "protected again on %s, its old host: %v", next.Host, why)
 }
 
 // cleanUp runs once the new secondary protects. It fences the old one first, then removes it and its objects.
@@ -372,21 +242,4 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 	}
 	t.Stage(ft.StageIdle, "")
 	return nil
-}
-
-// reconnectsMax is how often that may happen in one copy of memory.
-const reconnectsMax = 5
-
-// stillSeeding waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
-// copy memory to the new secondary, or is in COLO with it.
-func (t *job) stillSeeding(ctx context.Context, next protect.Target, err error) bool {
-	if ctx.Err() != nil || !protect.OutcomeUnknown(err) {
-		return false
-	}
-	t.Log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
-	ctx, cancel := clock.WithTimeout(ctx, protect.ReconnectWithin)
-	defer cancel()
-	f, err := t.lookAfterFailure(ctx, next, t.Metadata.Replication.Generation)
-	step := Decide(f)
-	return err == nil && f.New == next.Generation && (step == StepSeed || step == StepProtect)
 }

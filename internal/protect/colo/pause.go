@@ -60,15 +60,6 @@ func leaveNow(ctx context.Context, m protect.Monitor) error {
 	return err
 }
 
-// awaitEnd waits for the end of COLO, and returns QEMU's state then.
-func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err error) {
-	err = qmp.Until(ctx, "end of COLO", func(ctx context.Context) (_ bool, err error) {
-		s, err = protect.Ask(ctx, m)
-		return s.Mode == qmp.COLONone && s.Migrate != qmp.MigrationCOLO, err
-	})
-	return s, err
-}
-
 // isToSecondary reports whether a connection goes to a secondary. QEMU has others, such as libvirt's to its monitor.
 func isToSecondary(c qmp.Connection) bool {
 	return c.IsMigration() || protect.IsReplicaNode(c.Node) || strings.HasPrefix(c.Chardev, toSecondary) || strings.HasPrefix(c.Chardev, fromSecondary)

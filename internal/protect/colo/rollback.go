@@ -12,6 +12,49 @@ import (
 	"ftagent/internal/wire"
 )
 
+// seedings is how often seeding is tried again after it has failed.
+const seedings = 3
+
+// rollBackResync returns the pair to its state before the move.
+func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+	if ctx.Err() != nil {
+		return ctx.Err() // the next agent checks and continues
+	}
+	t.LeaveLostSecondary(ctx, next.Host, old) // the end of the copy also waits for writes to the old secondary
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	err := t.abandon(ctx, next, old)
+	err = errors.Join(err, t.Apply(ctx, protect.Abort(old.Protects())))
+	if err != nil {
+		t.Log.Error().Err(err).Msg("way back from a move: something is left")
+	}
+	t.DropSecondary(ctx, next.Host, next.Generation)
+	return why
+}
+
+// abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
+// connections to the next secondary, and then, if the leader confirms it, those to the old one.
+func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Target) error {
+	link := t.Link(next.Generation, wire.Endpoint{})
+	for try := 1; ; try++ {
+		err := t.p.Abandon(ctx, link)
+		if qmp.Answered(err) || ctx.Err() != nil {
+			return err
+		}
+		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer on the way back from a move")
+		t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
+		if try > 1 && old.Protects() {
+			t.GoStandalone(ctx, "", old, "QEMU's monitor does not answer")
+		}
+		if clock.Sleep(ctx, protect.AskAgain) != nil {
+			return err
+		}
+		if err := t.Reconnect(ctx); err != nil {
+			t.Log.Warn().Err(err).Msg("no session with QEMU")
+		}
+	}
+}
+
 // rollBackSeeding handles a failed handover. First it makes the guest serve. Then it seeds a new secondary, unless the old
 // one turns out to still protect.
 func (t *job) rollBackSeeding(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
@@ -69,18 +112,6 @@ func (t *job) resumeBeforeExit(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// reset ends whatever COLO state the primary has, and makes its guest serve.
-func (t *job) reset(ctx context.Context, generations ...int) error {
-	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
-	defer cancel()
-	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.Link(g, wire.Endpoint{})); !qmp.Answered(err) {
-			return err
-		}
-	}
-	return t.p.Reset(ctx, t.Link(0, wire.Endpoint{}), generations...)
-}
-
 // reseed gives a primary that is alone a new secondary: first on the requested host, then on the old one. The old
 // secondary is kept until no other place is left.
 func (t *job) reseed(ctx context.Context, next protect.Target, why error) error {
@@ -124,115 +155,4 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 	// promote any of them, and makes sure that none is used again.
 	err := t.Apply(ctx, ft.AbortSync{Generation: next.Generation})
 	return errors.Join(protect.Refuse(ft.RefusedMigration, "unprotected: the guest serves alone: %v", why), err)
-}
-
-// errRestarted is the reason when a primary turns out to have been seeded on its old host.
-var errRestarted = errors.New("the agent was restarted meanwhile")
-
-// finishMove finishes a move. If the new secondary is on the old host, the move has failed.
-func (t *job) finishMove(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
-	if err := t.cleanUp(ctx, next, old); err != nil {
-		return err
-	}
-	if next.Host == t.Order.Move.To {
-		return nil
-	}
-	return protect.Refuse(ft.RefusedMigration, "protected again on %s, its old host: %v", next.Host, why)
-}
-
-// endPair ends the pair. Its guest continues as an ordinary one.
-func (t *job) endPair(ctx context.Context) error {
-	f, err := look(ctx, t.Session, t.Metadata.Replication.Generation, len(t.Definition.Guest().Disks))
-	if err != nil {
-		return err
-	}
-	t.Stage(ft.StageCleaning, "the pair is ended")
-	if isPrimaryInCOLO(f.State) {
-		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
-			return err
-		}
-		if err := t.leave(ctx, t.Link(f.Old, wire.Endpoint{})); err != nil {
-			return err
-		}
-	}
-	if err := t.reset(ctx, f.Old, f.New); err != nil {
-		return err
-	}
-	peer := t.Metadata.Replication.Peer.Host
-	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
-		return err
-	}
-	if err := t.OutdateSecondary(ctx, peer, f.Old); err != nil {
-		t.Log.Warn().Err(err).Msg("the old secondary is not fenced")
-	}
-	t.DropSecondary(ctx, peer, f.Old)
-	if !t.Definition.InArguments() {
-		if err := t.rearrange(ctx, false); err != nil {
-			return err
-		}
-	}
-	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
-}
-
-// GoStandalone is Reset for a primary whose secondaries may hang. It breaks their connections first, because otherwise COLO
-// would not end.
-func (p *Primary) GoStandalone(ctx context.Context, l protect.Link, generations ...int) error {
-	for _, l.Generation = range generations {
-		if err := p.Yank(ctx, l); err != nil {
-			return err
-		}
-	}
-	return p.Reset(ctx, l, generations...)
-}
-
-// Reset turns a primary back into an ordinary guest that serves, from any state. It ends COLO if necessary. Missing
-// objects are not an error. l gives the number of the guest's disks and interfaces.
-func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int) error {
-	s, err := protect.Ask(ctx, p.QEMU.Monitor)
-	if err != nil {
-		return err
-	}
-	for _, g := range generations {
-		if l.Generation = g; g > 0 {
-			if err := p.Cut(ctx, l); err != nil { // so that the next steps wait for none of them
-				return err
-			}
-		}
-	}
-	if qmp.Sending(s.Migrate) {
-		if err := p.StopMemory(ctx); err != nil {
-			return err
-		}
-		if s, err = protect.Ask(ctx, p.QEMU.Monitor); err != nil {
-			return err
-		}
-	}
-	if isPrimaryInCOLO(s) {
-		for _, g := range generations {
-			l.Generation = g
-			if err := p.disableFilters(ctx, l); err != nil {
-				return err
-			}
-		}
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
-			return err
-		}
-		if s, err = awaitEnd(ctx, p.QEMU.Monitor); err != nil {
-			return err
-		}
-	}
-	var errs []error
-	if !s.Running {
-		errs = append(errs, p.QEMU.Resume(ctx)) // first of all, the guest must serve
-	}
-	for n := range l.Disks {
-		errs = append(errs, p.DropReplicas(ctx, n, protect.IsReplicaNode))
-	}
-	for _, g := range generations {
-		if g > 0 {
-			l.Generation = g
-			errs = append(errs, p.remove(ctx, l))
-		}
-	}
-	return errors.Join(append(errs, disableCOLO(ctx, qmp.On(p.QEMU.Monitor)))...)
 }

@@ -8,8 +8,6 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
-	"ftagent/internal/wire"
 )
 
 // targetEvery is how often we check the new secondary's host, from the copy of the disk until the secondary protects.
@@ -41,27 +39,4 @@ func (t *job) checkTarget(ctx context.Context, next protect.Target) error {
 	}
 	t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
 	return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while memory was copied to it", next.Host)
-}
-
-// abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
-// connections to the next secondary, and then, if the leader confirms it, those to the old one.
-func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Target) error {
-	link := t.Link(next.Generation, wire.Endpoint{})
-	for try := 1; ; try++ {
-		err := t.p.Abandon(ctx, link)
-		if qmp.Answered(err) || ctx.Err() != nil {
-			return err
-		}
-		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer on the way back from a move")
-		t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
-		if try > 1 && old.Protects() {
-			t.GoStandalone(ctx, "", old, "QEMU's monitor does not answer")
-		}
-		if clock.Sleep(ctx, protect.AskAgain) != nil {
-			return err
-		}
-		if err := t.Reconnect(ctx); err != nil {
-			t.Log.Warn().Err(err).Msg("no session with QEMU")
-		}
-	}
 }

@@ -17,67 +17,6 @@ import (
 // shutDownWithin is how long a guest that must be restarted may take to shut down before it is killed.
 const shutDownWithin = 30 * time.Second
 
-// deleteOverlays waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
-func (t *job) deleteOverlays(ctx context.Context) error {
-	m := t.Metadata.Replication
-	if t.Definition.InArguments() || m.Generation == 0 || m.Peer.Host != "" {
-		return nil
-	}
-	disks := t.Definition.Guest().Disks
-	for {
-		written, err := t.p.Written(ctx, disks)
-		if err != nil {
-			return err
-		}
-		if written {
-			break
-		}
-		t.Stage(ft.StageCleaning, "what the guest wrote before its failover is put into its image")
-		if why := t.Cancelled(); why != nil {
-			return why
-		}
-		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
-			return err
-		}
-	}
-	for _, k := range disks {
-		active, hidden := k.Overlays()
-		for _, image := range []string{active, hidden} {
-			if err := t.Hypervisor.DeleteImage(ctx, image); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-// becomePrimary prepares the guest for a copy on another host. The guest keeps running, unless its packets bypass QEMU:
-// then it is restarted, if the order allows that. Calling becomePrimary again is harmless.
-func (t *job) becomePrimary(ctx context.Context) error {
-	if t.Definition.InArguments() {
-		return nil
-	}
-	g := t.Definition.Guest()
-	if is, err := t.p.HasQuorums(ctx, g.Disks); is || err != nil {
-		return err // it already is a primary, or was one
-	}
-	why, err := t.p.whyBypassed(ctx, g.NICs)
-	if err != nil {
-		return err
-	}
-	if why != "" {
-		if t.Order.Move.From != "" || !t.Order.Restart {
-			return protect.Refuse(ft.RefusedRestart, "%s must be restarted: %s; allow that with --restart", g.Name, why)
-		}
-		if err := t.restart(ctx, g); err != nil {
-			return err
-		}
-	} else if err := t.keepInQEMU(ctx, g); err != nil {
-		return err
-	}
-	return t.rearrange(ctx, true)
-}
-
 // keepInQEMU makes later processes of the guest handle packets in QEMU, like the running one, which it got by a
 // migration. The guest gets its own definition back when the pair ends.
 func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {

@@ -1,0 +1,42 @@
+package colo
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// endPair ends the pair. Its guest continues as an ordinary one.
+func (t *job) endPair(ctx context.Context) error {
+	f, err := look(ctx, t.Session, t.Metadata.Replication.Generation, len(t.Definition.Guest().Disks))
+	if err != nil {
+		return err
+	}
+	t.Stage(ft.StageCleaning, "the pair is ended")
+	if isPrimaryInCOLO(f.State) {
+		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
+			return err
+		}
+		if err := t.leave(ctx, t.Link(f.Old, wire.Endpoint{})); err != nil {
+			return err
+		}
+	}
+	if err := t.reset(ctx, f.Old, f.New); err != nil {
+		return err
+	}
+	peer := t.Metadata.Replication.Peer.Host
+	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
+		return err
+	}
+	if err := t.OutdateSecondary(ctx, peer, f.Old); err != nil {
+		t.Log.Warn().Err(err).Msg("the old secondary is not fenced")
+	}
+	t.DropSecondary(ctx, peer, f.Old)
+	if !t.Definition.InArguments() {
+		if err := t.rearrange(ctx, false); err != nil {
+			return err
+		}
+	}
+	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
+}

@@ -1,0 +1,184 @@
+package colo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+	"ftagent/internal/wire"
+)
+
+// leaveWithin is how long COLO with the old secondary may take to end before we yank its connections.
+const leaveWithin = 3 * time.Second
+
+// leave ends COLO with the old secondary, even if that does not answer.
+func (t *job) leave(ctx context.Context, l protect.Link) error {
+	soon, cancel := clock.WithTimeout(ctx, leaveWithin)
+	defer cancel()
+	err := t.p.Leave(soon, l)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	t.Log.Warn().Err(err).Msg("the old secondary does not let go: its connections are closed")
+	if err := t.p.Yank(ctx, l); err != nil {
+		return err
+	}
+	soon, cancel = clock.WithTimeout(ctx, checkpointWithin)
+	defer cancel()
+	return t.p.Leave(soon, l)
+}
+
+// detach ends COLO with a secondary that is lost.
+func (t *job) detach(ctx context.Context, old *protect.Target) error {
+	t.KillConnections(t.Order.Move.Domain, old.Host, old.Link) // QEMU may be blocked, waiting for it
+	if err := t.Reconnect(ctx); err != nil {
+		return err
+	}
+	return t.p.GoStandalone(ctx, old.Link, old.Generation)
+}
+
+// reset ends whatever COLO state the primary has, and makes its guest serve.
+func (t *job) reset(ctx context.Context, generations ...int) error {
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	for _, g := range generations { // COLO with a secondary that hangs would not end
+		if err := t.p.Yank(ctx, t.Link(g, wire.Endpoint{})); !qmp.Answered(err) {
+			return err
+		}
+	}
+	return t.p.Reset(ctx, t.Link(0, wire.Endpoint{}), generations...)
+}
+
+// Leave ends COLO with the secondary of a link, so that the primary runs alone. It also works if the
+// secondary has died. If it hangs, call Yank first.
+func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
+	if err := p.disableFilters(ctx, l); err != nil {
+		return err
+	}
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil { // refused if COLO has ended by itself after a Yank
+		return err
+	}
+	// QEMU reports "completed" before the migration thread has ended, and that thread resumes the guest when it ends.
+	// If we paused the guest meanwhile to hand its disk over, its writes would be lost. Once the thread has been
+	// joined, the migration can no longer be yanked (migrate_fd_cleanup).
+	err := qmp.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
+		all, err := qmp.On(p.QEMU.Monitor).QueryYank(ctx)
+		return !slices.ContainsFunc(all, qmp.Connection.IsMigration), err
+	})
+	if err != nil {
+		return err
+	}
+	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	if err == nil && s.Mode != qmp.COLONone {
+		err = fmt.Errorf("COLO has ended, but QEMU is %s", s.Mode)
+	}
+	return err
+}
+
+// GoStandalone is Reset for a primary whose secondaries may hang. It breaks their connections first, because otherwise COLO
+// would not end.
+func (p *Primary) GoStandalone(ctx context.Context, l protect.Link, generations ...int) error {
+	for _, l.Generation = range generations {
+		if err := p.Yank(ctx, l); err != nil {
+			return err
+		}
+	}
+	return p.Reset(ctx, l, generations...)
+}
+
+// Reset turns a primary back into an ordinary guest that serves, from any state. It ends COLO if necessary. Missing
+// objects are not an error. l gives the number of the guest's disks and interfaces.
+func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int) error {
+	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	for _, g := range generations {
+		if l.Generation = g; g > 0 {
+			if err := p.Cut(ctx, l); err != nil { // so that the next steps wait for none of them
+				return err
+			}
+		}
+	}
+	if qmp.Sending(s.Migrate) {
+		if err := p.StopMemory(ctx); err != nil {
+			return err
+		}
+		if s, err = protect.Ask(ctx, p.QEMU.Monitor); err != nil {
+			return err
+		}
+	}
+	if isPrimaryInCOLO(s) {
+		for _, g := range generations {
+			l.Generation = g
+			if err := p.disableFilters(ctx, l); err != nil {
+				return err
+			}
+		}
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
+			return err
+		}
+		if s, err = awaitEnd(ctx, p.QEMU.Monitor); err != nil {
+			return err
+		}
+	}
+	var errs []error
+	if !s.Running {
+		errs = append(errs, p.QEMU.Resume(ctx)) // first of all, the guest must serve
+	}
+	for n := range l.Disks {
+		errs = append(errs, p.DropReplicas(ctx, n, protect.IsReplicaNode))
+	}
+	for _, g := range generations {
+		if g > 0 {
+			l.Generation = g
+			errs = append(errs, p.remove(ctx, l))
+		}
+	}
+	return errors.Join(append(errs, disableCOLO(ctx, qmp.On(p.QEMU.Monitor)))...)
+}
+
+// awaitEnd waits for the end of COLO, and returns QEMU's state then.
+func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err error) {
+	err = qmp.Until(ctx, "end of COLO", func(ctx context.Context) (_ bool, err error) {
+		s, err = protect.Ask(ctx, m)
+		return s.Mode == qmp.COLONone && s.Migrate != qmp.MigrationCOLO, err
+	})
+	return s, err
+}
+
+// Abandon gives up a new secondary that never protected: the old one has protected all the time, and continues to. The copy's connections
+// are cut first, because otherwise its end, and each write of the guest, would wait for a silent host.
+func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
+	return errors.Join(p.Cut(ctx, l), p.remove(ctx, l))
+}
+
+// remove removes the jobs, nodes and filters of a link whose disks are in no quorum.
+func (p *Primary) remove(ctx context.Context, l protect.Link) error {
+	var errs []error
+	for n := range l.Connections() {
+		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
+	}
+	return errors.Join(append(errs, p.RemoveFilters(ctx, l))...)
+}
+
+// Yank breaks the connections to a secondary that hangs. Otherwise the primary would pause at the next checkpoint
+// forever. Call Leave afterwards.
+func (p *Primary) Yank(ctx context.Context, l protect.Link) error { return p.yank(ctx, l, true) }
+
+// Cut breaks the disk and packet connections to a secondary that is no longer wanted. It does not touch COLO, whether
+// with this secondary or another.
+func (p *Primary) Cut(ctx context.Context, l protect.Link) error { return p.yank(ctx, l, false) }
+
+func (p *Primary) yank(ctx context.Context, l protect.Link, migration bool) error {
+	names := l.Nodes()
+	for n := range l.NICs {
+		names = append(names, idOf(l, toSecondary, n), idOf(l, fromSecondary, n))
+	}
+	return p.YankConnections(ctx, names, migration)
+}
