@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/wire"
 )
 
 // Driver is the protect.Driver of COLO pairs.
@@ -53,8 +54,16 @@ func (*Driver) Replace(ctx context.Context, j *protect.Job) error {
 	if err := t.TakeAutostart(ctx); err != nil {
 		return err
 	}
-	return t.move(ctx, j.Resumed)
+	return t.move(ctx)
 }
+
+// look collects the facts about the job's guest. old is the generation of the secondary that it had.
+func (t *job) look(ctx context.Context, old int) (Facts, error) {
+	return look(ctx, t.Session, old, len(t.Definition.Guest().Disks))
+}
+
+// linkOf returns a link without an address, which is enough to remove a generation's objects.
+func (t *job) linkOf(generation int) protect.Link { return t.Link(generation, wire.Endpoint{}) }
 
 // createSecondary asks a host to make a secondary. Meanwhile it watches the old one; nil means that there is none.
 func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {

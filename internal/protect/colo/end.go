@@ -4,12 +4,11 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/wire"
 )
 
 // endPair ends the pair. Its guest continues as an ordinary one.
 func (t *job) endPair(ctx context.Context) error {
-	f, err := look(ctx, t.Session, t.Metadata.Replication.Generation, len(t.Definition.Guest().Disks))
+	f, err := t.look(ctx, t.Metadata.Replication.Generation)
 	if err != nil {
 		return err
 	}
@@ -18,7 +17,7 @@ func (t *job) endPair(ctx context.Context) error {
 		if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false); err != nil {
 			return err
 		}
-		if err := t.leave(ctx, t.Link(f.Old, wire.Endpoint{})); err != nil {
+		if err := t.leave(ctx, t.linkOf(f.Old)); err != nil {
 			return err
 		}
 	}
@@ -30,7 +29,7 @@ func (t *job) endPair(ctx context.Context) error {
 		return err
 	}
 	if err := t.OutdateSecondary(ctx, peer, f.Old); err != nil {
-		t.Log.Warn().Err(err).Msg("the old secondary is not fenced")
+		t.Log.Warn().Err(err).Msg("the old secondary is not outdated on its host")
 	}
 	t.DropSecondary(ctx, peer, f.Old)
 	if !t.Definition.InArguments() {

@@ -8,8 +8,8 @@ import (
 
 func TestDecide(t *testing.T) {
 	colo := protect.State{Run: "running", Running: true, Mode: "primary", Migrate: "colo"}
-	alone := protect.State{Run: "running", Running: true, Mode: "none", Migrate: "completed"}
-	stands := protect.State{Run: "paused", Mode: "none", Migrate: "completed"}
+	standalone := protect.State{Run: "running", Running: true, Mode: "none", Migrate: "completed"}
+	paused := protect.State{Run: "paused", Mode: "none", Migrate: "completed"}
 	fresh := protect.State{Run: "running", Running: true, Mode: "none", Migrate: "none"}
 	with := func(s protect.State, migrate string) protect.State { s.Migrate = migrate; return s }
 	for _, tt := range []struct {
@@ -25,17 +25,17 @@ func TestDecide(t *testing.T) {
 		{"old filters off, COLO with the old one not ended yet", Facts{State: colo, Old: 1, New: 2, NewNode: true, NewJob: "ready"}, StepResync},
 		{"the copy of the disk has failed", Facts{State: colo, Old: 1, OldOn: true, New: 2, NewNode: true, NewJob: "concluded"}, StepUndo},
 		{"disk opened, its copy not begun", Facts{State: colo, Old: 1, OldOn: true, New: 2, NewNode: true}, StepUndo},
-		{"objects of a new one alone", Facts{State: colo, Old: 1, OldOn: true, New: 2}, StepUndo},
-		{"COLO ended, disk not handed over", Facts{State: alone, Old: 1, New: 2, NewNode: true, NewJob: "ready"}, StepStandalone},
-		{"the guest stands between two disks", Facts{State: stands, Old: 1, New: 2, NewNode: true}, StepStandalone},
-		{"disk handed over, memory not asked for", Facts{State: alone, Old: 1, New: 2, NewNode: true}, StepStandalone},
-		{"memory being copied", Facts{State: with(alone, "active"), Old: 1, New: 2, NewNode: true}, StepSeed},
-		{"memory being copied, the guest stands", Facts{State: with(stands, "active"), Old: 1, New: 2, NewNode: true}, StepSeed},
-		{"the copy of memory has failed", Facts{State: with(alone, "failed"), Old: 1, New: 2, NewNode: true}, StepStandalone},
+		{"only objects of a new one", Facts{State: colo, Old: 1, OldOn: true, New: 2}, StepUndo},
+		{"COLO ended, disks not swapped", Facts{State: standalone, Old: 1, New: 2, NewNode: true, NewJob: "ready"}, StepStandalone},
+		{"the guest is paused between two disks", Facts{State: paused, Old: 1, New: 2, NewNode: true}, StepStandalone},
+		{"disks swapped, memory not asked for", Facts{State: standalone, Old: 1, New: 2, NewNode: true}, StepStandalone},
+		{"memory being copied", Facts{State: with(standalone, "active"), Old: 1, New: 2, NewNode: true}, StepSeed},
+		{"memory being copied, the guest is paused", Facts{State: with(paused, "active"), Old: 1, New: 2, NewNode: true}, StepSeed},
+		{"the copy of memory has failed", Facts{State: with(standalone, "failed"), Old: 1, New: 2, NewNode: true}, StepStandalone},
 		{"COLO with the new one, its packets not let through", Facts{State: colo, Old: 1, New: 2, NewNode: true}, StepProtect},
 		{"COLO with the first one", Facts{State: colo, New: 1, NewNode: true}, StepProtect},
 		{"in a checkpoint with the new one", Facts{State: protect.State{Run: "colo", Mode: "primary", Migrate: "colo"}, Old: 1, New: 2, NewNode: true}, StepProtect},
-		{"its secondary was lost long ago", Facts{State: alone, Old: 1}, StepStandalone},
+		{"its secondary was lost long ago", Facts{State: standalone, Old: 1}, StepStandalone},
 	} {
 		if got := Decide(tt.f); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)

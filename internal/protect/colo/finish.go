@@ -8,40 +8,40 @@ import (
 	"ftagent/internal/protect"
 )
 
-// Clients hear a COLO secondary from the moment when it joins the guest's network, but the guard halts only primaries. If its
-// promotion is interrupted after that, and the leader cannot ask again, the leader lets the old primary continue after a while. So
-// the host completes such a promotion by itself.
+// Clients hear a secondary from the moment when it joins the guest's network, but only a primary is paused when its lease
+// expires. If the promotion is interrupted in between, and the leader cannot ask again, the leader lets the old primary
+// continue after a while: a split brain. So the host completes such a promotion by itself.
 
 // Finish completes the promotion of a COLO secondary that has left the isolated bridge. It leaves any other guest as it is.
-func (h *Driver) Finish(ctx context.Context, uuid string) error {
-	if !h.TryLock(uuid) { // its promotion may still be under way
+func (d *Driver) Finish(ctx context.Context, uuid string) error {
+	if !d.TryLock(uuid) { // its promotion may still be under way
 		return nil
 	}
-	defer h.Unlock(uuid)
-	g, err := h.Hypervisor.Guest(ctx, uuid)
-	if m := g.Pair; err != nil || m == nil || m.Replication == nil || m.Mechanism != ft.MechanismCOLO || m.Role != ft.RoleSecondary {
+	defer d.Unlock(uuid)
+	g, err := d.Hypervisor.Guest(ctx, uuid)
+	if err != nil || !isSecondary(g.Pair) || g.Pair.Replication == nil {
 		return err
 	}
-	if is, err := h.connected(ctx, g); err != nil || !is {
+	if is, err := d.connected(ctx, g); err != nil || !is {
 		return err
 	}
-	return h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
-		return h.promote(ctx, g, q, protect.AlreadyServing(ctx), clock.Now(ctx))
+	return d.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
+		return d.promote(ctx, g, q, protect.AlreadyServing(ctx), clock.Now(ctx))
 	})
 }
 
 // connected reports whether a secondary has left the isolated bridge. It was defined with that bridge, unless the promotion has
 // replaced its definition, too.
-func (h *Driver) connected(ctx context.Context, g ft.Guest) (bool, error) {
-	live, err := h.RunningDefinition(ctx, g.UUID)
-	if err != nil || live.Mark().Bridge == h.Bridge {
+func (d *Driver) connected(ctx context.Context, g ft.Guest) (bool, error) {
+	live, err := d.RunningDefinition(ctx, g.UUID)
+	if err != nil || live.Mark().Bridge == d.Bridge {
 		return false, err
 	}
-	doc, err := h.Hypervisor.DomainXML(ctx, g.UUID)
+	doc, err := d.Hypervisor.DomainXML(ctx, g.UUID)
 	if err != nil {
 		return false, err
 	}
-	defined, err := h.Hypervisor.ReadSpec(doc)
+	defined, err := d.Hypervisor.ReadSpec(doc)
 	if err != nil {
 		return false, err
 	}

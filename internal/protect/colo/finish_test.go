@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A secondary that clients can hear becomes a primary without the leader, so that the guard halts it. No other secondary does.
+// A secondary that clients can hear becomes a primary without the leader, so that it needs a lease. No other secondary does.
 func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 	for call, want := range map[string]ft.Role{
 		"connect": ft.RoleSecondary, "x-colo-lost-heartbeat": ft.RolePrimary, "define": ft.RolePrimary, "set-pair": ft.RolePrimary,

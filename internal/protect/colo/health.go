@@ -17,7 +17,7 @@ type health struct {
 	seen       bool      // whether there was a checkpoint
 	exit       string    // why COLO ended by itself
 	reset      bool      // the guest was reset since COLO began
-	bad        string    // what is wrong with the copy of the disk
+	bad        string    // why a write to the secondary's disk has failed
 	badAt      time.Time
 }
 
@@ -114,9 +114,9 @@ func (v *health) Lost(now time.Time, late time.Duration) string {
 	return ""
 }
 
-// badFor is how long one error report makes a copy's disk count as bad. If the link to a secondary is still bad, the
+// badFor is how long one error report makes the secondary's disk count as bad. If the link to a secondary is still bad, the
 // next write reports it again.
 const badFor = 30 * time.Second
 
-// resetReason: the secondary's devices do not notice when the guest's drivers enable them again. See booted.
+// resetReason: the secondary's devices do not notice when the guest's drivers enable them again. See awaitDrivers.
 const resetReason = "the guest was reset: this secondary would have no network after a failover"

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/qmp"
 )
 
-func TestVitals(t *testing.T) {
+func TestHealth(t *testing.T) {
 	const late = 8 * time.Second
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	primary, none := protect.State{Run: "running", Running: true, Mode: "primary"}, protect.State{Run: "running", Running: true, Mode: "none"}
@@ -76,12 +76,12 @@ func TestVitals(t *testing.T) {
 			seen: append(checkpoint(0), poll(time.Second, primary), happening{at: time.Second, event: "QUORUM_REPORT_BAD", data: `{"node-name":"parent0"}`}),
 		},
 		{name: "a move", role: ft.RolePrimary, state: ft.ProtectionMoving, seen: append(checkpoint(0), poll(time.Second, primary)), at: time.Second, want: ft.ProtectionMoving},
-		{name: "alone in a move", role: ft.RolePrimary, state: ft.ProtectionMoving, seen: []happening{poll(0, none)}, want: ft.ProtectionUnprotected, reason: "memory"},
+		{name: "standalone in a move", role: ft.RolePrimary, state: ft.ProtectionMoving, seen: []happening{poll(0, none)}, want: ft.ProtectionUnprotected, reason: "memory"},
 		{name: "a secondary that waits", role: ft.RoleSecondary, seen: []happening{poll(0, protect.State{Run: "inmigrate", Mode: "none"})}, want: ft.ProtectionSeeding, reason: "waits"},
 		{name: "the primary's host answers to nobody", role: ft.RoleSecondary, seen: append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), at: 3 * time.Second, want: ft.ProtectionDegraded, reason: "answers to nobody"},
 		{name: "but makes checkpoints", role: ft.RoleSecondary, seen: append(append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), checkpoint(3*time.Second)...), at: 4 * time.Second, want: ft.ProtectionProtected},
 		{
-			name: "halted for a drill", role: ft.RolePrimary, state: ft.ProtectionProtected, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "stands",
+			name: "paused for a drill", role: ft.RolePrimary, state: ft.ProtectionProtected, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "stands",
 			seen: append(checkpoint(0), poll(time.Second, primary), poll(2*time.Second, protect.State{Run: "paused", Mode: "none", Migrate: "completed"})),
 		},
 		{name: "silence", role: ft.RolePrimary, seen: append(checkpoint(0), poll(0, primary)), at: 6 * time.Second, want: ft.ProtectionDegraded, reason: "does not answer"},
@@ -109,8 +109,8 @@ func TestVitals(t *testing.T) {
 	}
 }
 
-// libvirt shows a guest that was halted through QEMU's monitor as one at a checkpoint.
-func TestAHaltedGuestIsSeenToStand(t *testing.T) {
+// libvirt shows a guest that was paused through QEMU's monitor as one at a checkpoint.
+func TestAPausedGuestIsReported(t *testing.T) {
 	start := time.Now()
 	for _, tt := range []struct {
 		qemu protect.State

@@ -6,4 +6,4 @@ const BootWithin = bootWithin
 const CheckpointWithin = checkpointWithin
 const LeaveWithin = leaveWithin
 
-var GoOn = resume
+var Resume = resume

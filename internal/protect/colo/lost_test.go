@@ -14,7 +14,7 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// A new host that falls silent does not close its connections. A timeout breaks its copies off, and the old secondary
+// A new host that falls silent does not close its connections. A timeout ends the resync or the seeding, and the old secondary
 // soon protects the pair again.
 func TestNewHostFallsSilent(t *testing.T) {
 	for at, silent := range map[string]func(string) bool{
@@ -34,7 +34,7 @@ func TestNewHostFallsSilent(t *testing.T) {
 					}
 					w.Cut["y"] = w.Cut["y"] || command == "blockdev-mirror"
 				}
-				stood := time.Duration(0)
+				paused := time.Duration(0)
 				stop := make(chan struct{})
 				go func() {
 					for {
@@ -44,7 +44,7 @@ func TestNewHostFallsSilent(t *testing.T) {
 						case <-time.After(100 * time.Millisecond):
 							w.Lock()
 							if q.Run != "running" {
-								stood += 100 * time.Millisecond
+								paused += 100 * time.Millisecond
 							}
 							w.Unlock()
 						}
@@ -53,8 +53,8 @@ func TestNewHostFallsSilent(t *testing.T) {
 				began := time.Now()
 				_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 				close(stop)
-				if took := time.Since(began); err == nil || took > 3*time.Minute || stood > protect.StallAfter+time.Second {
-					t.Errorf("%s, strict %v: %v, after %v; the guest stood for %v", at, strict, err, took, stood)
+				if took := time.Since(began); err == nil || took > 3*time.Minute || paused > protect.StallAfter+time.Second {
+					t.Errorf("%s, strict %v: %v, after %v; the guest was paused for %v", at, strict, err, took, paused)
 				}
 				w.WantProtectedOn(t, "x")
 			})
@@ -81,8 +81,8 @@ func TestNewHostLost(t *testing.T) {
 		_, err = w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		protecttest.WantCode(t, err, ft.RefusedMigration)
 		w.WantProtectedOn(t, "x")
-		if alone := time.Since(began); alone > 30*time.Second {
-			t.Errorf("it waited for a host that is lost, alone, for %v", alone)
+		if standalone := time.Since(began); standalone > 30*time.Second {
+			t.Errorf("it waited for a host that is lost, standalone, for %v", standalone)
 		}
 		if g := w.Hosts["p"].Metadata().Replication.Generation; g < 3 {
 			t.Errorf("generation %d: want a fresh one for the old host", g)
@@ -91,23 +91,23 @@ func TestNewHostLost(t *testing.T) {
 }
 
 // If the old secondary is lost while the next one is made, the guest does not have to wait for that: the primary runs
-// alone at once.
+// standalone at once.
 func TestOldSecondaryLostWhileTheNextIsMade(t *testing.T) {
 	for name, fails := range map[string]string{"": "", "and so is the copy": "concluded"} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.Protected(t)
 			q := w.Primary()
 			w.Cut["x"] = true
-			alone := false
-			q.Silent = func(what string) bool { return what == "nbd2" } // the copy never ends
+			standalone := false
+			q.Silent = func(what string) bool { return what == "nbd2" } // the resync never ends
 			q.Before = func(command string) {
 				switch {
 				case command == "query-jobs" && len(q.Jobs) > 0 && w.Lost == "":
 					w.Lost = "no checkpoint for 9s"
-				case command == "query-jobs" && q.Mode == "none" && !alone && !slices.Contains(q.Nodes(), "nbd1"):
-					alone = true
+				case command == "query-jobs" && q.Mode == "none" && !standalone && !slices.Contains(q.Nodes(), "nbd1"):
+					standalone = true
 					if all := protecttest.WritesTo(q, 0); q.Run != "running" || len(all) != 1 {
-						t.Errorf("the copy goes on with the guest %s, children %q: want it alone", q.Run, all)
+						t.Errorf("the resync continues with the guest %s, children %q: want it standalone", q.Run, all)
 					}
 					q.Silent = nil
 					q.Boots = 20 // it may have been lost because of a reset
@@ -118,8 +118,8 @@ func TestOldSecondaryLostWhileTheNextIsMade(t *testing.T) {
 			}
 			began := time.Now()
 			st, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
-			if !alone || time.Since(began) > time.Minute {
-				t.Errorf("%s: it went on alone: %v; after %v", name, alone, time.Since(began))
+			if !standalone || time.Since(began) > time.Minute {
+				t.Errorf("%s: it ran standalone: %v; after %v", name, standalone, time.Since(began))
 			}
 			if got, want := fmt.Sprint(w.Asked), "[build y 2 free alone "; !strings.HasPrefix(got, want) {
 				t.Errorf("%s: asked %v, want %v first: nobody may promote the lost one any more", name, got, want)
@@ -170,7 +170,7 @@ func TestQEMUWaitsForASilentHost(t *testing.T) {
 			}
 			m := w.Hosts["p"].Metadata().Replication
 			if got := fmt.Sprint(w.Asked); q.Run != "running" || q.Mode != "none" || m.State != ft.ProtectionUnprotected || !strings.Contains(got, "free alone") {
-				t.Errorf("%s %s, %v, asked %s: want it alone, by the leader's word", q.Run, q.Mode, m.State, got)
+				t.Errorf("%s %s, %v, asked %s: want it standalone, with the leader's agreement", q.Run, q.Mode, m.State, got)
 			}
 			protecttest.WantGenerations(t, q, 1, 1)
 		})
@@ -214,7 +214,7 @@ func TestASilentHostIsNotSeededAgain(t *testing.T) {
 		protecttest.WantCode(t, err, ft.RefusedMigration)
 		w.WantProtectedOn(t, "x")
 		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("it was alone for %v", took)
+			t.Errorf("it was standalone for %v", took)
 		}
 	})
 }

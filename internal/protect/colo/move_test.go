@@ -41,7 +41,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 			if st.Stage != ft.StageIdle || st.MirrorFraction == 0 {
 				t.Errorf("last status %+v: want the stages over", st)
 			}
-			want := []string{"build y 2", "free", "fence x 1", "drop x 1"} // the fence comes before anything else
+			want := []string{"build y 2", "free", "fence x 1", "drop x 1"} // outdating comes before anything else
 			if fmt.Sprint(w.Asked) != fmt.Sprint(want) {
 				t.Errorf("asked %v, want %v", w.Asked, want)
 			}
@@ -50,7 +50,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 			}
 			q, p := w.Primary(), w.Hosts["p"].Dom()
 			if w.Hosts["y"].Dom() != nil || p.Mark() != nil || q.Mode != "none" || q.Run != "running" || q.COLO() {
-				t.Errorf("after the end: secondary %+v, mark %+v, mode %s, %s", w.Hosts["y"].Dom(), p.Mark(), q.Mode, q.Run)
+				t.Errorf("after the end: secondary %+v, metadata %+v, mode %s, %s", w.Hosts["y"].Dom(), p.Mark(), q.Mode, q.Run)
 			}
 			protecttest.WantGenerations(t, q, 0, 0)
 			if mapped, chosen := q.RootComplex(); mapped == d.Arguments || !chosen {
@@ -59,7 +59,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 			ordinary := d
 			ordinary.Arguments = false // from its next start on
 			if q != before || p.Live.Doc() != doc || p.Config.Doc() != ordinary.Doc() || !slices.Equal(q.Drives(), drives) {
-				t.Errorf("its disks stand on %v, its definition is\n%s: want %v and the same process,\n%s", q.Drives(), p.Config.Doc(), drives, doc)
+				t.Errorf("its disks are on %v, its definition is\n%s: want %v and the same process,\n%s", q.Drives(), p.Config.Doc(), drives, doc)
 			}
 		})
 	})
@@ -261,7 +261,7 @@ func moveGoesOn(t *testing.T, d qemusim.Definition) {
 		}
 		w.WantProtectedOn(t, "y")
 		if d := w.Hosts["x"].Dom(); d != nil && !d.Mark().Replication.Outdated {
-			t.Errorf("%d, stopped before %s: the old secondary is left, and not fenced", n, name)
+			t.Errorf("%d, stopped before %s: the old secondary is left, and not outdated", n, name)
 		}
 		kill()
 	}
@@ -303,7 +303,7 @@ func TestASeedingOnTheOldHostGoesOnAfterARestart(t *testing.T) {
 }
 
 // A secondary that may have been promoted is not left. If the leader does not confirm, the pair stays as it is.
-func TestNobodyIsLeftWithoutAWord(t *testing.T) {
+func TestNoSecondaryIsLeftWithoutTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, to := range []ft.HostID{"y", ""} {
 			w := protecttest.Protected(t)
@@ -437,7 +437,7 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 
 // In strict mode the guest is paused only while memory is copied. If the copy fails, it serves before anything else is
 // tried.
-func TestStrictStandsForTheCopyOnly(t *testing.T) {
+func TestStrictPausesOnlyWhileMemoryIsCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, fails := range []bool{false, true} {
 			w := protecttest.Protected(t)
@@ -471,7 +471,7 @@ func TestStrictStandsForTheCopyOnly(t *testing.T) {
 
 // An agent of the released version cannot make the secondary of a guest whose disks libvirt manages, and reports that in
 // its own way.
-func TestAnOlderAgentIsToldOf(t *testing.T) {
+func TestAnOlderAgentIsReported(t *testing.T) {
 	for name, d := range protecttest.Shapes {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, d)

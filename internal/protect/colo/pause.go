@@ -13,7 +13,7 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// pauseLeaveWithin is how long COLO may take to end when a primary is paused, before we break its connections.
+// pauseLeaveWithin is how long COLO may take to end when a primary is paused, before we yank its connections.
 const pauseLeaveWithin = 2 * time.Second
 
 // Pause pauses a primary's guest and ends COLO, because the next checkpoint would resume the guest. The guest is paused
@@ -34,7 +34,7 @@ func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
 	return protect.KeepPaused(ctx, m) // the end of COLO may resume the guest
 }
 
-// leaveNow ends COLO. If that takes too long it breaks the connections to the secondary.
+// leaveNow ends COLO. If that takes too long it yanks the connections to the secondary.
 func leaveNow(ctx context.Context, m protect.Monitor) error {
 	q := qmp.On(m)
 	if err := qmp.IgnoreRefusal(q.COLOLostHeartbeat(ctx)); err != nil {

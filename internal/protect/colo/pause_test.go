@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// A halted primary stays paused, although the end of COLO resumes guests, and continues only when it is allowed to.
-func TestHaltAndGoOn(t *testing.T) {
+// A paused primary stays paused, although the end of COLO resumes guests, and continues only when it is allowed to.
+func TestPauseAndResume(t *testing.T) {
 	f := newFake(t)
 	seed(t, colo.NewPrimary(f), nil, link(1))
 	f.Said = nil
@@ -21,7 +21,7 @@ func TestHaltAndGoOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if f.Run != "paused" || f.Mode != "none" {
-			t.Fatalf("it is %s, in COLO as %s: want it to stand, alone", f.Run, f.Mode)
+			t.Fatalf("it is %s, in COLO as %s: want it paused and standalone", f.Run, f.Mode)
 		}
 	}
 	if f.Said[0] != "stop" || !slices.Contains(f.Said, "x-colo-lost-heartbeat") {
@@ -32,22 +32,22 @@ func TestHaltAndGoOn(t *testing.T) {
 			t.Error("it goes on, and its packets are held back still")
 		}
 	}
-	if _, err := colo.GoOn(t.Context(), f, link(1)); err != nil || f.Run != "running" {
+	if _, err := colo.Resume(t.Context(), f, link(1)); err != nil || f.Run != "running" {
 		t.Errorf("%v, and it is %s", err, f.Run)
 	}
 	protecttest.WantGenerations(t, f, 1, 1)
 	f.Said = nil
-	if _, err := colo.GoOn(t.Context(), f, link(1)); err != nil || len(f.Said) > 0 {
+	if _, err := colo.Resume(t.Context(), f, link(1)); err != nil || len(f.Said) > 0 {
 		t.Errorf("%v, said %q to a guest that runs", err, f.Said)
 	}
 }
 
-// If a secondary does not let go, its connections are closed.
-func TestHaltBreaksConnections(t *testing.T) {
-	synctest.Test(t, haltBreaksConnections)
+// If a secondary does not end COLO, its connections are yanked.
+func TestPauseYanksConnections(t *testing.T) {
+	synctest.Test(t, pauseYanksConnections)
 }
 
-func haltBreaksConnections(t *testing.T) {
+func pauseYanksConnections(t *testing.T) {
 	f := newFake(t)
 	seed(t, colo.NewPrimary(f), nil, link(1))
 	stuck := true

@@ -24,7 +24,7 @@ func (t *job) deleteOverlays(ctx context.Context) error {
 		if written {
 			break
 		}
-		t.Stage(ft.StageCleaning, "what the guest wrote before its failover is put into its image")
+		t.Stage(ft.StageCleaning, "the overlays from before its failover are committed to its images")
 		if why := t.Cancelled(); why != nil {
 			return why
 		}
@@ -43,7 +43,7 @@ func (t *job) deleteOverlays(ctx context.Context) error {
 	return nil
 }
 
-// becomePrimary prepares the guest for a copy on another host. The guest keeps running, unless its packets bypass QEMU:
+// becomePrimary prepares the guest for a secondary. The guest keeps running, unless its packets bypass QEMU:
 // then it is restarted, if the order allows that. Calling becomePrimary again is harmless.
 func (t *job) becomePrimary(ctx context.Context) error {
 	if t.Definition.InArguments() {

@@ -52,7 +52,7 @@ func seed(t *testing.T, p *colo.Primary, old *protect.Link, l protect.Link) {
 }
 
 // The order of the commands is what keeps the guest serving. This is the order from the measured moves.
-func TestMoveSaysWhatTheReferenceSaid(t *testing.T) {
+func TestTheCommandsOfAMove(t *testing.T) {
 	f := newFake(t)
 	p := colo.NewPrimary(f)
 	one, two := link(1), link(2)
@@ -137,10 +137,10 @@ func TestNothingIsLeftOfAnOldGeneration(t *testing.T) {
 	}
 	protecttest.WantGenerations(t, f, 1, 1)
 	if f.COLO() || f.Mode != "none" || f.Run != "running" {
-		t.Errorf("alone: x-colo %v, %s, %s: want nothing of COLO, and a running guest", f.COLO(), f.Mode, f.Run)
+		t.Errorf("standalone: x-colo %v, %s, %s: want nothing of COLO, and a running guest", f.COLO(), f.Mode, f.Run)
 	}
 	if err := p.Reset(t.Context(), three, 3); err != nil {
-		t.Errorf("alone, said twice: %v", err)
+		t.Errorf("standalone, asked twice: %v", err)
 	}
 }
 
@@ -171,8 +171,8 @@ func TestAbandonLeavesTheOldSecondaryProtecting(t *testing.T) {
 	}
 }
 
-// A guest that was paused for the handover serves again, whatever fails.
-func TestHandOverLetsTheGuestGoOn(t *testing.T) {
+// A guest that was paused for the swap serves again, whatever fails.
+func TestSwapDisksResumesTheGuest(t *testing.T) {
 	for _, command := range []string{"block-job-cancel", "x-blockdev-change"} {
 		f := newFake(t)
 		l := link(1)
@@ -200,7 +200,7 @@ func TestHandOverLetsTheGuestGoOn(t *testing.T) {
 	}
 }
 
-func TestFailedCopyOfTheDiskIsNotHandedOver(t *testing.T) {
+func TestADiskWhoseResyncFailedIsNotSwappedIn(t *testing.T) {
 	f := newFake(t)
 	l := link(1)
 	p := colo.NewPrimary(f)

@@ -19,8 +19,8 @@ type probe struct {
 }
 
 // NewProbe returns the probe of a primary or a secondary.
-func (h *Driver) NewProbe(half protect.Half) protect.Probe {
-	return &probe{Half: half, d: h, v: health{Health: protect.Health{Begun: half.Begun}}}
+func (d *Driver) NewProbe(half protect.Half) protect.Probe {
+	return &probe{Half: half, d: d, v: health{Health: protect.Health{Begun: half.Begun}}}
 }
 
 // finishWithin limits the completion of an interrupted promotion.
@@ -77,7 +77,7 @@ func (w *probe) MustLeave(now time.Time) (why string, certain bool) {
 	return w.v.Lost(now, w.late()), w.v.exit != "" || w.v.reset
 }
 
-// Tend has a secondary looked at that is no longer in lock-step: its promotion may have been interrupted.
+// Tend calls Finish for a secondary that is no longer in lock-step: its promotion may have been interrupted.
 func (w *probe) Tend(ctx context.Context, _ protect.Session) {
 	v := &w.v
 	apart := v.Last.Protection == ft.ProtectionDegraded || v.QEMU.Mode == qmp.COLONone && v.QEMU.Running

@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
-	"ftagent/internal/wire"
 )
 
 // seedings is how often seeding is tried again after it has failed.
@@ -18,30 +17,30 @@ const seedings = 3
 // rollBackResync returns the pair to its state before the move.
 func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if ctx.Err() != nil {
-		return ctx.Err() // the next agent checks and continues
+		return ctx.Err() // the next agent continues the move
 	}
-	t.LeaveLostSecondary(ctx, next.Host, old) // the end of the copy also waits for writes to the old secondary
+	t.LeaveLostSecondary(ctx, next.Host, old) // the end of a mirror job also waits for writes to the old secondary
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	err := t.abandon(ctx, next, old)
 	err = errors.Join(err, t.Apply(ctx, protect.Abort(old.Protects())))
 	if err != nil {
-		t.Log.Error().Err(err).Msg("way back from a move: something is left")
+		t.Log.Error().Err(err).Msg("the rollback of a move is incomplete")
 	}
 	t.DropSecondary(ctx, next.Host, next.Generation)
 	return why
 }
 
-// abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first severs the
+// abandon is Primary.Abandon for a QEMU that may not answer because it waits for a silent host. It first kills the
 // connections to the next secondary, and then, if the leader confirms it, those to the old one.
 func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Target) error {
-	link := t.Link(next.Generation, wire.Endpoint{})
+	link := t.linkOf(next.Generation)
 	for try := 1; ; try++ {
 		err := t.p.Abandon(ctx, link)
 		if qmp.Answered(err) || ctx.Err() != nil {
 			return err
 		}
-		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer on the way back from a move")
+		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer during the rollback of a move")
 		t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
 		if try > 1 && old.Protects() {
 			t.GoStandalone(ctx, "", old, "QEMU's monitor does not answer")
@@ -55,13 +54,13 @@ func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Tar
 	}
 }
 
-// rollBackSeeding handles a failed handover. First it makes the guest serve. Then it seeds a new secondary, unless the old
-// one turns out to still protect.
+// rollBackSeeding handles a failure after the primary has begun to leave its old secondary. First it makes the
+// guest serve. Then it seeds a new secondary, unless the old one turns out to still protect.
 func (t *job) rollBackSeeding(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
 	if ctx.Err() != nil {
 		return t.resumeBeforeExit(ctx)
 	}
-	t.Log.Error().Err(why).Msg("handover failed: the primary continues alone, and is seeded again")
+	t.Log.Error().Err(why).Msg("the secondary could not be replaced: the primary runs standalone, and seeding is tried again")
 	oldGeneration := 0
 	if old != nil {
 		oldGeneration = old.Generation
@@ -87,32 +86,30 @@ func (t *job) lookAfterFailure(ctx context.Context, next protect.Target, old int
 	defer cancel()
 	for {
 		if no := t.checkTarget(ctx, next); no != nil {
-			t.Log.Warn().Err(no).Msg("its connections are severed")
+			t.Log.Warn().Err(no).Msg("the new secondary's connections are killed")
 		}
 		if err = t.Reconnect(ctx); err == nil {
-			f, err = look(ctx, t.Session, old, len(t.Definition.Guest().Disks))
+			f, err = t.look(ctx, old)
 		}
-		if qmp.Answered(err) {
-			return f, err
-		}
-		if clock.Sleep(ctx, protect.AskAgain) != nil {
+		if qmp.Answered(err) || clock.Sleep(ctx, protect.AskAgain) != nil {
 			return f, err
 		}
 	}
 }
 
-// resumeBeforeExit resumes the guest if the agent is told to stop in the middle of a handover. If memory is being copied it does
+// resumeBeforeExit resumes the guest if the agent is told to stop in the middle of the swap. If memory is being copied it does
 // nothing: QEMU continues by itself.
 func (t *job) resumeBeforeExit(ctx context.Context) error {
 	quick, cancel := clock.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
 	defer cancel()
-	if s, err := protect.Ask(quick, t.Session); err == nil && !s.Running && s.Run == qmp.RunPaused && !qmp.Sending(s.Migrate) && s.Mode == qmp.COLONone {
+	s, err := protect.Ask(quick, t.Session)
+	if err == nil && s.Run == qmp.RunPaused && s.Mode == qmp.COLONone && !qmp.Sending(s.Migrate) {
 		_ = t.p.QEMU.Resume(quick) // if this fails, the next agent does it
 	}
 	return ctx.Err()
 }
 
-// reseed gives a primary that is alone a new secondary: first on the requested host, then on the old one. The old
+// reseed gives a standalone primary a new secondary: first on the requested host, then on the old one. The old
 // secondary is kept until no other place is left.
 func (t *job) reseed(ctx context.Context, next protect.Target, why error) error {
 	oldHost, oldGeneration := t.Metadata.Replication.Peer.Host, t.Metadata.Replication.Generation
@@ -125,10 +122,11 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 		if try > 1 {
 			next = protect.Target{Host: next.Host, Generation: next.Generation + 1}
 		}
-		if silent := t.Silent; oldHost != "" && oldHost != next.Host && (try > 1 || silent(ctx, next.Host)) && !silent(ctx, oldHost) {
+		elsewhere := oldHost != "" && oldHost != next.Host
+		if elsewhere && (try > 1 || t.Silent(ctx, next.Host)) && !t.Silent(ctx, oldHost) {
 			next.Host = oldHost
 			if err := t.OutdateSecondary(ctx, oldHost, oldGeneration); err != nil {
-				t.Log.Warn().Err(err).Msg("the old secondary is not fenced")
+				t.Log.Warn().Err(err).Msg("the old secondary is not outdated on its host")
 			}
 		}
 		t.Log.Warn().Str("host", string(next.Host)).Int("generation", next.Generation).Int("try", try).Msg("seeding the primary again")
@@ -154,5 +152,5 @@ func (t *job) reseed(ctx context.Context, next protect.Target, why error) error 
 	// One of these generations may have protected the guest, and have been left behind. This tells the leader not to
 	// promote any of them, and makes sure that none is used again.
 	err := t.Apply(ctx, ft.AbortSync{Generation: next.Generation})
-	return errors.Join(protect.Refuse(ft.RefusedMigration, "unprotected: the guest serves alone: %v", why), err)
+	return errors.Join(protect.Refuse(ft.RefusedMigration, "unprotected: the guest runs standalone: %v", why), err)
 }

@@ -46,13 +46,13 @@ func (t *job) awaitSeeding(ctx context.Context, next protect.Target) error {
 	}
 }
 
-// stillSeeding waits, after an error in seeding, until QEMU is heard again. It reports whether QEMU has meanwhile continued to
+// stillSeeding waits, after an error in seeding, until QEMU answers again. It reports whether QEMU has meanwhile continued to
 // copy memory to the new secondary, or is in COLO with it.
 func (t *job) stillSeeding(ctx context.Context, next protect.Target, err error) bool {
 	if ctx.Err() != nil || !protect.OutcomeUnknown(err) {
 		return false
 	}
-	t.Log.Warn().Err(err).Msg("QEMU is not heard: it may be copying memory all the same")
+	t.Log.Warn().Err(err).Msg("QEMU does not answer: it may still be copying memory")
 	ctx, cancel := clock.WithTimeout(ctx, protect.ReconnectWithin)
 	defer cancel()
 	f, err := t.lookAfterFailure(ctx, next, t.Metadata.Replication.Generation)
@@ -60,12 +60,10 @@ func (t *job) stillSeeding(ctx context.Context, next protect.Target, err error) 
 	return err == nil && f.New == next.Generation && (step == StepSeed || step == StepProtect)
 }
 
-// awaitMemory waits for the copy of memory.
+// awaitMemory waits until memory is copied and COLO has begun, for which QEMU sends an event.
 func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
-	// QEMU sends an event (MIGRATION) when COLO begins. We rarely poll in addition, because QEMU answers on the thread
-	// that also copies.
-	s, rest := protect.Stall{After: protect.StallAfter}, downtimeLimit(0)
-	for told := clock.Now(ctx); ; {
+	s, limit := protect.Stall{After: protect.StallAfter}, downtimeLimit(0)
+	for reported := clock.Now(ctx); ; {
 		c, err := t.p.Seeded(ctx)
 		if err != nil {
 			return err
@@ -73,20 +71,20 @@ func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
 		if c.InCOLO {
 			return nil
 		}
-		if d := downtimeLimit(c.Iteration); d > rest {
+		if d := downtimeLimit(c.Iteration); d > limit {
 			if err := qmp.IgnoreRefusal(qmp.On(t.p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &d})); err != nil {
 				return err
 			}
-			rest = d
+			limit = d
 		}
 		if s.Stalled(clock.Now(ctx), float64(c.DoneBytes)) {
 			return protect.Refuse(ft.RefusedStalled, "the copy of memory to %s has made no progress for %v", next.Host, protect.StallAfter)
 		}
-		if clock.Now(ctx).Sub(told) > protect.LookAgain {
+		if clock.Now(ctx).Sub(reported) > protect.LookAgain {
 			if err := t.checkTarget(ctx, next); err != nil {
 				return err
 			}
-			told = clock.Now(ctx)
+			reported = clock.Now(ctx)
 			t.Status.Progress = c.Progress
 			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.StandaloneSince)
 			t.Report(t.Status)
@@ -97,7 +95,7 @@ func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
 	}
 }
 
-// awaitCheckpoint lets packets through the comparison, and waits for the first checkpoint after that.
+// awaitCheckpoint switches the filters on, and waits for the first checkpoint after that.
 func (t *job) awaitCheckpoint(ctx context.Context, next protect.Target) error {
 	t.DrainEvents()
 	if err := t.p.EnableFilters(ctx, next.Link, t.Settings.CheckpointDelay); err != nil {
@@ -151,7 +149,7 @@ type Seeding struct {
 	InCOLO bool // it is complete, and COLO has begun
 }
 
-// Seeded returns how far the copy of memory is. An error means that it failed and the primary runs alone.
+// Seeded returns how far the copy of memory is. An error means that it failed and the primary runs standalone.
 func (p *Primary) Seeded(ctx context.Context) (c Seeding, err error) {
 	m, err := qmp.On(p.QEMU.Monitor).QueryMigrate(ctx)
 	if err != nil {
@@ -179,7 +177,7 @@ func enableCOLO(ctx context.Context, q qmp.Client) error {
 	return err
 }
 
-// disableCOLO undoes enable. Otherwise an ordinary migration of the guest would become COLO later, and libvirt does not
+// disableCOLO undoes enableCOLO. Otherwise an ordinary migration of the guest would become COLO later, and libvirt does not
 // know about that.
 func disableCOLO(ctx context.Context, q qmp.Client) error {
 	return setCapabilities(ctx, q, false, false)

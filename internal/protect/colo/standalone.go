@@ -10,7 +10,6 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
-	"ftagent/internal/wire"
 )
 
 // leaveWithin is how long COLO with the old secondary may take to end before we yank its connections.
@@ -24,7 +23,7 @@ func (t *job) leave(ctx context.Context, l protect.Link) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	t.Log.Warn().Err(err).Msg("the old secondary does not let go: its connections are closed")
+	t.Log.Warn().Err(err).Msg("the old secondary does not end COLO: its connections are yanked")
 	if err := t.p.Yank(ctx, l); err != nil {
 		return err
 	}
@@ -47,14 +46,14 @@ func (t *job) reset(ctx context.Context, generations ...int) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.Link(g, wire.Endpoint{})); !qmp.Answered(err) {
+		if err := t.p.Yank(ctx, t.linkOf(g)); !qmp.Answered(err) {
 			return err
 		}
 	}
-	return t.p.Reset(ctx, t.Link(0, wire.Endpoint{}), generations...)
+	return t.p.Reset(ctx, t.linkOf(0), generations...)
 }
 
-// Leave ends COLO with the secondary of a link, so that the primary runs alone. It also works if the
+// Leave ends COLO with the secondary of a link, so that the primary runs standalone. It also works if the
 // secondary has died. If it hangs, call Yank first.
 func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
 	if err := p.disableFilters(ctx, l); err != nil {
@@ -64,7 +63,7 @@ func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
 		return err
 	}
 	// QEMU reports "completed" before the migration thread has ended, and that thread resumes the guest when it ends.
-	// If we paused the guest meanwhile to hand its disk over, its writes would be lost. Once the thread has been
+	// If we paused the guest meanwhile to swap its disks, its writes would be lost. Once the thread has been
 	// joined, the migration can no longer be yanked (migrate_fd_cleanup).
 	err := qmp.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
 		all, err := qmp.On(p.QEMU.Monitor).QueryYank(ctx)
@@ -105,27 +104,8 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 			}
 		}
 	}
-	if qmp.Sending(s.Migrate) {
-		if err := p.StopMemory(ctx); err != nil {
-			return err
-		}
-		if s, err = protect.Ask(ctx, p.QEMU.Monitor); err != nil {
-			return err
-		}
-	}
-	if isPrimaryInCOLO(s) {
-		for _, g := range generations {
-			l.Generation = g
-			if err := p.disableFilters(ctx, l); err != nil {
-				return err
-			}
-		}
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
-			return err
-		}
-		if s, err = awaitEnd(ctx, p.QEMU.Monitor); err != nil {
-			return err
-		}
+	if s, err = p.endMigration(ctx, s, l, generations); err != nil {
+		return err
 	}
 	var errs []error
 	if !s.Running {
@@ -143,6 +123,30 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 	return errors.Join(append(errs, disableCOLO(ctx, qmp.On(p.QEMU.Monitor)))...)
 }
 
+// endMigration ends the copy of memory or the COLO that QEMU is in according to s, and returns its state afterwards.
+func (p *Primary) endMigration(ctx context.Context, s protect.State, l protect.Link, generations []int) (_ protect.State, err error) {
+	if qmp.Sending(s.Migrate) {
+		if err := p.StopMemory(ctx); err != nil {
+			return s, err
+		}
+		if s, err = protect.Ask(ctx, p.QEMU.Monitor); err != nil { // COLO may have begun just before
+			return s, err
+		}
+	}
+	if !isPrimaryInCOLO(s) {
+		return s, nil
+	}
+	for _, l.Generation = range generations {
+		if err := p.disableFilters(ctx, l); err != nil {
+			return s, err
+		}
+	}
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
+		return s, err
+	}
+	return awaitEnd(ctx, p.QEMU.Monitor)
+}
+
 // awaitEnd waits for the end of COLO, and returns QEMU's state then.
 func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err error) {
 	err = qmp.Until(ctx, "end of COLO", func(ctx context.Context) (_ bool, err error) {
@@ -152,8 +156,8 @@ func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err erro
 	return s, err
 }
 
-// Abandon gives up a new secondary that never protected: the old one has protected all the time, and continues to. The copy's connections
-// are cut first, because otherwise its end, and each write of the guest, would wait for a silent host.
+// Abandon gives up a new secondary that never protected; the old one continues to. The connections are cut first,
+// because otherwise the end of the mirror jobs, and each write of the guest, would wait for a silent host.
 func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 	return errors.Join(p.Cut(ctx, l), p.remove(ctx, l))
 }

@@ -9,18 +9,18 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// swapDisks hands the disk over within a time limit, because the guest is paused meanwhile.
-func (t *job) swapDisks(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
+// swapDisks is SwapDisks with a time limit, because the guest is paused meanwhile.
+func (t *job) swapDisks(ctx context.Context, old *protect.Link, l protect.Link, stayPaused bool) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
 	defer cancel()
-	return t.p.SwapDisks(ctx, old, l, stay)
+	return t.p.SwapDisks(ctx, old, l, stayPaused)
 }
 
 // SwapDisks replaces the old secondary's disks in the quorums with the new one's. The guest is paused for some
-// milliseconds. old is nil if the primary runs alone. With stay, the guest stays paused: strict protection copies
-// memory while it is.
-func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Link, stay bool) error {
-	if !stay { // to keep the pause as short as possible
+// milliseconds. old is nil if the primary runs standalone. stayPaused is for strict protection, which copies memory
+// while the guest is paused.
+func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Link, stayPaused bool) error {
+	if !stayPaused { // to keep the pause as short as possible
 		if err := p.dropDisks(ctx, old, l.Disks); err != nil {
 			return err
 		}
@@ -35,20 +35,20 @@ func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Li
 	if err != nil {
 		return err
 	}
-	if stay {
+	if stayPaused {
 		err = p.dropDisks(ctx, old, l.Disks)
 	}
 	if err == nil {
 		err = p.AttachDisks(ctx, l)
 	}
-	if err == nil && stay {
+	if err == nil && stayPaused {
 		return nil
 	}
 	// Whatever went wrong, the guest must serve.
 	return errors.Join(err, qmp.On(p.QEMU.Monitor).Cont(context.WithoutCancel(ctx)))
 }
 
-// unmapRootComplex pauses the guest for that. Every command takes some milliseconds on a busy host, so two short pauses
+// unmapRootComplex takes a pause of its own. Every command takes some milliseconds on a busy host, so two short pauses
 // are better than a long one.
 func (p *Primary) unmapRootComplex(ctx context.Context) error {
 	if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {

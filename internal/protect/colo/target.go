@@ -10,18 +10,18 @@ import (
 	"ftagent/internal/protect"
 )
 
-// targetEvery is how often we check the new secondary's host, from the copy of the disk until the secondary protects.
+// targetEvery is how often we check the new secondary's host, from the resync of its disks until the secondary protects.
 const targetEvery = 500 * time.Millisecond
 
-// watchTarget watches the new secondary's host while the disk is being copied to it. If that host falls silent, the next
+// watchTarget watches the new secondary's host while the disks are being copied to it. If that host falls silent, the next
 // checkpoint would block the guest and QEMU's monitor until TCP gives up, because QEMU waits for the writes in flight.
-// So escort severs the connections at once. silent reports whether that happened.
+// So this kills the connections at once. silent reports whether that happened.
 func (t *job) watchTarget(ctx context.Context, next protect.Target) (silent func() bool, stop func()) {
 	var is atomic.Bool
 	stop = clock.Go(ctx, func(ctx context.Context) {
 		for clock.Sleep(ctx, targetEvery) == nil {
 			if t.Silent(ctx, next.Host) {
-				t.Log.Warn().Str("host", string(next.Host)).Msg("the new secondary's host is silent: its connections are severed")
+				t.Log.Warn().Str("host", string(next.Host)).Msg("the new secondary's host is silent: its connections are killed")
 				is.Store(true)
 				t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
 				return
@@ -31,7 +31,7 @@ func (t *job) watchTarget(ctx context.Context, next protect.Target) (silent func
 	return is.Load, stop
 }
 
-// checkTarget refuses if the new secondary's host is silent. It also severs the connections, because the guest's writes
+// checkTarget refuses if the new secondary's host is silent. It also kills the connections, because the guest's writes
 // wait for them.
 func (t *job) checkTarget(ctx context.Context, next protect.Target) error {
 	if !t.Silent(ctx, next.Host) {

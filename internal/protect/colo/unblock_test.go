@@ -21,7 +21,7 @@ func TestUnblock(t *testing.T) {
 		"an unknown guest":   {func(_ *ft.PairMark, r *wire.SecondaryRef) { r.UUID = "other" }, nil},
 		"another pair":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Name = "db" }, nil},
 		"another generation": {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Generation++ }, nil},
-		"a fenced one":       {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Outdated = true }, nil},
+		"an outdated one":    {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Replication.Outdated = true }, nil},
 		"a primary":          {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Role = ft.RolePrimary }, nil},
 		"a copy of disks":    {func(m *ft.PairMark, _ *wire.SecondaryRef) { m.Mechanism = ft.MechanismMirror }, nil},
 	} {
@@ -38,7 +38,7 @@ func TestUnblock(t *testing.T) {
 			return nil
 		}, zerolog.Nop())
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("%s: severed %v, want %v", name, got, tt.want)
+			t.Errorf("%s: killed %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
 	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.VHost = true })); err != nil {
 		return err
 	}
-	if home, err = hv.Home(ctx, g.UUID); err != nil { // with the mark that was just written
+	if home, err = hv.Home(ctx, g.UUID); err != nil { // with the metadata that were just written
 		return err
 	}
 	doc, err := hv.SetVhost(home.Definition, false)
@@ -129,7 +129,7 @@ func (t *job) shutDown(ctx context.Context, uuid string) error {
 			return err
 		}
 		if clock.Now(ctx).Sub(began) >= shutDownWithin {
-			t.Log.Warn().Dur("after_ms", shutDownWithin).Msg("guest does not shut down: it is ended")
+			t.Log.Warn().Dur("after_ms", shutDownWithin).Msg("the guest does not shut down: it is destroyed")
 			return hv.Destroy(ctx, uuid)
 		}
 		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {

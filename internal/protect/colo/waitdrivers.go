@@ -16,7 +16,7 @@ const bootWithin = time.Minute
 
 // awaitDrivers waits until the guest has its drivers. Until the guest enables a virtio device as bus master, the device is
 // "disabled" in QEMU. The device state says when that flag is set, but not when it is cleared (vmstate_virtio_disabled
-// is a subsection). So if the first copy was made before the guest enabled its NIC, that NIC is dead after a failover,
+// is a subsection). So if the secondary was seeded before the guest enabled its NIC, that NIC is dead after a failover,
 // however many checkpoints follow.
 func (t *job) awaitDrivers(ctx context.Context) error {
 	for began := clock.Now(ctx); ; {
