@@ -26,7 +26,7 @@ type machine struct {
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
 type simulatedHost interface {
 	Libvirt() protect.Hypervisor
-	Sever(address string, ports ...int) error
+	KillConnections(address string, ports ...int) error
 	Connections(address string, port int) ([]uint64, error)
 	Unanswered(address string, port int) (bool, error)
 }
@@ -44,7 +44,7 @@ func (a *Agent) machine() *machine {
 		}
 		return m
 	case simulatedHost:
-		return &machine{libvirt: h.Libvirt(), sever: h.Sever, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
+		return &machine{libvirt: h.Libvirt(), sever: h.KillConnections, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
 	}
 	return nil
 }

@@ -269,7 +269,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 
 // sever lets p's QEMU continue if it was waiting for the severed connections.
 func (w *World) sever(address string, ports ...int) error {
-	w.Hosts["p"].Sever(address, ports...)
+	w.Hosts["p"].KillConnections(address, ports...)
 	w.Lock()
 	defer w.Unlock()
 	for name, h := range w.Hosts {

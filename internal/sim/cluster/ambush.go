@@ -81,7 +81,7 @@ var (
 
 // nextFaults returns the faults for an operation that begins now: those that a scenario has named, or else two or none.
 func (s *Sim) nextFaults(g *guest) []opFault {
-	if s.scene != nil {
+	if s.script != nil {
 		named := g.protected.named
 		g.protected.named = nil
 		return named
@@ -194,10 +194,6 @@ func failStart(s *Sim) bool {
 		return cutLinksFor(s, lost, func(a, b *host) bool { return a == h || b == h })
 	}
 	h.crash()
-	s.after(lost, "host boots", func() {
-		if !h.up && h.agent == nil && !h.gone {
-			h.boot()
-		}
-	})
+	h.bootLater(lost)
 	return true
 }

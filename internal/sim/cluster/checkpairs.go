@@ -149,7 +149,7 @@ func (s *Sim) checkPromoted(x *half) {
 		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as outdated", x.at.name, g, pair, f.Phase, w.Generation)
 	}
 	x.d.g.protected.generation = g // the next one may have the number of one that was left behind
-	s.scene.promotes(s)
+	s.script.promotes()
 	s.fig.count("(secondaries promoted)")
 	s.trace.add("%s: %s is promoted, generation %d", x.at.name, x.d.g.name, g)
 }
@@ -297,9 +297,9 @@ type forgetful struct {
 func (f forgetful) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	g, err := f.libvirt.Guest(ctx, uuid)
 	if err == nil && g.Pair.Role == ft.RoleSecondary {
-		mark, m := *g.Pair, *g.Pair.Replication
-		m.Outdated, m.Generation, mark.Replication = false, f.generation, &m
-		g.Pair = &mark
+		meta, m := *g.Pair, *g.Pair.Replication
+		m.Outdated, m.Generation, meta.Replication = false, f.generation, &m
+		g.Pair = &meta
 	}
 	return g, err
 }

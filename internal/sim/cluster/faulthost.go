@@ -4,17 +4,31 @@ import "time"
 
 func (h *host) boot() {
 	if ready := h.off + bootTakes; h.off > 0 && h.s.now < ready {
-		h.s.after(ready-h.s.now, "host boots", func() {
-			if !h.up && h.agent == nil && !h.gone {
-				h.boot()
-			}
-		})
+		h.bootLater(ready - h.s.now)
 		return
 	}
 	h.up = true
 	h.kvm.Boot()
 	h.startAgent()
 	h.s.net.Changed()
+}
+
+// bootLater boots a host after a while, unless it is up again or gone by then.
+func (h *host) bootLater(d time.Duration) {
+	h.s.after(d, "host boots", func() {
+		if !h.up && h.agent == nil && !h.gone {
+			h.boot()
+		}
+	})
+}
+
+// startAgentLater does the same for its agent.
+func (h *host) startAgentLater(d time.Duration) {
+	h.s.after(d, "agent starts", func() {
+		if h.up && h.agent == nil && !h.gone {
+			h.startAgent()
+		}
+	})
 }
 
 func (s *Sim) some(ok func(*host) bool) *host {
@@ -39,11 +53,7 @@ func crash(s *Sim, h *host) bool {
 	s.trace.add("%s crashes", h.name)
 	h.crash()
 	if s.chance(0.7) {
-		s.after(s.between(3*time.Second, 40*time.Second), "host boots", func() {
-			if !h.up && h.agent == nil && !h.gone {
-				h.boot()
-			}
-		})
+		h.bootLater(s.between(3*time.Second, 40*time.Second))
 	}
 	return true
 }
@@ -88,11 +98,7 @@ func restart(s *Sim, h *host) bool {
 	}
 	goodbye := s.chance(0.5)
 	again := func() {
-		s.after(s.between(200*time.Millisecond, 12*time.Second), "agent starts", func() {
-			if h.up && h.agent == nil && !h.gone {
-				h.startAgent()
-			}
-		})
+		h.startAgentLater(s.between(200*time.Millisecond, 12*time.Second))
 	}
 	if goodbye && s.shape.watchdogs {
 		h.quit(again)

@@ -17,15 +17,15 @@ func (s *Sim) others(g *guest, at ...*host) {
 
 // settledGuest returns a running guest that is not being migrated, on a host that is up.
 func (s *Sim) settledGuest(ok func(*domain) bool) (*host, *domain) {
-	type seat struct {
+	type place struct {
 		h *host
 		d *domain
 	}
-	var list []seat
+	var list []place
 	for _, h := range s.hosts {
 		for _, d := range h.domains {
 			if h.up && d.state == ft.GuestRunning && d.job == nil && d.half == nil && ok(d) && !s.migrating(d.g) {
-				list = append(list, seat{h, d})
+				list = append(list, place{h, d})
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func doubleGuest(s *Sim) bool {
 	return true
 }
 
-// undouble is a person who stops all copies of a guest but one, after the end of a migration.
+// undouble is a person who stops all instances of a guest but one, after the end of a migration.
 func (s *Sim) undouble(g *guest) {
 	if s.migrating(g) {
 		s.after(time.Second, "undouble", func() { s.undouble(g) })

@@ -17,7 +17,7 @@ type injector struct {
 	midMove float64 // share of stages of COLO moves in which something else fails
 	// midPromotion is the share of promotions in which the agent stalls or its host hangs.
 	midPromotion float64
-	midSeats     float64 // share of changes of the voters in which something else fails
+	midVoters    float64 // share of changes of the voters in which something else fails
 	// midOperation is the share of switchovers, suspensions and promotions for which two faults lie in wait.
 	midOperation float64
 	unheard      bool // a leader will miss that its next entry about a failover was committed
@@ -67,9 +67,9 @@ func (f *injector) draw(s *Sim) {
 	if s.shape.protects {
 		kinds = append(kinds, pairFaults()...)
 	}
-	if s.shape.seats || s.shape.mixed {
+	if s.shape.changesVoters || s.shape.mixed {
 		kinds = append(kinds, voterFaults()...)
-		f.midSeats = 0.5 * s.rng.Float64()
+		f.midVoters = 0.5 * s.rng.Float64()
 	}
 	for _, k := range kinds {
 		if s.shape.protects && k.name == "clock jumps" {
@@ -99,7 +99,7 @@ func (f *injector) draw(s *Sim) {
 		}
 	}
 	if s.o.Mutants.voters() {
-		f.kinds, f.every, f.midSeats = s.o.Mutants.voterFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.3
+		f.kinds, f.every, f.midVoters = s.o.Mutants.voterFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.3
 	}
 	if s.shape.operations {
 		f.midOperation = s.rng.Float64()

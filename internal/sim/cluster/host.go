@@ -58,7 +58,7 @@ type host struct {
 	// no leader last heard it.
 	ableAt, ableSince, unheard time.Duration
 	renewed                    time.Duration // when the last report was sent that a leader has accepted
-	lostSeat                   time.Duration // when its copy of the ledger was damaged
+	lostLedger                 time.Duration // when its copy of the ledger was damaged
 	seen                       ft.Term       // the highest term in any message to its agent, counted by the checks themselves
 }
 

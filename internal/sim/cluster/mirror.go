@@ -43,7 +43,7 @@ type data struct {
 	wroteOn *host         // where the guest wrote without them; see host.forsaken
 	parted  time.Duration // since when the connection to them is closed; 0: it is not
 	waits   bool          // a write has been waiting for them since then
-	over    bool          // QEMU waits no longer
+	expired bool          // QEMU waits no longer
 	// generation is the one under which they last received writes. During a failover their metadata still have an older
 	// one.
 	generation int
@@ -119,7 +119,7 @@ func (x *half) write() {
 		} else if o.data.generation > 0 && q != nil {
 			goes, copied = q.WritesTo(o.at.kvm, o.data.generation)
 		}
-		if o.data.waits = o.data.waits || o.data.parted != 0 && is && goes; goes && o.data.waits && o.data.over && !o.data.misses {
+		if o.data.waits = o.data.waits || o.data.parted != 0 && is && goes; goes && o.data.waits && o.data.expired && !o.data.misses {
 			x.fails(o)
 		}
 		switch {
@@ -179,7 +179,7 @@ func (x *half) unheard() bool {
 	return f != nil && f.To == x.at.name && f.Phase != ft.FailoverDone
 }
 
-// links is what an agent has stored about the connections of its guests (agent.copyLinks).
+// links is what an agent has stored about the connections of its guests.
 type links map[string]string
 
 func (l links) Recall(uuid string) string { return l[uuid] }
@@ -189,43 +189,43 @@ func (l links) Keep(uuid, text string) error {
 	return nil
 }
 
-// awaits makes writes that wait for a copy fail after their time. The guest is told that they are complete, and the
-// copy lacks them.
+// awaits makes writes that wait for a replica fail after their time. The guest is told that they are complete, and the
+// replica lacks them.
 func (x *half) awaits(o *half) {
 	s, q := x.s, x.qemu()
 	closed := o.qemu() == nil || !s.net.Link(x.at, o.at)
 	switch {
 	case !closed && o.hangs(): // writes that have not waited for too long wait for as long as it hangs
-		o.data.over = false
+		o.data.expired = false
 		return
 	case !closed:
 		if o.data.parted != 0 {
 			q.Reconnect(o.at.kvm, o.metadata().Replication.Generation)
 		}
-		o.data.parted, o.data.waits, o.data.over = 0, false, false
+		o.data.parted, o.data.waits, o.data.expired = 0, false, false
 		return
 	case o.data.parted != 0:
 		return
 	}
 	since := max(1, s.now)
 	o.data.parted, o.data.waits = since, x.data.writes
-	s.after(q.HoldsWrites(o.at.kvm, o.data.generation), "writes to a copy fail", func() {
+	s.after(q.HoldsWrites(o.at.kvm, o.data.generation), "writes to a replica fail", func() {
 		if x.at.half(x.d.g.uuid) != x || o.at.half(o.d.g.uuid) != o || x.qemu() != q || o.data.parted != since {
 			return
 		}
 		if goes, _ := x.writesTo(o); !goes {
 			return
 		}
-		o.data.over = true
+		o.data.expired = true
 		x.write()
 	})
 }
 
-// fails makes the writes to a copy fail that have waited for it.
+// fails makes the writes to a replica fail that have waited for it.
 func (x *half) fails(o *half) {
 	s, q, g := x.s, x.qemu(), o.metadata().Replication.Generation
 	s.trace.add("%s: writes to the replica of %s on %s fail", x.at.name, x.d.g.name, o.at.name)
-	s.fig.count("(writes to a copy failed)")
+	s.fig.count("(writes to a replica failed)")
 	o.data.misses = true
 	q.Reconnect(o.at.kvm, g) // the old connection has ended
 	s.after(0, "QEMU says so", func() {

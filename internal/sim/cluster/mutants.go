@@ -47,7 +47,7 @@ type Mutants struct {
 	Stay        bool // a switchover that is asked again and fails resumes the guest on its old host
 	Undone      bool // a new leader that misses its first commit forgets that a promotion may have been requested
 
-	Seat     bool // a voter whose copy of the ledger is damaged goes on voting
+	Damaged  bool // a voter whose copy of the ledger is damaged goes on voting
 	Majority bool // a leader that changes the voters counts all as alive
 	Newer    bool // entries are written that an older voter does not know
 	Ahead    bool // a leader gives others its ledger although one of them has more
@@ -67,7 +67,7 @@ func (b Mutants) watchdogs() bool {
 }
 
 // voters reports whether the mutant concerns changes of the voters, or voters of different versions.
-func (b Mutants) voters() bool { return b.Seat || b.Majority || b.Newer || b.Ahead }
+func (b Mutants) voters() bool { return b.Damaged || b.Majority || b.Newer || b.Ahead }
 
 type judges struct {
 	guest          func(ft.HostID, ft.Order, ft.Guest, bool) error

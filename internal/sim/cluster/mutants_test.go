@@ -41,7 +41,7 @@ func TestMutants(t *testing.T) {
 		{name: "a mirrored guest without a leader does not pause", broken: Mutants{Lease: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}, from: 90},
 		{name: "a mirrored guest leaves its replica without the leader's permission", broken: Mutants{Unconfirmed: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
 		{name: "a replica is started, whatever the clocks say", broken: Mutants{Wait: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft, checkPromised}},
-		{name: "a voter whose ledger is damaged votes on", broken: Mutants{Seat: true}, want: []Check{checkRaft, checkLedger, checkLive, checkIntent}},
+		{name: "a voter whose ledger is damaged votes on", broken: Mutants{Damaged: true}, want: []Check{checkRaft, checkLedger, checkLive, checkIntent}},
 		{name: "voters change, whoever is alive", broken: Mutants{Majority: true}, want: []Check{checkVoters}},
 		{name: "an older voter does not know an entry", broken: Mutants{Newer: true}, want: []Check{checkLedger}},
 		{name: "a leader with an older ledger gives it to all", broken: Mutants{Ahead: true}, want: []Check{checkLedger}},

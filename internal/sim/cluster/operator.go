@@ -107,7 +107,7 @@ func (p *operator) leader() *lead {
 	return l
 }
 
-// rebalance proposes a plan, as backend.Propose does, and applies it a moment later.
+// rebalance proposes a plan, as ftctl rebalance does, and applies it a moment later.
 func (p *operator) rebalance(l *lead) {
 	s := p.s
 	if r := l.a.voter.Ledger.Run; r != nil && r.Outcome == ft.RunRunning && !s.chance(0.1) {
@@ -193,7 +193,7 @@ func (p *operator) twice(snap ft.Snapshot, plan ft.Plan, o planner.Options) {
 	}
 }
 
-// apply corresponds to backend.Apply.
+// apply corresponds to ftctl apply.
 func (p *operator) apply(l *lead, plan ft.Plan, pairs []ft.Pair) {
 	s := p.s
 	if !l.Leading() {

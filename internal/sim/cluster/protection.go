@@ -107,7 +107,7 @@ func (a *agent) startProtection() {
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
 			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.leases.Paused,
-			Sever: a.sever, Free: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
+			Sever: a.killConnections, Free: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
 		})
 	}
 	if err != nil {
@@ -157,7 +157,7 @@ func (a *agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
 }
 
-// silent reports whether a host answers nobody: membership has lost it, and its kernel does not answer (agent.silent).
+// silent reports whether a host answers nobody: membership has lost it, and its kernel does not answer.
 func (a *agent) silent(at ft.HostID) bool {
 	if at == "" {
 		return false
@@ -167,10 +167,10 @@ func (a *agent) silent(at ft.HostID) bool {
 	return known && m.State != ft.StateAlive && !m.Left && !a.s.net.Link(a.host, h)
 }
 
-func (a *agent) sever(address string, ports ...int) error {
-	a.s.trace.add("%s: severs its connections to %s %v", a.name, address, ports)
-	a.s.fig.count("(connections severed)")
-	a.kvm.Sever(address, ports...)
+func (a *agent) killConnections(address string, ports ...int) error {
+	a.s.trace.add("%s: kills its connections to %s %v", a.name, address, ports)
+	a.s.fig.count("(connections killed)")
+	a.kvm.KillConnections(address, ports...)
 	return nil
 }
 

@@ -65,7 +65,7 @@ func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.
 	return err
 }
 
-// maySay allows requests from the host of a secondary's primary and from the leader (agent.maySay).
+// maySay allows requests from the host of a secondary's primary and from the leader.
 func (b *agent) maySay(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if b.leadership().Leader == peer {
 		return nil
@@ -110,7 +110,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 	})
 }
 
-// stillWanted asks the leader whether a failover or a switchover to this host is still under way (agent.stillWanted).
+// stillWanted asks the leader whether a failover or a switchover to this host is still under way.
 func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error) {
 	until := b.s.o.Mutants.permission(b.leases.Until(), b.s.shape.settings.Failover.FenceAfter)
 	w, err := b.ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: b.name, Generation: r.Generation}, Down: true})
@@ -129,7 +129,7 @@ func (s *Sim) lives(x *half) int {
 	return x.d.g.protected.life
 }
 
-// pauseFor pauses a primary for a drill, or hands it to its replica (agent.guestAPI.HaltPrimary).
+// pauseFor pauses a primary for a drill, or hands it to its replica.
 func (b *agent) pauseFor(peer *host, r wire.SecondaryRef, reply func(struct{}, error)) {
 	if err := b.obeys(peer, r); err != nil {
 		reply(struct{}{}, err)

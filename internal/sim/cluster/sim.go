@@ -45,13 +45,13 @@ type Sim struct {
 	trace trace
 	bad   *Violation
 	boots int
-	// newSeats counts the seats that hosts were given later.
-	newSeats int
-	first    []*host        // the voters that begin the ledger
-	kvm      *qemusim.World // libvirt and QEMU of the COLO and mirrored guests
-	calm     bool           // faults have ended
-	stepped  bool           // something in kvm has changed
-	scene    *scene         // the scenario; nil: faults are random
+	// newServers counts the raft servers that hosts were given later.
+	newServers int
+	first      []*host        // the voters that begin the ledger
+	kvm        *qemusim.World // libvirt and QEMU of the COLO and mirrored guests
+	calm       bool           // faults have ended
+	stepped    bool           // something in kvm has changed
+	script     *script        // nil: faults are random
 }
 
 // Result is the result of a run.

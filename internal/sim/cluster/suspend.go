@@ -64,7 +64,7 @@ func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duratio
 	}
 }
 
-// suspend corresponds to leaderAPI.Suspend; 0 ends the suspension. It reports whether the guest's host is asked. confirmed is
+// suspend corresponds to ftctl suspend; 0 ends the suspension. It reports whether the guest's host is asked. confirmed is
 // called if the operator hears that it has succeeded.
 func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*half)) bool {
 	s := p.s

@@ -12,7 +12,7 @@ import (
 )
 
 // The switchover of a mirrored guest. protect.Engine.Switch and Secondaries.Receive do the work; this file is the model of what the
-// agents do around them (agent.switchovers).
+// agents do around them.
 
 const (
 	checkMemory Check = "12 a guest never continues from memory that has continued elsewhere"
@@ -57,7 +57,7 @@ func (a *agent) beginSwitchover(r wire.SecondaryRef) error {
 	return nil
 }
 
-// receive asks the host of a guest's copy to take the guest over (agent.guestAPI.ReceiveGuest).
+// receive asks the host of a guest's replica to take the guest over.
 func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	there, err := request(ctx, a, at, "receive", callTimeout, func(b *agent, reply func(wire.SwitchoverTarget, error)) {
 		b.sees(r.Term)
@@ -108,7 +108,7 @@ func (s *Sim) checkContinues(x *half) {
 // the guest is the primary there before it runs.
 func (s *Sim) checkArrived(x *half) {
 	m, w := x.metadata(), s.truth.ledger.ServeRecord(x.d.g.protected.pair)
-	s.scene.promotes(s)
+	s.script.promotes()
 	switch {
 	case m.Role != ft.RolePrimary:
 		s.fail(checkServe, "%s runs on %s as a replica, which nobody would pause", x.d.g.name, x.at.name)

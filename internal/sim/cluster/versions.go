@@ -20,7 +20,7 @@ const (
 	alignAgain = time.Minute
 )
 
-// align gives every voter the same ledger, of the newest version (agent.lead.align).
+// align gives every voter the same ledger, of the newest version.
 func (l *lead) align() {
 	v, s := l.a.voter, l.a.s
 	if !l.Leading() || !v.Leads || l.a.old || l.stepping != nil {
@@ -54,8 +54,8 @@ func (s raftChecks) Proposed(leader ft.HostID, e ledger.Entry) {
 		return
 	}
 	others, _ := by.voter.Others()
-	for _, seat := range others {
-		h := s.host(seat.Host)
+	for _, server := range others {
+		h := s.host(server.Host)
 		if r, heard := by.agent.lead.reports[h.name]; heard && running(h) && h.old && r.Availability.Stamp.Epoch == h.epoch {
 			s.fail(checkLedger, "%s writes %v, which the agent of %s does not know", leader, e.Kind, h.name)
 		}
@@ -84,11 +84,7 @@ func changeVersion(s *Sim) bool {
 	h.stopAgent(false)
 	h.old = !h.old
 	s.trace.add("%s: its agent is replaced, older %v", h.name, h.old)
-	s.after(s.between(200*time.Millisecond, 5*time.Second), "agent starts", func() {
-		if h.up && h.agent == nil && !h.gone {
-			h.startAgent()
-		}
-	})
+	h.startAgentLater(s.between(200*time.Millisecond, 5*time.Second))
 	return true
 }
 
@@ -99,7 +95,7 @@ func (h *host) released() bool {
 		return true
 	}
 	all := h.voter.Servers()
-	return h.votes() && slices.EqualFunc(all, h.s.first, func(seat ft.RaftServer, o *host) bool { return seat.Votes && seat.ID == string(o.name) })
+	return h.votes() && slices.EqualFunc(all, h.s.first, func(server ft.RaftServer, o *host) bool { return server.Votes && server.ID == string(o.name) })
 }
 
 // notify makes a leader write an entry that older agents do not know.
@@ -144,13 +140,13 @@ func (b Mutants) voterFaults() []faultKind {
 	return []faultKind{damage, damage, write, dies, cut, crashes, {"partition", partition}}
 }
 
-// changeVoters is an operator with ftctl voters (agent.backend.ChangeVoters).
+// changeVoters is an operator with ftctl voters.
 func changeVoters(s *Sim) bool {
 	l := s.op.leader()
-	if l == nil || !s.shape.seats {
+	if l == nil || !s.shape.changesVoters {
 		return false
 	}
-	now := l.seatsNow()
+	now := l.voterSet()
 	want, e := slices.Clone(now.Want), ledger.Entry{Kind: ledger.EntryVoters}
 	var free []ft.HostID
 	for _, h := range s.hosts {
@@ -197,7 +193,7 @@ func changeVoters(s *Sim) bool {
 
 func of(now leader.VoterSet, h ft.HostID) string { return now.Hosts[h].ServerID }
 
-// damageLedger destroys a voter's copy of the ledger. It then needs a new seat.
+// damageLedger destroys a voter's copy of the ledger. It then needs a new raft server.
 func damageLedger(s *Sim) bool {
 	for _, h := range s.hosts { // a majority must not lose it
 		if !h.votes() {
@@ -207,35 +203,31 @@ func damageLedger(s *Sim) bool {
 		if len(others) < 2 {
 			return false
 		}
-		for _, seat := range others {
-			if o := s.host(seat.Host); !o.votes() || o.voter.ID != seat.ID {
+		for _, server := range others {
+			if o := s.host(server.Host); !o.votes() || o.voter.ID != server.ID {
 				return false
 			}
 		}
 	}
 	h := s.some(func(h *host) bool { return running(h) && h.votes() && !h.old })
-	if h == nil || !s.shape.seats {
+	if h == nil || !s.shape.changesVoters {
 		return false
 	}
 	s.trace.add("%s: its copy of the ledger is damaged", h.name)
 	h.stopAgent(false)
-	seat := ""
-	if s.o.Mutants.Seat {
-		seat = h.voter.ID
+	server := ""
+	if s.o.Mutants.Damaged {
+		server = h.voter.ID
 	}
-	h.voter.Reset(seat)
-	h.lostSeat = s.now
-	s.after(s.between(200*time.Millisecond, 12*time.Second), "agent starts", func() {
-		if h.up && h.agent == nil && !h.gone {
-			h.startAgent()
-		}
-	})
+	h.voter.Reset(server)
+	h.lostLedger = s.now
+	h.startAgentLater(s.between(200*time.Millisecond, 12*time.Second))
 	return true
 }
 
 // strikeVoters may cause a fault while the voters change.
 func (s *Sim) strikeVoters() {
-	if s.calm || !s.chance(s.faults.midSeats) {
+	if s.calm || !s.chance(s.faults.midVoters) {
 		return
 	}
 	k, _ := pick(s, []faultKind{
@@ -252,12 +244,12 @@ func (s *Sim) strikeVoters() {
 	})
 }
 
-// seats returns what a leader knows about the voters, or makes it count every one of them as alive.
-func (b Mutants) seats(now leader.VoterSet) leader.VoterSet {
+// voterSet returns what a leader knows about the voters, or makes it count every one of them as alive.
+func (b Mutants) voterSet(now leader.VoterSet) leader.VoterSet {
 	if b.Majority {
-		for _, seat := range now.Now {
-			if _, there := now.Hosts[seat.Host]; !there {
-				now.Hosts[seat.Host] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: seat.ID, Index: now.Index}
+		for _, server := range now.Now {
+			if _, there := now.Hosts[server.Host]; !there {
+				now.Hosts[server.Host] = ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: server.ID, Index: now.Index}
 			}
 		}
 	}
@@ -271,7 +263,7 @@ func (p *operator) settleVoters(l *lead) bool {
 	if why := s.votersOpen(l); why == "" {
 		return false
 	}
-	now := l.seatsNow()
+	now := l.voterSet()
 	want := slices.DeleteFunc(slices.Clone(now.Want), func(h ft.HostID) bool { return !s.host(h).up })
 	if len(want) > 0 && len(want) < len(now.Want) {
 		l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want}, nil)
@@ -281,13 +273,13 @@ func (p *operator) settleVoters(l *lead) bool {
 
 // votersOpen returns what is still to do about the voters, or "".
 func (s *Sim) votersOpen(l *lead) string {
-	now := l.seatsNow()
+	now := l.voterSet()
 	if step := now.Next(); step != (leader.VoterChange{}) {
 		return fmt.Sprintf("the voters are %v, want %v: next %+v", now.Now, now.Want, step)
 	}
-	for _, seat := range now.Now {
-		if v := s.host(seat.Host).voter; !reflect.DeepEqual(v.Ledger, s.truth.ledger) {
-			return fmt.Sprintf("%s has another ledger: %d of %d entries, version %d, voters %v", seat.Host, v.Applied, len(s.truth.entries), v.Ledger.Version, v.Ledger.Voters)
+	for _, server := range now.Now {
+		if v := s.host(server.Host).voter; !reflect.DeepEqual(v.Ledger, s.truth.ledger) {
+			return fmt.Sprintf("%s has another ledger: %d of %d entries, version %d, voters %v", server.Host, v.Applied, len(s.truth.entries), v.Ledger.Version, v.Ledger.Voters)
 		}
 	}
 	return ""

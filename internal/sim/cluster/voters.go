@@ -12,19 +12,19 @@ import (
 	"ftagent/internal/sim/raftsim"
 )
 
-// Changes of the voters. leader.Seats decides on each step. This file models what carries them out: agent.seats on the
-// leader, and the host that takes or gives up its seat (consensus.Sit and Leave).
+// Changes of the voters. leader.VoterSet decides on each step. This file models what carries them out: package control on
+// the leader, and the host that starts or gives up its raft server.
 
 // These are the agent's.
 const (
-	seatTimeout = 10 * time.Second
-	givenFor    = 30 * time.Second
+	voterTimeout = 10 * time.Second
+	givenFor     = 30 * time.Second
 )
 
-// votes reports whether a host has a seat.
+// votes reports whether a host has a raft server.
 func (h *host) votes() bool { return h.voter != nil && h.voter.ID != "" }
 
-// begin gives the first voters their seats.
+// beginLedger gives the first voters their raft servers.
 func (s *Sim) beginLedger() {
 	s.raft = &raftsim.Cluster{Loop: s.loop, Net: s.net, Patience: 500 * time.Millisecond, Lease: s.shape.lease, Observer: raftChecks{s}, Trace: s.trace.add}
 	if s.o.Seed%2 == 0 { // as in the released version, where leaders change more often when messages are lost
@@ -51,8 +51,8 @@ func (s *Sim) beginLedger() {
 	}
 }
 
-// sit gives this host a seat, if it has none (consensus.Sit).
-func (a *agent) sit() string {
+// startServer gives this host a raft server, if it has none.
+func (a *agent) startServer() string {
 	v := a.voter
 	if v == nil {
 		v = a.s.raft.Add(a.name, a.host, "", nil)
@@ -61,8 +61,8 @@ func (a *agent) sit() string {
 	if v.ID != "" {
 		return v.ID
 	}
-	a.s.newSeats++
-	v.Reset(fmt.Sprintf("%s/%d", a.name, a.s.newSeats))
+	a.s.newServers++
+	v.Reset(fmt.Sprintf("%s/%d", a.name, a.s.newServers))
 	a.startVoting()
 	return v.ID
 }
@@ -76,7 +76,7 @@ func (a *agent) startVoting() {
 	a.voter.Start(a.terms.Highest())
 }
 
-// ledgerOf returns what a host reports about its copy of the ledger (agent.ledgerOf).
+// ledgerOf returns what a host reports about its copy of the ledger.
 func (a *agent) ledgerOf() (of ft.LedgerOf) {
 	if a.old {
 		return of
@@ -88,14 +88,14 @@ func (a *agent) ledgerOf() (of ft.LedgerOf) {
 	return of
 }
 
-// seatsNow returns what this leader knows about the voters (agent.seats.now).
-func (l *lead) seatsNow() leader.VoterSet {
+// voterSet returns what this leader knows about the voters.
+func (l *lead) voterSet() leader.VoterSet {
 	v := l.a.voter
 	now := v.Servers()
 	is := leader.VoterSet{Self: l.a.name, Now: now, Want: v.Ledger.Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: uint64(v.Applied)}
 	if len(is.Want) == 0 {
-		for _, seat := range now {
-			is.Want = append(is.Want, seat.Host)
+		for _, server := range now {
+			is.Want = append(is.Want, server.Host)
 		}
 		slices.Sort(is.Want)
 		is.Want = slices.Compact(is.Want)
@@ -111,10 +111,10 @@ func (l *lead) seatsNow() leader.VoterSet {
 		is.Hosts[h] = of
 	}
 	is.Hosts[l.a.name] = l.a.ledgerOf()
-	return l.a.s.o.Mutants.seats(is)
+	return l.a.s.o.Mutants.voterSet(is)
 }
 
-// arrange makes the next change of the voters (agent.seats.look).
+// arrange makes the next change of the voters.
 func (l *lead) arrange() {
 	v, s := l.a.voter, l.a.s
 	if !l.Leading() || !v.Leads || l.arranging || l.a.old || v.Ledger.Version < ft.LedgerNewest {
@@ -130,20 +130,20 @@ func (l *lead) arrange() {
 			s.trace.add("%s: the voters have not changed yet: %v", l.a.name, err)
 		}
 	}
-	l.a.after(seatTimeout, "seats time out", func() { done(netsim.ErrTimeout) })
-	now := l.seatsNow()
+	l.a.after(voterTimeout, "change of voters times out", func() { done(netsim.ErrTimeout) })
+	now := l.voterSet()
 	step := now.Next()
 	if step != (leader.VoterChange{}) {
 		s.trace.add("%s: voters: %+v", l.a.name, step)
 	}
 	switch {
 	case step.Invite != "":
-		l.takeSeat(step.Invite, "", func(seat string, err error) {
+		l.askServer(step.Invite, "", func(server string, err error) {
 			if err != nil {
 				done(err)
 				return
 			}
-			v.Change(ft.RaftServer{ID: seat, Host: step.Invite}, true, done)
+			v.Change(ft.RaftServer{ID: server, Host: step.Invite}, true, done)
 		})
 	case step.Vote != "":
 		v.Change(ft.RaftServer{ID: step.Vote, Host: hostOf(now.Now, step.Vote), Votes: true}, true, done)
@@ -163,16 +163,16 @@ func hostOf(all []ft.RaftServer, id string) ft.HostID {
 	return all[slices.IndexFunc(all, func(o ft.RaftServer) bool { return o.ID == id })].Host
 }
 
-// takeSeat asks a host to take a seat, or to give one up (agent.backend.TakeSeat).
-func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
+// askServer asks a host to start a raft server, or to give one up.
+func (l *lead) askServer(at ft.HostID, leave string, done func(string, error)) {
 	term := l.Term()
-	call(l.a, l.a.s.host(at), "take seat", leader.OrderTimeout, func(b *agent) (string, error) {
+	call(l.a, l.a.s.host(at), "server", leader.OrderTimeout, func(b *agent) (string, error) {
 		b.sees(term)
 		if err := b.terms.Admit(term); err != nil {
 			return "", err
 		}
 		if leave == "" {
-			return b.sit(), nil
+			return b.startServer(), nil
 		}
 		if b.votes() && b.voter.ID == leave {
 			b.s.trace.add("%s: does not vote any more", b.name)
@@ -182,7 +182,7 @@ func (l *lead) takeSeat(at ft.HostID, leave string, done func(string, error)) {
 	}, done)
 }
 
-// renew asks the other voters whether they still have their seats. Then it makes a host give up its own (agent.seats.renew).
+// renew asks the other voters whether they still have their raft servers. Then it makes a host give up its own.
 func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 	asked := 1
 	next := func() {
@@ -193,16 +193,16 @@ func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 			l.given = map[string]time.Duration{}
 		}
 		l.given[of(now, h)] = l.a.s.now
-		l.takeSeat(h, of(now, h), func(string, error) {})
+		l.askServer(h, of(now, h), func(string, error) {})
 	}
-	for _, seat := range now.Now {
-		if !seat.Votes || seat.Host == l.a.name || seat.Host == h {
+	for _, server := range now.Now {
+		if !server.Votes || server.Host == l.a.name || server.Host == h {
 			continue
 		}
 		asked++
-		call(l.a, l.a.s.host(seat.Host), "its seat", leader.OrderTimeout, func(b *agent) (ft.LedgerOf, error) { return b.ledgerOf(), nil }, func(is ft.LedgerOf, err error) {
-			if now.Hosts[seat.Host] = is; err != nil {
-				delete(now.Hosts, seat.Host)
+		call(l.a, l.a.s.host(server.Host), "its server", leader.OrderTimeout, func(b *agent) (ft.LedgerOf, error) { return b.ledgerOf(), nil }, func(is ft.LedgerOf, err error) {
+			if now.Hosts[server.Host] = is; err != nil {
+				delete(now.Hosts, server.Host)
 			}
 			next()
 		})
@@ -210,25 +210,25 @@ func (l *lead) renew(now leader.VoterSet, h ft.HostID) {
 	next()
 }
 
-// dismiss tells a host that has lost its seat for good to leave, and otherwise chooses voters (agent.seats.dismiss).
+// dismiss tells a host that has lost its raft server for good to leave, and otherwise chooses voters.
 func (l *lead) dismiss(now leader.VoterSet, done func(error)) {
 	v := l.a.voter
 	for _, h := range l.a.s.hosts {
 		of := now.Hosts[h.name]
-		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(seat ft.RaftServer) bool { return seat.ID == of.ServerID }) {
+		if of.ServerID == "" || slices.ContainsFunc(now.Now, func(server ft.RaftServer) bool { return server.ID == of.ServerID }) {
 			continue
 		}
 		if v.Changing() || !v.Settled() { // the removal must be committed
 			done(raftsim.ErrUnknown)
 			return
 		}
-		l.takeSeat(h.name, of.ServerID, func(_ string, err error) { done(err) })
+		l.askServer(h.name, of.ServerID, func(_ string, err error) { done(err) })
 		return
 	}
 	l.choose(now, done)
 }
 
-// choose changes the voters, if the leader is to choose them by itself (agent.seats.choose).
+// choose changes the voters, if the leader is to choose them by itself.
 func (l *lead) choose(now leader.VoterSet, done func(error)) {
 	if !l.a.voter.Ledger.AutoVoters {
 		done(nil)
@@ -250,18 +250,18 @@ func (l *lead) choose(now leader.VoterSet, done func(error)) {
 	l.write(ledger.Entry{Kind: ledger.EntryVoters, Voters: want, Auto: true}, done)
 }
 
-// Changed is called when a leader changes the seats: enough of the voters must be there afterwards.
+// Changed is called when a leader changes the raft servers: enough of the voters must be there afterwards.
 func (s raftChecks) Changed(leader ft.HostID, was, next []ft.RaftServer) {
 	by := s.host(leader)
 	s.fig.count("(changes of a raft server)")
 	count := func(all []ft.RaftServer) (there, voters int) {
-		for _, seat := range all {
-			if !seat.Votes {
+		for _, server := range all {
+			if !server.Votes {
 				continue
 			}
 			voters++
 			// What has just changed, or has changed while the leader stalled, could not be known.
-			if h := s.host(seat.Host); (h.votes() && h.voter.ID == seat.ID || s.now-h.lostSeat < 15*time.Second) &&
+			if h := s.host(server.Host); (h.votes() && h.voter.ID == server.ID || s.now-h.lostLedger < 15*time.Second) &&
 				s.now-max(s.net.HeardUntil(by, h), by.agent.proc.FrozenUntil) < netsim.SuspectAfter+3*time.Second {
 				there++
 			}

@@ -31,11 +31,7 @@ func (h *host) pet(timeout time.Duration) {
 		s.trace.add("%s is reset by its watchdog", h.name)
 		s.fig.count("(hosts reset by their watchdog)")
 		h.crash()
-		s.after(s.between(3*time.Second, 40*time.Second), "host boots", func() {
-			if !h.up && h.agent == nil && !h.gone {
-				h.boot()
-			}
-		})
+		h.bootLater(s.between(3*time.Second, 40*time.Second))
 	})
 }
 

@@ -24,7 +24,7 @@ type shape struct {
 	owner                bool // the owners of its mirrored guests use virsh
 	watchdogs            bool // all hosts have one
 	fences               bool // all hosts have a fence device, and the leader uses it
-	seats                bool // voters change
+	changesVoters        bool // voters change
 	mixed                bool // some agents are of the released version
 }
 
@@ -80,9 +80,9 @@ func (s *Sim) drawShape() shape {
 	if s.chance(0.4) {
 		sh.lease = s.between(time.Second, 6*time.Second)
 	}
-	sh.seats, sh.mixed = s.chance(0.4), s.chance(0.25)
+	sh.changesVoters, sh.mixed = s.chance(0.4), s.chance(0.25)
 	if b := s.o.Mutants; b != (Mutants{}) {
-		sh.seats, sh.mixed = b.Seat || b.Majority || b.Newer, b.Newer || b.Ahead
+		sh.changesVoters, sh.mixed = b.Damaged || b.Majority || b.Newer, b.Newer || b.Ahead
 		if b.Majority {
 			sh.hosts, sh.voters = max(sh.hosts, 5), 5
 		}
@@ -107,7 +107,7 @@ func (s *Sim) drawPolicy() ft.Policy {
 func (s *Sim) build() {
 	sh := s.shape
 	late := 0
-	if s.scene == nil && s.chance(0.4) {
+	if s.script == nil && s.chance(0.4) {
 		late = 1 + s.rng.IntN(2) // hosts that join later
 	}
 	n := sh.hosts + late
@@ -138,8 +138,8 @@ func (s *Sim) build() {
 		s.first = append(s.first, s.hosts[i*sh.hosts/sh.voters])
 	}
 	s.beginLedger()
-	if s.scene != nil {
-		s.fillScene()
+	if s.script != nil {
+		s.script.fill(s)
 	} else {
 		s.faults.draw(s)
 		s.fill()

@@ -74,8 +74,8 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 	if s.chance(s.mirrors()) {
 		kind = ft.MechanismMirror
 	}
-	if s.scene != nil {
-		kind = s.scene.mechanism(name)
+	if s.script != nil {
+		kind = s.script.kindOf(name)
 	}
 	switch {
 	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() || s.o.Mutants.Shared || s.o.Mutants.Fenced):

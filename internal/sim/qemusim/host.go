@@ -176,8 +176,8 @@ func (h *Host) Remove(uuid string) {
 	h.changed()
 }
 
-// Sever ends the connections of this host's QEMUs to ports of an address, like protect.Sever.
-func (h *Host) Sever(address string, ports ...int) {
+// KillConnections ends the connections of this host's QEMUs to ports of an address, like sockdiag.Kill.
+func (h *Host) KillConnections(address string, ports ...int) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	goes := func(o *QEMU, port int) bool {

@@ -88,9 +88,9 @@ func (h *Host) UseVhost(uuid string) {
 	h.place(h.kvm.Domain(uuid).Definition().WithVhost(true), ft.GuestRunning)
 }
 
-// Sever kills the connections of this host's QEMUs to ports of an address.
-func (h *Host) Sever(address string, ports ...int) error {
-	h.kvm.Sever(address, ports...)
+// KillConnections kills the connections of this host's QEMUs to ports of an address.
+func (h *Host) KillConnections(address string, ports ...int) error {
+	h.kvm.KillConnections(address, ports...)
 	return nil
 }
 

@@ -37,7 +37,7 @@ import (
 // "leader" stands for the host that leads.
 type scene struct {
 	shape shape
-	pairs [][]string // mechanism, name, primary, secondary
+	pairs []scriptedPair
 	acts  []sceneAct
 	// onPromotion happens when the first secondary is about to serve.
 	onPromotion []sceneAct
@@ -87,7 +87,9 @@ func (sc *scene) take(n int, f []string) (err error) {
 		sc.shape.watchdogs = true
 		sc.shape.settings.Failover.ResetAfter = lease.ResetsAfter(sc.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
 	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
-		sc.pairs = append(sc.pairs, f)
+		p := scriptedPair{name: f[1], primary: ft.HostID(f[2]), secondary: ft.HostID(f[3])}
+		err = p.kind.UnmarshalText([]byte(f[0]))
+		sc.pairs = append(sc.pairs, p)
 	case f[0] == "at" && len(f) > 2:
 		a := sceneAct{line: n, say: f[2:]}
 		if a.at, err = time.ParseDuration(f[1]); err == nil {
@@ -105,7 +107,11 @@ func (sc *scene) take(n int, f []string) (err error) {
 func runScene(sc scene, o Options) Result {
 	s := emptySim(o, max(1, o.Seed))
 	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
-	s.scene = &sc
+	s.script = &script{pairs: sc.pairs, onPromotion: func() {
+		for _, a := range sc.onPromotion {
+			s.schedule(a)
+		}
+	}}
 	s.build()
 	s.op.s = s
 	end := time.Duration(0)
@@ -131,33 +137,7 @@ func (s *Sim) schedule(a sceneAct) {
 	})
 }
 
-// promotes is called when a secondary is about to serve.
-func (sc *scene) promotes(s *Sim) {
-	if sc == nil {
-		return
-	}
-	for _, a := range sc.onPromotion {
-		s.schedule(a)
-	}
-	sc.onPromotion = nil
-}
-
 const checkScene Check = "the scenario goes as it says"
-
-// fillScene places the pairs of a scenario.
-func (s *Sim) fillScene() {
-	for _, p := range s.scene.pairs {
-		s.fillProtected(p[1], 1<<40, func(h *host) bool { return string(h.name) == p[2] }, func(_, h *host) bool { return string(h.name) == p[3] })
-	}
-}
-
-// mechanism returns that of a pair of the scenario.
-func (sc *scene) mechanism(pair string) ft.Mechanism {
-	if slices.ContainsFunc(sc.pairs, func(p []string) bool { return p[0] == "mirror" && p[1] == pair }) {
-		return ft.MechanismMirror
-	}
-	return ft.MechanismCOLO
-}
 
 // act carries out one line. It returns why that failed, or an empty string.
 func (s *Sim) act(f []string) string {
