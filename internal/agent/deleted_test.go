@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// A guest that is deleted without ftctl unprotect leaves its copy behind. Nobody starts it unasked, and unprotect says how
+// A guest that is deleted without ftctl unprotect leaves its replica behind. Nobody starts it unasked, and unprotect says how
 // to start or delete it.
 func TestADeletedGuestLeavesItsReplica(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
@@ -27,11 +27,11 @@ func TestADeletedGuestLeavesItsReplica(t *testing.T) {
 			t.Errorf("the deleted guest serves on %v", at)
 		}
 		_, err := c.nodes["a"].client.Propose(t.Context(), wire.PlanRequest{Unprotect: "web"})
-		wantFault(t, "unprotect", err, ft.FaultInput, "its copy is left on host-b")
+		wantFault(t, "unprotect", err, ft.FaultInput, "its replica is left on host-b")
 		if f := new(ft.Fault); !errors.As(err, &f) || !strings.Contains(f.Hint, "type on host-b: virsh destroy web; virsh undefine web") {
-			t.Errorf("%+v: want it to say how to delete the copy", f)
+			t.Errorf("%+v: want it to say how to delete the replica", f)
 		}
-		wantFault(t, "pair unset", c.nodes["a"].client.UnsetPair(t.Context(), "web"), ft.FaultInput, "its copy is left on host-b")
+		wantFault(t, "pair unset", c.nodes["a"].client.UnsetPair(t.Context(), "web"), ft.FaultInput, "its replica is left on host-b")
 		c.nodes["b"].Remove(uuidOf("web"))
 		c.within(10*time.Second, "the pair is gone", func() error {
 			if p, err := c.pairLine("a"); err == nil {
@@ -42,7 +42,7 @@ func TestADeletedGuestLeavesItsReplica(t *testing.T) {
 	})
 }
 
-// A guest that was deleted by mistake starts from its copy when an operator insists.
+// A guest that was deleted by mistake starts from its replica when an operator insists.
 func TestADeletedGuestStartsFromItsReplica(t *testing.T) {
 	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
 		c.nodes["f"].Remove(uuidOf("web"))

@@ -82,10 +82,10 @@ func (c *cluster) protect(guest string, kind ft.Mechanism, on ft.HostID) {
 	}
 }
 
-// confirms has an operator start web from its copy, as soon as the leader allows that: nobody knows that its host is off.
+// confirms has an operator start web from its replica, as soon as the leader allows that: nobody knows that its host is off.
 func (c *cluster) confirms(at string) {
 	c.t.Helper()
-	c.within(time.Minute, "web may be started from its copy", func() error {
+	c.within(time.Minute, "web may be started from its replica", func() error {
 		_, err := c.nodes[at].client.StartFailover(c.t.Context(), wire.FailoverRequest{Pair: "web", By: "ann"})
 		return err
 	})
@@ -176,7 +176,7 @@ func TestFailoverAcrossACut(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			withWeb(t, "auto", func(_ *testing.T, c *cluster) {
 				tt.cut(c, true)
-				c.within(15*time.Second, "web stands on host-f", func() error {
+				c.within(15*time.Second, "web is paused on host-f", func() error {
 					if at := c.sim.Serving(uuidOf("web")); len(at) > 0 {
 						return fmt.Errorf("web serves on %v", at)
 					}
@@ -188,7 +188,7 @@ func TestFailoverAcrossACut(t *testing.T) {
 					for _, h := range c.sim.Where(uuidOf("web")) {
 						if h == c.nodes["f"].name {
 							if g, err := c.nodes["f"].Guest(c.t.Context(), uuidOf("web")); err != nil || g.Pair.Role == ft.RolePrimary {
-								return errors.Join(err, fmt.Errorf("its mark is %+v", g.Pair))
+								return errors.Join(err, fmt.Errorf("its metadata are %+v", g.Pair))
 							}
 						}
 					}
@@ -207,7 +207,7 @@ func TestPrimaryGoesOnWhenNothingWasPromoted(t *testing.T) {
 		c.isolate(f, true) // only its agent: the secondary is still in lock-step
 		time.Sleep(8 * time.Second)
 		if err := c.serves("f"); err != nil {
-			t.Errorf("halted before fence_after: %v", err)
+			t.Errorf("paused before fence_after: %v", err)
 		}
 		f.Unlink(true)
 		time.Sleep(32 * time.Second)
@@ -351,7 +351,7 @@ func TestALostHostMayHaveTheLastWrites(t *testing.T) {
 	})
 }
 
-// A restarted agent takes over the primaries that the earlier one had halted.
+// A restarted agent takes over the primaries that the earlier one had paused.
 func TestAPausedPrimaryOutlivesItsAgent(t *testing.T) {
 	withWeb(t, "off", func(t *testing.T, c *cluster) {
 		f := c.nodes["f"]
@@ -415,7 +415,7 @@ func TestNoFailoverOfADeadAgent(t *testing.T) {
 	})
 }
 
-// While there is a quorum no primary is halted, whether the leader dies or hands over.
+// While there is a quorum no primary is paused, whether the leader dies or hands over.
 func TestNoPauseWhileThereIsAQuorum(t *testing.T) {
 	withWeb(t, "auto", func(t *testing.T, c *cluster) {
 		c.kill(c.leader("b"))
@@ -469,7 +469,7 @@ func TestDrillOfAPair(t *testing.T) {
 	})
 }
 
-// A primary that the leader knows to be alone need not halt: there is nothing to promote.
+// A primary that the leader knows to be standalone need not be paused: there is nothing to promote.
 func TestAStandalonePrimaryNeedsNoLeader(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["b"])
@@ -485,7 +485,7 @@ func TestAStandalonePrimaryNeedsNoLeader(t *testing.T) {
 		for range 60 {
 			time.Sleep(time.Second)
 			if err := c.serves("f"); err != nil {
-				t.Fatalf("halted for nothing: %v", err)
+				t.Fatalf("paused for nothing: %v", err)
 			}
 		}
 	})

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// groupMark returns the group's mark of a guest from the host where it runs.
+// groupMark returns the group's metadata of a guest from the host where it runs.
 func (c *cluster) groupMark(at, domain string) *ft.GroupMark {
 	c.t.Helper()
 	g, err := c.nodes[at].Guest(c.t.Context(), uuidOf(domain))
@@ -41,17 +41,17 @@ func TestGroupSetAndUnset(t *testing.T) {
 			}
 		}
 		c.settledWith("b", group(set.Members, ft.PairNonCompliant)) // c and d are in fd2
-		// The group changes: a guest that is not a member any more loses its mark.
+		// The group changes: a guest that is not a member any more loses its metadata.
 		set.Members, set.Pinned = []string{"pg-1", "pg-2", "host-e/pg-4"}, nil
 		if err := at.SetGroup(t.Context(), set); err != nil {
 			t.Fatal(err)
 		}
 		c.settledWith("b", group([]string{"pg-1", "pg-2", "pg-4"}, ft.PairCompliant))
 		if m := c.groupMark("d", "pg-3"); m != nil {
-			t.Errorf("pg-3 has the mark %+v, want none", m)
+			t.Errorf("pg-3 has the metadata %+v, want none", m)
 		}
 		if m := c.groupMark("e", "pg-4"); m == nil || m.Version != 2 {
-			t.Errorf("pg-4 has the mark %+v, want the second one", m)
+			t.Errorf("pg-4 has the metadata %+v, want the second one", m)
 		}
 		wantFault(t, "misspelt", at.UnsetGroup(t.Context(), "dbx"), ft.FaultInput, `no group "dbx"`)
 		if err := at.UnsetGroup(t.Context(), "db"); err != nil {
@@ -90,7 +90,7 @@ func TestGroupSetRefused(t *testing.T) {
 			wantFault(t, tt.name, at.SetGroup(t.Context(), tt.set), ft.FaultInput, tt.want)
 		}
 		if m := c.groupMark("d", "pg-3"); m != nil {
-			t.Errorf("a refused group has left a mark: %+v", m)
+			t.Errorf("a refused group has left metadata: %+v", m)
 		}
 		lead := c.leader("b")
 		to := c.other(lead)

@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Forty guests have their copies on two hosts: each host is asked once a second.
+// Forty guests have their replicas on two hosts: each host is asked once a second.
 func TestHostsAreAskedOnceForAllReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		asked := map[ft.HostID]int{}

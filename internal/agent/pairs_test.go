@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// markOf returns the mark of a guest from the hypervisor where it runs.
+// markOf returns the metadata of a guest from the hypervisor where it runs.
 func (c *cluster) markOf(at, domain string) *ft.PairMark {
 	c.t.Helper()
 	g, err := c.nodes[at].Guest(c.t.Context(), uuidOf(domain))
@@ -47,7 +47,7 @@ func TestPairSetAndUnset(t *testing.T) {
 			role       ft.Role
 		}{{"a", "db-1", ft.RolePrimary}, {"d", "db-2", ft.RoleSecondary}} {
 			if diff := cmp.Diff(c.markOf(tt.at, tt.domain), &ft.PairMark{Name: "db", Role: tt.role, Pinned: true}); diff != "" {
-				t.Errorf("mark of %s (-got +want):\n%s", tt.domain, diff)
+				t.Errorf("metadata of %s (-got +want):\n%s", tt.domain, diff)
 			}
 		}
 		c.settledWith("b", func(s ft.Status) bool {
@@ -57,7 +57,7 @@ func TestPairSetAndUnset(t *testing.T) {
 			t.Fatal(err)
 		}
 		if p, s := c.markOf("a", "db-1"), c.markOf("d", "db-2"); p != nil || s != nil {
-			t.Errorf("marks %+v and %+v, want none", p, s)
+			t.Errorf("metadata %+v and %+v, want none", p, s)
 		}
 		c.settledWith("b", func(s ft.Status) bool { return len(s.Pairs) == 6 })
 		wantFault(t, "unset again", at.UnsetPair(t.Context(), "db"), ft.FaultInput, `no pair "db"`)
@@ -80,7 +80,7 @@ func TestPairUnsetAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			if p, s := c.markOf("a", "db-1"), c.markOf("d", "db-2"); p != nil || s != nil {
-				t.Fatalf("marks %+v and %+v, want none", p, s)
+				t.Fatalf("metadata %+v and %+v, want none", p, s)
 			}
 		}
 	})
@@ -112,7 +112,7 @@ func TestUnsetWhileAHostIsUnheard(t *testing.T) {
 	})
 }
 
-// If the second half cannot be marked, the first gets its old mark back.
+// If the metadata of the second half cannot be written, the first gets its old ones back.
 func TestPairSetHalfWay(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.single("a", "db-1")
@@ -123,16 +123,16 @@ func TestPairSetHalfWay(t *testing.T) {
 		err := at.SetPair(t.Context(), dbPair(ft.Half{Domain: "db-1", Host: "host-a"}, ft.Half{Domain: "db-2", Host: "host-d"}))
 		wantFault(t, "set a pair with a frozen host", err, ft.FaultFailed, "guest db-2 on host-d: ")
 		if m := c.markOf("a", "db-1"); m != nil {
-			t.Errorf("db-1 has the mark %+v, want none, as before", m)
+			t.Errorf("db-1 has the metadata %+v, want none, as before", m)
 		}
-		// If it fails for an existing pair, the old marks stay.
+		// If it fails for an existing pair, the old metadata stay.
 		old := c.markOf("b", "vm-2p")
 		again := wire.PairSet{Name: "vm-2", Pinned: true, Primary: ft.Half{Domain: "vm-2p", Host: "host-b"}, Secondary: ft.Half{Domain: "vm-2s", Host: "host-d"}}
 		if err := at.SetPair(t.Context(), again); err == nil {
 			t.Error("a pair with a frozen host was set")
 		}
 		if diff := cmp.Diff(c.markOf("b", "vm-2p"), old); diff != "" {
-			t.Errorf("mark of vm-2p (-got +want):\n%s", diff)
+			t.Errorf("metadata of vm-2p (-got +want):\n%s", diff)
 		}
 		c.nodes["d"].Freeze(false)
 	})
@@ -163,7 +163,7 @@ func TestPairSetOfAHalfThatHasMoved(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := c.markOf("b", "vm-1s"); m == nil || !m.Pinned {
-			t.Errorf("mark %+v", m)
+			t.Errorf("metadata %+v", m)
 		}
 	})
 }
@@ -192,7 +192,7 @@ func TestPairSetRefused(t *testing.T) {
 		}
 		for _, m := range []*ft.PairMark{c.markOf("a", "db-1"), c.markOf("d", "db-2")} {
 			if m != nil {
-				t.Errorf("a refused pair has left a mark: %+v", m)
+				t.Errorf("a refused pair has left metadata: %+v", m)
 			}
 		}
 		// A request sent directly to a host is refused, unless it comes from the leader.
@@ -201,6 +201,6 @@ func TestPairSetRefused(t *testing.T) {
 		err := c.pretend(c.other(lead, to), to).SetGuestPair(t.Context(), "db-1", nil)
 		wantFault(t, "metadata from a host that does not lead", err, ft.FaultForbidden, "only the leader writes metadata")
 		err = c.pretend(lead, to).SetGuestPair(t.Context(), "db-9", nil)
-		wantFault(t, "mark of a guest that is not there", err, ft.FaultInput, `no guest "db-9"`)
+		wantFault(t, "metadata of a guest that is not there", err, ft.FaultInput, `no guest "db-9"`)
 	})
 }

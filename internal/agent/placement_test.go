@@ -8,7 +8,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// If no host can take the copy of a guest, protect says why before it changes anything. One host that can is enough.
+// If no host can take the replica of a guest, protect says why before it changes anything. One host that can is enough.
 //
 //test:long
 func TestNoHostForAReplica(t *testing.T) {
@@ -70,7 +70,7 @@ func TestNoHostForAReplica(t *testing.T) {
 				}
 				for _, g := range guests {
 					if g.Name == "shop" && (g.Pair != nil) != (len(tt.want) == 0) {
-						t.Errorf("the guest's mark: %+v", g.Pair)
+						t.Errorf("the guest's metadata: %+v", g.Pair)
 					}
 				}
 			})

@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// The host of a copy is lost, and the pair is ended. The guest can be protected again, and the copy that comes back with
+// The host of a replica is lost, and the pair is ended. The guest can be protected again, and the replica that comes back with
 // its host is older than the new one.
 func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
 	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
@@ -49,13 +49,13 @@ func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
 		})
 		next := c.machineOf(carry(wire.PlanRequest{Protect: &wire.ProtectWish{Pair: "web"}}).To)
 		if is := generation(next); is <= was {
-			t.Errorf("the new copy has generation %d, the lost one %d", is, was)
+			t.Errorf("the new replica has generation %d, the lost one %d", is, was)
 		}
 		old.Unlink(false)
 		c.isolate(old, false)
 		c.run(old)
 		c.settled("f", 6)
-		c.within(time.Minute, "web is protected by its new copy", func() error {
+		c.within(time.Minute, "web is protected by its new replica", func() error {
 			p, err := c.pairLine("f")
 			if err == nil && (p.Protection.State != ft.ProtectionProtected || p.Secondary == nil || p.Secondary.Host != next.name) {
 				err = fmt.Errorf("%+v", p)
@@ -65,7 +65,7 @@ func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
 	})
 }
 
-// The same, but the copy's host comes back before the guest is protected again. What is left there hinders nothing.
+// The same, but the replica's host comes back before the guest is protected again. What is left there hinders nothing.
 //
 //test:long
 func TestAnOldReplicaComesBackToAnOrdinaryGuest(t *testing.T) {

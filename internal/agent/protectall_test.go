@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// All unpaired guests are listed, with a place for each one that can have a copy. They are then protected together.
+// All unpaired guests are listed, with a place for each one that can have a replica. They are then protected together.
 func TestAllGuestsGetAReplica(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		alone := func(letter, name, uuid string) {

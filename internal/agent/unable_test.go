@@ -44,7 +44,7 @@ func TestProtectOnHostsThatCannot(t *testing.T) {
 					}
 				}
 				if is, err := c.nodes["f"].Guest(t.Context(), g.UUID); err != nil || (is.Pair != nil) != (tt.want == "") {
-					t.Errorf("the guest's mark: %+v, %v", is.Pair, err)
+					t.Errorf("the guest's metadata: %+v, %v", is.Pair, err)
 				}
 			})
 		})

@@ -109,7 +109,7 @@ func TestVotersChange(t *testing.T) {
 func without(letters, one string) string { return strings.Replace(letters, one, "", 1) }
 
 // A voter that was reinstalled has forgotten its votes. It begins no ledger and votes for nobody, and automatically
-// gets a new seat and the ledger.
+// gets a new raft server and the ledger.
 func TestAVoterIsInstalledAnew(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *cluster) {
 		c.up()
@@ -121,10 +121,10 @@ func TestAVoterIsInstalledAnew(t *testing.T) {
 		}
 		c.isolate(victim, false)
 		c.run(victim)
-		c.within(time.Minute, "it has a new seat", func() error {
+		c.within(time.Minute, "it has a new raft server", func() error {
 			b, err := os.ReadFile(filepath.Join(c.dir, victim.ip, "raft", "seat"))
 			if err == nil && !strings.HasPrefix(string(b), string(victim.name)+"/") {
-				err = fmt.Errorf("its seat is %q", b)
+				err = fmt.Errorf("its raft server is %q", b)
 			}
 			return err
 		})
@@ -197,7 +197,7 @@ func TestVoterChangesThatAreRefused(t *testing.T) {
 		c.settledWith("b", func(s ft.Status) bool { return stateIn(s, victim.name) == ft.StateDead })
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == victim.name || h == c.leader("b").name })
 		wantFault(t, "remove one that is needed", c.change("b", wire.VotersChange{Remove: rest}), ft.FaultRefused, "not a majority")
-		wantFault(t, "a new seat for one that is needed", c.change("b", wire.VotersChange{Remove: rest, Add: rest}), ft.FaultRefused, "too few voters would be up")
+		wantFault(t, "a new raft server for one that is needed", c.change("b", wire.VotersChange{Remove: rest, Add: rest}), ft.FaultRefused, "too few voters would be up")
 	})
 }
 
@@ -249,7 +249,7 @@ func TestNoVoterIsRenewedWhileAnotherOneIsLost(t *testing.T) {
 		rest := slices.DeleteFunc(hosts("ace"), func(h ft.HostID) bool { return h == c.leader("b").name })
 		c.kill(c.nodes[strings.TrimPrefix(string(rest[0]), "host-")])
 		if err := c.change("b", wire.VotersChange{Remove: rest[1:], Add: rest[1:]}); err == nil {
-			t.Error("a voter gave up its seat while another one was lost")
+			t.Error("a voter stopped its raft server while another one was lost")
 		}
 		c.settled("b", 5)
 	})

@@ -85,7 +85,7 @@ func (d *fakeWatchdog) is() (resets int, armed bool) {
 	return d.resets, d.timer != nil
 }
 
-// withWatchdogs runs a mirrored guest on host-f, whose copy is on host-b. All hosts have watchdogs. It checks all the time
+// withWatchdogs runs a mirrored guest on host-f, whose replica is on host-b. All hosts have watchdogs. It checks all the time
 // that the guest never serves twice.
 func withWatchdogs(t *testing.T, f func(t *testing.T, c *cluster, d *fakeWatchdog)) {
 	t.Helper()
@@ -102,7 +102,7 @@ func withWatchdogs(t *testing.T, f func(t *testing.T, c *cluster, d *fakeWatchdo
 	})
 }
 
-// Nobody halts the guest, because its agent is dead or its libvirt hangs. The host is reset first, and only then is the
+// Nobody pauses the guest, because its agent is dead or its libvirt hangs. The host is reset first, and only then is the
 // guest started on the other one.
 func TestTheWatchdogResetsAHostThatCannotPauseItsGuest(t *testing.T) {
 	for name, become := range map[string]func(c *cluster, f *node){
@@ -139,7 +139,7 @@ func TestTheWatchdogResetsAHostThatCannotPauseItsGuest(t *testing.T) {
 	}
 }
 
-// A host that is cut off and halts its guest is not reset, however long that lasts.
+// A host that is cut off and pauses its guest is not reset, however long that lasts.
 func TestTheWatchdogSparesAHostThatPausesItsGuest(t *testing.T) {
 	withWatchdogs(t, func(t *testing.T, c *cluster, d *fakeWatchdog) {
 		f := c.nodes["f"]

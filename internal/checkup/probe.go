@@ -26,7 +26,8 @@ func (b *Collector) queries(ctx context.Context, guests []ft.Guest) (all []wire.
 	defer cancel()
 	kinds := map[string]bool{}
 	for _, g := range guests {
-		if len(all) == queriesMax || g.Pair == nil || g.Pair.Role != ft.RoleSecondary || g.Pair.Mechanism.OneGuest() || !g.State.Active() {
+		migrates := g.Pair != nil && g.Pair.Role == ft.RoleSecondary && !g.Pair.Mechanism.OneGuest()
+		if len(all) == queriesMax || !migrates || !g.State.Active() {
 			continue
 		}
 		n, err := b.Hypervisor.Needs(ctx, g.UUID)

@@ -108,8 +108,7 @@ func (l *Controller) off(ctx context.Context, h ft.HostID) (by string, err error
 	}
 	errs := []error{err}
 	for _, v := range l.VoterHosts() {
-		m, ok := l.Member(v)
-		if !ok || v == h || v == l.Host || m.State != ft.StateAlive || m.Left || ctx.Err() != nil {
+		if v == h || v == l.Host || !l.IsAlive(v) || ctx.Err() != nil {
 			continue
 		}
 		if by, err = l.offBy(ctx, v, h); err == nil {

@@ -74,7 +74,8 @@ func (l *Controller) waitingFor(ledger ledger.Ledger, h ft.HostID) (lines []stri
 		if other == h {
 			other = m.To
 		}
-		if hv := v.Host(other); run.Moves[i].Phase != ft.MoveIntent || m.From != h && m.To != h || ledger.Controls.Forgot(other) || hv != nil && hv.State == ft.StateAlive {
+		open := run.Moves[i].Phase == ft.MoveIntent && (m.From == h || m.To == h)
+		if hv := v.Host(other); !open || ledger.Controls.Forgot(other) || hv != nil && hv.State == ft.StateAlive {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf("move %d, %v, still waits for %s: ftctl forget %s, if it is gone for good, too", m.ID, m, other, other))

@@ -80,14 +80,14 @@ func (b API) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderI
 		return wire.LeaderInfo{}, err
 	}
 	voters := b.Voter.Voters()
-	switch m, known := b.Member(r.To); {
+	switch {
 	case r.To == b.Host:
 		return b.Leader(ctx)
 	case r.To != "" && !slices.Contains(voters, r.To):
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultInput, Text: string(r.To) + " does not vote: it cannot lead", Hint: "those that vote: " + text.List(voters)}
 	case len(voters) == 1:
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.Host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
-	case r.To != "" && (!known || m.State != ft.StateAlive || m.Left):
+	case r.To != "" && !b.IsAlive(r.To):
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive: it cannot lead", Hint: "see ftctl hosts"}
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)

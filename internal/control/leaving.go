@@ -63,7 +63,8 @@ func leavers(v *ft.View, hosts []ft.HostID) (out []planner.Leaver) {
 			}
 			at := ft.Half{Host: h, UUID: g.UUID}
 			of := primaries[at]
-			if others[at] || of != nil && of.Mechanism.OneGuest() || g.Pair == nil && v.Snapshot.GroupOf(g.UUID) != nil {
+			member := g.Pair == nil && v.Snapshot.GroupOf(g.UUID) != nil
+			if others[at] || member || of != nil && of.Mechanism.OneGuest() {
 				continue
 			}
 			x := planner.Leaver{Guest: ft.Pair{

@@ -221,7 +221,8 @@ func (s *voterChanger) choose(ctx context.Context, committed ledger.Ledger, now 
 	}
 	for _, m := range members {
 		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg.Policy.Separation)}
-		if of, there := now.Hosts[m.Host]; !there || of.Hurt != "" || now.Cannot[m.Host] != "" || m.State != ft.StateAlive || m.Left {
+		alive := m.State == ft.StateAlive && !m.Left
+		if of, there := now.Hosts[m.Host]; !alive || !there || of.Hurt != "" || now.Cannot[m.Host] != "" {
 			c.Lost = time.Now()
 			if since, known := s.lost[m.Host]; known {
 				c.Lost = since
@@ -352,7 +353,9 @@ func describe(s leader.VoterChange) string {
 // whole ledger.
 func (s *voterChanger) giveWay(ctx context.Context) error {
 	server, own := s.Voter.Seat(), s.Voter.Cluster()
-	if only := []ft.HostID{s.Host}; !s.others || own == "" || !slices.Equal(s.ConfiguredVoters(), only) || !slices.Equal(s.Voter.Voters(), only) || !s.LedgerState().Unused {
+	only := []ft.HostID{s.Host}
+	sole := slices.Equal(s.ConfiguredVoters(), only) && slices.Equal(s.Voter.Voters(), only)
+	if !s.others || own == "" || !sole || !s.LedgerState().Unused {
 		return nil
 	}
 	for _, m := range s.Gossip.Members() {

@@ -141,7 +141,7 @@ func (l *Controller) wanted(c wire.VotersChange) ([]ft.HostID, error) {
 // ago.
 func (l *Controller) late(now leader.VoterSet, hosts ...ft.HostID) error {
 	for _, h := range hosts {
-		if m, known := l.Member(h); known && m.State == ft.StateAlive && !m.Left {
+		if l.IsAlive(h) {
 			if _, there := now.Hosts[h]; !there {
 				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.Host), Hint: "try again", Undone: true}
 			}

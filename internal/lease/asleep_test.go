@@ -21,11 +21,11 @@ func (h *counting) Resume(context.Context, string) error { h.resumes++; return n
 // A guest that has suspended itself stays so when the leader is lost and comes back. It is paused if it wakes up meanwhile.
 func TestASuspendedGuestIsNeitherPausedNorResumed(t *testing.T) {
 	for _, wakes := range []bool{false, true} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
 		h := &counting{}
-		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &mark}, true
+		h.guest, h.suspended = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Stopped: ft.StopSuspended, Pair: &meta}, true
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {

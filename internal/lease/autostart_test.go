@@ -84,11 +84,11 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 		{name: "no leader", generation: 2, silent: true, role: ft.RolePrimary},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: max(tt.kind, ft.MechanismCOLO), Replication: &ft.Replication{Generation: tt.generation, Autostart: !tt.off}}
+			meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: max(tt.kind, ft.MechanismCOLO), Replication: &ft.Replication{Generation: tt.generation, Autostart: !tt.off}}
 			if tt.generation > 0 {
-				mark.Replication.Peer.Host, mark.Replication.State = "host-b", ft.ProtectionProtected
+				meta.Replication.Peer.Host, meta.Replication.State = "host-b", ft.ProtectionProtected
 			}
-			h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &mark}}
+			h := &booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestShutOff, Pair: &meta}}
 			dir := t.TempDir()
 			look := func() {
 				b := openBoot(t, dir)
@@ -104,7 +104,7 @@ func TestPrimariesStartWithTheirHost(t *testing.T) {
 						if !tt.waits || at != "host-b" {
 							return ft.Guest{}, errors.New("no answer")
 						}
-						secondary := mark.NewReplica("host-a", tt.generation, true)
+						secondary := meta.NewReplica("host-a", tt.generation, true)
 						return ft.Guest{State: ft.GuestRunning, Pair: &secondary, Health: &ft.ReplicationHealth{Mode: "secondary"}}, nil
 					},
 				})
@@ -202,8 +202,8 @@ func TestAGuestWhoseMetadataAreRestoredAfterABootIsStarted(t *testing.T) {
 			if tt.restarts {
 				k = agent()
 			}
-			mark := ft.PairSettings{Mechanism: ft.MechanismMirror, Autostart: true}.Primary("web", 2)
-			h.guest.Pair = &mark
+			meta := ft.PairSettings{Mechanism: ft.MechanismMirror, Autostart: true}.Primary("web", 2)
+			h.guest.Pair = &meta
 			see(ft.GuestShutOff)
 			k = agent()
 			see(ft.GuestShutOff) // by its owner

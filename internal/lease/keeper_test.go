@@ -60,10 +60,10 @@ func (h *pausedHost) Health(string) (ft.ReplicationHealth, bool) {
 // that nobody starts the replica.
 func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 	for peer, want := range map[ft.HostID]ft.GuestState{"": ft.GuestRunning, "host-b": ft.GuestPaused} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionUnprotected, Peer: ft.Peer{Host: peer},
 		}}
-		h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}
+		h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &meta}}}
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -93,10 +93,10 @@ func (h *connected) Health(string) (ft.ReplicationHealth, bool) {
 // not know, so the guest goes on without that replica. A guest that somebody has suspended stays as it is, with its replica.
 func TestAPausedGuestThatAnAgentFinds(t *testing.T) {
 	for _, suspended := range []bool{false, true} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
-		h := &connected{pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}, suspended: suspended}}
+		h := &connected{pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &meta}}, suspended: suspended}}
 		release := false
 		k := newKeeper(Options{
 			Host: h,
@@ -137,10 +137,10 @@ func (h *flapping) Health(string) (ft.ReplicationHealth, bool) {
 func TestALostAnswerToAPausedGuest(t *testing.T) {
 	undone := &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
 	for answer, want := range map[error]ft.Protection{errors.New("no answer in time"): ft.ProtectionUnprotected, undone: ft.ProtectionProtected} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
+		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
 		}}
-		h := &flapping{pausedHost: pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &mark}}}}
+		h := &flapping{pausedHost: pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &meta}}}}
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -166,8 +166,8 @@ func TestALostAnswerToAPausedGuest(t *testing.T) {
 
 // The leader says that a guest may serve, and begins a drill. The request to pause overtakes the answer.
 func TestALateAnswerDoesNotEndADrill(t *testing.T) {
-	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
-	h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}
+	meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &meta}}}
 	k := newKeeper(Options{Host: h})
 	k.o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
 		k.with("u-1", (*primary).Drill)
@@ -192,8 +192,8 @@ func (h *joining) Health(string) (ft.ReplicationHealth, bool) {
 // cut off then, the guest is paused like any other.
 func TestAGuestWhoseMetadataDoNotNameItsReplica(t *testing.T) {
 	for _, silence := range []time.Duration{0, time.Minute} {
-		mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionSeeding, Next: "host-b"}}
-		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &mark}}}}
+		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionSeeding, Next: "host-b"}}
+		h := &joining{stubborn{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &meta}}}}
 		k := newKeeper(Options{
 			Host: h,
 			Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -230,8 +230,8 @@ func TestALostAnswerToAnOrder(t *testing.T) {
 						return wire.LeaseAnswer{May: ft.LeaseGranted}, tt.answers[asked-1]
 					},
 				})
-				mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-				if err := k.ConfirmForOrder(t.Context(), "u-1", mark, true); !errors.Is(err, tt.want) {
+				meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
+				if err := k.ConfirmForOrder(t.Context(), "u-1", meta, true); !errors.Is(err, tt.want) {
 					t.Errorf("after %d questions: %v, want %v", asked, err, tt.want)
 				}
 			})
@@ -258,8 +258,8 @@ func TestAGuestThatIsPausedWhileItReleasesItsReplica(t *testing.T) {
 				expire(k)
 				return wire.LeaseAnswer{May: tt.may}, nil
 			}
-			mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-			err := k.Confirm(t.Context(), "u-1", mark, tt.release)
+			meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
+			err := k.Confirm(t.Context(), "u-1", meta, tt.release)
 			if no := new(ft.Refusal); err == nil || errors.As(err, &no) != tt.refused || !k.Paused("u-1") {
 				t.Errorf("%v, paused: %v; want an error, a refusal: %v, and the guest paused", err, k.Paused("u-1"), tt.refused)
 			}
@@ -271,11 +271,11 @@ func TestAGuestThatIsPausedWhileItReleasesItsReplica(t *testing.T) {
 // only if the leader confirms that it serves elsewhere. A replica is paused, and stays.
 func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 	for _, tt := range []struct {
-		name   string
-		fenced bool
-		state  ft.GuestState
-		may    ft.LeaseDecision
-		want   ft.GuestState
+		name     string
+		outdated bool
+		state    ft.GuestState
+		may      ft.LeaseDecision
+		want     ft.GuestState
 	}{
 		{"it serves elsewhere", true, ft.GuestRunning, ft.LeaseRevoked, ft.GuestShutOff},
 		{"it serves nowhere else", true, ft.GuestRunning, ft.LeaseWait, ft.GuestRunning},
@@ -283,8 +283,8 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 		{"the current replica", false, ft.GuestRunning, ft.LeaseRevoked, ft.GuestRunning},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.fenced}}
-			h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &mark}}, suspended: true}
+			meta := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.outdated}}
+			h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &meta}}, suspended: true}
 			k := newKeeper(Options{
 				Name: "host-b", Host: h,
 				Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -328,8 +328,8 @@ func TestAllGuestsOfAHostThatIsCutOffArePausedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &busyHost{paused: map[string]time.Time{}}
 		for n := range 20 {
-			mark := ft.PairMark{Name: fmt.Sprint("web-", n), Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
-			h.guests = append(h.guests, ft.Guest{UUID: fmt.Sprint("u-", n), Name: mark.Name, State: ft.GuestRunning, Pair: &mark})
+			meta := ft.PairMark{Name: fmt.Sprint("web-", n), Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}
+			h.guests = append(h.guests, ft.Guest{UUID: fmt.Sprint("u-", n), Name: meta.Name, State: ft.GuestRunning, Pair: &meta})
 		}
 		k := newKeeper(Options{
 			Host: h,

@@ -12,15 +12,15 @@ import (
 // restarted, it reports at once that it runs standalone.
 func TestActionsForAMirroredGuest(t *testing.T) {
 	// In the first look it is paused for a moment, because its replica is just joining.
-	mark := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	meta := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	long := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute}
 	joins := Lease{}
-	if got := joins.Next(Observation{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: mark}, FenceAfter: 10 * time.Second}); got != ActionNone || joins.Paused() {
-		t.Errorf("a guest that stands for a moment: action %v, paused %v: want it let be", got, joins.Paused())
+	if got := joins.Next(Observation{Guest: ft.Guest{State: ft.GuestPaused, Health: &long, Pair: meta}, FenceAfter: 10 * time.Second}); got != ActionNone || joins.Paused() {
+		t.Errorf("a guest that is paused for a moment: action %v, paused %v: want it let be", got, joins.Paused())
 	}
 	// It got a replica after QEMU was asked. Reporting it as standalone would end that replica.
 	old := ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, For: time.Minute, Generation: -1}
-	moved := *mark
+	moved := *meta
 	moved.Replication = &ft.Replication{Generation: 1, State: ft.ProtectionProtected}
 	if got := (&Lease{}).Next(Observation{Guest: ft.Guest{State: ft.GuestRunning, Health: &old, Pair: &moved}, FenceAfter: 10 * time.Second}); got != ActionNone {
 		t.Errorf("a guest that has a replica just now: action %v, want none", got)

@@ -50,6 +50,12 @@ func (c *Cluster) Member(h ft.HostID) (ft.Member, bool) {
 	return c.Gossip.Member(h)
 }
 
+// IsAlive reports whether a host is alive, and has not left the cluster.
+func (c *Cluster) IsAlive(h ft.HostID) bool {
+	m, known := c.Member(h)
+	return known && m.State == ft.StateAlive && !m.Left
+}
+
 // IsMember reports whether one of these names is a member of the cluster.
 func (c *Cluster) IsMember(names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { _, is := c.Member(ft.HostID(name)); return is })
@@ -93,7 +99,7 @@ func (c *Cluster) VoterHosts() []ft.HostID {
 func (c *Cluster) MajorityWithout(h ft.HostID) bool {
 	n := 0
 	for _, v := range c.VoterHosts() {
-		if m, ok := c.Member(v); ok && v != h && m.State == ft.StateAlive && !m.Left {
+		if v != h && c.IsAlive(v) {
 			n++
 		}
 	}
