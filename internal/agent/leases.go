@@ -60,13 +60,17 @@ type leaseHost struct{ *protection }
 
 func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.libvirt.Guests(ctx) }
 func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.libvirt.Start(ctx, uuid) }
-func (h leaseHost) Pause(ctx context.Context, uuid string) error   { return h.engine.Halt(ctx, uuid) }
-func (h leaseHost) Resume(ctx context.Context, uuid string) error  { return h.engine.GoOn(ctx, uuid) }
+func (h leaseHost) Pause(ctx context.Context, uuid string) error {
+	return h.engine.PausePrimary(ctx, uuid)
+}
+func (h leaseHost) Resume(ctx context.Context, uuid string) error {
+	return h.engine.ResumePrimary(ctx, uuid)
+}
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, h.libvirt, uuid)
 }
 func (h leaseHost) Hold(uuid string) func()              { return h.watch.Hold(uuid) }
-func (h leaseHost) Outdated(uuid string, generation int) { h.watch.Obsolete(uuid, generation) }
+func (h leaseHost) Outdated(uuid string, generation int) { h.watch.Outdate(uuid, generation) }
 
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.watch.Health(uuid) }
 
@@ -81,8 +85,8 @@ type leasedOrders struct {
 	leases *lease.Keeper
 }
 
-func (m leasedOrders) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+func (m leasedOrders) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	return m.leases.RunOrder(ctx, o.GuestUUID(), func(ctx context.Context, again bool) error {
-		return m.Mechanism.Carry(ctx, o, resumed || again, tell, stopped)
+		return m.Mechanism.Execute(ctx, o, resumed || again, tell, stopped)
 	})
 }

@@ -38,7 +38,7 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 	case leader.Overtaken(meta, g.Pair):
 		return nil
 	case p != nil && g.Pair == nil:
-		p.watch.Anew(g.UUID)
+		p.watch.NewPair(g.UUID)
 	}
 	return b.hypervisor.SetPair(ctx, g.UUID, meta)
 }

@@ -98,7 +98,7 @@ func (a *Agent) buildSecondaries(p *protection) (err error) {
 	p.kept.load()
 	p.secondaries, err = protect.NewSecondaries(protect.SecondariesOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Record: a.guests.record, Log: log,
-		Address: p.address, Bridge: c.Bridge, Free: p.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
+		Address: p.address, Bridge: c.Bridge, PortFree: p.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
 		Kept: func(image string) { p.kept.set(image, true) },
 		Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) },
 	})
@@ -117,7 +117,7 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 	settings, log := a.protectSettings(), a.component("protect")
 	p.watch, err = protect.NewWatch(protect.WatchOptions{
 		Drivers: p.drivers, Hypervisor: p.libvirt, Settings: settings, Vouches: a.vouches, Silent: a.silent, OnChange: a.reportSoon.kick, Log: log,
-		Free: func(ctx context.Context, uuid string, m ft.PairMark) error {
+		ReleaseSecondary: func(ctx context.Context, uuid string, m ft.PairMark) error {
 			return p.leases.Confirm(ctx, uuid, m, true)
 		},
 	})
@@ -126,7 +126,7 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 	}
 	p.engine, err = protect.NewEngine(protect.EngineOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Peers: a.peers, Settings: settings, Term: a.terms.Highest, Log: log,
-		Hold: p.watch.Hold, Lost: p.watch.Lost, Silent: a.silent, Sever: p.sever, Halted: p.leases.Paused, Free: p.leases.ConfirmForOrder,
+		Hold: p.watch.Hold, Lost: p.watch.Lost, Silent: a.silent, Kill: p.sever, Paused: p.leases.Paused, ReleaseSecondary: p.leases.ConfirmForOrder,
 	})
 	return err
 }

@@ -39,13 +39,13 @@ func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r wire.Sec
 	return b.protection.secondaries.Drop(ctx, r)
 }
 
-// FenceSecondary outdates a secondary of this host, so that it is never promoted.
-func (b *guestAPI) FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+// OutdateSecondary outdates a secondary of this host, so that it is never promoted.
+func (b *guestAPI) OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	if err := b.authorize(ctx, peer, r); err != nil {
 		return err
 	}
 	defer b.reportSoon.kick()
-	return b.protection.secondaries.Fence(ctx, r)
+	return b.protection.secondaries.Outdate(ctx, r)
 }
 
 // authorize checks a peer's request about a secondary of this host. It allows only the leader and the primary's host, as

@@ -133,7 +133,7 @@ type FromHost interface {
 	// Between the hosts of a protected guest.
 	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
 	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
-	FenceSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)

@@ -286,7 +286,7 @@ func (b *backend) DropSecondary(_ context.Context, peer ft.HostID, r wire.Second
 	return b.got("drop", peer, r)
 }
 
-func (b *backend) FenceSecondary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+func (b *backend) OutdateSecondary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("fence", peer, r)
 }
 

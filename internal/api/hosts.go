@@ -63,7 +63,7 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/reservations":        sentBy(b.Reserve, source),
 		"POST /v1/colo/build":          sentBy(b.BuildSecondary, func(q wire.CreateSecondary) ft.HostID { return q.Order.Carrier() }),
 		"POST /v1/colo/drop":           sentBy(noAnswer(b.DropSecondary), refBy),
-		"POST /v1/colo/fence":          sentBy(noAnswer(b.FenceSecondary), refBy),
+		"POST /v1/colo/fence":          sentBy(noAnswer(b.OutdateSecondary), refBy),
 		"POST " + receivePath:          receive,
 		"POST " + receiveAttachingPath: receive,
 		"POST /v1/colo/tpm":            sentBy(noAnswer(b.StoreTPM), func(q wire.TPMState) ft.HostID { return q.By }),

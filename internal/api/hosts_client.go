@@ -101,8 +101,8 @@ func (c *Client) DropSecondary(ctx context.Context, r wire.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/drop", r, nil)
 }
 
-// FenceSecondary outdates a secondary: its host will never promote it.
-func (c *Client) FenceSecondary(ctx context.Context, r wire.SecondaryRef) error {
+// OutdateSecondary outdates a secondary: its host will never promote it.
+func (c *Client) OutdateSecondary(ctx context.Context, r wire.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/fence", r, nil)
 }
 

@@ -110,9 +110,9 @@ func (p *Peers) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondar
 	return p.To(at).DropSecondary(ctx, r)
 }
 
-// FenceSecondary outdates a secondary: its host will never promote it.
-func (p *Peers) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.To(at).FenceSecondary(ctx, r)
+// OutdateSecondary outdates a secondary: its host will never promote it.
+func (p *Peers) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).OutdateSecondary(ctx, r)
 }
 
 // PromoteSecondary makes a secondary of a host the serving guest.

@@ -195,7 +195,7 @@ func calls(by func(says string) string) []struct {
 			}},
 		{name: "fence", hosts: true, want: call{"fence", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.FenceSecondary(ctx, coloRequest)
+				return none{}, c.OutdateSecondary(ctx, coloRequest)
 			}},
 		{name: "promote", hosts: true, want: call{"promote", "host-b", coloRequest},
 			do: func(ctx context.Context, c *api.Client) (any, error) {

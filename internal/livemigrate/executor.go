@@ -48,10 +48,10 @@ type Directory interface {
 // destination have been checked. It looks at the actual state first, so that it does not repeat what an earlier agent
 // has done.
 type Mechanism interface {
-	// Carry blocks until the order has ended. It returns nil on success; a *ft.Refusal has a code. If ctx ends, Carry
+	// Execute blocks until the order has ended. It returns nil on success; a *ft.Refusal has a code. If ctx ends, Carry
 	// soon returns ctx's error, and the order continues when Carry is called again with resumed set. It reports stage
 	// and progress through tell. stopped returns why the order must be aborted, or nil.
-	Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error
+	Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error
 }
 
 // Options configure an Executor. Those without a default are required.

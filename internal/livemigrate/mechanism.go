@@ -82,7 +82,7 @@ func (e injected) carry(ctx context.Context, o ft.Order, resumed bool) {
 		})
 	}
 	stopped := func() *ft.Refusal { r, _ := e.get(o.ID); return r.Stop }
-	err := e.by.Carry(ctx, o, resumed, tell, stopped)
+	err := e.by.Execute(ctx, o, resumed, tell, stopped)
 	log := e.logOf(o)
 	switch {
 	case err == nil:

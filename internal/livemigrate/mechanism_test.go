@@ -17,7 +17,7 @@ type script struct {
 	carried []bool // the argument resumed of each call
 }
 
-func (s *script) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+func (s *script) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	s.carried = append(s.carried, resumed)
 	return s.carry(ctx, o, tell, stopped)
 }

@@ -15,7 +15,7 @@ const (
 	FindNothing Finding = iota
 	FindSame            // the same secondary, from an earlier request
 	FindOld             // an old one that may be removed
-	FindWhole           // an old one that may be removed only if the ledger has ruled it out; comes with an error
+	FindInSync          // an old one that may be removed only if the ledger has ruled it out; comes with an error
 )
 
 // JudgeBuild decides what to do with an existing guest that has the UUID of the secondary to build. sync is what
@@ -42,7 +42,7 @@ func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism:
 		return FindSame, nil
 	case !have.Outdated && sync == SyncCurrent:
-		return FindWhole, Refuse(ft.RefusedClash, "%s has a secondary of %s that may protect (generation %d): fence it first", host, want.Name, have.Generation)
+		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may protect (generation %d): fence it first", host, want.Name, have.Generation)
 	}
 	return FindOld, nil
 }

@@ -15,7 +15,7 @@ func (e *Engine) End(ctx context.Context, g ft.Guest) error {
 		ID: "unset", Move: ft.Move{Pair: g.Pair.Name, Domain: g.Name, From: g.Pair.Replication.Peer.Host},
 		Pair: ft.Pair{Name: g.Pair.Name, Mechanism: g.Pair.Mechanism, Primary: &ft.Half{Domain: g.Name, Host: e.Host, UUID: g.UUID}},
 	}
-	return e.Carry(ctx, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+	return e.Execute(ctx, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 }
 
 // Unprotect removes a primary's mark, after restoring the guest's settings that the pair had changed.

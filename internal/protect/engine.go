@@ -16,7 +16,7 @@ import (
 type Peers interface {
 	BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
 	DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-	FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
+	OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
 }
 
 // Settings come from the operator's configuration.
@@ -47,19 +47,19 @@ type EngineOptions struct {
 	Drivers    Drivers
 	// Hold keeps the watch away from a guest while an order works on it.
 	Hold func(uuid string) (release func())
-	// Free asks the leader to confirm that a primary may leave the secondary that it is in COLO with. Until then that
+	// ReleaseSecondary asks the leader to confirm that a primary may leave the secondary that it is in COLO with. Until then that
 	// secondary may be promoted at any time. With alone, the primary leaves it for good.
-	Free func(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error
+	ReleaseSecondary func(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error
 	// Lost returns why a primary must leave the secondary that it is in COLO with (Watch.Lost), or an empty string. Nil
 	// means that it never must.
 	Lost func(uuid string) string
-	// Halted reports whether a guest must stay paused until GoOn resumes it. Nil means that none ever must.
-	Halted func(uuid string) bool
+	// Paused reports whether a guest must stay paused until GoOn resumes it. Nil means that none ever must.
+	Paused func(uuid string) bool
 	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
-	// Sever ends connections from this host's QEMUs to ports of an address, without asking QEMU (see the function
+	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (see the function
 	// Sever). Nil means that this is not possible.
-	Sever func(address string, ports ...int) error
+	Kill func(address string, ports ...int) error
 	// Term returns the highest term that this host has seen. Requests to peers carry it.
 	Term func() ft.Term
 	Log  zerolog.Logger
@@ -78,20 +78,20 @@ type Engine struct {
 
 // NewEngine checks the options.
 func NewEngine(o EngineOptions) (*Engine, error) {
-	if o.Host == "" || o.Hypervisor == nil || o.Drivers == nil || o.Peers == nil || o.Hold == nil || o.Free == nil || o.Term == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.CompareTimeout <= 0 {
+	if o.Host == "" || o.Hypervisor == nil || o.Drivers == nil || o.Peers == nil || o.Hold == nil || o.ReleaseSecondary == nil || o.Term == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.CompareTimeout <= 0 {
 		return nil, errors.New("engine options: host, hypervisor, drivers, peers, hold, free, term and settings are needed")
 	}
 	if o.Lost == nil {
 		o.Lost = func(string) string { return "" }
 	}
-	if o.Halted == nil {
-		o.Halted = func(string) bool { return false }
+	if o.Paused == nil {
+		o.Paused = func(string) bool { return false }
 	}
 	if o.Silent == nil {
 		o.Silent = func(context.Context, ft.HostID) bool { return false }
 	}
-	if o.Sever == nil {
-		o.Sever = func(string, ...int) error { return nil }
+	if o.Kill == nil {
+		o.Kill = func(string, ...int) error { return nil }
 	}
 	return &Engine{EngineOptions: o, copies: map[string]Target{}, stops: map[string]time.Time{}}, nil
 }
@@ -118,8 +118,8 @@ const (
 	LookAgain = 200 * time.Millisecond
 )
 
-// Carry carries out an order, as livemigrate.Mechanism requires.
-func (e *Engine) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+// Execute carries out an order, as livemigrate.Mechanism requires.
+func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	uuid := o.GuestUUID()
 	if err := e.Lock(ctx, uuid); err != nil {
 		return err
@@ -129,7 +129,7 @@ func (e *Engine) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(
 	defer release()
 	t := &Job{
 		Engine: e, Order: o, Report: tell, Cancelled: stopped, ReleaseWatch: release, Resumed: resumed,
-		halted: func() bool { return ctx.Err() != nil && e.Halted(uuid) }, // whoever halts the guest interrupts the order first
+		halted: func() bool { return ctx.Err() != nil && e.Paused(uuid) }, // whoever halts the guest interrupts the order first
 		Log:    e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {
@@ -158,7 +158,7 @@ func (e *Engine) Carry(ctx context.Context, o ft.Order, resumed bool, tell func(
 func (e *Engine) NewJob(ctx context.Context, o ft.Order) (*Job, error) {
 	t := &Job{
 		Engine: e, Order: o, Report: func(ft.OrderStatus) {}, Cancelled: func() *ft.Refusal { return nil },
-		halted: func() bool { return e.Halted(o.GuestUUID()) },
+		halted: func() bool { return e.Paused(o.GuestUUID()) },
 		Log:    e.Log.With().Str("guest", o.Move.Pair).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {

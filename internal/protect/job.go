@@ -147,7 +147,7 @@ func (t *Job) OutdateSecondary(ctx context.Context, at ft.HostID, generation int
 	if err := t.CheckReachable(ctx, at); err != nil {
 		return err
 	}
-	return t.Peers.FenceSecondary(ctx, at, t.Ref(generation))
+	return t.Peers.OutdateSecondary(ctx, at, t.Ref(generation))
 }
 
 // CheckReachable fails for a host that is known to be lost, because waiting for it would delay the next steps.

@@ -43,7 +43,7 @@ func (t *Job) SendCreate(ctx context.Context, at ft.HostID, b wire.CreateSeconda
 // GoStandalone makes the primary leave an old secondary for good.
 func (t *Job) GoStandalone(ctx context.Context, next ft.HostID, old *Target, why string) bool {
 	log := t.Log.With().Str("why", why).Str("old", string(old.Host)).Int("old_generation", old.Generation).Logger()
-	if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		log.Warn().Err(err).Msg("the old secondary is lost, and whether it was promoted is not known: the guest is paused until it is")
 		return false
 	}

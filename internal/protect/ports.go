@@ -17,7 +17,7 @@ func (h *Secondaries) Place(ctx context.Context, nics int) (wire.Endpoint, error
 	if err != nil {
 		return wire.Endpoint{}, err
 	}
-	free := h.Free
+	free := h.PortFree
 	if free == nil {
 		free = canListen(ctx, h.Address)
 	}

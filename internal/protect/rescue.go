@@ -75,7 +75,7 @@ func (w *Watch) rescue(ctx context.Context, uuid string, s Session, p Probe, why
 		p.Replaced(clock.Now(ctx))
 		return
 	}
-	err = w.o.Free(ctx, uuid, mark)
+	err = w.o.ReleaseSecondary(ctx, uuid, mark)
 	if f, no := new(ft.Fault), new(ft.Refusal); !errors.As(err, &no) && !(errors.As(err, &f) && f.Undone) {
 		p.Outdated() // until the primary has left it
 	}

@@ -23,8 +23,8 @@ type SecondariesOptions struct {
 	Drivers    Drivers
 	// PortFirst to PortLast is the range of ports for secondaries.
 	PortFirst, PortLast int
-	// Free reports whether a port is free to listen on. Nil: by trying it.
-	Free func(port int) bool
+	// PortFree reports whether a port is free to listen on. Nil: by trying it.
+	PortFree func(port int) bool
 	// Room refuses an order that has no room on this host for the secondary that is about to be made. Nil: there always is.
 	Room func(ctx context.Context, o ft.Order) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
@@ -145,7 +145,7 @@ func (h *Secondaries) find(ctx context.Context, c *Creation) error {
 	}
 	c.Existing, c.State = g, st
 	c.Found, err = JudgeBuild(h.Host, c.Request.Mark, g, sync)
-	if c.Found == FindWhole && h.ruledOut(ctx, g) {
+	if c.Found == FindInSync && h.ruledOut(ctx, g) {
 		return nil
 	}
 	return err
@@ -331,8 +331,8 @@ func (h *Secondaries) Drop(ctx context.Context, r wire.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error { return h.removeBy(ctx, r, g) })
 }
 
-// Fence makes sure that a secondary is never promoted. A missing secondary is not an error.
-func (h *Secondaries) Fence(ctx context.Context, r wire.SecondaryRef) error {
+// Outdate makes sure that a secondary is never promoted. A missing secondary is not an error.
+func (h *Secondaries) Outdate(ctx context.Context, r wire.SecondaryRef) error {
 	return h.over(ctx, r, func(ctx context.Context, g ft.Guest) error {
 		if g.Pair.Replication.Outdated {
 			return nil

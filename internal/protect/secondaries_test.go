@@ -266,7 +266,7 @@ func TestWhatIsNotTouched(t *testing.T) {
 		x, q = place()
 		check("drop", tt.drop, x, q, x.Secondaries.Drop(t.Context(), protecttest.Request(3)))
 		x, q = place()
-		check("fence", tt.drop, x, q, x.Secondaries.Fence(t.Context(), protecttest.Request(3)))
+		check("fence", tt.drop, x, q, x.Secondaries.Outdate(t.Context(), protecttest.Request(3)))
 		x, q = place()
 		check("promote", tt.promote, x, q, x.Secondaries.Promote(t.Context(), protecttest.Request(3), protecttest.Lease()))
 	}

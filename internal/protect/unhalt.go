@@ -21,9 +21,9 @@ func (e *Engine) copying(uuid string, to *Target) {
 	e.copies[uuid] = *to
 }
 
-// Halt pauses a primary, also if its QEMU is waiting for a silent host. Whoever resumes it must know that no other half serves.
+// PausePrimary pauses a primary, also if its QEMU is waiting for a silent host. Whoever resumes it must know that no other half serves.
 // Calling Halt again is harmless.
-func (e *Engine) Halt(ctx context.Context, uuid string) error {
+func (e *Engine) PausePrimary(ctx context.Context, uuid string) error {
 	if e.stopping(ctx, uuid) {
 		return nil
 	}
@@ -107,8 +107,8 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	return false
 }
 
-// GoOn resumes a primary that Halt has paused. It does nothing to a guest that runs.
-func (e *Engine) GoOn(ctx context.Context, uuid string) error {
+// ResumePrimary resumes a primary that Halt has paused. It does nothing to a guest that runs.
+func (e *Engine) ResumePrimary(ctx context.Context, uuid string) error {
 	g, s, err := e.relieved(ctx, uuid)
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (e *Engine) KillConnections(guest string, at ft.HostID, l Link) {
 	if address == "" {
 		return
 	}
-	if err := e.Sever(address, ports...); err != nil {
+	if err := e.Kill(address, ports...); err != nil {
 		e.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections are not severed: QEMU may wait for a silent host until TCP gives up")
 	}
 }

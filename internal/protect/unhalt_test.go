@@ -26,7 +26,7 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 						letGo() // the guard interrupts an order before it halts a guest
 					}
 				}
-				err := e.Carry(ctx, protecttest.COLOOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+				err := e.Execute(ctx, protecttest.COLOOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 				if ctx.Err() == nil || len(q.Jobs) == 0 {
 					t.Fatalf("%v, jobs %v: want it stopped while the disk is copied", err, q.Jobs)
 				}
@@ -38,7 +38,7 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 				halt := func() {
 					t.Helper()
 					began := time.Now()
-					for e.Halt(t.Context(), protecttest.GuestUUID) != nil && time.Since(began) < time.Minute { // as the guard does
+					for e.PausePrimary(t.Context(), protecttest.GuestUUID) != nil && time.Since(began) < time.Minute { // as the guard does
 						time.Sleep(time.Second)
 						w.Silent = map[ft.HostID]bool{"y": w.Cut["y"]} // membership takes a moment
 					}
@@ -51,7 +51,7 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 				}
 				w.Cut["y"] = true
 				halt()
-				if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
+				if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 					t.Errorf("%v: it is %s, want it to go on", err, q.Run)
 				}
 				protecttest.WantGenerations(t, q, 1, 1)
@@ -87,18 +87,18 @@ func TestAnInterruptedOrderDoesNotResumeAHaltedGuest(t *testing.T) {
 					}
 				}
 				e := w.Engine(t, "p")
-				e.Halted = func(string) bool { return tt.halted && ctx.Err() != nil }
-				if err := e.Carry(ctx, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
+				e.Paused = func(string) bool { return tt.halted && ctx.Err() != nil }
+				if err := e.Execute(ctx, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
 					t.Fatalf("%v: the order was not interrupted", err)
 				}
 				q.Before = nil
 				if runs := q.Run == "running"; runs == tt.halted {
 					t.Errorf("after the order it is %s", q.Run)
 				}
-				if err := e.Halt(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "paused" {
+				if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "paused" {
 					t.Errorf("halted: %v, it is %s", err, q.Run)
 				}
-				if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
+				if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 					t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)
 				}
 			})

@@ -22,9 +22,9 @@ type WatchOptions struct {
 	Drivers    Drivers
 	// Vouches asks the agent of another host whether a guest there is alive. It returns false if there is no answer.
 	Vouches func(ctx context.Context, at ft.HostID, uuid string) bool
-	// Free asks the leader to confirm that a primary may leave its secondary for good. Without that the guest stays
+	// ReleaseSecondary asks the leader to confirm that a primary may leave its secondary for good. Without that the guest stays
 	// paused, because the secondary may have been promoted.
-	Free func(ctx context.Context, uuid string, mark ft.PairMark) error
+	ReleaseSecondary func(ctx context.Context, uuid string, mark ft.PairMark) error
 	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
 	// OnChange is called when the protection of a half changes, or when it pauses or resumes. It may be nil.
@@ -64,7 +64,7 @@ const (
 
 // NewWatch checks the options and starts nothing.
 func NewWatch(o WatchOptions) (*Watch, error) {
-	if o.Hypervisor == nil || o.Drivers == nil || o.Vouches == nil || o.Free == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.HangAfter <= 0 {
+	if o.Hypervisor == nil || o.Drivers == nil || o.Vouches == nil || o.ReleaseSecondary == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.HangAfter <= 0 {
 		return nil, errors.New("watch options: hypervisor, drivers, vouches, free and settings are needed")
 	}
 	if o.OnChange == nil {
@@ -131,18 +131,18 @@ func (w *Watch) Lost(uuid string) string {
 	return ""
 }
 
-// Obsolete notes that the ledger says that no secondary of a primary may be started, up to this generation. The primary
+// Outdate notes that the ledger says that no secondary of a primary may be started, up to this generation. The primary
 // leaves such a secondary, even if it is well: an agent may have been stopped, or QEMU may not have answered, before that
 // was done.
-func (w *Watch) Obsolete(uuid string, generation int) {
+func (w *Watch) Outdate(uuid string, generation int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.over[uuid] = max(w.over[uuid], generation)
 }
 
-// Anew forgets what the ledger said about an earlier pair of a guest, which becomes the primary of a new one. Its secondaries may
+// NewPair forgets what the ledger said about an earlier pair of a guest, which becomes the primary of a new one. Its secondaries may
 // be counted from the beginning again.
-func (w *Watch) Anew(uuid string) {
+func (w *Watch) NewPair(uuid string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.over, uuid)

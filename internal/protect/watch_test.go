@@ -23,8 +23,8 @@ func rescueWorld(t *testing.T, change func(*protect.Watch, *protect.WatchOptions
 	o := protect.WatchOptions{
 		Drivers:    protecttest.Bare(mirror.Options{}),
 		Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-		Vouches: func(context.Context, ft.HostID, string) bool { return false },
-		Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+		Vouches:          func(context.Context, ft.HostID, string) bool { return false },
+		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
 	}
 	if change != nil {
 		change(nil, &o)
@@ -83,7 +83,7 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 		w := rescueWorld(t, func(watch *protect.Watch, o *protect.WatchOptions) {
 			seen = watch
 			o.Vouches = func(context.Context, ft.HostID, string) bool { return true }
-			o.Free = func(_ context.Context, uuid string, _ ft.PairMark) error { asked = append(asked, uuid); return nil }
+			o.ReleaseSecondary = func(_ context.Context, uuid string, _ ft.PairMark) error { asked = append(asked, uuid); return nil }
 			if watch == nil {
 				h := o.Hypervisor.(*protecttest.Host)
 				time.AfterFunc(3*time.Second, func() {
@@ -109,7 +109,7 @@ func TestAPrimaryIsNotTornFromItsSecondary(t *testing.T) {
 			o.Vouches = func(_ context.Context, at ft.HostID, _ string) bool { return at == "x" }
 		},
 		"the leader does not say that it may": func(_ *protect.Watch, o *protect.WatchOptions) {
-			o.Free = func(context.Context, string, ft.PairMark) error { return errors.New("no leader") }
+			o.ReleaseSecondary = func(context.Context, string, ft.PairMark) error { return errors.New("no leader") }
 		},
 		"an order has it": func(w *protect.Watch, _ *protect.WatchOptions) {
 			if w != nil {
@@ -139,8 +139,8 @@ func TestAMoveIsOneWhileAnOrderHasTheGuest(t *testing.T) {
 		watch, err := protect.NewWatch(protect.WatchOptions{
 			Drivers:    protecttest.Bare(mirror.Options{}),
 			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
-			Vouches: func(context.Context, ft.HostID, string) bool { return false },
-			Free:    func(context.Context, string, ft.PairMark) error { return errors.New("no") }, Log: zerolog.Nop(),
+			Vouches:          func(context.Context, ft.HostID, string) bool { return false },
+			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return errors.New("no") }, Log: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -176,7 +176,7 @@ func TestANewSecondaryIsNotTakenForTheOldOne(t *testing.T) {
 			Drivers:    protecttest.Bare(mirror.Options{}),
 			Hypervisor: p, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second},
 			Vouches: func(context.Context, ft.HostID, string) bool { return true },
-			Free: func(_ context.Context, _ string, m ft.PairMark) error {
+			ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark) error {
 				t.Errorf("it is to leave generation %d, of which nothing was heard", m.Replication.Generation)
 				return nil
 			}, Log: zerolog.Nop(),

@@ -14,9 +14,9 @@ func TestANewPairIsNotTakenForTheOldOne(t *testing.T) {
 	for _, anew := range []bool{false, true} {
 		w, p := &Watch{halves: map[string]*half{"u": {guest: ft.Guest{Pair: &mark}}}, over: map[string]int{}}, &leaving{}
 		w.o.OnChange = func() {}
-		w.Obsolete("u", 4)
+		w.Outdate("u", 4)
 		if anew {
-			w.Anew("u")
+			w.NewPair("u")
 		}
 		w.note(t.Context(), "u", p)
 		if left := p.must; left == anew {

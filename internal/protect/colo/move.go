@@ -194,7 +194,7 @@ func (t *job) beforeReplacing(ctx context.Context, old *protect.Target) error {
 	if !old.Protects() {
 		return nil
 	}
-	return t.Free(ctx, t.Order.GuestUUID(), t.Metadata, false)
+	return t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, false)
 }
 
 // errRestarted is the reason when a primary turns out to have been seeded on its old host.

@@ -41,7 +41,7 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := between(t)
 		p, e := w.Hosts["p"], w.Engine(t, "p")
-		if err := e.Halt(t.Context(), protecttest.GuestUUID); err != nil {
+		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil {
 			t.Fatal(err)
 		}
 		mark, m := *p.Metadata(), *p.Metadata().Replication
@@ -49,13 +49,13 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 		if err := p.SetPair(t.Context(), protecttest.GuestUUID, &mark); err != nil {
 			t.Fatal(err)
 		}
-		if err := e.GoOn(t.Context(), protecttest.GuestUUID); !errors.Is(err, mirror.ErrNewerCopy) || w.Primary().Run != "paused" || p.Metadata().Replication.Generation != 2 {
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); !errors.Is(err, mirror.ErrNewerCopy) || w.Primary().Run != "paused" || p.Metadata().Replication.Generation != 2 {
 			t.Errorf("%v, it is %s, and its metadata say %+v: want it paused, and the new replica named", err, w.Primary().Run, p.Metadata().Replication)
 		}
 		if !new(lease.Lease).MustRelease(p.Described(t)) {
 			t.Error("the leader is not asked about the new replica")
 		}
-		if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" || len(written(w.Primary(), 1)) > 0 {
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" || len(written(w.Primary(), 1)) > 0 {
 			t.Errorf("asked again: %v, it is %s, and writes to %v", err, w.Primary().Run, written(w.Primary(), 1))
 		}
 	})
@@ -99,7 +99,7 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 			Drivers:    protecttest.Bare(mirror.Options{}),
 			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
 			Vouches: func(context.Context, ft.HostID, string) bool { return true },
-			Free: func(_ context.Context, _ string, m ft.PairMark) error {
+			ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark) error {
 				over = m.Replication.Generation
 				return nil
 			},

@@ -25,8 +25,8 @@ func runWatch(t *testing.T, h *protecttest.Host, links mirror.Links) {
 	watch, err := protect.NewWatch(protect.WatchOptions{
 		Drivers:    protecttest.Bare(mirror.Options{Connections: h.Connections, Links: links}),
 		Hypervisor: h, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
-		Vouches: func(context.Context, ft.HostID, string) bool { return true },
-		Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+		Vouches:          func(context.Context, ft.HostID, string) bool { return true },
+		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -108,8 +108,8 @@ func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 		watch, err := protect.NewWatch(protect.WatchOptions{
 			Drivers:    protecttest.Bare(mirror.Options{}),
 			Hypervisor: libvirt, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
-			Vouches: func(context.Context, ft.HostID, string) bool { return true },
-			Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+			Vouches:          func(context.Context, ft.HostID, string) bool { return true },
+			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -190,7 +190,7 @@ func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
 					return time.Since(begin) < lasts, nil
 				}}),
 				Hypervisor: p, Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 15 * time.Second},
-				Vouches: func(context.Context, ft.HostID, string) bool { return true }, Free: func(context.Context, string, ft.PairMark) error { return nil },
+				Vouches: func(context.Context, ft.HostID, string) bool { return true }, ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil },
 				Log: zerolog.Nop(),
 			})
 			if err != nil {

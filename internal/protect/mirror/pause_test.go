@@ -37,7 +37,7 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 				halt := func() error {
 					ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 					defer cancel()
-					return e.Halt(ctx, protecttest.GuestUUID)
+					return e.PausePrimary(ctx, protecttest.GuestUUID)
 				}
 				for time.Since(began) < 15*time.Second {
 					if err := halt(); (err == nil) != tt.paused || tt.paused && time.Since(began) > 15*time.Second {
@@ -64,12 +64,12 @@ func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
 		q, e, halted := w.Primary(), w.Engine(t, "p"), false
-		e.Halted = func(string) bool { return halted }
+		e.Paused = func(string) bool { return halted }
 		q.Before = func(command string) { halted = halted || command == "stop" }
 		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !halted || q.Run != "paused" {
 			t.Errorf("%v: paused %v, it is %s", err, halted, q.Run)
 		}
-		if err := e.GoOn(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 			t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)
 		}
 	})

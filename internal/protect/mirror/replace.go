@@ -150,7 +150,7 @@ func (t *job) outdateLost(ctx context.Context) error {
 	if m.Generation == 0 || m.Peer.Host == "" {
 		return nil
 	}
-	if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		return err
 	}
 	if err := t.OutdateSecondary(ctx, m.Peer.Host, m.Generation); err != nil {
@@ -231,7 +231,7 @@ func (t *job) commit(ctx context.Context, next protect.Target, old *protect.Targ
 	}
 	if err == nil && old.Protects() {
 		// Once the leader has confirmed this, nobody starts the old replica any more, wherever its host is.
-		err = t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true)
+		err = t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true)
 	}
 	if err != nil {
 		if err := t.outdateNew(ctx, next); err != nil {
@@ -328,7 +328,7 @@ func (t *job) outdateNew(ctx context.Context, next protect.Target) error {
 	if err != nil {
 		return err
 	}
-	if err := t.Free(ctx, t.Order.GuestUUID(), mark, true); err != nil {
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), mark, true); err != nil {
 		return fmt.Errorf("the replica on %s may be started, and is written to until it may not: %w", next.Host, err)
 	}
 	return t.Apply(ctx, events...)

@@ -227,7 +227,7 @@ func TestANewReplicaIsOutdatedBeforeWritesFail(t *testing.T) {
 			}
 			return &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}
 		}
-		err := e.Carry(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		err := e.Execute(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 		if took := time.Since(began); err == nil || w.Over != 1 || took > e.Settings.FenceAfter {
 			t.Errorf("%v; after %v replicas up to generation %d are ruled out: want 1, within %v", err, took, w.Over, e.Settings.FenceAfter)
 		}
@@ -362,7 +362,7 @@ func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 		watch, err := protect.NewWatch(protect.WatchOptions{
 			Drivers:    protecttest.Bare(mirror.Options{Connections: func(string, int) ([]uint64, error) { return []uint64{1}, nil }}),
 			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, HoldWrites: 30 * time.Second},
-			Free: func(context.Context, string, ft.PairMark) error {
+			ReleaseSecondary: func(context.Context, string, ft.PairMark) error {
 				if asked++; run() != "paused" {
 					t.Errorf("question %d to the leader: the guest is %s", asked, run())
 				}
@@ -402,9 +402,9 @@ type asksToFence struct {
 	before func(at ft.HostID)
 }
 
-func (w asksToFence) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+func (w asksToFence) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	w.before(at)
-	return w.World.FenceSecondary(ctx, at, r)
+	return w.World.OutdateSecondary(ctx, at, r)
 }
 
 // Once the new replica protects the guest, the watch looks after it, even if the old host does not answer for long.
@@ -421,7 +421,7 @@ func TestTheWatchContinuesWhileAnOldReplicaIsRemoved(t *testing.T) {
 				t.Errorf("%s is asked, held %d times, with %+v", at, held, w.Hosts["p"].Metadata().Replication)
 			}
 		}}
-		err := e.Carry(t.Context(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		err := e.Execute(t.Context(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 		if err != nil || !asked || held != 0 {
 			t.Errorf("%v, asked %v, held %d times", err, asked, held)
 		}

@@ -254,8 +254,8 @@ func watchAWhile(t *testing.T, w *protecttest.World) {
 	watch, err := protect.NewWatch(protect.WatchOptions{
 		Drivers:    e.Drivers,
 		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
-		Vouches: func(context.Context, ft.HostID, string) bool { return false },
-		Free:    func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
+		Vouches:          func(context.Context, ft.HostID, string) bool { return false },
+		ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil }, Log: zerolog.Nop(),
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -88,7 +88,7 @@ func (t *job) leaveReplicas(ctx context.Context, current []int) (err error) {
 	if t.Metadata, err = adopt(ctx, t.Hypervisor, t.Session, t.Order.GuestUUID(), t.Metadata); err != nil {
 		return err
 	}
-	if err := t.Free(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		return err
 	}
 	for _, g := range current {

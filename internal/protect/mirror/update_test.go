@@ -42,7 +42,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft
 		Drivers:    protecttest.Bare(mirror.Options{Connections: p.Connections}),
 		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
 		Vouches: func(context.Context, ft.HostID, string) bool { return false },
-		Free: func(context.Context, string, ft.PairMark) error {
+		ReleaseSecondary: func(context.Context, string, ft.PairMark) error {
 			return errors.New("nobody leaves a replica that is well")
 		}, Log: zerolog.Nop(),
 	}
@@ -303,7 +303,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 			}
 			e := w.Engine(t, "p")
 			e.Settings.Bandwidth = limit
-			if err := e.Carry(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
+			if err := e.Execute(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			if most > limit || most < limit-4 {

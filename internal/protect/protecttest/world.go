@@ -120,7 +120,7 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 		secondaries, err := protect.NewSecondaries(protect.SecondariesOptions{
 			Drivers: drivers,
 			Host:    name, Hypervisor: h, Address: h.Address, Bridge: "br-colo", PortFirst: 49300, PortLast: 49399,
-			Free: func(int) bool { return true }, Log: zerolog.Nop(),
+			PortFree: func(int) bool { return true }, Log: zerolog.Nop(),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -195,12 +195,12 @@ func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondar
 	return h.Drop(ctx, r)
 }
 
-func (w *World) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	h, err := w.reach(at, "fence", r.Generation)
 	if err != nil {
 		return err
 	}
-	return h.Fence(ctx, r)
+	return h.Outdate(ctx, r)
 }
 
 // Engine returns a new engine of a host, as part of its mirror driver. It has the COLO driver, too.
@@ -208,7 +208,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	t.Helper()
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, Hold: func(string) func() { return func() {} },
-		Free: func(_ context.Context, _ string, m ft.PairMark, alone bool) error {
+		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, alone bool) error {
 			w.Mu.Lock()
 			defer w.Mu.Unlock()
 			if w.Asked = append(w.Asked, "free"); alone {
@@ -225,7 +225,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			return w.Lost
 		},
 		Silent:   func(_ context.Context, at ft.HostID) bool { return w.Silent[at] },
-		Sever:    w.sever,
+		Kill:     w.sever,
 		Term:     func() ft.Term { return 3 },
 		Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}, Log: zerolog.Nop(),
 	})
@@ -287,7 +287,7 @@ func (w *World) sever(address string, ports ...int) error {
 func (w *World) Carry(ctx context.Context, t *testing.T, o ft.Order, resumed bool) (ft.OrderStatus, error) {
 	t.Helper()
 	var last ft.OrderStatus
-	err := w.Engine(t, o.Pair.Primary.Host).Carry(ctx, o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
+	err := w.Engine(t, o.Pair.Primary.Host).Execute(ctx, o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
 	return last, err
 }
 

@@ -267,8 +267,8 @@ func (m maker) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondary
 	return m.halves(at).Drop(ctx, r)
 }
 
-func (m maker) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return m.halves(at).Fence(ctx, r)
+func (m maker) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return m.halves(at).Outdate(ctx, r)
 }
 
 // firstOrder makes a pair before time begins.
@@ -279,12 +279,12 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 	ctx := clock.With(context.Background(), &instant{now: vtime.At(0)})
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
-		Hold: func(string) func() { return func() {} }, Free: func(context.Context, string, ft.PairMark, bool) error { return nil },
+		Hold: func(string) func() { return func() {} }, ReleaseSecondary: func(context.Context, string, ft.PairMark, bool) error { return nil },
 		Term: func() ft.Term { return 0 }, Drivers: protect.Drivers{},
 	})
 	if err == nil {
 		e.Drivers[ft.MechanismMirror], e.Drivers[ft.MechanismCOLO] = mirror.New(e, mirror.Options{}), colo.New(nil, nil)
-		err = e.Carry(ctx, ft.Order{
+		err = e.Execute(ctx, ft.Order{
 			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.protected.pair, Domain: g.name, To: peer.name},
 			Pair: ft.Pair{Name: g.protected.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},
 		}, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })

@@ -65,7 +65,9 @@ type leaseHost struct{ a *agent }
 
 func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error)  { return h.a.kvm.Guests(ctx) }
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.a.watch.Health(uuid) }
-func (h leaseHost) Pause(ctx context.Context, uuid string) error    { return h.a.engine.Halt(ctx, uuid) }
+func (h leaseHost) Pause(ctx context.Context, uuid string) error {
+	return h.a.engine.PausePrimary(ctx, uuid)
+}
 
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, libvirt{h.a.kvm, h.a}, uuid)
@@ -87,7 +89,7 @@ func (h leaseHost) Hold(uuid string) (release func()) {
 }
 
 func (h leaseHost) Resume(ctx context.Context, uuid string) error {
-	err := h.a.engine.GoOn(ctx, uuid)
+	err := h.a.engine.ResumePrimary(ctx, uuid)
 	if x := h.a.half(uuid); err == nil && x != nil {
 		h.a.s.fig.count("(paused primaries that were resumed)")
 		x.revive()
@@ -108,7 +110,7 @@ func (h leaseHost) Start(ctx context.Context, uuid string) error {
 // Outdated is called with each lease that is granted. A guest that its owner has started is legitimate from then on.
 func (h leaseHost) Outdated(uuid string, generation int) {
 	a := h.a
-	a.watch.Obsolete(uuid, generation)
+	a.watch.Outdate(uuid, generation)
 	x := a.half(uuid)
 	if x == nil || x.qemu() == nil || x.procs.byHand != x.qemu() {
 		return

@@ -39,7 +39,7 @@ type protection struct {
 func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	h, err := protect.NewSecondaries(protect.SecondariesOptions{
 		Drivers: protect.Drivers{}, Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399,
-		Free: func(int) bool { return true }, Log: a.log(), Room: a.keepRoom,
+		PortFree: func(int) bool { return true }, Log: a.log(), Room: a.keepRoom,
 		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
 			r, err := a.ask(ctx, wire.LeaseRequest{Half: h, Down: true})
 			return r.Record, err
@@ -100,14 +100,14 @@ func (a *agent) startProtection() {
 	var err error
 	a.watch, err = protect.NewWatch(protect.WatchOptions{
 		Drivers: a.halves.Drivers, Hypervisor: hv, Settings: a.s.settings(), Vouches: a.vouches, Silent: silent, OnChange: a.kick, Log: a.log(),
-		Free: func(ctx context.Context, uuid string, m ft.PairMark) error {
+		ReleaseSecondary: func(ctx context.Context, uuid string, m ft.PairMark) error {
 			return a.confirm(a.leases.Confirm)(ctx, uuid, m, true)
 		},
 	})
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
-			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Halted: a.leases.Paused,
-			Sever: a.killConnections, Free: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
+			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, Paused: a.leases.Paused,
+			Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
 		})
 	}
 	if err != nil {

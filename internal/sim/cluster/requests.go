@@ -72,7 +72,7 @@ func (l agents) SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.
 		b.run(context.Background(), "restore", func(ctx context.Context) {
 			g, err := b.kvm.Guest(ctx, uuid)
 			if err == nil && !leader.Overtaken(m, g.Pair) {
-				b.watch.Anew(uuid)
+				b.watch.NewPair(uuid)
 				err = b.kvm.SetPair(ctx, uuid, m)
 			}
 			b.kick()

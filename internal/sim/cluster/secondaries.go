@@ -41,9 +41,9 @@ func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r wire.Sec
 	return p.ask(ctx, at, "drop", r, (*protect.Secondaries).Drop)
 }
 
-// FenceSecondary asks for a secondary never to be promoted.
-func (p secondaries) FenceSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Fence)
+// OutdateSecondary asks for a secondary never to be promoted.
+func (p secondaries) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Outdate)
 }
 
 func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.SecondaryRef, do func(*protect.Secondaries, context.Context, wire.SecondaryRef) error) error {
