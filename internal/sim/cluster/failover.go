@@ -89,7 +89,7 @@ func (p *operator) tend(l *lead) {
 	case s.o.Mutants.Lease || s.o.Mutants.Wait: // in mid-move, only a person starts the secondary
 		p.failOver(l, w.Pair, true)
 	case s.chance(0.05):
-		p.drill(l, s.guest(w.UUID))
+		p.drill(l, s.named(w.Pair)) // a record that only notes an offer has no UUID
 	case s.shape.settings.Failover.Mode != leader.FailoverAuto || s.chance(0.1) || p.asked(l, w.Pair):
 		p.failOver(l, w.Pair, s.chance(0.4))
 	}

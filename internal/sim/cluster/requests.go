@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -66,8 +65,7 @@ func (l agents) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) er
 
 // SetPair restores the metadata of a guest that has lost them.
 func (l agents) SetPair(ctx context.Context, at ft.HostID, domain string, m *ft.PairMark) error {
-	guests := l.a.s.guests
-	uuid := guests[slices.IndexFunc(guests, func(g *guest) bool { return g.name == domain })].uuid
+	uuid := l.a.s.named(domain).uuid
 	_, err := request(ctx, l.a, at, "restore", requestTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.run(context.Background(), "restore", func(ctx context.Context) {
 			g, err := b.kvm.Guest(ctx, uuid)

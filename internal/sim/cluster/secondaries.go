@@ -153,12 +153,3 @@ func (b *agent) pauseFor(peer *host, r wire.SecondaryRef, reply func(struct{}, e
 		reply(struct{}{}, err)
 	})
 }
-
-func (s *Sim) guest(uuid string) *guest {
-	for _, g := range s.guests {
-		if g.uuid == uuid {
-			return g
-		}
-	}
-	panic("simulator: no guest " + uuid)
-}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -112,6 +113,19 @@ func pick[T any](s *Sim, list []T) (t T, ok bool) {
 		return t, false
 	}
 	return list[s.rng.IntN(len(list))], true
+}
+
+func (s *Sim) guest(uuid string) *guest {
+	for _, g := range s.guests {
+		if g.uuid == uuid {
+			return g
+		}
+	}
+	panic("simulator: no guest " + uuid)
+}
+
+func (s *Sim) named(name string) *guest {
+	return s.guests[slices.IndexFunc(s.guests, func(g *guest) bool { return g.name == name })]
 }
 
 func (s *Sim) host(name ft.HostID) *host {
