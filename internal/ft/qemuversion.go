@@ -21,15 +21,5 @@ func COLOFlaw(qemu uint64) string {
 	return ""
 }
 
-// QEMUVersion is QEMU's answer to query-version.
-type QEMUVersion struct {
-	QEMU struct{ Major, Minor, Micro uint64 }
-}
-
-// Number returns the version as libvirt counts it.
-func (v QEMUVersion) Number() uint64 {
-	return v.QEMU.Major*1000000 + v.QEMU.Minor*1000 + v.QEMU.Micro
-}
-
 // VersionText formats a version that libvirt stores as one number: 9002001 is 9.2.1.
 func VersionText(n uint64) string { return fmt.Sprintf("%d.%d.%d", n/1000000, n/1000%1000, n%1000) }

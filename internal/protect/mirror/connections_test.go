@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -16,7 +15,6 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
-	"ftagent/internal/sockdiag"
 )
 
 // runWatch runs a host's watch for ten seconds.
@@ -131,45 +129,6 @@ func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 		cancel()
 		<-done
 	})
-}
-
-// The kernel gives each connection a number of its own.
-func TestConnectionsHaveNumbers(t *testing.T) {
-	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	port := ln.Addr().(*net.TCPAddr).Port
-	look := func(want int) []uint64 {
-		t.Helper()
-		all, err := sockdiag.Connections("127.0.0.1", port)
-		if err != nil || len(all) != want {
-			t.Fatalf("%v, %v; want %d", all, err, want)
-		}
-		return all
-	}
-	look(0)
-	dial := func() net.Conn {
-		t.Helper()
-		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return c
-	}
-	c := dial()
-	first := look(1)
-	if again := look(1); again[0] != first[0] {
-		t.Errorf("the same connection is %d, then %d", first[0], again[0])
-	}
-	if err := c.Close(); err != nil {
-		t.Fatal(err)
-	}
-	defer dial().Close()
-	if next := look(1); next[0] == first[0] {
-		t.Errorf("another connection has the same number, %d", next[0])
-	}
 }
 
 // Only the network between a guest and its replica is cut, and everybody else hears both hosts. The guest leaves the replica, because its

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -255,7 +256,7 @@ func (b Mutants) switches(a *agent) func(context.Context, wire.SecondaryRef) err
 			return err
 		}
 		if x := a.half(r.UUID); x != nil && x.qemu() != nil && x.qemu().Run == "postmigrate" {
-			return errors.Join(err, x.qemu().QMP(ctx, "cont", nil, nil))
+			return errors.Join(err, qmp.On(x.qemu()).Cont(ctx))
 		}
 		return err
 	}
