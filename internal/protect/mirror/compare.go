@@ -5,18 +5,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
 // A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
 // written since, and in what was being written when the host was lost, which nobody has recorded. So both hosts read their
 // disks, and exchange a digest of each block. The blocks that differ are noted in a dirty bitmap, like the changes since a
-// replica was disconnected, and CatchUp sends them.
+// replica was disconnected, and Resync sends them.
 //
 // QEMU begins to note the guest's writes before the first block is read, so that a block which is written meanwhile is
 // sent, too, whatever its digest was.
@@ -89,10 +91,11 @@ func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, erro
 		return nil, err
 	}
 	m, err := protect.SecondaryMetadata(h.Host, r.Pair, g)
+	inRange := r.Disk >= 0 && r.Offset >= 0 && r.Length >= 1 && r.Length <= comparePart
 	switch {
 	case err != nil:
 		return nil, err
-	case m.Generation != r.Generation || m.State == ft.ProtectionProtected || h.Agent == nil || r.Disk < 0 || r.Offset < 0 || r.Length < 1 || r.Length > comparePart:
+	case m.Generation != r.Generation || m.State == ft.ProtectionProtected || h.Agent == nil || !inRange:
 		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no old images for generation %d of %s", h.Host, r.Generation, r.Pair)
 	}
 	e := Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host)}
@@ -101,20 +104,11 @@ func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, erro
 
 // checkNoBacking refuses images that are only complete together with others.
 func checkNoBacking(ctx context.Context, q protect.QEMU) error {
-	var all []struct {
-		Inserted *struct {
-			Depth int `json:"backing_file_depth"`
-		} `json:"inserted"`
+	all, err := qmp.On(q.Monitor).QueryBlock(ctx)
+	if slices.ContainsFunc(all, func(b qmp.BlockDevice) bool { return b.Inserted != nil && b.Inserted.BackingDepth > 0 }) {
+		return protect.Refuse(ft.RefusedDisk, "an image has a backing file")
 	}
-	if err := q.Monitor.QMP(ctx, protect.QueryDevices, nil, &all); err != nil {
-		return err
-	}
-	for _, b := range all {
-		if b.Inserted != nil && b.Inserted.Depth > 0 {
-			return protect.Refuse(ft.RefusedDisk, "an image has a backing file")
-		}
-	}
-	return nil
+	return err
 }
 
 // Comparison is how a guest's disks are compared with their images on another host.
@@ -132,7 +126,7 @@ type Comparison struct {
 }
 
 // Compare makes QEMU note all changes from now on, and the blocks in which the old images differ. Afterwards the
-// link can CatchUp. The guest continues to run.
+// link is ready for Resync. The guest continues to run.
 func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (different int64, err error) {
 	all, err := p.diskSizes(ctx, l.Disks)
 	if err != nil {
@@ -156,9 +150,7 @@ func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (d
 		done += bytes
 	}
 	for disk := 0; disk < len(all) && err == nil; disk++ {
-		err = p.QEMU.Do(ctx, "block-dirty-bitmap-merge", protect.Args{
-			"node": protect.QuorumOf(disk), "target": l.ID(bitmaps), "bitmaps": []protect.Args{{"node": marksOf(disk), "name": marks}},
-		})
+		err = qmp.On(p.QEMU.Monitor).Do(ctx, changesOf(*l, disk).Merge(qmp.Bitmap{Node: marksOf(disk), Name: marks}))
 	}
 	if err = errors.Join(err, p.endCompare(context.WithoutCancel(ctx))); err == nil {
 		l.Since = l.Generation
@@ -188,62 +180,50 @@ func (p *Primary) diskSizes(ctx context.Context, disks int) ([]uint64, error) {
 	return all, nil
 }
 
-// exportForCompare notes changes from now on, and exports the disks and the marks to this host's agent.
-func (p *Primary) exportForCompare(ctx context.Context, l protect.Link, c Comparison, all []uint64) error {
-	if err := p.endCompare(ctx); err != nil {
-		return err
+// exportForCompare tracks changes from now on, and exports the disks and the marks to this host's agent.
+func (p *Primary) exportForCompare(ctx context.Context, l protect.Link, c Comparison, sizes []uint64) error {
+	err := p.endCompare(ctx)
+	if err == nil {
+		err = startNBDServer(ctx, p.QEMU, qmp.TCP(c.Here.Address, c.Port), c.Peers...)
 	}
-	start, err := restrictPeers(ctx, p.QEMU, protect.Args{"addr": protect.Inet(c.Here.Address, c.Port)}, c.Peers...)
-	if err != nil {
-		return err
+	for disk := 0; err == nil && disk < len(sizes); disk++ {
+		err = p.exportDisk(ctx, changesOf(l, disk), disk, sizes[disk])
 	}
-	if err := p.QEMU.Do(ctx, "nbd-server-start", start); err != nil {
-		return err
-	}
-	for disk, bytes := range all {
-		if err := p.QEMU.May(ctx, "block-dirty-bitmap-remove", protect.Args{"node": protect.QuorumOf(disk), "name": l.ID(bitmaps)}); err != nil {
-			return err
-		}
-		for _, do := range []struct {
-			command string
-			args    protect.Args
-		}{
-			{"block-dirty-bitmap-add", protect.Args{"node": protect.QuorumOf(disk), "name": l.ID(bitmaps), "granularity": compareBlock}},
-			{"blockdev-add", protect.Args{"driver": "null-co", "node-name": marksOf(disk), "size": bytes, "read-zeroes": true}},
-			{"block-dirty-bitmap-add", protect.Args{"node": marksOf(disk), "name": marks, "granularity": compareBlock}},
-			{"block-export-add", protect.Args{"type": "nbd", "id": comparedOf(disk), "node-name": protect.QuorumOf(disk), "name": comparedOf(disk)}},
-			{"block-export-add", protect.Args{"type": "nbd", "id": compared + marksOf(disk), "node-name": marksOf(disk), "name": marksOf(disk), "writable": true}},
-		} {
-			if err := p.QEMU.Do(ctx, do.command, do.args); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return err
 }
 
-// endCompare ends what an agent has left that compared the disks.
-func (p *Primary) endCompare(ctx context.Context) error {
-	var offered []struct {
-		ID   string `json:"id"`
-		Node string `json:"node-name"`
-	}
-	if err := p.QEMU.Monitor.QMP(ctx, "query-block-exports", nil, &offered); err != nil {
+func (p *Primary) exportDisk(ctx context.Context, changes qmp.Bitmap, disk int, bytes uint64) error {
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, changes.Remove())); err != nil {
 		return err
 	}
-	found := false
-	for _, e := range offered {
-		found = found || strings.HasPrefix(e.ID, compared)
+	if err := qmp.On(p.QEMU.Monitor).Do(ctx, changes.AddWithGranularity(compareBlock)); err != nil {
+		return err
 	}
-	if !found {
-		return nil
+	node := marksOf(disk)
+	if err := qmp.On(p.QEMU.Monitor).BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: bytes, ReadZeroes: true}); err != nil {
+		return err
 	}
-	if err := p.QEMU.Do(ctx, "nbd-server-stop", nil); err != nil { // ends the exports, too
+	if err := qmp.On(p.QEMU.Monitor).Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(compareBlock)); err != nil {
+		return err
+	}
+	if err := qmp.On(p.QEMU.Monitor).BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: changes.Node, Name: comparedOf(disk)}); err != nil {
+		return err
+	}
+	return qmp.On(p.QEMU.Monitor).BlockExportAdd(ctx, qmp.Export{ID: compared + node, Node: node, Name: node, Writable: true})
+}
+
+// endCompare removes the exports and nodes of a comparison, also those of an earlier agent.
+func (p *Primary) endCompare(ctx context.Context) error {
+	offered, err := qmp.On(p.QEMU.Monitor).QueryBlockExports(ctx)
+	if err != nil || !slices.ContainsFunc(offered, func(e qmp.Export) bool { return strings.HasPrefix(e.ID, compared) }) {
+		return err
+	}
+	if err := qmp.On(p.QEMU.Monitor).NBDServerStop(ctx); err != nil { // ends the exports, too
 		return err
 	}
 	for _, e := range offered {
 		if strings.HasPrefix(e.Node, marks) {
-			if err := p.QEMU.Do(ctx, "blockdev-del", protect.Args{"node-name": e.Node}); err != nil {
+			if err := qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, e.Node); err != nil {
 				return err
 			}
 		}
@@ -302,14 +282,6 @@ func threadsClash(ctx context.Context, q protect.QEMU) (bool, error) {
 	if has, err := q.HasThreads(ctx); err != nil || !has {
 		return false, err
 	}
-	var properties []struct {
-		Name string `json:"name"`
-	}
-	err := q.Monitor.QMP(ctx, "device-list-properties", protect.Args{"typename": "virtio-blk-pci"}, &properties)
-	for _, p := range properties {
-		if p.Name == "iothread-vq-mapping" {
-			return false, err
-		}
-	}
-	return true, err
+	properties, err := qmp.On(q.Monitor).DeviceListProperties(ctx, "virtio-blk-pci")
+	return !slices.Contains(properties, "iothread-vq-mapping"), err
 }

@@ -232,16 +232,8 @@ func (h *Replicas) markInSync(ctx context.Context, want ft.PairMark, g ft.Guest)
 
 // postpone ends an attempt to make a replica from old images, and leaves it outdated, with the images, for the next attempt.
 func (h *Replicas) postpone(ctx context.Context, uuid string, generation int) error {
-	hv := h.Hypervisor
 	h.postponed.Store(uuid, generation)
-	if err := hv.Destroy(ctx, uuid); err != nil {
-		return err
-	}
-	g, err := hv.Guest(ctx, uuid)
-	if err != nil || !isReplica(g) {
-		return err
-	}
-	return h.Apply(ctx, g, ft.Outdate{})
+	return h.endAndOutdate(ctx, uuid, h.Hypervisor.Destroy)
 }
 
 // unanswered reports whether libvirt has failed to answer. That says nothing about the images that it was asked to use.

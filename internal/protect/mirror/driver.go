@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -50,7 +51,7 @@ type Driver struct {
 	Options
 
 	mu   sync.Mutex
-	sent map[string]string // by UUID: see toldOf
+	sent map[string]string // by UUID: see lastSent
 }
 
 // New returns the driver for the guests of an engine. Without an engine it only keeps replicas and watches halves.
@@ -85,14 +86,14 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 }
 
 // Replace creates, moves or removes the replica of a guest.
-func (e *Driver) Replace(ctx context.Context, j *protect.Job) error { return e.newJob(j).run(ctx) }
+func (e *Driver) Replace(ctx context.Context, j *protect.Job) error { return e.newJob(j).replace(ctx) }
 
 // Sync says how much of its guest a replica has. Only the metadata tell: QEMU just exports images.
 func (*Driver) Sync(g ft.Guest, st protect.State) protect.Sync {
 	switch active := g.State.Active(); {
 	case active && inSync(g) && !st.Running:
 		return protect.SyncCurrent
-	case active && st.Run == "inmigrate", !active && g.Pair.Replication.State == ft.ProtectionSeeding:
+	case active && st.Run == qmp.RunInMigrate, !active && g.Pair.Replication.State == ft.ProtectionSeeding:
 		return protect.SyncIncomplete
 	}
 	return protect.SyncStale

@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // The firmware of a guest that boots with UEFI keeps its variables in a small file. For a mirrored guest, a job that
@@ -48,23 +49,23 @@ func (p *Primary) KeepVariables(ctx context.Context, l protect.Link) error {
 	if err := p.StartMirrorJob(ctx, variablesNode(g), variablesOf(l), variablesOf(l), 0); err != nil {
 		return err
 	}
-	return protect.Until(ctx, "copy of the firmware's variables", func(ctx context.Context) (bool, error) {
+	return qmp.Until(ctx, "copy of the firmware's variables", func(ctx context.Context) (bool, error) {
 		all, err := p.Jobs(ctx)
 		if err != nil {
 			return false, err
 		}
 		j := all[variablesOf(l)]
-		if j == nil || j.Status == "concluded" {
+		if j == nil || j.Status == qmp.JobConcluded {
 			return false, protect.Refuse(ft.RefusedMigration, "the copy of the firmware's variables has ended: %+v", j)
 		}
-		return j.Status == "ready", nil
+		return j.Status == qmp.JobReady, nil
 	})
 }
 
 // VariablesKept fails if a write to the copy of the firmware's variables has failed since KeepVariables.
 func (p *Primary) VariablesKept(ctx context.Context, l protect.Link) error {
 	all, err := p.Jobs(ctx)
-	if j := all[variablesOf(l)]; j != nil && j.Status == "concluded" {
+	if j := all[variablesOf(l)]; j != nil && j.Status == qmp.JobConcluded {
 		return protect.Refuse(ft.RefusedMigration, "the copy of the firmware's variables has ended: %s", j.Error)
 	}
 	return err
@@ -89,7 +90,7 @@ func (p *Primary) leaveVariables(ctx context.Context, g protect.Graph) error {
 		if err := p.CancelJob(ctx, n.Name); err != nil {
 			return err
 		}
-		if err := p.QEMU.May(ctx, "blockdev-del", protect.Args{"node-name": n.Name}); err != nil {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, n.Name)); err != nil {
 			return err
 		}
 	}

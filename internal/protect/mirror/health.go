@@ -73,13 +73,13 @@ func (v *health) Marked(m ft.PairMark) {
 func (v *health) Event(now time.Time, e qmp.Event) {
 	data := v.Health.Event(now, e)
 	switch {
-	case e.Event == "QUORUM_REPORT_BAD" && protect.IsReplicaNode(data.Node):
+	case e.Event == qmp.EventQuorumBad && protect.IsReplicaNode(data.Node):
 		if g := protect.GenerationOf(data.Node, "nbd"); g > v.Generation {
 			v.early = g
 		} else if g == v.Generation {
 			v.bad = data.WriteFailure()
 		}
-	case e.Event == "BLOCK_JOB_ERROR" && strings.HasPrefix(data.Device, protect.VariablesExport): // not a backup, or a resync
+	case e.Event == qmp.EventBlockJobError && strings.HasPrefix(data.Device, protect.VariablesExport): // not a backup, or a resync
 		if g := protect.GenerationOf(data.Device, protect.VariablesExport); g > v.Generation {
 			v.early = g
 		}
@@ -89,7 +89,7 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 
 // Lacks reports whether an event says that the replica lacks a write that the guest believes to be done.
 func (v *health) Lacks(e qmp.Event) bool {
-	return e.Event == "QUORUM_REPORT_BAD" && v.bad != "" && v.writesToReplica()
+	return e.Event == qmp.EventQuorumBad && v.bad != "" && v.writesToReplica()
 }
 
 func (v *health) writesToReplica() bool {
@@ -128,9 +128,9 @@ func (v *health) Deaf(now time.Time, late time.Duration) {
 func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 	h := ft.ReplicationHealth{
 		Generation: v.seen.Generation, Joined: v.seen.Joined,
-		Sent: v.Role == ft.RolePrimary && v.QEMU.Run == "postmigrate", Runs: v.Role == ft.RoleSecondary && v.QEMU.Running,
+		Sent: v.Role == ft.RolePrimary && v.QEMU.Run == qmp.RunPostMigrate, Runs: v.Role == ft.RoleSecondary && v.QEMU.Running,
 	}
-	h.Stands = h.Sent || v.QEMU.Run == "paused"
+	h.Stands = h.Sent || v.QEMU.Run == qmp.RunPaused
 	if v.Role == ft.RolePrimary && !v.waits.IsZero() {
 		h.Apart = v.waited(now)
 	} else if !v.closed.IsZero() {
@@ -210,7 +210,8 @@ func (v *health) Closed(now time.Time, closed bool) {
 // NeedsRestart reports, once, that a replica's process may have stopped listening: the guest's writes wait for it, and have
 // not failed yet. A guest that was restarted does not write to its old replica, and must not be connected to it again.
 func (v *health) NeedsRestart(now time.Time) bool {
-	is := v.writesToReplica() && v.bad == "" && v.SilentSince.IsZero() && !v.closed.IsZero() && now.After(v.closed) && !v.restartAsked
+	closed := !v.closed.IsZero() && now.After(v.closed) && v.SilentSince.IsZero()
+	is := closed && v.writesToReplica() && v.bad == "" && !v.restartAsked
 	v.restartAsked = v.restartAsked || is
 	return is
 }

@@ -54,7 +54,7 @@ func (t *job) listImages(ctx context.Context) error {
 	}
 	defer t.Hold(t.Order.GuestUUID())()
 	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
-	if err != nil || g.Pair == nil || !hasReplica(*g.Pair) { // it has left its replica meanwhile
+	if err != nil || !hasReplica(g.Pair) { // it has left its replica meanwhile
 		return err
 	}
 	t.Metadata, err = protect.Apply(ctx, t.Hypervisor, g.UUID, t.Metadata, ft.Reconfigure(func(m *ft.Replication) { m.Images = images }))

@@ -68,7 +68,7 @@ func (e *Driver) open(ctx context.Context, r wire.SecondaryRef) (*job, error) {
 
 // notice notes that a write to a replica has failed.
 func (t *job) notice(e qmp.Event) {
-	if e.Event == "QUORUM_REPORT_BAD" {
+	if e.Event == qmp.EventQuorumBad {
 		v := health{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
 		v.Event(time.Time{}, e)
 		t.missed = cmp.Or(t.missed, v.bad)
@@ -138,4 +138,32 @@ func (t *job) rearrange(ctx context.Context, enclose bool) error {
 
 func removeQuorums(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
 	return p.RemoveQuorums(ctx, disks)
+}
+
+// link describes the replica of a generation as the primary's QEMU knows it.
+func (t *job) link(generation int, place wire.Endpoint) protect.Link {
+	l := t.Link(generation, place)
+	if len(t.detached) > 0 {
+		l.Disks = max(l.Disks, len(t.Metadata.Replication.Order))
+	}
+	l.NICs, l.HoldWrites, l.TLS = nil, t.Settings.HoldWrites, t.d.Identity != nil
+	return l
+}
+
+// replicas is Primary.replicas for a guest that may have got disks since its present replica was made.
+func (t *job) replicas(ctx context.Context) (current, others []int, err error) {
+	m := t.Metadata.Replication
+	return t.p.replicasOf(ctx, func(generation int) int {
+		if generation == m.Generation {
+			return m.Copied()
+		}
+		return len(t.Definition.Guest().Disks)
+	})
+}
+
+// keepVariables resumes the copy of the firmware's variables, for a guest that already runs.
+func (t *job) keepVariables(ctx context.Context, l protect.Link) {
+	if err := t.p.KeepVariables(ctx, l); err != nil {
+		t.Log.Error().Err(err).Msg("the variables of the guest's firmware are not copied any more")
+	}
 }

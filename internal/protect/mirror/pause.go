@@ -10,7 +10,7 @@ import (
 )
 
 // errNewerCopy says that a guest has a replica that the leader does not know of.
-var errNewerCopy = errors.New("a newer replica of it may be started: it waits until the leader has ruled that out")
+var errNewerCopy = errors.New("it has a newer replica that could be promoted: it stays paused until the ledger has outdated that")
 
 // Pause pauses a mirrored guest, also while its writes wait for the replica.
 func (e *Driver) Pause(ctx context.Context, uuid string, m protect.Monitor) error {
@@ -25,7 +25,7 @@ func (e *Driver) Pause(ctx context.Context, uuid string, m protect.Monitor) erro
 // that replica from now on, and the leader must be asked again.
 func (e *Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (newest int, err error) {
 	p, c := NewPrimary(m), *g.Pair.Replication
-	if c.State == ft.ProtectionProtected || c.State == ft.ProtectionMoving {
+	if g.Pair.State().HasReplica() {
 		return 0, p.QEMU.Resume(ctx)
 	}
 	if mark, err := adopt(ctx, e.Hypervisor, m, g.UUID, *g.Pair); err != nil || mark.Replication.Generation > c.Generation {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // Primary controls the QEMU of a mirrored guest.
@@ -32,7 +33,7 @@ func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.dropRound(ctx, l, n), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	if l.TLS {
-		errs = append(errs, p.QEMU.May(ctx, "object-del", protect.Args{"id": l.ID("tls")}))
+		errs = append(errs, qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, l.ID("tls"))))
 	}
 	return errors.Join(errs...)
 }
@@ -51,7 +52,7 @@ func (p *Primary) Standalone(ctx context.Context, l protect.Link) (newest int, e
 		}
 	}
 	s, err := protect.Ask(ctx, p.QEMU.Monitor)
-	if err == nil && protect.Sending(s.Migrate) {
+	if err == nil && qmp.Sending(s.Migrate) {
 		if err = p.StopMemory(ctx); err == nil {
 			s, err = protect.Ask(ctx, p.QEMU.Monitor)
 		}
@@ -70,4 +71,87 @@ func (p *Primary) Standalone(ctx context.Context, l protect.Link) (newest int, e
 		errs = append(errs, p.remove(ctx, l))
 	}
 	return slices.Max(all), errors.Join(errs...)
+}
+
+// replicas returns the generations of the replicas that receive each write, and of others that have nodes in QEMU. Each has this
+// number of disks.
+func (p *Primary) replicas(ctx context.Context, disks int) (current, others []int, err error) {
+	return p.replicasOf(ctx, func(int) int { return disks })
+}
+
+func (p *Primary) replicasOf(ctx context.Context, disks func(generation int) int) (current, others []int, err error) {
+	g, err := p.QEMU.Graph(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, n := range g.Nodes {
+		generation := protect.GenerationOf(n.Name, "nbd")
+		if generation == 0 || slices.Contains(current, generation) || slices.Contains(others, generation) {
+			continue
+		}
+		written, some, l := true, disks(generation) == 0, protect.Link{Generation: generation}
+		for n := range disks(generation) {
+			if g.Has(protect.QuorumOf(n)) { // else the disk was detached
+				some = true
+				written = written && g.HasChild(g.Replicas(n), l.Node(n))
+			}
+		}
+		if written && some {
+			current = append(current, generation)
+		} else {
+			others = append(others, generation)
+		}
+	}
+	return current, others, nil
+}
+
+// AttachReplica stops copying the disks and adds the replicas to the quorums, beside the existing ones. The guest is paused for
+// some milliseconds.
+func (p *Primary) AttachReplica(ctx context.Context, l protect.Link) error {
+	if l.Disks == 0 {
+		return p.connectLobby(ctx, l)
+	}
+	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	if s.Running {
+		p = &Primary{p.Prefetched(ctx)}
+		if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
+			return err
+		}
+	}
+	if l.Since > 0 {
+		err = p.QEMU.InMain(ctx, func() error { return p.sendLast(ctx, l) })
+	}
+	if err == nil {
+		err = p.AttachDisks(ctx, l)
+	}
+	if err == nil {
+		err = p.trackChanges(ctx, l)
+	}
+	if s.Running { // whatever went wrong, the guest must serve
+		err = errors.Join(err, p.QEMU.Continue(context.WithoutCancel(ctx)))
+	}
+	return err
+}
+
+// DetachReplica removes the replicas of a generation from the quorums, in whatever state they are. The caller knows that nobody
+// starts them.
+func (p *Primary) DetachReplica(ctx context.Context, l protect.Link) error {
+	if err := p.Cut(ctx, l); err != nil {
+		return err
+	}
+	for n := range l.Disks {
+		g, err := p.QEMU.Graph(ctx)
+		if err != nil {
+			return err
+		}
+		if g.HasChild(g.Replicas(n), l.Node(n)) {
+			if err := p.DropReplica(ctx, n, l.Node(n)); err != nil {
+				return err
+			}
+		}
+	}
+	return p.remove(ctx, l)
 }

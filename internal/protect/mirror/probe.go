@@ -47,14 +47,14 @@ func (w *probe) Run(ctx context.Context) {
 		if isReplica(ft.Guest{Pair: mark}) {
 			w.calm(ctx)
 		}
-		if mark == nil || !hasReplica(*mark) {
+		if !hasReplica(mark) {
 			continue
 		}
 		err := w.d.Update(ctx, w.UUID)
 		if failed++; err == nil {
 			failed = 0
 		} else {
-			w.Log.Warn().Err(err).Msg("the guest's replica does not have what has changed in the guest's definition")
+			w.Log.Warn().Err(err).Msg("the replica could not be updated with the guest's definition")
 			w.refused(err)
 		}
 		w.mu.Lock()
@@ -87,7 +87,7 @@ func (w *probe) Event(ctx context.Context, s protect.Session, e qmp.Event) (urge
 	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
 	w.paused = true // also if the answer is lost
-	if err := (protect.QEMU{s}).Do(ctx, "stop", nil); err != nil {
+	if err := qmp.On(s).Stop(ctx); err != nil {
 		w.Log.Warn().Err(err).Msg("the replica lacks a write, and the guest could not be paused")
 	}
 	return true
@@ -266,7 +266,7 @@ func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uui
 	defer cancel()
 	if err := restart(soon, w.UUID); err != nil {
 		w.refused(err)
-		w.Log.Warn().Err(err).Msg("the guest's replica is not there, and does not come back")
+		w.Log.Warn().Err(err).Msg("the process of the guest's replica could not be restarted")
 		// Without a verdict it is asked again: the process may have been just ending.
 		_, v.restartAsked = errors.AsType[*ft.Refusal](err)
 		return
@@ -292,6 +292,6 @@ func (w *probe) calm(ctx context.Context) {
 	ctx, cancel := clock.WithTimeout(ctx, restartWithin)
 	defer cancel()
 	if err := w.d.Replicas.Calm(ctx, w.UUID); err != nil {
-		w.Log.Debug().Err(err).Msg("the process of a replica is looked at again")
+		w.Log.Debug().Err(err).Msg("the process of a replica could not be checked: trying again")
 	}
 }

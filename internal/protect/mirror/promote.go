@@ -8,12 +8,13 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// judgeTakeOver is JudgePromote for the replica of a mirrored guest. It needs no running process: only the disks count.
+// judgeTakeOver is the check before a failover. It needs no running process: only the disks count. done means that the guest runs already.
 func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
-	if p := g.Pair; p.Role == ft.RolePrimary && p.Name == r.Pair && p.Replication != nil && p.Replication.Generation <= r.Generation && st.Run != "inmigrate" {
+	if p := g.Pair; isPrimaryOf(g, r.Pair) && p.Replication.Generation <= r.Generation && st.Run != qmp.RunInMigrate {
 		if r.Outdated > 0 && p.Replication.Generation < r.Generation {
 			return false, judgeOutdated(host, r, g, st)
 		}
@@ -48,50 +49,12 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	return nil
 }
 
-// takeOver starts the guest from a replica's disks, with the definition of its user. If the agent is stopped half-way, it
-// can be called again.
-func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
-	hv, began := h.Hypervisor, clock.Now(ctx)
-	transient, starts, images := false, g.Pair.Replication.Autostart, g.Pair.Replication.Images
+// takeOver boots the guest from a replica's disks, with its owner's definition. It can be called again if it is interrupted.
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) (err error) {
+	began := clock.Now(ctx)
+	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
 	if !g.Pair.WasPrimary() {
-		if err := h.redefineAsReplica(ctx, g); err != nil {
-			return err
-		}
-		doc, err := hv.DomainXML(ctx, g.UUID) // what runs may be the guest itself, which has since moved away
-		if err != nil {
-			return err
-		}
-		def, err := hv.ReadSpec(doc)
-		if err != nil {
-			return err
-		}
-		home, err := h.storedHome(ctx, g, def)
-		if err != nil {
-			return err
-		}
-		if err := h.invalidateIfLost(ctx, g); err != nil {
-			return err
-		}
-		runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
-		if err != nil {
-			return err
-		}
-		if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
-			if err := hv.Quit(ctx, g.UUID); err != nil {
-				return fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
-			}
-		}
-		h.upgrade(ctx, def)
-		h.logLeftOut(ctx, g, def)
-		if version := g.Pair.Replication.TPM; version != "" {
-			if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
-				return err
-			}
-		}
-		images = protect.DigestsOf(slices.DeleteFunc(slices.Clone(runs.Guest().Disks), func(k ft.DiskSpec) bool { return !protect.IsCopied(*g.Pair.Replication, k) }))
-		transient, home.Transient = home.Transient, false
-		starts, home.Autostart = home.Autostart, false
-		if err := hv.GoHome(ctx, g.UUID, home); err != nil {
+		if home, images, err = h.restoreDefinition(ctx, g); err != nil {
 			return err
 		}
 	}
@@ -99,15 +62,56 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	if r.Outdated > 0 {
 		promote = ft.PromoteOutdated{Generation: r.Generation}
 	}
-	err := h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = starts, images }))
+	err = h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
 	if err == nil {
 		err = h.Leased(lease).Start(ctx, g.UUID)
 	}
-	if err == nil && transient {
-		err = hv.Undefine(ctx, g.UUID)
+	if err == nil && home.Transient {
+		err = h.Hypervisor.Undefine(ctx, g.UUID)
 	}
 	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its replica")
 	return err
+}
+
+// restoreDefinition ends the process of a replica, and defines the guest in its place: persistent, and without libvirt's autostart. It
+// returns the owner's definition, and Replication.Images for the guest.
+func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest) (home wire.OriginalDomain, images []string, err error) {
+	hv := h.Hypervisor
+	if err := h.redefineAsReplica(ctx, g); err != nil {
+		return home, nil, err
+	}
+	doc, err := hv.DomainXML(ctx, g.UUID) // what runs may be the process that the guest has left
+	if err != nil {
+		return home, nil, err
+	}
+	def, err := hv.ReadSpec(doc)
+	if err == nil {
+		home, err = h.storedHome(ctx, g, def)
+	}
+	if err == nil {
+		err = h.invalidateIfLost(ctx, g)
+	}
+	if err != nil {
+		return home, nil, err
+	}
+	runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
+	if err != nil {
+		return home, nil, err
+	}
+	if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
+		if err := hv.Quit(ctx, g.UUID); err != nil {
+			return home, nil, fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
+		}
+	}
+	h.upgrade(ctx, def)
+	h.logLeftOut(ctx, g, def)
+	if version := g.Pair.Replication.TPM; version != "" {
+		if err := hv.UseTPM(ctx, g.UUID, version); err != nil {
+			return home, nil, err
+		}
+	}
+	replicated := slices.DeleteFunc(slices.Clone(runs.Guest().Disks), func(k ft.DiskSpec) bool { return !protect.IsCopied(*g.Pair.Replication, k) })
+	return home, protect.DigestsOf(replicated), hv.GoHome(ctx, g.UUID, wire.OriginalDomain{Definition: home.Definition})
 }
 
 // storedHome returns what the definition of a replica says that it becomes, with the replica's own images.

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // "Protected" is a claim about a start that has not been tried. So the host of a replica checks again and again whether it could
@@ -129,12 +130,6 @@ func (h *Replicas) list(ctx context.Context) error {
 	}
 	h.ready.only(uuids)
 	return nil
-}
-
-// isReplica reports whether a guest is the replica of a mirrored guest, in sync or not.
-func isReplica(g ft.Guest) bool {
-	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil
 }
 
 // check checks one replica, and notes the result. An error may pass, such as when libvirtd restarts.
@@ -276,20 +271,16 @@ func (h *Replicas) lostImage(ctx context.Context, g ft.Guest) (string, error) {
 	return "", nil
 }
 
-func (h *Replicas) isExported(ctx context.Context, uuid string, disk int) (bool, error) {
-	var offered []struct {
-		ID string `json:"id"`
-	}
-	err := h.WithMonitor(ctx, uuid, func(m protect.Monitor) error { return m.QMP(ctx, "query-block-exports", nil, &offered) })
-	for _, e := range offered {
-		if strings.HasSuffix(e.ID, protect.ExportOf(disk)) {
-			return true, err
-		}
-	}
-	return false, err
+func (h *Replicas) isExported(ctx context.Context, uuid string, disk int) (is bool, err error) {
+	err = h.WithMonitor(ctx, uuid, func(m protect.Monitor) error {
+		all, err := qmp.On(m).QueryBlockExports(ctx)
+		is = slices.ContainsFunc(all, func(e qmp.Export) bool { return strings.HasSuffix(e.ID, protect.ExportOf(disk)) })
+		return err
+	})
+	return is, err
 }
 
-// invalidateNowIfLost is audit for the replica as it is now.
+// invalidateNowIfLost is invalidateIfLost for the replica as it is now.
 func (h *Replicas) invalidateNowIfLost(ctx context.Context, uuid string) error {
 	g, err := h.Hypervisor.Guest(ctx, uuid)
 	if err != nil {

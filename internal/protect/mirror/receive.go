@@ -7,10 +7,11 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// The host of a replica takes over the running guest: see switch.go.
+// The host of a replica takes over the running guest: see switchover.go.
 
 // Receive handles a request to take over a guest. After a refusal only the replica that is in sync is left here, nothing of the
 // guest's memory.
@@ -52,7 +53,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 // judgeArrival checks that a guest may continue from this replica. runs means that it has become the primary here, so it may
 // have run, whatever has happened to it since.
 func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (runs bool, err error) {
-	if m := g.Pair; m != nil && m.Role == ft.RolePrimary && m.Name == a.Pair && m.Replication != nil && m.Replication.Generation == a.Generation {
+	if isPrimaryOf(g, a.Pair) && g.Pair.Replication.Generation == a.Generation {
 		return true, nil
 	}
 	have, err := protect.SecondaryMetadata(host, a.Pair, g)
@@ -60,8 +61,8 @@ func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st prote
 	case err != nil:
 		return false, err
 	case have.Generation != a.Generation || !inSync(g):
-		return false, protect.Refuse(ft.RefusedFenced, "%s has no replica in sync of %s of generation %d", host, a.Pair, a.Generation)
-	case a.Sent && !st.Running && st.Run != "paused" && st.Run != "io-error": // io-error: its own disk was full
+		return false, protect.Refuse(ft.RefusedFenced, "%s has no in-sync replica of %s of generation %d", host, a.Pair, a.Generation)
+	case a.Sent && !st.Running && st.Run != qmp.RunPaused && st.Run != "io-error": // io-error: its own disk was full
 		return false, protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, host, st.Run)
 	}
 	return false, nil
@@ -78,7 +79,7 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 		return err
 	}
 	by := client{a.Peer, a.Named}
-	fresh := st.Run == "inmigrate" && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
+	fresh := st.Run == qmp.RunInMigrate && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
 	if fresh {
 		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 			return err
@@ -114,15 +115,15 @@ func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest
 		if err := p.LoadCredentials(ctx, protect.Link{Generation: a.Generation, TLS: a.Peer != ""}); err != nil { // for Arrive
 			return err
 		}
-		q := protect.QEMU{m}
+		q := qmp.On(m)
 		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here.
-		if err := q.Do(ctx, "stop", nil); err != nil {
+		if err := q.Stop(ctx); err != nil {
 			return err
 		}
-		if err := q.Do(ctx, "migrate-set-parameters", protect.Args{"tls-creds": creds, "tls-authz": authz}); err != nil {
+		if err := q.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(creds), TLSAuthz: new(authz)}); err != nil {
 			return err
 		}
-		return q.Once(ctx, "migrate-incoming", protect.Args{"uri": protect.IncomingAt(h.Address, g.Pair.Replication.Ports)})
+		return qmp.IgnoreRepeat(q.MigrateIncoming(ctx, h.Address, g.Pair.Replication.Ports.Migrate))
 	})
 }
 
@@ -153,7 +154,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 			}
 			err = p.QEMU.Cont(ctx)
 		}
-		if no := new(ft.Refusal); err != nil && !runs && (protect.Answered(err) || errors.As(err, &no)) {
+		if no := new(ft.Refusal); err != nil && !runs && (qmp.Answered(err) || errors.As(err, &no)) {
 			if wrote, _ := guestWrote(ctx, p.QEMU); !wrote { // a QEMU that refuses to say so has just refused to run, too
 				return h.turnAway(ctx, a, g, err)
 			}
@@ -175,7 +176,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 	return err == nil && !copied, err
 }
 
-// wanted asks the leader whether the switchover is still under way, and for the permission to resume the guest.
+// wanted asks the leader whether the switchover is still under way, and for the lease to resume the guest.
 func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) (protect.Lease, error) {
 	if h.Wanted == nil {
 		return protect.Lease{}, nil
@@ -226,7 +227,7 @@ func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.
 // resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
 // it as paused since its process was started. One that it shows as running has run, and was paused by the lease keeper.
 func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
-	if st.Run != "paused" || g.State != ft.GuestPaused {
+	if st.Run != qmp.RunPaused || g.State != ft.GuestPaused {
 		return nil
 	}
 	lease, err := h.wanted(ctx, a)
@@ -247,11 +248,11 @@ func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, 
 
 // Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its replica.
 func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, copied bool) error {
-	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	// Since QEMU 10.0, the disks of a guest that arrives paused are inactive until this command.
-	if err := p.QEMU.May(ctx, "blockdev-set-active", protect.Args{"active": true}); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).BlockdevSetActive(ctx)); err != nil {
 		return err
 	}
 	err := p.InsertQuorumsAnd(ctx, disks, func(g protect.Graph) error {
@@ -268,8 +269,42 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Lin
 
 // announce tells the network's switches where a guest is that has just continued here.
 func (p *Primary) announce(ctx context.Context) error {
-	if err := p.QEMU.May(ctx, "announce-self", protect.Args{"initial": 50, "max": 550, "rounds": 5, "step": 100}); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).AnnounceSelf(ctx)); err != nil {
 		return err
 	}
-	return p.QEMU.May(ctx, "migrate-set-parameters", protect.Args{"tls-creds": "", "tls-authz": ""})
+	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(""), TLSAuthz: new("")}))
+}
+
+// prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
+// It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
+func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, copied bool) (bool, error) {
+	if runs {
+		enclosed, err := p.HasQuorums(ctx, disks)
+		if err != nil {
+			return false, err
+		}
+		if enclosed {
+			return p.writesTo(ctx, l)
+		}
+		if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
+			return false, err
+		}
+	}
+	wrote, err := guestWrote(ctx, p.QEMU)
+	if err == nil && wrote && copied {
+		copied, err = p.writesTo(ctx, l)
+	}
+	if err == nil {
+		err = p.Arrive(ctx, disks, l, copied)
+	}
+	if err != nil && (runs || wrote) { // clients may have heard it, so it must not go back to its old host
+		return false, undecided(err, p.QEMU.Resume(ctx))
+	}
+	return copied, err
+}
+
+// writesTo reports whether each write of the guest goes to the replica of a link.
+func (p *Primary) writesTo(ctx context.Context, l protect.Link) (bool, error) {
+	current, _, err := p.replicas(ctx, l.Disks)
+	return slices.Contains(current, l.Generation), err
 }

@@ -9,10 +9,11 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// The replica of a mirrored guest, on its own host: see mirror.go.
+// The replica of a mirrored guest, on its own host: see DESIGN.md.
 
 // ReplicaOptions configure Replicas. All may be zero.
 type ReplicaOptions struct {
@@ -53,12 +54,8 @@ type Secondary struct{ q protect.QEMU }
 // NewSecondary returns the Secondary behind m.
 func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{m}} }
 
-// inSync reports whether a guest is a replica that is in sync of all disks that was not outdated.
-func inSync(g ft.Guest) bool {
-	m := g.Pair
-	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil &&
-		m.Replication.State == ft.ProtectionProtected && !m.Replication.Outdated
-}
+// inSync reports whether the metadata of a guest say that it is a replica that can take over.
+func inSync(g ft.Guest) bool { return isReplica(g) && g.Pair.State().CanTakeOver() }
 
 // Offering is how the images of a replica are exported over NBD.
 type Offering struct {
@@ -111,8 +108,7 @@ func (s *Secondary) exports(ctx context.Context, names protect.Names, images []s
 
 // listen starts the NBD server, unless an agent that was then stopped has started it.
 func (s *Secondary) listen(ctx context.Context, o Offering) error {
-	var offered []protect.Args
-	if err := s.q.Monitor.QMP(ctx, "query-block-exports", nil, &offered); err != nil || len(offered) > 0 {
+	if offered, err := qmp.On(s.q.Monitor).QueryBlockExports(ctx); err != nil || len(offered) > 0 {
 		return err
 	}
 	return s.serve(ctx, o)
@@ -120,14 +116,10 @@ func (s *Secondary) listen(ctx context.Context, o Offering) error {
 
 // serve starts the NBD server for a primary.
 func (s *Secondary) serve(ctx context.Context, o Offering) error {
-	if err := s.q.May(ctx, "nbd-server-stop", nil); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).NBDServerStop(ctx)); err != nil {
 		return err
 	}
-	start, err := restrictPeers(ctx, s.q, protect.Args{"addr": protect.Inet(o.Address, o.Port)}, o.Peers...)
-	if err != nil {
-		return err
-	}
-	return s.q.Do(ctx, "nbd-server-start", start)
+	return startNBDServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...)
 }
 
 // client is the primary's QEMU, as its agent describes it.
@@ -171,11 +163,9 @@ func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ..
 	return place, cmp.Or(err, no)
 }
 
-// outdateIfUntrusted refuses a replica whose process has ended by itself. QEMU stores the tables of a qcow2 image only when it ends
-// or is flushed. So the image may lack writes that the guest was told are done, and the guest's next flush would succeed in
-// a new process, which knows nothing of them. Such a replica is outdated before its process is started again. That is done
-// because the guest cannot leave the replica quickly while writes wait for it. The same holds if somebody else has started the
-// process again, or has let the guest write in it.
+// outdateIfUntrusted outdates and refuses a replica whose process has ended by itself, or that somebody has started or resumed. Its
+// images may lack acknowledged writes: see DESIGN.md. The process is then started again, because QEMU cannot detach a replica while
+// writes wait for it.
 func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client) error {
 	if g.Pair.Replication.Copied() == 0 {
 		return nil
@@ -184,17 +174,25 @@ func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client
 	if err != nil || why == "" {
 		return err
 	}
-	if g.State.Active() { // first, because each refusal from now on lets the guest continue on its old host
-		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
-			return err
-		}
-	}
-	if err := h.Apply(ctx, g, ft.Outdate{}); err != nil {
+	if err := h.endAndOutdate(ctx, g.UUID, h.Hypervisor.Quit); err != nil {
 		return err
 	}
 	_, err = h.startAndExport(ctx, g, by)
-	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica cannot take over until it has been brought up to date")
+	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica is outdated, and needs a resync")
 	return protect.Refuse(ft.RefusedFenced, "the replica's QEMU on %s %s, so the replica may lack the last writes", h.Host, why)
+}
+
+// endAndOutdate outdates a replica. It first ends its process, if that runs: in a switchover, each refusal from then on lets the guest
+// continue on its old host.
+func (h *Replicas) endAndOutdate(ctx context.Context, uuid string, end func(ctx context.Context, uuid string) error) error {
+	g, err := h.Hypervisor.Guest(ctx, uuid)
+	if err == nil && g.State.Active() {
+		err = end(ctx, uuid)
+	}
+	if err != nil || !isReplica(g) {
+		return err
+	}
+	return h.Apply(ctx, g, ft.Outdate{})
 }
 
 // startAndExport starts the process of a replica that is in sync, unless it runs, and exports its images.
@@ -214,4 +212,15 @@ func (h *Replicas) startAndExport(ctx context.Context, g ft.Guest, by client) (w
 	return place, h.WithMonitor(ctx, g.UUID, func(q protect.Monitor) error {
 		return NewSecondary(q).Offer(ctx, h.offering(g.UUID, m.Ports, by), def.Guest().Disks)
 	})
+}
+
+// isReplica reports whether a guest is the replica of a mirrored guest, in sync or not.
+func isReplica(g ft.Guest) bool {
+	m := g.Pair
+	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil
+}
+
+func isPrimaryOf(g ft.Guest, pair string) bool {
+	m := g.Pair
+	return m != nil && m.Role == ft.RolePrimary && m.Name == pair && m.Replication != nil
 }

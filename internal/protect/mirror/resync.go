@@ -7,12 +7,14 @@ import (
 	"strings"
 
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// A replica that was disconnected only needs what has changed since. From the moment at which a replica joins, QEMU records
-// changes in a dirty bitmap on each disk's quorum. They are sent in rounds, the last one while the guest is paused. A
-// bitmap lasts as long as the QEMU process: after a restart of the guest, the disks are copied in full.
+// A replica that was disconnected only needs what has changed since. A dirty bitmap on each disk's quorum records that. It begins when
+// the replica is attached: the guest is paused then, and both images are flushed. It is never cleared while the replica is attached,
+// because a write may have reached only one image. So blocks that are not in it are identical even if both hosts lose power. It is on
+// the quorum because an external snapshot replaces libvirt's node. The changes are sent in rounds, the last one while the guest is paused.
 
 // bitmaps is the prefix of the bitmaps' names. The replica's generation follows it.
 const bitmaps = "since"
@@ -25,64 +27,45 @@ const (
 	tooMuch = 16 << 20
 )
 
+// changesOf is the bitmap of what has changed on a disk since the replica of a link was attached.
+func changesOf(l protect.Link, disk int) qmp.Bitmap {
+	return qmp.Bitmap{Node: protect.QuorumOf(disk), Name: l.ID(bitmaps)}
+}
+
 // trackChanges makes QEMU record changes from now on. The guest is paused. If QEMU refuses, the next replica is made in full.
 func (p *Primary) trackChanges(ctx context.Context, l protect.Link) error {
 	for n := range l.EachDisk() {
-		if err := p.QEMU.May(ctx, "block-dirty-bitmap-add", protect.Args{"node": protect.QuorumOf(n), "name": l.ID(bitmaps)}); err != nil {
+		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, changesOf(l, n).Add())); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// bitmap is a dirty bitmap of a block node.
-type bitmap struct {
-	node, name string
-	bytes      int64
-}
-
-// bitmaps returns our bitmaps on the guest's disks.
-func (p *Primary) bitmaps(ctx context.Context) (all []bitmap, err error) {
-	var nodes []struct {
-		Name    string `json:"node-name"`
-		Bitmaps []struct {
-			Name  string `json:"name"`
-			Count int64  `json:"count"`
-		} `json:"dirty-bitmaps"`
-	}
-	if err := p.QEMU.Monitor.QMP(ctx, "query-named-block-nodes", protect.Args{"flat": true}, &nodes); err != nil {
-		return nil, err
-	}
+// changed returns how many bytes have changed on all disks since the replica of a link was attached. known is false if a disk has no
+// such bitmap.
+func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
+	nodes, err := qmp.On(p.QEMU.Monitor).QueryNamedBlockNodes(ctx)
+	disks := 0
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
-			if strings.HasPrefix(b.Name, bitmaps) {
-				all = append(all, bitmap{n.Name, b.Name, b.Count})
+			if b.Name == l.ID(bitmaps) {
+				bytes += b.DirtyBytes
+				disks++
 			}
-		}
-	}
-	return all, nil
-}
-
-// changed returns how many bytes have changed on all disks since the replica of a generation joined. known is false if a
-// disk has no such bitmap.
-func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
-	all, err := p.bitmaps(ctx)
-	disks := 0
-	for _, b := range all {
-		if b.name == l.ID(bitmaps) {
-			bytes += b.bytes
-			disks++
 		}
 	}
 	return bytes, err == nil && disks == l.Disks && disks > 0, err
 }
 
-// forgetChanges removes all bitmaps except those of one generation.
+// forgetChanges removes all our bitmaps except those of one generation.
 func (p *Primary) forgetChanges(ctx context.Context, l protect.Link) error {
-	all, err := p.bitmaps(ctx)
-	for _, b := range all {
-		if b.name != l.ID(bitmaps) {
-			err = errors.Join(err, p.QEMU.May(ctx, "block-dirty-bitmap-remove", protect.Args{"node": b.node, "name": b.name}))
+	nodes, err := qmp.On(p.QEMU.Monitor).QueryNamedBlockNodes(ctx)
+	for _, n := range nodes {
+		for _, b := range n.Bitmaps {
+			if strings.HasPrefix(b.Name, bitmaps) && b.Name != l.ID(bitmaps) {
+				err = errors.Join(err, qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, qmp.Bitmap{Node: n.Name, Name: b.Name}.Remove())))
+			}
 		}
 	}
 	return err
@@ -92,11 +75,14 @@ func (p *Primary) forgetChanges(ctx context.Context, l protect.Link) error {
 // target fails. So the source is a view of the disk, through which the guest does not write. The job may then read a block that is
 // being written, which is sent again in the next round.
 
-// viewOf names the view of a disk, and round the bitmaps of a round. That on the view has what the round sends. That on the quorum
-// has what the guest writes meanwhile.
+// viewOf names the view of a disk.
 func viewOf(l protect.Link, disk int) string { return protect.Nth(l.ID(protect.Views), disk) }
 
-func roundOf(l protect.Link) string { return l.ID("round") }
+// roundOf is the bitmap of a round on a node. That on the view has what the round sends, and that on the quorum what the guest
+// writes meanwhile.
+func roundOf(l protect.Link, node string) qmp.Bitmap {
+	return qmp.Bitmap{Node: node, Name: l.ID("round")}
+}
 
 // sendChanges starts to send what has changed since an earlier replica joined. That stays in its bitmap until endRound.
 func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int64) error {
@@ -104,62 +90,45 @@ func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int
 	if err != nil {
 		return err
 	}
-	var actions []protect.Args
+	var actions []qmp.Action
 	for n := range l.Disks {
-		// Without force-share, the job would forbid the guest to write.
-		view := protect.Args{"driver": "raw", "node-name": viewOf(l, n), "file": protect.QuorumOf(n), "read-only": true, "force-share": true}
-		if err := p.QEMU.Do(ctx, "blockdev-add", view); err != nil {
+		quorum, view := protect.QuorumOf(n), viewOf(l, n)
+		if err := qmp.On(p.QEMU.Monitor).BlockdevAdd(ctx, qmp.View{Name: view, Of: quorum}); err != nil {
 			return err
 		}
-		actions = append(actions, onBitmap("add", protect.QuorumOf(n), roundOf(l)), onBitmap("add", viewOf(l, n), roundOf(l)),
-			merging(viewOf(l, n), roundOf(l), protect.QuorumOf(n), l.Earlier().ID(bitmaps)))
+		actions = append(actions, roundOf(l, quorum).Add(), roundOf(l, view).Add(), roundOf(l, view).Merge(changesOf(l.Earlier(), n)))
 	}
-	if err := p.QEMU.Do(ctx, "transaction", protect.Args{"actions": actions}); err != nil {
+	if err := qmp.On(p.QEMU.Monitor).Transaction(ctx, actions...); err != nil {
 		return err
 	}
 	for n := range l.Disks {
-		job := protect.Args{
-			"device": viewOf(l, n), "job-id": l.Job(n), "target": l.Node(n), "sync": "bitmap", "bitmap": roundOf(l),
-			"bitmap-mode": "never", "auto-dismiss": false, "on-target-error": "report",
-		}
-		if limits[n] > 0 {
-			job["speed"] = limits[n]
-		}
-		if err := p.QEMU.Do(ctx, "blockdev-backup", job); err != nil {
+		job := qmp.Copy{Job: l.Job(n), Source: viewOf(l, n), Target: l.Node(n), Speed: limits[n]}
+		if err := qmp.On(p.QEMU.Monitor).BlockdevBackup(ctx, job, roundOf(l, job.Source).Name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// onBitmap and merging return actions of a transaction.
-func onBitmap(verb, node, name string) protect.Args {
-	return protect.Args{"type": "block-dirty-bitmap-" + verb, "data": protect.Args{"node": node, "name": name}}
-}
-
-func merging(node, name, from, its string) protect.Args {
-	return protect.Args{"type": "block-dirty-bitmap-merge", "data": protect.Args{"node": node, "target": name, "bitmaps": []protect.Args{{"node": from, "name": its}}}}
-}
-
 // endRound follows jobs that have sent everything. What is left to send is what the guest has written meanwhile.
 func (p *Primary) endRound(ctx context.Context, l protect.Link) error {
-	var actions []protect.Args
+	var actions []qmp.Action
 	for n := range l.Disks {
-		if err := p.QEMU.Do(ctx, "job-dismiss", protect.Args{"id": l.Job(n)}); err != nil {
+		if err := qmp.On(p.QEMU.Monitor).JobDismiss(ctx, l.Job(n)); err != nil {
 			return err
 		}
-		if err := p.QEMU.Do(ctx, "blockdev-del", protect.Args{"node-name": viewOf(l, n)}); err != nil {
+		if err := qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, viewOf(l, n)); err != nil {
 			return err
 		}
-		quorum, since := protect.QuorumOf(n), l.Earlier().ID(bitmaps)
-		actions = append(actions, onBitmap("clear", quorum, since), merging(quorum, since, quorum, roundOf(l)), onBitmap("remove", quorum, roundOf(l)))
+		changes, round := changesOf(l.Earlier(), n), roundOf(l, protect.QuorumOf(n))
+		actions = append(actions, changes.Clear(), changes.Merge(round), round.Remove())
 	}
-	return p.QEMU.Do(ctx, "transaction", protect.Args{"actions": actions})
+	return qmp.On(p.QEMU.Monitor).Transaction(ctx, actions...)
 }
 
 // dropRound removes what a round that has failed has left of a disk, after its job.
 func (p *Primary) dropRound(ctx context.Context, l protect.Link, disk int) error {
-	return errors.Join(p.QEMU.Sweep(ctx, viewOf(l, disk)), p.QEMU.May(ctx, "block-dirty-bitmap-remove", protect.Args{"node": protect.QuorumOf(disk), "name": roundOf(l)}))
+	return errors.Join(p.QEMU.Sweep(ctx, viewOf(l, disk)), qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, roundOf(l, protect.QuorumOf(disk)).Remove())))
 }
 
 // sendLast sends the remaining changes while the guest is paused. A backup job flushes nothing, but stop does, also if the
@@ -168,7 +137,7 @@ func (p *Primary) sendLast(ctx context.Context, l protect.Link) error {
 	if err := p.sendChanges(ctx, l, 0); err != nil {
 		return err
 	}
-	err := protect.Until(ctx, "the last of what has changed", func(ctx context.Context) (bool, error) {
+	err := qmp.Until(ctx, "the last of what has changed", func(ctx context.Context) (bool, error) {
 		_, ready, err := p.ResyncProgress(ctx, l)
 		return ready, err
 	})
@@ -178,7 +147,7 @@ func (p *Primary) sendLast(ctx context.Context, l protect.Link) error {
 	if err := p.endRound(ctx, l); err != nil {
 		return err
 	}
-	return p.QEMU.Do(ctx, "stop", nil)
+	return qmp.On(p.QEMU.Monitor).Stop(ctx)
 }
 
 // resyncBase returns the generation of an earlier replica on the new host that can be brought up to date, or 0.
@@ -194,7 +163,7 @@ func (t *job) resyncBase(ctx context.Context) (int, error) {
 	return m.Generation, nil
 }
 
-// Resync connects to an earlier replica and brings it up to date, except for the last changes, which Join sends while the
+// Resync connects to an earlier replica and brings it up to date, except for the last changes, which AttachReplica sends while the
 // guest is paused. wait blocks until everything that is being sent has arrived. If the guest writes faster than we can
 // send, the disks are copied in full instead. So are those of a guest whose I/O threads do not allow a backup job, unless
 // little has changed.

@@ -6,9 +6,10 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
-// A guest that has moved to its replica leaves a process behind, which exports the new replica: see switch.go. The leader asks nobody
+// A guest that has moved to its replica leaves a process behind, which exports the new replica: see switchover.go. The leader asks nobody
 // again once the guest serves, so the agent here may have been stopped before it had finished. Whoever needs the replica next does
 // what is missing.
 
@@ -45,7 +46,7 @@ func (h *Replicas) unplug(ctx context.Context, g ft.Guest) error {
 		return err
 	}
 	defer s.Close()
-	if st, err := protect.Ask(ctx, s); err != nil || st.Run != "postmigrate" {
+	if st, err := protect.Ask(ctx, s); err != nil || st.Run != qmp.RunPostMigrate {
 		return err
 	}
 	return s.Unplug(ctx)
@@ -87,7 +88,7 @@ func (h *Replicas) releaseShared(ctx context.Context, g ft.Guest) error {
 		return nil
 	}
 	return h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {
-		if st, err := protect.Ask(ctx, m); err != nil || st.Run != "postmigrate" {
+		if st, err := protect.Ask(ctx, m); err != nil || st.Run != qmp.RunPostMigrate {
 			return err // any other process has them only for a guest that is on its way here
 		}
 		def, err := h.RunningDefinition(ctx, g.UUID)

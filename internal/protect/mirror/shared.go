@@ -7,12 +7,13 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
 // Disks on storage that both hosts use are not copied. The process that waits on the other host does not have them:
 // libvirt would take away the guest's access to their files when that process ends. It gets them only when the guest moves there: see
-// receive.go and left.go. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
+// receive.go and settle.go. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
 // notice when the other half is lost.
 
 // lobby names the node behind that export.
@@ -20,7 +21,7 @@ const lobby = "ftagent-lobby"
 
 // exportLobby exports it. If an earlier agent did so, it changes nothing.
 func (s *Secondary) exportLobby(ctx context.Context, names protect.Names) error {
-	if err := s.q.May(ctx, "blockdev-add", protect.Args{"driver": "null-co", "node-name": lobby, "size": 1 << 20, "read-zeroes": true}); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).BlockdevAdd(ctx, qmp.Null{Name: lobby, Bytes: 1 << 20, ReadZeroes: true})); err != nil {
 		return err
 	}
 	return protect.Export(ctx, s.q, names, protect.ExportOf(0), lobby)
@@ -34,7 +35,7 @@ func (p *Primary) connectLobby(ctx context.Context, l protect.Link) error {
 	return p.Connect(ctx, l, l.Node(0), protect.ExportOf(0))
 }
 
-// extraConnection names the node of hail.
+// extraConnection names the node of connectAnew.
 const extraConnection = "hail"
 
 // connectAnew opens another connection to a replica whose process may have been restarted. QEMU opens the old ones only for a write. If the guest

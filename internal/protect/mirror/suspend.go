@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -67,7 +68,7 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
 		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved: try again when that has ended", t.Metadata.Name)
 	}
-	// If this ends half-way, the watch leaves the replica (Health.apart).
+	// If this ends half-way, the watch leaves the replica (health.trouble).
 	if err := t.Apply(ctx, ft.SetSuspension{Suspension: s}); err != nil {
 		return err
 	}
@@ -78,40 +79,6 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 		return err
 	}
 	return t.rearrange(ctx, false)
-}
-
-// leaveReplicas makes the guest run standalone, after the leader has recorded that its replicas are outdated.
-func (t *job) leaveReplicas(ctx context.Context, current []int) (err error) {
-	if len(current) == 0 {
-		return nil
-	}
-	if t.Metadata, err = adopt(ctx, t.Hypervisor, t.Session, t.Order.GuestUUID(), t.Metadata); err != nil {
-		return err
-	}
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
-		return err
-	}
-	for _, g := range current {
-		if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// unsuspend prepares a guest whose mirroring was suspended for its next replica. It returns the replicas that are current.
-func (t *job) unsuspend(ctx context.Context, current []int) ([]int, error) {
-	s := t.Metadata.Replication.Suspended
-	switch {
-	case s == nil || t.Order.Move.To == "":
-		return current, nil
-	case !s.Over(clock.Now(ctx)):
-		return nil, protect.Refuse(ft.RefusedBlocked, "%v", s)
-	}
-	if err := t.leaveReplicas(ctx, current); err != nil { // an earlier agent was stopped before it did so
-		return nil, err
-	}
-	return nil, t.rearrange(ctx, true)
 }
 
 // onQuorum reports whether a disk of the guest uses a quorum.
@@ -125,9 +92,9 @@ func (p *Primary) onQuorum(ctx context.Context, disks []ft.DiskSpec) (bool, erro
 	return false, err
 }
 
-// bitmapBelow names the bitmap of a node of libvirt's, for a disk of this size.
-func bitmapBelow(l protect.Link, node string, bytes uint64) string {
-	return fmt.Sprintf("%s.%s.%d", l.ID(bitmaps), node, bytes)
+// changesBelow is the bitmap on a node of libvirt's, for a disk of this size.
+func changesBelow(l protect.Link, node string, bytes uint64) qmp.Bitmap {
+	return qmp.Bitmap{Node: node, Name: fmt.Sprintf("%s.%s.%d", l.ID(bitmaps), node, bytes)}
 }
 
 // TrackBelow makes QEMU record the changes since the replica of a link joined on libvirt's nodes, too. The guest must be
@@ -143,7 +110,7 @@ func (p *Primary) TrackBelow(ctx context.Context, disks []ft.DiskSpec, l protect
 	}
 	for n, d := range all {
 		for _, node := range g.Chain(g.Image(n)) {
-			if err := p.inherit(ctx, node, bitmapBelow(l, node, d.Bytes), protect.QuorumOf(n), l.ID(bitmaps)); err != nil {
+			if err := p.inherit(ctx, changesBelow(l, node, d.Bytes), changesOf(l, n)); err != nil {
 				return err
 			}
 		}
@@ -151,7 +118,7 @@ func (p *Primary) TrackBelow(ctx context.Context, disks []ft.DiskSpec, l protect
 	return nil
 }
 
-// TrackAbove gives the quorums what NoteBelow has had recorded. A disk about which not everything is known gets nothing.
+// TrackAbove gives the quorums what TrackBelow has had recorded. A disk about which not everything is known gets nothing.
 func (p *Primary) TrackAbove(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
 	all, err := p.QEMU.DisksOf(ctx, disks)
 	if err != nil {
@@ -162,16 +129,15 @@ func (p *Primary) TrackAbove(ctx context.Context, disks []ft.DiskSpec, l protect
 		return err
 	}
 	for n, d := range all {
-		node := g.Image(n)
-		if err := p.inherit(ctx, protect.QuorumOf(n), l.ID(bitmaps), node, bitmapBelow(l, node, d.Bytes)); err != nil {
+		if err := p.inherit(ctx, changesOf(l, n), changesBelow(l, g.Image(n), d.Bytes)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// inherit makes QEMU record the changes of a node, beginning with those that another bitmap has. If QEMU refuses, such
-// as because there is no such bitmap, nothing is recorded, and the disk is copied in full.
-func (p *Primary) inherit(ctx context.Context, node, name, from, its string) error {
-	return p.QEMU.May(ctx, "transaction", protect.Args{"actions": []protect.Args{onBitmap("add", node, name), merging(node, name, from, its)}})
+// inherit adds a bitmap that begins with the changes in another one. If QEMU refuses, such as because that does not exist, nothing is
+// recorded, and the disk is copied in full.
+func (p *Primary) inherit(ctx context.Context, b, from qmp.Bitmap) error {
+	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Transaction(ctx, b.Add(), b.Merge(from)))
 }

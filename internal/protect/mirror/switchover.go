@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -12,12 +11,18 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
-// A mirrored guest can move to the host of its replica while it runs, and only its memory is sent. The disks that it
-// leaves become the replica. They join the quorums before the guest continues, so it always has a replica. Both halves keep
-// their generation and swap roles.
+// The host that a guest leaves in a switchover. DESIGN.md has the steps, and receive.go is the other host's side.
+
+const (
+	// downtimeLimit is how long the guest may be paused for the last of its memory.
+	downtimeLimit = 100 * time.Millisecond
+	// pollMemoryEvery is how often the migration is polled, in addition to QEMU's events.
+	pollMemoryEvery = 50 * time.Millisecond
+)
 
 // Switch moves a mirrored guest of this host to the host of its replica. A refusal means that it still serves here as
 // before. After any other error, call Switch again: it finds out how far it got.
@@ -39,71 +44,146 @@ func (e *Driver) Switch(ctx context.Context, r wire.SecondaryRef) error {
 		return err
 	}
 	defer func() { t.Session.Close() }()
-	return refuseIfPeerReplaced(t.switchover(ctx, r.To))
+	return refuseIfPeerReplaced((&switchover{job: t}).run(ctx))
 }
 
-// attachable returns the guest's disks on shared storage, which the process of its replica needs for its memory. A guest without any
-// other is live-migrated by ftctl instead.
-func (t *job) attachable(to ft.HostID) ([]string, error) {
-	if m := t.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
-		guest := t.Definition.Guest().Name
-		return nil, protect.Refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
-			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.Metadata.Name, t.Host, guest, to)
-	}
-	return t.Definition.Attachable()
+// switchover is one attempt at a switchover.
+type switchover struct {
+	*job
+	request wire.SwitchoverRequest
+	back    wire.Endpoint // where this host exports the disks that the guest leaves
+	// What the target has answered to the announcement.
+	target wire.SwitchoverTarget
+	answer error
 }
 
-// switchover swaps the guest and its replica, from whatever state they are in.
-func (t *job) switchover(ctx context.Context, to ft.HostID) error {
-	m := t.Metadata.Replication
+// run swaps the guest and its replica, from whatever state they are in.
+func (t *switchover) run(ctx context.Context) (err error) {
+	m, to := t.Metadata.Replication, t.Order.Move.To
 	if t.Metadata.Mechanism != ft.MechanismMirror || m.State != ft.ProtectionProtected || m.Peer.Host != to {
 		return protect.Refuse(ft.RefusedMechanism, "%s has no replica in sync on %s", t.Metadata.Name, to)
 	}
-	if t.Metadata.Role == ft.RoleSecondary {
-		switch moved, err := t.Hypervisor.DefinedAsSecondary(ctx, t.Order.GuestUUID()); {
-		case err != nil:
+	f := switchoverFacts{HandedOver: t.handedOver()}
+	if f.HandedOver {
+		if f.Redefined, err = t.Hypervisor.DefinedAsSecondary(ctx, t.Order.GuestUUID()); err != nil {
 			return err
-		case moved: // whatever has become of the guest there, it never continues from the memory here
-			return t.d.Replicas.Settle(ctx, t.Order.GuestUUID())
 		}
 	}
-	if len(t.detached) > 0 && t.Metadata.Role == ft.RolePrimary {
-		return protect.Refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its replica was made: make a new replica first, with ftctl unprotect and ftctl protect", t.Metadata.Name, strings.Join(t.detached, ", "))
+	for {
+		switch nextSwitchoverStep(f) {
+		case stepAnnounce:
+			if f.Target, err = t.announce(ctx); err != nil {
+				return err
+			}
+			f.Sent = t.request.Sent
+		case stepSendMemory:
+			return t.confirm(ctx, t.sendMemory(ctx))
+		case stepConfirm:
+			return t.confirm(ctx, nil)
+		case stepHandOver:
+			return t.handOver(ctx)
+		case stepTakeBack:
+			if no, is := errors.AsType[*ft.Refusal](t.answer); is {
+				return t.takeBack(ctx, t.request, no)
+			}
+			return t.takeBack(ctx, t.request, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.Metadata.Name, t.Host))
+		case stepSettle:
+			return t.d.Replicas.Settle(ctx, t.Order.GuestUUID())
+		case stepReport:
+			return t.answer
+		}
 	}
-	if l := t.newDisks(); l.First < l.Disks && t.Metadata.Role == ft.RolePrimary {
-		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.Metadata.Name, notInSync(m.Order[l.First:]))
+}
+
+func (t *job) handedOver() bool { return t.Metadata.Role == ft.RoleSecondary }
+
+// targetLink describes the replica on the target, whose process may listen elsewhere since the announcement.
+func (t *switchover) targetLink() protect.Link {
+	return t.link(t.request.Generation, t.target.Endpoint)
+}
+
+// offering is how this host exports the disks that the guest leaves.
+func (t *switchover) offering() Offering {
+	return t.d.Replicas.offering(t.request.UUID, t.back.Ports, client{t.target.Peer, t.target.Named})
+}
+
+// announce tells the target that the guest is coming. An error means that the target was not asked. If it restarts the replica's
+// process, it may not answer in time: it is asked again for as long as the guest's writes wait.
+func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
+	if err := t.prepare(ctx); err != nil {
+		return targetNotAsked, err
+	}
+	if err := t.completeRequest(ctx); err != nil {
+		return targetNotAsked, err
+	}
+	if err := t.checkNoMissedWrite(); err != nil && !t.request.Sent { // the guest may not leave that replica before the switchover has ended
+		return targetNotAsked, t.abortSwitchover(ctx, t.request, err)
+	}
+	for began, to := clock.Now(ctx), t.Order.Move.To; ; {
+		t.target, t.answer = t.d.receive(ctx, to, t.request)
+		fault, _ := errors.AsType[*ft.Fault](t.answer)
+		switch {
+		case t.answer == nil && t.target.Runs:
+			return targetRuns, nil
+		case t.answer == nil:
+			return targetReady, nil
+		case errors.As(t.answer, new(*ft.Refusal)):
+			return targetRefused, nil
+		case fault == nil || fault.Code != ft.FaultUnavailable || !t.StillBusy(ctx, to, t.answer) || clock.Now(ctx).Sub(began) >= t.Settings.HoldWrites:
+			return targetUnknown, nil
+		}
+		if t.answer = clock.Sleep(ctx, protect.LookAgain); t.answer != nil {
+			return targetUnknown, nil //nolint:nilerr // stepReport returns it
+		}
+	}
+}
+
+// prepare begins the request, and cancels a migration of an earlier agent. If the guest runs here, it checks that it can leave.
+func (t *switchover) prepare(ctx context.Context) error {
+	if err := t.checkDisks(); err != nil {
+		return err
 	}
 	st, err := protect.Ask(ctx, t.Session)
 	if err != nil {
 		return err
 	}
-	a := wire.SwitchoverRequest{SecondaryRef: t.Ref(m.Generation), Sent: st.Run == "postmigrate"}
-	if protect.Sending(st.Migrate) { // started by an agent that was then stopped
-		if err := t.p.StopSending(ctx); err != nil {
-			return err
-		}
-	} else if may := t.d.MayLeave; !a.Sent && may != nil {
-		if err := may(ctx, t.Order.GuestUUID(), to); err != nil {
+	t.request = wire.SwitchoverRequest{SecondaryRef: t.Ref(t.Metadata.Replication.Generation), Sent: st.Run == qmp.RunPostMigrate}
+	interrupted := qmp.Sending(st.Migrate)
+	if interrupted {
+		err = t.p.StopSending(ctx)
+	} else if !t.request.Sent && t.d.MayLeave != nil {
+		err = t.d.MayLeave(ctx, t.Order.GuestUUID(), t.Order.Move.To)
+	}
+	if err != nil || t.request.Sent || t.handedOver() {
+		return err
+	}
+	for _, check := range []func(context.Context) error{t.checkNotPaused, t.checkIdle, t.checkNextStart} {
+		if err := check(ctx); err != nil && !interrupted { // otherwise a refusal would leave the target with a part of the memory
 			return err
 		}
 	}
-	if !a.Sent && t.Metadata.Role == ft.RolePrimary {
-		if err := t.checkNotPaused(ctx); err != nil && !protect.Sending(st.Migrate) { // else there is something to roll back
-			return err
-		}
-		if err := t.checkIdle(ctx); err != nil && !protect.Sending(st.Migrate) { // the same
-			return err
-		}
-		if err := t.checkNextStart(ctx); err != nil && !protect.Sending(st.Migrate) { // the same
-			return err
-		}
-		if a.Attach, err = t.attachable(to); err != nil {
-			return err
-		}
-		if err := t.sendDefinition(ctx); err != nil { // a medium or a device may have changed a moment ago
-			return err
-		}
+	if t.request.Attach, err = t.attachable(t.Order.Move.To); err != nil {
+		return err
 	}
+	return t.sendDefinition(ctx) // a medium or a device may have changed a moment ago
+}
+
+// checkDisks refuses a guest whose replica has other disks than it has.
+func (t *switchover) checkDisks() error {
+	switch l := t.newDisks(); {
+	case t.handedOver():
+	case len(t.detached) > 0:
+		return protect.Refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its replica was made: "+
+			"make a new replica first, with ftctl unprotect and ftctl protect", t.Metadata.Name, strings.Join(t.detached, ", "))
+	case l.First < l.Disks:
+		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.Metadata.Name, notInSync(t.Metadata.Replication.Order[l.First:]))
+	}
+	return nil
+}
+
+// completeRequest adds what the target needs to know about the guest and this host.
+func (t *switchover) completeRequest(ctx context.Context) (err error) {
+	a, m, guest := &t.request, t.Metadata.Replication, t.Definition.Guest()
 	if t.d.Identity != nil {
 		if a.Peer, err = t.d.Identity(); err != nil {
 			return err
@@ -114,70 +194,48 @@ func (t *job) switchover(ctx context.Context, to ft.HostID) error {
 		return err
 	}
 	home.Autostart = home.Autostart || m.Autostart
-	a.Home = &home
-	back := wire.Endpoint{Address: t.d.Replicas.Address, Ports: m.Ports}
-	if t.Metadata.Role == ft.RolePrimary {
-		if back, err = t.d.Replicas.Place(ctx, len(t.Definition.Guest().NICs)); err != nil {
+	a.Home, t.back = &home, wire.Endpoint{Address: t.d.Replicas.Address, Ports: m.Ports}
+	if !t.handedOver() {
+		if t.back, err = t.d.Replicas.Place(ctx, len(guest.NICs)); err != nil {
 			return err
 		}
 	}
-	if a.Unlike, err = t.p.writesFailed(ctx, t.Definition.Guest().Disks); err != nil {
+	if a.Unlike, err = t.p.writesFailed(ctx, guest.Disks); err != nil {
 		return err
 	}
-	if a.Named, err = t.p.UsesOwnNames(ctx, t.link(m.Generation, wire.Endpoint{})); err != nil {
+	a.Named, err = t.p.UsesOwnNames(ctx, t.link(m.Generation, wire.Endpoint{}))
+	return err
+}
+
+// sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
+func (t *switchover) sendMemory(ctx context.Context) error {
+	l := t.targetLink()
+	if err := t.reconnect(ctx, l); err != nil {
 		return err
 	}
-	if err := t.checkNoMissedWrite(); err != nil && !a.Sent { // the guest may not leave such a replica before the switchover has ended
-		return t.abortSwitchover(ctx, a, err)
+	current, others, err := t.p.replicas(ctx, len(t.Definition.Guest().Disks))
+	if err != nil {
+		return err
 	}
-	there, err := t.announce(ctx, a)
-	if no := new(ft.Refusal); a.Sent && errors.As(err, &no) {
-		return t.takeBack(ctx, a, no)
+	if !slices.Equal(current, []int{l.Generation}) || len(others) > 0 {
+		return protect.Refuse(ft.RefusedMechanism, "the replica of %s is being moved", t.Metadata.Name)
 	}
-	if err != nil || there.Runs && t.Metadata.Role == ft.RolePrimary {
-		return err // the leader allowed it to continue there, and also ends this half
+	if err := t.checkIdle(ctx); err != nil { // the target may have taken seconds, and serve would end a pull backup
+		return err
 	}
-	l, by := t.link(m.Generation, there.Endpoint), client{there.Peer, there.Named}
-	if t.Metadata.Role == ft.RoleSecondary { // handed over: the guest may run there, and only retake brings it back
-		if !a.Sent {
-			return t.takeBack(ctx, a, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.Metadata.Name, t.Host))
-		}
-		return t.handOver(ctx, a, l, back, by)
+	if err := NewSecondary(t.Session).serve(ctx, t.offering()); err != nil {
+		return err
 	}
-	if !a.Sent {
-		if err = t.reconnect(ctx, l); err == nil {
-			err = t.sendMemory(ctx, l, back, by)
-		}
+	if err := t.p.LeaveVariables(ctx); err != nil { // they travel with the memory
+		return err
 	}
-	if err == nil {
-		err = t.checkNoMissedWrite() // the guest is paused, so no more writes can fail
+	if err := t.p.Send(ctx, l, t.Settings.Bandwidth); err != nil {
+		return err
 	}
-	if err == nil {
-		err = t.checkNotPaused(ctx) // while its memory was sent
-	}
-	if err = errors.Join(err, t.p.QEMU.Sweep(ctx, l.ID(extraConnection))); err != nil {
-		return t.abortSwitchover(ctx, a, err)
-	}
-	return t.handOver(ctx, a, l, back, by)
+	return t.awaitMemorySent(ctx)
 }
 
-// announce tells the other host that the guest is coming. If that host restarts the replica's process, it may not answer in time. It is asked
-// again for as long as the guest's writes wait.
-func (t *job) announce(ctx context.Context, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
-	for began := clock.Now(ctx); ; {
-		there, err := t.d.receive(ctx, t.Order.Move.To, a)
-		f, ok := errors.AsType[*ft.Fault](err)
-		if !ok || f.Code != ft.FaultUnavailable || !t.StillBusy(ctx, t.Order.Move.To, err) || clock.Now(ctx).Sub(began) >= t.Settings.HoldWrites {
-			return there, err
-		}
-		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
-			return there, err
-		}
-	}
-}
-
-// reconnect connects the guest to a replica whose process may have been restarted, and gives the watch the time to notice that. It refuses like
-// whole.
+// reconnect connects the guest to a replica whose process may have been restarted, and gives the probe the time to notice that.
 func (t *job) reconnect(ctx context.Context, l protect.Link) error {
 	if err := t.p.connectAnew(ctx, l); err != nil {
 		return err
@@ -190,6 +248,139 @@ func (t *job) reconnect(ctx context.Context, l protect.Link) error {
 			return err
 		}
 	}
+}
+
+func (t *switchover) awaitMemorySent(ctx context.Context) error {
+	for s := (protect.Stall{After: protect.StallAfter}); ; {
+		m, err := qmp.On(t.p.QEMU.Monitor).QueryMigrate(ctx)
+		if err != nil || m.Status == qmp.MigrationCompleted {
+			return err
+		}
+		// QEMU cannot hand over a disk that a job works on, and gives no reason if the migration fails because of one.
+		if err := t.p.CheckNoJob(ctx); err != nil {
+			return err
+		}
+		switch {
+		case !qmp.Sending(m.Status):
+			return protect.Refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
+		case s.Stalled(clock.Now(ctx), float64(m.RAM.Transferred)):
+			return protect.Refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", protect.StallAfter)
+		}
+		if err := t.AwaitEvent(ctx, pollMemoryEvery, qmp.EventMigration); err != nil {
+			return err
+		}
+	}
+}
+
+// confirm hands the guest over if its memory was sent without an error, and nothing has happened to it meanwhile.
+func (t *switchover) confirm(ctx context.Context, err error) error {
+	if err == nil {
+		err = t.checkNoMissedWrite() // the guest is paused, so no more writes can fail
+	}
+	if err == nil {
+		err = t.checkNotPaused(ctx)
+	}
+	if err = errors.Join(err, t.p.QEMU.Sweep(ctx, t.targetLink().ID(extraConnection))); err != nil {
+		return t.abortSwitchover(ctx, t.request, err)
+	}
+	return t.handOver(ctx)
+}
+
+// handOver makes the guest continue on the target, which has its memory. From the first step this half is a replica. Both halves are
+// in sync then, and only the ledger says which one may start.
+func (t *switchover) handOver(ctx context.Context) error {
+	began, l, disks := clock.Now(ctx), t.targetLink(), t.Definition.Guest().Disks
+	if !t.handedOver() {
+		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: t.back.Ports, Outdated: t.request.Unlike}
+		mark, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
+			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(disks)
+		}))
+		if err != nil {
+			return err
+		}
+		t.Metadata = mark
+	}
+	if err := t.exportDisks(ctx); err != nil {
+		return t.takeBack(ctx, t.request, err)
+	}
+	t.request.Sent, t.request.Back = true, &t.back
+	if err := t.resumeOnTarget(ctx); err != nil {
+		if no, is := errors.AsType[*ft.Refusal](err); is {
+			return t.takeBack(ctx, t.request, no)
+		}
+		return err
+	}
+	t.Log.Info().Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the guest has switched over; its disks here are the replica")
+	if err := t.d.Replicas.Settle(ctx, t.Order.GuestUUID()); err != nil {
+		return undecided(err)
+	}
+	// Without Cut, QEMU waits for the old replica, which does not listen any more, when it deletes the nodes.
+	if err := errors.Join(t.p.Cut(ctx, l), t.p.QEMU.Sweep(ctx, leftBehind(disks, l)...)); err != nil {
+		t.Log.Warn().Err(err).Msg("the guest's old connections to its replica are still open")
+	}
+	return nil
+}
+
+// exportDisks takes the disks from the paused guest, and exports them to the target.
+func (t *switchover) exportDisks(ctx context.Context) error {
+	offer, s := t.offering(), NewSecondary(t.Session)
+	images, variables, err := t.p.DetachDisks(ctx, t.Definition.Guest().Disks)
+	if err == nil && t.request.Sent { // by an earlier agent, whose NBD server may be gone
+		err = s.listen(ctx, offer)
+	}
+	if err != nil {
+		return err
+	}
+	return s.exports(ctx, offer.Names, images, variables)
+}
+
+// resumeOnTarget asks the target to resume the guest, until it answers or is lost. After a refusal the guest does not run there.
+func (t *switchover) resumeOnTarget(ctx context.Context) error {
+	for {
+		there, err := t.d.receive(ctx, t.Order.Move.To, t.request)
+		if err == nil && there.Outdated {
+			err = t.Apply(ctx, ft.Outdate{})
+		}
+		if err == nil || errors.As(err, new(*ft.Refusal)) || peerReplaced(err) {
+			return err
+		}
+		t.Log.Warn().Err(err).Msg("it is not known whether the guest has continued on the target: asking again")
+		if err := t.CheckReachable(ctx, t.Order.Move.To); err != nil {
+			return err // the leader has the guest started here, from disks that have all its writes
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err
+		}
+	}
+}
+
+// attachable returns the guest's disks on shared storage. The replica's process is restarted with them, because a migration needs the
+// same devices on both sides: SATA cannot attach them, and the boot order would be lost. A guest without other disks is refused.
+func (t *job) attachable(to ft.HostID) ([]string, error) {
+	if m := t.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
+		guest := t.Definition.Guest().Name
+		return nil, protect.Refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
+			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.Metadata.Name, t.Host, guest, to)
+	}
+	return t.Definition.Attachable()
+}
+
+// checkNotPaused refuses to switch a guest that its owner has paused: it would run on the other host.
+func (t *job) checkNotPaused(ctx context.Context) error {
+	if is, err := t.Session.Suspended(ctx); err != nil || !is {
+		return err
+	}
+	return protect.Refuse(ft.RefusedBlocked, "%s is paused on %s, and would run after a switchover: resume it there first, with virsh resume", t.Metadata.Name, t.Host)
+}
+
+// checkIdle refuses a switchover that would break a job of the guest's owner: QEMU has one NBD server, which a pull backup uses, and
+// cannot hand over a disk with a block job.
+func (t *job) checkIdle(ctx context.Context) error {
+	name, err := protect.OwnersJob(ctx, t.Hypervisor, t.p.Primary, t.Order.GuestUUID())
+	if name == "" {
+		return err
+	}
+	return ft.BusyWith(t.Metadata.Name, name)
 }
 
 // checkNoMissedWrite refuses if the replica may lack a write. QEMU reports such a write once, and the guest continues without the replica, such as when the
@@ -205,230 +396,8 @@ func (t *job) checkNoMissedWrite() error {
 	return nil
 }
 
-const (
-	// downtimeLimit is how long the guest may be paused for the last of its memory.
-	downtimeLimit = 100 * time.Millisecond
-	// pollMemoryEvery is how often we poll the copy of memory, in addition to QEMU's events.
-	pollMemoryEvery = 50 * time.Millisecond
-)
-
-// sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
-func (t *job) sendMemory(ctx context.Context, l protect.Link, back wire.Endpoint, by client) error {
-	disks := t.Definition.Guest().Disks
-	current, others, err := t.p.replicas(ctx, len(disks))
-	if err != nil {
-		return err
-	}
-	if !slices.Equal(current, []int{l.Generation}) || len(others) > 0 {
-		return protect.Refuse(ft.RefusedMechanism, "the replica of %s is being moved", t.Metadata.Name)
-	}
-	if err := t.checkIdle(ctx); err != nil { // the other host may have taken seconds, and serve would end a pull backup
-		return err
-	}
-	if err := NewSecondary(t.Session).serve(ctx, t.d.Replicas.offering(l.UUID, back.Ports, by)); err != nil {
-		return err
-	}
-	if err := t.p.LeaveVariables(ctx); err != nil { // they travel with the memory
-		return err
-	}
-	if err := t.p.Send(ctx, l, t.Settings.Bandwidth); err != nil {
-		return err
-	}
-	for s := (protect.Stall{After: protect.StallAfter}); ; {
-		m, err := t.p.Migration(ctx)
-		switch {
-		case err != nil:
-			return err
-		case m.Status == "completed":
-			return nil
-		case !protect.Sending(m.Status):
-			if err := t.p.CheckNoJob(ctx); err != nil { // QEMU gives no reason then
-				return err
-			}
-			return protect.Refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
-		case s.Stalled(clock.Now(ctx), float64(m.RAM.Transferred)):
-			return protect.Refuse(ft.RefusedStalled, "the copy of its memory has made no progress for %v", protect.StallAfter)
-		}
-		if err := t.p.CheckNoJob(ctx); err != nil { // QEMU cannot let go of a disk that a job works on
-			return err
-		}
-		if err := t.AwaitEvent(ctx, pollMemoryEvery, "MIGRATION"); err != nil {
-			return err
-		}
-	}
-}
-
-// abortSwitchover keeps the guest and its replica here after its memory could not be sent. The QEMU at the other end has exited
-// because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
-func (t *job) abortSwitchover(ctx context.Context, a wire.SwitchoverRequest, why error) error {
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
-	defer cancel()
-	a.Sent, a.Attach = false, nil
-	err := t.p.StopSending(ctx)
-	err = errors.Join(err, t.p.stopOurServer(ctx))
-	if err == nil {
-		_, err = t.d.receive(ctx, t.Order.Move.To, a)
-	}
-	if err != nil {
-		t.Log.Error().Err(err).Msg("the guest stays, and its replica may be lost")
-	}
-	st, err2 := protect.Ask(ctx, t.Session)
-	if err2 == nil && st.Run == "postmigrate" {
-		if err != nil {
-			return undecided(why, err) // it might continue there, too
-		}
-		err2 = t.resumeHere(ctx)
-	}
-	if err2 != nil {
-		return undecided(why, err2)
-	}
-	t.keepVariables(ctx, t.link(a.Generation, wire.Endpoint{Address: t.Metadata.Replication.Peer.Address, Ports: t.Metadata.Replication.Ports}))
-	return asRefusal(why)
-}
-
-// handOver makes the guest continue on the other host, which already has its memory. From the first step this half is a
-// replica. Both halves are complete, and only the ledger says which one may start.
-func (t *job) handOver(ctx context.Context, a wire.SwitchoverRequest, l protect.Link, back wire.Endpoint, by client) error {
-	began := clock.Now(ctx)
-	if t.Metadata.Role == ft.RolePrimary {
-		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: back.Ports, Outdated: a.Unlike}
-		mark, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
-			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(t.Definition.Guest().Disks)
-		}))
-		if err != nil {
-			return err
-		}
-		t.Metadata = mark
-	}
-	disks, offer := t.Definition.Guest().Disks, t.d.Replicas.offering(l.UUID, back.Ports, by)
-	images, variables, err := t.p.DetachDisks(ctx, disks)
-	if err == nil && a.Sent { // an earlier agent sent it, and we do not know what that left
-		err = NewSecondary(t.Session).listen(ctx, offer)
-	}
-	if err == nil {
-		err = NewSecondary(t.Session).exports(ctx, offer.Names, images, variables)
-	}
-	if err != nil {
-		return t.takeBack(ctx, a, err)
-	}
-	for a.Sent, a.Back = true, &back; ; {
-		there, err := t.d.receive(ctx, t.Order.Move.To, a)
-		if err == nil && there.Outdated {
-			err = t.Apply(ctx, ft.Outdate{})
-		}
-		if no := new(ft.Refusal); errors.As(err, &no) {
-			return t.takeBack(ctx, a, no)
-		}
-		if err == nil {
-			break
-		}
-		if peerReplaced(err) {
-			return err
-		}
-		t.Log.Warn().Err(err).Msg("whether the guest has continued is not known: asked again")
-		if err := t.CheckReachable(ctx, t.Order.Move.To); err != nil {
-			return err // with the leader's permission it starts here, from disks that have all its writes
-		}
-		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
-			return err
-		}
-	}
-	t.Log.Info().Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the guest has continued where its replica was; its disks here are the replica")
-	if err := t.d.Replicas.Settle(ctx, t.Order.GuestUUID()); err != nil {
-		return undecided(err)
-	}
-	// Without Cut, QEMU waits for the old replica, which does not listen any more, when it deletes the nodes.
-	if err := errors.Join(t.p.Cut(ctx, l), t.p.QEMU.Sweep(ctx, leftBehind(disks, l)...)); err != nil {
-		t.Log.Warn().Err(err).Msg("the guest's old connections to its replica are still open")
-	}
-	return nil
-}
-
-// takeBack resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its replica
-// back, it stays paused until the leader says that nobody starts that replica.
-func (t *job) takeBack(ctx context.Context, a wire.SwitchoverRequest, why error) error {
-	if ctx.Err() != nil {
-		return ctx.Err() // the next agent checks and continues
-	}
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
-	defer cancel()
-	mayRun := a.Sent && !refusedThere(why)
-	a.Sent, a.Back, a.Attach = false, nil, nil
-	there, err := t.d.receive(ctx, t.Order.Move.To, a) // this discards the memory there
-	switch {
-	case there.Runs:
-		return undecided(fmt.Errorf("the guest continues on %s, and its disks here are no replica: %w", t.Order.Move.To, why))
-	case mayRun && err != nil && !refusedThere(err): // what it writes there arrives on the disks here
-		return undecided(why, err)
-	}
-	l := t.link(a.Generation, there.Endpoint)
-	if err2 := t.p.ReattachDisks(ctx, t.Definition.Guest().Disks); err2 != nil {
-		return undecided(why, err, err2)
-	}
-	if err == nil {
-		err = t.p.AttachInSync(ctx, l)
-	}
-	back := ft.TakeBack{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: l.Ports, Standalone: err != nil}
-	if _, err2 := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back); err2 != nil {
-		return undecided(why, err, err2)
-	}
-	if err != nil {
-		t.Log.Error().Err(err).Msg("the guest comes back without its replica")
-		return asRefusal(why)
-	}
-	if err := t.resumeHere(ctx); err != nil {
-		return undecided(why, err)
-	}
-	t.keepVariables(ctx, l)
-	return asRefusal(why)
-}
-
-// keepVariables resumes the copy of the firmware's variables, for a guest that already runs.
-func (t *job) keepVariables(ctx context.Context, l protect.Link) {
-	if err := t.p.KeepVariables(ctx, l); err != nil {
-		t.Log.Error().Err(err).Msg("the variables of the guest's firmware are not copied any more")
-	}
-}
-
-// undecided joins errors after which the guest is not running yet. None of them counts as a refusal, so the leader asks again.
-func undecided(all ...error) error { return errors.New(errors.Join(all...).Error()) }
-
-// asRefusal turns an error into a refusal, which means that the guest stays where it is.
-func asRefusal(why error) error {
-	if no := new(ft.Refusal); errors.As(why, &no) {
-		return no
-	}
-	return protect.Refuse(ft.RefusedMigration, "%v", why)
-}
-
-// Renew makes the process of a guest's replica listen again, and restarts it if necessary. The guest's writes wait for it. If it
-// has ended by itself, it is refused: see Replicas.trust.
-func (e *Driver) Renew(ctx context.Context, uuid string) error {
-	g, err := e.Hypervisor.Guest(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	m := g.Pair
-	if m == nil || m.Mechanism != ft.MechanismMirror || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.State != ft.ProtectionProtected {
-		return errors.New("the guest has no replica")
-	}
-	t, err := e.open(ctx, wire.SecondaryRef{Term: e.Term(), Pair: m.Name, UUID: uuid, Generation: m.Replication.Generation, To: m.Replication.Peer.Host})
-	if err != nil {
-		return err
-	}
-	defer func() { t.Session.Close() }()
-	e.setLastSent(uuid, "") // so that Update asks again if the answer is lost
-	l, err := t.createReplica(ctx, m.Replication.Peer.Host, m.Replication.Generation, nil)
-	if err == nil { // its host may have lost power before the last one was on disk
-		if err := t.sendTPM(ctx, m.Replication.Peer.Host, m.Replication.Generation); err != nil {
-			t.Log.Warn().Err(err).Msg("the replica's host may have an old state of the guest's TPM")
-		}
-	}
-	if err == nil && l.Disks == 0 {
-		err = t.p.connectLobby(ctx, t.link(l.Generation, wire.Endpoint{Address: l.Address, Ports: l.Ports}))
-	}
-	return err
+// receive sends a request of a switchover to the other host, in the newest term: the switchover outlasts a change of the leader.
+func (e *Driver) receive(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	a.Term = max(a.Term, e.Term())
+	return e.Receive(ctx, at, a)
 }

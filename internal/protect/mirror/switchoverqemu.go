@@ -2,13 +2,15 @@ package mirror
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
-// The QMP commands of a guest that moves to its replica, on the host that it leaves: see switch.go.
+// The QMP commands of a guest that moves to its replica, on the host that it leaves: see switchover.go.
 
 // Send starts to send a guest's memory to the process of its replica.
 func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) error {
@@ -16,7 +18,7 @@ func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) err
 	if l.TLS {
 		creds = l.ID("tls")
 	}
-	if err := p.QEMU.Do(ctx, "migrate-set-capabilities", protect.Args{"capabilities": []protect.Args{{"capability": "auto-converge", "state": true}}}); err != nil {
+	if err := qmp.On(p.QEMU.Monitor).MigrateSetCapabilities(ctx, qmp.Capability{Name: qmp.CapabilityAutoConverge, On: true}); err != nil {
 		return err
 	}
 	return p.SendMemory(ctx, l, bandwidth, protect.Args{"downtime-limit": downtimeLimit.Milliseconds(), "tls-creds": creds, "tls-hostname": ""})
@@ -27,20 +29,14 @@ func (p *Primary) StopSending(ctx context.Context) error {
 	if err := p.StopMemory(ctx); err != nil {
 		return err
 	}
-	return p.QEMU.May(ctx, "migrate-set-parameters", protect.Args{"tls-creds": ""})
+	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new("")}))
 }
 
 // writesFailed reports whether the guest has seen a failed write. Its disks and their replicas may then differ.
 func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
-	var all []struct {
-		QDev  string `json:"qdev"`
-		Stats struct {
-			Failed int64 `json:"failed_wr_operations"`
-		} `json:"stats"`
-	}
-	err := p.QEMU.Monitor.QMP(ctx, "query-blockstats", nil, &all)
+	all, err := qmp.On(p.QEMU.Monitor).QueryBlockstats(ctx)
 	for _, b := range all {
-		if b.Stats.Failed > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
+		if b.Stats.FailedWrites > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
 			return true, err
 		}
 	}
@@ -81,7 +77,7 @@ func (p *Primary) DetachDisks(ctx context.Context, disks []ft.DiskSpec) (images 
 	return images, variablesNode(g), nil
 }
 
-// leftBehind returns the nodes that Yield does not need to delete.
+// leftBehind returns the nodes that DetachDisks does not need to delete.
 func leftBehind(disks []ft.DiskSpec, l protect.Link) (nodes []string) {
 	for n := range disks {
 		nodes = append(nodes, protect.ReplicasOf(n), l.Node(n))
@@ -89,9 +85,9 @@ func leftBehind(disks []ft.DiskSpec, l protect.Link) (nodes []string) {
 	return nodes
 }
 
-// ReattachDisks undoes Yield.
+// ReattachDisks undoes DetachDisks.
 func (p *Primary) ReattachDisks(ctx context.Context, disks []ft.DiskSpec) error {
-	if err := p.QEMU.May(ctx, "nbd-server-stop", nil); err != nil {
+	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	all, err := p.QEMU.DisksOf(ctx, disks)
@@ -100,7 +96,7 @@ func (p *Primary) ReattachDisks(ctx context.Context, disks []ft.DiskSpec) error 
 	}
 	for n, d := range all {
 		if image := protect.ImageBehind(d.Node); image != d.Node {
-			if err := p.QEMU.Sweep(ctx, protect.QuorumOf(n), protect.ReplicasOf(n)); err != nil { // left if Yield was interrupted
+			if err := p.QEMU.Sweep(ctx, protect.QuorumOf(n), protect.ReplicasOf(n)); err != nil { // left if DetachDisks was interrupted
 				return err
 			}
 			if err := p.QEMU.Put(ctx, d, image); err != nil {
@@ -132,7 +128,7 @@ func (p *Primary) AttachInSync(ctx context.Context, l protect.Link) error {
 	return p.trackChanges(ctx, l)
 }
 
-// attach is Attach with the certificates of identify, for quorums in the main thread.
+// attach is AttachInSync after LoadCredentials, for quorums in the main thread.
 func (p *Primary) attach(ctx context.Context, l protect.Link, g protect.Graph) error {
 	for n := range l.Disks {
 		if g.HasChild(g.Replicas(n), l.Node(n)) {
@@ -144,9 +140,24 @@ func (p *Primary) attach(ctx context.Context, l protect.Link, g protect.Graph) e
 		if err := p.Connect(ctx, l, l.Node(n), protect.ExportOf(n)); err != nil {
 			return err
 		}
-		if err := p.QEMU.Do(ctx, "x-blockdev-change", protect.Args{"parent": g.Replicas(n), "node": l.Node(n)}); err != nil {
+		if err := qmp.On(p.QEMU.Monitor).BlockdevAddChild(ctx, g.Replicas(n), l.Node(n)); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// stopOurServer stops the NBD server that a switchover has started. QEMU has only one, and that of a pull backup is left alone.
+func (p *Primary) stopOurServer(ctx context.Context) error {
+	id, err := p.ForeignJob(ctx)
+	if err == nil && id != "" {
+		var exports []qmp.Export
+		if exports, err = qmp.On(p.QEMU.Monitor).QueryBlockExports(ctx); len(exports) > 0 {
+			return nil
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("look for a backup: %w", err)
+	}
+	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
 // IDs of the objects that hold the certificates of a replica's server, and the name of the peer that may connect.
@@ -28,30 +29,19 @@ func nameIn(agent *tls.Config) (string, error) {
 	return leaf.Subject.String(), nil
 }
 
-// restrictPeers extends the arguments that start an NBD server, so that only these peers may connect. Without any,
-// everybody may.
-func restrictPeers(ctx context.Context, q protect.QEMU, start protect.Args, peers ...string) (protect.Args, error) {
-	const creds, authz = serverCredentials, serverPeer
+// startNBDServer starts an NBD server to which only these peers may connect, with TLS. Without any, everybody may.
+func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
 	if len(peers) == 0 {
-		return start, nil
+		return qmp.On(q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: at})
 	}
-	if err := q.Credentials(ctx, creds, "server"); err != nil {
-		return nil, err
+	if err := q.Credentials(ctx, serverCredentials, "server"); err != nil {
+		return err
 	}
-	if err := q.May(ctx, "object-del", protect.Args{"id": authz}); err != nil {
-		return nil, err
+	if err := qmp.IgnoreRefusal(qmp.On(q.Monitor).ObjectDel(ctx, serverPeer)); err != nil {
+		return err
 	}
-	who := protect.Args{"qom-type": "authz-simple", "id": authz, "identity": peers[0]}
-	if len(peers) > 1 {
-		rules := []protect.Args{}
-		for _, peer := range peers {
-			rules = append(rules, protect.Args{"match": peer, "policy": "allow", "format": "exact"})
-		}
-		who = protect.Args{"qom-type": "authz-list", "id": authz, "policy": "deny", "rules": rules}
+	if err := qmp.On(q.Monitor).ObjectAdd(ctx, qmp.Authz{ID: serverPeer, Subjects: peers}); err != nil {
+		return fmt.Errorf("who may connect: %w", err)
 	}
-	if err := q.Do(ctx, "object-add", who); err != nil {
-		return nil, fmt.Errorf("who may connect: %w", err)
-	}
-	start["tls-creds"], start["tls-authz"] = creds, authz
-	return start, nil
+	return qmp.On(q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: at, TLSCreds: serverCredentials, TLSAuthz: serverPeer})
 }

@@ -64,8 +64,7 @@ func (e *Driver) KeepTPMs(ctx context.Context) error {
 		}
 		for _, g := range guests {
 			m := g.Pair
-			if m == nil || m.Role != ft.RolePrimary || m.Replication == nil || m.Replication.TPM == "" || m.Replication.Peer.Host == "" || !g.State.Active() ||
-				m.Replication.State != ft.ProtectionProtected && m.Replication.State != ft.ProtectionMoving {
+			if !m.State().HasReplica() || m.Replication.TPM == "" || m.Replication.Peer.Host == "" || !g.State.Active() {
 				delete(sent, g.UUID)
 				continue
 			}

@@ -7,10 +7,21 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
 )
 
-// To libvirt a replica is a paused guest, so tools and people resume it, or start it when it has ended. DESIGN.md lists what
-// each command does to it.
+// To libvirt a replica is a paused guest, so tools and people resume it, or start it when it has ended. Its process either waits for a
+// migration, or is the one that the guest has left.
+//
+//	virsh                            effect                                      remedy
+//	resume, while it waits           macvtap comes up; QEMU would start the      Calm takes macvtap down; a switchover begins
+//	                                 guest when its memory arrives               with stop
+//	resume, during a switchover      the guest runs before its disks are on      prepareArrived; if it has written, the disks
+//	                                 quorums                                     that it has left are outdated
+//	resume or reset, after it left   the old memory runs, without disks          Calm ends the process, and a resync follows
+//	destroy, start, snapshot-revert  nobody knows how the last process ended     whyUntrusted; a resync follows
+//	edit, define, attach-disk        the definition is not ours                  ready.go and images.go
+//	anything else                    harmless, or refused
 
 // Calm undoes what virsh resume has done to the process of a replica. It does nothing while something else works on the replica.
 func (h *Replicas) Calm(ctx context.Context, uuid string) error {
@@ -30,9 +41,9 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	defer s.Close()
 	st, err := protect.Ask(ctx, s)
 	switch {
-	case err != nil || st.Run == "postmigrate":
+	case err != nil || st.Run == qmp.RunPostMigrate:
 		return err
-	case st.Run == "inmigrate":
+	case st.Run == qmp.RunInMigrate:
 		return s.Park(ctx)
 	}
 	if left, err := disksDetached(ctx, protect.QEMU{s}); err != nil || !left {
@@ -51,7 +62,7 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	return hv.Quit(ctx, uuid) // it may have changed the variables of its firmware
 }
 
-// disksDetached reports whether Yield has taken the disks from the devices.
+// disksDetached reports whether DetachDisks has taken the disks from the devices.
 func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 	all, err := q.Devices(ctx)
 	for _, d := range all {
@@ -69,11 +80,11 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 	}
 	err = h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {
 		st, err := protect.Ask(ctx, m)
-		if err != nil || st.Run == "postmigrate" {
+		if err != nil || st.Run == qmp.RunPostMigrate {
 			return err
 		}
 		q := protect.QEMU{m}
-		if st.Run == "inmigrate" {
+		if st.Run == qmp.RunInMigrate {
 			offers, err := isExporting(ctx, q)
 			if !offers {
 				why = "was started again after it had ended" // and the agent does not know how
@@ -94,9 +105,8 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 
 // isExporting reports whether a process exports its images as a replica.
 func isExporting(ctx context.Context, q protect.QEMU) (bool, error) {
-	var all []protect.Args
-	err := q.Monitor.QMP(ctx, "query-block-exports", nil, &all)
-	return slices.ContainsFunc(all, func(e protect.Args) bool { id, _ := e["id"].(string); return strings.HasPrefix(id, protect.ExportIDs) }), err
+	all, err := qmp.On(q.Monitor).QueryBlockExports(ctx)
+	return slices.ContainsFunc(all, func(e qmp.Export) bool { return strings.HasPrefix(e.ID, protect.ExportIDs) }), err
 }
 
 // reclaimDisks ends the exports of a guest that has started by itself when it arrived, under an agent that did not notice that.
@@ -105,56 +115,14 @@ func reclaimDisks(ctx context.Context, q protect.QEMU) error {
 	if offers, err := isExporting(ctx, q); err != nil || !offers {
 		return err
 	}
-	return q.Do(ctx, "nbd-server-stop", nil)
+	return qmp.On(q.Monitor).NBDServerStop(ctx)
 }
 
 // guestWrote reports whether the guest has written to a disk in this process. What arrives through an export does not count.
 func guestWrote(ctx context.Context, q protect.QEMU) (wrote bool, err error) {
-	var all []struct {
-		QDev  string `json:"qdev"`
-		Stats struct {
-			Writes   int64 `json:"wr_operations"`
-			Failed   int64 `json:"failed_wr_operations"`
-			Discards int64 `json:"unmap_operations"`
-		} `json:"stats"`
-	}
-	err = q.Monitor.QMP(ctx, "query-blockstats", nil, &all)
+	all, err := qmp.On(q.Monitor).QueryBlockstats(ctx)
 	for _, b := range all {
-		wrote = wrote || b.QDev != "" && b.Stats.Writes+b.Stats.Failed+b.Stats.Discards > 0
+		wrote = wrote || b.QDev != "" && b.Stats.Writes+b.Stats.FailedWrites+b.Stats.Discards > 0
 	}
 	return wrote, err
-}
-
-// prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
-// It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, copied bool) (bool, error) {
-	if runs {
-		enclosed, err := p.HasQuorums(ctx, disks)
-		if err != nil {
-			return false, err
-		}
-		if enclosed {
-			return p.writesTo(ctx, l)
-		}
-		if err := p.QEMU.Do(ctx, "stop", nil); err != nil {
-			return false, err
-		}
-	}
-	wrote, err := guestWrote(ctx, p.QEMU)
-	if err == nil && wrote && copied {
-		copied, err = p.writesTo(ctx, l)
-	}
-	if err == nil {
-		err = p.Arrive(ctx, disks, l, copied)
-	}
-	if err != nil && (runs || wrote) { // clients may have heard it, so it must not go back to its old host
-		return false, undecided(err, p.QEMU.Resume(ctx))
-	}
-	return copied, err
-}
-
-// writesTo reports whether each write of the guest goes to the replica of a link.
-func (p *Primary) writesTo(ctx context.Context, l protect.Link) (bool, error) {
-	current, _, err := p.replicas(ctx, l.Disks)
-	return slices.Contains(current, l.Generation), err
 }
