@@ -17,15 +17,15 @@ import (
 
 // A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
 // written since, and in what was being written when the host was lost, which nobody has recorded. So both hosts read their
-// disks, and exchange a digest of each block. The blocks that differ are noted in a dirty bitmap, like the changes since a
+// disks, and exchange a digest of each block. The blocks that differ are recorded in a dirty bitmap, like the changes since a
 // replica was disconnected, and Resync sends them.
 //
-// QEMU begins to note the guest's writes before the first block is read, so that a block which is written meanwhile is
+// QEMU begins to record the guest's writes before the first block is read, so that a block which is written meanwhile is
 // sent, too, whatever its digest was.
 
 const (
 	// compared begins the IDs of the exports for it. marks names the nodes that collect what differs: QEMU has no command
-	// that sets a part of a bitmap, but notes each write to a node.
+	// that sets a part of a bitmap, but records each write to a node.
 	compared = "compared"
 	marks    = "marks"
 	// comparePart is how much is compared between two looks at the order.
@@ -125,7 +125,7 @@ type Comparison struct {
 	Tell func(ft.Progress) error
 }
 
-// Compare makes QEMU note all changes from now on, and the blocks in which the old images differ. Afterwards the
+// Compare makes QEMU record all changes from now on, and the blocks in which the old images differ. Afterwards the
 // link is ready for Resync. The guest continues to run.
 func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (different int64, err error) {
 	all, err := p.diskSizes(ctx, l.Disks)

@@ -136,11 +136,11 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 		others = []string{me}
 	}
 	return place, h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
-		if err := checkSizes(ctx, protect.QEMU{q}, g, b.Sizes); err != nil {
+		if err := checkSizes(ctx, protect.QEMU{Monitor: q}, g, b.Sizes); err != nil {
 			return err
 		}
 		if kept.old {
-			if err := checkNoBacking(ctx, protect.QEMU{q}); err != nil {
+			if err := checkNoBacking(ctx, protect.QEMU{Monitor: q}); err != nil {
 				return err
 			}
 		}
@@ -222,7 +222,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 	return reusedImages{old: true}, hv.Destroy(ctx, g.UUID)
 }
 
-// markInSync records that a replica is complete, when its primary says so: from then on it receives each write.
+// markInSync records that a replica is in sync, when its primary says so: from then on it receives each write.
 func (h *Replicas) markInSync(ctx context.Context, want ft.PairMark, g ft.Guest) error {
 	if want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
 		return nil

@@ -15,15 +15,15 @@ import (
 // Options configure a Driver. All may be nil, as described.
 type Options struct {
 	// Replicas are those of this host. Receive asks the host of a guest's replica to take over the running guest. If
-	// they are nil, no guest can switch to its replica.
+	// they are nil, no guest can be switched over.
 	Replicas *Replicas
 	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
-	// Identity returns the name in the certificate of this host's QEMUs. Nil means that replicas of disks are not
+	// Identity returns the name in the certificate of this host's QEMUs. Nil means that the replication is not
 	// encrypted.
 	Identity func() (string, error)
 	// Replica asks the host of a guest's replica for it. Nil: a replica is told only what has changed in the guest's definition.
 	Replica func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
-	// MayLeave asks, right before a guest switches to its replica, whether its application allows that. Nil: nobody is asked.
+	// MayLeave asks, right before a switchover, whether its application allows that. Nil: nobody is asked.
 	MayLeave func(ctx context.Context, uuid string, to ft.HostID) error
 	// StoreTPM gives the host of a guest's replica the state of the guest's TPM. If it is nil, a guest with a TPM gets no
 	// replica.

@@ -19,7 +19,7 @@ type health struct {
 	refused      string // why the replica's host has outdated it
 	behind       string // what a takeover would lack
 	bad          string // why the replica may lack a write
-	early        int    // generation of a newer replica that lacks a write: it has joined, and the metadata do not name it yet
+	early        int    // generation of a newer replica that lacks a write: it is attached, and the metadata do not name it yet
 
 	closed       time.Time // since when the guest has no connection to its replica
 	restartAsked bool      // a restart of the replica's process was requested since then

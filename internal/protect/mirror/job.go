@@ -114,11 +114,11 @@ func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protec
 
 // rearrange moves the guest's disks onto quorums, or back to where libvirt expects them. If the mirroring is suspended, what has
 // changed since is known afterwards, too.
-func (t *job) rearrange(ctx context.Context, enclose bool) error {
+func (t *job) rearrange(ctx context.Context, insert bool) error {
 	steps := protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: removeQuorums}
 	steps.NoUndo = len(t.detached) > 0 // the quorums have other numbers than Insert would give them
 	if t.Metadata.Replication.Suspended == nil {
-		return t.Rearrange(ctx, enclose, steps)
+		return t.Rearrange(ctx, insert, steps)
 	}
 	l := t.link(t.Metadata.Replication.Generation, wire.Endpoint{})
 	steps.Insert = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
@@ -133,7 +133,7 @@ func (t *job) rearrange(ctx context.Context, enclose bool) error {
 		}
 		return p.RemoveQuorums(ctx, disks)
 	}
-	return t.Rearrange(ctx, enclose, steps)
+	return t.Rearrange(ctx, insert, steps)
 }
 
 func removeQuorums(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {

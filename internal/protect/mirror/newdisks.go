@@ -131,7 +131,7 @@ func (p *Primary) removeNewQuorums(ctx context.Context, disks []ft.DiskSpec, fir
 	})
 }
 
-// detachNewDisks removes replicas of new disks that are not complete, or were not counted yet. The replicas of the other disks stay.
+// detachNewDisks removes replicas of new disks that are not in sync, or were not counted yet. The replicas of the other disks stay.
 func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 	if l.First >= l.Disks {
 		return nil
@@ -230,8 +230,8 @@ func (t *job) closeDetached(ctx context.Context) error {
 }
 
 // renumber gives the disks that are left the numbers that their definition gives them, which their replicas cannot keep.
-func (t *job) renumber(ctx context.Context, copies []int) error {
-	if err := t.leaveReplicas(ctx, copies); err != nil {
+func (t *job) renumber(ctx context.Context, replicas []int) error {
+	if err := t.leaveReplicas(ctx, replicas); err != nil {
 		return err
 	}
 	if err := t.closeDetached(ctx); err != nil {

@@ -28,7 +28,7 @@ func (e *Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (new
 	if g.Pair.State().HasReplica() {
 		return 0, p.QEMU.Resume(ctx)
 	}
-	if mark, err := adopt(ctx, e.Hypervisor, m, g.UUID, *g.Pair); err != nil || mark.Replication.Generation > c.Generation {
+	if meta, err := adopt(ctx, e.Hypervisor, m, g.UUID, *g.Pair); err != nil || meta.Replication.Generation > c.Generation {
 		return 0, cmp.Or(err, errNewerCopy)
 	}
 	if paused, err := protect.NeedsResume(ctx, m); err != nil || !paused {

@@ -20,7 +20,7 @@ func (p *Primary) Cut(ctx context.Context, l protect.Link) error {
 	return p.YankConnections(ctx, append(l.Nodes(), variablesOf(l)), false)
 }
 
-// Abandon gives up a replica that never joined the quorums. Its connections are cut first, because otherwise the end of its resync,
+// Abandon gives up a replica that was never attached. Its connections are cut first, because otherwise the end of its resync,
 // and each write of the guest, would wait for a silent host.
 func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 	return errors.Join(p.Cut(ctx, l), p.remove(ctx, l))

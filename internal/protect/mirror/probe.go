@@ -43,11 +43,11 @@ func (w *probe) late() time.Duration { return w.Settings.LeaveAfter() }
 // Run keeps the replica up to date with the guest's definition, until ctx ends.
 func (w *probe) Run(ctx context.Context) {
 	for failed := 0; w.d.Engine != nil && clock.Sleep(ctx, updateEvery) == nil; {
-		mark := w.Metadata()
-		if isReplica(ft.Guest{Pair: mark}) {
+		meta := w.Metadata()
+		if isReplica(ft.Guest{Pair: meta}) {
 			w.calm(ctx)
 		}
-		if !hasReplica(mark) {
+		if !hasReplica(meta) {
 			continue
 		}
 		err := w.d.Update(ctx, w.UUID)
@@ -158,7 +158,7 @@ func (w *probe) Tend(ctx context.Context, s protect.Session) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	if err := (protect.QEMU{s}).Resume(ctx); err != nil {
+	if err := (protect.QEMU{Monitor: s}).Resume(ctx); err != nil {
 		w.Log.Error().Err(err).Msg("the guest could not be resumed: tried again")
 		return
 	}
@@ -178,23 +178,23 @@ func (w *probe) Leave(ctx context.Context, s protect.Session, l protect.Link, wh
 // observe queries QEMU, and compares the replicas that the guest writes to with its metadata.
 func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, err error) {
 	o.State, err = protect.Ask(ctx, m)
-	mark := w.Metadata()
-	if err != nil || mark == nil {
+	meta := w.Metadata()
+	if err != nil || meta == nil {
 		return o, err
 	}
-	if mark.Role != ft.RolePrimary {
-		if inSync(ft.Guest{Pair: mark}) && !o.Running {
+	if meta.Role != ft.RolePrimary {
+		if inSync(ft.Guest{Pair: meta}) && !o.Running {
 			o.Replicates = ft.RoleSecondary
 		}
 		return o, nil
 	}
 	idle := !w.Held()
-	current, _, err := NewPrimary(m).replicas(ctx, mark.Replication.Copied())
+	current, _, err := NewPrimary(m).replicas(ctx, meta.Replication.Copied())
 	if err != nil {
 		return o, err
 	}
 	o.Joined = slices.Max(append(current, 0))
-	if len(current) > 0 && o.Joined != mark.Replication.Generation { // an order has just given it another one, or was stopped
+	if len(current) > 0 && o.Joined != meta.Replication.Generation { // an order has just given it another one, or was stopped
 		newest, _, err := w.Reload(ctx)
 		if newest.Replication != nil && idle {
 			newest, err = adopt(ctx, w.Hypervisor, m, w.UUID, newest)
@@ -202,9 +202,9 @@ func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, 
 		if err != nil || newest.Replication == nil {
 			return o, err
 		}
-		mark = &newest
+		meta = &newest
 	}
-	if o.Generation = mark.Replication.Generation; slices.Contains(current, o.Generation) {
+	if o.Generation = meta.Replication.Generation; slices.Contains(current, o.Generation) {
 		o.Replicates = ft.RolePrimary
 	} else if o.Generation == 0 {
 		o.Generation = noReplica
@@ -214,18 +214,18 @@ func (w *probe) observe(ctx context.Context, m protect.Monitor) (o observation, 
 
 // listen checks whether the other half's host is silent, and whether the two halves are connected.
 func (w *probe) listen(ctx context.Context) {
-	mark, v := w.Metadata(), &w.v
-	if mark == nil {
+	meta, v := w.Metadata(), &w.v
+	if meta == nil {
 		return
 	}
-	m := mark.Replication
+	m := meta.Replication
 	v.Silence(clock.Now(ctx), m.Peer.Host != "" && w.Silent(ctx, m.Peer.Host))
 	if m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
 		v.NoReplica()
 		return
 	}
 	known := true
-	if mark.Role == ft.RolePrimary && w.d.Hangs != nil {
+	if meta.Role == ft.RolePrimary && w.d.Hangs != nil {
 		soon, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
 		hung, err := w.d.Hangs(soon, m.Peer.Host, w.UUID)
 		cancel()
@@ -234,18 +234,18 @@ func (w *probe) listen(ctx context.Context) {
 		}
 	}
 	address := m.Peer.Address
-	if mark.Role == ft.RoleSecondary {
+	if meta.Role == ft.RoleSecondary {
 		address = ""
 	}
 	all, err := w.d.Connections(address, m.Ports.NBD)
 	v.Closed(clock.Now(ctx), err == nil && len(all) == 0)
-	if mark.Role == ft.RolePrimary {
+	if meta.Role == ft.RolePrimary {
 		cut, err := w.d.Unanswered(address, m.Ports.NBD)
 		v.Cut(clock.Now(ctx), err == nil && cut)
 	}
 	v.Waits(clock.Now(ctx), known && err == nil)
 	switch {
-	case mark.Role == ft.RoleSecondary:
+	case meta.Role == ft.RoleSecondary:
 		w.forgetConnections(v)
 	case m.State == ft.ProtectionProtected:
 		w.checkConnections(v, all)
@@ -277,10 +277,10 @@ func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uui
 // refused notes that the replica's host has outdated the replica.
 func (w *probe) refused(err error) {
 	no, is := errors.AsType[*ft.Refusal](err)
-	if mark := w.Metadata(); is && no.Code == ft.RefusedFenced && mark != nil {
+	if meta := w.Metadata(); is && no.Code == ft.RefusedFenced && meta != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.refusal, w.refusalOf = no.Detail, mark.Replication.Generation
+		w.refusal, w.refusalOf = no.Detail, meta.Replication.Generation
 	}
 }
 

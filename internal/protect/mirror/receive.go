@@ -145,11 +145,11 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		UUID: a.UUID, Generation: a.Generation, Address: a.Back.Address, Ports: a.Back.Ports,
 		Disks: len(guest.Disks), HoldWrites: h.HoldWrites, TLS: a.Peer != "",
 	}
-	copied := false
+	replicated := false
 	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		p := NewPrimary(m)
-		if copied, err = p.prepareArrived(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
-			if err := h.makePrimary(ctx, a, g, copied); err != nil {
+		if replicated, err = p.prepareArrived(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
+			if err := h.makePrimary(ctx, a, g, replicated); err != nil {
 				return err
 			}
 			err = p.QEMU.Cont(ctx)
@@ -165,7 +165,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		if err := p.announce(ctx); err != nil {
 			return err
 		}
-		if copied {
+		if replicated {
 			err = p.KeepVariables(ctx, l)
 		}
 		if err != nil { // the guest runs
@@ -173,7 +173,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		}
 		return nil
 	})
-	return err == nil && !copied, err
+	return err == nil && !replicated, err
 }
 
 // wanted asks the leader whether the switchover is still under way, and for the lease to resume the guest.
@@ -185,9 +185,9 @@ func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) (protec
 }
 
 // makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
-func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, copied bool) (err error) {
+func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, replicated bool) (err error) {
 	arrive := ft.Arrive{As: ft.Unprotected, Peer: ft.Peer{Host: a.By, Address: a.Back.Address}, Ports: a.Back.Ports}
-	if copied {
+	if replicated {
 		arrive.As = ft.Protected
 	} else if !a.Unlike {
 		arrive.As = ft.NeedsResync
@@ -200,7 +200,7 @@ func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g 
 	if err != nil {
 		return err
 	}
-	home.Autostart = false // the agent starts it with its host: see autostart.go
+	home.Autostart = false // the agent starts it with its host: see ../autostart.go
 	if err := h.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
 		return err
 	}
@@ -246,8 +246,8 @@ func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, 
 	})
 }
 
-// Arrive prepares a guest whose memory has arrived for running here. With copied, the disks that it left become its replica.
-func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, copied bool) error {
+// Arrive prepares a guest whose memory has arrived for running here. With replicated, the disks that it left become its replica.
+func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, replicated bool) error {
 	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx)); err != nil {
 		return err
 	}
@@ -256,12 +256,12 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Lin
 		return err
 	}
 	err := p.InsertQuorumsAnd(ctx, disks, func(g protect.Graph) error {
-		if !copied {
+		if !replicated {
 			return nil
 		}
 		return p.attach(ctx, l, g)
 	})
-	if err == nil && copied {
+	if err == nil && replicated {
 		err = p.trackChanges(ctx, l)
 	}
 	return err
@@ -277,13 +277,13 @@ func (p *Primary) announce(ctx context.Context) error {
 
 // prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
 // It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, copied bool) (bool, error) {
+func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, replicated bool) (bool, error) {
 	if runs {
-		enclosed, err := p.HasQuorums(ctx, disks)
+		onQuorums, err := p.HasQuorums(ctx, disks)
 		if err != nil {
 			return false, err
 		}
-		if enclosed {
+		if onQuorums {
 			return p.writesTo(ctx, l)
 		}
 		if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
@@ -291,16 +291,16 @@ func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l pro
 		}
 	}
 	wrote, err := guestWrote(ctx, p.QEMU)
-	if err == nil && wrote && copied {
-		copied, err = p.writesTo(ctx, l)
+	if err == nil && wrote && replicated {
+		replicated, err = p.writesTo(ctx, l)
 	}
 	if err == nil {
-		err = p.Arrive(ctx, disks, l, copied)
+		err = p.Arrive(ctx, disks, l, replicated)
 	}
 	if err != nil && (runs || wrote) { // clients may have heard it, so it must not go back to its old host
 		return false, undecided(err, p.QEMU.Resume(ctx))
 	}
-	return copied, err
+	return replicated, err
 }
 
 // writesTo reports whether each write of the guest goes to the replica of a link.

@@ -52,7 +52,7 @@ func NewReplicas(s *protect.Secondaries, o ReplicaOptions) *Replicas {
 type Secondary struct{ q protect.QEMU }
 
 // NewSecondary returns the Secondary behind m.
-func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{m}} }
+func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{Monitor: m}} }
 
 // inSync reports whether the metadata of a guest say that it is a replica that can take over.
 func inSync(g ft.Guest) bool { return isReplica(g) && g.Pair.State().CanTakeOver() }

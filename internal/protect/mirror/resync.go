@@ -84,7 +84,7 @@ func roundOf(l protect.Link, node string) qmp.Bitmap {
 	return qmp.Bitmap{Node: node, Name: l.ID("round")}
 }
 
-// sendChanges starts to send what has changed since an earlier replica joined. That stays in its bitmap until endRound.
+// sendChanges starts to send what has changed since an earlier replica was attached. That stays in its bitmap until endRound.
 func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int64) error {
 	limits, err := p.Limits(ctx, l, bandwidth)
 	if err != nil {

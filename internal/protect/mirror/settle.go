@@ -102,6 +102,10 @@ func (h *Replicas) releaseShared(ctx context.Context, g ft.Guest) error {
 	})
 }
 
+// When a process ends, libvirt gives its files on shared storage to root, and on NFS the guest's next write would fail. It spares them only
+// after a migration of its own. So the target's process has them with relabel='no', and the old one gets empty overlays (Disown): libvirt
+// leaves the images below an overlay alone.
+
 // prepareEnd prepares the end of a replica's process. It fails if that would take files away from a guest that has left this process.
 func (h *Replicas) prepareEnd(ctx context.Context, g ft.Guest) error {
 	err := h.releaseShared(ctx, g)

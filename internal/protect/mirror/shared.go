@@ -16,6 +16,9 @@ import (
 // receive.go and settle.go. If a guest has no other disks, the two processes are connected by an export that stores nothing, so that both hosts
 // notice when the other half is lost.
 
+// Which disks are shared is decided once and recorded in the metadata, because images are deleted by the same list. A failover waits
+// until the guest's host is off: a paused QEMU still has the images open.
+
 // lobby names the node behind that export.
 const lobby = "ftagent-lobby"
 

@@ -64,15 +64,15 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 	if err != nil {
 		return err
 	}
-	generation, copies := t.Metadata.Replication.Generation, append(current, others...)
-	if slices.ContainsFunc(copies, func(g int) bool { return g > generation }) {
+	generation, replicas := t.Metadata.Replication.Generation, append(current, others...)
+	if slices.ContainsFunc(replicas, func(g int) bool { return g > generation }) {
 		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being moved: try again when that has ended", t.Metadata.Name)
 	}
 	// If this ends half-way, the watch leaves the replica (health.trouble).
 	if err := t.Apply(ctx, ft.SetSuspension{Suspension: s}); err != nil {
 		return err
 	}
-	if err := t.leaveReplicas(ctx, copies); err != nil {
+	if err := t.leaveReplicas(ctx, replicas); err != nil {
 		return err
 	}
 	if err := t.Apply(ctx, ft.AbortSync{}); err != nil {
@@ -97,7 +97,7 @@ func changesBelow(l protect.Link, node string, bytes uint64) qmp.Bitmap {
 	return qmp.Bitmap{Node: node, Name: fmt.Sprintf("%s.%s.%d", l.ID(bitmaps), node, bytes)}
 }
 
-// TrackBelow makes QEMU record the changes since the replica of a link joined on libvirt's nodes, too. The guest must be
+// TrackBelow makes QEMU record the changes since the replica of a link was attached on libvirt's nodes, too. The guest must be
 // paused.
 func (p *Primary) TrackBelow(ctx context.Context, disks []ft.DiskSpec, l protect.Link) error {
 	all, err := p.QEMU.DisksOf(ctx, disks)

@@ -292,13 +292,13 @@ func (t *switchover) handOver(ctx context.Context) error {
 	began, l, disks := clock.Now(ctx), t.targetLink(), t.Definition.Guest().Disks
 	if !t.handedOver() {
 		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: t.back.Ports, Outdated: t.request.Unlike}
-		mark, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
+		meta, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
 			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(disks)
 		}))
 		if err != nil {
 			return err
 		}
-		t.Metadata = mark
+		t.Metadata = meta
 	}
 	if err := t.exportDisks(ctx); err != nil {
 		return t.takeBack(ctx, t.request, err)

@@ -148,11 +148,11 @@ func (t *job) outdateNew(ctx context.Context, next protect.Target) error {
 		ft.AbortSync{Generation: next.Generation},
 		ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(len(t.Definition.Guest().Disks)) }),
 	}
-	mark, err := t.Metadata.Apply(events...)
+	meta, err := t.Metadata.Apply(events...)
 	if err != nil {
 		return err
 	}
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), mark, true); err != nil {
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), meta, true); err != nil {
 		return fmt.Errorf("the replica on %s stays attached, because it could not be outdated: %w", next.Host, err)
 	}
 	return t.Apply(ctx, events...)

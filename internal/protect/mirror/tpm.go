@@ -13,7 +13,7 @@ import (
 )
 
 // The keys of a guest's TPM are in a file, which QEMU does not copy with the disks. The guest's host sends the file to
-// the host of the replica before that is complete, and again after each change. A takeover starts the guest with it.
+// the host of the replica before that is in sync, and again after each change. A takeover starts the guest with it.
 
 const (
 	// tpmEvery is how often we look whether the state of a TPM has changed. It changes when the guest stores a key, and

@@ -213,7 +213,7 @@ func (h *Replicas) compareDefinitions(ctx context.Context, b *wire.CreateSeconda
 	if !c.otherDevices && sameDisks && stored == *b.Home {
 		return c, nil
 	}
-	mark, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) {
+	meta, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		m.Machine, m.Order, m.Disks, m.NICs, m.NetDev, m.Bridge = want.Machine, want.Order, want.Disks, want.NICs, want.NetDev, want.Bridge
 		if c.otherDevices {
 			m.Images = protect.DigestsOf(def.Guest().Disks)
@@ -222,8 +222,8 @@ func (h *Replicas) compareDefinitions(ctx context.Context, b *wire.CreateSeconda
 	if err != nil {
 		return c, err
 	}
-	c.metadata = *mark.Replication
-	c.doc, err = def.Secondary(mark, &home, h.Bridge, h.Address, have.Ports)
+	c.metadata = *meta.Replication
+	c.doc, err = def.Secondary(meta, &home, h.Bridge, h.Address, have.Ports)
 	return c, err
 }
 

@@ -46,7 +46,7 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	case st.Run == qmp.RunInMigrate:
 		return s.Park(ctx)
 	}
-	if left, err := disksDetached(ctx, protect.QEMU{s}); err != nil || !left {
+	if left, err := disksDetached(ctx, protect.QEMU{Monitor: s}); err != nil || !left {
 		return err // the guest is arriving
 	}
 	h.Log.Warn().Str("guest", g.Name).Msg("somebody has resumed or reset the process that the guest has left: it is ended, and the replica gets a resync")
@@ -83,7 +83,7 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 		if err != nil || st.Run == qmp.RunPostMigrate {
 			return err
 		}
-		q := protect.QEMU{m}
+		q := protect.QEMU{Monitor: m}
 		if st.Run == qmp.RunInMigrate {
 			offers, err := isExporting(ctx, q)
 			if !offers {
