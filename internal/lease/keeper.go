@@ -128,13 +128,12 @@ func (k *Keeper) Paused(uuid string) bool {
 // Run checks the guests until ctx ends. It pauses no guest when it ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	k.begin(ctx)
-	for {
+	for ctx.Err() == nil {
 		next := clock.Now(ctx).Add(CheckEvery)
 		k.check(ctx)
-		if clock.Sleep(ctx, max(time.Millisecond, next.Sub(clock.Now(ctx)))) != nil {
-			return nil //nolint:nilerr // ctx has ended
-		}
+		_ = clock.Sleep(ctx, max(time.Millisecond, next.Sub(clock.Now(ctx)))) // fails only when ctx ends
 	}
+	return nil
 }
 
 // begin counts the start of this agent as contact with a leader, or continues to count for one that has crashed.
