@@ -1,5 +1,5 @@
 // Package promote runs the operator's promotion program for a replicated pair, once for each failover.
-// Mirrored guests and COLO pairs have no such program: package colo promotes them.
+// Mirrored guests and COLO pairs have no such program: package protect promotes them.
 package promote
 
 import (

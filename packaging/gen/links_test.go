@@ -1,0 +1,71 @@
+package main
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	relativeLink = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
+	namedTest    = regexp.MustCompile("`(Test[A-Z]\\w+)`")
+	definedTest  = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+	systemsTable = regexp.MustCompile(`(?m)^\| System \| Replicated.*\n(\|.*\n)+`)
+)
+
+// sources returns the content of the tree's files whose names end in suffix, by path.
+func sources(t *testing.T, suffix string) map[string]string {
+	t.Helper()
+	root, err := sourceRoot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]string{}
+	err = filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, suffix) {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		all[path] = string(text)
+		return err
+	})
+	if err != nil || len(all) == 0 {
+		t.Fatalf("%d files *%s: %v", len(all), suffix, err)
+	}
+	return all
+}
+
+// The files and tests that the documents name exist.
+func TestDocumentsNameWhatExists(t *testing.T) {
+	tests := map[string]bool{}
+	for _, code := range sources(t, "_test.go") {
+		for _, m := range definedTest.FindAllStringSubmatch(code, -1) {
+			tests[m[1]] = true
+		}
+	}
+	for path, page := range sources(t, ".md") {
+		for _, m := range relativeLink.FindAllStringSubmatch(page, -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(path), m[1])); err != nil {
+				t.Errorf("%s: there is no file %s", path, m[1])
+			}
+		}
+		for _, m := range namedTest.FindAllStringSubmatch(page, -1) {
+			if !tests[m[1]] {
+				t.Errorf("%s: there is no test %s", path, m[1])
+			}
+		}
+	}
+}
+
+func TestTheTablesOfSystemsAgree(t *testing.T) {
+	var tables []string
+	for _, page := range sources(t, ".md") {
+		tables = append(tables, systemsTable.FindAllString(page, -1)...)
+	}
+	if len(tables) != 2 || tables[0] != tables[1] {
+		t.Errorf("README.md and docs/install.md must have the same table, got:\n%s", strings.Join(tables, "\n"))
+	}
+}
