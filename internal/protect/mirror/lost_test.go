@@ -156,3 +156,27 @@ func TestASlowHostIsNotALostOne(t *testing.T) {
 		})
 	}
 }
+
+// An order is interrupted after it has attached the replica, and the guest gets another disk before the next one.
+func TestAnUncommittedReplicaThatLacksADisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		ctx, kill := context.WithCancel(t.Context())
+		defer kill()
+		q := w.Primary()
+		q.Before = func(string) {
+			if len(written(q, 1)) > 0 && q.Run == "running" {
+				kill()
+			}
+		}
+		_, err := w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
+		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
+			t.Fatalf("%v; writes go to %v: want it stopped after the replica was attached", err, written(q, 1))
+		}
+		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
+		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
+			t.Fatal(err)
+		}
+		wantMirror(t, w, "x", 2, "made again")
+	})
+}
