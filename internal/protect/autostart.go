@@ -8,10 +8,10 @@ import (
 
 // After a failover, libvirt would start the old primary as soon as its host is back, beside the guest that now serves.
 // So autostart is off for both halves of a pair: the agent starts them, once the leader allows it. That includes a guest that
-// has taken over: its host may be lost before the leader hears of it, and then the old primary goes on. A guest gets its
+// has taken over: its host may be lost before the leader hears of it, and then the old primary resumes. A guest gets its
 // setting back when its pair ends.
 
-// TakeAutostart turns off libvirt's autostart for the guest and records in the mark that it was on.
+// TakeAutostart turns off libvirt's autostart for the guest and records in the metadata that it was on.
 func (t *Job) TakeAutostart(ctx context.Context) error {
 	hv, uuid := t.Hypervisor, t.Order.GuestUUID()
 	home, err := hv.Home(ctx, uuid)
@@ -24,7 +24,7 @@ func (t *Job) TakeAutostart(ctx context.Context) error {
 	return hv.SetAutostart(ctx, uuid, false)
 }
 
-// Retire ends a guest that serves on another host now, if it runs. Its disks are out of date, so libvirt must not start it with
+// Retire destroys a guest that serves on another host now, if it runs. Its disks are outdated, so libvirt must not start it with
 // this host either. It would if the guest has taken over here, and then was given up.
 func Retire(ctx context.Context, hv Hypervisor, uuid string) error {
 	if err := hv.Destroy(ctx, uuid); err != nil {

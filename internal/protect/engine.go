@@ -2,22 +2,17 @@ package protect
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/wire"
 )
-
-// Peers sends requests about secondaries to the agents of other hosts.
-type Peers interface {
-	BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
-	DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-	OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error
-}
 
 // Settings come from the operator's configuration.
 type Settings struct {
@@ -26,15 +21,15 @@ type Settings struct {
 	HangAfter       time.Duration
 	Bandwidth       int64 // bytes per second; 0: no limit
 	Strict          bool  // the default for pairs that do not set it
-	// HoldWrites is how long writes of a mirrored guest wait for a copy whose connection was closed. It must be longer
+	// HoldWrites is how long writes of a mirrored guest wait for a replica whose connection was closed. It must be longer
 	// than a guest may serve without hearing from the leader.
 	HoldWrites time.Duration
-	// FenceAfter is how long writes of a mirrored guest may wait for its copy before the guest is halted. It leaves the
-	// copy before that. 0: no limit.
+	// FenceAfter is how long writes of a mirrored guest may wait for its replica before the guest is paused. It leaves the
+	// replica before that. 0: no limit.
 	FenceAfter time.Duration
 }
 
-// LeaveAfter returns how long writes of a mirrored guest may wait for its copy before the guest leaves the copy. The
+// LeaveAfter returns how long writes of a mirrored guest may wait for its replica before the guest leaves it. The
 // leader then still has time to confirm that.
 func (s Settings) LeaveAfter() time.Duration { return max(s.FenceAfter-3*time.Second, s.FenceAfter/2) }
 
@@ -47,39 +42,40 @@ type EngineOptions struct {
 	Drivers    Drivers
 	// Hold keeps the watch away from a guest while an order works on it.
 	Hold func(uuid string) (release func())
-	// ReleaseSecondary asks the leader to confirm that a primary may leave the secondary that it is in COLO with. Until then that
-	// secondary may be promoted at any time. With alone, the primary leaves it for good.
-	ReleaseSecondary func(ctx context.Context, uuid string, mark ft.PairMark, alone bool) error
-	// Lost returns why a primary must leave the secondary that it is in COLO with (Watch.Lost), or an empty string. Nil
-	// means that it never must.
+	// ReleaseSecondary asks the leader to confirm that a primary may leave its secondary. Until then that
+	// secondary may be promoted at any time. With standalone, the ledger outdates it.
+	ReleaseSecondary func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error
+	// Lost returns why a primary must leave its secondary (Watch.Lost), or an empty string. Nil: it never must.
 	Lost func(uuid string) string
-	// Paused reports whether a guest must stay paused until GoOn resumes it. Nil means that none ever must.
+	// Paused reports whether a guest must stay paused until ResumePrimary resumes it. Nil means that none ever must.
 	Paused func(uuid string) bool
 	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
-	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (see the function
-	// Sever). Nil means that this is not possible.
+	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (sockdiag.Kill). Nil: that is not possible.
 	Kill func(address string, ports ...int) error
 	// Term returns the highest term that this host has seen. Requests to peers carry it.
 	Term func() ft.Term
 	Log  zerolog.Logger
 }
 
-// Engine carries out orders for COLO and mirrored pairs on the primary's host. It implements livemigrate.Mechanism.
-// DESIGN.md describes the stages.
+// Engine executes orders for protected guests on the primary's host, through their drivers. It implements livemigrate.Mechanism.
 type Engine struct {
 	EngineOptions
 	guestLocks
 
-	mu     sync.Mutex
-	copies map[string]Target    // by UUID: see copying
-	stops  map[string]time.Time // by UUID: see stopping
+	mu      sync.Mutex
+	targets map[string]Target    // by UUID: see setTarget
+	stops   map[string]time.Time // by UUID: see stopping
 }
 
 // NewEngine checks the options.
 func NewEngine(o EngineOptions) (*Engine, error) {
-	if o.Host == "" || o.Hypervisor == nil || o.Drivers == nil || o.Peers == nil || o.Hold == nil || o.ReleaseSecondary == nil || o.Term == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.CompareTimeout <= 0 {
-		return nil, errors.New("engine options: host, hypervisor, drivers, peers, hold, free, term and settings are needed")
+	err := required("engine", map[string]bool{
+		"Host": o.Host != "", "Hypervisor": o.Hypervisor != nil, "Drivers": o.Drivers != nil, "Peers": o.Peers != nil, "Hold": o.Hold != nil,
+		"ReleaseSecondary": o.ReleaseSecondary != nil, "Term": o.Term != nil, "Settings": o.Settings.CheckpointDelay > 0 && o.Settings.CompareTimeout > 0,
+	})
+	if err != nil {
+		return nil, err
 	}
 	if o.Lost == nil {
 		o.Lost = func(string) string { return "" }
@@ -93,13 +89,22 @@ func NewEngine(o EngineOptions) (*Engine, error) {
 	if o.Kill == nil {
 		o.Kill = func(string, ...int) error { return nil }
 	}
-	return &Engine{EngineOptions: o, copies: map[string]Target{}, stops: map[string]time.Time{}}, nil
+	return &Engine{EngineOptions: o, targets: map[string]Target{}, stops: map[string]time.Time{}}, nil
+}
+
+// required returns an error that names all options that are not set.
+func required(what string, set map[string]bool) error {
+	missing := slices.DeleteFunc(slices.Sorted(maps.Keys(set)), func(name string) bool { return set[name] })
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s options: missing %s", what, strings.Join(missing, ", "))
 }
 
 const (
 	// BuildWithin limits how long a host may take to make a secondary: QEMU starts slowly with a lot of memory in huge
-	// pages. While nothing protects the guest, another host is better than one that does not answer for buildSoon, which
-	// is long enough for an agent to restart. askAgain is the pause between requests.
+	// pages. While nothing protects the guest, another host is better than one that does not answer for BuildSoon, which
+	// is long enough for an agent to restart. AskAgain is the pause between requests.
 	BuildWithin = 2 * time.Minute
 	BuildSoon   = 20 * time.Second
 	AskAgain    = time.Second
@@ -110,11 +115,11 @@ const (
 	DropWithin = 5 * time.Second
 	// HandOverWithin limits the swap of the disks. It takes some milliseconds, unless a host falls silent during it.
 	HandOverWithin = 5 * time.Second
-	// StallAfter is how long a copy may make no progress.
+	// StallAfter is how long a resync or a migration may make no progress.
 	StallAfter = 15 * time.Second
 	// CleanupWithin limits a rollback.
 	CleanupWithin = time.Minute
-	// LookAgain is how often we poll the copy of the disk.
+	// LookAgain is how often we poll a resync.
 	LookAgain = 200 * time.Millisecond
 )
 
@@ -129,8 +134,8 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 	defer release()
 	t := &Job{
 		Engine: e, Order: o, Report: tell, Cancelled: stopped, ReleaseWatch: release, Resumed: resumed,
-		halted: func() bool { return ctx.Err() != nil && e.Paused(uuid) }, // whoever halts the guest interrupts the order first
-		Log:    e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
+		mustPause: func() bool { return ctx.Err() != nil && e.Paused(uuid) }, // whoever pauses the guest interrupts the order first
+		Log:       e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {
 		return err
@@ -140,7 +145,7 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 			t.Session.Close()
 		}
 		if ctx.Err() == nil {
-			e.copying(uuid, nil)
+			e.setTarget(uuid, nil)
 		}
 	}()
 	d, err := e.Drivers.For(t.Metadata.Mechanism)
@@ -158,8 +163,8 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 func (e *Engine) NewJob(ctx context.Context, o ft.Order) (*Job, error) {
 	t := &Job{
 		Engine: e, Order: o, Report: func(ft.OrderStatus) {}, Cancelled: func() *ft.Refusal { return nil },
-		halted: func() bool { return e.Paused(o.GuestUUID()) },
-		Log:    e.Log.With().Str("guest", o.Move.Pair).Str("to", string(o.Move.To)).Logger(),
+		mustPause: func() bool { return e.Paused(o.GuestUUID()) },
+		Log:       e.Log.With().Str("guest", o.Move.Pair).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {
 		return nil, err

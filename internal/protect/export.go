@@ -3,6 +3,8 @@ package protect
 import (
 	"context"
 	"strconv"
+
+	"ftagent/internal/qmp"
 )
 
 // Names are those of a secondary's exports.
@@ -13,7 +15,7 @@ type Names struct {
 	Known bool
 }
 
-// ExportIDs begins the IDs of those exports.
+// ExportIDs begins the IDs of a secondary's exports.
 const ExportIDs = "ftagent-"
 
 // Export exports an image to the primary as writable.
@@ -23,15 +25,20 @@ func Export(ctx context.Context, q QEMU, names Names, export, node string) error
 		all = append(all, export)
 	}
 	for _, name := range all {
-		a := Args{"type": "nbd", "id": ExportIDs + name, "node-name": node, "name": name, "writable": true}
-		if err := q.Once(ctx, "block-export-add", a); err != nil {
+		e := qmp.Export{ID: ExportIDs + name, Node: node, Name: name, Writable: true}
+		if err := qmp.IgnoreRepeat(q.BlockExportAdd(ctx, e)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Inet returns a QAPI SocketAddress.
-func Inet(host string, port int) Args {
-	return Args{"type": "inet", "data": Args{"host": host, "port": strconv.Itoa(port)}}
-}
+// ExportOf names what a secondary exports of a disk: its image.
+func ExportOf(disk int) string { return "parent" + strconv.Itoa(disk) }
+
+// OwnName adds the guest to the name of an export. If another guest's secondary listens on the port later, a primary that
+// reconnects asks for a name that is not there. Older agents know only the names without the guest.
+func OwnName(uuid, export string) string { return uuid + "." + export }
+
+// VariablesExport names the export of a guest's UEFI variables, and begins the IDs of the jobs that replicate them.
+const VariablesExport = "vars"

@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -37,33 +36,23 @@ func (v *Health) Marked(m ft.PairMark) {
 	v.Role, v.State, v.Generation, v.Suspended = m.Role, m.Replication.State, m.Replication.Generation, m.Replication.Suspended
 }
 
-// EventData is what we read of QEMU's events.
-type EventData struct {
-	Reason string `json:"reason"`
-	Node   string `json:"node-name"`
-	Error  string `json:"error"`
-	Device string `json:"device"`
-	Op     string `json:"operation"`
-	Type   string `json:"type"`
-}
-
-// WriteFailure describes QUORUM_REPORT_BAD for a disk of the secondary.
-func (d EventData) WriteFailure() string {
-	return fmt.Sprintf("writes to the secondary's disk fail (%s): %s", d.Node, d.Error)
-}
-
-// JobFailure describes BLOCK_JOB_ERROR.
-func (d EventData) JobFailure() string {
-	return fmt.Sprintf("the copy of the disk fails (%s of %s)", d.Op, d.Device)
-}
-
 // Event notes a failed write to the guest's own disk, and returns the event's data.
-func (v *Health) Event(now time.Time, e qmp.Event) (data EventData) {
-	_ = json.Unmarshal(e.Data, &data) // an event without data is fine
-	if e.Event == "QUORUM_REPORT_BAD" && v.Role == ft.RolePrimary && !IsReplicaNode(data.Node) && data.Type != "read" {
+func (v *Health) Event(now time.Time, e qmp.Event) qmp.Details {
+	data := e.Details()
+	if e.Event == qmp.EventQuorumBad && v.Role == ft.RolePrimary && !IsReplicaNode(data.Node) && data.Type != "read" {
 		v.OwnDisk, v.ownAt = data.Error, now
 	}
 	return data
+}
+
+// WriteFailure describes qmp.EventQuorumBad for a disk of the secondary.
+func WriteFailure(d qmp.Details) string {
+	return fmt.Sprintf("writes to the secondary's disk fail (%s): %s", d.Node, d.Error)
+}
+
+// JobFailure describes qmp.EventBlockJobError.
+func JobFailure(d qmp.Details) string {
+	return fmt.Sprintf("the replication of a disk fails (%s of %s)", d.Operation, d.Job)
 }
 
 // Conclude completes a probe's verdict. The probe leaves its protection unknown if the half does not replicate, and its mode empty
@@ -79,7 +68,7 @@ func (v *Health) Conclude(now time.Time, h ft.ReplicationHealth) ft.ReplicationH
 		h.Protection, h.Reason = ft.ProtectionDegraded, fmt.Sprintf("QEMU's monitor does not answer, for %v", v.silence(now).Round(time.Second))
 		h.Hangs = true
 	case h.Mode == "":
-		h.Protection, h.Reason = ft.ProtectionUnknown, "QEMU has not answered since the halves changed places"
+		h.Protection, h.Reason = ft.ProtectionUnknown, "QEMU has not answered since its role has changed"
 	case h.Protection == ft.ProtectionUnknown:
 		h.Protection, h.Reason = v.standalone(now, h.Stands)
 	}
@@ -101,9 +90,9 @@ func (v *Health) standalone(now time.Time, paused bool) (ft.Protection, string) 
 	case v.State == ft.ProtectionMoving:
 		return ft.ProtectionUnprotected, "its new secondary is not in sync yet"
 	case paused:
-		return ft.ProtectionUnprotected, "its guest stands"
+		return ft.ProtectionUnprotected, "its guest is paused"
 	}
-	reason := "it runs alone"
+	reason := "it runs standalone"
 	if v.Suspended != nil && !v.Suspended.Over(now) {
 		reason = v.Suspended.String()
 	}
@@ -113,7 +102,7 @@ func (v *Health) standalone(now time.Time, paused bool) (ft.Protection, string) 
 	return ft.ProtectionUnprotected, reason
 }
 
-// OwnDiskFor is how long a guest's own disk counts as bad after a failed write. It is longer, because the guest may not try
+// OwnDiskFor is how long a guest's own disk counts as bad after a failed write. That is long, because the guest may not try
 // again by itself.
 const OwnDiskFor = 10 * time.Minute
 

@@ -12,9 +12,7 @@ import (
 
 // Session is a connection to the monitor of one guest's QEMU, with its events.
 type Session interface {
-	Monitor
-	// Events returns the events from now on. The channel is closed when the session ends.
-	Events(ctx context.Context) (<-chan qmp.Event, error)
+	qmp.Session
 	// Suspended reports whether the guest's owner has paused it, and Suspend pauses it in that way.
 	Suspended(ctx context.Context) (bool, error)
 	Suspend(ctx context.Context) error
@@ -22,7 +20,6 @@ type Session interface {
 	Park(ctx context.Context) error
 	// Unplug takes a process that its guest has left off the network, for good.
 	Unplug(ctx context.Context) error
-	Close()
 }
 
 // Definition is a guest's definition. The definition of a secondary is made from its primary's.
@@ -31,7 +28,7 @@ type Definition interface {
 	Mark() ft.Replication
 	// Machine is a digest of the running guest's devices, CPUs and memory.
 	Machine() string
-	// InArguments reports whether the disk is given in QEMU's arguments, as in pairs that the released version made.
+	// InArguments reports whether the disk is given in QEMU's arguments, as in pairs that the first release made.
 	InArguments() bool
 	// Attachable describes the guest's disks on shared storage for StartWaiting; nil if it has none.
 	Attachable() ([]string, error)
@@ -42,7 +39,7 @@ type Definition interface {
 	Home(mark ft.PairMark) (wire.OriginalDomain, error)
 }
 
-// Hypervisor is the part of this host's libvirt that COLO needs.
+// Hypervisor is the part of this host's libvirt that the drivers need.
 type Hypervisor interface {
 	MetadataStore
 	Snapshotter
@@ -54,7 +51,7 @@ type Hypervisor interface {
 	OpenSession(ctx context.Context, uuid string) (Session, error)
 	// Occupied returns how long QEMU has been carrying out a command that it has not answered; 0: there is none.
 	Occupied(ctx context.Context, uuid string) (time.Duration, error)
-	// ReadSpec fails with a list of everything that prevents COLO for this guest.
+	// ReadSpec fails with a list of everything that prevents the protection of this guest.
 	ReadSpec(doc string) (Definition, error)
 	// SetVhost lets the virtio interfaces of a definition use vhost, or makes QEMU handle their packets.
 	SetVhost(doc string, on bool) (string, error)
@@ -92,7 +89,7 @@ type Hypervisor interface {
 	// UpgradeImage brings a qcow2 image that no process has open to the newest version. CanUpgrade reports whether it would.
 	UpgradeImage(ctx context.Context, image string) error
 	CanUpgrade(ctx context.Context, image string) (bool, error)
-	// PlaceDisks returns the definition of a copy with its disks where this host can have them, and PlaceNVRAM that of a new
+	// PlaceDisks returns the definition of a replica with its disks where this host can have them, and PlaceNVRAM that of a new
 	// one with UEFI variables that are not the guest's own file. DisksAsIn returns a definition that boots from the images and
 	// variables of another definition of the same guest.
 	PlaceDisks(ctx context.Context, doc string) (string, error)
@@ -112,7 +109,7 @@ type Hypervisor interface {
 	// Media returns the drives and read-only disks of a definition, and WithMedia a definition with other paths for them.
 	Media(doc string) ([]ft.Medium, error)
 	WithMedia(doc string, media []ft.Medium) (string, error)
-	// MediumSum and ReadMedium answer a ft.MediumRequest. KeepMedium returns the path of a file with that digest on this host,
+	// MediumSum and ReadMedium answer a wire.MediumRequest. KeepMedium returns the path of a file with that digest on this host,
 	// and stores the content if there is none. DeleteMedium deletes what it has stored, unless another guest has it, too.
 	MediumSum(ctx context.Context, file string) (string, error)
 	ReadMedium(ctx context.Context, file string, offset, length uint64) ([]byte, error)
@@ -125,6 +122,7 @@ type Hypervisor interface {
 	Identity(ctx context.Context, path string) (string, error)
 }
 
+// Refuse returns a refusal with one of the codes of package ft.
 func Refuse(code, format string, a ...any) *ft.Refusal {
 	return &ft.Refusal{Code: code, Detail: fmt.Sprintf(format, a...)}
 }

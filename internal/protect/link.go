@@ -23,10 +23,10 @@ type Link struct {
 	NICs  []ft.NICSpec
 	// HoldWrites is how long writes wait for a connection that was closed; 0: they do not wait.
 	HoldWrites time.Duration
-	TLS        bool // whether the copy of the disks is encrypted
-	First      int  // number of the first disk that it is about; the earlier ones have their copy
-	Since      int  // generation of the earlier copy that is brought up to date; 0: a new copy
-	Old        bool // the copy begins with images that are not known to be like the disks anywhere
+	TLS        bool // whether the replication of the disks is encrypted
+	First      int  // number of the first disk that it is about; the earlier ones are in sync
+	Since      int  // generation of the earlier replica that gets an incremental resync; 0: a full one
+	Old        bool // the replica begins with old images, which may differ from the disks anywhere
 }
 
 // LinkOf returns the link in a guest's metadata. It is enough to remove the link.
@@ -39,20 +39,12 @@ func QuorumOf(disk int) string { return quorums + strconv.Itoa(disk) }
 
 const quorums = "colo-disk"
 
-// DiskOf is the inverse of quorumOf.
+// DiskOf is the inverse of QuorumOf.
 func DiskOf(quorum string) (disk int, is bool) {
 	text, is := strings.CutPrefix(quorum, quorums)
 	disk, err := strconv.Atoi(text)
 	return disk, is && err == nil
 }
-
-// ExportOf names what a secondary exports of a disk: its image. ownName adds the guest to the name of an export. If another
-// guest's secondary listens on the port later, a primary that reconnects asks for a name that is not there.
-//
-// Older agents know only the names without the guest.
-func ExportOf(disk int) string { return "parent" + strconv.Itoa(disk) }
-
-func OwnName(uuid, export string) string { return uuid + "." + export }
 
 // Nth returns the ID of an object for the nth disk or interface. The first one has no suffix.
 func Nth(id string, n int) string {
@@ -70,14 +62,16 @@ func (l Link) EachDisk() iter.Seq[int] {
 	}
 }
 
+// ID returns the ID of one of the link's objects.
 func (l Link) ID(name string) string { return name + strconv.Itoa(l.Generation) }
 
-// Node and job name the copy of a disk and the job that makes it.
+// Node names the block node that is connected to the replica of a disk.
 func (l Link) Node(disk int) string { return Nth(l.ID("nbd"), disk) }
 
+// Job names the job that resyncs a disk.
 func (l Link) Job(disk int) string { return Nth(l.ID("resync"), disk) }
 
-// IsReplicaNode reports whether a node is the copy of a disk, not one of this host's own nodes.
+// IsReplicaNode reports whether a node is the replica of a disk, not one of this host's own nodes.
 func IsReplicaNode(node string) bool { return strings.HasPrefix(node, "nbd") }
 
 // remote returns the address and ports that a generation's connections go to.
@@ -88,12 +82,10 @@ func (l Link) remote() (address string, ports []int) {
 	return l.Address, l.Ports.All()
 }
 
-// VariablesExport is the name of the NBD export for that file.
-const VariablesExport = "vars"
-
+// Views begins the names of the read-only nodes from which an incremental resync reads.
 const Views = "view"
 
-// Connections returns the number of connections to the copies of the disks.
+// Connections returns the number of NBD connections to the secondary.
 func (l Link) Connections() int { return max(1, l.Disks) }
 
 // GenerationOf returns the generation at the end of an ID that begins with name, or 0 if the ID is not ours.
@@ -107,7 +99,7 @@ func GenerationOf(id, name string) int {
 	return g
 }
 
-// Earlier returns the link of the copy that is brought up to date.
+// Earlier returns the link of the replica that gets an incremental resync.
 func (l Link) Earlier() Link {
 	l.Generation = l.Since
 	return l

@@ -64,8 +64,8 @@ func canListen(ctx context.Context, address string) func(int) bool {
 	}
 }
 
-// usedPorts are the ports of secondaries that have ended, the newest last. For a while, QEMU may try to reach the ended
-// copy of a guest there. If an older agent has connected it, another guest's copy would take its writes (ownName), so these
+// usedPorts are the ports of secondaries that have ended, the newest last. For a while, QEMU may try to reach the removed
+// replica of a guest there. If an older agent has connected it, another guest's replica would take its writes (OwnName), so these
 // ports are given away last. So are those that were just given away.
 type usedPorts struct {
 	giving sync.Mutex // held while ports are chosen; taken before mu
@@ -91,3 +91,6 @@ func (u *usedPorts) last(from, to int) (ports []int) {
 	}
 	return append(ports, slices.DeleteFunc(slices.Clone(u.all), func(n int) bool { return n < from || n > to })...)
 }
+
+// RetirePorts notes that a secondary has ended, so that its ports are given away last.
+func (h *Secondaries) RetirePorts(g ft.Guest) { h.used.end(g.Pair.Replication.Ports) }

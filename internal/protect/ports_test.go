@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The primary of an ended copy may look for it again, and must not find another guest's.
-func TestPortsOfEndedCopiesAreUsedLast(t *testing.T) {
+// The primary of a removed replica may look for it again, and must not find another guest's.
+func TestPortsOfRemovedReplicasAreUsedLast(t *testing.T) {
 	var ended usedPorts
 	ended.end(ft.Ports{Migrate: 49302, Mirror: 49303, Compare: 49304, NBD: 49305})
 	ended.end(ft.Ports{Migrate: 49300, Mirror: 49301, Compare: 49302, NBD: 49399})

@@ -73,4 +73,4 @@ type Half struct {
 }
 
 // OutdatedReason is why a primary leaves its secondary after Probe.Outdated.
-const OutdatedReason = "the leader may have recorded that this secondary is obsolete"
+const OutdatedReason = "the leader may have recorded that this secondary is outdated"

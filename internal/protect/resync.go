@@ -11,13 +11,13 @@ import (
 // AwaitResync waits until the disks are copied. An error from check, which may be nil, ends the wait.
 func (t *Job) AwaitResync(ctx context.Context, next *Target, old *Target, check func() error) error {
 	s := Stall{After: StallAfter}
-	if old.Protects() { // an old secondary that hangs delays the copy: allow time to detect that first
+	if old.Protects() { // an old secondary that hangs delays the resync: allow time to detect that first
 		s.After = max(s.After, t.Settings.CheckpointDelay+t.Settings.HangAfter+StallAfter/2)
 	}
 	for {
 		var copied ft.Progress
 		ready := false
-		err := t.Retry(ctx, func() (err error) { // the copy continues without us
+		err := t.Retry(ctx, func() (err error) { // the resync continues without us
 			if copied, ready, err = t.p.ResyncProgress(ctx, next.Link); OutcomeUnknown(err) {
 				t.LeaveLostSecondary(ctx, next.Host, old)
 			}
@@ -27,7 +27,7 @@ func (t *Job) AwaitResync(ctx context.Context, next *Target, old *Target, check 
 			return err
 		}
 		if !ready && s.Stalled(clock.Now(ctx), copied.Fraction()) {
-			return Refuse(ft.RefusedStalled, "the copy of the disk to %s has made no progress for %v", next.Host, s.After)
+			return Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", next.Host, s.After)
 		}
 		if check != nil {
 			if err := check(); err != nil {
@@ -39,7 +39,7 @@ func (t *Job) AwaitResync(ctx context.Context, next *Target, old *Target, check 
 			return why
 		}
 		if t.LeaveLostSecondary(ctx, next.Host, old) {
-			s = Stall{After: StallAfter} // writes to the lost secondary delayed the copy
+			s = Stall{After: StallAfter} // writes to the lost secondary delayed the resync
 		}
 		if ready {
 			return nil
@@ -56,14 +56,14 @@ func (t *Job) ReportResync(p ft.Progress, detail string) {
 	t.Stage(ft.StageMirroring, detail)
 }
 
-// Stall detects a copy that makes no progress.
+// Stall detects a resync or a migration that makes no progress.
 type Stall struct {
 	After time.Duration
 	at    float64
 	since time.Time
 }
 
-// Stalled reports whether a copy has made no progress for too long. A host that is cut off does not close its
+// Stalled reports whether it has made no progress for too long. A host that is cut off does not close its
 // connections, and the guest's writes wait for it, too.
 func (s *Stall) Stalled(now time.Time, at float64) bool {
 	if s.since.IsZero() || at != s.at {

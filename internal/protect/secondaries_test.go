@@ -186,7 +186,7 @@ func (l lateImages) HasImage(ctx context.Context, image string) (bool, error) {
 	return there, err
 }
 
-// Guests of two hosts may have disks of one name. If both get their copies on one host at the same time, one is refused,
+// Guests of two hosts may have disks of one name. If both get their replicas on one host at the same time, one is refused,
 // and the other's image stays.
 func TestTwoImagesOfOneName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -209,7 +209,7 @@ func TestTwoImagesOfOneName(t *testing.T) {
 	})
 }
 
-// Only a secondary that is certainly obsolete is removed.
+// Only a secondary that is certainly outdated is removed.
 func TestWhatIsNotTouched(t *testing.T) {
 	mark := func(role ft.Role, pair string, m *ft.Replication) *ft.PairMark {
 		p := &ft.PairMark{Name: pair, Role: role, Mechanism: ft.MechanismCOLO, Replication: m}
@@ -229,12 +229,12 @@ func TestWhatIsNotTouched(t *testing.T) {
 		{"a guest in no pair", nil, "none", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
 		{"a replicated secondary", mark(ft.RoleSecondary, "web", nil), "none", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
 		{"a primary", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 2}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ft.RefusedNotSecondary},
-		{"one that was promoted, and halted since", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 3}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ""},
+		{"one that was promoted, and paused since", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 3}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ""},
 		{"a secondary of another pair", mark(ft.RoleSecondary, "db", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
 		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedFenced},
 		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedFenced},
-		{"one that is fenced", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedFenced, "", ft.RefusedFenced},
-		{"an older one that is fenced", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedFenced},
+		{"one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedFenced, "", ft.RefusedFenced},
+		{"an older one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedFenced},
 		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "none", "", "", ft.RefusedFenced},
 		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4, Peer: ft.Peer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedFenced},
 		{"one that was never in COLO", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3}), "none", "", "", ft.RefusedNotSecondary},
@@ -266,13 +266,13 @@ func TestWhatIsNotTouched(t *testing.T) {
 		x, q = place()
 		check("drop", tt.drop, x, q, x.Secondaries.Drop(t.Context(), protecttest.Request(3)))
 		x, q = place()
-		check("fence", tt.drop, x, q, x.Secondaries.Outdate(t.Context(), protecttest.Request(3)))
+		check("outdate", tt.drop, x, q, x.Secondaries.Outdate(t.Context(), protecttest.Request(3)))
 		x, q = place()
 		check("promote", tt.promote, x, q, x.Secondaries.Promote(t.Context(), protecttest.Request(3), protecttest.Lease()))
 	}
 }
 
-// A host was away while its guest got another secondary, and continued from that one on a third host. Nobody has fenced the
+// A host was away while its guest got another secondary, and continued from that one on a third host. Nobody has outdated the
 // secondary here. The ledger has ruled it out, so the next one can replace it.
 func TestASecondaryThatTheLedgerHasRuledOutIsReplaced(t *testing.T) {
 	for _, tt := range []struct {
@@ -380,7 +380,7 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 	}
 	for i, node := range q.Drives() {
 		if !strings.HasPrefix(node, "libvirt-") {
-			t.Errorf("%d: disk %d stands on %s in the end", n, i, node)
+			t.Errorf("%d: disk %d is on %s in the end", n, i, node)
 		}
 	}
 	for _, node := range q.Nodes() {
@@ -458,7 +458,7 @@ func TestWhatAnEndedPairLeftIsRemoved(t *testing.T) {
 	x.End(protecttest.GuestUUID)
 	x.Metadata().Replication.Generation = 9
 	_, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(one, 1))
-	protecttest.WantCode(t, err, ft.RefusedClash) // nobody has fenced that one
+	protecttest.WantCode(t, err, ft.RefusedClash) // nobody has outdated that one
 }
 
 // A host was cut off while a secondary was being made on it. The primary gave up, and counts generations from the last

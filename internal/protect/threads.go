@@ -19,12 +19,11 @@ import (
 // threadOf returns the I/O thread of a disk's controller, or an empty string.
 func (q QEMU) threadOf(ctx context.Context, d Device) (string, error) {
 	var bus, thread string
-	no := new(qmp.Error)
-	err := q.Monitor.QMP(ctx, "qom-get", Args{"path": d.path, "property": "parent_bus"}, &bus)
+	err := q.QOMGet(ctx, d.path, "parent_bus", &bus)
 	if err == nil {
-		err = q.Monitor.QMP(ctx, "qom-get", Args{"path": path.Dir(bus), "property": "iothread"}, &thread)
+		err = q.QOMGet(ctx, path.Dir(bus), "iothread", &thread)
 	}
-	if errors.As(err, &no) { // other controllers have no such property
+	if qmp.Refused(err) { // other controllers have no such property
 		return "", nil
 	}
 	return strings.TrimPrefix(thread, "/objects/"), err
@@ -32,25 +31,8 @@ func (q QEMU) threadOf(ctx context.Context, d Device) (string, error) {
 
 // HasThreads reports whether the guest uses I/O threads. COLO's own have other names.
 func (q QEMU) HasThreads(ctx context.Context) (bool, error) {
-	var threads []struct {
-		ID string `json:"id"`
-	}
-	err := q.Monitor.QMP(ctx, QueryThreads, nil, &threads)
-	for _, t := range threads {
-		if strings.HasPrefix(t.ID, "iothread") {
-			return true, err
-		}
-	}
-	return false, err
-}
-
-// into moves a node, and all that are connected with it, into a thread; empty: the main thread.
-func (q QEMU) into(ctx context.Context, thread, node string) error {
-	var to any
-	if thread != "" {
-		to = thread
-	}
-	return q.Do(ctx, "x-blockdev-set-iothread", Args{"node-name": node, "iothread": to})
+	threads, err := q.QueryIOThreads(ctx)
+	return slices.ContainsFunc(threads, func(id string) bool { return strings.HasPrefix(id, "iothread") }), err
 }
 
 // isAside reports whether a device uses the placeholder of its quorum.
@@ -117,39 +99,25 @@ func (q QEMU) back(ctx context.Context) error {
 	return nil
 }
 
-// top returns the node through which a device must write to another one. It is that node itself, or the filter of a job that
-// copies it.
-func (g Graph) top(node string) string {
-	for _, e := range g.Edges {
-		if g.Name(e.Child) != node {
-			continue
-		}
-		for _, n := range g.Nodes {
-			if n.ID == e.Parent && n.Type == "block-driver" && GenerationOf(n.Name, Views) == 0 {
-				return g.top(n.Name)
-			}
-		}
-	}
-	return node
-}
-
-// Continue makes a paused guest continue, but never with a disk on a placeholder of an I/O thread.
-func (q QEMU) Continue(ctx context.Context) error {
-	if has, err := q.HasThreads(ctx); err != nil {
+// pausedIfThreads pauses the guest around an operation that would crash QEMU while the guest uses an I/O thread. Connections
+// to silent hosts have been yanked before.
+func (p *Primary) pausedIfThreads(ctx context.Context, do func() error) error {
+	theirs, err := p.QEMU.HasThreads(ctx)
+	if err != nil {
 		return err
-	} else if has {
-		if err := q.back(ctx); err != nil {
-			return err
-		}
 	}
-	return q.Cont(ctx)
-}
-
-// Cont makes a paused guest continue whose disks are where they belong.
-func (q QEMU) Cont(ctx context.Context) error {
-	err := q.Do(ctx, "cont", nil)
-	if no := new(qmp.Error); errors.As(err, &no) { // not every caller can go back
-		err = q.Do(ctx, "cont", nil)
+	if !theirs {
+		return do()
 	}
-	return err
+	s, err := Ask(ctx, p.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	if !s.Running {
+		return p.QEMU.InMain(ctx, do)
+	}
+	if err := p.QEMU.Stop(ctx); err != nil {
+		return err
+	}
+	return errors.Join(p.QEMU.InMain(ctx, do), p.QEMU.Continue(context.WithoutCancel(ctx)))
 }

@@ -20,7 +20,7 @@ func Identity() (string, error) {
 	file := filepath.Join(CertificatesDir, "client-cert.pem")
 	b, err := os.ReadFile(file)
 	if err != nil {
-		return "", Refuse(ft.RefusedMechanism, "QEMU has no certificate here for a copy of the disks (%v): ftctl ca issue --libvirt makes one, protect.tls = false does without", err)
+		return "", Refuse(ft.RefusedMechanism, "QEMU has no certificate here for the replication of disks (%v): ftctl ca issue --libvirt makes one, protect.tls = false does without", err)
 	}
 	block, _ := pem.Decode(b)
 	if block == nil {
@@ -35,10 +35,10 @@ func Identity() (string, error) {
 
 // Credentials makes QEMU load its certificates for one end of a connection.
 func (q QEMU) Credentials(ctx context.Context, id, endpoint string) error {
-	if err := q.May(ctx, "object-del", Args{"id": id}); err != nil {
+	if err := qmp.IgnoreRefusal(q.ObjectDel(ctx, id)); err != nil {
 		return err
 	}
-	err := q.Do(ctx, "object-add", Args{"qom-type": "tls-creds-x509", "id": id, "dir": CertificatesDir, "endpoint": endpoint, "verify-peer": true})
+	err := q.ObjectAdd(ctx, qmp.TLSCreds{ID: id, Dir: CertificatesDir, Endpoint: endpoint})
 	if no := new(qmp.Error); errors.As(err, &no) {
 		return Refuse(ft.RefusedMechanism, "QEMU cannot use its certificates in %s: %s", CertificatesDir, no.Desc)
 	}

@@ -2,7 +2,6 @@ package protect
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -33,16 +32,16 @@ type WatchOptions struct {
 }
 
 // Watch monitors the health of this host's halves through QEMU's answers and events. If a primary has lost its
-// secondary, it makes the primary run alone. It ignores libvirt's lifecycle events, because they flap at each
+// secondary, it makes the primary run standalone. It ignores libvirt's lifecycle events, because they flap at each
 // checkpoint.
 type Watch struct {
 	o WatchOptions
 
-	mu     sync.Mutex
-	looked bool // for halves, at least once
-	halves map[string]*half
-	held   map[string]int // by UUID: number of orders that work on the guest
-	over   map[string]int // by UUID, also before a guest is watched: no secondary up to this generation may be started
+	mu       sync.Mutex
+	looked   bool // for halves, at least once
+	halves   map[string]*half
+	held     map[string]int // by UUID: number of orders that work on the guest
+	outdated map[string]int // by UUID, also before a guest is watched: no secondary up to this generation may be started
 }
 
 type half struct {
@@ -64,8 +63,12 @@ const (
 
 // NewWatch checks the options and starts nothing.
 func NewWatch(o WatchOptions) (*Watch, error) {
-	if o.Hypervisor == nil || o.Drivers == nil || o.Vouches == nil || o.ReleaseSecondary == nil || o.Settings.CheckpointDelay <= 0 || o.Settings.HangAfter <= 0 {
-		return nil, errors.New("watch options: hypervisor, drivers, vouches, free and settings are needed")
+	err := required("watch", map[string]bool{
+		"Hypervisor": o.Hypervisor != nil, "Drivers": o.Drivers != nil, "Vouches": o.Vouches != nil, "ReleaseSecondary": o.ReleaseSecondary != nil,
+		"Settings": o.Settings.CheckpointDelay > 0 && o.Settings.HangAfter > 0,
+	})
+	if err != nil {
+		return nil, err
 	}
 	if o.OnChange == nil {
 		o.OnChange = func() {}
@@ -73,7 +76,7 @@ func NewWatch(o WatchOptions) (*Watch, error) {
 	if o.Silent == nil {
 		o.Silent = func(context.Context, ft.HostID) bool { return false }
 	}
-	return &Watch{o: o, halves: map[string]*half{}, held: map[string]int{}, over: map[string]int{}}, nil
+	return &Watch{o: o, halves: map[string]*half{}, held: map[string]int{}, outdated: map[string]int{}}, nil
 }
 
 // Hold stops the watch from changing a guest until release is called. The watch still monitors it.
@@ -137,7 +140,7 @@ func (w *Watch) Lost(uuid string) string {
 func (w *Watch) Outdate(uuid string, generation int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.over[uuid] = max(w.over[uuid], generation)
+	w.outdated[uuid] = max(w.outdated[uuid], generation)
 }
 
 // NewPair forgets what the ledger said about an earlier pair of a guest, which becomes the primary of a new one. Its secondaries may
@@ -145,7 +148,7 @@ func (w *Watch) Outdate(uuid string, generation int) {
 func (w *Watch) NewPair(uuid string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.over, uuid)
+	delete(w.outdated, uuid)
 }
 
 // Run watches until ctx ends.
@@ -231,7 +234,7 @@ func (w *Watch) leave(here map[string]bool) (gone []*half) {
 		if !here[uuid] {
 			gone = append(gone, w.halves[uuid])
 			delete(w.halves, uuid)
-			delete(w.over, uuid)
+			delete(w.outdated, uuid)
 		}
 	}
 	return gone
@@ -287,7 +290,7 @@ func (w *Watch) session(ctx context.Context, uuid string, p Probe, log zerolog.L
 		case why == "":
 			p.Tend(ctx, s)
 		default:
-			w.rescue(ctx, uuid, s, p, why, log)
+			w.goStandalone(ctx, uuid, s, p, why, log)
 		}
 	}
 }
@@ -299,7 +302,7 @@ func (w *Watch) note(ctx context.Context, uuid string, p Probe) {
 	changed := false
 	if h != nil {
 		g, mark, m := h.guest, *h.guest.Pair, *h.guest.Pair.Replication
-		outdated := w.over[uuid] >= m.Generation && mark.Role == ft.RolePrimary && m.State == ft.ProtectionProtected
+		outdated := w.outdated[uuid] >= m.Generation && mark.Role == ft.RolePrimary && m.State == ft.ProtectionProtected
 		if m.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
 			m.State, mark.Replication, g.Pair = ft.ProtectionProtected, &m, &mark
 		}
@@ -325,4 +328,33 @@ func (w *Watch) Metadata(uuid string) *ft.PairMark {
 		return &mark
 	}
 	return nil
+}
+
+// holds reports whether an order or the lease keeper works on a half.
+func (w *Watch) holds(uuid string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.held[uuid] > 0
+}
+
+// same reads a half's metadata again, and reports whether its secondary is still the same: an order that has just ended
+// may have given it another one.
+func (w *Watch) same(ctx context.Context, uuid string) (mark ft.PairMark, is bool, err error) {
+	ctx, cancel := clock.WithTimeout(ctx, AskWithin)
+	defer cancel()
+	g, err := w.o.Hypervisor.Guest(ctx, uuid)
+	if err != nil || g.Pair == nil || g.Pair.Replication == nil {
+		return ft.PairMark{}, false, err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.halves[uuid]
+	if h == nil {
+		return *g.Pair, false, nil
+	}
+	was := h.guest.Pair.Replication.Generation
+	if !h.describe(g) {
+		return ft.PairMark{}, false, nil
+	}
+	return *g.Pair, was == g.Pair.Replication.Generation, nil
 }

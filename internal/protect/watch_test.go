@@ -51,7 +51,7 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 		w := rescueWorld(t, nil)
 		p := w.Hosts["p"].Dom()
 		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected {
-			t.Errorf("%s, %s, %v: want a guest that serves alone", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State)
+			t.Errorf("%s, %s, %v: want a guest that runs standalone", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State)
 		}
 		protecttest.WantGenerations(t, p.QEMU, 1, 1)
 		if p.Mark().Replication.Generation != 1 || p.Mark().Replication.Peer.Host != "x" {
@@ -95,9 +95,9 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 		})
 		p := w.Hosts["p"].Dom()
 		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
-			t.Errorf("%s, %s, %v, asked %v: want a guest that serves alone, by the leader's word", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State, asked)
+			t.Errorf("%s, %s, %v, asked %v: want a guest that runs standalone, by the leader's confirmation", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State, asked)
 		}
-		if h, _ := seen.Health(protecttest.GuestUUID); !strings.HasPrefix(h.Reason, "it runs alone: the guest was reset") {
+		if h, _ := seen.Health(protecttest.GuestUUID); !strings.HasPrefix(h.Reason, "it runs standalone: the guest was reset") {
 			t.Errorf("%+v: want to know why", h)
 		}
 	})

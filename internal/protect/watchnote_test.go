@@ -12,7 +12,7 @@ import (
 func TestANewPairIsNotTakenForTheOldOne(t *testing.T) {
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	for _, anew := range []bool{false, true} {
-		w, p := &Watch{halves: map[string]*half{"u": {guest: ft.Guest{Pair: &mark}}}, over: map[string]int{}}, &leaving{}
+		w, p := &Watch{halves: map[string]*half{"u": {guest: ft.Guest{Pair: &mark}}}, outdated: map[string]int{}}, &leaving{}
 		w.o.OnChange = func() {}
 		w.Outdate("u", 4)
 		if anew {

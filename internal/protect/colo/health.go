@@ -41,10 +41,10 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 		v.reset = v.QEMU.Mode == qmp.COLOPrimary
 	case qmp.EventQuorumBad:
 		if protect.IsReplicaNode(data.Node) {
-			v.bad, v.badAt = data.WriteFailure(), now
+			v.bad, v.badAt = protect.WriteFailure(data), now
 		}
 	case qmp.EventBlockJobError:
-		v.bad, v.badAt = data.JobFailure(), now
+		v.bad, v.badAt = protect.JobFailure(data), now
 	}
 }
 

@@ -81,7 +81,7 @@ func TestHealth(t *testing.T) {
 		{name: "the primary's host answers to nobody", role: ft.RoleSecondary, seen: append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), at: 3 * time.Second, want: ft.ProtectionDegraded, reason: "answers to nobody"},
 		{name: "but makes checkpoints", role: ft.RoleSecondary, seen: append(append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), checkpoint(3*time.Second)...), at: 4 * time.Second, want: ft.ProtectionProtected},
 		{
-			name: "paused for a drill", role: ft.RolePrimary, state: ft.ProtectionProtected, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "stands",
+			name: "paused for a drill", role: ft.RolePrimary, state: ft.ProtectionProtected, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "is paused",
 			seen: append(checkpoint(0), poll(time.Second, primary), poll(2*time.Second, protect.State{Run: "paused", Mode: "none", Migrate: "completed"})),
 		},
 		{name: "silence", role: ft.RolePrimary, seen: append(checkpoint(0), poll(0, primary)), at: 6 * time.Second, want: ft.ProtectionDegraded, reason: "does not answer"},
@@ -100,7 +100,7 @@ func TestHealth(t *testing.T) {
 		if got.Protection != tt.want || !strings.Contains(got.Reason, tt.reason) || tt.reason == "" && got.Reason != "" {
 			t.Errorf("%s: %v (%s), want %v (%s)", tt.name, got.Protection, got.Reason, tt.want, tt.reason)
 		}
-		if got.Stands != (got.Reason == "its guest stands") {
+		if got.Stands != (got.Reason == "its guest is paused") {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 		if lost := v.Lost(start.Add(tt.at), late); (lost != "") != (tt.lost != "") || !strings.Contains(lost, tt.lost) {

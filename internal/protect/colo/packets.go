@@ -47,7 +47,7 @@ func filtersOf(l protect.Link) (all []string) {
 
 // AddFilters creates everything that packets to the new secondary need, switched off. The secondary must already listen.
 func (p *Primary) AddFilters(ctx context.Context, l protect.Link, compareTimeout time.Duration) error {
-	if err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.IOThread{ID: l.ID(comparerThread)}); err != nil {
+	if err := p.QEMU.ObjectAdd(ctx, qmp.IOThread{ID: l.ID(comparerThread)}); err != nil {
 		return err
 	}
 	for n, nic := range l.NICs {
@@ -78,7 +78,7 @@ func (p *Primary) addChardevs(ctx context.Context, l protect.Link, n int) error 
 		{toSecondary, qmp.Socket{Address: qmp.TCP(l.Address, mirror)}},
 		{fromSecondary, qmp.Socket{Address: qmp.TCP(l.Address, compare)}},
 	} {
-		if err := qmp.On(p.QEMU.Monitor).ChardevAdd(ctx, idOf(l, c.name, n), c.socket); err != nil {
+		if err := p.QEMU.ChardevAdd(ctx, idOf(l, c.name, n), c.socket); err != nil {
 			return err
 		}
 	}
@@ -87,7 +87,7 @@ func (p *Primary) addChardevs(ctx context.Context, l protect.Link, n int) error 
 
 // addObjects creates the filters and the comparer of an interface.
 func (p *Primary) addObjects(ctx context.Context, l protect.Link, n int, nic ft.NICSpec, compareTimeout time.Duration) error {
-	objects, err := qmp.On(p.QEMU.Monitor).QOMList(ctx, qmp.ObjectsPath)
+	objects, err := p.QEMU.QOMList(ctx, qmp.ObjectsPath)
 	if err != nil {
 		return err
 	}
@@ -101,11 +101,11 @@ func (p *Primary) addObjects(ctx context.Context, l protect.Link, n int, nic ft.
 		if last := protect.Nth(rewriter, n); slices.Contains(objects, last) { // from when this guest was a secondary
 			f.Before = last
 		}
-		if err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, f); err != nil {
+		if err := p.QEMU.ObjectAdd(ctx, f); err != nil {
 			return err
 		}
 	}
-	return qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.COLOCompare{
+	return p.QEMU.ObjectAdd(ctx, qmp.COLOCompare{
 		ID: id(comparer), IOThread: l.ID(comparerThread), VnetHeader: nic.Virtio,
 		PrimaryIn: id(toComparerClient), SecondaryIn: id(fromSecondary), OutDev: id(fromComparerClient),
 		Timeout: compareTimeout, ScanEvery: compareTimeout / 2,
@@ -116,18 +116,18 @@ func (p *Primary) addObjects(ctx context.Context, l protect.Link, n int, nic ft.
 // is made, which the events STOP and RESUME show.
 func (p *Primary) EnableFilters(ctx context.Context, l protect.Link, checkpoint time.Duration) error {
 	for _, f := range filtersOf(l) {
-		if err := qmp.On(p.QEMU.Monitor).QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "on"); err != nil {
+		if err := p.QEMU.QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "on"); err != nil {
 			return err
 		}
 	}
 	// Setting the delay in COLO requests a checkpoint at once (migration/colo.c).
-	return qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{CheckpointDelay: &checkpoint})
+	return p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{CheckpointDelay: &checkpoint})
 }
 
 // disableFilters lets packets through without comparing them with a secondary's. Missing filters are not an error.
 func (p *Primary) disableFilters(ctx context.Context, l protect.Link) error {
 	for _, f := range filtersOf(l) {
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "off")); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.QOMSet(ctx, qmp.ObjectsPath+"/"+f, "status", "off")); err != nil {
 			return err
 		}
 	}
@@ -145,12 +145,12 @@ func (p *Primary) RemoveFilters(ctx context.Context, l protect.Link) error {
 		}
 	}
 	for _, id := range append(objects, l.ID(comparerThread)) {
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.ObjectDel(ctx, id)); err != nil {
 			return err
 		}
 	}
 	for _, id := range chardevs {
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ChardevRemove(ctx, id)); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.ChardevRemove(ctx, id)); err != nil {
 			return err
 		}
 	}

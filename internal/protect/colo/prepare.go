@@ -6,7 +6,6 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
 )
 
 // deleteOverlays waits until a promoted guest's images are complete, and deletes the overlays from its time as a secondary.
@@ -82,5 +81,5 @@ func (p *Primary) RemoveQuorums(ctx context.Context, disks []ft.DiskSpec) error 
 	if err := p.Primary.RemoveQuorums(ctx, disks); err != nil {
 		return err
 	}
-	return mapRootComplex(ctx, qmp.On(p.QEMU.Monitor), true)
+	return mapRootComplex(ctx, p.QEMU.Client, true)
 }

@@ -23,7 +23,7 @@ const (
 type Secondary struct{ q protect.QEMU }
 
 // NewSecondary returns the Secondary behind m.
-func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{m}} }
+func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.On(m)} }
 
 // Waiting describes how a secondary waits for its primary.
 type Waiting struct {
@@ -46,7 +46,7 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			return err
 		}
 		if all[0].Node == protect.QuorumOf(0) { // by an agent that was then stopped, before or after its last step
-			err := qmp.On(s.q.Monitor).MigrateIncoming(ctx, w.Address, w.Ports.Migrate)
+			err := s.q.MigrateIncoming(ctx, w.Address, w.Ports.Migrate)
 			if qmp.IsRepeat(err) {
 				return nil
 			}
@@ -61,7 +61,7 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			}
 		}
 	}
-	if err := qmp.IgnoreRepeat(qmp.On(s.q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: qmp.TCP(w.Address, w.Ports.NBD)})); err != nil {
+	if err := qmp.IgnoreRepeat(s.q.NBDServerStart(ctx, qmp.NBDServer{Address: qmp.TCP(w.Address, w.Ports.NBD)})); err != nil {
 		return err
 	}
 	for n, node := range nodes {
@@ -69,10 +69,10 @@ func (s *Secondary) Listen(ctx context.Context, w Waiting) error {
 			return err
 		}
 	}
-	if err := enableCOLO(ctx, qmp.On(s.q.Monitor)); err != nil {
+	if err := enableCOLO(ctx, s.q.Client); err != nil {
 		return err
 	}
-	return qmp.IgnoreRepeat(qmp.On(s.q.Monitor).MigrateIncoming(ctx, w.Address, w.Ports.Migrate))
+	return qmp.IgnoreRepeat(s.q.MigrateIncoming(ctx, w.Address, w.Ports.Migrate))
 }
 
 // localNode is the image's node in a pair whose disk is named in QEMU's arguments.
@@ -85,7 +85,7 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []pr
 			return nil, fmt.Errorf("disk %s: %w", disks[n].Target, err)
 		}
 		active, hidden := disks[n].Overlays()
-		err := qmp.On(s.q.Monitor).BlockdevAdd(ctx, qmp.Replication{
+		err := s.q.BlockdevAdd(ctx, qmp.Replication{
 			Name: protect.ReplicationOf(n), Top: protect.QuorumOf(n), Image: d.Node,
 			Active: qmp.Overlay{Name: protect.Nth("active0", n), File: active},
 			Hidden: qmp.Overlay{Name: protect.Nth("hidden0", n), File: hidden},
@@ -105,10 +105,10 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []pr
 func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpec) error {
 	mirror, compare := w.Ports.NIC(n)
 	in, out := protect.Nth(fromPrimary, n), protect.Nth(toPrimary, n)
-	if err := qmp.On(s.q.Monitor).ChardevAdd(ctx, in, qmp.Socket{Address: qmp.TCP(w.Address, mirror), Server: true}); err != nil {
+	if err := s.q.ChardevAdd(ctx, in, qmp.Socket{Address: qmp.TCP(w.Address, mirror), Server: true}); err != nil {
 		return err
 	}
-	if err := qmp.On(s.q.Monitor).ChardevAdd(ctx, out, qmp.Socket{Address: qmp.TCP(w.Address, compare), Server: true}); err != nil {
+	if err := s.q.ChardevAdd(ctx, out, qmp.Socket{Address: qmp.TCP(w.Address, compare), Server: true}); err != nil {
 		return err
 	}
 	for _, f := range []qmp.Filter{
@@ -117,7 +117,7 @@ func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpe
 		{Type: qmp.FilterRewriter, ID: protect.Nth(rewriter, n), Queue: "all"},
 	} {
 		f.NetDev, f.VnetHeader = nic.NetDev, nic.Virtio
-		if err := qmp.On(s.q.Monitor).ObjectAdd(ctx, f); err != nil {
+		if err := s.q.ObjectAdd(ctx, f); err != nil {
 			return err
 		}
 	}
@@ -127,12 +127,12 @@ func (s *Secondary) filters(ctx context.Context, w Waiting, n int, nic ft.NICSpe
 // Detach closes the disks to the primary and removes the packet mirrors. It is the first half of a promotion. Before
 // calling Promote, the caller attaches the guest to its real network. Calling Detach again is harmless.
 func (s *Secondary) Detach(ctx context.Context, nics int) error {
-	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).NBDServerStop(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(s.q.NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	for n := range nics {
 		for _, f := range []string{toPrimaryFilter, fromPrimaryFilter} {
-			if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).ObjectDel(ctx, protect.Nth(f, n))); err != nil {
+			if err := qmp.IgnoreRefusal(s.q.ObjectDel(ctx, protect.Nth(f, n))); err != nil {
 				return err
 			}
 		}
@@ -150,7 +150,7 @@ func (s *Secondary) Promote(ctx context.Context, nics int) error {
 	if st.Mode == qmp.COLONone && st.Running {
 		return nil // already promoted
 	}
-	if err := qmp.On(s.q.Monitor).COLOLostHeartbeat(ctx); err != nil {
+	if err := s.q.COLOLostHeartbeat(ctx); err != nil {
 		return err
 	}
 	err = qmp.Until(ctx, "promotion", func(ctx context.Context) (bool, error) {
@@ -161,12 +161,12 @@ func (s *Secondary) Promote(ctx context.Context, nics int) error {
 		return err
 	}
 	// So that switches learn the guest's new location, although the guest itself has not moved.
-	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).AnnounceSelf(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(s.q.AnnounceSelf(ctx)); err != nil {
 		return err
 	}
 	for n := range nics {
 		for _, c := range []string{toPrimary, fromPrimary} {
-			if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).ChardevRemove(ctx, protect.Nth(c, n))); err != nil {
+			if err := qmp.IgnoreRefusal(s.q.ChardevRemove(ctx, protect.Nth(c, n))); err != nil {
 				return err
 			}
 		}

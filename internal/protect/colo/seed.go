@@ -72,7 +72,7 @@ func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
 			return nil
 		}
 		if d := downtimeLimit(c.Iteration); d > limit {
-			if err := qmp.IgnoreRefusal(qmp.On(t.p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &d})); err != nil {
+			if err := qmp.IgnoreRefusal(t.p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{DowntimeLimit: &d})); err != nil {
 				return err
 			}
 			limit = d
@@ -127,10 +127,10 @@ func (t *job) awaitCheckpoint(ctx context.Context, next protect.Target) error {
 // Seed starts to copy memory to the secondary and to enter COLO (seeding). bandwidth is in bytes per second; 0: no
 // limit.
 func (p *Primary) Seed(ctx context.Context, l protect.Link, checkpoint time.Duration, bandwidth int64) error {
-	if err := enableCOLO(ctx, qmp.On(p.QEMU.Monitor)); err != nil {
+	if err := enableCOLO(ctx, p.QEMU.Client); err != nil {
 		return err
 	}
-	return p.SendMemory(ctx, l, bandwidth, protect.Args{"x-checkpoint-delay": checkpoint.Milliseconds(), "downtime-limit": downtimeLimit(0).Milliseconds()})
+	return p.SendMemory(ctx, l, bandwidth, qmp.Parameters{CheckpointDelay: &checkpoint, DowntimeLimit: new(downtimeLimit(0))})
 }
 
 // downtimeLimit returns how long it may take to send the last of a guest's memory, while the guest is paused. QEMU sends
@@ -151,7 +151,7 @@ type Seeding struct {
 
 // Seeded returns how far the copy of memory is. An error means that it failed and the primary runs standalone.
 func (p *Primary) Seeded(ctx context.Context) (c Seeding, err error) {
-	m, err := qmp.On(p.QEMU.Monitor).QueryMigrate(ctx)
+	m, err := p.QEMU.QueryMigrate(ctx)
 	if err != nil {
 		return c, err
 	}

@@ -59,14 +59,14 @@ func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
 	if err := p.disableFilters(ctx, l); err != nil {
 		return err
 	}
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil { // refused if COLO has ended by itself after a Yank
+	if err := qmp.IgnoreRefusal(p.QEMU.COLOLostHeartbeat(ctx)); err != nil { // refused if COLO has ended by itself after a Yank
 		return err
 	}
 	// QEMU reports "completed" before the migration thread has ended, and that thread resumes the guest when it ends.
 	// If we paused the guest meanwhile to swap its disks, its writes would be lost. Once the thread has been
 	// joined, the migration can no longer be yanked (migrate_fd_cleanup).
 	err := qmp.Until(ctx, "end of COLO", func(ctx context.Context) (bool, error) {
-		all, err := qmp.On(p.QEMU.Monitor).QueryYank(ctx)
+		all, err := p.QEMU.QueryYank(ctx)
 		return !slices.ContainsFunc(all, qmp.Connection.IsMigration), err
 	})
 	if err != nil {
@@ -120,7 +120,7 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 			errs = append(errs, p.remove(ctx, l))
 		}
 	}
-	return errors.Join(append(errs, disableCOLO(ctx, qmp.On(p.QEMU.Monitor)))...)
+	return errors.Join(append(errs, disableCOLO(ctx, p.QEMU.Client))...)
 }
 
 // endMigration ends the copy of memory or the COLO that QEMU is in according to s, and returns its state afterwards.
@@ -141,7 +141,7 @@ func (p *Primary) endMigration(ctx context.Context, s protect.State, l protect.L
 			return s, err
 		}
 	}
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).COLOLostHeartbeat(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.COLOLostHeartbeat(ctx)); err != nil {
 		return s, err
 	}
 	return awaitEnd(ctx, p.QEMU.Monitor)

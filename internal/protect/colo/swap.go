@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
 )
 
 // swapDisks is SwapDisks with a time limit, because the guest is paused meanwhile.
@@ -31,7 +30,7 @@ func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Li
 		}
 	}
 	p = &Primary{p.Prefetched(ctx)}
-	err := qmp.On(p.QEMU.Monitor).Stop(ctx)
+	err := p.QEMU.Stop(ctx)
 	if err != nil {
 		return err
 	}
@@ -45,16 +44,16 @@ func (p *Primary) SwapDisks(ctx context.Context, old *protect.Link, l protect.Li
 		return nil
 	}
 	// Whatever went wrong, the guest must serve.
-	return errors.Join(err, qmp.On(p.QEMU.Monitor).Cont(context.WithoutCancel(ctx)))
+	return errors.Join(err, p.QEMU.Client.Cont(context.WithoutCancel(ctx)))
 }
 
 // unmapRootComplex takes a pause of its own. Every command takes some milliseconds on a busy host, so two short pauses
 // are better than a long one.
 func (p *Primary) unmapRootComplex(ctx context.Context) error {
-	if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
+	if err := p.QEMU.Stop(ctx); err != nil {
 		return err
 	}
-	return errors.Join(mapRootComplex(ctx, qmp.On(p.QEMU.Monitor), false), qmp.On(p.QEMU.Monitor).Cont(context.WithoutCancel(ctx)))
+	return errors.Join(mapRootComplex(ctx, p.QEMU.Client, false), p.QEMU.Client.Cont(context.WithoutCancel(ctx)))
 }
 
 // dropDisks removes an old secondary's disks from the quorums, if there is one.

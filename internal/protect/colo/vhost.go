@@ -52,11 +52,11 @@ func (t *job) keepInQEMU(ctx context.Context, g ft.GuestSpec) error {
 // adding a filter that does nothing.
 func (p *Primary) whyBypassed(ctx context.Context, nics []ft.NICSpec) (why string, err error) {
 	const id = "ftagent-probe"
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)); err != nil { // left by an agent that was stopped
+	if err := qmp.IgnoreRefusal(p.QEMU.ObjectDel(ctx, id)); err != nil { // left by an agent that was stopped
 		return "", err
 	}
 	for _, n := range nics {
-		err := qmp.On(p.QEMU.Monitor).ObjectAdd(ctx, qmp.Filter{Type: qmp.FilterRewriter, ID: id, NetDev: n.NetDev, Queue: "all", Off: true})
+		err := p.QEMU.ObjectAdd(ctx, qmp.Filter{Type: qmp.FilterRewriter, ID: id, NetDev: n.NetDev, Queue: "all", Off: true})
 		if no, refused := errors.AsType[*qmp.Error](err); refused {
 			if strings.Contains(strings.ToLower(no.Desc), "vhost") {
 				return "the packets of " + n.NetDev + " go by vhost, past QEMU, which must compare them", nil
@@ -64,7 +64,7 @@ func (p *Primary) whyBypassed(ctx context.Context, nics []ft.NICSpec) (why strin
 			return "", protect.Refuse(ft.RefusedMechanism, "QEMU cannot compare the packets of %s: %s", n.NetDev, no.Desc)
 		}
 		if err == nil {
-			err = qmp.On(p.QEMU.Monitor).ObjectDel(ctx, id)
+			err = p.QEMU.ObjectDel(ctx, id)
 		}
 		if err != nil {
 			return "", err
@@ -120,7 +120,7 @@ func (t *job) restart(ctx context.Context, g ft.GuestSpec) error {
 // shutDown asks the guest to shut down, and kills it if it does not.
 func (t *job) shutDown(ctx context.Context, uuid string) error {
 	hv := t.Hypervisor
-	if err := qmp.On(t.p.QEMU.Monitor).SystemPowerdown(ctx); err != nil {
+	if err := t.p.QEMU.SystemPowerdown(ctx); err != nil {
 		return err
 	}
 	for began := clock.Now(ctx); ; {

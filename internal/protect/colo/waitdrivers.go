@@ -41,12 +41,12 @@ func (t *job) awaitDrivers(ctx context.Context) error {
 // deviceWithoutDriver returns the name of a virtio device that no driver has enabled yet. It is empty if there is none, or if QEMU
 // cannot tell (before 7.2).
 func (p *Primary) deviceWithoutDriver(ctx context.Context) (string, error) {
-	all, err := qmp.On(p.QEMU.Monitor).QueryVirtio(ctx)
+	all, err := p.QEMU.QueryVirtio(ctx)
 	if err != nil {
 		return "", qmp.IgnoreRefusal(err)
 	}
 	for _, d := range all {
-		switch s, err := qmp.On(p.QEMU.Monitor).QueryVirtioStatus(ctx, d.Path); {
+		switch s, err := p.QEMU.QueryVirtioStatus(ctx, d.Path); {
 		case qmp.Refused(err): // the device is gone by now
 		case err != nil:
 			return "", err

@@ -104,7 +104,7 @@ func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, erro
 
 // checkNoBacking refuses images that are only complete together with others.
 func checkNoBacking(ctx context.Context, q protect.QEMU) error {
-	all, err := qmp.On(q.Monitor).QueryBlock(ctx)
+	all, err := q.QueryBlock(ctx)
 	if slices.ContainsFunc(all, func(b qmp.BlockDevice) bool { return b.Inserted != nil && b.Inserted.BackingDepth > 0 }) {
 		return protect.Refuse(ft.RefusedDisk, "an image has a backing file")
 	}
@@ -150,7 +150,7 @@ func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (d
 		done += bytes
 	}
 	for disk := 0; disk < len(all) && err == nil; disk++ {
-		err = qmp.On(p.QEMU.Monitor).Do(ctx, changesOf(*l, disk).Merge(qmp.Bitmap{Node: marksOf(disk), Name: marks}))
+		err = p.QEMU.Do(ctx, changesOf(*l, disk).Merge(qmp.Bitmap{Node: marksOf(disk), Name: marks}))
 	}
 	if err = errors.Join(err, p.endCompare(context.WithoutCancel(ctx))); err == nil {
 		l.Since = l.Generation
@@ -193,37 +193,37 @@ func (p *Primary) exportForCompare(ctx context.Context, l protect.Link, c Compar
 }
 
 func (p *Primary) exportDisk(ctx context.Context, changes qmp.Bitmap, disk int, bytes uint64) error {
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, changes.Remove())); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.Do(ctx, changes.Remove())); err != nil {
 		return err
 	}
-	if err := qmp.On(p.QEMU.Monitor).Do(ctx, changes.AddWithGranularity(compareBlock)); err != nil {
+	if err := p.QEMU.Do(ctx, changes.AddWithGranularity(compareBlock)); err != nil {
 		return err
 	}
 	node := marksOf(disk)
-	if err := qmp.On(p.QEMU.Monitor).BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: bytes, ReadZeroes: true}); err != nil {
+	if err := p.QEMU.BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: bytes, ReadZeroes: true}); err != nil {
 		return err
 	}
-	if err := qmp.On(p.QEMU.Monitor).Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(compareBlock)); err != nil {
+	if err := p.QEMU.Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(compareBlock)); err != nil {
 		return err
 	}
-	if err := qmp.On(p.QEMU.Monitor).BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: changes.Node, Name: comparedOf(disk)}); err != nil {
+	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: changes.Node, Name: comparedOf(disk)}); err != nil {
 		return err
 	}
-	return qmp.On(p.QEMU.Monitor).BlockExportAdd(ctx, qmp.Export{ID: compared + node, Node: node, Name: node, Writable: true})
+	return p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: compared + node, Node: node, Name: node, Writable: true})
 }
 
 // endCompare removes the exports and nodes of a comparison, also those of an earlier agent.
 func (p *Primary) endCompare(ctx context.Context) error {
-	offered, err := qmp.On(p.QEMU.Monitor).QueryBlockExports(ctx)
+	offered, err := p.QEMU.QueryBlockExports(ctx)
 	if err != nil || !slices.ContainsFunc(offered, func(e qmp.Export) bool { return strings.HasPrefix(e.ID, compared) }) {
 		return err
 	}
-	if err := qmp.On(p.QEMU.Monitor).NBDServerStop(ctx); err != nil { // ends the exports, too
+	if err := p.QEMU.NBDServerStop(ctx); err != nil { // ends the exports, too
 		return err
 	}
 	for _, e := range offered {
 		if strings.HasPrefix(e.Node, marks) {
-			if err := qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, e.Node); err != nil {
+			if err := p.QEMU.BlockdevDel(ctx, e.Node); err != nil {
 				return err
 			}
 		}
@@ -282,6 +282,6 @@ func threadsClash(ctx context.Context, q protect.QEMU) (bool, error) {
 	if has, err := q.HasThreads(ctx); err != nil || !has {
 		return false, err
 	}
-	properties, err := qmp.On(q.Monitor).DeviceListProperties(ctx, "virtio-blk-pci")
+	properties, err := q.DeviceListProperties(ctx, "virtio-blk-pci")
 	return !slices.Contains(properties, "iothread-vq-mapping"), err
 }

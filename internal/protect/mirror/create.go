@@ -136,11 +136,11 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 		others = []string{me}
 	}
 	return place, h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
-		if err := checkSizes(ctx, protect.QEMU{Monitor: q}, g, b.Sizes); err != nil {
+		if err := checkSizes(ctx, protect.On(q), g, b.Sizes); err != nil {
 			return err
 		}
 		if kept.old {
-			if err := checkNoBacking(ctx, protect.QEMU{Monitor: q}); err != nil {
+			if err := checkNoBacking(ctx, protect.On(q)); err != nil {
 				return err
 			}
 		}

@@ -90,7 +90,7 @@ func (p *Primary) leaveVariables(ctx context.Context, g protect.Graph) error {
 		if err := p.CancelJob(ctx, n.Name); err != nil {
 			return err
 		}
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, n.Name)); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.BlockdevDel(ctx, n.Name)); err != nil {
 			return err
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"ftagent/internal/protect"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -31,7 +30,7 @@ func TestNothingIsAskedInAPause(t *testing.T) {
 		}
 		for _, commands := range pauses {
 			t.Log(len(commands), commands)
-			for _, query := range []string{protect.QueryThreads, protect.QueryDevices, protect.QueryGraph} {
+			for _, query := range []string{"query-iothreads", "query-block", "x-debug-query-block-graph"} {
 				if slices.Contains(commands, query) {
 					t.Errorf("in a pause, QEMU gets %v", commands)
 				}

@@ -77,13 +77,13 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 		if g := protect.GenerationOf(data.Node, "nbd"); g > v.Generation {
 			v.early = g
 		} else if g == v.Generation {
-			v.bad = data.WriteFailure()
+			v.bad = protect.WriteFailure(data)
 		}
-	case e.Event == qmp.EventBlockJobError && strings.HasPrefix(data.Device, protect.VariablesExport): // not a backup, or a resync
-		if g := protect.GenerationOf(data.Device, protect.VariablesExport); g > v.Generation {
+	case e.Event == qmp.EventBlockJobError && strings.HasPrefix(data.Job, protect.VariablesExport): // not a backup, or a resync
+		if g := protect.GenerationOf(data.Job, protect.VariablesExport); g > v.Generation {
 			v.early = g
 		}
-		v.bad = data.JobFailure()
+		v.bad = protect.JobFailure(data)
 	}
 }
 

@@ -203,7 +203,7 @@ func TestAnImageSwappedIntoAReplica(t *testing.T) {
 			r.x.End(protecttest.GuestUUID)
 			_ = r.x.Start(r.t.Context(), protecttest.GuestUUID)
 			_ = r.e.Renew(r.t.Context(), protecttest.GuestUUID)
-			if offers, _ := mirror.IsExporting(r.t.Context(), protect.QEMU{r.x.QEMU()}); offers {
+			if offers, _ := mirror.IsExporting(r.t.Context(), protect.On(r.x.QEMU())); offers {
 				r.t.Error("the image is exported")
 			}
 			r.x.End(protecttest.GuestUUID)

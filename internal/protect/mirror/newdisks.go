@@ -140,7 +140,7 @@ func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 	if err != nil {
 		return err
 	}
-	all, err := qmp.On(p.QEMU.Monitor).QueryYank(ctx)
+	all, err := p.QEMU.QueryYank(ctx)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 			continue
 		}
 		if i := slices.IndexFunc(all, func(c qmp.Connection) bool { return c.Node == node }); i >= 0 {
-			if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Yank(ctx, all[i])); err != nil {
+			if err := qmp.IgnoreRefusal(p.QEMU.Yank(ctx, all[i])); err != nil {
 				return err
 			}
 		}
@@ -163,7 +163,7 @@ func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 			}
 			continue
 		}
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, node)); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.BlockdevDel(ctx, node)); err != nil {
 			return err
 		}
 	}
@@ -174,7 +174,7 @@ func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 func (t *job) checkSameDisks(ctx context.Context) error {
 	m := t.Metadata.Replication
 	g, err := t.p.QEMU.Graph(ctx)
-	if err != nil || !slices.ContainsFunc(g.Nodes, func(n protect.GraphNode) bool { return protect.IsReplicaNode(n.Name) }) {
+	if err != nil || !slices.ContainsFunc(g.Nodes, func(n qmp.Vertex) bool { return protect.IsReplicaNode(n.Name) }) {
 		return err // the guest was restarted, and the watch says so
 	}
 	devices, err := t.p.QEMU.Devices(ctx)
@@ -209,15 +209,15 @@ func (t *job) closeDetached(ctx context.Context) error {
 			continue
 		}
 		nodes := []string{quorum}
-		for _, e := range g.Below(g.Replicas(n)) {
-			nodes = append(nodes, g.Name(e.Child))
+		for _, e := range g.Children(g.Replicas(n)) {
+			nodes = append(nodes, e.Node)
 		}
 		nodes = slices.Insert(nodes, 1, protect.ReplicasOf(n))
 		for _, node := range g.Chain(g.Image(n)) {
 			nodes = append(nodes, node)
-			for _, e := range g.Below(node) {
-				if e.Name == "file" {
-					nodes = append(nodes, g.Name(e.Child))
+			for _, e := range g.Children(node) {
+				if e.Role == "file" {
+					nodes = append(nodes, e.Node)
 				}
 			}
 		}

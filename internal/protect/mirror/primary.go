@@ -33,7 +33,7 @@ func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.dropRound(ctx, l, n), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	if l.TLS {
-		errs = append(errs, qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).ObjectDel(ctx, l.ID("tls"))))
+		errs = append(errs, qmp.IgnoreRefusal(p.QEMU.ObjectDel(ctx, l.ID("tls"))))
 	}
 	return errors.Join(errs...)
 }
@@ -117,7 +117,7 @@ func (p *Primary) AttachReplica(ctx context.Context, l protect.Link) error {
 	}
 	if s.Running {
 		p = &Primary{p.Prefetched(ctx)}
-		if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
+		if err := p.QEMU.Stop(ctx); err != nil {
 			return err
 		}
 	}

@@ -248,11 +248,11 @@ func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, 
 
 // Arrive prepares a guest whose memory has arrived for running here. With replicated, the disks that it left become its replica.
 func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, replicated bool) error {
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	// Since QEMU 10.0, the disks of a guest that arrives paused are inactive until this command.
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).BlockdevSetActive(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.BlockdevSetActive(ctx)); err != nil {
 		return err
 	}
 	err := p.InsertQuorumsAnd(ctx, disks, func(g protect.Graph) error {
@@ -269,10 +269,10 @@ func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Lin
 
 // announce tells the network's switches where a guest is that has just continued here.
 func (p *Primary) announce(ctx context.Context) error {
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).AnnounceSelf(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.AnnounceSelf(ctx)); err != nil {
 		return err
 	}
-	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(""), TLSAuthz: new("")}))
+	return qmp.IgnoreRefusal(p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(""), TLSAuthz: new("")}))
 }
 
 // prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
@@ -286,7 +286,7 @@ func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l pro
 		if onQuorums {
 			return p.writesTo(ctx, l)
 		}
-		if err := qmp.On(p.QEMU.Monitor).Stop(ctx); err != nil {
+		if err := p.QEMU.Stop(ctx); err != nil {
 			return false, err
 		}
 	}

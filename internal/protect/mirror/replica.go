@@ -52,7 +52,7 @@ func NewReplicas(s *protect.Secondaries, o ReplicaOptions) *Replicas {
 type Secondary struct{ q protect.QEMU }
 
 // NewSecondary returns the Secondary behind m.
-func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.QEMU{Monitor: m}} }
+func NewSecondary(m protect.Monitor) *Secondary { return &Secondary{protect.On(m)} }
 
 // inSync reports whether the metadata of a guest say that it is a replica that can take over.
 func inSync(g ft.Guest) bool { return isReplica(g) && g.Pair.State().CanTakeOver() }
@@ -108,7 +108,7 @@ func (s *Secondary) exports(ctx context.Context, names protect.Names, images []s
 
 // listen starts the NBD server, unless an agent that was then stopped has started it.
 func (s *Secondary) listen(ctx context.Context, o Offering) error {
-	if offered, err := qmp.On(s.q.Monitor).QueryBlockExports(ctx); err != nil || len(offered) > 0 {
+	if offered, err := s.q.QueryBlockExports(ctx); err != nil || len(offered) > 0 {
 		return err
 	}
 	return s.serve(ctx, o)
@@ -116,7 +116,7 @@ func (s *Secondary) listen(ctx context.Context, o Offering) error {
 
 // serve starts the NBD server for a primary.
 func (s *Secondary) serve(ctx context.Context, o Offering) error {
-	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).NBDServerStop(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(s.q.NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	return startNBDServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...)

@@ -35,7 +35,7 @@ func changesOf(l protect.Link, disk int) qmp.Bitmap {
 // trackChanges makes QEMU record changes from now on. The guest is paused. If QEMU refuses, the next replica is made in full.
 func (p *Primary) trackChanges(ctx context.Context, l protect.Link) error {
 	for n := range l.EachDisk() {
-		if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, changesOf(l, n).Add())); err != nil {
+		if err := qmp.IgnoreRefusal(p.QEMU.Do(ctx, changesOf(l, n).Add())); err != nil {
 			return err
 		}
 	}
@@ -45,7 +45,7 @@ func (p *Primary) trackChanges(ctx context.Context, l protect.Link) error {
 // changed returns how many bytes have changed on all disks since the replica of a link was attached. known is false if a disk has no
 // such bitmap.
 func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
-	nodes, err := qmp.On(p.QEMU.Monitor).QueryNamedBlockNodes(ctx)
+	nodes, err := p.QEMU.QueryNamedBlockNodes(ctx)
 	disks := 0
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
@@ -60,11 +60,11 @@ func (p *Primary) changed(ctx context.Context, l protect.Link) (bytes int64, kno
 
 // forgetChanges removes all our bitmaps except those of one generation.
 func (p *Primary) forgetChanges(ctx context.Context, l protect.Link) error {
-	nodes, err := qmp.On(p.QEMU.Monitor).QueryNamedBlockNodes(ctx)
+	nodes, err := p.QEMU.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
 			if strings.HasPrefix(b.Name, bitmaps) && b.Name != l.ID(bitmaps) {
-				err = errors.Join(err, qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, qmp.Bitmap{Node: n.Name, Name: b.Name}.Remove())))
+				err = errors.Join(err, qmp.IgnoreRefusal(p.QEMU.Do(ctx, qmp.Bitmap{Node: n.Name, Name: b.Name}.Remove())))
 			}
 		}
 	}
@@ -93,17 +93,17 @@ func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int
 	var actions []qmp.Action
 	for n := range l.Disks {
 		quorum, view := protect.QuorumOf(n), viewOf(l, n)
-		if err := qmp.On(p.QEMU.Monitor).BlockdevAdd(ctx, qmp.View{Name: view, Of: quorum}); err != nil {
+		if err := p.QEMU.BlockdevAdd(ctx, qmp.View{Name: view, Of: quorum}); err != nil {
 			return err
 		}
 		actions = append(actions, roundOf(l, quorum).Add(), roundOf(l, view).Add(), roundOf(l, view).Merge(changesOf(l.Earlier(), n)))
 	}
-	if err := qmp.On(p.QEMU.Monitor).Transaction(ctx, actions...); err != nil {
+	if err := p.QEMU.Transaction(ctx, actions...); err != nil {
 		return err
 	}
 	for n := range l.Disks {
 		job := qmp.Copy{Job: l.Job(n), Source: viewOf(l, n), Target: l.Node(n), Speed: limits[n]}
-		if err := qmp.On(p.QEMU.Monitor).BlockdevBackup(ctx, job, roundOf(l, job.Source).Name); err != nil {
+		if err := p.QEMU.BlockdevBackup(ctx, job, roundOf(l, job.Source).Name); err != nil {
 			return err
 		}
 	}
@@ -114,21 +114,21 @@ func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int
 func (p *Primary) endRound(ctx context.Context, l protect.Link) error {
 	var actions []qmp.Action
 	for n := range l.Disks {
-		if err := qmp.On(p.QEMU.Monitor).JobDismiss(ctx, l.Job(n)); err != nil {
+		if err := p.QEMU.JobDismiss(ctx, l.Job(n)); err != nil {
 			return err
 		}
-		if err := qmp.On(p.QEMU.Monitor).BlockdevDel(ctx, viewOf(l, n)); err != nil {
+		if err := p.QEMU.BlockdevDel(ctx, viewOf(l, n)); err != nil {
 			return err
 		}
 		changes, round := changesOf(l.Earlier(), n), roundOf(l, protect.QuorumOf(n))
 		actions = append(actions, changes.Clear(), changes.Merge(round), round.Remove())
 	}
-	return qmp.On(p.QEMU.Monitor).Transaction(ctx, actions...)
+	return p.QEMU.Transaction(ctx, actions...)
 }
 
 // dropRound removes what a round that has failed has left of a disk, after its job.
 func (p *Primary) dropRound(ctx context.Context, l protect.Link, disk int) error {
-	return errors.Join(p.QEMU.Sweep(ctx, viewOf(l, disk)), qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Do(ctx, roundOf(l, protect.QuorumOf(disk)).Remove())))
+	return errors.Join(p.QEMU.Sweep(ctx, viewOf(l, disk)), qmp.IgnoreRefusal(p.QEMU.Do(ctx, roundOf(l, protect.QuorumOf(disk)).Remove())))
 }
 
 // sendLast sends the remaining changes while the guest is paused. A backup job flushes nothing, but stop does, also if the
@@ -147,7 +147,7 @@ func (p *Primary) sendLast(ctx context.Context, l protect.Link) error {
 	if err := p.endRound(ctx, l); err != nil {
 		return err
 	}
-	return qmp.On(p.QEMU.Monitor).Stop(ctx)
+	return p.QEMU.Stop(ctx)
 }
 
 // resyncBase returns the generation of an earlier replica on the new host that can be brought up to date, or 0.

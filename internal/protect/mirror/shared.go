@@ -24,7 +24,7 @@ const lobby = "ftagent-lobby"
 
 // exportLobby exports it. If an earlier agent did so, it changes nothing.
 func (s *Secondary) exportLobby(ctx context.Context, names protect.Names) error {
-	if err := qmp.IgnoreRefusal(qmp.On(s.q.Monitor).BlockdevAdd(ctx, qmp.Null{Name: lobby, Bytes: 1 << 20, ReadZeroes: true})); err != nil {
+	if err := qmp.IgnoreRefusal(s.q.BlockdevAdd(ctx, qmp.Null{Name: lobby, Bytes: 1 << 20, ReadZeroes: true})); err != nil {
 		return err
 	}
 	return protect.Export(ctx, s.q, names, protect.ExportOf(0), lobby)

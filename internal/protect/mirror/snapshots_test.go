@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/qmp"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -66,7 +67,7 @@ func TestABackupThatBeginsDuringASwitchover(t *testing.T) {
 				q.Before = func(command string) {
 					// Nothing can protect a backup that begins between our last question and the next command.
 					if i++; i > n && before == "" && strings.HasPrefix(command, "query-") {
-						more, before = q.Run == "running" && !protect.Sending(q.Migrate), command
+						more, before = q.Run == "running" && !qmp.Sending(q.Migrate), command
 						began = more && q.BeginBackup(pull)
 					}
 				}

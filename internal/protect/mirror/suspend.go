@@ -139,5 +139,5 @@ func (p *Primary) TrackAbove(ctx context.Context, disks []ft.DiskSpec, l protect
 // inherit adds a bitmap that begins with the changes in another one. If QEMU refuses, such as because that does not exist, nothing is
 // recorded, and the disk is copied in full.
 func (p *Primary) inherit(ctx context.Context, b, from qmp.Bitmap) error {
-	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).Transaction(ctx, b.Add(), b.Merge(from)))
+	return qmp.IgnoreRefusal(p.QEMU.Transaction(ctx, b.Add(), b.Merge(from)))
 }

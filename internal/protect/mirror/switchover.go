@@ -252,7 +252,7 @@ func (t *job) reconnect(ctx context.Context, l protect.Link) error {
 
 func (t *switchover) awaitMemorySent(ctx context.Context) error {
 	for s := (protect.Stall{After: protect.StallAfter}); ; {
-		m, err := qmp.On(t.p.QEMU.Monitor).QueryMigrate(ctx)
+		m, err := t.p.QEMU.QueryMigrate(ctx)
 		if err != nil || m.Status == qmp.MigrationCompleted {
 			return err
 		}

@@ -18,10 +18,10 @@ func (p *Primary) Send(ctx context.Context, l protect.Link, bandwidth int64) err
 	if l.TLS {
 		creds = l.ID("tls")
 	}
-	if err := qmp.On(p.QEMU.Monitor).MigrateSetCapabilities(ctx, qmp.Capability{Name: qmp.CapabilityAutoConverge, On: true}); err != nil {
+	if err := p.QEMU.MigrateSetCapabilities(ctx, qmp.Capability{Name: qmp.CapabilityAutoConverge, On: true}); err != nil {
 		return err
 	}
-	return p.SendMemory(ctx, l, bandwidth, protect.Args{"downtime-limit": downtimeLimit.Milliseconds(), "tls-creds": creds, "tls-hostname": ""})
+	return p.SendMemory(ctx, l, bandwidth, qmp.Parameters{DowntimeLimit: new(downtimeLimit), TLSCreds: &creds, TLSHostname: new("")})
 }
 
 // StopSending cancels Send, and clears the TLS credentials that it set.
@@ -29,12 +29,12 @@ func (p *Primary) StopSending(ctx context.Context) error {
 	if err := p.StopMemory(ctx); err != nil {
 		return err
 	}
-	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new("")}))
+	return qmp.IgnoreRefusal(p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new("")}))
 }
 
 // writesFailed reports whether the guest has seen a failed write. Its disks and their replicas may then differ.
 func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
-	all, err := qmp.On(p.QEMU.Monitor).QueryBlockstats(ctx)
+	all, err := p.QEMU.QueryBlockstats(ctx)
 	for _, b := range all {
 		if b.Stats.FailedWrites > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
 			return true, err
@@ -87,7 +87,7 @@ func leftBehind(disks []ft.DiskSpec, l protect.Link) (nodes []string) {
 
 // ReattachDisks undoes DetachDisks.
 func (p *Primary) ReattachDisks(ctx context.Context, disks []ft.DiskSpec) error {
-	if err := qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx)); err != nil {
+	if err := qmp.IgnoreRefusal(p.QEMU.NBDServerStop(ctx)); err != nil {
 		return err
 	}
 	all, err := p.QEMU.DisksOf(ctx, disks)
@@ -140,7 +140,7 @@ func (p *Primary) attach(ctx context.Context, l protect.Link, g protect.Graph) e
 		if err := p.Connect(ctx, l, l.Node(n), protect.ExportOf(n)); err != nil {
 			return err
 		}
-		if err := qmp.On(p.QEMU.Monitor).BlockdevAddChild(ctx, g.Replicas(n), l.Node(n)); err != nil {
+		if err := p.QEMU.BlockdevAddChild(ctx, g.Replicas(n), l.Node(n)); err != nil {
 			return err
 		}
 	}
@@ -152,12 +152,12 @@ func (p *Primary) stopOurServer(ctx context.Context) error {
 	id, err := p.ForeignJob(ctx)
 	if err == nil && id != "" {
 		var exports []qmp.Export
-		if exports, err = qmp.On(p.QEMU.Monitor).QueryBlockExports(ctx); len(exports) > 0 {
+		if exports, err = p.QEMU.QueryBlockExports(ctx); len(exports) > 0 {
 			return nil
 		}
 	}
 	if err != nil {
 		return fmt.Errorf("look for a backup: %w", err)
 	}
-	return qmp.IgnoreRefusal(qmp.On(p.QEMU.Monitor).NBDServerStop(ctx))
+	return qmp.IgnoreRefusal(p.QEMU.NBDServerStop(ctx))
 }

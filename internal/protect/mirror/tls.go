@@ -32,16 +32,16 @@ func nameIn(agent *tls.Config) (string, error) {
 // startNBDServer starts an NBD server to which only these peers may connect, with TLS. Without any, everybody may.
 func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers ...string) error {
 	if len(peers) == 0 {
-		return qmp.On(q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: at})
+		return q.NBDServerStart(ctx, qmp.NBDServer{Address: at})
 	}
 	if err := q.Credentials(ctx, serverCredentials, "server"); err != nil {
 		return err
 	}
-	if err := qmp.IgnoreRefusal(qmp.On(q.Monitor).ObjectDel(ctx, serverPeer)); err != nil {
+	if err := qmp.IgnoreRefusal(q.ObjectDel(ctx, serverPeer)); err != nil {
 		return err
 	}
-	if err := qmp.On(q.Monitor).ObjectAdd(ctx, qmp.Authz{ID: serverPeer, Subjects: peers}); err != nil {
+	if err := q.ObjectAdd(ctx, qmp.Authz{ID: serverPeer, Subjects: peers}); err != nil {
 		return fmt.Errorf("who may connect: %w", err)
 	}
-	return qmp.On(q.Monitor).NBDServerStart(ctx, qmp.NBDServer{Address: at, TLSCreds: serverCredentials, TLSAuthz: serverPeer})
+	return q.NBDServerStart(ctx, qmp.NBDServer{Address: at, TLSCreds: serverCredentials, TLSAuthz: serverPeer})
 }

@@ -46,7 +46,7 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	case st.Run == qmp.RunInMigrate:
 		return s.Park(ctx)
 	}
-	if left, err := disksDetached(ctx, protect.QEMU{Monitor: s}); err != nil || !left {
+	if left, err := disksDetached(ctx, protect.On(s)); err != nil || !left {
 		return err // the guest is arriving
 	}
 	h.Log.Warn().Str("guest", g.Name).Msg("somebody has resumed or reset the process that the guest has left: it is ended, and the replica gets a resync")
@@ -83,7 +83,7 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 		if err != nil || st.Run == qmp.RunPostMigrate {
 			return err
 		}
-		q := protect.QEMU{Monitor: m}
+		q := protect.On(m)
 		if st.Run == qmp.RunInMigrate {
 			offers, err := isExporting(ctx, q)
 			if !offers {
@@ -105,7 +105,7 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 
 // isExporting reports whether a process exports its images as a replica.
 func isExporting(ctx context.Context, q protect.QEMU) (bool, error) {
-	all, err := qmp.On(q.Monitor).QueryBlockExports(ctx)
+	all, err := q.QueryBlockExports(ctx)
 	return slices.ContainsFunc(all, func(e qmp.Export) bool { return strings.HasPrefix(e.ID, protect.ExportIDs) }), err
 }
 
@@ -115,12 +115,12 @@ func reclaimDisks(ctx context.Context, q protect.QEMU) error {
 	if offers, err := isExporting(ctx, q); err != nil || !offers {
 		return err
 	}
-	return qmp.On(q.Monitor).NBDServerStop(ctx)
+	return q.NBDServerStop(ctx)
 }
 
 // guestWrote reports whether the guest has written to a disk in this process. What arrives through an export does not count.
 func guestWrote(ctx context.Context, q protect.QEMU) (wrote bool, err error) {
-	all, err := qmp.On(q.Monitor).QueryBlockstats(ctx)
+	all, err := q.QueryBlockstats(ctx)
 	for _, b := range all {
 		wrote = wrote || b.QDev != "" && b.Stats.Writes+b.Stats.FailedWrites+b.Stats.Discards > 0
 	}

@@ -50,6 +50,7 @@ func (s *endingSession) QMP(ctx context.Context, command string, in, out any) er
 	return s.Session.QMP(ctx, command, in, out)
 }
 
+// OpenSession fails while libvirtd is away, and returns a session that ends with the next restart.
 func (r *Restarting) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -65,6 +66,7 @@ func (r *Restarting) OpenSession(ctx context.Context, uuid string) (protect.Sess
 	return e, nil
 }
 
+// Restart ends all sessions, and returns when libvirtd is back.
 func (r *Restarting) Restart(takes time.Duration) {
 	r.mu.Lock()
 	r.away = true
@@ -84,7 +86,7 @@ func (r *Restarting) Restart(takes time.Duration) {
 type olderSession struct{ *qemusim.Session }
 
 func (s olderSession) QMP(ctx context.Context, command string, a, reply any) error {
-	in, _ := a.(protect.Args)
+	in, _ := a.(map[string]any)
 	for _, key := range []string{"id", "name", "export"} {
 		if v, ok := in[key].(string); ok {
 			in[key] = strings.ReplaceAll(v, protect.OwnName(GuestUUID, ""), "")

@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/wire"
 )
 
+// COLOOrder returns an order that moves the secondary of a COLO pair. An empty host means that there is none, before or after.
 func COLOOrder(from, to ft.HostID) ft.Order {
 	o := ft.Order{
 		ID: "p-1/1.1", Term: 3, Leader: "lead", Level: ft.LevelRack,
@@ -26,6 +27,7 @@ func COLOOrder(from, to ft.HostID) ft.Order {
 	return o
 }
 
+// MirrorOrder is COLOOrder for a mirrored guest.
 func MirrorOrder(from, to ft.HostID) ft.Order {
 	o := COLOOrder(from, to)
 	o.Pair.Mechanism = ft.MechanismMirror
@@ -52,6 +54,7 @@ var MirrorShapes = map[string]qemusim.Definition{
 	}(),
 }
 
+// BuildRequest returns p's request for a secondary.
 func BuildRequest(d qemusim.Definition, generation int) wire.CreateSecondary {
 	m := d.Mark()
 	m.Generation, m.State, m.Peer = generation, ft.ProtectionSeeding, ft.Peer{Host: "p"}
@@ -70,10 +73,12 @@ func BuildRequest(d qemusim.Definition, generation int) wire.CreateSecondary {
 	return b
 }
 
+// Request identifies a secondary of the guest.
 func Request(generation int) wire.SecondaryRef {
 	return wire.SecondaryRef{Term: 3, By: "p", Pair: "web", UUID: GuestUUID, Generation: generation}
 }
 
+// WantCode checks that an error is a refusal with this code.
 func WantCode(t *testing.T, err error, code string) {
 	t.Helper()
 	var no *ft.Refusal
@@ -88,6 +93,7 @@ func Protected(t *testing.T) *World {
 	return ProtectedAs(t, qemusim.Ordinary(GuestUUID, "web", 1, 1))
 }
 
+// ProtectedAs is Protected for a guest of any shape.
 func ProtectedAs(t *testing.T, d qemusim.Definition) *World {
 	t.Helper()
 	w := NewWorld(t, d)
@@ -99,6 +105,7 @@ func ProtectedAs(t *testing.T, d qemusim.Definition) *World {
 	return w
 }
 
+// WantProtectedOn checks that a COLO pair has its secondary on this host, and nothing left of others.
 func (w *World) WantProtectedOn(t *testing.T, at ft.HostID) {
 	t.Helper()
 	w.WantPair(t, at)
@@ -115,7 +122,7 @@ func (w *World) WantPair(t *testing.T, at ft.HostID) {
 	}
 	q, m, o := w.Primary(), w.Hosts["p"].Metadata().Replication, s.Mark().Replication
 	if q.Run != "running" || q.Mode != "primary" || s.QEMU.Mode != "secondary" || q.With != s.QEMU || m.Generation != o.Generation || o.Outdated {
-		t.Errorf("primary %s %s generation %d, secondary on %s %s generation %d fenced %v: want a pair", q.Run, q.Mode, m.Generation, at, s.QEMU.Mode, o.Generation, o.Outdated)
+		t.Errorf("primary %s %s generation %d, secondary on %s %s generation %d outdated %v: want a pair", q.Run, q.Mode, m.Generation, at, s.QEMU.Mode, o.Generation, o.Outdated)
 	}
 	if m.State != ft.ProtectionProtected || m.Peer.Host != at {
 		t.Errorf("metadata: %v with %s, want protected with %s", m.State, m.Peer.Host, at)
@@ -188,7 +195,7 @@ func WantGenerations(t *testing.T, q *qemusim.QEMU, disks, nics int, generations
 	}
 }
 
-// WritesTo returns the nodes that receive each write to a disk: the guest's own and its copies.
+// WritesTo returns the nodes that receive each write to a disk: the guest's own and its replicas.
 func WritesTo(q *qemusim.QEMU, disk int) (all []string) {
 	for _, node := range q.Children(protect.QuorumOf(disk)) {
 		if node == protect.ReplicasOf(disk) {

@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/wire"
 )
 
+// The UUID of the guest, and the image of its first disk.
 const (
 	GuestUUID = "u-1"
 	WebImage  = "/images/web.qcow2"
@@ -43,20 +44,20 @@ func InEachShape(t *testing.T, test func(*testing.T, qemusim.Definition)) {
 type World struct {
 	*qemusim.World
 	Hosts map[ft.HostID]*Host
-	Mu    sync.Mutex // for cut, asked and lost
+	Mu    sync.Mutex // for Cut, Asked and Lost
 	Cut   map[ft.HostID]bool
 	First ft.HostID // this host's agent is of the released version
 	Asked []string  // requests to peers and to the leader, abbreviated
 	Freed error     // the leader's answer
-	// Told is called when a host is told that its copy is complete; on an error, the host does not hear it. It may be nil.
+	// Told is called when a host is told that its replica is in sync; on an error, the host does not hear it. It may be nil.
 	Told func() error
 	// Late is how many answers about secondaries that were made come too late.
 	Late int
 	// Slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
 	Slow func(wire.SwitchoverRequest) bool
-	Over int    // the leader said that no copy up to this generation may be started
+	Over int    // the leader said that no secondary up to this generation may be started
 	Lost string // what the watch reports about the primary's secondary
-	// Silent hosts answer nobody; severed lists hosts whose connections were severed.
+	// Silent hosts answer nobody; Severed lists hosts whose connections were killed.
 	Silent  map[ft.HostID]bool
 	Severed []string
 	Holder  ft.HostID // the host that p's QEMU waits for when it hangs
@@ -68,9 +69,10 @@ type Host struct {
 	World       *World
 	Secondaries *mirror.Replicas
 	COLO        *colo.Driver
-	Older       bool // its agent knows only exports with the same names for all guests: see names_test.go
+	Older       bool // its agent knows only exports with the same names for all guests
 }
 
+// OpenSession opens a session with a guest's QEMU, as this host's version of the agent would.
 func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
 	s, err := h.Session(ctx, uuid)
 	if err != nil {
@@ -82,11 +84,14 @@ func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, e
 	return s, nil
 }
 
+// ReadSpec reads a simulated definition.
 func (h *Host) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
 
-// Dom is the guest on this host, or nil; qemu is its QEMU.
+// Dom returns the guest on this host, or nil.
 func (h *Host) Dom() *qemusim.Domain { return h.Domain(GuestUUID) }
-func (h *Host) QEMU() *qemusim.QEMU  { return h.Dom().QEMU }
+
+// QEMU returns the guest's QEMU on this host.
+func (h *Host) QEMU() *qemusim.QEMU { return h.Dom().QEMU }
 
 // Described returns the guest as libvirt reports it.
 func (h *Host) Described(t *testing.T) ft.Guest {
@@ -98,6 +103,7 @@ func (h *Host) Described(t *testing.T) ft.Guest {
 	return g
 }
 
+// Metadata returns the guest's metadata on this host.
 func (h *Host) Metadata() *ft.PairMark { return h.Dom().Mark() }
 
 // Sound returns a world that fails the test if a guest could lose data.
@@ -106,6 +112,7 @@ func Sound(t *testing.T) *qemusim.World {
 	return &qemusim.World{Wrong: func(_ *qemusim.QEMU, text string) { t.Errorf("WRONG: %s", text) }}
 }
 
+// NewWorld returns the hosts p, x and y, with an unprotected guest on p.
 func NewWorld(t *testing.T, d qemusim.Definition) *World {
 	t.Helper()
 	w := &World{World: Sound(t), Hosts: map[ft.HostID]*Host{}, Cut: map[ft.HostID]bool{}}
@@ -140,8 +147,6 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 // Primary is the QEMU of the guest on p.
 func (w *World) Primary() *qemusim.QEMU { return w.Hosts["p"].QEMU() }
 
-// The world implements Peers for an engine.
-
 func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replicas, error) {
 	w.Mu.Lock()
 	defer w.Mu.Unlock()
@@ -152,6 +157,7 @@ func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replic
 	return w.Hosts[at].Secondaries, nil
 }
 
+// BuildSecondary implements protect.Peers, with the faults that the test has set.
 func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
 	h, err := w.reach(at, "build", b.Mark.Replication.Generation)
 	if err != nil {
@@ -187,6 +193,7 @@ func sent[T any](request T) (as T, err error) {
 	return as, err
 }
 
+// DropSecondary implements protect.Peers.
 func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	h, err := w.reach(at, "drop", r.Generation)
 	if err != nil {
@@ -195,6 +202,7 @@ func (w *World) DropSecondary(ctx context.Context, at ft.HostID, r wire.Secondar
 	return h.Drop(ctx, r)
 }
 
+// OutdateSecondary implements protect.Peers.
 func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	h, err := w.reach(at, "fence", r.Generation)
 	if err != nil {
@@ -208,13 +216,13 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	t.Helper()
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, Hold: func(string) func() { return func() {} },
-		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, alone bool) error {
+		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, standalone bool) error {
 			w.Mu.Lock()
 			defer w.Mu.Unlock()
-			if w.Asked = append(w.Asked, "free"); alone {
+			if w.Asked = append(w.Asked, "free"); standalone {
 				w.Asked[len(w.Asked)-1] = "free alone"
 			}
-			if alone && w.Freed == nil {
+			if standalone && w.Freed == nil {
 				w.Over = max(w.Over, m.Replication.Generation)
 			}
 			return w.Freed
@@ -225,7 +233,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			return w.Lost
 		},
 		Silent:   func(_ context.Context, at ft.HostID) bool { return w.Silent[at] },
-		Kill:     w.sever,
+		Kill:     w.kill,
 		Term:     func() ft.Term { return 3 },
 		Settings: protect.Settings{CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second}, Log: zerolog.Nop(),
 	})
@@ -267,8 +275,8 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	return d
 }
 
-// sever lets p's QEMU continue if it was waiting for the severed connections.
-func (w *World) sever(address string, ports ...int) error {
+// kill lets p's QEMU continue if it was waiting for the killed connections.
+func (w *World) kill(address string, ports ...int) error {
 	w.Hosts["p"].KillConnections(address, ports...)
 	w.Lock()
 	defer w.Unlock()

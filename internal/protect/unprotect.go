@@ -6,7 +6,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// End ends the pair of a primary without an order, when a user removes its mark.
+// End ends the pair of a primary without an order, when a user removes its metadata.
 func (e *Engine) End(ctx context.Context, g ft.Guest) error {
 	if !g.State.Active() {
 		return e.Unprotect(ctx, g.UUID, *g.Pair.Replication)
@@ -18,7 +18,7 @@ func (e *Engine) End(ctx context.Context, g ft.Guest) error {
 	return e.Execute(ctx, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 }
 
-// Unprotect removes a primary's mark, after restoring the guest's settings that the pair had changed.
+// Unprotect removes a primary's metadata, after restoring the guest's settings that the pair had changed.
 func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.Replication) error {
 	hv := e.Hypervisor
 	if err := e.ordinary(ctx, uuid); err != nil {
@@ -37,7 +37,7 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.Replication) e
 	return deleteMetadata(ctx, hv, uuid)
 }
 
-// ordinary defines the disk of a guest from a pair of the released version in the usual way. Its QEMU has the disk in its
+// ordinary defines the disk of a guest from a pair of the first release in the usual way. Its QEMU has the disk in its
 // arguments until the guest is started again.
 func (e *Engine) ordinary(ctx context.Context, uuid string) error {
 	hv := e.Hypervisor

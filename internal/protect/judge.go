@@ -21,7 +21,7 @@ const (
 // JudgeBuild decides what to do with an existing guest that has the UUID of the secondary to build. sync is what
 // its driver says of it.
 //
-// Only a secondary that is certainly obsolete is removed: one that is fenced, or one of an earlier generation that is
+// Only a secondary that is certainly of no use is removed: one that is outdated, or one of an earlier generation that is
 // not in sync. A secondary in sync may be all that is left of its guest, unless the ledger says otherwise.
 func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Finding, error) {
 	have, err := SecondaryMetadata(host, want.Name, g)
@@ -38,21 +38,21 @@ func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 	case have.Generation > want.Replication.Generation:
 		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
 	case have.Generation == want.Replication.Generation && have.Outdated:
-		return FindNothing, Refuse(ft.RefusedFenced, "generation %d of %s on %s is fenced", have.Generation, want.Name, host)
+		return FindNothing, Refuse(ft.RefusedFenced, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
 	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism:
 		return FindSame, nil
 	case !have.Outdated && sync == SyncCurrent:
-		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may protect (generation %d): fence it first", host, want.Name, have.Generation)
+		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may be in sync (generation %d), and the ledger has not outdated it", host, want.Name, have.Generation)
 	}
 	return FindOld, nil
 }
 
-// SecondaryMetadata returns the mark of a guest after checking that it is the secondary of this COLO or mirrored pair.
-// Nothing else is ever ended or promoted.
+// SecondaryMetadata returns the metadata of a guest after checking that it is the secondary of this pair. Nothing else is ever
+// removed or promoted.
 func SecondaryMetadata(host ft.HostID, pair string, g ft.Guest) (*ft.Replication, error) {
 	switch {
 	case g.Pair == nil || g.Pair.Replication == nil || !g.Pair.Mechanism.OneGuest():
-		return nil, Refuse(ft.RefusedClash, "%s on %s (%s, %v) is not a half of a COLO pair: it is not touched", g.Name, host, g.UUID, g.State)
+		return nil, Refuse(ft.RefusedClash, "%s on %s (%s, %v) is not a half of a protected guest: it is not touched", g.Name, host, g.UUID, g.State)
 	case g.Pair.Name != pair:
 		return nil, Refuse(ft.RefusedClash, "%s on %s is the %v of %s, not of %s: it is not touched", g.Name, host, g.Pair.Role, g.Pair.Name, pair)
 	case g.Pair.Role != ft.RoleSecondary:

@@ -32,7 +32,7 @@ func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
 		after, away time.Duration
 	}{
 		{ft.StageMirroring, 5 * time.Second, 2 * time.Second},  // the disk is still being copied
-		{ft.StageMirroring, 5 * time.Second, 12 * time.Second}, // the copy is current by then
+		{ft.StageMirroring, 5 * time.Second, 12 * time.Second}, // the disk is in sync by then
 		{ft.StageSeeding, 5 * time.Second, 2 * time.Second},    // memory is still being copied
 		{ft.StageSeeding, 5 * time.Second, 12 * time.Second},   // QEMU is in COLO by then
 		{ft.StageSeeding, 10 * time.Second, 2 * time.Second},   // in the first checkpoint

@@ -8,19 +8,19 @@ import (
 	"ftagent/internal/clock"
 )
 
-// guestLocks lets one piece of work at a time have a guest.
+// guestLocks lets one piece of work at a time have a guest. It polls, so that it works with the simulator's clock.
 type guestLocks struct {
 	mu   sync.Mutex
 	busy map[string]bool // by UUID
 }
 
-// turnEvery is how often we check whether a guest is free to work on.
-const turnEvery = 10 * time.Millisecond
+// lockEvery is how often we check whether a guest is free to work on.
+const lockEvery = 10 * time.Millisecond
 
-// Lock waits until nothing else works on a guest. The caller then calls leave.
+// Lock waits until nothing else works on a guest. The caller then calls Unlock.
 func (t *guestLocks) Lock(ctx context.Context, uuid string) error {
 	for !t.TryLock(uuid) {
-		if err := clock.Sleep(ctx, turnEvery); err != nil {
+		if err := clock.Sleep(ctx, lockEvery); err != nil {
 			return err
 		}
 	}
@@ -41,6 +41,7 @@ func (t *guestLocks) TryLock(uuid string) bool {
 	return true
 }
 
+// Unlock releases a guest.
 func (t *guestLocks) Unlock(uuid string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -7,27 +7,28 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
-// copying records where a primary's disks and memory are being copied to, until the order has ended. If the order is
-// only interrupted, QEMU continues the copies, and the record stays.
-func (e *Engine) copying(uuid string, to *Target) {
+// setTarget records the secondary that an order is making, until the order has ended. If the order is only interrupted, QEMU goes on
+// writing to that secondary, and the record stays.
+func (e *Engine) setTarget(uuid string, to *Target) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if to == nil {
-		delete(e.copies, uuid)
+		delete(e.targets, uuid)
 		return
 	}
-	e.copies[uuid] = *to
+	e.targets[uuid] = *to
 }
 
 // PausePrimary pauses a primary, also if its QEMU is waiting for a silent host. Whoever resumes it must know that no other half serves.
-// Calling Halt again is harmless.
+// Calling it again is harmless.
 func (e *Engine) PausePrimary(ctx context.Context, uuid string) error {
 	if e.stopping(ctx, uuid) {
 		return nil
 	}
-	g, s, err := e.relieved(ctx, uuid)
+	g, s, err := e.openUnblocked(ctx, uuid)
 	if err != nil {
 		return err
 	}
@@ -40,12 +41,12 @@ func (e *Engine) PausePrimary(ctx context.Context, uuid string) error {
 
 // KeepPaused pauses a guest until QEMU says that it is paused: the end of a migration may resume it.
 func KeepPaused(ctx context.Context, m Monitor) error {
-	return Until(ctx, "halt", func(ctx context.Context) (bool, error) {
+	return qmp.Until(ctx, "pause", func(ctx context.Context) (bool, error) {
 		s, err := Ask(ctx, m)
 		if err != nil || !s.Running {
-			return err == nil && s.Mode == "none", err
+			return err == nil && s.Mode == qmp.COLONone, err
 		}
-		return false, QEMU{m}.Do(ctx, "stop", nil)
+		return false, On(m).Stop(ctx)
 	})
 }
 
@@ -55,13 +56,13 @@ func NeedsResume(ctx context.Context, m Monitor) (bool, error) {
 	switch {
 	case err != nil || s.Running:
 		return false, err
-	case s.Run != "paused" && s.Run != "postmigrate":
-		return false, errors.New("the guest is not halted: it is " + s.Run)
+	case s.Run != qmp.RunPaused && s.Run != qmp.RunPostMigrate:
+		return false, errors.New("the guest is not paused: it is " + s.Run)
 	}
 	return true, nil
 }
 
-// stopSoon is how long QEMU takes at most to answer if no write waits for a copy.
+// stopSoon is how long QEMU takes at most to answer if no write waits for a replica.
 const stopSoon = time.Second
 
 // Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have failed. pending means
@@ -69,12 +70,13 @@ const stopSoon = time.Second
 func (e *Engine) Stop(ctx context.Context, uuid string, m Monitor) (pending bool, err error) {
 	soon, cancel := clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
-	idle := m.QMP(soon, "query-status", nil, nil) == nil
+	_, err = qmp.On(m).QueryStatus(soon)
+	idle := err == nil
 	began := clock.Now(ctx)
 	soon, cancel = clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
-	err = m.QMP(soon, "stop", nil, nil)
-	if idle && !Answered(err) {
+	err = qmp.On(m).Stop(soon)
+	if idle && !qmp.Answered(err) {
 		e.mu.Lock()
 		e.stops[uuid] = began
 		e.mu.Unlock()
@@ -85,7 +87,7 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Monitor) (pending bool
 	return false, err
 }
 
-// stopping reports whether QEMU is still carrying out the command that stop sent. It pauses the guest's processors before it
+// stopping reports whether QEMU is still carrying out the command that Stop sent. It pauses the guest's processors before it
 // waits for anything, but sends the event STOP before that only in some versions, and not with I/O threads. So we conclude
 // it: QEMU had just answered, and has been busy since we sent the command. If libvirt could not pass the command on, QEMU
 // is not busy.
@@ -107,9 +109,9 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	return false
 }
 
-// ResumePrimary resumes a primary that Halt has paused. It does nothing to a guest that runs.
+// ResumePrimary resumes a primary that PausePrimary has paused. It does nothing to a guest that runs.
 func (e *Engine) ResumePrimary(ctx context.Context, uuid string) error {
-	g, s, err := e.relieved(ctx, uuid)
+	g, s, err := e.openUnblocked(ctx, uuid)
 	if err != nil {
 		return err
 	}
@@ -124,15 +126,15 @@ func (e *Engine) ResumePrimary(ctx context.Context, uuid string) error {
 		_, err = Apply(ctx, e.Hypervisor, uuid, *g.Pair, ft.SkipGenerations{UpTo: newest})
 	}
 	if err == nil {
-		e.copying(uuid, nil)
+		e.setTarget(uuid, nil)
 	}
 	return err
 }
 
-// relieved opens a session with a primary's QEMU. Before that it severs the connections to secondaries whose hosts are
+// openUnblocked opens a session with a primary's QEMU. Before that it kills the connections to secondaries whose hosts are
 // silent, both the one that protects and the one that is being made. Otherwise `stop`, and the monitor with it, would
 // wait for the data in flight until TCP gives up.
-func (e *Engine) relieved(ctx context.Context, uuid string) (g ft.Guest, s Session, err error) {
+func (e *Engine) openUnblocked(ctx context.Context, uuid string) (g ft.Guest, s Session, err error) {
 	g, err = e.Hypervisor.Guest(ctx, uuid)
 	if err != nil {
 		return g, nil, err
@@ -143,7 +145,7 @@ func (e *Engine) relieved(ctx context.Context, uuid string) (g ft.Guest, s Sessi
 		all = append(all, Target{Host: m.Peer.Host, Link: Link{Address: m.Peer.Address, Ports: m.Ports}})
 	}
 	e.mu.Lock()
-	if next, ok := e.copies[uuid]; ok {
+	if next, ok := e.targets[uuid]; ok {
 		all = append(all, next)
 	}
 	e.mu.Unlock()
@@ -164,6 +166,6 @@ func (e *Engine) KillConnections(guest string, at ft.HostID, l Link) {
 		return
 	}
 	if err := e.Kill(address, ports...); err != nil {
-		e.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections are not severed: QEMU may wait for a silent host until TCP gives up")
+		e.Log.Warn().Err(err).Str("guest", guest).Str("host", string(at)).Msg("connections could not be killed: QEMU may wait for a silent host until TCP gives up")
 	}
 }

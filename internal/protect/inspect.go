@@ -2,12 +2,9 @@ package protect
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/qmp"
 )
 
 // Read returns what a driver needs to know about a guest that runs here. It changes nothing. A *ft.Refusal lists everything
@@ -40,7 +37,7 @@ func (d Drivers) Read(ctx context.Context, hv Hypervisor, uuid string, kind ft.M
 	if g, err = driver.Check(ctx, hv, s, g); err != nil {
 		return g, err
 	}
-	_, err = QEMU{s}.DisksOf(ctx, g.Disks)
+	_, err = On(s).DisksOf(ctx, g.Disks)
 	return g, err
 }
 
@@ -50,12 +47,6 @@ func fits(g ft.GuestSpec, kind ft.Mechanism) error {
 		return Refuse(ft.RefusedMechanism, "guest %s cannot be protected: %s", g.Name, why)
 	}
 	return nil
-}
-
-// IsUnknownCommand reports whether QEMU does not have a command.
-func IsUnknownCommand(err error) bool {
-	no, refused := errors.AsType[*qmp.Error](err)
-	return refused && no.Class == "CommandNotFound"
 }
 
 // ReadOwned adds to the result of Read what the guest's owner has made or has running, and what protection changes for them.
@@ -105,28 +96,6 @@ func IdentifyShared(ctx context.Context, hv Hypervisor, g ft.GuestSpec) ([]ft.Sh
 		}
 	}
 	return all, nil
-}
-
-// ForeignJob returns the id of a block job that runs and is not ours; empty: there is none.
-func (p *Primary) ForeignJob(ctx context.Context) (first string, err error) {
-	all, err := p.Jobs(ctx)
-	for id, j := range all {
-		ours := GenerationOf(id, "resync") > 0 || strings.HasPrefix(id, VariablesExport)
-		runs := slices.Contains([]string{"backup", "commit", "mirror", "stream"}, j.Type) && j.Status != "concluded" && j.Status != "null"
-		if runs && !ours && (first == "" || id < first) {
-			first = id
-		}
-	}
-	return first, err
-}
-
-// CheckNoJob refuses if libvirt works on the guest's disks, such as for a backup: their nodes must not be moved then.
-func (p *Primary) CheckNoJob(ctx context.Context) error {
-	id, err := p.ForeignJob(ctx)
-	if id == "" {
-		return err
-	}
-	return Refuse(ft.RefusedBusy, "libvirt works on a disk of the guest (job %s): try again when that has ended, or end it with virsh blockjob --abort or domjobabort", id)
 }
 
 // MediaIn returns the media in one of a guest's definitions.

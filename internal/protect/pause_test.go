@@ -11,10 +11,10 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// A primary is halted while its disk is copied to a new host. The order is interrupted, but the copy continues. If that
-// host dies now, QEMU and its monitor would wait for it, and the guest could neither be halted again nor resumed.
-func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
-	for name, first := range map[string]bool{"it is halted before that host dies": true, "and after it": false} {
+// A primary is paused while its disk is copied to a new host. The order is interrupted, but the resync continues. If that
+// host dies now, QEMU and its monitor would wait for it, and the guest could neither be paused again nor resumed.
+func TestAPausedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
+	for name, first := range map[string]bool{"it is paused before that host dies": true, "and after it": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.Protected(t)
@@ -23,7 +23,7 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 				defer letGo()
 				q.Before = func(command string) {
 					if command == "query-jobs" && len(q.Jobs) > 0 {
-						letGo() // the guard interrupts an order before it halts a guest
+						letGo() // the lease keeper interrupts an order before it pauses a guest
 					}
 				}
 				err := e.Execute(ctx, protecttest.COLOOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
@@ -35,22 +35,22 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 						q.Hangs, w.Holder = true, "y"
 					}
 				}
-				halt := func() {
+				pause := func() {
 					t.Helper()
 					began := time.Now()
-					for e.PausePrimary(t.Context(), protecttest.GuestUUID) != nil && time.Since(began) < time.Minute { // as the guard does
+					for e.PausePrimary(t.Context(), protecttest.GuestUUID) != nil && time.Since(began) < time.Minute { // as the lease keeper does
 						time.Sleep(time.Second)
 						w.Silent = map[ft.HostID]bool{"y": w.Cut["y"]} // membership takes a moment
 					}
 					if took := time.Since(began); took > 5*time.Second || q.Run != "paused" || q.Mode != "none" {
-						t.Errorf("after %v it is %s, in COLO as %q: want it to stand, alone", took, q.Run, q.Mode)
+						t.Errorf("after %v it is %s, in COLO as %q: want it paused, and standalone", took, q.Run, q.Mode)
 					}
 				}
 				if first {
-					halt()
+					pause()
 				}
 				w.Cut["y"] = true
-				halt()
+				pause()
 				if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 					t.Errorf("%v: it is %s, want it to go on", err, q.Run)
 				}
@@ -60,16 +60,16 @@ func TestAHaltedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 	}
 }
 
-// A guest must be halted at a moment when an order has paused it. The order ends, and does not resume the guest, which may
+// A guest must be paused at a moment when an order has paused it. The order ends, and does not resume the guest, which may
 // be started elsewhere. If only the agent is told to stop, the guest continues.
-func TestAnInterruptedOrderDoesNotResumeAHaltedGuest(t *testing.T) {
+func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 	for name, tt := range map[string]struct {
 		first, next ft.Order
-		halted      bool
+		paused      bool
 	}{
-		"COLO, halted":       {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), true},
+		"COLO, paused":       {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), true},
 		"COLO, agent ends":   {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), false},
-		"mirror, halted":     {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), true},
+		"mirror, paused":     {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), true},
 		"mirror, agent ends": {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -87,16 +87,16 @@ func TestAnInterruptedOrderDoesNotResumeAHaltedGuest(t *testing.T) {
 					}
 				}
 				e := w.Engine(t, "p")
-				e.Paused = func(string) bool { return tt.halted && ctx.Err() != nil }
+				e.Paused = func(string) bool { return tt.paused && ctx.Err() != nil }
 				if err := e.Execute(ctx, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
 					t.Fatalf("%v: the order was not interrupted", err)
 				}
 				q.Before = nil
-				if runs := q.Run == "running"; runs == tt.halted {
+				if runs := q.Run == "running"; runs == tt.paused {
 					t.Errorf("after the order it is %s", q.Run)
 				}
 				if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "paused" {
-					t.Errorf("halted: %v, it is %s", err, q.Run)
+					t.Errorf("paused: %v, it is %s", err, q.Run)
 				}
 				if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 					t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)

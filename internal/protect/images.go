@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -22,6 +21,7 @@ func DigestOf(k ft.DiskSpec) string {
 	return hex.EncodeToString(sum[:8])
 }
 
+// DigestsOf returns the digest of each disk.
 func DigestsOf(disks []ft.DiskSpec) (all []string) {
 	for _, k := range disks {
 		all = append(all, DigestOf(k))
@@ -30,10 +30,11 @@ func DigestsOf(disks []ft.DiskSpec) (all []string) {
 }
 
 // copiedImages returns Replication.Images for a primary with these disks, whose metadata change from was to is. Images are added
-// only when a copy of them has become complete, and are forgotten when the guest no longer has them.
+// only when their replica has got in sync, and are forgotten when the guest no longer has them.
 func copiedImages(was, is ft.Replication, disks []ft.DiskSpec) []string {
 	all := DigestsOf(disks)
-	if is.State == ft.ProtectionProtected && (is.Generation != was.Generation || is.Copied() > was.Copied() || was.State == ft.ProtectionSeeding && len(was.Images) == 0) {
+	synced := is.Generation != was.Generation || is.Copied() > was.Copied() || was.State == ft.ProtectionSeeding && len(was.Images) == 0
+	if is.State == ft.ProtectionProtected && synced {
 		return all[:min(is.Copied(), len(all))]
 	}
 	return slices.DeleteFunc(all, func(d string) bool { return !slices.Contains(was.Images, d) })
@@ -98,29 +99,9 @@ func IsCopied(m ft.Replication, k ft.DiskSpec) bool {
 	return slices.Contains(m.Order, k.Target) || len(m.Order) == 0 && m.Copied() > 0
 }
 
+// HasImage reports whether one of the disks has the same image as k.
 func HasImage(disks []ft.DiskSpec, k ft.DiskSpec) bool {
 	return slices.ContainsFunc(disks, func(o ft.DiskSpec) bool { return o.Image == k.Image })
-}
-
-// SpareImages reports the images of disks that are not ours, before the definition that names them ends.
-func (h *Secondaries) SpareImages(ctx context.Context, uuid string, disks []ft.DiskSpec) error {
-	hv := h.Hypervisor
-	for _, k := range disks {
-		there, err := hv.HasImage(ctx, k.Image)
-		if err == nil && !there {
-			continue
-		}
-		if there { // otherwise it may be in no storage pool
-			if _, err := hv.SpareImage(ctx, uuid, k.Image, k.Format); err != nil { // for the descriptions of its snapshots
-				return err
-			}
-		}
-		h.Log.Warn().Err(err).Str("uuid", uuid).Str("image", k.Image).Msg("an image of a removed replica is kept, because it is not known to have been mirrored")
-		if h.Kept != nil {
-			h.Kept(k.Image)
-		}
-	}
-	return nil
 }
 
 // Unused reports whether an image exists, and is the disk of no guest of this host that could be protected.
@@ -141,22 +122,23 @@ func Unused(ctx context.Context, hv Hypervisor, image string) (bool, error) {
 	return err == nil, err
 }
 
-// DeleteImage deletes an image of a secondary, unless it belongs to a snapshot. Then it is the image that the guest has left, and no
-// other has that snapshot. It stays where it is, because libvirt cannot rename an image.
-func (h *Secondaries) DeleteImage(ctx context.Context, uuid string, i Image) error {
-	hv := h.Hypervisor
-	if !i.Overlay {
-		spared, err := hv.SpareImage(ctx, uuid, i.Path, i.Format)
-		if err != nil {
-			return fmt.Errorf("snapshots in %s: %w", i.Path, err)
+// Image is a disk image that belongs to a secondary.
+type Image struct {
+	Path, Format string
+	Bytes        uint64
+	Overlay      bool
+}
+
+// imagesOf lists the images of a guest: one for each disk, and its overlays. sizes may be missing if they do not
+// matter.
+func imagesOf(g ft.GuestSpec, sizes []uint64) (all []Image) {
+	for i, k := range g.Disks {
+		var bytes uint64
+		if i < len(sizes) {
+			bytes = sizes[i]
 		}
-		if spared {
-			h.Log.Warn().Str("uuid", uuid).Str("image", i.Path).Msg("the image of a removed replica is kept, because it has snapshots: delete it when they are not needed")
-			if h.Kept != nil {
-				h.Kept(i.Path)
-			}
-			return nil
-		}
+		active, hidden := k.Overlays()
+		all = append(all, Image{k.Image, k.Format, bytes, false}, Image{active, "qcow2", bytes, true}, Image{hidden, "qcow2", bytes, true})
 	}
-	return hv.DeleteImage(ctx, i.Path)
+	return all
 }

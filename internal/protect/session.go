@@ -9,34 +9,34 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// line is an order's connection to QEMU. The session behind it can be replaced, because QEMU continues what it is doing
+// jobSession is an order's connection to QEMU. The session behind it can be replaced, because QEMU continues what it is doing
 // while libvirtd restarts.
-type line struct {
+type jobSession struct {
 	Session
-	halted func() bool // reports whether the guest must stay paused
+	mustPause func() bool // reports whether the guest must stay paused
 }
 
-// unheardError is any error but QEMU's own answer. QEMU may have carried the command out, and may be continuing.
-type unheardError struct{ error }
+// unknownOutcome is any error but QEMU's own answer. QEMU may have carried the command out, and may be continuing.
+type unknownOutcome struct{ error }
 
-func (e unheardError) Unwrap() error { return e.error }
+func (e unknownOutcome) Unwrap() error { return e.error }
 
-// QMP sends a command (Monitor). Without an answer the error is one that unheard recognises. A halted guest stays paused:
-// whoever has halted it resumes it.
-func (l *line) QMP(ctx context.Context, command string, args, reply any) error {
-	if command == "cont" && l.halted() {
+// QMP sends a command (Monitor). Without an answer the error is one that OutcomeUnknown recognises. A guest without a lease
+// stays paused: the lease keeper resumes it.
+func (l *jobSession) QMP(ctx context.Context, command string, args, reply any) error {
+	if qmp.IsCont(command) && l.mustPause() {
 		return nil
 	}
 	err := l.Session.QMP(ctx, command, args, reply)
-	if !Answered(err) {
-		return unheardError{err}
+	if !qmp.Answered(err) {
+		return unknownOutcome{err}
 	}
 	return err
 }
 
 // OutcomeUnknown reports whether an error says nothing about QEMU, but only that we did not hear from it.
 func OutcomeUnknown(err error) bool {
-	return errors.Is(err, qmp.ErrSessionEnded) || errors.As(err, new(unheardError))
+	return errors.Is(err, qmp.ErrSessionEnded) || errors.As(err, new(unknownOutcome))
 }
 
 // Reconnect opens the order's only session with QEMU, and its events.
@@ -51,7 +51,7 @@ func (t *Job) Reconnect(ctx context.Context) error {
 		return err
 	}
 	if t.Session == nil {
-		t.Session = &line{halted: t.halted}
+		t.Session = &jobSession{mustPause: t.mustPause}
 		t.p = NewPrimary(t.Session)
 	} else {
 		t.Session.Close()
@@ -60,7 +60,7 @@ func (t *Job) Reconnect(ctx context.Context) error {
 	return nil
 }
 
-// Retry repeats work that may be repeated, until QEMU is heard.
+// Retry repeats work that may be repeated, until QEMU answers.
 func (t *Job) Retry(ctx context.Context, work func() error) error {
 	for began := clock.Now(ctx); ; {
 		err := work()
@@ -73,7 +73,7 @@ func (t *Job) Retry(ctx context.Context, work func() error) error {
 	}
 }
 
-// ReconnectWithin is how long a copy may continue in QEMU without our hearing of it. libvirtd restarts in that time.
+// ReconnectWithin is how long a job or a migration may continue in QEMU without our hearing of it. libvirtd restarts in that time.
 const ReconnectWithin = 30 * time.Second
 
 // AwaitEvent waits for an event of one kind, or for about d.
@@ -100,12 +100,6 @@ func (t *Job) DrainEvents() {
 			return
 		}
 	}
-}
-
-// Answered reports whether an error is QEMU's own answer. If so, asking again does not help.
-func Answered(err error) bool {
-	no := new(qmp.Error)
-	return err == nil || errors.As(err, &no)
 }
 
 func (t *Job) sees(e qmp.Event) {

@@ -1,0 +1,101 @@
+package protect
+
+import (
+	"context"
+	"errors"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+)
+
+// vouched reports whether the secondary's host vouches for it.
+func (w *Watch) vouched(ctx context.Context, uuid string) bool {
+	var peer ft.HostID
+	if m := w.Metadata(uuid); m != nil {
+		peer = m.Replication.Peer.Host
+	}
+	ctx, cancel := clock.WithTimeout(ctx, VouchWithin)
+	defer cancel()
+	return w.o.Vouches(ctx, peer, uuid)
+}
+
+// lost records why a primary must leave its secondary, for an order that works on it. held reports whether there is
+// such an order, or the half is gone.
+func (w *Watch) lost(uuid, why string) (held bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h := w.halves[uuid]
+	if h == nil {
+		return true
+	}
+	h.lost = why
+	return w.held[uuid] > 0
+}
+
+// goStandalone makes a primary run standalone if its secondary is lost. If the leader does not confirm that, it does nothing,
+// because the secondary may have been promoted.
+func (w *Watch) goStandalone(ctx context.Context, uuid string, s Session, p Probe, why string, log zerolog.Logger) {
+	mark, same, err := w.same(ctx, uuid)
+	switch {
+	case err != nil: // libvirt restarts: what is wrong with the secondary stays wrong
+		log.Debug().Err(err).Str("why", why).Msg("the secondary is lost, and its metadata cannot be read: trying again")
+		return
+	case !same:
+		p.Replaced(clock.Now(ctx))
+		return
+	}
+	err = w.o.ReleaseSecondary(ctx, uuid, mark)
+	if f, no := new(ft.Fault), new(ft.Refusal); !errors.As(err, &no) && !(errors.As(err, &f) && f.Undone) {
+		p.Outdated() // until the primary has left it
+	}
+	if err != nil {
+		log.Warn().Err(err).Str("why", why).Msg("the secondary is lost, and may have been promoted: the guest waits for the leader")
+		return
+	}
+	log.Error().Str("why", why).Msg("the secondary is lost: the primary continues standalone")
+	ctx, cancel := clock.WithTimeout(ctx, CleanupWithin)
+	defer cancel()
+	left, err := p.Leave(ctx, s, LinkOf(uuid, *mark.Replication), why)
+	if err != nil {
+		log.Error().Err(err).Msg("the primary could not go standalone: trying again")
+		return
+	}
+	if _, err := Apply(ctx, w.o.Hypervisor, uuid, mark, ft.GoStandalone{Generation: left.Newest, Resync: left.Resync}); err != nil {
+		log.Error().Err(err).Msg("metadata still say that the pair is protected")
+	}
+	w.o.OnChange()
+}
+
+// LeaveLostSecondary checks the old secondary while the next one is made. A lost one blocks the guest, and a resync can take
+// hours. So the primary leaves it, as the watch does when there is no order, and runs standalone while the resync continues.
+// The result says whether it has just done that. If the leader does not confirm it, the next call tries again.
+func (t *Job) LeaveLostSecondary(ctx context.Context, next ft.HostID, old *Target) bool {
+	if !old.Protects() {
+		return false
+	}
+	why := t.Lost(t.Order.GuestUUID())
+	return why != "" && t.GoStandalone(ctx, next, old, why)
+}
+
+// GoStandalone makes the primary leave an old secondary for good.
+func (t *Job) GoStandalone(ctx context.Context, next ft.HostID, old *Target, why string) bool {
+	log := t.Log.With().Str("why", why).Str("old", string(old.Host)).Int("old_generation", old.Generation).Logger()
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
+		log.Warn().Err(err).Msg("the old secondary is lost, and may have been promoted: the guest waits for the leader")
+		return false
+	}
+	log.Error().Msg("the old secondary is lost: the primary continues standalone")
+	ctx, cancel := clock.WithTimeout(ctx, CleanupWithin)
+	defer cancel()
+	if err := t.Detach(ctx, old); err != nil {
+		log.Error().Err(err).Msg("the primary could not go standalone: trying again")
+		return false
+	}
+	old.left, t.StandaloneSince = true, clock.Now(ctx)
+	if err := t.Apply(ctx, ft.StartSync{On: next}); err != nil {
+		log.Error().Err(err).Msg("metadata still say that the pair is protected")
+	}
+	return true
+}
