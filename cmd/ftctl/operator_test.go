@@ -39,7 +39,7 @@ func (a *agent) Operate(_ context.Context, o wire.Operation) (wire.Operated, err
 	defer a.mu.Unlock()
 	a.note("operate", "%v %s", o.Do, o.Target)
 	if a.deaf != "" {
-		return wire.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: a.deaf, Undone: strings.Contains(a.deaf, "no leader")}
+		return wire.Operated{}, &ft.Fault{Code: ft.FaultUnavailable, Text: a.deaf, NotApplied: strings.Contains(a.deaf, "no leader")}
 	}
 	before := fmt.Sprintf("%+v", a.ledger.Controls)
 	e := ledger.Entry{Kind: o.Do, Target: o.Target, Abort: o.Abort, Maintenance: o.Maintenance, Stamped: ft.Stamped{By: who(o.By) + "@host-a", Reason: o.Reason}}

@@ -397,7 +397,7 @@ func (a *Agent) listenLocal() (net.Listener, error) {
 // leaderless returns the reason why there is no leader, if this host knows it.
 func (a *Agent) leaderless() error {
 	if why := a.full(); why != "" && slices.Contains(a.VoterHosts(), a.Host) {
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known, and " + why, Undone: true}
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known, and " + why, NotApplied: true}
 	}
 	return nil
 }

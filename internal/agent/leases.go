@@ -48,7 +48,7 @@ func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseA
 	l := a.Leadership()
 	switch l.Leader {
 	case "":
-		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", NotApplied: true}
 	case a.Host:
 		return a.lead.API().MayServe(ctx, a.Host, q)
 	}

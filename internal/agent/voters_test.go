@@ -227,7 +227,7 @@ func TestOneVoterAfterTheOtherIsRenewed(t *testing.T) {
 		c.within(10*time.Second, "the next leader does it", func() error {
 			for { // the new leader has not heard all hosts yet
 				err := c.change("b", wire.VotersChange{Remove: lead, Add: lead})
-				if f := new(ft.Fault); err != nil && (!errors.As(err, &f) || f.Code != ft.FaultUnavailable || !f.Undone) {
+				if f := new(ft.Fault); err != nil && (!errors.As(err, &f) || f.Code != ft.FaultUnavailable || !f.NotApplied) {
 					t.Errorf("ftctl would not ask again after %v", err)
 				}
 				if err == nil {

@@ -69,7 +69,7 @@ func (c caller) needs(role wire.Access, what string) error {
 	if c.role >= role {
 		return nil
 	}
-	f := &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s needs the role %v: %s has the role %v", what, role, c.who, c.role), Undone: true}
+	f := &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s needs the role %v: %s has the role %v", what, role, c.who, c.role), NotApplied: true}
 	if strings.HasPrefix(c.who, certificateIs) {
 		f.Hint = fmt.Sprintf("ftctl ca issue NAME --role %v, on the host with the cluster's authority, gives a certificate with it", role)
 	} else {

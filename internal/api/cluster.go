@@ -30,5 +30,5 @@ func (s *Server) apart(r *http.Request, local bool) error {
 	if by := r.Header.Get(headerForwarded); by != "" {
 		from = by
 	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(ft.HostID(from), its, s.o.Host, s.o.Cluster()), Undone: true}
+	return &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(ft.HostID(from), its, s.o.Host, s.o.Cluster()), NotApplied: true}
 }

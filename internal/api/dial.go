@@ -133,7 +133,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	} else if errors.Is(err, context.DeadlineExceeded) || errors.As(err, &n) && n.Timeout() {
 		why = "no answer in time"
 	}
-	return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s does not answer on %s: %s", c.name, at, why), Hint: hint, Undone: undialled(err)}
+	return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s does not answer on %s: %s", c.name, at, why), Hint: hint, NotApplied: undialled(err)}
 }
 
 // undialled reports whether the request was certainly not sent, because there was no connection.

@@ -85,7 +85,7 @@ type Core struct {
 func NewCore(o CoreOptions) *Core { return &Core{o: o, log: o.Log, fences: map[ft.HostID]*fencing{}} }
 
 // ErrNotLeading is returned to callers of a host that has just lost leadership.
-var ErrNotLeading = &ft.Fault{Code: ft.FaultUnavailable, Text: "this host does not lead any more", Hint: "try again", Undone: true}
+var ErrNotLeading = &ft.Fault{Code: ft.FaultUnavailable, Text: "this host does not lead any more", Hint: "try again", NotApplied: true}
 
 // Begin begins a term. All that earlier leaders have committed must be in the ledger.
 func (c *Core) Begin(term ft.Term) {

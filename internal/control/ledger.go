@@ -45,7 +45,7 @@ func unwritten(err error, what string) error {
 			Hint: "when there is a leader again, see ftctl status",
 		}
 	case errors.Is(err, consensus.ErrNotLeader), errors.Is(err, ledger.ErrStaleTerm):
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: "this host does not lead any more: nothing was changed", Hint: "try again", Undone: true}
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: "this host does not lead any more: nothing was changed", Hint: "try again", NotApplied: true}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("the ledger did not answer in time: it is not known whether %s", what), Hint: "see ftctl status"}
 	}

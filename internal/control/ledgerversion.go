@@ -122,7 +122,7 @@ func (c *Core) mayWrite(e ledger.Entry) error {
 		return nil
 	}
 	is := c.Ledgers(committed)
-	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", Undone: true}
+	no := &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger is just being raised to a new version", Hint: "try again", NotApplied: true}
 	switch {
 	case len(is.Older) > 0:
 		no.Code, no.Hint = ft.FaultRefused, "upgrade ftagent there"

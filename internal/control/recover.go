@@ -127,7 +127,7 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 	defer b.Recovering.Store(false)
 	is, servers, others := b.recovery(ctx)
 	if is.Refused != "" {
-		return &ft.Fault{Code: ft.FaultRefused, Text: is.Refused, Undone: true}
+		return &ft.Fault{Code: ft.FaultRefused, Text: is.Refused, NotApplied: true}
 	}
 	if own := b.Voter.Seat(); own == "" {
 		b.log.Warn().Interface("missing", is.Missing).Msg("an operator lets this host begin a new ledger alone")

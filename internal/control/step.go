@@ -105,7 +105,7 @@ func (c *Core) commit(ctx context.Context, e ledger.Entry) bool {
 }
 
 // finalRefusals are the codes with which a host says that it will never promote this secondary.
-var finalRefusals = []string{ft.RefusedFenced, ft.RefusedNotHere, ft.RefusedNotSecondary, ft.RefusedPromotion}
+var finalRefusals = []string{ft.RefusedOutdated, ft.RefusedNotHere, ft.RefusedNotSecondary, ft.RefusedPromotion}
 
 // promote tells the host of a secondary to promote it. Its report shows whether it serves. Refusals and errors are
 // kept for the next step.

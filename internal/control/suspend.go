@@ -29,7 +29,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	case !p.Mechanism.Has(ft.Suspendable):
 		return s, input("%s is a %v pair, not a mirrored guest", r.Pair, p.Mechanism)
 	case p.Primary == nil:
-		return s, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is not seen running on any host", r.Pair), Hint: "see ftctl status", Undone: true}
+		return s, &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s is not seen running on any host", r.Pair), Hint: "see ftctl status", NotApplied: true}
 	}
 	if r.ForS > 0 {
 		s.Until = time.Now().Add(time.Duration(r.ForS) * time.Second).Truncate(time.Second)

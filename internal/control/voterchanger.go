@@ -292,7 +292,7 @@ func (s *voterChanger) renew(ctx context.Context, h ft.HostID) error {
 		if err := s.Voter.Transfer(ctx, ""); err != nil {
 			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s leads, and cannot hand over: %v", h, err), Hint: "ftctl leader transfer HOST, then try again"}
 		}
-		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has handed leadership over, so that it can be replaced", h), Hint: "try again", Undone: true}
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has handed leadership over, so that it can be replaced", h), Hint: "try again", NotApplied: true}
 	}
 	s.lead.mu.Lock()
 	s.given[of.ServerID] = time.Now()

@@ -143,7 +143,7 @@ func (l *Controller) late(now leader.VoterSet, hosts ...ft.HostID) error {
 	for _, h := range hosts {
 		if l.IsAlive(h) {
 			if _, there := now.Hosts[h]; !there {
-				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.Host), Hint: "try again", Undone: true}
+				return &ft.Fault{Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s has not reported to the leader %s yet", h, l.Host), Hint: "try again", NotApplied: true}
 			}
 		}
 	}

@@ -132,7 +132,7 @@ func TestOperateUnsure(t *testing.T) {
 		want string
 	}{
 		{"no quorum", &ft.Fault{Code: ft.FaultUnavailable, Text: "no quorum"}, 4, "ftctl: no quorum (whether it was done is not known)\n"},
-		{"not sent", &ft.Fault{Code: ft.FaultUnavailable, Text: "connection refused", Undone: true}, 4, "ftctl: connection refused (nothing was changed)\n"},
+		{"not sent", &ft.Fault{Code: ft.FaultUnavailable, Text: "connection refused", NotApplied: true}, 4, "ftctl: connection refused (nothing was changed)\n"},
 		{"refused", &ft.Fault{Code: ft.FaultInput, Text: "no host"}, 2, "ftctl: no host\n"},
 	} {
 		f := &fake{operateErr: tt.err}

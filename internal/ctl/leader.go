@@ -184,5 +184,5 @@ func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 // undone reports whether a request has changed nothing because there was no leader to take it.
 func undone(err error) bool {
 	var f *ft.Fault
-	return errors.As(err, &f) && f.Code == ft.FaultUnavailable && f.Undone
+	return errors.As(err, &f) && f.Code == ft.FaultUnavailable && f.NotApplied
 }

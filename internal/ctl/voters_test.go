@@ -17,7 +17,7 @@ type handsOver struct {
 
 func (h *handsOver) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
 	if h.times--; h.times >= 0 {
-		return wire.Voters{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", Undone: true}
+		return wire.Voters{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "host-a has handed leadership over, so that it can be replaced", NotApplied: true}
 	}
 	return h.fake.ChangeVoters(ctx, c)
 }

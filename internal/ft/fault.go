@@ -53,11 +53,11 @@ func CauseOf(err error) Cause {
 type Fault struct {
 	// What the caller can do: `input`: change the request; `unavailable`: try again; `refused`: a safety
 	// check forbids it; `forbidden`: ask somebody with permission.
-	Code    FaultCode `json:"code"`
-	Text    string    `json:"error"`             // what is wrong, in one line
-	Hint    string    `json:"hint,omitempty"`    // what to do about it
-	Undone  bool      `json:"undone,omitempty"`  // the request certainly changed nothing
-	Refusal *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
+	Code       FaultCode `json:"code"`
+	Text       string    `json:"error"`             // what is wrong, in one line
+	Hint       string    `json:"hint,omitempty"`    // what to do about it
+	NotApplied bool      `json:"undone,omitempty"`  // the request certainly changed nothing
+	Refusal    *Refusal  `json:"refusal,omitempty"` // the answer of the host that refused an order or a reservation
 	// What is wrong, for programs: `unsettled`, `in-plan` or `catching-up`: the same request may be granted later;
 	// `no-pair`; `no-endpoint`: the agent is older than the request.
 	Cause Cause  `json:"cause,omitempty"`

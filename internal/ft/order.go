@@ -154,7 +154,7 @@ const (
 	RefusedPorts        = "ports"         // the destination's ports cannot be reached
 	RefusedUnknownOrder = "unknown-order" // the host does not know the order
 	RefusedRestart      = "restart"       // COLO needs a restart of the guest, and the order does not allow one
-	RefusedFenced       = "fenced"        // the secondary is outdated, or not the one that was asked for
+	RefusedOutdated     = "fenced"        // the secondary is outdated, or not the one that was asked for
 	RefusedPromotion    = "promotion"     // the pair's promotion program failed, or there is none
 	RefusedMember       = "member"        // the application wants this member of a group to stay, such as its leader
 	RefusedUnauthorized = "unauthorized"  // the caller is not the one that the order names

@@ -233,9 +233,9 @@ type ReplicationHealth struct {
 	// Apart is how long a mirrored guest and its replica have been disconnected. For the guest itself: how
 	// long its writes may have been waiting for the replica.
 	Apart time.Duration `json:"apart,omitempty"`
-	// Stands says that the guest is paused, and not for a checkpoint. libvirt cannot tell: it takes a guest that was
+	// Paused says that the guest is paused, and not for a checkpoint. libvirt cannot tell: it takes a guest that was
 	// paused through QEMU's monitor for one at a checkpoint.
-	Stands bool `json:"stands,omitempty"`
+	Paused bool `json:"stands,omitempty"`
 	// Runs says that the guest's processors run in what should be a mirrored guest's replica: somebody has started old disks.
 	Runs bool `json:"runs,omitempty"`
 	// Hangs says that the half's QEMU does not answer its monitor. Only the host itself uses it.
@@ -251,11 +251,11 @@ type ReplicationHealth struct {
 	Joined int `json:"-"`
 }
 
-// Shown returns the guest with its health, and as paused if Stands is set.
+// Shown returns the guest with its health, and as paused if Paused is set.
 func (h ReplicationHealth) Shown(g Guest) Guest {
-	h.Stands = h.Stands && g.State != GuestPaused // libvirt can tell, so no agent has paused it
+	h.Paused = h.Paused && g.State != GuestPaused // libvirt can tell, so no agent has paused it
 	g.Health = &h
-	if h.Stands && g.State == GuestRunning {
+	if h.Paused && g.State == GuestRunning {
 		g.State = GuestPaused
 	}
 	return g

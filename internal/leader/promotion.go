@@ -80,7 +80,7 @@ func promoted(to *ft.HostView, f ft.Failover) bool {
 
 // stuck reports whether an agent has paused a primary, or its replica has been in trouble for a while.
 func stuck(h *ft.ReplicationHealth) bool {
-	return h != nil && (h.Stands || h.Protection == ft.ProtectionDegraded && h.For >= 3*pauseAgain)
+	return h != nil && (h.Paused || h.Protection == ft.ProtectionDegraded && h.For >= 3*pauseAgain)
 }
 
 // askToPromote asks the target's host to promote its secondary, unless it has just been asked.

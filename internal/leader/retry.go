@@ -51,7 +51,7 @@ func remedyOf(code string) remedy {
 		return remedy{replan: true} // the situation has changed since the plan was made
 	case ft.RefusedTimeout:
 		return remedy{} // the guest writes faster than it can be sent: another attempt would take as long
-	case ft.RefusedNotSecondary, ft.RefusedMechanism, ft.RefusedHostDevice, ft.RefusedBlocked, ft.RefusedUnauthorized, ft.RefusedRestart, ft.RefusedFenced, ft.RefusedAborted, ft.RefusedPostCopy, codeCancelled, codeConflict, codePinned:
+	case ft.RefusedNotSecondary, ft.RefusedMechanism, ft.RefusedHostDevice, ft.RefusedBlocked, ft.RefusedUnauthorized, ft.RefusedRestart, ft.RefusedOutdated, ft.RefusedAborted, ft.RefusedPostCopy, codeCancelled, codeConflict, codePinned:
 		return remedy{} // wanted by a person, or needs a person's work
 	}
 	return remedy{elsewhere: true, replan: true}

@@ -43,7 +43,7 @@ func TestASwitchoverEndsAlthoughItsGuestDoesNotRun(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := beginSwitchover(t)
 			w.putHalf("host-b", ft.RolePrimary, 3, withPeer("host-e"), asMirror, func(g *ft.Guest) {
-				if g.State, g.Health.Stands = tt.state, tt.paused; tt.apart > 0 {
+				if g.State, g.Health.Paused = tt.state, tt.paused; tt.apart > 0 {
 					g.Health.Protection, g.Health.For = ft.ProtectionDegraded, tt.apart
 				}
 			})

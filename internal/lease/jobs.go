@@ -121,7 +121,7 @@ func (k *Keeper) Confirm(ctx context.Context, uuid string, meta ft.PairMark, rel
 			err = fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", meta.Name)
 		default:
 			p.Deny()
-			err = &ft.Refusal{Code: ft.RefusedFenced, Detail: fmt.Sprintf("%s has been failed over, or is about to be", meta.Name)}
+			err = &ft.Refusal{Code: ft.RefusedOutdated, Detail: fmt.Sprintf("%s has been failed over, or is about to be", meta.Name)}
 		}
 	})
 	return err
@@ -148,5 +148,5 @@ func answered(err error) bool {
 // outcomeUnknown reports whether a request that has failed may have changed the ledger.
 func outcomeUnknown(err error) bool {
 	f, isFault := errors.AsType[*ft.Fault](err)
-	return !answered(err) && !(isFault && f.Undone)
+	return !answered(err) && !(isFault && f.NotApplied)
 }

@@ -52,7 +52,7 @@ func (h *pausedHost) Resume(context.Context, string) error {
 }
 
 func (h *pausedHost) Health(string) (ft.ReplicationHealth, bool) {
-	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
+	return ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Paused: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
 // A guest was started from its replica, and paused before the leader heard that it runs. It continues while its failover
@@ -86,7 +86,7 @@ func TestAGuestThatHasTakenOverGoesOn(t *testing.T) {
 type connected struct{ pausedHost }
 
 func (h *connected) Health(string) (ft.ReplicationHealth, bool) {
-	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}, true
+	return ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionProtected, Paused: h.guest.State == ft.GuestPaused, For: time.Minute}, true
 }
 
 // Writes to the replica may have failed while an earlier agent had the guest paused. An agent that has started since does
@@ -125,7 +125,7 @@ type flapping struct {
 }
 
 func (h *flapping) Health(string) (ft.ReplicationHealth, bool) {
-	is := ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, Stands: h.guest.State == ft.GuestPaused, For: time.Minute}
+	is := ft.ReplicationHealth{Mode: "primary", Protection: ft.ProtectionDegraded, Paused: h.guest.State == ft.GuestPaused, For: time.Minute}
 	if h.well {
 		is.Protection = ft.ProtectionProtected
 	}
@@ -135,7 +135,7 @@ func (h *flapping) Health(string) (ft.ReplicationHealth, bool) {
 // A paused guest asks to leave its replica, and the answer is lost. The ledger may say that the replica is outdated, so the guest
 // leaves it even if it is well again. It keeps the replica if nothing was changed.
 func TestALostAnswerToAPausedGuest(t *testing.T) {
-	undone := &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+	undone := &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", NotApplied: true}
 	for answer, want := range map[error]ft.Protection{errors.New("no answer in time"): ft.ProtectionUnprotected, undone: ft.ProtectionProtected} {
 		meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 			Generation: 1, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "host-b"},
@@ -211,7 +211,7 @@ func TestAGuestWhoseMetadataDoNotNameItsReplica(t *testing.T) {
 // An order has made a new replica, and asks whether the old one may be left. The leader's answer is lost, so the order asks
 // again: the ledger may say already that the old replica is outdated.
 func TestALostAnswerToAnOrder(t *testing.T) {
-	lost, undone := errors.New("no answer in time"), &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}
+	lost, undone := errors.New("no answer in time"), &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", NotApplied: true}
 	for _, tt := range []struct {
 		name    string
 		answers []error // nil: it may

@@ -113,21 +113,21 @@ func (c *Cluster) NoLeader() error {
 		if c.lostAll() {
 			if missing := c.Missing(); len(missing) > 0 {
 				return &ft.Fault{
-					Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; not heard: %s", why, text.List(missing)), Undone: true,
+					Code: ft.FaultUnavailable, Text: fmt.Sprintf("%s; not heard: %s", why, text.List(missing)), NotApplied: true,
 					Hint: c.reconnect(),
 				}
 			}
-			return &ft.Fault{Code: ft.FaultUnavailable, Text: why, Undone: true, Hint: "there is no other copy: ftagent recover begins a new one"}
+			return &ft.Fault{Code: ft.FaultUnavailable, Text: why, NotApplied: true, Hint: "there is no other copy: ftagent recover begins a new one"}
 		}
 		return &ft.Fault{
-			Code: ft.FaultUnavailable, Text: why, Undone: true,
+			Code: ft.FaultUnavailable, Text: why, NotApplied: true,
 			Hint: "it gets a new copy when a majority of the other voters is up; if it does not, ftctl voters replace on one of these; see \"Change the voters\" in man 7 ftagent",
 		}
 	}
 	for _, alarm := range c.Gossip.Conflicts() {
 		if alarm.Code == ft.AlarmCluster {
 			return &ft.Fault{
-				Code: ft.FaultUnavailable, Text: "no leader is known; " + alarm.Text, Undone: true,
+				Code: ft.FaultUnavailable, Text: "no leader is known; " + alarm.Text, NotApplied: true,
 				Hint: fmt.Sprintf("see \"Two clusters\" in man 7 ftagent: if its own cluster is gone for good, delete %s and restart its agent", c.identity.path),
 			}
 		}

@@ -140,7 +140,7 @@ func (c *Cluster) alone() error {
 		return nil
 	}
 	return &ft.Fault{
-		Code: ft.FaultUnavailable, Undone: true,
+		Code: ft.FaultUnavailable, NotApplied: true,
 		Text: fmt.Sprintf("no leader is known: %s has lost its ledger, and its guests may run on %s, which is not heard", c.Host, text.List(away)),
 		Hint: c.reconnect(),
 	}

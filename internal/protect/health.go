@@ -70,7 +70,7 @@ func (v *Health) Conclude(now time.Time, h ft.ReplicationHealth) ft.ReplicationH
 	case h.Mode == "":
 		h.Protection, h.Reason = ft.ProtectionUnknown, "QEMU has not answered since its role has changed"
 	case h.Protection == ft.ProtectionUnknown:
-		h.Protection, h.Reason = v.standalone(now, h.Stands)
+		h.Protection, h.Reason = v.standalone(now, h.Paused)
 	}
 	if h.Protection != v.Last.Protection || v.since.IsZero() {
 		v.since = now

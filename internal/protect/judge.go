@@ -38,7 +38,7 @@ func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 	case have.Generation > want.Replication.Generation:
 		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
 	case have.Generation == want.Replication.Generation && have.Outdated:
-		return FindNothing, Refuse(ft.RefusedFenced, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
+		return FindNothing, Refuse(ft.RefusedOutdated, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
 	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism:
 		return FindSame, nil
 	case !have.Outdated && sync == SyncCurrent:

@@ -47,7 +47,7 @@ func (w *Watch) goStandalone(ctx context.Context, uuid string, s Session, p Prob
 		return
 	}
 	err = w.o.ReleaseSecondary(ctx, uuid, mark)
-	if f, no := new(ft.Fault), new(ft.Refusal); !errors.As(err, &no) && !(errors.As(err, &f) && f.Undone) {
+	if f, no := new(ft.Fault), new(ft.Refusal); !errors.As(err, &no) && !(errors.As(err, &f) && f.NotApplied) {
 		p.Outdated() // until the primary has left it
 	}
 	if err != nil {

@@ -83,7 +83,7 @@ func (t *Job) SendCreate(ctx context.Context, at ft.HostID, b wire.CreateSeconda
 // StillBusy reports whether a host that has not answered a request in time may still be busy with it.
 func (t *Job) StillBusy(ctx context.Context, at ft.HostID, err error) bool {
 	f := new(ft.Fault)
-	return errors.As(err, &f) && !f.Undone && !t.Silent(ctx, at)
+	return errors.As(err, &f) && !f.NotApplied && !t.Silent(ctx, at)
 }
 
 // DescribeSecondary describes the secondary of a generation to the host that makes it or already has it.

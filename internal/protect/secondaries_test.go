@@ -231,12 +231,12 @@ func TestWhatIsNotTouched(t *testing.T) {
 		{"a primary", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 2}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ft.RefusedNotSecondary},
 		{"one that was promoted, and paused since", mark(ft.RolePrimary, "web", &ft.Replication{Generation: 3}), "none", ft.RefusedNotSecondary, ft.RefusedNotSecondary, ""},
 		{"a secondary of another pair", mark(ft.RoleSecondary, "db", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
-		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedFenced},
-		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedFenced},
-		{"one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedFenced, "", ft.RefusedFenced},
-		{"an older one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedFenced},
-		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "none", "", "", ft.RefusedFenced},
-		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4, Peer: ft.Peer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedFenced},
+		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedOutdated},
+		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedOutdated},
+		{"one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedOutdated, "", ft.RefusedOutdated},
+		{"an older one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedOutdated},
+		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "none", "", "", ft.RefusedOutdated},
+		{"one that waits for another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4, Peer: ft.Peer{Host: "z"}}), "none", "", ft.RefusedClash, ft.RefusedOutdated},
 		{"one that was never in COLO", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3}), "none", "", "", ft.RefusedNotSecondary},
 	} {
 		place := func() (*protecttest.Host, *qemusim.QEMU) {

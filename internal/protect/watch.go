@@ -311,7 +311,7 @@ func (w *Watch) note(ctx context.Context, uuid string, p Probe) {
 		}
 		was := h.health
 		h.health = p.Verdict(clock.Now(ctx))
-		changed = was.Protection != h.health.Protection || was.Stands != h.health.Stands
+		changed = was.Protection != h.health.Protection || was.Paused != h.health.Paused
 	}
 	w.mu.Unlock()
 	if changed {

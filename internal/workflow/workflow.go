@@ -122,7 +122,7 @@ func (r *Runner) Operate(ctx context.Context, o wire.Operation) (wire.Operated, 
 	switch {
 	case err != nil && interrupted(ctx):
 		err = exit.New(exit.Interrupted, "interrupted: whether it was done is not known", check)
-	case isFault && f.Undone:
+	case isFault && f.NotApplied:
 		err = exit.New(exit.Of(f.Code), err.Error()+" (nothing was changed)", f.Hint)
 	case isFault && f.Code == ft.FaultUnavailable:
 		err = exit.New(exit.Unavailable, err.Error()+" (whether it was done is not known)", check)

@@ -64,7 +64,7 @@ func (v *health) Poll(now time.Time, st protect.State) {
 
 // Judge returns the current verdict. late is the age at which a checkpoint is overdue.
 func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
-	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Stands: v.QEMU.Mode == qmp.COLONone && v.QEMU.Run == qmp.RunPaused}
+	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Paused: v.QEMU.Mode == qmp.COLONone && v.QEMU.Run == qmp.RunPaused}
 	if v.seen {
 		h.Checkpoint = max(now.Sub(v.checkpoint), time.Millisecond)
 	}

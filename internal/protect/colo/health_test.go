@@ -100,7 +100,7 @@ func TestHealth(t *testing.T) {
 		if got.Protection != tt.want || !strings.Contains(got.Reason, tt.reason) || tt.reason == "" && got.Reason != "" {
 			t.Errorf("%s: %v (%s), want %v (%s)", tt.name, got.Protection, got.Reason, tt.want, tt.reason)
 		}
-		if got.Stands != (got.Reason == "its guest is paused") {
+		if got.Paused != (got.Reason == "its guest is paused") {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 		if lost := v.Lost(start.Add(tt.at), late); (lost != "") != (tt.lost != "") || !strings.Contains(lost, tt.lost) {

@@ -47,9 +47,9 @@ func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.St
 	case err != nil:
 		return false, err
 	case have.Outdated:
-		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is outdated: another secondary protects", g.Name, host)
+		return false, protect.Refuse(ft.RefusedOutdated, "%s on %s is outdated: another secondary protects", g.Name, host)
 	case have.Generation != r.Generation:
-		return false, protect.Refuse(ft.RefusedFenced, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
+		return false, protect.Refuse(ft.RefusedOutdated, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
 	case st.Mode == qmp.COLOSecondary, st.Mode == qmp.COLONone && st.Running: // or an agent promoted it, then restarted
 		return false, nil
 	}

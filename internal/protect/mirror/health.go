@@ -130,7 +130,7 @@ func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 		Generation: v.seen.Generation, Joined: v.seen.Joined,
 		Sent: v.Role == ft.RolePrimary && v.QEMU.Run == qmp.RunPostMigrate, Runs: v.Role == ft.RoleSecondary && v.QEMU.Running,
 	}
-	h.Stands = h.Sent || v.QEMU.Run == qmp.RunPaused
+	h.Paused = h.Sent || v.QEMU.Run == qmp.RunPaused
 	if v.Role == ft.RolePrimary && !v.waits.IsZero() {
 		h.Apart = v.waited(now)
 	} else if !v.closed.IsZero() {

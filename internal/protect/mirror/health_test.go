@@ -324,7 +324,7 @@ func TestASuspensionThatWasInterrupted(t *testing.T) {
 // The host of a replica whose process is just ending gives no verdict, and is asked again.
 func TestAReplicaIsAskedForAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answers := []error{errors.New("domain is not running"), protect.Refuse(ft.RefusedFenced, "it has ended"), nil}
+		answers := []error{errors.New("domain is not running"), protect.Refuse(ft.RefusedOutdated, "it has ended"), nil}
 		restart := func(context.Context, string) (err error) {
 			err, answers = answers[0], answers[1:]
 			return err

@@ -184,7 +184,7 @@ func (t *job) checkSameDisks(ctx context.Context) error {
 	for _, k := range t.Definition.Guest().Disks {
 		n := slices.Index(m.Order, k.Target)
 		if d, there := devices[k.Device]; there && n >= 0 && n < m.Copied() && protect.IsLibvirts(d.Node) {
-			return protect.Refuse(ft.RefusedFenced, "its disk %s was detached and attached again, and its replica has the old one", k.Target)
+			return protect.Refuse(ft.RefusedOutdated, "its disk %s was detached and attached again, and its replica has the old one", k.Target)
 		}
 	}
 	return nil

@@ -277,7 +277,7 @@ func (w *probe) renew(ctx context.Context, restart func(ctx context.Context, uui
 // refused notes that the replica's host has outdated the replica.
 func (w *probe) refused(err error) {
 	no, is := errors.AsType[*ft.Refusal](err)
-	if meta := w.Metadata(); is && no.Code == ft.RefusedFenced && meta != nil {
+	if meta := w.Metadata(); is && no.Code == ft.RefusedOutdated && meta != nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.refusal, w.refusalOf = no.Detail, meta.Replication.Generation

@@ -27,9 +27,9 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	case r.Outdated > 0:
 		return false, judgeOutdated(host, r, g, st)
 	case have.Outdated:
-		return false, protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is outdated: another one is current", g.Name, host)
+		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated: another one is current", g.Name, host)
 	case have.Generation != r.Generation:
-		return false, protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
+		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
 	case have.State != ft.ProtectionProtected:
 		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	}
@@ -40,7 +40,7 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) error {
 	switch have := g.Pair.Replication.Generation; {
 	case have != r.Outdated:
-		return protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
+		return protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
 	case !g.Pair.WasComplete():
 		return protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	case st.Running || g.Pair.WasPrimary() && g.State.Active():

@@ -304,5 +304,5 @@ func (h *Replicas) invalidateIfLost(ctx context.Context, g ft.Guest) error {
 	if err := h.Apply(ctx, g, ft.Invalidate{}); err != nil {
 		return err
 	}
-	return protect.Refuse(ft.RefusedFenced, "the replica of %s on %s is lost: %s", g.Name, h.Host, why)
+	return protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is lost: %s", g.Name, h.Host, why)
 }

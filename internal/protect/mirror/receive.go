@@ -61,7 +61,7 @@ func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st prote
 	case err != nil:
 		return false, err
 	case have.Generation != a.Generation || !inSync(g):
-		return false, protect.Refuse(ft.RefusedFenced, "%s has no in-sync replica of %s of generation %d", host, a.Pair, a.Generation)
+		return false, protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", host, a.Pair, a.Generation)
 	case a.Sent && !st.Running && st.Run != qmp.RunPaused && st.Run != "io-error": // io-error: its own disk was full
 		return false, protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, host, st.Run)
 	}

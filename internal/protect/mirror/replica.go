@@ -179,7 +179,7 @@ func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client
 	}
 	_, err = h.startAndExport(ctx, g, by)
 	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica is outdated, and needs a resync")
-	return protect.Refuse(ft.RefusedFenced, "the replica's QEMU on %s %s, so the replica may lack the last writes", h.Host, why)
+	return protect.Refuse(ft.RefusedOutdated, "the replica's QEMU on %s %s, so the replica may lack the last writes", h.Host, why)
 }
 
 // endAndOutdate outdates a replica. It first ends its process, if that runs: in a switchover, each refusal from then on lets the guest

@@ -310,7 +310,7 @@ func TestAReplicaThatHasLostItsImage(t *testing.T) {
 				if harm(r.x); !strings.Contains(r.unready(), want) {
 					r.t.Fatalf("unready: %q", r.unready())
 				}
-				if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedFenced {
+				if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
 					r.t.Errorf("update: %v, want the guest to leave the replica", no)
 				}
 				if m := r.x.Metadata().Replication; !m.Outdated || m.State == ft.ProtectionProtected {
@@ -326,7 +326,7 @@ func TestADiskThatIsAttachedAgainIsNotTheReplicas(t *testing.T) {
 		second := r.p.Dom().Live.Disks[1]
 		r.p.Detach(protecttest.GuestUUID, second.Target)
 		r.p.Attach(protecttest.GuestUUID, second, 1)
-		if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedFenced {
+		if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
 			r.t.Errorf("update: %v, want the guest to leave the replica", no)
 		}
 	})

@@ -78,8 +78,8 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 		want ft.Protection
 	}{
 		{context.DeadlineExceeded, ft.ProtectionUnprotected},
-		{&ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", Undone: true}, ft.ProtectionProtected},
-		{&ft.Refusal{Code: ft.RefusedFenced}, ft.ProtectionProtected},
+		{&ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known", NotApplied: true}, ft.ProtectionProtected},
+		{&ft.Refusal{Code: ft.RefusedOutdated}, ft.ProtectionProtected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])

@@ -89,7 +89,7 @@ func TestAReplicaIsStartedByHand(t *testing.T) {
 				if err := x.Start(t.Context(), protecttest.GuestUUID); err != nil {
 					t.Fatal(err)
 				}
-				if no, _ := errors.AsType[*ft.Refusal](ask(t, w)); no == nil || no.Code != ft.RefusedFenced || !x.Metadata().Replication.Outdated {
+				if no, _ := errors.AsType[*ft.Refusal](ask(t, w)); no == nil || no.Code != ft.RefusedOutdated || !x.Metadata().Replication.Outdated {
 					t.Errorf("got %v, with %+v: want a replica that is outdated", no, x.Metadata().Replication)
 				}
 			})

@@ -152,7 +152,7 @@ func (w *World) reach(at ft.HostID, what string, generation int) (*mirror.Replic
 	defer w.Mu.Unlock()
 	w.Asked = append(w.Asked, fmt.Sprintf("%s %s %d", what, at, generation))
 	if w.Cut[at] {
-		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), Undone: true}
+		return nil, &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to " + string(at), NotApplied: true}
 	}
 	return w.Hosts[at].Secondaries, nil
 }

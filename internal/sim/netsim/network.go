@@ -97,7 +97,7 @@ func (w *Network) delay() time.Duration {
 var ErrTimeout = errors.New("no answer in time")
 
 // ErrNoRoute means that a request was not delivered.
-var ErrNoRoute error = &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to host", Undone: true}
+var ErrNoRoute error = &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to host", NotApplied: true}
 
 // Request is a request from one agent to another.
 type Request struct {

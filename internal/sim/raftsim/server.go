@@ -102,7 +102,7 @@ func Bootstrap(voters []ft.RaftServer, first ...*ledger.Entry) []Entry {
 
 // Errors of proposals and of the ledger.
 var (
-	ErrNotLeader error = &ft.Fault{Code: ft.FaultUnavailable, Text: "not the leader", Undone: true}
+	ErrNotLeader error = &ft.Fault{Code: ft.FaultUnavailable, Text: "not the leader", NotApplied: true}
 	ErrUnknown         = errors.New("outcome unknown")
 	ErrUnread          = errors.New("ledger entry of unknown kind")
 )
