@@ -22,8 +22,8 @@ var twoMoves = ft.Plan{
 	Version: 1, ID: "p-1", Approach: ft.ApproachSwap,
 	Compliance: ft.BeforeAfter{Before: ft.Compliance{Pairs: 2, NonCompliant: 2}, After: ft.Compliance{Pairs: 2, Compliant: 2}},
 	Moves: []ft.Move{
-		{ID: 1, Pair: "vm-1", Domain: "vm-1s", From: "host-b", To: "host-c", Kind: ft.KindSwap, With: "vm-2", Wave: 1, Reason: "vm-1 has both halves in fd1"},
-		{ID: 2, Pair: "vm-2", Domain: "vm-2s", From: "host-c", To: "host-b", Kind: ft.KindSwap, With: "vm-1", After: []int{1}, Wave: 2, Reason: "vm-2 has both halves in fd2"},
+		{ID: 1, Pair: "vm-1", Domain: "vm-1s", From: "host-b", To: "host-c", Kind: ft.KindSwap, With: "vm-2", Wave: 1, Reason: "vm-1 has both halves in fd1", Brief: "both halves there"},
+		{ID: 2, Pair: "vm-2", Domain: "vm-2s", From: "host-c", To: "host-b", Kind: ft.KindSwap, With: "vm-1", After: []int{1}, Wave: 2, Reason: "vm-2 has both halves in fd2", Brief: "both halves there"},
 	},
 }
 
@@ -83,7 +83,7 @@ func TestRebalanceTellsTheStory(t *testing.T) {
 			[]wire.RunView{at(ft.RunRunning, moving, waiting, 42), at(ft.RunRunning, done, moving, 99), at(ft.RunDone, done, done, 0)},
 		)
 		got := ftctl(t.Context(), f, "rebalance", "--yes")
-		_, story, _ := strings.Cut(got.stdout, "both halves in fd2; swaps with vm-1\n")
+		_, story, _ := strings.Cut(got.stdout, "both halves there; swaps with vm-1\n")
 		want := `
 move 1 vm-1s host-b -> host-c: migrating 0 %
 move 1 vm-1s host-b -> host-c: migrating 42 %

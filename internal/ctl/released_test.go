@@ -54,6 +54,9 @@ func TestReleasedSnapshotIsPlannedAlike(t *testing.T) {
 	if err := json.Unmarshal([]byte(got.stdout), &is); err != nil {
 		t.Fatalf("%v: %s", err, got.stderr)
 	}
+	for i, m := range is.Moves {
+		is.Moves[i] = m.Bare()
+	}
 	if diff := cmp.Diff(was.Moves, is.Moves); diff != "" || len(is.Moves) == 0 {
 		t.Errorf("moves (-then +now):\n%s", diff)
 	}

@@ -26,6 +26,7 @@ func cluster(n, racks int) ft.Status {
 			Secondary: &ft.HalfStatus{Half: ft.Half{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}}
 		if i == 0 {
 			l.Status, l.Reason, l.Secondary.FaultDomain = ft.PairNonCompliant, "both halves in rack r00", "r00"
+			l.Short = &ft.ShortReason{Brief: "same rack", Common: "both halves in one rack", Shared: "r00"}
 		}
 		s.Pairs = append(s.Pairs, l)
 	}
@@ -38,8 +39,10 @@ func TestStatusOfManyBadPairs(t *testing.T) {
 	for i := range s.Pairs {
 		l := &s.Pairs[i]
 		l.Status, l.Reason = ft.PairNonCompliant, fmt.Sprintf("both halves in rack r%02d", i%2)
+		l.Short = &ft.ShortReason{Brief: l.Reason, Common: "both halves in one rack", Shared: fmt.Sprintf("r%02d", i%2)}
 	}
 	s.Pairs[3999].Lost, s.Pairs[3999].Status, s.Pairs[3999].Reason = ft.LostBoth, ft.PairUnknown, "host-a and host-b, where its halves are, are dead"
+	s.Pairs[3999].Short = nil
 	got := ftctl(t.Context(), &fake{status: s}, "status")
 	if n := strings.Count(got.stdout, "\n"); n > 40 {
 		t.Errorf("%d lines", n)

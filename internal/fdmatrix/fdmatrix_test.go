@@ -154,12 +154,16 @@ func TestStatus(t *testing.T) {
 	}
 	wantPairs := []ft.PairLine{
 		{Name: "a", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
-			Secondary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h6"}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it"},
+			Secondary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h6"}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
+			Short: &ft.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"}},
 		{Name: "m", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "m", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
 			Status: ft.PairUnprotected, Reason: "it has no secondary"},
 		{Name: "z", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
 			Secondary: &ft.HalfStatus{Half: ft.Half{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"},
-			Status:    ft.PairNonCompliant, Reason: "both halves in pod dc1/p1; the pair itself asks for separation by pod"},
+			Status:    ft.PairNonCompliant, Reason: "both halves in pod dc1/p1; the pair itself asks for separation by pod",
+			Short: &ft.ShortReason{
+				Brief: "both halves in pod dc1/p1; the pair itself asks for separation by pod", Common: "both halves in one pod; the pair itself asks for separation by pod", Shared: "dc1/p1",
+			}},
 	}
 	if d := cmp.Diff(wantPairs, got.Pairs); d != "" {
 		t.Errorf("pairs (-want +got):\n%s", d)

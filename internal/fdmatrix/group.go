@@ -191,7 +191,12 @@ func lossText(g *ft.Group, is *ft.GroupLoss) string {
 	if strings.HasPrefix(is.Domain, "host=") {
 		in = "on "
 	}
-	text := fmt.Sprintf("%d of %d %s%s: losing it ", is.Takes, len(g.Members), in, strings.Replace(is.Domain, "=", " ", 1))
+	return LossAt(g, is, in+strings.Replace(is.Domain, "=", " ", 1))
+}
+
+// LossAt is lossText with other words for the place, such as "there".
+func LossAt(g *ft.Group, is *ft.GroupLoss, place string) string {
+	text := fmt.Sprintf("%d of %d %s: losing it ", is.Takes, len(g.Members), place)
 	if g.Keep == ft.Majority(len(g.Members)) {
 		return text + "loses the majority"
 	}

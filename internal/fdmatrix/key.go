@@ -3,6 +3,7 @@ package fdmatrix
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
@@ -71,15 +72,20 @@ func (t *Table) Stand(n Need, a, b int) ft.Standing {
 
 // Common names what two hosts that are together for a pair have in common: "rack r1", "power feed-A".
 func (t *Table) Common(n Need, a, b int) string {
+	label, name := t.common(n, a, b)
+	return strings.TrimSpace(label + " " + name)
+}
+
+func (t *Table) common(n Need, a, b int) (label, name string) {
 	if t.layers[n.Level].Stand(a, b) != ft.StandingApart {
-		return fmt.Sprintf("%v %s", n.Level, t.layers[n.Level].Name(a))
+		return n.Level.String(), string(t.layers[n.Level].Name(a))
 	}
 	for i := range n.keys {
 		if k := &n.keys[i]; k.Stand(a, b) == ft.StandingTogether {
-			return fmt.Sprintf("%s %s", k.Name, k.Domains[k.Of[a]])
+			return k.Name, string(k.Domains[k.Of[a]])
 		}
 	}
-	return ""
+	return "", ""
 }
 
 // Place names everything with which a host would be lost, as far as it matters to a pair with that
@@ -95,18 +101,20 @@ func (t *Table) Place(n Need, host int) string {
 }
 
 // Hidden names the missing label because of which two hosts cannot be compared.
-func (t *Table) Hidden(n Need, a, b int) string {
+func (t *Table) Hidden(n Need, a, b int) string { return t.hidden(n, a, b).full }
+
+func (t *Table) hidden(n Need, a, b int) problem {
 	if t.layers[n.Level].Stand(a, b) != ft.StandingApart {
-		return t.layers[n.Level].Hidden(a, b)
+		return t.layers[n.Level].hidden(a, b)
 	}
 	for i := range n.keys {
 		for _, h := range [2]int{a, b} {
 			if n.keys[i].Of[h] < 0 {
-				return fmt.Sprintf("host %s has no %s label", t.Snapshot.Hosts[h].Name, n.keys[i].Name)
+				return noLabel(t.Snapshot.Hosts[h].Name, n.keys[i].Name+" label")
 			}
 		}
 	}
-	return ""
+	return problem{}
 }
 
 // Lacks names a label that a host lacks, and without which it cannot always be compared with others for a pair

@@ -121,24 +121,24 @@ func (l *Layer) Rule() (of []int, lacks []bool) {
 	return of, lacks
 }
 
-// Hidden names the missing label because of which two hosts cannot be compared.
-func (l *Layer) Hidden(a, b int) string {
+// hidden names the missing label because of which two hosts cannot be compared.
+func (l *Layer) hidden(a, b int) problem {
 	x, y := &l.hosts[a], &l.hosts[b]
 	for _, h := range [2]*ft.Host{x, y} {
 		if h.Domain(l.Level) == "" {
 			if l.Level == ft.LevelDatacenter {
-				return fmt.Sprintf("host %s has no datacenter label", h.Name)
+				return noLabel(h.Name, "datacenter label")
 			}
-			return fmt.Sprintf("host %s has no %v label and none above it", h.Name, l.Level)
+			return noLabel(h.Name, l.Level.String()+" label and none above it")
 		}
 	}
 	for at := ft.LevelDatacenter; at >= l.Level; at-- {
 		switch has, had := x.Labels.At(at) != "", y.Labels.At(at) != ""; {
 		case has && !had:
-			return fmt.Sprintf("host %s has no %v label", y.Name, at)
+			return noLabel(y.Name, at.String()+" label")
 		case had && !has:
-			return fmt.Sprintf("host %s has no %v label", x.Name, at)
+			return noLabel(x.Name, at.String()+" label")
 		}
 	}
-	return fmt.Sprintf("hosts %s and %s have no %v label", x.Name, y.Name, l.Level)
+	return plain(fmt.Sprintf("hosts %s and %s have no %v label", x.Name, y.Name, l.Level))
 }

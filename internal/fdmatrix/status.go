@@ -30,11 +30,15 @@ func Status(s ft.Snapshot) ft.Status {
 	}
 	for p := range s.Pairs {
 		pair, row := &s.Pairs[p], t.Rows[p]
+		why := t.problems(p)
 		out.Pairs[p] = ft.PairLine{
 			Name: pair.Name, Mechanism: pair.Mechanism,
 			Primary:   t.half(pair.Primary, row.Primary),
 			Secondary: t.half(pair.Secondary, row.Secondary),
-			Status:    row.Status, Reason: t.Why(p), Lost: row.Lost,
+			Status:    row.Status, Reason: why.full, Lost: row.Lost,
+		}
+		if why.Common != why.full {
+			out.Pairs[p].Short = new(why.ShortReason)
 		}
 	}
 	out.CountHalves()

@@ -1,11 +1,6 @@
 package fdmatrix
 
-import (
-	"fmt"
-	"strings"
-
-	"ftagent/internal/ft"
-)
+import "ftagent/internal/ft"
 
 // Table is the distribution list from the patent ([0047], [0095]): one row per pair of a snapshot, and
 // what follows from it. It must not be changed after it was built.
@@ -165,93 +160,4 @@ func (t *Table) Losses() ft.Losses {
 		}
 	}
 	return l
-}
-
-// Why briefly lists everything that is wrong with a pair. It returns "" for a compliant pair whose
-// hosts are alive.
-func (t *Table) Why(p int) string {
-	broken := ""
-	if b := t.breaches[p]; b.rule != "" {
-		broken = fmt.Sprintf("rule %s is broken: %s", b.rule, b.why)
-		if b.unsure() {
-			broken = fmt.Sprintf("host %s has no %v label, which rule %s needs", t.Snapshot.Hosts[b.host].Name, b.label, b.rule)
-		}
-	}
-	return joined(joined(t.Reason(p), broken), t.Away(p))
-}
-
-func joined(a, b string) string {
-	if a == "" || b == "" {
-		return a + b
-	}
-	return a + "; " + b
-}
-
-// Reason briefly says what is wrong with a pair's placement, or returns "".
-func (t *Table) Reason(p int) string {
-	pair, row := &t.Snapshot.Pairs[p], t.Rows[p]
-	switch row.Placed {
-	case ft.PairNonCompliant:
-		return "both halves " + t.Shared(p) + t.ownNeed(p)
-	case ft.PairUnprotected:
-		return "it has no secondary"
-	case ft.PairConflict:
-		return pair.Conflict
-	case ft.PairUnknown:
-		switch {
-		case row.Secondary < 0:
-			return pair.Unseen
-		case row.Primary < 0:
-			return "its primary is seen on no host"
-		}
-		return t.Hidden(row.Need, row.Primary, row.Secondary) + t.ownNeed(p)
-	case ft.PairCompliant:
-	}
-	return ""
-}
-
-// Away returns which half of a pair is on a host that is not alive, or "". The pair's placement then
-// does not tell whether it is running.
-func (t *Table) Away(p int) string {
-	row := t.Rows[p]
-	switch {
-	case row.Lost != ft.LostBoth || row.Primary < 0 || row.Secondary < 0:
-	case row.Primary == row.Secondary:
-		return fmt.Sprintf("%s, where both halves are, is dead", t.Snapshot.Hosts[row.Primary].Name)
-	default:
-		return fmt.Sprintf("%s and %s, where its halves are, are dead", t.Snapshot.Hosts[row.Primary].Name, t.Snapshot.Hosts[row.Secondary].Name)
-	}
-	for _, half := range []struct {
-		name string
-		host int
-	}{{"primary", row.Primary}, {"secondary", row.Secondary}} {
-		if half.host < 0 {
-			continue
-		}
-		if h := t.Snapshot.Hosts[half.host]; h.State != ft.StateAlive {
-			return fmt.Sprintf("%s, where its %s is, is %v", h.Name, half.name, h.State)
-		}
-	}
-	return ""
-}
-
-// Shared returns what the halves of a non-compliant pair share: "in rack fd1", or "on host h1" if they
-// are on the same host.
-func (t *Table) Shared(p int) string {
-	row := t.Rows[p]
-	if row.Primary == row.Secondary {
-		return fmt.Sprintf("on host %s", t.Snapshot.Hosts[row.Primary].Name)
-	}
-	return "in " + t.Common(row.Need, row.Primary, row.Secondary)
-}
-
-// ownNeed says what the pair itself asks for, unless the policy asks for the same.
-func (t *Table) ownNeed(p int) string {
-	if by := t.Snapshot.Pairs[p].SeparateBy; len(by) > 0 {
-		return "; the pair itself asks for separation by " + strings.Join(by, " and ")
-	}
-	if level := t.Rows[p].Level; level != t.Snapshot.Policy.Separation {
-		return fmt.Sprintf("; the pair itself asks for separation by %v", level)
-	}
-	return ""
 }

@@ -112,6 +112,9 @@ type Move struct {
 	// Number of its wave, from 1. Moves of the same wave can run at once, within the limits.
 	Wave   int    `json:"wave"`
 	Reason string `json:"reason"` // the reason for the move, in a sentence
+	// The reason without what the other keys say: the pair, the hosts, and the other pair of a swap. Left out: there is no
+	// shorter form or, for a swap, nothing to add.
+	Brief string `json:"brief,omitempty"`
 	// How long the move is expected to leave a COLO pair unprotected, in milliseconds.
 	UnprotectedMS int64 `json:"unprotected_ms,omitempty"`
 	// How long its guest is expected to be paused instead, in strict mode, in milliseconds.
@@ -127,6 +130,12 @@ type Move struct {
 	// The group for which the guest is moved. `pair` is then the pair whose secondary it is or, for a
 	// guest in no pair, the group and the guest, such as db/pg-1.
 	Group string `json:"group,omitempty"`
+}
+
+// Bare returns the move without Brief, which is no part of an order or of a plan's id.
+func (m Move) Bare() Move {
+	m.Brief = ""
+	return m
 }
 
 // ForProtection reports whether an unpaired guest is migrated so that it can be protected afterwards.

@@ -216,7 +216,9 @@ type PairLine struct {
 	Status PairStatus `json:"status"`
 	// The reason for the status, in a sentence, or another problem; empty: none.
 	Reason string `json:"reason"`
-	Lost   Lost   `json:"lost,omitzero"` // which half is on a dead host; left out: none
+	// Shorter forms of the reason; left out: there are none.
+	Short *ShortReason `json:"short,omitempty"`
+	Lost  Lost         `json:"lost,omitzero"` // which half is on a dead host; left out: none
 	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
 	// used.
 	Protection *PairProtection `json:"protection,omitempty"`
@@ -225,6 +227,13 @@ type PairLine struct {
 	// Confirm says that a mirrored guest does not start elsewhere on its own, although `mode` of `failover` is `auto`.
 	// Its host has neither an armed watchdog nor a fence device, so an operator must check whether it is off.
 	Confirm bool `json:"confirm,omitempty"`
+}
+
+// ShortReason is the reason of a pair for tables.
+type ShortReason struct {
+	Brief  string `json:"brief"`            // without the hosts and fault domains of its halves, such as `same rack`
+	Common string `json:"common"`           // in the words of all pairs with this problem, such as `both halves in one rack`
+	Shared string `json:"shared,omitempty"` // the host or fault domain that has both halves
 }
 
 // Suspended reports whether the pair is unprotected only because an operator has suspended its mirroring.

@@ -128,7 +128,7 @@ func (d *decision) order(m ft.Move, r ft.MoveRun, pair ft.Pair, id string) {
 	}
 	d.state.Sent[id] = d.now
 	d.actions = append(d.actions, Action{Order: &ft.Order{
-		ID: id, Term: term, Leader: d.view.Leadership.Leader, Move: m, Pair: pair,
+		ID: id, Term: term, Leader: d.view.Leadership.Leader, Move: m.Bare(), Pair: pair,
 		Level: pair.Level(d.view.Snapshot.Policy), Keys: pair.Keys(d.view.Snapshot.Policy), Relay: m.Kind == ft.KindRelay,
 		Restart: m.Restart, Strict: pair.Strict,
 	}})

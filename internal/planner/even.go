@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
@@ -38,8 +37,8 @@ func (w *world) even(o Options) *ft.MemoryUse {
 	}
 	for _, h := range l.w.needed(made, max(o.Even, l.w.differ())) {
 		w.round = max(w.round, 1)
-		w.add(h.pair, h.to, ft.KindMove, -1, fmt.Sprintf("%s evens out the use of memory: %.0f %% on %s, %.0f %% on %s",
-			w.s.Pairs[h.pair].Name, used[h.from], w.s.Hosts[h.from].Name, used[h.to], w.s.Hosts[h.to].Name))
+		w.add(h.pair, h.to, ft.KindMove, -1, because(w.s.Pairs[h.pair].Name, "evens out the use of memory: %.0f %% on %s, %.0f %% on %s",
+			used[h.from], w.s.Hosts[h.from].Name, used[h.to], w.s.Hosts[h.to].Name))
 	}
 	if len(w.hops) > first {
 		w.merge(first)

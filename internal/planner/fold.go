@@ -2,7 +2,6 @@ package planner
 
 import (
 	"cmp"
-	"fmt"
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
@@ -119,7 +118,7 @@ func labelled(t *fdmatrix.Table, hops, folded []hop, merge map[int]bool) []hop {
 		h := &folded[i]
 		if last[h.pair] != i {
 			h.kind, h.with = ft.KindRelay, -1
-			h.reason = fmt.Sprintf("%s makes room on %s and moves on from %s later", name(h.pair), t.Snapshot.Hosts[h.from].Name, t.Snapshot.Hosts[h.to].Name)
+			h.reason = because(name(h.pair), "makes room on %s and moves on from %s later", t.Snapshot.Hosts[h.from].Name, t.Snapshot.Hosts[h.to].Name)
 			continue
 		}
 		if !group.merged[group.of(h.round)] {
@@ -143,7 +142,7 @@ func labelled(t *fdmatrix.Table, hops, folded []hop, merge map[int]bool) []hop {
 			h.kind = ft.KindRotate
 		}
 		if t.Rows[h.pair].Placed == ft.PairCompliant && successor != nil {
-			h.reason = fmt.Sprintf("%s makes way for %s on %s", name(h.pair), name(successor.pair), t.Snapshot.Hosts[h.from].Name)
+			h.reason = because(name(h.pair), "makes way for %s on %s", name(successor.pair), t.Snapshot.Hosts[h.from].Name)
 		}
 	}
 	return folded

@@ -98,7 +98,8 @@ func (m *groupSearch) moves(before []ft.Move, found []groupMove) []ft.Move {
 	last := map[int]int{} // per group
 	for _, l := range found {
 		x, to := &m.guests[l.mover], w.s.Hosts[l.to].Name
-		move := ft.Move{ID: len(all) + 1, From: w.s.Hosts[l.from].Name, To: to, Kind: ft.KindMove, After: []int{}, Reason: m.reason(l)}
+		why := m.reason(l)
+		move := ft.Move{ID: len(all) + 1, From: w.s.Hosts[l.from].Name, To: to, Kind: ft.KindMove, After: []int{}, Reason: why.full, Brief: why.brief}
 		if x.group >= 0 {
 			g := &m.groups[x.group]
 			move.Pair, move.Domain, move.Group, move.Unpaired = g.Key(x.member), g.Members[x.member].Domain, g.Name, x.pair < 0

@@ -341,7 +341,7 @@ func (m *groupSearch) explore(is violations, moves int) ([]groupMove, bool) {
 }
 
 // reason says why a guest is moved. It must be called before the move is made in the model.
-func (m *groupSearch) reason(l groupMove) string {
+func (m *groupSearch) reason(l groupMove) reason {
 	x, w := &m.guests[l.mover], m.w
 	to := fmt.Sprintf("%s has room", w.s.Hosts[l.to].Name)
 	if d := w.t.Policy().Name(l.to); d != "" && w.t.Policy().Level != ft.LevelHost {
@@ -349,10 +349,18 @@ func (m *groupSearch) reason(l groupMove) string {
 	}
 	switch {
 	case w.leave[l.from]:
-		return fmt.Sprintf("%s is draining; %s", w.s.Hosts[l.from].Name, to)
+		return reason{fmt.Sprintf("%s is draining; %s", w.s.Hosts[l.from].Name, to), leavesDrained}
 	case x.group >= 0 && m.gain(l.mover, l.to).harm > 0:
 		g := &m.groups[x.group]
-		return fmt.Sprintf("group %s has %s; %s", g.Name, m.judge.Judge(g).Reason, to)
+		is := m.judge.Judge(g)
+		brief, worst := is.Reason, fdmatrix.Worst(is.Losses)
+		switch policy := w.t.Policy(); {
+		case x.pair >= 0: // the move is named after the pair
+			brief = fmt.Sprintf("group %s has %s", g.Name, brief)
+		case is.Status == ft.PairNonCompliant && is.Running == len(g.Members) && worst.Domain == fmt.Sprintf("%v=%s", policy.Level, policy.Name(l.from)):
+			brief = fdmatrix.LossAt(g, worst, "there")
+		}
+		return reason{fmt.Sprintf("group %s has %s; %s", g.Name, is.Reason, to), brief}
 	}
-	return fmt.Sprintf("makes way on %s; %s", w.s.Hosts[l.from].Name, to)
+	return reason{fmt.Sprintf("makes way on %s; %s", w.s.Hosts[l.from].Name, to), "makes way"}
 }

@@ -25,7 +25,7 @@ func (w *world) label(hops []hop) {
 		h := &hops[i]
 		row := w.t.Rows[h.pair]
 		switch {
-		case last[h.pair] != i, h.reason == "":
+		case last[h.pair] != i, h.reason == reason{}:
 			h.kind = ft.KindRelay
 		case w.leave[row.Secondary]:
 			h.kind = ft.KindDrain
@@ -85,12 +85,13 @@ func explainMoves(t *fdmatrix.Table, hops []hop, order []int, after [][]int, mov
 		h := hops[i]
 		m := &moves[n]
 		switch {
-		case h.reason != "":
-			m.Reason = h.reason
+		case h.reason != reason{}:
+			m.Reason, m.Brief = h.reason.full, h.reason.brief
 		case follows[i] >= 0:
 			m.Reason = fmt.Sprintf("%s makes way on %s for %s", name(i), m.From, name(follows[i]))
+			m.Brief = "makes way for " + name(follows[i])
 		default:
-			m.Reason = fmt.Sprintf("%s makes way on %s", name(i), m.From)
+			m.Reason, m.Brief = fmt.Sprintf("%s makes way on %s", name(i), m.From), "makes way"
 		}
 		m.Reason += "; " + string(m.To)
 		if policy.Level != ft.LevelHost {

@@ -54,6 +54,7 @@ func Leave(s ft.Snapshot, hosts []ft.HostID, guests []Leaver) (ft.Plan, error) {
 		plan.Moves = append(plan.Moves, ft.Move{
 			ID: len(plan.Moves) + 1, Pair: g.Guest.Name, Domain: half.Domain, From: half.Host, To: to, Kind: ft.KindDrain,
 			After: []int{}, Wave: 1, Unpaired: true, Primary: g.Of, Reason: fmt.Sprintf("%s makes way for maintenance; %s has room", half.Host, to),
+			Brief: "makes way for maintenance",
 		})
 	}
 	slices.SortFunc(plan.Unresolved, func(a, b ft.Problem) int { return cmp.Compare(a.Pair, b.Pair) })

@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"fmt"
 	"slices"
 
 	"ftagent/internal/fdmatrix"
@@ -37,7 +36,7 @@ func (w *world) level(o Options) {
 		}
 		l.move(p, to)
 		w.round = max(w.round, 1) // the timetable puts all these moves in one order, so they are one step
-		w.add(p, to, ft.KindMove, -1, fmt.Sprintf("%s levels the load: %.1f %% of its unevenness goes", w.s.Pairs[p].Name, 100*less/now))
+		w.add(p, to, ft.KindMove, -1, because(w.s.Pairs[p].Name, "levels the load: %.1f %% of its unevenness goes", 100*less/now))
 	}
 	if len(w.hops) > first {
 		w.merge(first)

@@ -31,7 +31,7 @@ func moveOf(t *fdmatrix.Table, h hop, id int, after []int, wave int) ft.Move {
 	m := ft.Move{
 		ID: id, Pair: pair.Name, Domain: pair.Secondary.Domain,
 		From: t.Snapshot.Hosts[h.from].Name, To: t.Snapshot.Hosts[h.to].Name,
-		Kind: h.kind, After: make([]int, len(after)), Wave: wave, Reason: h.reason,
+		Kind: h.kind, After: make([]int, len(after)), Wave: wave, Reason: h.reason.full, Brief: h.reason.brief,
 	}
 	if h.with >= 0 {
 		m.With = t.Snapshot.Pairs[h.with].Name

@@ -24,10 +24,11 @@ func (w *world) move() {
 					continue
 				}
 				from := w.sec[p]
-				reason := fmt.Sprintf("%s; of the hosts that may take it %s has the most available (RA %.1f)", w.violation(p), w.s.Hosts[to].Name, ra.of[to])
+				why := w.violation(p)
+				why.full += fmt.Sprintf("; of the hosts that may take it %s has the most available (RA %.1f)", w.s.Hosts[to].Name, ra.of[to])
 				w.round++
-				w.add(p, to, ft.KindMove, -1, reason) // 735, 740
-				ra.update(w, from)                    // 745, [0111]
+				w.add(p, to, ft.KindMove, -1, why) // 735, 740
+				ra.update(w, from)                 // 745, [0111]
 				ra.update(w, to)
 				again = true
 			}

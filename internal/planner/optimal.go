@@ -214,19 +214,19 @@ func (w *world) accept(moves []step) {
 		}
 	}
 	for i, m := range moves {
-		p, reason := int(m.pair), ""
+		p, why := int(m.pair), reason{}
 		switch {
 		case !w.suits(p, int(m.to)): // it only makes way for others
 		case w.bad(p):
-			reason = w.violation(p)
+			why = w.violation(p)
 		case w.leave[w.sec[p]]:
-			reason = fmt.Sprintf("%s leaves %s, which is draining", w.s.Pairs[p].Name, w.s.Hosts[w.sec[p]].Name)
+			why = reason{fmt.Sprintf("%s leaves %s, which is draining", w.s.Pairs[p].Name, w.s.Hosts[w.sec[p]].Name), leavesDrained}
 		case broke[p] != "" && w.rules.broken(p) != "":
-			reason = fmt.Sprintf("%s breaks rule %s on %s", w.s.Pairs[p].Name, w.rules.broken(p), w.s.Hosts[w.sec[p]].Name)
+			why = because(w.s.Pairs[p].Name, "breaks rule %s on %s", w.rules.broken(p), w.s.Hosts[w.sec[p]].Name)
 		case w.repair && last[p] == i:
-			reason = w.goesWith(p, end)
+			why = w.goesWith(p, end)
 		}
-		w.add(p, int(m.to), ft.KindMove, -1, reason)
+		w.add(p, int(m.to), ft.KindMove, -1, why)
 	}
 	w.label(w.hops)
 }

@@ -232,7 +232,11 @@ func (w *world) result(x *protection, then *fdmatrix.Table) (ft.BeforeAfter, ft.
 // planID derives the ID of a plan from its inputs and its moves. The moves are included so that two versions
 // that plan differently never use the same ID for different plans.
 func planID(plan ft.Plan, o Options) string {
-	moves, err := json.Marshal(plan.Moves)
+	bare := slices.Clone(plan.Moves)
+	for i := range bare {
+		bare[i] = bare[i].Bare()
+	}
+	moves, err := json.Marshal(bare)
 	if err != nil {
 		panic(fmt.Sprintf("planner: moves are no JSON: %v", err))
 	}

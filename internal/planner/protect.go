@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"ftagent/internal/ft"
 )
@@ -229,7 +230,7 @@ func (x *protection) moves(moves []ft.Move) []ft.Move {
 		for _, j := range after {
 			m.After = append(m.After, j+1)
 		}
-		m.Reason = fmt.Sprintf("%s has no secondary; %s", pair.Name, m.To)
+		m.Reason, m.Brief = fmt.Sprintf("%s has no secondary; %s", pair.Name, m.To), "no secondary"
 		if w.t.Policy().Level != ft.LevelHost {
 			m.Reason += " in " + string(w.t.Policy().Name(h))
 		}
@@ -317,14 +318,14 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 			continue
 		}
 		ms := p.GuestMiB()*1000/bandwidth + switchOver
-		text := fmt.Sprintf("%.1f s", float64(ms)/1000)
+		cost := "unprotected for about"
 		if p.Strict {
-			m.PausedMS = ms
-			m.Reason += "; never unprotected, its guest pauses for about " + text
-			continue
+			m.PausedMS, cost = ms, "never unprotected, its guest pauses for about"
+		} else {
+			m.UnprotectedMS = ms
 		}
-		m.UnprotectedMS = ms
-		m.Reason += "; unprotected for about " + text
+		cost += fmt.Sprintf(" %.1f s", float64(ms)/1000)
+		m.Reason, m.Brief = m.Reason+"; "+cost, strings.TrimPrefix(m.Brief+"; "+cost, "; ")
 	}
 }
 

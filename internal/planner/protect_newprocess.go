@@ -139,13 +139,13 @@ func PlanNewProcess(s ft.Snapshot, guest ft.Pair, p NewProcess) (ft.Plan, error)
 		return plan, err
 	}
 	home, name := guest.Primary.Host, guest.Primary.Domain
-	why := fmt.Sprintf("%s gets a new QEMU process, which carries its packets itself; then its secondary can go to %s", name, p.Secondary)
+	why := because(name, "gets a new QEMU process, which carries its packets itself; then its secondary can go to %s", p.Secondary)
 	if guest.Mechanism.Has(ft.SharedDisks) {
-		why = fmt.Sprintf("both hosts see its disks; then its secondary goes to %s", p.Secondary)
+		why = reason{full: fmt.Sprintf("both hosts see its disks; then its secondary goes to %s", p.Secondary)}
 	}
 	plan.Moves = []ft.Move{{
 		ID: 1, Pair: guest.Name, Domain: name, From: home, To: p.Via, Kind: ft.KindMove, After: []int{}, Wave: 1, Unpaired: true,
-		Reason: why,
+		Reason: why.full, Brief: why.brief,
 	}}
 	if p.Back {
 		plan.Moves = append(plan.Moves, ft.Move{

@@ -2,7 +2,6 @@ package planner
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 )
 
@@ -130,8 +129,8 @@ func (w *world) findTied(items []int) {
 }
 
 // goesWith returns the reason for the last move of a pair if it follows another member of an affinity rule
-// that also moves to that domain. Otherwise it returns an empty string.
-func (w *world) goesWith(p int, end map[int]int) string {
+// that also moves to that domain. Otherwise it returns none.
+func (w *world) goesWith(p int, end map[int]int) reason {
 	for _, i := range w.rules.of[p] {
 		r := &w.rules.rules[i]
 		if r.anti || r.of[end[p]] == r.of[w.sec[p]] {
@@ -139,9 +138,9 @@ func (w *world) goesWith(p int, end map[int]int) string {
 		}
 		for _, q := range w.rules.pairs[i] {
 			if to, moves := end[q]; q != p && moves && r.of[to] == r.of[end[p]] {
-				return fmt.Sprintf("%s goes where %s goes, as rule %s asks", w.s.Pairs[p].Name, w.s.Pairs[q].Name, r.name)
+				return because(w.s.Pairs[p].Name, "goes where %s goes, as rule %s asks", w.s.Pairs[q].Name, r.name)
 			}
 		}
 	}
-	return ""
+	return reason{}
 }

@@ -141,24 +141,27 @@ func (w *world) tradeInOrder(first, second int) bool {
 	return true
 }
 
-func (w *world) swapReason(p, with int) string {
+func (w *world) swapReason(p, with int) reason {
 	if w.bad(p) {
 		return w.violation(p)
 	}
-	return fmt.Sprintf("%s trades places with %s", w.s.Pairs[p].Name, w.s.Pairs[with].Name)
+	return reason{full: fmt.Sprintf("%s trades places with %s", w.s.Pairs[p].Name, w.s.Pairs[with].Name)}
 }
 
 // violation describes what is wrong with a pair: "vm-1 has both halves in fd1".
-func (w *world) violation(p int) string {
+func (w *world) violation(p int) reason {
 	row, name := w.t.Rows[p], w.s.Pairs[p].Name
 	domain := w.t.Layer(row.Level).Name(row.Primary)
+	var place string
 	switch {
 	case row.Primary == w.sec[p]:
-		return fmt.Sprintf("%s has both halves on %s", name, w.s.Hosts[row.Primary].Name)
+		return reason{fmt.Sprintf("%s has both halves on %s", name, w.s.Hosts[row.Primary].Name), "both halves there"}
 	case w.t.Layer(row.Level).Stand(row.Primary, w.sec[p]) == ft.StandingApart:
-		return fmt.Sprintf("%s has both halves in %s", name, w.t.Common(row.Need, row.Primary, w.sec[p]))
+		place = w.t.Common(row.Need, row.Primary, w.sec[p])
 	case row.Level == w.s.Policy.Separation:
-		return fmt.Sprintf("%s has both halves in %s", name, domain)
+		return reason{fmt.Sprintf("%s has both halves in %s", name, domain), "both halves there"}
+	default:
+		place = fmt.Sprintf("%v %s, which it asks to keep apart", row.Level, domain)
 	}
-	return fmt.Sprintf("%s has both halves in %v %s, which it asks to keep apart", name, row.Level, domain)
+	return because(name+" has", "both halves in %s", place)
 }

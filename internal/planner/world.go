@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"fmt"
 	"slices"
 
 	"ftagent/internal/fdmatrix"
@@ -52,8 +53,20 @@ type hop struct {
 	round          int // the iteration that added it, from 1
 	kind           ft.MoveKind
 	with           int // the other pair of a swap; -1: none
-	reason         string
+	reason         reason
 }
+
+// reason says why a guest is moved, as Reason and Brief of ft.Move do.
+type reason struct{ full, brief string }
+
+// because returns a reason that begins with the name of a pair.
+func because(pair, format string, args ...any) reason {
+	brief := fmt.Sprintf(format, args...)
+	return reason{pair + " " + brief, brief}
+}
+
+// leavesDrained is the brief reason for leaving a host that is draining.
+const leavesDrained = "leaves a draining host"
 
 func newWorld(t *fdmatrix.Table, o Options) *world {
 	w := &world{
@@ -219,7 +232,7 @@ func (w *world) takeBack(moves []step) {
 }
 
 // add moves a secondary and records the hop in the current round.
-func (w *world) add(p, to int, kind ft.MoveKind, with int, reason string) {
+func (w *world) add(p, to int, kind ft.MoveKind, with int, reason reason) {
 	w.hops = append(w.hops, hop{pair: p, from: w.sec[p], to: to, round: w.round, kind: kind, with: with, reason: reason})
 	w.put(p, to)
 	w.moved[p] = true

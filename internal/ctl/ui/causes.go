@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,24 +28,22 @@ type cause struct {
 // causeOf returns the problem of a pair without its place, and the place: the host, if the reason names one, and the
 // fault domain.
 func causeOf(l ft.PairLine) (c cause, host, domain string) {
-	if m := sharedIn.FindStringSubmatch(l.Reason); m != nil {
-		return cause{l.Status, fmt.Sprintf("both halves %s one %s", m[1], m[2]) + beside(l, l.Reason[len(m[0]):])}, "", m[3]
+	c = cause{l.Status, l.Reason}
+	switch {
+	case l.Exposed() && l.Reason == "":
+		c.reason = "not protected now: " + l.Protection.State.String()
+	case l.Short != nil && l.Short.Shared != "":
+		return cause{l.Status, l.Short.Common}, "", l.Short.Shared
+	case l.Short != nil:
+		c.reason = l.Short.Common
 	}
-	if l.Exposed() && l.Reason == "" {
-		return cause{l.Status, "not protected now: " + l.Protection.State.String()}, "", ""
-	}
-	c = cause{l.Status, beside(l, l.Reason)}
 	for _, h := range []*ft.HalfStatus{l.Secondary, l.Primary} {
 		if h != nil && masked(l.Reason, string(h.Host)) != l.Reason {
 			host, domain = string(h.Host), string(h.FaultDomain)
-			c.reason = strings.ReplaceAll(strings.ReplaceAll(c.reason, "host "+host+" ", "a host "), host+" has no ", "a host has no ")
 		}
 	}
 	return c, host, domain
 }
-
-// sharedIn matches the reason of a pair with both halves "in rack fd1" or "on host h3".
-var sharedIn = regexp.MustCompile(`^both halves (in|on) (\S+) ([^\s;]+)`)
 
 // causes counts the bad pairs by problem and place.
 func (p *Page) causes(bad []ft.PairLine) {

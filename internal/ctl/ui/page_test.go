@@ -173,21 +173,16 @@ func TestTextFitsTheTerminal(t *testing.T) {
 // colors matches the color codes, which are repeated on wrapped lines.
 var colors = regexp.MustCompile("\x1b\\[[0-9;]*m")
 
-// WHY does not repeat the source of a move, which stands beside it.
+// WHY has the planner's brief reason, and the whole one of a leader that gives no other.
 func TestWhyAMove(t *testing.T) {
-	member := ft.Move{Pair: "db/pg-1", From: "host-2", To: "host-3", Reason: "group db has 2 of 3 in rack dc1/r1: losing it loses the majority; host-3 in dc1/r2 has room"}
-	if got, want := whyMove(member, "dc1/r1"), "2 of 3 there: losing it loses the majority"; got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-	for _, tt := range []struct{ reason, want string }{
-		{"vm-1 has both halves in dc1/r1", "both halves there"},
-		{"vm-1 has both halves on host-2", "both halves there"},
-		{"vm-1 has both halves in power=a", "both halves in power=a"},
-		{"vm-1 leaves host-2, which is draining; host-3 in dc1/r2 has room", "leaves a draining host"},
-		{"host-2 is draining; host-3 in dc1/r2 has room", "leaves a draining host"},
+	for want, m := range map[string]ft.Move{
+		"both halves there":                  {Reason: "vm-1 has both halves in r1", Brief: "both halves there"},
+		"vm-1 has both halves in r1":         {Reason: "vm-1 has both halves in r1"},
+		"both halves there; swaps with vm-2": {Reason: "vm-1 has both halves in r1", Brief: "both halves there", With: "vm-2"},
+		"swaps with vm-2":                    {Reason: "vm-1 trades places with vm-2", With: "vm-2"},
 	} {
-		if got := whyMove(ft.Move{Pair: "vm-1", From: "host-2", To: "host-3", Reason: tt.reason}, "dc1/r1"); got != tt.want {
-			t.Errorf("%q: got %q, want %q", tt.reason, got, tt.want)
+		if got := whyMove(m); got != want {
+			t.Errorf("%+v: got %q, want %q", m, got, want)
 		}
 	}
 }

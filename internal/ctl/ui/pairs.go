@@ -60,29 +60,17 @@ func (p *Page) Pairs(all []ft.PairLine) {
 	}
 	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
 	for _, l := range all {
-		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), beside(l, l.Why()))
+		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), whyPair(l))
 	}
 	g.end()
 }
 
-// beside removes from a reason the names of hosts and fault domains that the table shows already: "both halves in rack
-// fd1" becomes "same rack".
-func beside(l ft.PairLine, why string) string {
-	if l.Primary == nil || l.Secondary == nil {
-		return why
+// whyPair returns the reason for a pair's status without the hosts and fault domains that the table shows already.
+func whyPair(l ft.PairLine) string {
+	if l.Short != nil {
+		l.Reason = l.Short.Brief
 	}
-	a, b := string(l.Primary.Host), string(l.Secondary.Host)
-	if m := sharedIn.FindStringSubmatch(why); m != nil && (m[3] == a || m[3] == string(l.Primary.FaultDomain)) {
-		why = "same " + m[2] + why[len(m[0]):]
-	}
-	return strings.NewReplacer(
-		a+", where its primary is,", "primary's host",
-		b+", where its secondary is,", "secondary's host",
-		a+", where both halves are,", "their host",
-		a+" and "+b+", where its halves are,", "both hosts",
-		"host "+a+" has no ", a+" has no ",
-		"host "+b+" has no ", b+" has no ",
-	).Replace(why)
+	return l.Why()
 }
 
 func (p *Page) pairsWide(all []ft.PairLine) {

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -72,7 +73,7 @@ func (p *Page) moves(all []ft.Move, domains map[ft.HostID]ft.Domain) {
 		}
 		why := m.Reason
 		if !p.wide {
-			why = whyMove(m, domains[m.From])
+			why = whyMove(m)
 		}
 		g.row(strconv.Itoa(m.ID), m.Pair, m.Domain, moveIn(m, domains), kind(m), after(m.After), strconv.Itoa(m.Wave), why)
 	}
@@ -82,33 +83,15 @@ func (p *Page) moves(all []ft.Move, domains map[ft.HostID]ft.Domain) {
 	}
 }
 
-// whyMove returns the reason for a move without what the table shows already: the pair, its source in the fault domain
-// from, and that there is room on the destination.
-func whyMove(m ft.Move, from ft.Domain) string {
-	parts := strings.Split(strings.TrimPrefix(m.Reason, m.Pair+" has "), "; ")
-	parts[0] = strings.Replace(strings.TrimPrefix(parts[0], m.Pair+" "), "makes way on "+string(m.From), "makes way", 1)
-	parts[0] = strings.Replace(parts[0], "leaves "+string(m.From)+", which is draining", "leaves a draining host", 1)
-	if group, _, member := strings.Cut(m.Pair, "/"); member {
-		parts[0] = strings.TrimPrefix(parts[0], "group "+group+" has ")
-		for _, level := range ft.Levels() {
-			parts[0] = strings.Replace(parts[0], fmt.Sprintf(" in %v %s:", level, from), " there:", 1)
-		}
+// whyMove returns the reason for a move without what the table shows already.
+func whyMove(m ft.Move) string {
+	switch {
+	case m.With == "":
+		return cmp.Or(m.Brief, m.Reason)
+	case m.Brief == "":
+		return "swaps with " + m.With
 	}
-	switch parts[0] {
-	case string(m.From) + " is draining": // a member of a group
-		parts[0] = "leaves a draining host"
-	case "both halves on " + string(m.From), "both halves in " + string(from):
-		parts[0] = "both halves there"
-	}
-	parts = slices.DeleteFunc(parts, func(part string) bool {
-		return strings.HasPrefix(part, string(m.To)+" ") && strings.Contains(part, " has room") ||
-			strings.HasPrefix(part, "of the hosts that may take it "+string(m.To)+" ")
-	})
-	if m.With != "" {
-		parts = slices.DeleteFunc(parts, func(part string) bool { return part == "trades places with "+m.With })
-		parts = append(parts, "swaps with "+m.With)
-	}
-	return strings.Join(parts, "; ")
+	return m.Brief + "; swaps with " + m.With
 }
 
 // silent warns about hosts whose guests may or may not run. A pair there may count as compliant by its placement, and

@@ -1,0 +1,136 @@
+package fdmatrix
+
+import (
+	"fmt"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// problem is what is wrong with a pair, in the three forms of ft.PairLine.
+type problem struct {
+	full string
+	ft.ShortReason
+}
+
+// plain returns a problem that has no shorter form.
+func plain(text string) problem { return problem{text, ft.ShortReason{Brief: text, Common: text}} }
+
+func (a problem) and(b problem) problem {
+	return problem{joined(a.full, b.full), ft.ShortReason{Brief: joined(a.Brief, b.Brief), Common: joined(a.Common, b.Common), Shared: a.Shared}}
+}
+
+func joined(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
+	}
+	return a + "; " + b
+}
+
+// Why briefly lists everything that is wrong with a pair. It returns "" for a compliant pair whose hosts are alive.
+func (t *Table) Why(p int) string { return t.problems(p).full }
+
+// Reason briefly says what is wrong with a pair's placement, or returns "".
+func (t *Table) Reason(p int) string { return t.placement(p).full }
+
+// Away returns which half of a pair is on a host that is not alive, or "". The pair's placement then does not tell
+// whether it is running.
+func (t *Table) Away(p int) string { return t.away(p).full }
+
+func (t *Table) problems(p int) problem {
+	var broken problem
+	switch b := t.breaches[p]; {
+	case b.rule == "":
+	case b.unsure():
+		broken = t.unlabelled(t.Rows[p], b.host, fmt.Sprintf("%v label, which rule %s needs", b.label, b.rule))
+	default:
+		broken = plain(fmt.Sprintf("rule %s is broken: %s", b.rule, b.why))
+	}
+	return t.placement(p).and(broken).and(t.away(p))
+}
+
+func (t *Table) placement(p int) problem {
+	pair, row := &t.Snapshot.Pairs[p], t.Rows[p]
+	switch row.Placed {
+	case ft.PairNonCompliant:
+		return t.together(row).and(t.ownNeed(p))
+	case ft.PairUnprotected:
+		return plain("it has no secondary")
+	case ft.PairConflict:
+		return plain(pair.Conflict)
+	case ft.PairUnknown:
+		switch {
+		case row.Secondary < 0:
+			return plain(pair.Unseen)
+		case row.Primary < 0:
+			return plain("its primary is seen on no host")
+		}
+		return t.hidden(row.Need, row.Primary, row.Secondary).and(t.ownNeed(p))
+	case ft.PairCompliant:
+	}
+	return problem{}
+}
+
+// together is the problem of a non-compliant pair: "both halves in rack fd1", or "both halves on host h1".
+func (t *Table) together(row Row) problem {
+	in, label, name := "on", "host", string(t.Snapshot.Hosts[row.Primary].Name)
+	if row.Primary != row.Secondary {
+		in = "in"
+		label, name = t.common(row.Need, row.Primary, row.Secondary)
+	}
+	out := plain(fmt.Sprintf("both halves %s %s %s", in, label, name))
+	out.Common, out.Shared = fmt.Sprintf("both halves %s one %s", in, label), name
+	if row.Primary == row.Secondary || name == string(t.Policy().Name(row.Primary)) {
+		out.Brief = "same " + label
+	}
+	return out
+}
+
+// unlabelled is the problem of a pair because of a host that lacks a label. It has shorter forms if the host has a half.
+func (t *Table) unlabelled(row Row, host int, label string) problem {
+	out := noLabel(t.Snapshot.Hosts[host].Name, label)
+	if host != row.Primary && host != row.Secondary {
+		return plain(out.full)
+	}
+	return out
+}
+
+func noLabel(h ft.HostID, label string) problem {
+	brief := fmt.Sprintf("%s has no %s", h, label)
+	return problem{"host " + brief, ft.ShortReason{Brief: brief, Common: "a host has no " + label}}
+}
+
+func (t *Table) away(p int) problem {
+	row, hosts := t.Rows[p], t.Snapshot.Hosts
+	says := func(who, role, state string) problem {
+		out := plain(role + " " + state)
+		if out.full = who + " " + state; row.Primary < 0 || row.Secondary < 0 {
+			return plain(out.full) // a table may not show the host
+		}
+		return out
+	}
+	switch {
+	case row.Lost != ft.LostBoth || row.Primary < 0 || row.Secondary < 0:
+	case row.Primary == row.Secondary:
+		return says(fmt.Sprintf("%s, where both halves are,", hosts[row.Primary].Name), "their host", "is dead")
+	default:
+		return says(fmt.Sprintf("%s and %s, where its halves are,", hosts[row.Primary].Name, hosts[row.Secondary].Name), "both hosts", "are dead")
+	}
+	for i, h := range [2]int{row.Primary, row.Secondary} {
+		if half := [2]string{"primary", "secondary"}[i]; h >= 0 && hosts[h].State != ft.StateAlive {
+			return says(fmt.Sprintf("%s, where its %s is,", hosts[h].Name, half), half+"'s host", "is "+hosts[h].State.String())
+		}
+	}
+	return problem{}
+}
+
+// ownNeed says what the pair itself asks for, unless the policy asks for the same.
+func (t *Table) ownNeed(p int) problem {
+	if by := t.Snapshot.Pairs[p].SeparateBy; len(by) > 0 {
+		return plain("the pair itself asks for separation by " + strings.Join(by, " and "))
+	}
+	if level := t.Rows[p].Level; level != t.Snapshot.Policy.Separation {
+		return plain(fmt.Sprintf("the pair itself asks for separation by %v", level))
+	}
+	return problem{}
+}
