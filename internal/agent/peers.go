@@ -77,9 +77,9 @@ func (p *peers) Promote(ctx context.Context, at ft.HostID, r wire.SecondaryRef) 
 // Pause tells a host to pause its primary for a drill, or to switch it over.
 func (p *peers) Pause(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	if at == p.host {
-		return p.guests.HaltPrimary(ctx, at, r)
+		return p.guests.PausePrimary(ctx, at, r)
 	}
-	return p.To(at).HaltPrimary(ctx, r)
+	return p.To(at).PausePrimary(ctx, r)
 }
 
 // Preflight asks the source, which asks the destination, for objections to a move.

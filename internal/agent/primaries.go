@@ -35,9 +35,9 @@ func (b *guestAPI) ReadGuest(ctx context.Context, _ ft.HostID, r wire.SecondaryR
 	return p.drivers.ReadOwned(ctx, p.libvirt, g, kind)
 }
 
-// HaltPrimary pauses a primary of this host for a drill, or switches it over, for the leader. A member of a group is
+// PausePrimary pauses a primary of this host for a drill, or switches it over, for the leader. A member of a group is
 // paused some time after this has returned, if its application allows it.
-func (b *guestAPI) HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+func (b *guestAPI) PausePrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	p := b.protection
 	if p == nil {
 		return b.noProtection()

@@ -108,7 +108,7 @@ type FromLeader interface {
 	// RunFence returns immediately.
 	RunFence(ctx context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error)
 	ReadGuest(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
-	HaltPrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	PausePrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
 	// SetGuestPair and SetGuestGroup write the metadata of a guest of this host, live and persistent; nil removes it.

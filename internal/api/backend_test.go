@@ -352,7 +352,7 @@ func (b *backend) MayServe(_ context.Context, peer ft.HostID, a wire.LeaseReques
 	return wire.LeaseAnswer{May: ft.LeaseGranted}, b.got("may", peer, a)
 }
 
-func (b *backend) HaltPrimary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+func (b *backend) PausePrimary(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
 	return b.got("halt", peer, r)
 }
 

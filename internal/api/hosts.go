@@ -26,7 +26,7 @@ func leaderRoutes(b FromLeader) map[string]action {
 		"POST /v1/seat":         sentBy(b.TakeSeat, func(q wire.SeatOrder) ft.HostID { return q.Leader }),
 		"POST /v1/fences/run":   sentBy(b.RunFence, func(q wire.FenceOrder) ft.HostID { return q.By }),
 		"POST /v1/colo/read":    sentBy(b.ReadGuest, refBy),
-		"POST /v1/colo/halt":    sentBy(noAnswer(b.HaltPrimary), refBy),
+		"POST /v1/colo/halt":    sentBy(noAnswer(b.PausePrimary), refBy),
 		"POST /v1/colo/promote": sentBy(noAnswer(b.PromoteSecondary), refBy),
 		"POST /v1/colo/suspend": sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
 

@@ -40,8 +40,8 @@ func (c *Client) ReadGuest(ctx context.Context, r wire.SecondaryRef) (ft.GuestSp
 	return post[ft.GuestSpec](ctx, c, "/v1/colo/read", r)
 }
 
-// HaltPrimary makes a host pause a primary for a drill.
-func (c *Client) HaltPrimary(ctx context.Context, r wire.SecondaryRef) error {
+// PausePrimary makes a host pause a primary for a drill.
+func (c *Client) PausePrimary(ctx context.Context, r wire.SecondaryRef) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/halt", r, nil)
 }
 

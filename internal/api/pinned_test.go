@@ -48,7 +48,7 @@ var callers = map[string]any{
 	"POST /v1/colo/build":             (*Client).BuildSecondary,
 	"POST /v1/colo/drop":              (*Client).DropSecondary,
 	"POST /v1/colo/fence":             (*Client).OutdateSecondary,
-	"POST /v1/colo/halt":              (*Client).HaltPrimary,
+	"POST /v1/colo/halt":              (*Client).PausePrimary,
 	"POST /v1/colo/may":               (*Client).MayServe,
 	"POST /v1/colo/medium":            (*Client).Medium,
 	"POST /v1/colo/promote":           (*Client).PromoteSecondary,

@@ -26,10 +26,10 @@ var (
 		Order: ft.Order{ID: "p-1#4.1/1.1", Term: 4, Leader: "host-c", Level: ft.LevelRack, Move: ft.Move{Kind: ft.KindProtect}, Pair: ft.Pair{Mechanism: ft.MechanismCOLO, Primary: &ft.Half{Host: "host-b", UUID: "u"}}},
 		Mark:  ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 2}}, Definition: "<domain/>", ImageBytes: 1 << 20,
 	}
-	fenceOrder  = wire.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
-	coloRequest = wire.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
-	coloAsk     = wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
-	pairSet     = wire.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
+	fenceOrder   = wire.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
+	secondaryRef = wire.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
+	coloAsk      = wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
+	pairSet      = wire.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
 )
 
 // calls returns every call of a client, with what must reach the backend. by returns the operator's name that is
@@ -118,9 +118,9 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.Suspend(ctx, wire.SuspendRequest{Pair: "web", ForS: 60, By: "ann@ws"})
 			}},
-		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: coloRequest}},
+		{name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: secondaryRef}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: coloRequest})
+				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: secondaryRef})
 			}},
 		{name: "failover of", want: call{Name: "failover of", Arg: "web"}, gives: wire.FailoverView{Pair: "web"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.FailoverStatus(ctx, "web") }},
@@ -189,33 +189,33 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Release(ctx, "p-1#4.1/2.1") }},
 		{name: "build", hosts: true, want: call{"build", "host-b", build}, gives: wire.Endpoint{Address: "10.0.0.9"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.BuildSecondary(ctx, build) }},
-		{name: "drop", hosts: true, want: call{"drop", "host-b", coloRequest},
+		{name: "drop", hosts: true, want: call{"drop", "host-b", secondaryRef},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.DropSecondary(ctx, coloRequest)
+				return none{}, c.DropSecondary(ctx, secondaryRef)
 			}},
-		{name: "fence", hosts: true, want: call{"fence", "host-b", coloRequest},
+		{name: "fence", hosts: true, want: call{"fence", "host-b", secondaryRef},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.OutdateSecondary(ctx, coloRequest)
+				return none{}, c.OutdateSecondary(ctx, secondaryRef)
 			}},
-		{name: "promote", hosts: true, want: call{"promote", "host-b", coloRequest},
+		{name: "promote", hosts: true, want: call{"promote", "host-b", secondaryRef},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.PromoteSecondary(ctx, coloRequest)
+				return none{}, c.PromoteSecondary(ctx, secondaryRef)
 			}},
-		{name: "receive", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
+		{name: "receive", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: secondaryRef, Sent: true}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: coloRequest, Sent: true})
+				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: secondaryRef, Sent: true})
 			}},
-		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
+		{name: "receive, with disks to attach", hosts: true, want: call{"receive", "host-b", wire.SwitchoverRequest{SecondaryRef: secondaryRef, Attach: []string{"<disk/>"}}}, gives: wire.SwitchoverTarget{Peer: "CN=host-c"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: coloRequest, Attach: []string{"<disk/>"}})
+				return c.ReceiveGuest(ctx, wire.SwitchoverRequest{SecondaryRef: secondaryRef, Attach: []string{"<disk/>"}})
 			}},
-		{name: "tpm", hosts: true, want: call{"tpm", "host-b", wire.TPMState{SecondaryRef: coloRequest, State: []byte("keys")}},
+		{name: "tpm", hosts: true, want: call{"tpm", "host-b", wire.TPMState{SecondaryRef: secondaryRef, State: []byte("keys")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.StoreTPM(ctx, wire.TPMState{SecondaryRef: coloRequest, State: []byte("keys")})
+				return none{}, c.StoreTPM(ctx, wire.TPMState{SecondaryRef: secondaryRef, State: []byte("keys")})
 			}},
-		{name: "sums", hosts: true, want: call{"sums", "host-b", wire.DigestRequest{SecondaryRef: coloRequest, Length: 1}}, gives: []byte("sums"),
+		{name: "sums", hosts: true, want: call{"sums", "host-b", wire.DigestRequest{SecondaryRef: secondaryRef, Length: 1}}, gives: []byte("sums"),
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.ImageSums(ctx, wire.DigestRequest{SecondaryRef: coloRequest, Length: 1})
+				return c.ImageSums(ctx, wire.DigestRequest{SecondaryRef: secondaryRef, Length: 1})
 			}},
 		{name: "medium", hosts: true, want: call{"medium", "host-b", wire.MediumRequest{By: "host-b", Path: "/seed.iso", Length: 4}}, gives: wire.MediumPart{Data: []byte("seed")},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
@@ -223,9 +223,9 @@ func calls(by func(says string) string) []struct {
 			}},
 		{name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: wire.LeaseAnswer{May: ft.LeaseGranted},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, coloAsk) }},
-		{name: "halt", hosts: true, want: call{"halt", "host-b", coloRequest},
+		{name: "halt", hosts: true, want: call{"halt", "host-b", secondaryRef},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return none{}, c.HaltPrimary(ctx, coloRequest)
+				return none{}, c.PausePrimary(ctx, secondaryRef)
 			}},
 		{name: "voters", want: call{Name: "voters"}, gives: wire.Voters{Leader: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Voters(ctx) }},
@@ -241,8 +241,8 @@ func calls(by func(says string) string) []struct {
 			}},
 		{name: "run fence", hosts: true, want: call{"run fence", "host-b", fenceOrder}, gives: wire.FenceOutcome{Phase: ft.FenceRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.RunFence(ctx, fenceOrder) }},
-		{name: "read", hosts: true, want: call{"read", "host-b", coloRequest}, gives: ft.GuestSpec{Name: "web"},
-			do: func(ctx context.Context, c *api.Client) (any, error) { return c.ReadGuest(ctx, coloRequest) }},
+		{name: "read", hosts: true, want: call{"read", "host-b", secondaryRef}, gives: ft.GuestSpec{Name: "web"},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return c.ReadGuest(ctx, secondaryRef) }},
 		{name: "guest", want: call{Name: "guest", Arg: "u-1"}, gives: ft.Guest{UUID: "u-1", State: ft.GuestRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Guest(ctx, "u-1") }},
 		{name: "hung", want: call{Name: "hung"}, gives: []string{"u-1"},

@@ -35,7 +35,7 @@ func TestPeersProveTheirNames(t *testing.T) {
 	asFault(t, asB.Report(t.Context(), rep), ft.FaultForbidden, "certificate is for host-b, not host-c")
 	_, err = asB.Reserve(t.Context(), res)
 	asFault(t, err, ft.FaultForbidden, "certificate is for host-b, not host-c")
-	other, ask := build, coloRequest
+	other, ask := build, secondaryRef
 	other.Order.Pair.Primary = &ft.Half{Host: "host-c", UUID: "u"}
 	ask.By = "host-c"
 	_, err = asB.BuildSecondary(t.Context(), other)

@@ -102,14 +102,14 @@ func (a *app) pronounce(v verdict, text string, more []string, data string) erro
 func (a *app) judge(ctx context.Context, t thresholds) error {
 	s, err := a.status(ctx)
 	if err != nil {
-		return a.unheard(ctx, err)
+		return a.withoutStatus(ctx, err)
 	}
 	v, text := t.of(s, a.snapshot != "")
 	return a.pronounce(v, text, ui.Troubles(s), performance(s, t))
 }
 
-// unheard distinguishes a cluster without a leader, which is a result, from an agent that does not answer.
-func (a *app) unheard(ctx context.Context, err error) error {
+// withoutStatus distinguishes a cluster without a leader, which is a result, from an agent that does not answer.
+func (a *app) withoutStatus(ctx context.Context, err error) error {
 	if a.snapshot == "" && ft.HasCode(err, ft.FaultUnavailable) {
 		if c, bad := a.cluster(); bad == nil {
 			if _, bad := c.Version(ctx); bad == nil {

@@ -26,7 +26,7 @@ after how long; which pairs could be protected again, where, and by when. Nothin
 changed.
 
 A new secondary needs room, another fault domain, and must break no placement rule.
-Nothing else is moved to make room. Dead hosts count as failed. Times assume copies at
+Nothing else is moved to make room. Dead hosts count as failed. Times assume syncs at
 --bandwidth, as many at once as policy.limits allow. With --snapshot, takeover times and
 guests in no pair are unknown.
 
@@ -50,7 +50,7 @@ func (a *app) drillCommand() *cobra.Command {
 	f.SortFlags = false
 	f.BoolVar(&d.all, "all", false, "try each fault domain on its own")
 	f.StringVar(&d.level, "level", "", "with --all: `LEVEL` to try: host, chassis, rack, pod, datacenter or another label (default: all in policy.separation)")
-	f.StringVar(&d.bandwidth, "bandwidth", "", "`SPEED` of one copy, to estimate times (default: migration.bandwidth, or 1GiB/s)")
+	f.StringVar(&d.bandwidth, "bandwidth", "", "`SPEED` of one sync, to estimate times (default: migration.bandwidth, or 1GiB/s)")
 	f.BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if guests would be down or could not be protected again")
 	complete(c, "level", levelNames())
 	c.AddCommand(a.drillPairCommand())
@@ -74,7 +74,7 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	}
 	switch {
 	case err != nil || speed == 0 && d.bandwidth != "":
-		return usage(c, "--bandwidth: %q: want how fast one copy runs, such as 400MiB/s", d.bandwidth)
+		return usage(c, "--bandwidth: %q: want how fast one sync runs, such as 400MiB/s", d.bandwidth)
 	case d.all && len(args) > 0:
 		return usage(c, "--all takes no arguments: %q", args[0])
 	case !d.all && len(args) == 0:

@@ -184,13 +184,13 @@ func TestCheckSuggestsAFlag(t *testing.T) {
 }
 
 // While the view is unsettled, the leader records no change of a pair.
-func TestHistoryThatStandsStill(t *testing.T) {
+func TestHistoryThatIsNotRecorded(t *testing.T) {
 	c := &fake{history: wire.History{Record: ft.Record{Pairs: []ft.PairExposure{{Pair: "vm-1"}}}}, events: func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }}
 	for _, why := range []string{"", "no fresh report from host-c"} {
 		c.status.Unsettled = why
 		for _, line := range []string{"history", "history vm-1", "history -o json"} {
 			got := ftctl(t.Context(), c, strings.Fields(line)...)
-			if got.code != 0 || strings.Contains(got.stdout, "no fresh report from host-c") != (why != "") || strings.Contains(got.stdout, "STANDS STILL") != (why != "" && !strings.Contains(line, "json")) {
+			if got.code != 0 || strings.Contains(got.stdout, "no fresh report from host-c") != (why != "") || strings.Contains(got.stdout, "NOT RECORDING") != (why != "" && !strings.Contains(line, "json")) {
 				t.Errorf("%s, %q: exit %d, %s%s", line, why, got.code, got.stdout, got.stderr)
 			}
 		}

@@ -16,18 +16,18 @@ import (
 	"ftagent/internal/workflow"
 )
 
-const failoverLong = `Use this when a primary's host is lost. A mirrored guest boots from the copy of its
-disks. A COLO guest continues with its memory, disks and TCP connections. For a
+const failoverLong = `Use this when a primary's host is lost. A mirrored guest boots from the replica of
+its disks. A COLO guest continues with its memory, disks and TCP connections. For a
 replicated pair, your promotion program from /etc/ftagent/promote.d runs on the
 secondary's host. With failover.mode = "auto" the leader does all this on its own. For a
 mirrored guest, a watchdog or a fence device must then have stopped its host.
 
-The command is refused with exit code 5 and the reason if two copies of the guest could
-serve: if the primary's host answers, if there is no majority of voters, or if the
-secondary is out of date. Mirrored guests, and COLO pairs in the middle of a move, can
-be failed over once their host has been silent for failover.promote_after. By then its
-agent has paused the guest. If the agent is dead, the guest may still run: check that,
-or use "ftctl fence".
+The command is refused with exit code 5 and the reason if it could cause a split
+brain or lose writes: if the primary's host answers, if there is no majority of voters,
+or if the secondary is outdated. Mirrored guests, and COLO pairs in the middle of a move,
+can be failed over once their host has been silent for failover.promote_after. By then
+its agent has paused the guest. If the agent is dead, the guest may still run: check
+that, or use "ftctl fence".
 
 A replicated pair needs proof that the primary is off: its host was switched off by
 "ftctl fence", or is alive and reports that the guest does not run.
@@ -39,8 +39,8 @@ host has rebooted; and to use a secondary that was being replaced, which loses t
 guest's last seconds. It can start a guest that still runs on a silent host, so first
 make sure that the host is off. It never starts one that a living host reports as active.
 
---outdated is the last resort for a mirrored guest without a current replica. It starts
-the guest from a replica that was complete once, or from its disks on a former host, and
+--outdated is the last resort for a mirrored guest without a replica in sync. It starts
+the guest from a replica that was in sync once, or from its disks on a former host, and
 says since when writes are missing. It needs --force unless the host is known to be off.
 
 If the primary is probably off, but not certainly, the command says what to check, and
@@ -71,7 +71,7 @@ func (a *app) failoverCommand() *cobra.Command {
 	a.yesFlag(c)
 	a.dryFlag(c)
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
-	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if there is no current one: writes are lost")
+	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if none is in sync: writes are lost")
 	f.StringVar(&request.Reason, "reason", "", "`WHY`, shown in the events")
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) (err error) {
 		if all && request.Outdated {

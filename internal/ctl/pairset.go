@@ -32,7 +32,7 @@ func (a *app) pairSetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set NAME --primary HOST/DOMAIN --secondary HOST/DOMAIN",
 		Short: "Make two guests a pair",
-		Long: `Marks two guests as the primary and the secondary of a pair. Plans move only the
+		Long: `Makes two guests the primary and the secondary of a pair. Plans move only the
 secondary. If the pair exists with the same guests, its settings are replaced.`,
 		Example: `  ftctl pair set vm-1 --primary host-a/vm-1p --secondary host-b/vm-1s
   ftctl pair set db --primary host-a/db-p --secondary host-f/db-s --separation pod --pinned
@@ -129,8 +129,8 @@ func (a *app) pairUnsetCommand() *cobra.Command {
 	return a.online(&cobra.Command{
 		Use:   "unset NAME",
 		Short: "Separate a pair into two ordinary guests",
-		Long: `Removes the mark from both guests. They keep running, and ftagent no longer touches
-them.`,
+		Long: `Removes the pair from both guests' metadata. They keep running, and ftagent no longer
+touches them.`,
 		Example: "  ftctl pair unset vm-1",
 		Args:    oneArg("NAME"),
 

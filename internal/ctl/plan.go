@@ -145,11 +145,11 @@ func (a *app) planOf(ctx context.Context, c Cluster, id string) error {
 	for _, s := range l.Stored {
 		if s.Plan.ID == id {
 			hosts, pause := a.runner(c).Surroundings(ctx)
-			copying := a.estimate(ctx, s.Plan)
+			estimate := a.estimate(ctx, s.Plan)
 			return a.Print(s, func(p *ui.Page) {
 				p.Proposal(s.Plan, hosts, pause)
-				if copying != "" {
-					p.Linef("%s", copying)
+				if estimate != "" {
+					p.Linef("%s", estimate)
 				}
 				p.Parf(4, "not applied%s: \"ftctl plan apply %s\" carries it out", phrase.Stamp(s.Stored), id)
 			})

@@ -19,20 +19,20 @@ ftagent chooses the host, unless you use --to.
 --kind mirror mirrors the disks: QEMU writes each block to both hosts. If the guest's
 host is lost, the guest boots on the other one with everything it had written.
 
---kind colo runs a second copy of the guest in lock-step, which takes over with memory,
-disks and TCP connections. This costs speed, and twice the guest's memory on the other
-host. A guest whose network uses vhost first needs a new QEMU process. The command tells
-you so and changes nothing until you choose: --migrate HOST live-migrates the guest
+--kind colo runs a second instance of the guest in lock-step, which takes over with
+memory, disks and TCP connections. This costs speed, and twice the guest's memory on the
+other host. A guest whose network uses vhost first needs a new QEMU process. The command
+tells you so and changes nothing until you choose: --migrate HOST live-migrates the guest
 there (with --back, also back again); --restart shuts it down and starts it. --dry-run
 shows what is needed.
 
 Run it again to continue after an interruption, or if the pair has lost its secondary.
 
 --all protects every guest without a secondary, in the cluster, on a host, or in a fault
-domain such as rack=fd2. It first lists where each copy goes. A few guests are copied at
-a time, within policy.limits. Ctrl-C finishes these and starts no more; run the command
-again to continue. The exit code is 0 if every running guest is protected, and 1 if some
-could not be.`
+domain such as rack=fd2. It first lists where each secondary goes. A few guests are
+synced at a time, within policy.limits. Ctrl-C finishes these and starts no more; run the
+command again to continue. The exit code is 0 if every running guest is protected, and 1
+if some could not be.`
 
 func (a *app) protectCommand() *cobra.Command {
 	var request wire.ProtectRequest
@@ -48,7 +48,7 @@ func (a *app) protectCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.StringVar(&kind, "kind", "", "`mirror` copies the disks; colo runs a second copy in lock-step (default: protect.kind of the leader)")
+	f.StringVar(&kind, "kind", "", "`mirror` replicates the disks; colo runs a second instance in lock-step (default: protect.kind of the leader)")
 	f.BoolVar(&all, "all", false, "protect every guest without a secondary, or those on a host or in a fault domain")
 	f.BoolVar(&wish.Restart, "restart", false, "if a new QEMU process is needed, shut the guest down and start it")
 	f.StringVar(&via, "migrate", "", "if a new QEMU process is needed, live-migrate the guest to this `HOST`")

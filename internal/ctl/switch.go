@@ -12,23 +12,24 @@ import (
 	"ftagent/internal/workflow"
 )
 
-const switchLong = `The halves of the pair swap places while the guest serves.
+const switchLong = `A switchover: the halves of the pair swap places while the guest serves.
 
-A mirrored guest moves to the host of its copy. As in a live migration, it pauses for
+A mirrored guest moves to the host of its replica. As in a live migration, it pauses for
 some tenths of a second and keeps its connections. Only memory is sent. Its old disks
-become the new copy, so it is protected all the time. If the move fails, the guest stays
-where it was. If a plan is still copying its disks, or a backup or another job of libvirt
-runs, the switch waits until that is done. Snapshots and backup checkpoints stay on the old
-host, and the command names them. The guest has them again when it is switched back.
+become the new replica, so it is protected all the time. If the move fails, the guest
+stays where it was. If its replica is still being synced, or a backup or another job of
+libvirt runs, the command waits until that is done. Snapshots and backup checkpoints stay
+on the old host, and the command names them. The guest has them again when it is switched
+back.
 
-A guest whose disks are all on storage that both hosts see has no copy. It is unprotected
-while it is live-migrated, and gets a second host again afterwards.
+A guest whose disks are all on storage that both hosts see has no replica. It is
+unprotected while it is live-migrated, and gets a second host again afterwards.
 
 A COLO pair fails over: the secondary takes over with memory, disks and connections, and
 the pair gets a new secondary.
 
 A member of a group stays if its application says so, for example because it leads there.
-The switch is then tried again, two times in all.
+The switchover is then tried again, two times in all.
 
 Plans never move primaries. To move all of a host's guests away, use "ftctl drain
 --primaries".`
@@ -76,7 +77,7 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	if a.dry {
 		return a.Result(pairsAnswer{s.Version, s.Level, pairs}, "dry run: nothing was moved")
 	}
-	if err := a.ask(ctx, notDone, "Go on?"); err != nil {
+	if err := a.ask(ctx, notDone, "Continue?"); err != nil {
 		return err
 	}
 	return r.Switchover(ctx, pairs)

@@ -213,7 +213,7 @@ func ownAddress(given string) (net.IP, error) {
 }
 
 // enter does the rest for a host whose configuration is written: it writes libvirt's files, moves away the ledger from
-// when the host was alone, and starts the service.
+// when the host was standalone, and starts the service.
 func (m *Machine) enter(ctx context.Context, d clusterDir, id credentials, h Host, cluster ft.ClusterID, newLedger bool) error {
 	if err := d.setCluster(cluster); err != nil {
 		return err

@@ -161,7 +161,7 @@ func (d clusterDir) setCluster(id ft.ClusterID) error {
 	return d.write(path, []byte(id+"\n"), false)
 }
 
-// setAside moves away the ledger from when the host was alone. It names other voters than the cluster's, and the agent
+// setAside moves away the ledger from when the host was standalone. It names other voters than the cluster's, and the agent
 // would not start with it. Nothing is deleted. It returns the new path, or "" if there was no ledger.
 func (d clusterDir) setAside(now time.Time) (string, error) {
 	c, err := d.read()

@@ -81,7 +81,6 @@ func stateStyle(s ft.HostState) style {
 	return styleBad
 }
 
-// amount formats free/capacity, both divided by scale.
 func storage(free, capacity ft.Resources) string {
 	if !capacity.DiskKnown() {
 		return "not known"
@@ -89,6 +88,7 @@ func storage(free, capacity ft.Resources) string {
 	return amount(free.DiskGiB, capacity.DiskGiB, 1, " GiB")
 }
 
+// amount formats free/capacity, both divided by scale.
 func amount(free, capacity, scale int64, unit string) string {
 	return fmt.Sprintf("%s of %s%s", scaled(free, scale), scaled(capacity, scale), unit)
 }

@@ -32,14 +32,14 @@ func (p *Page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 		add(o.StartAgain+o.Continue+o.Promote+o.Wait, "guest has another half that could", "guests have another half that could")
 	} else {
 		start, again := "starts again", "start again"
-		on, goes := "goes on", "go on"
+		one, many := "continues", "continue"
 		if f != nil && f.Mode != "auto" {
 			start, again = "can be started again", "can be started again"
-			on, goes = "can go on", "can go on"
+			one, many = "can continue", "can continue"
 		}
 		add(o.StartAgain-o.Confirm, "mirrored guest "+start+within(o.StartAgainS), "mirrored guests "+again+within(o.StartAgainS))
 		add(o.Confirm, "mirrored guest waits for you to confirm that its host is off", "mirrored guests wait for you to confirm that their hosts are off")
-		add(o.Continue, "COLO guest "+on+within(o.ContinueS), "COLO guests "+goes+within(o.ContinueS))
+		add(o.Continue, "COLO guest "+one+within(o.ContinueS), "COLO guests "+many+within(o.ContinueS))
 		promoted, are := "can be promoted when its host is known to be off", "can be promoted when their hosts are known to be off"
 		if f != nil && f.Fence {
 			promoted, are = "is promoted when its host has been switched off", "are promoted when their hosts have been switched off"

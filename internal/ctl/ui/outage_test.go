@@ -37,7 +37,7 @@ func TestWhatHappensToEachKind(t *testing.T) {
 	o := ft.Outage{StartAgain: 41, StartAgainS: 39.5, Continue: 6, ContinueS: 5, Promote: 1, Wait: 2, Down: 3, Unpaired: &unpaired}
 	got := (&Page{}).outage(&o, &ft.FailoverTerms{Mode: "auto", Fence: true})
 	want := []string{
-		"41 mirrored guests start again after about 40s", "6 COLO guests go on after about 5s",
+		"41 mirrored guests start again after about 40s", "6 COLO guests continue after about 5s",
 		"1 replicated pair is promoted when its host has been switched off", "2 replicated pairs wait for you",
 		"3 pairs have no half elsewhere and stay down", "1 guest is in no pair and stays down",
 	}

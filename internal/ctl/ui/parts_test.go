@@ -68,10 +68,10 @@ func TestFindingsAreInNaturalOrder(t *testing.T) {
 }
 
 // The host's own detail stays as it is when a move is shown as the making of a replica.
-func TestAStepThatCopies(t *testing.T) {
+func TestAStepThatSyncs(t *testing.T) {
 	var s step
 	s.order(ft.OrderStatus{Phase: ft.OrderMigrating, Detail: "disk migrated.img"})
-	if want := "copying 0 %: disk migrated.img"; s.syncing != want {
+	if want := "syncing 0 %: disk migrated.img"; s.syncing != want {
 		t.Errorf("got %q, want %q", s.syncing, want)
 	}
 }

@@ -63,15 +63,15 @@ func steps(v wire.RunView) []step {
 func (s *step) order(o ft.OrderStatus) {
 	switch o.Phase {
 	case ft.OrderUnknown:
-		s.text = because("no word from the source host; looking where the guest runs", "", o.Detail)
+		s.text = because("no report from the source host; looking where the guest runs", "", o.Detail)
 	case ft.OrderChecking:
 		s.text = "checking"
 	case ft.OrderMigrating:
 		s.percent, s.live = int(100*o.Progress.Fraction()), o.Progress
 		s.text = because(fmt.Sprintf("migrating %d %%", s.percent), "", o.Detail)
-		s.syncing = because(fmt.Sprintf("copying %d %%", s.percent), "", o.Detail)
+		s.syncing = because(fmt.Sprintf("syncing %d %%", s.percent), "", o.Detail)
 	case ft.OrderDone:
-		s.text, s.syncing = "migrated, waiting until both hosts confirm it", "copied, waiting until both hosts confirm it"
+		s.text, s.syncing = "migrated, waiting until both hosts confirm it", "in sync, waiting until both hosts confirm it"
 	case ft.OrderFailed:
 		s.text = because("broke off, looking where the guest runs", o.Code, o.Detail)
 	}

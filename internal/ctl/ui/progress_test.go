@@ -85,7 +85,7 @@ func TestStepsSayWhatIsUnclear(t *testing.T) {
 		phase ft.OrderPhase
 		want  string
 	}{
-		{"unknown", ft.OrderUnknown, "no word from the source host; looking where the guest runs: x"},
+		{"unknown", ft.OrderUnknown, "no report from the source host; looking where the guest runs: x"},
 		{"checking", ft.OrderChecking, "checking"},
 		{"done", ft.OrderDone, "migrated, waiting until both hosts confirm it"},
 		{"failed", ft.OrderFailed, "broke off, looking where the guest runs (clash): x"},

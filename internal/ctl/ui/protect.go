@@ -11,7 +11,7 @@ import (
 	"ftagent/internal/workflow"
 )
 
-// Protectable lists the guests without a copy. Those that cannot have one come first, with the reason.
+// Protectable lists the guests without a secondary. Those that cannot have one come first, with the reason.
 func (p *Page) Protectable(all []wire.Protectable) {
 	n := map[wire.Prospect]int{}
 	var running []wire.Protectable
@@ -41,13 +41,13 @@ func (p *Page) Protectable(all []wire.Protectable) {
 	p.notRunning(off)
 }
 
-// placed lists guests with the destinations of their copies.
+// placed lists guests with the hosts for their secondaries.
 func (p *Page) placed(all []wire.Protectable) {
 	if len(all) == 0 {
 		return
 	}
 	p.Linef("")
-	g := p.grid("GUEST", "RUNS ON", "KIND", "COPY ON", "MEMORY", "DISK")
+	g := p.grid("GUEST", "RUNS ON", "KIND", "SECONDARY ON", "MEMORY", "DISK")
 	g.rights("MEMORY", "DISK")
 	for i, x := range all {
 		if !p.wide && i == pairsMax {
@@ -65,7 +65,7 @@ func (p *Page) placed(all []wire.Protectable) {
 	}
 }
 
-// cannot lists guests that cannot have a copy, grouped by reason.
+// cannot lists guests that cannot have a secondary, grouped by reason.
 func (p *Page) cannot(all []wire.Protectable) {
 	if len(all) == 0 {
 		return

@@ -15,13 +15,13 @@ import (
 	"ftagent/internal/workflow"
 )
 
-// Run prints a run for people. copying says how much it copies; empty: nothing is said about it.
-func (p *Page) Run(v wire.RunView, copying string) {
+// Run prints a run for people. estimate says how long it takes; empty: nothing is said about it.
+func (p *Page) Run(v wire.RunView, estimate string) {
 	r := v.Run
 	p.planHead(r.Plan)
 	p.Parf(4, "%s", p.runLine(r.Summary()))
-	if copying != "" {
-		p.Parf(4, "%s", copying)
+	if estimate != "" {
+		p.Parf(4, "%s", estimate)
 	}
 	if !v.MendedUntil.IsZero() {
 		p.Parf(4, "%s (ftctl cancel ends this)", phrase.Replans(v.MendedUntil))
