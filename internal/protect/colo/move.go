@@ -221,7 +221,8 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 	t.Stage(ft.StageCleaning, "")
 	if old != nil {
 		if err := t.OutdateSecondary(ctx, old.Host, old.Generation); err != nil {
-			t.Log.Warn().Err(err).Str("host", string(old.Host)).Int("generation", old.Generation).Msg("the old secondary is not outdated on its host: only its generation shows that it is replaced")
+			t.Log.Warn().Err(err).Str("host", string(old.Host)).Int("generation", old.Generation).
+				Msg("the old secondary is not outdated on its host: only its generation shows that it is replaced")
 		}
 	}
 	if err := t.recordComplete(ctx, next); err != nil {
