@@ -37,3 +37,21 @@ func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 		})
 	}
 }
+
+// It would otherwise serve as a secondary, which nobody pauses.
+func TestAnInterruptedPromotionIsFinishedEvenIfOutdated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x, r := protecttest.Protected(t).Hosts["x"], protecttest.Request(1)
+		x.QEMU().Fail["x-colo-lost-heartbeat"] = "not now"
+		if err := x.Secondaries.Promote(t.Context(), r, protecttest.Lease()); err == nil {
+			t.Fatal("the promotion was not interrupted")
+		}
+		clear(x.QEMU().Fail)
+		if err := x.Secondaries.Outdate(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+		if err := x.COLO.Finish(t.Context(), protecttest.GuestUUID); err != nil || x.Metadata().Role != ft.RolePrimary {
+			t.Errorf("it is a %v (%v), want a primary", x.Metadata().Role, err)
+		}
+	})
+}
