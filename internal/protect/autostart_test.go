@@ -17,7 +17,7 @@ import (
 func TestAutostartIsTakenAndGivenBack(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *protecttest.World) error{
 		"by an order": func(t *testing.T, w *protecttest.World) error {
-			_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false)
+			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", ""), false)
 			return err
 		},
 		"by hand": func(t *testing.T, w *protecttest.World) error {
@@ -33,7 +33,7 @@ func TestAutostartIsTakenAndGivenBack(t *testing.T) {
 				w := protecttest.NewWorld(t, protecttest.Shapes["several of both"])
 				p := w.Hosts["p"].Dom()
 				p.Autostart = true
-				if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				if p.Autostart || !p.Mark().Replication.Autostart {
@@ -64,7 +64,7 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 					w := protecttest.NewWorld(t, tt.shape)
 					at := w.Hosts["p"]
 					at.Dom().Config = nil
-					if _, err := w.Carry(t.Context(), t, tt.order("", "x"), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, tt.order("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					end := tt.order("x", "")
@@ -81,7 +81,7 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 							t.Errorf("%s: runs: %v, has a definition for its next start: %+v", when, d.QEMU != nil, d.Config)
 						}
 						if when == "in the pair" {
-							if _, err := w.Carry(t.Context(), t, end, false); err != nil {
+							if _, err := w.Execute(t.Context(), t, end, false); err != nil {
 								t.Fatal(err)
 							}
 						}
@@ -100,7 +100,7 @@ func TestAGuestThatIsOverDoesNotStartWithItsHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Dom().Autostart = true
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.Hosts["p"].End(protecttest.GuestUUID)
@@ -135,7 +135,7 @@ func TestOverlaysGoAfterAPromotion(t *testing.T) {
 				}
 				o := protecttest.COLOOrder("", next)
 				o.Pair.Primary.Host = "x"
-				if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+				if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 					t.Fatal(err)
 				}
 				for image := range x.Images {

@@ -46,7 +46,7 @@ func (h *Secondaries) find(ctx context.Context, c *Creation) error {
 		sync = d.Sync(g, st)
 	}
 	c.Existing, c.State = g, st
-	c.Found, err = JudgeBuild(h.Host, c.Request.Mark, g, sync)
+	c.Found, err = judgeBuild(h.Host, c.Request.Mark, g, sync)
 	if c.Found == FindInSync && h.ruledOut(ctx, g) {
 		return nil
 	}

@@ -26,7 +26,7 @@ func inEachKind(t *testing.T, test func(t *testing.T, w *protecttest.World, othe
 		t.Run(kind.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
-				if _, err := w.Carry(t.Context(), t, orders[kind]("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, orders[kind]("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				test(t, w, other)
@@ -80,10 +80,10 @@ func TestAGuestThatChangesItsKindGetsAnotherProbe(t *testing.T) {
 		defer cancel()
 		go func() { _ = watch.Run(ctx) }()  // it ends with ctx
 		time.Sleep(2500 * time.Millisecond) // in the bubble's time
-		if _, err := w.Carry(ctx, t, orders[w.Hosts["p"].Metadata().Mechanism]("x", ""), false); err != nil {
+		if _, err := w.Execute(ctx, t, orders[w.Hosts["p"].Metadata().Mechanism]("x", ""), false); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Carry(ctx, t, orders[other]("", "y"), false); err != nil {
+		if _, err := w.Execute(ctx, t, orders[other]("", "y"), false); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(5 * protect.WatchEvery)

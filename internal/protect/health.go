@@ -28,8 +28,8 @@ type Health struct {
 	since time.Time            // when the verdict last changed
 }
 
-// Marked takes the state from the metadata, and forgets what QEMU said in another role.
-func (v *Health) Marked(m ft.PairMark) {
+// SetMetadata takes the state from the metadata, and forgets what QEMU said in another role.
+func (v *Health) SetMetadata(m ft.PairMark) {
 	if v.Role != ft.RoleUnset && v.Role != m.Role {
 		v.QEMU = State{} // right after a switchover, the guest looks as if it ran standalone
 	}

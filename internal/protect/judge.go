@@ -18,12 +18,12 @@ const (
 	FindInSync          // an old one that may be removed only if the ledger has ruled it out; comes with an error
 )
 
-// JudgeBuild decides what to do with an existing guest that has the UUID of the secondary to build. sync is what
+// judgeBuild decides what to do with an existing guest that has the UUID of the secondary to build. sync is what
 // its driver says of it.
 //
 // Only a secondary that is certainly of no use is removed: one that is outdated, or one of an earlier generation that is
 // not in sync. A secondary in sync may be all that is left of its guest, unless the ledger says otherwise.
-func JudgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Finding, error) {
+func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Finding, error) {
 	have, err := SecondaryMetadata(host, want.Name, g)
 	if err != nil {
 		return FindNothing, err
@@ -61,8 +61,8 @@ func SecondaryMetadata(host ft.HostID, pair string, g ft.Guest) (*ft.Replication
 	return g.Pair.Replication, nil
 }
 
-// JudgeDrop checks that a secondary may be removed: it must be of the requested generation or an earlier one.
-func JudgeDrop(host ft.HostID, r wire.SecondaryRef, g ft.Guest) error {
+// judgeDrop checks that a secondary may be removed: it must be of the requested generation or an earlier one.
+func judgeDrop(host ft.HostID, r wire.SecondaryRef, g ft.Guest) error {
 	have, err := SecondaryMetadata(host, r.Pair, g)
 	if err == nil && have.Generation > r.Generation {
 		return Refuse(ft.RefusedClash, "%s on %s is of generation %d, not %d: it is not touched", g.Name, host, have.Generation, r.Generation)

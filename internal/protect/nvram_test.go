@@ -34,7 +34,7 @@ func TestANewReplicaGetsUEFIVariablesOfItsOwn(t *testing.T) {
 		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
 		x := &nvramHost{Hypervisor: w.Hosts["x"]}
 		w.Hosts["x"].Secondaries.Hypervisor = x
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil || !x.defined {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil || !x.defined {
 			t.Errorf("%v: want the replica defined as PlaceNVRAM says", err)
 		}
 	})

@@ -13,11 +13,11 @@ func TestAPairOfTheFirstVersionEndsAsAnOrdinaryGuest(t *testing.T) {
 	for _, runs := range []bool{true, false} {
 		w := protecttest.NewWorld(t, one.InTheOldWay())
 		p := w.Hosts["p"]
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		if runs {
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
 				t.Fatal(err)
 			}
 		} else {

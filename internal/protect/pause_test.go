@@ -75,7 +75,7 @@ func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-				if _, err := w.Carry(t.Context(), t, tt.first, false); err != nil {
+				if _, err := w.Execute(t.Context(), t, tt.first, false); err != nil {
 					t.Fatal(err)
 				}
 				ctx, interrupt := context.WithCancel(t.Context())

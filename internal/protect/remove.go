@@ -34,7 +34,7 @@ func (h *Secondaries) ifOutdated(ctx context.Context, r wire.SecondaryRef, work 
 			}
 			return err
 		}
-		if err := JudgeDrop(h.Host, r, g); err != nil {
+		if err := judgeDrop(h.Host, r, g); err != nil {
 			return err
 		}
 		return work(ctx, g)

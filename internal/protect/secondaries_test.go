@@ -82,7 +82,7 @@ func TestBuildGoesOn(t *testing.T) {
 			if _, err := x.Secondaries.Build(t.Context(), protecttest.BuildRequest(d, 1)); err != nil {
 				t.Errorf("stopped before command %d, asked again: %v", n, err)
 			}
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 				t.Errorf("stopped before command %d, then protected: %v", n, err)
 			}
 			w.WantProtectedOn(t, "x")
@@ -116,7 +116,7 @@ func TestBuildNeedsRoom(t *testing.T) {
 		}
 		return room
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); !errors.Is(err, no) || x.Dom() != nil || len(x.Images) > 0 {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); !errors.Is(err, no) || x.Dom() != nil || len(x.Images) > 0 {
 		t.Errorf("without room: %v, %+v, images %v: want nothing made", err, x.Dom(), x.Images)
 	}
 	room = nil
@@ -156,13 +156,13 @@ func TestBridgeIsThereWhileItIsNeeded(t *testing.T) {
 			t.Error("a secondary starts without its bridge")
 		}
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
 		t.Fatalf("protected: %v, the bridge exists: %v", err, there)
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil || there {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil || there {
 		t.Fatalf("ended: %v, the bridge exists: %v", err, there)
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil || !there {
 		t.Fatalf("protected again: %v, the bridge exists: %v", err, there)
 	}
 	w.Hosts["p"].End(protecttest.GuestUUID)
@@ -325,7 +325,7 @@ func TestPromoteGoesOn(t *testing.T) {
 func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 	w := protecttest.NewWorld(t, d)
 	w.Hosts["p"].Dom().Autostart = true
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	x := w.Hosts["x"]
@@ -364,7 +364,7 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 
 	o := protecttest.COLOOrder("", "y")
 	o.Pair.Primary.Host = "x"
-	if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+	if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 		t.Fatalf("%d: protected again: %v", n, err)
 	}
 	if s := w.Hosts["y"].QEMU(); q.With != s || !q.Replicated(s) {
@@ -372,7 +372,7 @@ func promoteGoesOn(t *testing.T, d qemusim.Definition, n int) {
 	}
 	o = protecttest.COLOOrder("y", "")
 	o.Pair.Primary.Host = "x"
-	if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+	if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 		t.Fatalf("%d: unprotected: %v", n, err)
 	}
 	if d.Arguments {

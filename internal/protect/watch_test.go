@@ -58,7 +58,7 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 			t.Errorf("metadata %+v: want to know still whom it has left", p.Mark().Replication)
 		}
 		// Then it is protected again.
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "y")
@@ -68,7 +68,7 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 
 		// The same, on the host where the secondary that hung still claims to be in COLO.
 		w = rescueWorld(t, nil)
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "x")

@@ -19,7 +19,7 @@ func TestAnInterruptedPromotionIsFinished(t *testing.T) {
 		t.Run(call, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
-				if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				x := w.Hosts["x"]

@@ -51,7 +51,7 @@ func TestNewHostFallsSilent(t *testing.T) {
 					}
 				}()
 				began := time.Now()
-				_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+				_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 				close(stop)
 				if took := time.Since(began); err == nil || took > 3*time.Minute || paused > protect.StallAfter+time.Second {
 					t.Errorf("%s, strict %v: %v, after %v; the guest was paused for %v", at, strict, err, took, paused)
@@ -67,7 +67,7 @@ func TestNewHostLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.Protected(t)
 		w.Cut["y"] = true
-		_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		protecttest.WantCode(t, err, ft.RefusedUnreachable)
 		w.WantProtectedOn(t, "x")
 
@@ -78,7 +78,7 @@ func TestNewHostLost(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		_, err = w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err = w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		protecttest.WantCode(t, err, ft.RefusedMigration)
 		w.WantProtectedOn(t, "x")
 		if standalone := time.Since(began); standalone > 30*time.Second {
@@ -117,7 +117,7 @@ func TestOldSecondaryLostWhileTheNextIsMade(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			st, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+			st, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 			if !standalone || time.Since(began) > time.Minute {
 				t.Errorf("%s: it ran standalone: %v; after %v", name, standalone, time.Since(began))
 			}
@@ -159,7 +159,7 @@ func TestQEMUWaitsForASilentHost(t *testing.T) {
 				}
 			}
 			began := time.Now()
-			_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 			if took := time.Since(began); err == nil || took > within {
 				t.Errorf("%s holds it up: %v, after %v", holder, err, took)
 			}
@@ -189,7 +189,7 @@ func TestQEMUWaitsInTheSwap(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		protecttest.WantCode(t, err, ft.RefusedMigration)
 		w.WantProtectedOn(t, "x")
 		if took := time.Since(began); took > 15*time.Second {
@@ -210,7 +210,7 @@ func TestASilentHostIsNotSeededAgain(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		protecttest.WantCode(t, err, ft.RefusedMigration)
 		w.WantProtectedOn(t, "x")
 		if took := time.Since(began); took > 5*time.Second {
@@ -234,7 +234,7 @@ func TestNewSecondaryHangsBeforeItsFirstCheckpoint(t *testing.T) {
 				serves = time.Now()
 			}
 		}
-		_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		if took := serves.Sub(hangs); hangs.IsZero() || took < 0 || took > colo.CheckpointWithin+colo.LeaveWithin {
 			t.Errorf("%v: it serves after %v, want it not to wait for a secondary that hangs", err, took)
 		}

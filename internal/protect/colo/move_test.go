@@ -22,7 +22,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, d)
 			before, doc, drives := w.Primary(), d.Doc(), w.Primary().Drives()
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			w.WantProtectedOn(t, "x")
@@ -30,7 +30,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 				t.Errorf("registers of the root complex mapped: %v, the guest's choice kept: %v: a secondary would end", mapped, chosen)
 			}
 			w.Asked = nil
-			st, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+			st, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -45,7 +45,7 @@ func TestProtectMoveAndEnd(t *testing.T) {
 			if fmt.Sprint(w.Asked) != fmt.Sprint(want) {
 				t.Errorf("asked %v, want %v", w.Asked, want)
 			}
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("y", ""), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("y", ""), false); err != nil {
 				t.Fatal(err)
 			}
 			q, p := w.Primary(), w.Hosts["p"].Dom()
@@ -73,7 +73,7 @@ func TestCapabilitiesOfLaterVersions(t *testing.T) {
 			w.Primary().ReturnPath = later
 			w.Started = func(q *qemusim.QEMU) { q.ReturnPath = later }
 			for _, hosts := range [][2]ft.HostID{{"", "x"}, {"x", "y"}} {
-				if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder(hosts[0], hosts[1]), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder(hosts[0], hosts[1]), false); err != nil {
 					t.Fatalf("return-path %v, to %s: %v", later, hosts[1], err)
 				}
 				w.WantProtectedOn(t, hosts[1])
@@ -89,7 +89,7 @@ func TestAGuestThatBootsIsWaitedFor(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.Shapes["a disk and a network interface"])
 			w.Primary().Boots = boots
 			began := time.Now()
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			w.WantProtectedOn(t, "x")
@@ -109,7 +109,7 @@ func TestRestartIsAskedFor(t *testing.T) {
 		w := protecttest.NewWorld(t, d)
 		q := w.Primary()
 		o := protecttest.COLOOrder("", "x")
-		_, err := w.Carry(t.Context(), t, o, false)
+		_, err := w.Execute(t.Context(), t, o, false)
 		protecttest.WantCode(t, err, ft.RefusedRestart)
 		protecttest.WantGenerations(t, q, 0, 0)
 		if w.Primary() != q || slices.Contains(q.Said, "stop") || w.Hosts["p"].Metadata() != nil || !strings.Contains(err.Error(), "hostnet0") {
@@ -117,14 +117,14 @@ func TestRestartIsAskedFor(t *testing.T) {
 		}
 
 		o.Restart = true
-		if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+		if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "x")
 		if w.Primary() == q || !w.Hosts["p"].Metadata().Replication.VHost {
 			t.Errorf("metadata %+v: want another process, and to know still why", w.Hosts["p"].Metadata().Replication)
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
 			t.Fatal(err)
 		}
 		if got := w.Hosts["p"].Dom().Config.Doc(); got != d.Doc() {
@@ -147,7 +147,7 @@ func TestPacketsStayInQEMUWhileItIsAPair(t *testing.T) {
 		}
 		dom.Config = &d
 		want := d.Doc()
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "x")
@@ -156,7 +156,7 @@ func TestPacketsStayInQEMUWhileItIsAPair(t *testing.T) {
 				t.Errorf("%s goes by vhost from its next start on", n.NetDev)
 			}
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", ""), false); err != nil {
 			t.Fatal(err)
 		}
 		if got := w.Hosts["p"].Dom().Config.Doc(); got != want {
@@ -187,7 +187,7 @@ func everyCommandMayFail(t *testing.T, d qemusim.Definition) {
 				breaks(command)
 			}
 		}
-		_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 		p := w.Hosts["p"].Dom()
 		if p.QEMU.Run != "running" {
 			t.Errorf("%d, %s fails: the guest is %s: %v", n, name, p.QEMU.Run, err)
@@ -220,7 +220,7 @@ func count(t *testing.T, d qemusim.Definition) (n int) {
 			n++
 		}
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false); err != nil {
 		t.Fatal(err)
 	}
 	return n
@@ -251,12 +251,12 @@ func moveGoesOn(t *testing.T, d qemusim.Definition) {
 				i++
 			}
 		}
-		_, err := w.Carry(ctx, t, protecttest.COLOOrder("x", "y"), false)
+		_, err := w.Execute(ctx, t, protecttest.COLOOrder("x", "y"), false)
 		if !errors.Is(err, context.Canceled) && (n < total-1 || err != nil) {
 			t.Fatalf("%d, stopped before %s: %v", n, name, err)
 		}
 		q.Before = nil
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), true); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), true); err != nil {
 			t.Errorf("%d, stopped before %s, resumed: %v", n, name, err)
 		}
 		w.WantProtectedOn(t, "y")
@@ -289,12 +289,12 @@ func TestASeedingOnTheOldHostGoesOnAfterARestart(t *testing.T) {
 					kill()
 				}
 			}
-			_, err := w.Carry(ctx, t, protecttest.COLOOrder("x", "y"), false)
+			_, err := w.Execute(ctx, t, protecttest.COLOOrder("x", "y"), false)
 			if !errors.Is(err, context.Canceled) {
 				t.Fatalf("stopped before %s of the third seeding: %v", at, err)
 			}
 			q.Before = nil
-			_, err = w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), true)
+			_, err = w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), true)
 			protecttest.WantCode(t, err, ft.RefusedMigration)
 			w.WantProtectedOn(t, "x")
 			kill()
@@ -310,7 +310,7 @@ func TestNoSecondaryIsLeftWithoutTheLeader(t *testing.T) {
 			w.Freed = errors.New("no leader")
 			left := false
 			w.Primary().Before = func(command string) { left = left || command == "x-colo-lost-heartbeat" }
-			if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", to), false); !errors.Is(err, w.Freed) {
+			if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", to), false); !errors.Is(err, w.Freed) {
 				t.Errorf("to %q: %v, want the leader's silence", to, err)
 			}
 			if left {
@@ -368,7 +368,7 @@ func goesOn(t *testing.T, d qemusim.Definition, last, stopped bool, n int) (more
 	if !stopped {
 		ctx = t.Context()
 	}
-	_, err := w.Carry(ctx, t, o, false)
+	_, err := w.Execute(ctx, t, o, false)
 	q.Before, q.Fail = nil, map[string]string{}
 	what := fmt.Sprintf("last order %v, stopped %v, at command %d (%s): %v", last, stopped, n, name, err)
 	if i <= n {
@@ -381,7 +381,7 @@ func goesOn(t *testing.T, d qemusim.Definition, last, stopped bool, n int) (more
 		t.Errorf("%s: the guest is %s", what, q.Run)
 	}
 	if err != nil {
-		if _, err := w.Carry(t.Context(), t, o, stopped); err != nil {
+		if _, err := w.Execute(t.Context(), t, o, stopped); err != nil {
 			t.Errorf("%s; again: %v", what, err)
 		}
 	}
@@ -425,7 +425,7 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 		if m := p.Metadata().Replication; err == nil || m.State != ft.ProtectionUnprotected || m.Generation < 2 {
 			t.Errorf("%v, %v, generation %d: want the leader to know that generation 2 is over", err, m.State, m.Generation)
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "x")
@@ -455,7 +455,7 @@ func TestStrictPausesOnlyWhileMemoryIsCopied(t *testing.T) {
 			if fails {
 				p.QEMU.Fail["migrate"] = "no, for once"
 			}
-			_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
 			if !fails && (err != nil || at["migrate"] != "paused") {
 				t.Errorf("memory was copied while it was %s: %v", at["migrate"], err)
 			}
@@ -476,7 +476,7 @@ func TestAnOlderAgentIsReported(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, d)
 			w.First = "x"
-			_, err := w.Carry(t.Context(), t, protecttest.COLOOrder("", "x"), false)
+			_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false)
 			if d.Arguments {
 				w.WantProtectedOn(t, "x")
 				return

@@ -61,7 +61,7 @@ func (w *probe) Offline(ctx context.Context) {
 	}
 }
 
-func (w *probe) Described(g ft.Guest) { w.v.Marked(*g.Pair) }
+func (w *probe) Described(g ft.Guest) { w.v.SetMetadata(*g.Pair) }
 
 func (w *probe) Outdated() { w.v.exit = cmp.Or(w.v.exit, protect.OutdatedReason) }
 

@@ -17,7 +17,7 @@ func TestAGuestThatChangesMuchIsCopied(t *testing.T) {
 		w.Primary().Rest = 2 * time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := w.Carry(ctx, t, protecttest.COLOOrder("x", "y"), false); err != nil {
+		if _, err := w.Execute(ctx, t, protecttest.COLOOrder("x", "y"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.WantProtectedOn(t, "y")

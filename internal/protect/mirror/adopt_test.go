@@ -22,7 +22,7 @@ import (
 func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 	between := func(t *testing.T) *protecttest.World {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
@@ -30,7 +30,7 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 			cancel()
 			return ctx.Err()
 		}
-		if _, err := w.Carry(ctx, t, protecttest.MirrorOrder("x", "y"), false); err == nil {
+		if _, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", "y"), false); err == nil {
 			t.Fatal("the order was not stopped")
 		}
 		if all := written(w.Primary(), 1); !slices.Equal(all, []int{1, 2}) || w.Hosts["p"].Metadata().Replication.Generation != 1 {
@@ -68,7 +68,7 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Told = nil
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil || w.Over != 2 {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil || w.Over != 2 {
 			t.Errorf("%v, and the leader knows that generation %d is over: want 2", err, w.Over)
 		}
 		wantMirror(t, w, "y", 1, "made again")
@@ -82,7 +82,7 @@ func TestAGuestLeavesAReplicaThatItsMetadataDoNotName(t *testing.T) {
 			}
 		}
 		for range 2 {
-			_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", ""), true)
+			_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", ""), true)
 			if !errors.Is(err, w.Freed) {
 				t.Errorf("%v, want %v", err, w.Freed)
 			}

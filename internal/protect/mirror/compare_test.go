@@ -57,7 +57,7 @@ func TestOldImagesAreUsed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				x, p := w.Hosts["x"], w.Hosts["p"]
@@ -74,7 +74,7 @@ func TestOldImagesAreUsed(t *testing.T) {
 				p.Secondaries.Agent, p.Calls = withCertificate(t, "p"), nil
 				o := protecttest.MirrorOrder("", "p")
 				o.Pair.Primary.Host = "x"
-				if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+				if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 					t.Fatal(err)
 				}
 				wantSwapped(t, w, "x", "p", 3, "its replica is on p again")

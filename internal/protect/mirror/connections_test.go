@@ -40,7 +40,7 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	for closed, want := range map[bool]ft.Protection{false: ft.ProtectionProtected, true: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			p, links := w.Hosts["p"], mirror.StoredLinks{}
@@ -64,7 +64,7 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		links := mirror.StoredLinks{}
@@ -98,7 +98,7 @@ func (r *speechless) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		p := w.Hosts["p"]
@@ -137,7 +137,7 @@ func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
 	for lasts, want := range map[time.Duration]ft.Protection{mirror.TroubleAfter - protect.WatchEvery: ft.ProtectionProtected, time.Hour: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			p, begin := w.Hosts["p"], time.Now()

@@ -22,7 +22,7 @@ func TestNothingIsAskedInAPause(t *testing.T) {
 				pauses[n-1] = append(pauses[n-1], command)
 			}
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		if len(pauses) != 2 {

@@ -54,8 +54,8 @@ const missedEarly = "a write to the replica has failed at the end of its resync"
 // cutAfter is how long it takes until Options.Unanswered says so.
 const cutAfter = 2 * time.Second
 
-// Marked takes the state from the metadata, and forgets what was seen of another generation, or in another role.
-func (v *health) Marked(m ft.PairMark) {
+// SetMetadata takes the state from the metadata, and forgets what was seen of another generation, or in another role.
+func (v *health) SetMetadata(m ft.PairMark) {
 	if v.Role != ft.RoleUnset && v.Role != m.Role {
 		v.seen = observation{}
 	}
@@ -66,7 +66,7 @@ func (v *health) Marked(m ft.PairMark) {
 		}
 		v.NoReplica()
 	}
-	v.Health.Marked(m)
+	v.Health.SetMetadata(m)
 }
 
 // Event handles an event from QEMU.

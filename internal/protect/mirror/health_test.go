@@ -25,11 +25,11 @@ func TestAnEarlyFailedWriteIsRemembered(t *testing.T) {
 		v := health{}
 		var at time.Time
 		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionSeeding}}
-		v.Marked(mark)
+		v.SetMetadata(mark)
 		v.Event(at, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
 		v.Poll(at, observation{State: protect.State{}, Generation: 1, Joined: tt.joined})
 		mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
-		v.Marked(mark)
+		v.SetMetadata(mark)
 		v.Poll(at, observation{State: protect.State{}, Replicates: ft.RolePrimary, Generation: 2, Joined: 2})
 		if why := v.Lost(at, 0); (why != "") != tt.lost {
 			t.Errorf("%s: the guest must leave it because %q", tt.name, why)
@@ -41,7 +41,7 @@ func TestAnEarlyFailedWriteIsRemembered(t *testing.T) {
 func TestAGuestThatASwitchoverHasLeftPaused(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected}}
 	v := health{}
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	v.Poll(time.Now(), observation{State: protect.State{Run: "postmigrate"}, Replicates: ft.RolePrimary})
 	g := v.Judge(time.Now(), 0).Shown(ft.Guest{UUID: "u", State: ft.GuestRunning, Pair: &mark})
 	for _, carried := range []bool{true, false} {
@@ -61,7 +61,7 @@ func TestAGuestThatASwitchoverHasLeftPaused(t *testing.T) {
 func TestAJobFails(t *testing.T) {
 	now := time.Now()
 	v := &health{}
-	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
+	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	for device, left := range map[string]bool{"backup-vda-libvirt-1-format": false, "resync1.1": false, variablesOf(protect.Link{Generation: 1}): true} {
 		v.bad = ""
@@ -82,13 +82,13 @@ func TestAnOldReplicaIsNotHeard(t *testing.T) {
 		return qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"` + node + `","error":"Input/output error"}`)}
 	}
 	v := &health{}
-	v.Marked(mark(1))
+	v.SetMetadata(mark(1))
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	v.Event(now, bad("nbd1"))
 	if v.Lost(now, 0) == "" {
 		t.Error("writes to its replica fail: want it left")
 	}
-	v.Marked(mark(2))
+	v.SetMetadata(mark(2))
 	v.Event(now, bad("nbd1"))
 	if why := v.Lost(now, 0); why != "" {
 		t.Errorf("the new replica is left: %s", why)
@@ -145,7 +145,7 @@ func TestAReplicaThatHangsWhenTheNetworkIsBack(t *testing.T) {
 func TestAReplicaWithManyTroublesIsLeft(t *testing.T) {
 	begin := time.Now()
 	v := health{}
-	v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
+	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 	late := protect.Settings{FenceAfter: 10 * time.Second}.LeaveAfter()
 	for s := range 10 {
 		now := begin.Add(time.Duration(s) * time.Second)
@@ -166,7 +166,7 @@ func TestOwnDiskThatFails(t *testing.T) {
 	now := time.Now()
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	v := &health{}
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	bad := func(kind, node string) {
 		v.Event(now, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"type":"` + kind + `","node-name":"` + node + `","error":"No space left on device"}`)})
@@ -185,10 +185,10 @@ func TestOwnDiskThatFails(t *testing.T) {
 	}
 	gone := mark
 	gone.Role = ft.RoleSecondary
-	if v.Marked(gone); v.Judge(now, 0).OwnDisk != "" {
+	if v.SetMetadata(gone); v.Judge(now, 0).OwnDisk != "" {
 		t.Error("the guest has gone to its replica, and its old disk is told")
 	}
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	later := now.Add(protect.OwnDiskFor)
 	v.Poll(later, observation{State: protect.State{Run: "io-error"}, Replicates: ft.RolePrimary})
 	if h := v.Judge(later, 0); h.OwnDisk == "" {
@@ -199,7 +199,7 @@ func TestOwnDiskThatFails(t *testing.T) {
 		t.Errorf("after it went on: %+v", h)
 	}
 	mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	if h := v.Judge(now, 0); h.OwnDisk != "" {
 		t.Errorf("with a new replica: %+v", h)
 	}
@@ -215,10 +215,10 @@ func TestAGuestThatHasChangedPlacesIsNotStandalone(t *testing.T) {
 	}
 	v := health{}
 	var w lease.Lease
-	v.Marked(*mark(ft.RoleSecondary))
+	v.SetMetadata(*mark(ft.RoleSecondary))
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}}) // its metadata is written last
 	_ = v.Judge(now, late)
-	v.Marked(*mark(ft.RolePrimary))
+	v.SetMetadata(*mark(ft.RolePrimary))
 	for s := range 5 { // for so long QEMU is not asked again
 		h := v.Judge(now.Add(time.Duration(s)*time.Second), late)
 		g := ft.Guest{UUID: "u", State: ft.GuestRunning, Health: &h, Pair: mark(ft.RolePrimary)}
@@ -240,7 +240,7 @@ func TestWhenAReplicaIsAskedFor(t *testing.T) {
 	at := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
 	fresh := func() *health {
 		v := &health{}
-		v.Marked(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
+		v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 		v.Poll(at(0), observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 		v.Closed(at(0), true)
 		return v
@@ -304,17 +304,17 @@ func TestASuspensionThatWasInterrupted(t *testing.T) {
 	now := time.Now()
 	v := &health{}
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	if why := v.Lost(now, 0); why != "" {
 		t.Errorf("its replica is well, and is left: %s", why)
 	}
 	mark.Replication.Suspended = &ft.Suspension{Until: now.Add(time.Hour), By: "ann@p"}
-	if v.Marked(mark); v.Lost(now, 0) == "" {
+	if v.SetMetadata(mark); v.Lost(now, 0) == "" {
 		t.Error("the replica is kept: the leader may have said that it is outdated")
 	}
 	mark.Replication.State = ft.ProtectionUnprotected
-	v.Marked(mark)
+	v.SetMetadata(mark)
 	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}})
 	if h := v.Judge(now, 0); h.Protection != ft.ProtectionUnprotected || !strings.Contains(h.Reason, "by ann@p") {
 		t.Errorf("%+v: want it told who has suspended the mirroring", h)

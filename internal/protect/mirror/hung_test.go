@@ -46,7 +46,7 @@ func (s hangingSession) QMP(ctx context.Context, command string, in, out any) er
 func TestAReplicaThatHangsIsReportedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		x := &hanging{Host: w.Hosts["x"]}

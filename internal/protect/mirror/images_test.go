@@ -84,7 +84,7 @@ func TestImagesThatWereNotMirroredAreKept(t *testing.T) {
 					} else {
 						o := protecttest.MirrorOrder("", "p")
 						o.Pair.Primary.Host = "x"
-						_, err = w.Carry(t.Context(), t, o, false)
+						_, err = w.Execute(t.Context(), t, o, false)
 					}
 					if (err != nil) != (tt.refused && then == "protect") {
 						t.Errorf("%s: %v", then, err)
@@ -148,11 +148,11 @@ func TestOldImagesOutlastATimeout(t *testing.T) {
 		o := protecttest.MirrorOrder("", "p")
 		o.Pair.Primary.Host = "x"
 		p.Fail = map[string]error{"start": errors.Join(&ft.Fault{Code: ft.FaultInput}, noAnswer{errors.New("no answer within 5s")})}
-		if _, err := w.Carry(t.Context(), t, o, false); err == nil {
+		if _, err := w.Execute(t.Context(), t, o, false); err == nil {
 			t.Error("the attempt has succeeded")
 		}
 		p.Fail = nil
-		if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+		if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 			t.Fatal(err)
 		}
 		wantSwapped(t, w, "x", "p", 2, "the second attempt")
@@ -300,7 +300,7 @@ func (r replicated) protectFrom(from, to ft.HostID) {
 	r.t.Helper()
 	o := protecttest.MirrorOrder("", to)
 	o.Pair.Primary.Host = from
-	if _, err := r.Carry(r.t.Context(), r.t, o, false); err != nil {
+	if _, err := r.Execute(r.t.Context(), r.t, o, false); err != nil {
 		r.t.Fatal(err)
 	}
 }

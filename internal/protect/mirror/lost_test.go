@@ -17,7 +17,7 @@ import (
 func TestOldReplicaLostWhileTheNewHostIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		q, began := w.Primary(), time.Time{}
@@ -43,7 +43,7 @@ func TestOldReplicaLostWhileTheNewHostIsTold(t *testing.T) {
 				t.Errorf("after 5 s writes go to generations %v, want the new replica alone", all)
 			}
 		}()
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
 			t.Fatal(err)
 		}
 		wantMirror(t, w, "y", 1, "moved")
@@ -60,14 +60,14 @@ func TestAReplicaThatIsLeftIsNotAnother(t *testing.T) {
 			q.Fail["query-yank"] = "no, for once"
 			return &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to x"}
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
 			t.Fatal("want the order to fail")
 		}
 		if all := written(q, 1); len(all) != 1 || w.Hosts["p"].Metadata().Replication.Next != "" {
 			t.Fatalf("writes go to generations %v, %+v: want one left", all, w.Hosts["p"].Metadata().Replication)
 		}
 		w.Told, q.Fail = nil, map[string]string{}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "y"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "y"), false); err != nil {
 			t.Fatal(err)
 		}
 		wantMirror(t, w, "y", 1, "protected elsewhere")
@@ -88,7 +88,7 @@ func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 				kill()
 			}
 		}
-		_, err := w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
+		_, err := w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
 		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
 			t.Fatalf("%v; writes go to %v: want it stopped after the replica joined", err, written(q, 1))
 		}
@@ -96,7 +96,7 @@ func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 		copied := false
 		q.Before = func(command string) { copied = copied || command == "blockdev-mirror" }
 		for range 2 {
-			if _, err = w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err == nil {
+			if _, err = w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err == nil {
 				break
 			}
 			if d := w.Hosts["x"].Dom(); d != nil && d.Mark().Replication.State == ft.ProtectionProtected {
@@ -139,13 +139,13 @@ func TestASlowHostIsNotALostOne(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				loseCopy(t, w)
 				w.Late, w.Cut["y"], w.Silent = tt.slow, tt.lost && tt.slow == 0, map[ft.HostID]bool{"y": tt.lost}
 				began := time.Now()
-				_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "y"), false)
+				_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "y"), false)
 				if took := time.Since(began); took > tt.took {
 					t.Errorf("%v after %v, want at most %v", err, took, tt.took)
 				}
@@ -169,12 +169,12 @@ func TestAnUncommittedReplicaThatLacksADisk(t *testing.T) {
 				kill()
 			}
 		}
-		_, err := w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
+		_, err := w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
 		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
 			t.Fatalf("%v; writes go to %v: want it stopped after the replica was attached", err, written(q, 1))
 		}
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
 			t.Fatal(err)
 		}
 		wantMirror(t, w, "x", 2, "made again")

@@ -17,7 +17,7 @@ func TestSwitchoverAsksTheApplication(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, disks := protecttest.NewWorld(t, d), len(d.Disks)
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				e, asked := w.Engine(t, "p"), 0

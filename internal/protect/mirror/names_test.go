@@ -17,7 +17,7 @@ import (
 func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		first, x := w.Hosts["x"].Metadata().Replication, w.Hosts["x"]
@@ -30,7 +30,7 @@ func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 		w.Hosts["y"].Run(d)
 		o := protecttest.MirrorOrder("", "x")
 		o.Move.Pair, o.Move.Domain, o.Pair.Name, o.Pair.Primary = "db", "db", "db", &ft.Half{Domain: "db", Host: "y", UUID: "u-2"}
-		if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+		if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 			t.Fatal(err)
 		}
 		other := x.Domain("u-2")
@@ -69,7 +69,7 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 			t.Errorf("%s: the writes do not reach the replica", what)
 		}
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	goes("x", "protected")
@@ -96,7 +96,7 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 		t.Fatal(err)
 	}
 	wantSwapped(t, w, "p", "x", disks, "and back")
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
 		t.Fatal(err)
 	}
 	goes("y", "moved")

@@ -18,7 +18,7 @@ import (
 func withReplica(t *testing.T, d qemusim.Definition) *protecttest.World {
 	t.Helper()
 	w := protecttest.NewWorld(t, d)
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	return w
@@ -28,7 +28,7 @@ func withReplica(t *testing.T, d qemusim.Definition) *protecttest.World {
 func TestAPausedGuestStaysPaused(t *testing.T) {
 	order := func(from, to ft.HostID) func(*testing.T, *protecttest.World) error {
 		return func(t *testing.T, w *protecttest.World) error {
-			_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, to), false)
+			_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), false)
 			return err
 		}
 	}

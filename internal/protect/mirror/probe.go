@@ -119,7 +119,7 @@ func (w *probe) Offline(ctx context.Context) {
 func (w *probe) Described(g ft.Guest) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.v.Marked(*g.Pair)
+	w.v.SetMetadata(*g.Pair)
 	w.v.staleSources, w.v.behind, w.v.refused = staleSources(g), lags(unsyncedDisks(g), w.behind), ""
 	if w.refusalOf == g.Pair.Replication.Generation {
 		w.v.refused = w.refusal

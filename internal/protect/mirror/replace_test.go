@@ -95,7 +95,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, d)
 				q, doc, drives, disks := w.Primary(), d.Doc(), w.Primary().Drives(), len(d.Disks)
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				wantMirror(t, w, "x", disks, "protected")
@@ -104,7 +104,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 						t.Errorf("before %s: no replica", command)
 					}
 				}
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
 					t.Fatal(err)
 				}
 				q.Before = nil
@@ -115,7 +115,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				if w.Hosts["x"].Dom() != nil || len(w.Hosts["x"].Images) > 0 {
 					t.Errorf("the old host keeps %+v, %v", w.Hosts["x"].Dom(), w.Hosts["x"].Images)
 				}
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("y", ""), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("y", ""), false); err != nil {
 					t.Fatal(err)
 				}
 				p := w.Hosts["p"].Dom()
@@ -147,7 +147,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 				synctest.Test(t, func(t *testing.T) {
 					w := protecttest.NewWorld(t, d)
 					if o.Move.From != "" || away {
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 							t.Fatal(err)
 						}
 					}
@@ -170,7 +170,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 							breaks(command)
 						}
 					}
-					_, err := w.Carry(ctx, t, o, false)
+					_, err := w.Execute(ctx, t, o, false)
 					more = i > n
 					q.Fail = map[string]string{}
 					if s := staleReplica(w, disks); s != "" || q.Run != "running" {
@@ -181,7 +181,7 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 						again = protecttest.MirrorOrder("", o.Move.To)
 					}
 					if m := w.Hosts["p"].Metadata(); err != nil && (m != nil || o.Move.To != "") {
-						if _, err := w.Carry(t.Context(), t, again, true); err != nil {
+						if _, err := w.Execute(t.Context(), t, again, true); err != nil {
 							t.Errorf("%s: %v; given again: %v", what(), name, err)
 						}
 					}
@@ -198,12 +198,12 @@ func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
 func TestNoReplicaIsLeftWithoutARecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.Freed = errors.New("no leader")
 		for _, to := range []ft.HostID{"y", ""} {
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", to), false); !errors.Is(err, w.Freed) {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", to), false); !errors.Is(err, w.Freed) {
 				t.Errorf("to %q: %v, want the leader's silence", to, err)
 			}
 			wantMirror(t, w, "x", 1, "without a word")
@@ -239,7 +239,7 @@ func TestReplicaTakesOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		x := w.Hosts["x"]
@@ -292,7 +292,7 @@ func TestAReplicaThatAFailedOrderHasLeft(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 			if from != "" {
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", from), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", from), false); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -301,11 +301,11 @@ func TestAReplicaThatAFailedOrderHasLeft(t *testing.T) {
 				w.Cut["x"] = true
 				return errors.New("no route to host")
 			}
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, "x"), false); !errors.Is(err, w.Freed) {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, "x"), false); !errors.Is(err, w.Freed) {
 				t.Fatalf("%v, want the leader's silence", err)
 			}
 			w.Freed, w.Told = nil, nil
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, "y"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, "y"), false); err != nil {
 				t.Fatal(err)
 			}
 			wantMirror(t, w, "y", 1, "ordered to another host")
@@ -322,7 +322,7 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 	for _, cut := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			p := w.Hosts["p"]
@@ -333,7 +333,7 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 				t.Fatal(err)
 			}
 			w.Cut["x"] = cut
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "y"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "y"), false); err != nil {
 				t.Fatal(err)
 			}
 			wantMirror(t, w, "y", 1, "after a crash")
@@ -349,7 +349,7 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		leaderless := time.Now().Add(8 * time.Second)
@@ -411,7 +411,7 @@ func (w asksToFence) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.
 func TestTheWatchContinuesWhileAnOldReplicaIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		e, held, asked := w.Engine(t, "p"), 0, false

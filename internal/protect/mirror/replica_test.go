@@ -54,7 +54,7 @@ func onReplicated(t *testing.T, d qemusim.Definition, before func(p, x *protectt
 
 func (r replicated) order(from, to ft.HostID) {
 	r.t.Helper()
-	if _, err := r.Carry(r.t.Context(), r.t, protecttest.MirrorOrder(from, to), false); err != nil {
+	if _, err := r.Execute(r.t.Context(), r.t, protecttest.MirrorOrder(from, to), false); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -144,7 +144,7 @@ func TestAResyncLeavesTheReplicasBackingFileStandalone(t *testing.T) {
 		}
 		o := protecttest.MirrorOrder("", "p")
 		o.Pair.Primary.Host = "x"
-		if _, err := r.Carry(r.t.Context(), r.t, o, false); err != nil {
+		if _, err := r.Execute(r.t.Context(), r.t, o, false); err != nil {
 			r.t.Fatal(err)
 		}
 		if got := r.p.Dom().Live.Disks[0].Image; got != protecttest.WebImage+".night" {

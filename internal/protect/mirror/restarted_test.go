@@ -14,7 +14,7 @@ import (
 func TestARestartedGuestCountsEveryReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		ctx, stop := context.WithCancel(t.Context())
@@ -23,7 +23,7 @@ func TestARestartedGuestCountsEveryReplica(t *testing.T) {
 				stop()
 			}
 		}
-		if _, err := w.Carry(ctx, t, protecttest.MirrorOrder("x", "y"), false); err == nil {
+		if _, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", "y"), false); err == nil {
 			t.Fatal("the order was not stopped")
 		}
 		w.Primary().Before = nil
@@ -33,7 +33,7 @@ func TestARestartedGuestCountsEveryReplica(t *testing.T) {
 			counted = booted.Replication.Generation
 			return err
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), true); err != nil {
 			t.Fatal(err)
 		}
 		if copied := w.Hosts["y"].Metadata().Replication.Generation; counted < copied {

@@ -45,7 +45,7 @@ func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
 				q.Emit("QUORUM_REPORT_BAD", lost)
 			}
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err == nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err == nil {
 			t.Error("the order has succeeded")
 		}
 		wantMirror(t, w, "x", 1, "rolled back")
@@ -61,7 +61,7 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 				w, disks := protecttest.NewWorld(t, d), len(d.Disks)
 				protect := func(at ft.HostID, whole bool, what string) {
 					t.Helper()
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", at), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", at), false); err != nil {
 						t.Fatalf("%s: %v", what, err)
 					}
 					wantMirror(t, w, at, disks, what)
@@ -80,7 +80,7 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 				}
 				loseCopy(t, w)
 				w.Primary().Fail["blockdev-backup"] = "no"
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
 					t.Error("what has changed is not sent, and nobody says so")
 				}
 				w.Primary().Fail = map[string]string{}

@@ -80,7 +80,7 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 		return func(t *testing.T, w *protecttest.World) error {
 			o := protecttest.MirrorOrder(from, to)
 			o.Pair.Primary = &ft.Half{Domain: "web", Host: "x", UUID: protecttest.GuestUUID}
-			_, err := w.Carry(t.Context(), t, o, false)
+			_, err := w.Execute(t.Context(), t, o, false)
 			return err
 		}
 	}

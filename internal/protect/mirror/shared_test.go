@@ -45,7 +45,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				p, x, y := w.Hosts["p"], w.Hosts["x"], w.Hosts["y"]
 				carry := func(from, to ft.HostID) {
 					t.Helper()
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, to), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), false); err != nil {
 						t.Fatal(err)
 					}
 					if to != "" {
@@ -87,7 +87,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				}
 				back := protecttest.MirrorOrder("", "p")
 				back.Pair.Primary = &ft.Half{Domain: "web", Host: "y", UUID: protecttest.GuestUUID}
-				if _, err := w.Carry(t.Context(), t, back, false); err != nil {
+				if _, err := w.Execute(t.Context(), t, back, false); err != nil {
 					t.Fatal(err)
 				}
 				if s := p.Dom(); s.QEMU == nil || len(s.Live.Shared) > 0 || !mirror.InSync(p.Described(t)) {
@@ -108,7 +108,7 @@ func TestSwitchoverWithADiskOnSharedStorage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, onShared(2))
 		w.Shared = map[string]bool{lunImage: true}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.Hosts["x"].Fail["attach"] = errors.New("no such device")
@@ -175,7 +175,7 @@ func TestStorageThatIsNotShared(t *testing.T) {
 				w.Hosts["p"].Images[lunImage] = true
 				w.Hosts["x"].Images[lunImage] = tt.image
 				before := maps.Clone(w.Hosts["x"].Images)
-				_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+				_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
 				if no := new(ft.Refusal); !errors.As(err, &no) || no.Code != ft.RefusedDisk || !strings.Contains(no.Detail, tt.want) {
 					t.Errorf("%v: want it refused, because x %s", err, tt.want)
 				}
@@ -198,7 +198,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 				p, x := w.Hosts["p"], w.Hosts["x"]
 				order := func(from, to ft.HostID) {
 					t.Helper()
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, to), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), false); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -278,7 +278,7 @@ func TestSnapshotWhileASecondaryIsMade(t *testing.T) {
 				putShared(p, lunImage)
 			}
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.Primary().Before = nil
@@ -297,7 +297,7 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, onShared(0))
 		w.Shared = map[string]bool{lunImage: true}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 { // the second time extends it
@@ -312,7 +312,7 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 		if err := suspendFor(t.Context(), t, w, 0); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		wantShared(t, w, "x", 0)
@@ -324,7 +324,7 @@ func TestAReplicaOfAnotherSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		w.Rounds = 4 << 20
-		_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+		_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
 		if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "disk vda of web") {
 			t.Errorf("%v: want it refused with the disk's name", err)
 		}

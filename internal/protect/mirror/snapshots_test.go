@@ -24,7 +24,7 @@ func owned(t *testing.T, before func(p *protecttest.Host, image string)) (*prote
 	d := protecttest.MirrorShapes["by vhost, several disks"]
 	w := protecttest.NewWorld(t, d)
 	before(w.Hosts["p"], d.Disks[0].Image)
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	return w, d
@@ -109,7 +109,7 @@ func TestImagesWithSnapshotsAreKept(t *testing.T) {
 					}
 					o := protecttest.MirrorOrder("p", to)
 					o.Pair.Primary.Host = "x"
-					if _, err := w.Carry(t.Context(), t, o, false); err != nil {
+					if _, err := w.Execute(t.Context(), t, o, false); err != nil {
 						t.Fatal(err)
 					}
 					for i, k := range d.Disks {

@@ -54,7 +54,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 					if newer {
 						w.Primary().Version = [3]int{10, 0, 4}
 					}
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					q := w.Primary()
@@ -70,7 +70,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 					for n := 0; tt.work != nil && n < disks; n++ {
 						tt.work(q, n)
 					}
-					_, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+					_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
 					if no := new(ft.Refusal); !errors.As(err, &no) || !strings.Contains(no.Detail, "by ann@p") {
 						t.Errorf("a replica is made in the middle: %v", err)
 					}
@@ -78,7 +78,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 						t.Fatal(err)
 					}
 					q.Said = nil
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					wantMirror(t, w, "x", disks, "afterwards")
@@ -107,7 +107,7 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 			for n, more := 0, true; more; n++ {
 				synctest.Test(t, func(t *testing.T) {
 					w := protecttest.NewWorld(t, d)
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					if back {
@@ -136,7 +136,7 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 					}
 					var err error
 					if back {
-						_, err = w.Carry(ctx, t, protecttest.MirrorOrder("", "x"), false)
+						_, err = w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
 					} else {
 						err = suspendFor(ctx, t, w, time.Hour)
 					}
@@ -155,7 +155,7 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 					if err := suspendFor(t.Context(), t, w, 0); err != nil {
 						t.Errorf("%s: ended: %v", what(), err)
 					}
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
 						t.Errorf("%s: a new replica: %v", what(), err)
 					}
 					q.Before = nil
@@ -173,7 +173,7 @@ func TestSuspendMayFailAnywhere(t *testing.T) {
 func TestNoSuspensionInTheMiddle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		refused := func(err error, why string) {

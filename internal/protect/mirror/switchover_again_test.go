@@ -45,7 +45,7 @@ func TestSwitchoverIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := protecttest.NewWorld(t, shape)
 				w.Shared = map[string]bool{lunImage: true}
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				ctx, kill := context.WithCancel(t.Context())

@@ -17,7 +17,7 @@ import (
 func switching(t *testing.T) (*protecttest.World, *mirror.Driver, wire.SecondaryRef) {
 	t.Helper()
 	w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	return w, w.Engine(t, "p"), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation, To: "x"}

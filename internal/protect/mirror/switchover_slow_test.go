@@ -17,7 +17,7 @@ func mirroredOnShared(t *testing.T) *protecttest.World {
 	t.Helper()
 	w := protecttest.NewWorld(t, onShared(1))
 	w.Shared = map[string]bool{lunImage: true}
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	return w

@@ -53,7 +53,7 @@ func TestSwitchover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, disks := protecttest.NewWorld(t, d), len(d.Disks)
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
@@ -81,7 +81,7 @@ func TestSwitchover(t *testing.T) {
 				if err := w.Hosts["p"].Secondaries.Promote(t.Context(), r, protecttest.Lease()); err != nil || w.Primary().Run != "running" {
 					t.Fatalf("the disks that it had left do not start it: %v, %s", err, w.Primary().Run)
 				}
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
 					t.Fatal(err)
 				}
 				wantMirror(t, w, "y", disks, "its replica moved")
@@ -95,7 +95,7 @@ func TestSwitchoverFromADiskThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		w.Primary().WritesFailed = 1
@@ -133,7 +133,7 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 				synctest.Test(t, func(t *testing.T) {
 					w := protecttest.NewWorld(t, d)
 					w.Shared = map[string]bool{lunImage: true}
-					if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 						t.Fatal(err)
 					}
 					ctx, kill := context.WithCancel(t.Context())
@@ -183,7 +183,7 @@ func TestAHostFailsDuringASwitchover(t *testing.T) {
 		for n, more := 0, true; more; n++ {
 			synctest.Test(t, func(t *testing.T) {
 				w, forgets := protecttest.NewWorld(t, d), strings.Contains(name, "lost")
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				q, i, until := w.Hosts[where].QEMU(), 0, time.Time{}
@@ -227,7 +227,7 @@ func TestSwitchoverToAReplicaThatLacksAWrite(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			d := protecttest.MirrorShapes["by vhost, several disks"]
 			w := protecttest.NewWorld(t, d)
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			q := w.Primary()
@@ -267,7 +267,7 @@ func TestAReplicaWhoseProcessHasEnded(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				d := protecttest.MirrorShapes["by vhost, several disks"]
 				w := protecttest.NewWorld(t, d)
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				w.Hosts["x"].End(protecttest.GuestUUID)
@@ -281,7 +281,7 @@ func TestAReplicaWhoseProcessHasEnded(t *testing.T) {
 					t.Fatalf("%+v, the guest is %s: want it alone, and the leader to bring the replica up to date", m, w.Primary().Run)
 				}
 				w.Primary().Said = nil
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				watchAWhile(t, w)
@@ -299,7 +299,7 @@ func TestAReplicaIsStartedAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		x := w.Hosts["x"]

@@ -27,7 +27,7 @@ func withTPM(t *testing.T, state string) *protecttest.World {
 		}
 		return nil
 	}
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	w.Told = nil
@@ -119,7 +119,7 @@ func TestNoReplicaWithoutTheTPM(t *testing.T) {
 		d.TPM = "2.0"
 		w := protecttest.NewWorld(t, d)
 		w.Hosts["x"].Fail["keep-tpm"] = errors.New("no space left on device")
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
 			t.Error("it is protected")
 		}
 		if x := w.Hosts["x"].Dom(); x != nil || w.Primary().Run != "running" {

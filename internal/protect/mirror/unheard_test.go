@@ -45,7 +45,7 @@ func TestWritesThatFailUnheard(t *testing.T) {
 	for cut, want := range map[time.Duration]ft.Protection{3 * time.Second: ft.ProtectionProtected, 12 * time.Second: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			var silent atomic.Bool
@@ -83,7 +83,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
 			begin := time.Now()
@@ -108,7 +108,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 func TestAReplicaThatIsOutdatedIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		begin := time.Now()
@@ -139,7 +139,7 @@ func TestAReplicaThatIsOutdatedIsLeftLater(t *testing.T) {
 func TestAReplicaThatWasGivenUpIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
 		p := w.Hosts["p"]

@@ -27,7 +27,7 @@ var added = ft.DiskSpec{Target: "vdb", Device: "virtio-disk7", Image: "/images/w
 func withCopy(t *testing.T, d qemusim.Definition) *protecttest.World {
 	t.Helper()
 	w := protecttest.NewWorld(t, d)
-	if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	w.Asked = nil
@@ -91,7 +91,7 @@ func TestADiskIsAttached(t *testing.T) {
 						t.Errorf("%+v: want the same replica, with one disk more", m)
 					}
 					for _, to := range []ft.HostID{"y", "x"} {
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(p.Metadata().Replication.Peer.Host, to), false); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(p.Metadata().Replication.Peer.Host, to), false); err != nil {
 							t.Fatal(err)
 						}
 						wantMirror(t, w, to, disks+1, "moved")
@@ -169,7 +169,7 @@ func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 					}
 					var err error
 					if err = update(ctx, tt.updates); to != "x" {
-						_, err = w.Carry(ctx, t, protecttest.MirrorOrder("x", to), false)
+						_, err = w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
 					}
 					more = i > n
 					clear(q.Fail)
@@ -177,7 +177,7 @@ func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 						t.Errorf("%s: %v: the guest is %s; %s", what(), err, q.Run, s)
 					}
 					if m := w.Hosts["p"].Metadata(); to == "" && m != nil || to == "y" && err != nil {
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("x", to), true); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", to), true); err != nil {
 							t.Errorf("%s: given again: %v", what(), err)
 						}
 					}
@@ -288,7 +288,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 4, 1))
 			if resync {
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				loseCopy(t, w)
@@ -356,7 +356,7 @@ func TestADiskIsDetached(t *testing.T) {
 						if err := suspendFor(t.Context(), t, w, 0); err != nil {
 							t.Fatal(err)
 						}
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 							t.Fatal(err)
 						}
 						wantMirror(t, w, "x", 2, then)
@@ -365,7 +365,7 @@ func TestADiskIsDetached(t *testing.T) {
 						if then == "it ends" && to != "" {
 							continue
 						}
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(p.Metadata().Replication.Peer.Host, to), false); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(p.Metadata().Replication.Peer.Host, to), false); err != nil {
 							t.Fatal(err)
 						}
 						if to != "" {
@@ -416,7 +416,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 					for range updates {
 						_ = w.Engine(t, "p").Update(ctx, protecttest.GuestUUID) // it is tried again
 					}
-					_, err := w.Carry(ctx, t, protecttest.MirrorOrder("x", to), false)
+					_, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
 					more = i > n
 					clear(q.Fail)
 					if s := staleReplica(w, 3); s != "" || q.Run != "running" {
@@ -427,7 +427,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 						if w.Hosts["p"].Metadata().Replication.State == ft.ProtectionUnprotected && to != "" {
 							from = ""
 						}
-						if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder(from, to), true); err != nil {
+						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), true); err != nil {
 							t.Errorf("%s: given again: %v", what(), err)
 						}
 					}

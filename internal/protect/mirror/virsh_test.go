@@ -44,7 +44,7 @@ func TestAReplicaIsResumed(t *testing.T) {
 					}
 					again := protecttest.MirrorOrder("", "p")
 					again.Pair.Primary.Host = "x"
-					if _, err := w.Carry(t.Context(), t, again, false); err != nil {
+					if _, err := w.Execute(t.Context(), t, again, false); err != nil {
 						t.Fatal(err)
 					}
 					wantSwapped(t, w, "x", "p", len(d.Disks), "protected again")

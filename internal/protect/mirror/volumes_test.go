@@ -24,7 +24,7 @@ func TestReplicasOfVolumes(t *testing.T) {
 				w := protecttest.NewWorld(t, d)
 				p, x := w.Hosts["p"], w.Hosts["x"]
 				p.LVM, x.LVM = true, tt.lvm
-				if _, err := w.Carry(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
 				wantMirror(t, w, "x", 1, "protected")

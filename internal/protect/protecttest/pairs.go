@@ -97,7 +97,7 @@ func Protected(t *testing.T) *World {
 func ProtectedAs(t *testing.T, d qemusim.Definition) *World {
 	t.Helper()
 	w := NewWorld(t, d)
-	if _, err := w.Carry(t.Context(), t, COLOOrder("", "x"), false); err != nil {
+	if _, err := w.Execute(t.Context(), t, COLOOrder("", "x"), false); err != nil {
 		t.Fatal(err)
 	}
 	w.WantProtectedOn(t, "x")

@@ -291,8 +291,8 @@ func (w *World) kill(address string, ports ...int) error {
 	return nil
 }
 
-// Carry carries out an order with a new engine, and returns the last status and the error.
-func (w *World) Carry(ctx context.Context, t *testing.T, o ft.Order, resumed bool) (ft.OrderStatus, error) {
+// Execute executes an order with a new engine, and returns the last status and the error.
+func (w *World) Execute(ctx context.Context, t *testing.T, o ft.Order, resumed bool) (ft.OrderStatus, error) {
 	t.Helper()
 	var last ft.OrderStatus
 	err := w.Engine(t, o.Pair.Primary.Host).Execute(ctx, o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
