@@ -36,14 +36,14 @@ func TestAutostartIsTakenAndGivenBack(t *testing.T) {
 				if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 					t.Fatal(err)
 				}
-				if p.Autostart || !p.Mark().Replication.Autostart {
-					t.Errorf("in the pair: libvirt starts it %v, mark %+v: want the agent to", p.Autostart, p.Mark().Replication)
+				if p.Autostart || !p.Metadata().Replication.Autostart {
+					t.Errorf("in the pair: libvirt starts it %v, mark %+v: want the agent to", p.Autostart, p.Metadata().Replication)
 				}
 				if err := end(t, w); err != nil {
 					t.Fatal(err)
 				}
-				if !p.Autostart || p.Mark() != nil {
-					t.Errorf("after the pair: libvirt starts it %v, mark %+v", p.Autostart, p.Mark())
+				if !p.Autostart || p.Metadata() != nil {
+					t.Errorf("after the pair: libvirt starts it %v, mark %+v", p.Autostart, p.Metadata())
 				}
 			})
 		})
@@ -86,8 +86,8 @@ func TestATransientGuestStaysTransient(t *testing.T) {
 							}
 						}
 					}
-					if at.Dom().Mark() != nil {
-						t.Errorf("it is still marked: %+v", at.Dom().Mark())
+					if at.Dom().Metadata() != nil {
+						t.Errorf("it is still marked: %+v", at.Dom().Metadata())
 					}
 				})
 			})

@@ -50,12 +50,12 @@ func TestAPrimaryWhoseSecondaryHangsGoesOnAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := rescueWorld(t, nil)
 		p := w.Hosts["p"].Dom()
-		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected {
-			t.Errorf("%s, %s, %v: want a guest that runs standalone", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State)
+		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected {
+			t.Errorf("%s, %s, %v: want a guest that runs standalone", p.QEMU.Mode, p.QEMU.Run, p.Metadata().Replication.State)
 		}
 		protecttest.WantGenerations(t, p.QEMU, 1, 1)
-		if p.Mark().Replication.Generation != 1 || p.Mark().Replication.Peer.Host != "x" {
-			t.Errorf("metadata %+v: want to know still whom it has left", p.Mark().Replication)
+		if p.Metadata().Replication.Generation != 1 || p.Metadata().Replication.Peer.Host != "x" {
+			t.Errorf("metadata %+v: want to know still whom it has left", p.Metadata().Replication)
 		}
 		// Then it is protected again.
 		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false); err != nil {
@@ -94,8 +94,8 @@ func TestAPrimaryThatWasResetGoesOnAlone(t *testing.T) {
 			}
 		})
 		p := w.Hosts["p"].Dom()
-		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
-			t.Errorf("%s, %s, %v, asked %v: want a guest that runs standalone, by the leader's confirmation", p.QEMU.Mode, p.QEMU.Run, p.Mark().Replication.State, asked)
+		if p.QEMU.Mode != "none" || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected || len(asked) != 1 {
+			t.Errorf("%s, %s, %v, asked %v: want a guest that runs standalone, by the leader's confirmation", p.QEMU.Mode, p.QEMU.Run, p.Metadata().Replication.State, asked)
 		}
 		if h, _ := seen.Health(protecttest.GuestUUID); !strings.HasPrefix(h.Reason, "it runs standalone: the guest was reset") {
 			t.Errorf("%+v: want to know why", h)

@@ -49,8 +49,8 @@ func TestProtectMoveAndEnd(t *testing.T) {
 				t.Fatal(err)
 			}
 			q, p := w.Primary(), w.Hosts["p"].Dom()
-			if w.Hosts["y"].Dom() != nil || p.Mark() != nil || q.Mode != "none" || q.Run != "running" || q.COLO() {
-				t.Errorf("after the end: secondary %+v, metadata %+v, mode %s, %s", w.Hosts["y"].Dom(), p.Mark(), q.Mode, q.Run)
+			if w.Hosts["y"].Dom() != nil || p.Metadata() != nil || q.Mode != "none" || q.Run != "running" || q.COLO() {
+				t.Errorf("after the end: secondary %+v, metadata %+v, mode %s, %s", w.Hosts["y"].Dom(), p.Metadata(), q.Mode, q.Run)
 			}
 			protecttest.WantGenerations(t, q, 0, 0)
 			if mapped, chosen := q.RootComplex(); mapped == d.Arguments || !chosen {
@@ -192,21 +192,21 @@ func everyCommandMayFail(t *testing.T, d qemusim.Definition) {
 		if p.QEMU.Run != "running" {
 			t.Errorf("%d, %s fails: the guest is %s: %v", n, name, p.QEMU.Run, err)
 		}
-		switch p.Mark().Replication.State {
+		switch p.Metadata().Replication.State {
 		case ft.ProtectionProtected:
-			w.WantPair(t, p.Mark().Replication.Peer.Host)
+			w.WantPair(t, p.Metadata().Replication.Peer.Host)
 			if name != "object-del" && name != "chardev-remove" && name != "job-dismiss" { // the next move removes it
 				w.WantTidy(t)
 			}
-			if (err == nil) != (p.Mark().Replication.Peer.Host == "y") {
-				t.Errorf("%d, %s fails: protected by %s, error %v", n, name, p.Mark().Replication.Peer.Host, err)
+			if (err == nil) != (p.Metadata().Replication.Peer.Host == "y") {
+				t.Errorf("%d, %s fails: protected by %s, error %v", n, name, p.Metadata().Replication.Peer.Host, err)
 			}
 		case ft.ProtectionUnprotected:
 			if p.QEMU.Mode != "none" || err == nil {
 				t.Errorf("%d, %s fails: unprotected by its metadata, but %s, %v", n, name, p.QEMU.Mode, err)
 			}
 		default:
-			t.Errorf("%d, %s fails: left %v: %v", n, name, p.Mark().Replication.State, err)
+			t.Errorf("%d, %s fails: left %v: %v", n, name, p.Metadata().Replication.State, err)
 		}
 	}
 }
@@ -260,7 +260,7 @@ func moveGoesOn(t *testing.T, d qemusim.Definition) {
 			t.Errorf("%d, stopped before %s, resumed: %v", n, name, err)
 		}
 		w.WantProtectedOn(t, "y")
-		if d := w.Hosts["x"].Dom(); d != nil && !d.Mark().Replication.Outdated {
+		if d := w.Hosts["x"].Dom(); d != nil && !d.Metadata().Replication.Outdated {
 			t.Errorf("%d, stopped before %s: the old secondary is left, and not outdated", n, name)
 		}
 		kill()
@@ -442,7 +442,7 @@ func TestStrictPausesOnlyWhileMemoryIsCopied(t *testing.T) {
 		for _, fails := range []bool{false, true} {
 			w := protecttest.Protected(t)
 			p := w.Hosts["p"].Dom()
-			p.Mark().Replication.Strict = true
+			p.Metadata().Replication.Strict = true
 			at := map[string]string{}
 			p.QEMU.Before = func(command string) {
 				if at[command] != "" && command == "migrate" {

@@ -99,7 +99,7 @@ func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 			if _, err = w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err == nil {
 				break
 			}
-			if d := w.Hosts["x"].Dom(); d != nil && d.Mark().Replication.State == ft.ProtectionProtected {
+			if d := w.Hosts["x"].Dom(); d != nil && d.Metadata().Replication.State == ft.ProtectionProtected {
 				t.Errorf("after %v the replica counts as complete", err)
 			}
 		}

@@ -34,7 +34,7 @@ func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		other := x.Domain("u-2")
-		if got := other.Mark().Replication.Ports; got.NBD != first.Ports.NBD {
+		if got := other.Metadata().Replication.Ports; got.NBD != first.Ports.NBD {
 			t.Fatalf("the other replica listens on %d, not on %d", got.NBD, first.Ports.NBD)
 		}
 		if w.Primary().Replicated(other.QEMU) { // the world fails the test, too

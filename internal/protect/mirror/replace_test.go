@@ -51,10 +51,10 @@ func staleReplica(w *protecttest.World, disks int) string {
 	}
 	for _, at := range []ft.HostID{"x", "y"} {
 		d := w.Hosts[at].Dom()
-		if d == nil || d.QEMU == nil || d.Mark() == nil || d.Mark().Role != ft.RoleSecondary {
+		if d == nil || d.QEMU == nil || d.Metadata() == nil || d.Metadata().Role != ft.RoleSecondary {
 			continue
 		}
-		m := d.Mark().Replication
+		m := d.Metadata().Replication
 		if m.State == ft.ProtectionProtected && !m.Outdated && m.Generation > w.Over && !slices.Contains(written(q, disks), m.Generation) {
 			return fmt.Sprintf("that of generation %d on %s", m.Generation, at)
 		}
@@ -69,7 +69,7 @@ func wantMirror(t *testing.T, w *protecttest.World, at ft.HostID, disks int, wha
 	if d == nil || d.QEMU == nil {
 		t.Fatalf("%s: %s has no replica", what, at)
 	}
-	m, o := w.Hosts["p"].Metadata().Replication, d.Mark().Replication
+	m, o := w.Hosts["p"].Metadata().Replication, d.Metadata().Replication
 	if q.Run != "running" || d.QEMU.Run != "inmigrate" || m.State != ft.ProtectionProtected || o.State != ft.ProtectionProtected || o.Outdated || m.Peer.Host != at || m.Generation != o.Generation {
 		t.Errorf("%s: guest %s, %+v; replica %s, %+v: want a pair", what, q.Run, m, d.QEMU.Run, o)
 	}
@@ -119,7 +119,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 					t.Fatal(err)
 				}
 				p := w.Hosts["p"].Dom()
-				if w.Primary() != q || q.Run != "running" || p.Mark() != nil || p.Config.Doc() != doc || !slices.Equal(q.Drives(), drives) || w.Hosts["y"].Dom() != nil {
+				if w.Primary() != q || q.Run != "running" || p.Metadata() != nil || p.Config.Doc() != doc || !slices.Equal(q.Drives(), drives) || w.Hosts["y"].Dom() != nil {
 					t.Errorf("after the end: %s, on %v, %s: want the guest as it was", q.Run, q.Drives(), p.Config.Doc())
 				}
 			})
@@ -337,8 +337,8 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 				t.Fatal(err)
 			}
 			wantMirror(t, w, "y", 1, "after a crash")
-			if x := w.Hosts["x"].Dom(); x != nil && !x.Mark().Replication.Outdated && x.Mark().Replication.Generation > w.Over {
-				t.Errorf("cut off %v: the replica on x could be started: %+v", cut, x.Mark().Replication)
+			if x := w.Hosts["x"].Dom(); x != nil && !x.Metadata().Replication.Outdated && x.Metadata().Replication.Generation > w.Over {
+				t.Errorf("cut off %v: the replica on x could be started: %+v", cut, x.Metadata().Replication)
 			}
 		})
 	}
@@ -390,8 +390,8 @@ func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		cancel()
 		<-done
-		if p := w.Hosts["p"].Dom(); asked < 2 || p.QEMU.Run != "running" || p.Mark().Replication.State != ft.ProtectionUnprotected {
-			t.Errorf("asked %d times, then %s, %v: want a guest that serves alone", asked, p.QEMU.Run, p.Mark().Replication.State)
+		if p := w.Hosts["p"].Dom(); asked < 2 || p.QEMU.Run != "running" || p.Metadata().Replication.State != ft.ProtectionUnprotected {
+			t.Errorf("asked %d times, then %s, %v: want a guest that serves alone", asked, p.QEMU.Run, p.Metadata().Replication.State)
 		}
 	})
 }

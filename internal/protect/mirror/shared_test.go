@@ -139,7 +139,7 @@ func wantShared(t *testing.T, w *protecttest.World, at ft.HostID, local int) {
 	if s == nil || s.QEMU == nil {
 		t.Fatalf("%s has no secondary", at)
 	}
-	m, o := w.Hosts["p"].Metadata().Replication, s.Mark().Replication
+	m, o := w.Hosts["p"].Metadata().Replication, s.Metadata().Replication
 	if q.Run != "running" || !mirror.InSync(w.Hosts[at].Described(t)) || m.Peer.Host != at || m.Generation != o.Generation || len(s.Live.Shared) > 0 || len(s.Live.Disks) != local {
 		t.Errorf("guest %s, %+v; secondary %+v, %+v", q.Run, m, o, s.Live)
 	}

@@ -73,7 +73,7 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 					e.Receive = receive
 					q := x.QEMU()
 					q.Before = func(command string) {
-						if command == "cont" && x.Dom().Mark().Role != ft.RolePrimary {
+						if command == "cont" && x.Dom().Metadata().Role != ft.RolePrimary {
 							t.Error("the guest is resumed as a replica")
 						}
 						q.Hangs = command == "cont" && then == "its agent is killed before it runs"

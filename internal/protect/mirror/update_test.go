@@ -116,14 +116,14 @@ func misleadingReplica(w *protecttest.World, disks int) string {
 		return "a stale replica could be started: " + s
 	}
 	q, x := w.Primary(), w.Hosts["x"].Dom()
-	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Mark().Replication.State != ft.ProtectionProtected || x.Mark().Replication.Outdated || x.Mark().Replication.Generation <= w.Over {
+	if q == nil || x == nil || x.Config == nil || x.Config.Back == nil || x.Metadata().Replication.State != ft.ProtectionProtected || x.Metadata().Replication.Outdated || x.Metadata().Replication.Generation <= w.Over {
 		return ""
 	}
 	home, err := qemusim.Read(x.Config.Back.Definition)
 	if err != nil {
 		return err.Error()
 	}
-	if slices.ContainsFunc(home.Disks, func(k ft.DiskSpec) bool { return k.Target == added.Target }) && !slices.Contains(written(q, disks+1), x.Mark().Replication.Generation) {
+	if slices.ContainsFunc(home.Disks, func(k ft.DiskSpec) bool { return k.Target == added.Target }) && !slices.Contains(written(q, disks+1), x.Metadata().Replication.Generation) {
 		return "it would start with a new disk that is not complete"
 	}
 	return ""

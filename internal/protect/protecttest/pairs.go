@@ -117,10 +117,10 @@ func (w *World) WantProtectedOn(t *testing.T, at ft.HostID) {
 func (w *World) WantPair(t *testing.T, at ft.HostID) {
 	t.Helper()
 	s := w.Hosts[at].Dom()
-	if s == nil || s.QEMU == nil || s.Mark() == nil {
+	if s == nil || s.QEMU == nil || s.Metadata() == nil {
 		t.Fatalf("%s has no secondary", at)
 	}
-	q, m, o := w.Primary(), w.Hosts["p"].Metadata().Replication, s.Mark().Replication
+	q, m, o := w.Primary(), w.Hosts["p"].Metadata().Replication, s.Metadata().Replication
 	if q.Run != "running" || q.Mode != "primary" || s.QEMU.Mode != "secondary" || q.With != s.QEMU || m.Generation != o.Generation || o.Outdated {
 		t.Errorf("primary %s %s generation %d, secondary on %s %s generation %d outdated %v: want a pair", q.Run, q.Mode, m.Generation, at, s.QEMU.Mode, o.Generation, o.Outdated)
 	}

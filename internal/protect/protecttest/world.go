@@ -104,7 +104,7 @@ func (h *Host) Described(t *testing.T) ft.Guest {
 }
 
 // Metadata returns the guest's metadata on this host.
-func (h *Host) Metadata() *ft.PairMark { return h.Dom().Mark() }
+func (h *Host) Metadata() *ft.PairMark { return h.Dom().Metadata() }
 
 // Sound returns a world that fails the test if a guest could lose data.
 func Sound(t *testing.T) *qemusim.World {

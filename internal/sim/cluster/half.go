@@ -77,7 +77,7 @@ func (x *half) mode() string {
 
 // metadata returns its metadata. If its owner has removed them, it returns what the checks take it for: a half without a partner.
 func (x *half) metadata() *ft.PairMark {
-	if m := x.dom.Mark(); m != nil || x.role == ft.RoleUnset {
+	if m := x.dom.Metadata(); m != nil || x.role == ft.RoleUnset {
 		return m
 	}
 	return &ft.PairMark{Name: x.d.g.protected.pair, Role: x.role, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: ft.ProtectionUnprotected}}
@@ -144,16 +144,16 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 			switch {
 			case q.Run == "running":
 				st = ft.GuestRunning
-			case q.Run == "inmigrate" && isReplica(dom.Mark()):
+			case q.Run == "inmigrate" && isReplica(dom.Metadata()):
 				st = ft.GuestPaused
 			}
 		}
 		if d == nil {
 			d = h.define(g, st)
 			d.half = &half{s: s, at: h, d: d, dom: dom}
-			d.half.data.lacks = dom.Mark() != nil && dom.Mark().Role == ft.RoleSecondary
+			d.half.data.lacks = dom.Metadata() != nil && dom.Metadata().Role == ft.RoleSecondary
 		}
-		if m := dom.Mark(); m != nil {
+		if m := dom.Metadata(); m != nil {
 			d.half.role = m.Role
 		}
 		if st == ft.GuestRunning {

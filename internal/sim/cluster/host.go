@@ -162,7 +162,7 @@ func (d *domain) guest() ft.Guest {
 		g.Pair = new(*d.g.pair)
 	}
 	if d.half != nil {
-		g.Pair = d.half.dom.Mark() // it is replaced, never changed
+		g.Pair = d.half.dom.Metadata() // it is replaced, never changed
 		g.State = d.half.dom.State()
 		if g.Pair != nil && g.Pair.Role == ft.RolePrimary && (g.State == ft.GuestPaused) == (d.half.stopped == ft.StopPaused) {
 			g.Stopped = d.half.stopped

@@ -166,7 +166,7 @@ func (s *Sim) checkRivals(x *half) {
 // ownersDoing reports whether this half runs only because its owner has started or resumed it, and no leader has agreed since, or
 // whether he has taken away the metadata by which its agent would pause it.
 func (x *half) ownersDoing() bool {
-	return x.procs.byHand != nil && x.procs.byHand == x.qemu() || x.dom.Mark() == nil
+	return x.procs.byHand != nil && x.procs.byHand == x.qemu() || x.dom.Metadata() == nil
 }
 
 // mend does what ftctl status asks a person to do about a mirrored guest once faults have ended, and reports whether there is something
@@ -181,7 +181,7 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 		}
 	}
 	for _, x := range all {
-		q, m := x.qemu(), x.dom.Mark()
+		q, m := x.qemu(), x.dom.Metadata()
 		switch other := w.Host != "" && w.Host != x.at.name || x.life < 0 && w.Host == ""; {
 		case w.Failing():
 		case runs > 1 && other && x.serves():

@@ -237,8 +237,8 @@ func (d *Domain) Definition() *Definition {
 	return d.Config
 }
 
-// Mark returns the guest's metadata.
-func (d *Domain) Mark() *ft.PairMark { return d.Definition().Pair }
+// Metadata returns the guest's metadata.
+func (d *Domain) Metadata() *ft.PairMark { return d.Definition().Pair }
 
 // State returns the guest's state as libvirt reports it.
 func (d *Domain) State() ft.GuestState { return d.guest().State }
@@ -349,7 +349,7 @@ func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 			p = &mark
 		}
 		if h.w.Written != nil {
-			h.w.Written(h, d.Mark(), p)
+			h.w.Written(h, d.Metadata(), p)
 		}
 		for _, def := range []*Definition{d.Config, d.Live} {
 			if def != nil {

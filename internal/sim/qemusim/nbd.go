@@ -151,7 +151,7 @@ func (n *node) leadsTo(h *Host, generation int) bool {
 
 // outdated reports whether the secondary of this QEMU is never started.
 func (q *QEMU) outdated() bool {
-	m := q.host.domains[q.uuid].Mark()
+	m := q.host.domains[q.uuid].Metadata()
 	return m != nil && m.Replication != nil && m.Replication.Outdated
 }
 
