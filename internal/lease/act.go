@@ -57,14 +57,15 @@ func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 // follow sends the request for an action to the leader, and follows the answer.
 func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
 	var before, after int
+	var paused bool
 	k.with(g.UUID, func(p *primary) { before = p.Drills() })
 	q := k.request(g.UUID, *g.Pair, action)
 	a, err := k.ask(ctx, q)
-	k.with(g.UUID, func(p *primary) { after = p.Drills() })
+	k.with(g.UUID, func(p *primary) { after, paused = p.Drills(), p.Paused() })
 	switch {
 	case err != nil || after != before:
 		k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("no valid answer from the leader about a lease: asking again")
-		if k.Paused(g.UUID) {
+		if paused {
 			k.pause(ctx, g)
 		}
 	case a.May == ft.LeaseRevoked:
@@ -72,7 +73,17 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 	case q.Down:
 		return mayStart
 	case a.May == ft.LeaseGranted:
-		k.grant(ctx, g, q, a.Record)
+		if paused {
+			if err := k.resume(ctx, g); err != nil {
+				k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest may serve, but could not be resumed: trying again")
+				return kept
+			}
+			k.o.Log.Warn().Str("guest", g.Name).Msg("the leader confirms that there was no failover: the guest continues")
+			defer k.o.Report()
+		}
+		if !k.grant(g, q, a.Record, before) {
+			k.pause(ctx, g)
+		}
 	case a.May == ft.LeaseWait:
 		k.pause(ctx, g)
 	}
@@ -110,21 +121,17 @@ func (k *Keeper) pause(ctx context.Context, g ft.Guest) bool {
 	return err == nil
 }
 
-// grant takes a lease that the leader has granted. A paused guest holds it only once it is resumed.
-func (k *Keeper) grant(ctx context.Context, g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord) {
-	if k.Paused(g.UUID) {
-		if err := k.resume(ctx, g); err != nil {
-			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest may serve, but could not be resumed: trying again")
-			return
-		}
-		k.o.Log.Warn().Str("guest", g.Name).Msg("the leader confirms that there was no failover: the guest continues")
-		defer k.o.Report()
-	}
+// grant takes a lease that the leader has granted, unless a drill has begun since the request, at which there had been
+// the given number of drills. A paused guest must be resumed first.
+func (k *Keeper) grant(g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord, drills int) (taken bool) {
 	k.with(g.UUID, func(p *primary) {
-		p.Grant(q, record)
-		k.o.Host.Outdated(g.UUID, record.Generation)
-		p.endHold()
+		if taken = p.Drills() == drills; taken {
+			p.Grant(q, record)
+			k.o.Host.Outdated(g.UUID, record.Generation)
+			p.endHold()
+		}
 	})
+	return taken
 }
 
 func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {

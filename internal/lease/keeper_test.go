@@ -181,6 +181,40 @@ func TestALateAnswerDoesNotEndADrill(t *testing.T) {
 	}
 }
 
+// drilled is a host on which a drill begins while its guest is being resumed.
+type drilled struct {
+	pausedHost
+	drill func()
+}
+
+func (h *drilled) Pause(context.Context, string) error {
+	h.guest.State = ft.GuestPaused
+	return nil
+}
+
+func (h *drilled) Resume(ctx context.Context, uuid string) error {
+	h.drill()
+	return h.pausedHost.Resume(ctx, uuid)
+}
+
+func TestADrillThatBeginsDuringAResume(t *testing.T) {
+	meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	h := &drilled{pausedHost: pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestPaused, Pair: &meta}}}}
+	k := newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
+	}})
+	h.drill = func() {
+		if err := k.PauseForDrill(t.Context(), h.guest); err != nil {
+			t.Error(err)
+		}
+	}
+	expire(k)
+	k.follow(t.Context(), h.guest, ActionRequest)
+	if h.guest.State != ft.GuestPaused || !k.Paused("u-1") {
+		t.Errorf("it is %v, beside the secondary that is promoted", h.guest.State)
+	}
+}
+
 // joining is a host whose guest writes to a replica that its metadata do not name.
 type joining struct{ stubborn }
 
