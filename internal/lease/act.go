@@ -57,8 +57,11 @@ func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 // follow sends the request for an action to the leader, and follows the answer.
 func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
 	var before, after int
-	var paused bool
-	k.with(g.UUID, func(p *primary) { before = p.Drills() })
+	var paused, pausing bool
+	k.with(g.UUID, func(p *primary) { before, pausing = p.Drills(), p.pausing > 0 })
+	if pausing {
+		return kept
+	}
 	q := k.request(g.UUID, *g.Pair, action)
 	a, err := k.ask(ctx, q)
 	k.with(g.UUID, func(p *primary) { after, paused = p.Drills(), p.Paused() })

@@ -93,7 +93,8 @@ func (k *Keeper) ExpireIfPaused(ctx context.Context, uuid string) {
 
 // PauseForDrill pauses a primary until its failover has ended. It returns an error if the guest is not paused.
 func (k *Keeper) PauseForDrill(ctx context.Context, g ft.Guest) error {
-	k.with(g.UUID, (*primary).Drill)
+	k.with(g.UUID, func(p *primary) { p.Drill(); p.pausing++ })
+	defer k.with(g.UUID, func(p *primary) { p.pausing-- })
 	k.pause(ctx, g)
 	return k.o.Host.Pause(ctx, g.UUID)
 }

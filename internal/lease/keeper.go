@@ -75,9 +75,10 @@ type Keeper struct {
 // primary is a guest that has a lease, or an order.
 type primary struct {
 	Lease
-	asleep bool   // its own power management has suspended it: there is nothing to pause or to resume
-	unhold func() // ends Host.Hold; nil: there is none
-	job    *job   // nil: no order or switchover works on it
+	asleep  bool   // its own power management has suspended it: there is nothing to pause or to resume
+	unhold  func() // ends Host.Hold; nil: there is none
+	pausing int    // calls of PauseForDrill that have not returned: they would undo a resume, so no lease is requested
+	job     *job   // nil: no order or switchover works on it
 }
 
 func (p *primary) endHold() {

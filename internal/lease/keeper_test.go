@@ -215,6 +215,65 @@ func TestADrillThatBeginsDuringAResume(t *testing.T) {
 	}
 }
 
+// slowToPause is a host whose keeper checks it while a guest is being paused.
+type slowToPause struct {
+	drilled
+	meanwhile func()
+}
+
+func (h *slowToPause) Pause(ctx context.Context, uuid string) error {
+	if f := h.meanwhile; f != nil {
+		h.meanwhile = nil
+		f()
+	}
+	return h.drilled.Pause(ctx, uuid)
+}
+
+// The request to pause comes after the leader has given the drill up, so the leader grants the lease at once.
+func TestALateDrillLeavesNoGuestPaused(t *testing.T) {
+	meta := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+	h := &slowToPause{}
+	h.guest, h.drill = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &meta}, func() {}
+	k := newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+		return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
+	}})
+	h.meanwhile = func() { k.check(t.Context()) }
+	if err := k.PauseForDrill(t.Context(), h.guest); err != nil {
+		t.Fatal(err)
+	}
+	k.check(t.Context())
+	if h.guest.State != ft.GuestRunning {
+		t.Errorf("it is %v, and the lease has expired: %v", h.guest.State, k.Paused("u-1"))
+	}
+}
+
+// destroying is a host that can destroy its guest.
+type destroying struct{ pausedHost }
+
+func (h *destroying) Destroy(context.Context, string) error {
+	h.guest.State = ft.GuestShutOff
+	return nil
+}
+
+// Somebody starts what a failover has left behind.
+func TestAFormerPrimaryThatIsStartedIsDestroyed(t *testing.T) {
+	for _, kind := range []ft.Mechanism{ft.MechanismMirror, ft.MechanismCOLO} {
+		was := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: kind, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
+		meta, err := was.Apply(ft.Retire{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		h := &destroying{}
+		h.guest = ft.Guest{UUID: "u-1", Name: "web", State: ft.GuestRunning, Pair: &meta}
+		newKeeper(Options{Host: h, Ask: func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			return wire.LeaseAnswer{May: ft.LeaseRevoked}, nil
+		}}).check(t.Context())
+		if h.guest.State != ft.GuestShutOff {
+			t.Errorf("%v: it is %v beside the guest that has taken over", kind, h.guest.State)
+		}
+	}
+}
+
 // joining is a host whose guest writes to a replica that its metadata do not name.
 type joining struct{ stubborn }
 

@@ -185,7 +185,11 @@ func joined(g ft.Guest, h ft.ReplicationHealth) bool {
 }
 
 // stray reports whether a guest runs from outdated disks. After a failover its old host keeps them, and somebody may
-// start it there.
+// start it there. An outdated secondary in lock-step runs, too, but nobody hears it.
 func stray(g ft.Guest) bool {
-	return hasRole(g, ft.RoleSecondary) && !lockStep(g) && g.Pair.State().Outdated() && g.State == ft.GuestRunning
+	if !hasRole(g, ft.RoleSecondary) || g.State != ft.GuestRunning {
+		return false
+	}
+	state := g.Pair.State()
+	return state == ft.FormerPrimary || state.Outdated() && !lockStep(g)
 }

@@ -22,6 +22,9 @@ func (d *Driver) Finish(ctx context.Context, uuid string) error {
 	if err != nil || !isSecondary(g.Pair) || g.Pair.Replication == nil {
 		return err
 	}
+	if g.Pair.State() == ft.FormerPrimary { // somebody has started it: the lease keeper destroys it
+		return nil
+	}
 	if is, err := d.connected(ctx, g); err != nil || !is {
 		return err
 	}
