@@ -188,8 +188,8 @@ func (a *agent) Recovery(context.Context) (wire.Recovery, error) { return wire.R
 
 func (a *agent) Recover(context.Context) error { return nil }
 
-func (a *agent) TakeSeat(context.Context, ft.HostID, wire.SeatOrder) (wire.SeatAnswer, error) {
-	return wire.SeatAnswer{}, nil
+func (a *agent) SetVoter(context.Context, ft.HostID, wire.VoterOrder) (wire.VoterAnswer, error) {
+	return wire.VoterAnswer{}, nil
 }
 
 func (a *agent) Transfer(_ context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {

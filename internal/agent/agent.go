@@ -355,7 +355,7 @@ type part struct {
 func (a *Agent) runParts(asked context.Context, parts []part) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(asked))
 	defer cancel()
-	a.log.Info().Str("host", string(a.Host)).Str("version", a.o.Version).Bool("votes", a.Voter.Seat() != "").Msg("agent runs")
+	a.log.Info().Str("host", string(a.Host)).Str("version", a.o.Version).Bool("votes", a.Voter.ServerID() != "").Msg("agent runs")
 	all, ending := errgroup.WithContext(asked)
 	for _, p := range parts {
 		all.Go(func() error {

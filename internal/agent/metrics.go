@@ -72,7 +72,7 @@ func (a *Agent) sample(context.Context) metrics.Sample {
 			s.Guests = active(last.Guests)
 		}
 	}
-	if a.Voter.Seat() != "" {
+	if a.Voter.ServerID() != "" {
 		s.Voter = &metrics.Voter{Quorum: a.Voter.HasQuorum(), LedgerVersion: max(a.Voter.Ledger().Version, ft.LedgerReleased)}
 	}
 	if a.lead.Leading() {

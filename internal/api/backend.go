@@ -104,7 +104,7 @@ type FromLeader interface {
 	AbortOrder(ctx context.Context, peer ft.HostID, a wire.OrderAbort) (ft.OrderStatus, error)
 	// CheckOrder makes the checks of an order. It changes nothing, and returns all results.
 	CheckOrder(ctx context.Context, peer ft.HostID, o ft.Order) ([]ft.Check, error)
-	TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error)
+	SetVoter(ctx context.Context, peer ft.HostID, o wire.VoterOrder) (wire.VoterAnswer, error)
 	// RunFence returns immediately.
 	RunFence(ctx context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error)
 	ReadGuest(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)

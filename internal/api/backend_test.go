@@ -340,8 +340,8 @@ func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
-func (b *backend) TakeSeat(_ context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
-	return wire.SeatAnswer{Seat: "host-a/1"}, b.got("seat", peer, o)
+func (b *backend) SetVoter(_ context.Context, peer ft.HostID, o wire.VoterOrder) (wire.VoterAnswer, error) {
+	return wire.VoterAnswer{ServerID: "host-a/1"}, b.got("seat", peer, o)
 }
 
 func (b *backend) RunFence(_ context.Context, peer ft.HostID, o wire.FenceOrder) (wire.FenceOutcome, error) {

@@ -23,7 +23,7 @@ func leaderRoutes(b FromLeader) map[string]action {
 	return map[string]action{
 		"POST /v1/orders":       sentBy(b.TakeOrder, leader),
 		"POST /v1/checks/order": sentBy(b.CheckOrder, leader),
-		"POST /v1/seat":         sentBy(b.TakeSeat, func(q wire.SeatOrder) ft.HostID { return q.Leader }),
+		"POST /v1/seat":         sentBy(b.SetVoter, func(q wire.VoterOrder) ft.HostID { return q.Leader }),
 		"POST /v1/fences/run":   sentBy(b.RunFence, func(q wire.FenceOrder) ft.HostID { return q.By }),
 		"POST /v1/colo/read":    sentBy(b.ReadGuest, refBy),
 		"POST /v1/colo/halt":    sentBy(noAnswer(b.PausePrimary), refBy),

@@ -25,9 +25,9 @@ func (c *Client) CheckOrder(ctx context.Context, o ft.Order) ([]ft.Check, error)
 	return post[[]ft.Check](ctx, c, "/v1/checks/order", o)
 }
 
-// TakeSeat gives a host a vote, or takes it away, for the leader.
-func (c *Client) TakeSeat(ctx context.Context, o wire.SeatOrder) (wire.SeatAnswer, error) {
-	return post[wire.SeatAnswer](ctx, c, "/v1/seat", o)
+// SetVoter gives a host a vote, or takes it away, for the leader.
+func (c *Client) SetVoter(ctx context.Context, o wire.VoterOrder) (wire.VoterAnswer, error) {
+	return post[wire.VoterAnswer](ctx, c, "/v1/seat", o)
 }
 
 // RunFence makes a voter switch a host off, or asks for the progress.

@@ -74,7 +74,7 @@ var callers = map[string]any{
 	"POST /v1/recovery":               (*Client).Recover,
 	"POST /v1/reports":                (*Client).Report,
 	"POST /v1/reservations":           (*Client).Reserve,
-	"POST /v1/seat":                   (*Client).TakeSeat,
+	"POST /v1/seat":                   (*Client).SetVoter,
 	"POST /v1/suspensions":            (*Client).Suspend,
 	"POST /v1/visits":                 (*Client).Probe,
 	"POST /v1/voters":                 (*Client).ChangeVoters,

@@ -235,9 +235,9 @@ func calls(by func(says string) string) []struct {
 			}},
 		{name: "recovery", want: call{Name: "recovery"}, gives: wire.Recovery{Host: "host-a"},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Recovery(ctx) }},
-		{name: "seat", hosts: true, want: call{"seat", "host-b", wire.SeatOrder{Leader: "host-b"}}, gives: wire.SeatAnswer{Seat: "host-a/1"},
+		{name: "seat", hosts: true, want: call{"seat", "host-b", wire.VoterOrder{Leader: "host-b"}}, gives: wire.VoterAnswer{ServerID: "host-a/1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
-				return c.TakeSeat(ctx, wire.SeatOrder{Leader: "host-b"})
+				return c.SetVoter(ctx, wire.VoterOrder{Leader: "host-b"})
 			}},
 		{name: "run fence", hosts: true, want: call{"run fence", "host-b", fenceOrder}, gives: wire.FenceOutcome{Phase: ft.FenceRunning},
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.RunFence(ctx, fenceOrder) }},

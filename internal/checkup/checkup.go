@@ -119,7 +119,7 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 	c.Leaves, c.LeaveErrors = b.Leave.All()
 	c.OverlaysDenied = hostinfo.OverlaysDenied(b.Root)
 	var fences sync.WaitGroup
-	if b.Voter.Seat() != "" { // only a leader uses them
+	if b.Voter.ServerID() != "" { // only a leader uses them
 		fences.Go(func() { c.Fences = b.AskFences(ctx, to) })
 	}
 	c.Probes = b.probeHosts(ctx, to, wire.ProbeRequest{From: b.Host, Guests: b.queries(ctx, guests), Secondary: secondaryPorts(b.Config, c.ProtectedHalves)})

@@ -53,7 +53,7 @@ type Options struct {
 	// TermAtLeast returns the highest term that this host has seen. We never lead or vote in a lower one. Hosts refuse
 	// orders with lower terms, even if the ledger of those terms is lost and a new one begins. nil: it has seen none.
 	TermAtLeast func() ft.Term
-	// Full returns an error while the disk of Dir is full. The host then does not vote, and keeps its seat. nil: only a
+	// Full returns an error while the disk of Dir is full. The host then does not vote, and keeps its raft server. nil: only a
 	// write that fails tells.
 	Full func() error
 	// Stream may be nil if this host is permanently the only voter. Run closes it.
@@ -81,17 +81,17 @@ type Consensus struct {
 	changed chan struct{} // buffer of 1: changes are merged
 
 	incoming chan net.Conn
-	given    chan struct{} // buffer of 1: this host was given a seat
+	given    chan struct{} // buffer of 1: this host was given a raft server
 
-	mu      sync.Mutex
-	raft    *raft.Raft // nil while this host has no seat, and outside of Run
-	seat    string     // the seat of this host; "": none
-	hurt    error      // why its log cannot be used
-	hurtAt  time.Time
-	left    bool         // this host had a seat, which was removed
-	cluster ft.ClusterID // of the ledger
-	stop    func()       // ends the seat; nil: it has not begun
-	ended   chan struct{}
+	mu       sync.Mutex
+	raft     *raft.Raft // nil while this host has no raft server, and outside of Run
+	serverID string     // the ID of this host's raft server; "": none
+	hurt     error      // why its log cannot be used
+	hurtAt   time.Time
+	left     bool         // this host had a raft server, which was removed
+	cluster  ft.ClusterID // of the ledger
+	stop     func()       // ends the server; nil: it has not begun
+	ended    chan struct{}
 
 	// turn has an element while nobody passes an entry to raft. So no entry comes between what Align has read and what
 	// it writes.
@@ -115,7 +115,7 @@ func New(o Options) (*Consensus, error) {
 	c.turn <- struct{}{}
 	c.incoming, c.given = make(chan net.Conn), make(chan struct{}, 1)
 	c.fsm = &fsm{log: o.Log, changed: c.notify}
-	id, err := c.seatOf()
+	id, err := c.serverIDOf()
 	if err == nil && id == string(o.Host) {
 		var alone bool
 		if alone, err = c.wasAlone(); alone {
@@ -129,7 +129,7 @@ func New(o Options) (*Consensus, error) {
 	case err != nil:
 		c.hurts(err)
 	default:
-		c.seat = id
+		c.serverID = id
 	}
 	return c, nil
 }
@@ -180,7 +180,7 @@ func (c *Consensus) config(id string, log hclog.Logger) *raft.Config {
 	t := c.o.Timing
 	conf := raft.DefaultConfig()
 	conf.LocalID = raft.ServerID(id)
-	conf.ShutdownOnRemove = false // the leader says when a seat has ended
+	conf.ShutdownOnRemove = false // the leader says when a raft server has ended
 	conf.HeartbeatTimeout, conf.ElectionTimeout = t.Heartbeat, t.Election
 	conf.LeaderLeaseTimeout, conf.CommitTimeout = t.Lease, t.Commit
 	conf.SnapshotThreshold, conf.TrailingLogs = t.SnapshotAfter, t.SnapshotAfter/4
@@ -198,7 +198,7 @@ func (c *Consensus) configuration() raft.Configuration {
 	return out
 }
 
-// hurts records that the log of this host cannot be used. The host continues without a vote. It keeps its seat if the
+// hurts records that the log of this host cannot be used. The host continues without a vote. It keeps its raft server if the
 // log is whole.
 func (c *Consensus) hurts(err error) {
 	c.mu.Lock()
@@ -206,7 +206,7 @@ func (c *Consensus) hurts(err error) {
 	same := c.hurt != nil && c.hurt.Error() == err.Error()
 	c.hurt, c.hurtAt = err, time.Now()
 	if !isUnwritten(err) {
-		c.seat = ""
+		c.serverID = ""
 	}
 	if same {
 		return
@@ -214,7 +214,7 @@ func (c *Consensus) hurts(err error) {
 	c.o.Log.Error().Err(err).Msg("this host's part of the ledger cannot be used: it does not vote")
 }
 
-// Run votes while this host has a seat, until ctx ends. It may be called once.
+// Run votes while this host has a raft server, until ctx ends. It may be called once.
 func (c *Consensus) Run(ctx context.Context) error {
 	if c.ran.Swap(true) {
 		return errors.New("consensus: run was called twice")
@@ -230,7 +230,7 @@ func (c *Consensus) Run(ctx context.Context) error {
 		if ctx.Err() != nil || id == "" {
 			return nil
 		}
-		switch err := c.sit(ctx, id, begin); {
+		switch err := c.vote(ctx, id, begin); {
 		case errors.Is(err, errLocked):
 			return fmt.Errorf("consensus: %w", err)
 		case err != nil:
@@ -239,13 +239,13 @@ func (c *Consensus) Run(ctx context.Context) error {
 	}
 }
 
-// sit opens the log of a seat and votes until ctx ends or the seat is removed.
-func (c *Consensus) sit(ctx context.Context, id string, begin bool) error {
+// vote opens the log of a raft server and votes until ctx ends or the server is removed.
+func (c *Consensus) vote(ctx context.Context, id string, begin bool) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	ended := make(chan struct{})
 	c.mu.Lock()
-	if c.seat != id {
+	if c.serverID != id {
 		c.mu.Unlock()
 		return nil // it was removed meanwhile
 	}
@@ -275,13 +275,13 @@ func (c *Consensus) sit(ctx context.Context, id string, begin bool) error {
 			return fmt.Errorf("begin the ledger: %w", err)
 		}
 	}
-	if id == string(c.o.Host) { // a later seat continues with the cluster's own term
+	if id == string(c.o.Host) { // a later raft server continues with the cluster's own term
 		if err := s.log.raiseTerm(c.o.TermAtLeast()); err != nil {
 			return err
 		}
 	}
 	quiet := make(chan struct{})
-	kept := &seatLog{logStore: s.log, room: c.o.room, seat: ctx, fail: fail, quiet: quiet}
+	kept := &serverLog{logStore: s.log, room: c.o.room, server: ctx, fail: fail, quiet: quiet}
 	c.fsm.reset() // raft applies the whole log again
 	r, err := whole(func() (*raft.Raft, error) { return raft.NewRaft(conf, c.fsm, kept, kept, s.snapshots, trans) })
 	if err != nil {

@@ -78,11 +78,11 @@ func TestDamagedPages(t *testing.T) {
 	}
 }
 
-// The log of a host that got its seat later is damaged, and nobody gives it a new one. The host says so once.
-func TestALaterSeatIsDamaged(t *testing.T) {
+// The log of a host that got its raft server later is damaged, and nobody gives it a new one. The host says so once.
+func TestALaterServerIsDamaged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		for name, content := range map[string][]byte{seatFile: []byte("host-a/1234\n"), "raft.db": make([]byte, 50000)} {
+		for name, content := range map[string][]byte{serverIDFile: []byte("host-a/1234\n"), "raft.db": make([]byte, 50000)} {
 			if err := os.WriteFile(filepath.Join(dir, name), content, 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -27,18 +27,18 @@ func (o Options) room() error {
 	return nil
 }
 
-// seatLog is the log of a seat while raft uses it. The first write that fails ends the seat. Otherwise raft would end
+// serverLog is the log of a raft server while raft uses it. The first write that fails ends the server. Otherwise raft would end
 // the whole agent when it cannot store a new term, and might have a wrong idea of its log after other failures.
-type seatLog struct {
+type serverLog struct {
 	*logStore
-	room  func() error
-	seat  context.Context
-	fail  context.CancelCauseFunc // ends seat
-	quiet <-chan struct{}         // closed when raft can send nothing any more
+	room   func() error
+	server context.Context
+	fail   context.CancelCauseFunc // ends server
+	quiet  <-chan struct{}         // closed when raft can send nothing any more
 }
 
-func (l *seatLog) write(do func() error) error {
-	err := context.Cause(l.seat)
+func (l *serverLog) write(do func() error) error {
+	err := context.Cause(l.server)
 	if err == nil {
 		err = l.room()
 	}
@@ -52,26 +52,26 @@ func (l *seatLog) write(do func() error) error {
 }
 
 // StoreLog stores one entry.
-func (l *seatLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (l *serverLog) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs stores all of the entries or none.
-func (l *seatLog) StoreLogs(all []*raft.Log) error {
+func (l *serverLog) StoreLogs(all []*raft.Log) error {
 	return l.write(func() error { return l.logStore.StoreLogs(all) })
 }
 
 // DeleteRange deletes the entries from lowest to highest, inclusive.
-func (l *seatLog) DeleteRange(lowest, highest uint64) error {
+func (l *serverLog) DeleteRange(lowest, highest uint64) error {
 	return l.write(func() error { return l.logStore.DeleteRange(lowest, highest) })
 }
 
 // Set stores a value.
-func (l *seatLog) Set(k, v []byte) error {
+func (l *serverLog) Set(k, v []byte) error {
 	return l.write(func() error { return l.logStore.Set(k, v) })
 }
 
 // SetUint64 stores a number. raft panics if its term cannot be stored. So this does not return that error, but waits until
 // raft can no longer tell other hosts about the term. It cannot vote in the term either, because all later writes fail.
-func (l *seatLog) SetUint64(k []byte, v uint64) error {
+func (l *serverLog) SetUint64(k []byte, v uint64) error {
 	if now, err := l.GetUint64(k); err == nil && now == v {
 		return nil
 	}

@@ -29,7 +29,7 @@ func disk(full *atomic.Bool) func() error {
 }
 
 // A voter whose disk is full goes on without a vote, whether it leads or follows, and the others elect a leader. When
-// there is room again, it votes with its old seat and gets what it has missed.
+// there is room again, it votes with its old raft server and gets what it has missed.
 func TestFullDisk(t *testing.T) {
 	for _, leads := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestFullDisk(t *testing.T) {
 			if !leads {
 				victim = others(voters, old)[0]
 			}
-			seat := victim.Seat()
+			server := victim.ServerID()
 			c.full[victim.host].Store(true)
 			if leads {
 				if err := old.Propose(t.Context(), intent(old, term)); err == nil {
@@ -60,22 +60,22 @@ func TestFullDisk(t *testing.T) {
 			}
 			c.within(time.Second, "the host knows why it does not vote", func() bool { return errors.Is(victim.Hurt(), errFull) })
 			time.Sleep(time.Minute)
-			if victim.Hurt() == nil || victim.HasQuorum() || victim.Seat() != seat {
-				t.Errorf("after a minute: %v, quorum %v, seat %q", victim.Hurt(), victim.HasQuorum(), victim.Seat())
+			if victim.Hurt() == nil || victim.HasQuorum() || victim.ServerID() != server {
+				t.Errorf("after a minute: %v, quorum %v, server %q", victim.Hurt(), victim.HasQuorum(), victim.ServerID())
 			}
 
 			c.full[victim.host].Store(false)
 			c.within(15*time.Second, "it votes again", func() bool { return victim.Hurt() == nil && victim.HasQuorum() })
 			c.leader(voters)
 			c.allHave(voters, "p-1/intent")
-			if victim.Seat() != seat {
-				t.Errorf("its seat is %q, was %q", victim.Seat(), seat)
+			if victim.ServerID() != server {
+				t.Errorf("its server is %q, was %q", victim.ServerID(), server)
 			}
 		})
 	}
 }
 
-// A voter has lost its snapshots, without which its log has no beginning. It goes on without a vote, and gets a new seat.
+// A voter has lost its snapshots, without which its log has no beginning. It goes on without a vote, and gets a new raft server.
 func TestLostSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -106,8 +106,8 @@ func TestLostSnapshots(t *testing.T) {
 		if n := strings.Count(log.String(), "be used"); n != 1 {
 			t.Errorf("it says so %d times:\n%s", n, log.String())
 		}
-		if seat, err := again.Sit(t.Context(), "c-1"); err != nil || seat == "" || again.Hurt() != nil {
-			t.Errorf("a new seat: %q, %v; hurt %v", seat, err, again.Hurt())
+		if server, err := again.Join(t.Context(), "c-1"); err != nil || server == "" || again.Hurt() != nil {
+			t.Errorf("a new server: %q, %v; hurt %v", server, err, again.Hurt())
 		}
 	})
 }

@@ -201,8 +201,8 @@ func committed(ctx context.Context, f raft.Future) error {
 func (c *Consensus) Transfer(ctx context.Context, to ft.HostID) error {
 	r := c.running()
 	leads, _ := c.IsLeader()
-	seats := slices.DeleteFunc(c.Seats(), func(s ft.RaftServer) bool { return !s.Votes })
-	at := slices.IndexFunc(seats, func(s ft.RaftServer) bool { return s.Host == to })
+	servers := slices.DeleteFunc(c.Servers(), func(s ft.RaftServer) bool { return !s.Votes })
+	at := slices.IndexFunc(servers, func(s ft.RaftServer) bool { return s.Host == to })
 	switch {
 	case r == nil:
 		return fmt.Errorf("hand leadership over: %w", ErrNotLeader)
@@ -212,13 +212,13 @@ func (c *Consensus) Transfer(ctx context.Context, to ft.HostID) error {
 		return fmt.Errorf("hand leadership over: %w", ErrNotLeader)
 	case to == c.o.Host:
 		return nil
-	case len(seats) == 1:
+	case len(servers) == 1:
 		return fmt.Errorf("hand leadership over: there is no other: %w", ErrNoVoter)
 	}
 	transfer := r.LeadershipTransfer
 	if to != "" {
 		transfer = func() raft.Future {
-			return r.LeadershipTransferToServer(raft.ServerID(seats[at].ID), raft.ServerAddress(seats[at].ID))
+			return r.LeadershipTransferToServer(raft.ServerID(servers[at].ID), raft.ServerAddress(servers[at].ID))
 		}
 	}
 	if err := wait(ctx, transfer()); err != nil {

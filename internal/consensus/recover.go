@@ -14,10 +14,10 @@ import (
 
 // Recover makes this host the only voter of its ledger, after the majority was lost for good. The ledger continues as
 // that of another cluster, whose id is derived from the old one. If the old voters come back after all, hosts that have
-// followed this one do not follow them. It gets a new seat, so that the old voters cannot make it follow them either.
+// followed this one do not follow them. It gets a new raft server, so that the old voters cannot make it follow them either.
 // Everything in this host's log counts as committed.
 func (c *Consensus) Recover(ctx context.Context, as ft.ClusterID) error {
-	id := c.Seat()
+	id := c.ServerID()
 	if id == "" {
 		return errors.New("this host has no ledger")
 	}
@@ -30,7 +30,7 @@ func (c *Consensus) Recover(ctx context.Context, as ft.ClusterID) error {
 }
 
 // Begin begins a new ledger with this host as the only voter, because all copies of the old one are lost for good. It gets a
-// new seat, so that old voters that come back after all cannot overwrite the new ledger. A log that cannot be used is moved
+// new raft server, so that old voters that come back after all cannot overwrite the new ledger. A log that cannot be used is moved
 // away.
 func (c *Consensus) Begin() error {
 	if err := c.o.room(); err != nil {
@@ -38,7 +38,7 @@ func (c *Consensus) Begin() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.seat != "" {
+	if c.serverID != "" {
 		return errors.New("this host has a ledger")
 	}
 	dir := c.o.Dir + ".new" // after a crash there is either no ledger, or all of it
@@ -52,7 +52,7 @@ func (c *Consensus) Begin() error {
 	if err := os.Rename(dir, c.o.Dir); err != nil {
 		return err
 	}
-	c.seat, c.hurt, c.left = id, nil, false
+	c.serverID, c.hurt, c.left = id, nil, false
 	select {
 	case c.given <- struct{}{}:
 	default: // it is awake already
@@ -60,7 +60,7 @@ func (c *Consensus) Begin() error {
 	return nil
 }
 
-// begin writes the log and the seat of a ledger with one voter.
+// begin writes the log and the server of a ledger with one voter.
 func (c *Consensus) begin(dir string) (id string, err error) {
 	if err := os.RemoveAll(dir); err != nil {
 		return "", err
@@ -71,7 +71,7 @@ func (c *Consensus) begin(dir string) (id string, err error) {
 		return "", err
 	}
 	defer s.close()
-	if id, err = c.newSeat(dir); err != nil {
+	if id, err = c.newServerID(dir); err != nil {
 		return "", err
 	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
@@ -88,7 +88,7 @@ func only(id string) raft.Configuration {
 
 // RaiseTerm makes the voters continue in a term that is not lower than this one. There is an election.
 func (c *Consensus) RaiseTerm(ctx context.Context, least ft.Term) error {
-	id := c.Seat()
+	id := c.ServerID()
 	if id == "" {
 		return ErrNotLeader
 	}
@@ -104,7 +104,7 @@ func (c *Consensus) RaiseTerm(ctx context.Context, least ft.Term) error {
 	return s.log.raiseTerm(least) // the others follow a higher term
 }
 
-// rewrite returns the seat of this host in any case.
+// rewrite returns the ID of this host's raft server in any case.
 func (c *Consensus) rewrite(was string, as ft.ClusterID) (id string, err error) {
 	log := bridgeLog(c.o.Log)
 	s, err := openStores(c.o.Dir, log)
@@ -113,7 +113,7 @@ func (c *Consensus) rewrite(was string, as ft.ClusterID) (id string, err error) 
 	}
 	defer s.close()
 	// After a crash between these two steps it would not vote, and could be recovered again.
-	if id, err = c.newSeat(c.o.Dir); err != nil {
+	if id, err = c.newServerID(c.o.Dir); err != nil {
 		return was, err
 	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(id))

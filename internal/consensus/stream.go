@@ -16,7 +16,7 @@ import (
 // poolMax is how many idle streams are kept for each voter.
 const poolMax = 2
 
-// transport returns raft's transport for a seat, and a function that closes it, which may be called twice.
+// transport returns raft's transport for a raft server, and a function that closes it, which may be called twice.
 func (c *Consensus) transport(id string, log hclog.Logger) (raft.Transport, func()) {
 	if c.o.Stream == nil {
 		_, t := raft.NewInmemTransport(raft.ServerAddress(id))
@@ -32,7 +32,7 @@ func (c *Consensus) transport(id string, log hclog.Logger) (raft.Transport, func
 	}
 }
 
-// accept passes streams to the present seat of this host, until the layer is closed.
+// accept passes streams to the present raft server of this host, until the layer is closed.
 func (c *Consensus) accept(ctx context.Context) {
 	for {
 		conn, err := c.o.Stream.Accept()
@@ -47,7 +47,7 @@ func (c *Consensus) accept(ctx context.Context) {
 	}
 }
 
-// streams adapts a StreamLayer to raft, for one seat. It remembers the streams that were accepted or dialled, because
+// streams adapts a StreamLayer to raft, for one raft server. It remembers the streams that were accepted or dialled, because
 // raft leaves them open when it shuts down, each with a goroutine.
 type streams struct {
 	layer    StreamLayer
@@ -110,8 +110,8 @@ func (s *streams) Close() error {
 	return nil
 }
 
-// Addr returns the seat. raft sends it to the others as the leader's address.
-func (s *streams) Addr() net.Addr { return seatAddr(s.id) }
+// Addr returns the server. raft sends it to the others as the leader's address.
+func (s *streams) Addr() net.Addr { return serverAddr(s.id) }
 
 type kept struct {
 	net.Conn
@@ -125,7 +125,7 @@ func (k *kept) Close() error {
 	return k.Conn.Close()
 }
 
-// greeting is sent first on a stream to a numbered seat, because the host may have another seat by now, or none. No
+// greeting is sent first on a stream to a numbered server, because the host may have another raft server by now, or none. No
 // request of raft begins with the same byte.
 func greeting(id string) string {
 	if !strings.Contains(id, "/") {
@@ -134,7 +134,7 @@ func greeting(id string) string {
 	return "\xff" + id + "\n"
 }
 
-// meant is an accepted stream. Reading from it fails if the stream is for another seat.
+// meant is an accepted stream. Reading from it fails if the stream is for another raft server.
 type meant struct {
 	net.Conn
 	id    string
@@ -155,7 +155,7 @@ func (m *meant) Read(b []byte) (int, error) {
 	return m.Conn.Read(b)
 }
 
-type seatAddr string
+type serverAddr string
 
-func (seatAddr) Network() string  { return "host" }
-func (a seatAddr) String() string { return string(a) }
+func (serverAddr) Network() string  { return "host" }
+func (a serverAddr) String() string { return string(a) }

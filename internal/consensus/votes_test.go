@@ -20,21 +20,21 @@ func TestAVoterThatWasAwayElectsANewOne(t *testing.T) {
 		voters := c.startAll()
 		lead, _ := c.leader(voters)
 		away, replaced, next := others(voters, lead)[0], others(voters, lead)[1], c.start(added)
-		seat, err := next.Sit(t.Context(), "")
+		server, err := next.Join(t.Context(), "")
 		if err != nil {
 			t.Fatal(err)
 		}
-		change := func(id string, what consensus.SeatChange) {
+		change := func(id string, what consensus.ServerChange) {
 			t.Helper()
 			if err := lead.Change(t.Context(), id, what); err != nil {
 				t.Fatal(err)
 			}
 		}
-		change(seat, consensus.SeatLearns)
+		change(server, consensus.AddLearner)
 		c.within(5*time.Second, "all know who learns", func() bool { return min(away.Applied(), next.Applied()) == lead.Applied() })
 		away.stop()
-		change(seat, consensus.SeatVotes)
-		change(string(replaced.host), consensus.SeatGoes)
+		change(server, consensus.AddVoter)
+		change(string(replaced.host), consensus.RemoveServer)
 		replaced.stop()
 		lead.stop()
 		away = c.start(away.host)

@@ -22,7 +22,7 @@ func (b VoterAPI) Recovery(ctx context.Context) (wire.Recovery, error) {
 // recovery also returns the raft server IDs of the other voters that can be reached, and all hosts that are heard.
 func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]string, []otherHost) {
 	voters, own, servers := b.Voter.Voters(), b.LedgerState(), map[ft.HostID]string{}
-	for _, server := range b.Voter.Seats() {
+	for _, server := range b.Voter.Servers() {
 		if server.Votes {
 			servers[server.Host] = server.ID
 		}
@@ -129,7 +129,7 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 	if is.Refused != "" {
 		return &ft.Fault{Code: ft.FaultRefused, Text: is.Refused, NotApplied: true}
 	}
-	if own := b.Voter.Seat(); own == "" {
+	if own := b.Voter.ServerID(); own == "" {
 		b.log.Warn().Interface("missing", is.Missing).Msg("an operator lets this host begin a new ledger alone")
 		was, err := b.above(cmp.Or(b.Voter.Cluster(), b.ID()), others)
 		if err != nil {
@@ -144,7 +144,7 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 		return err
 	}
 	for h, server := range servers {
-		if _, err := b.peers.To(h).TakeSeat(ctx, wire.SeatOrder{Leader: b.Host, Term: b.terms.Highest(), Cluster: was, Leave: server}); err != nil {
+		if _, err := b.peers.To(h).SetVoter(ctx, wire.VoterOrder{Leader: b.Host, Term: b.terms.Highest(), Cluster: was, Leave: server}); err != nil {
 			return fmt.Errorf("%s keeps its part of the old ledger: %w", h, err)
 		}
 	}

@@ -25,28 +25,28 @@ type VoterAPI struct {
 	log        zerolog.Logger
 }
 
-// TakeSeat makes this host a raft server, or stops the one that it has, for the leader.
-func (b VoterAPI) TakeSeat(ctx context.Context, peer ft.HostID, o wire.SeatOrder) (wire.SeatAnswer, error) {
+// SetVoter makes this host a raft server, or stops the one that it has, for the leader.
+func (b VoterAPI) SetVoter(ctx context.Context, peer ft.HostID, o wire.VoterOrder) (wire.VoterAnswer, error) {
 	if err := b.terms.Admit(o.Term); err != nil {
-		return wire.SeatAnswer{}, err
+		return wire.VoterAnswer{}, err
 	}
 	if own := b.ID(); own.Apart(o.Cluster) {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
+		return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: ft.ApartText(peer, o.Cluster, b.Host, own)}
 	}
 	if !b.others {
-		return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
+		return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s has no certificate: it cannot vote with others", b.Host), Hint: "set [tls] in its ftagent.toml"}
 	}
 	if o.Leave != "" {
 		if !b.recovering.TryLock() {
-			return wire.SeatAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.Host), Hint: "see ftctl voters"}
+			return wire.VoterAnswer{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is just becoming the only voter itself", b.Host), Hint: "see ftctl voters"}
 		}
 		defer b.recovering.Unlock()
 		b.KeepID(o.Cluster)
-		return wire.SeatAnswer{}, b.Voter.Leave(ctx, o.Leave)
+		return wire.VoterAnswer{}, b.Voter.Leave(ctx, o.Leave)
 	}
-	server, err := b.Voter.Sit(ctx, o.Cluster)
+	server, err := b.Voter.Join(ctx, o.Cluster)
 	b.reportSoon() // the leader continues when it knows the raft server
-	return wire.SeatAnswer{Seat: server}, err
+	return wire.VoterAnswer{ServerID: server}, err
 }
 
 // RunFence switches a host off for the leader, or returns the progress of that.

@@ -132,7 +132,7 @@ func (s *voterChanger) raise(ctx context.Context) error {
 
 // now returns what this leader knows about the voters.
 func (s *voterChanger) now() leader.VoterSet {
-	is := leader.VoterSet{Self: s.Host, Now: s.Voter.Seats(), Want: s.Voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
+	is := leader.VoterSet{Self: s.Host, Now: s.Voter.Servers(), Want: s.Voter.Ledger().Voters, Hosts: map[ft.HostID]ft.LedgerOf{}, Index: s.Voter.Applied(), Cannot: map[ft.HostID]string{}}
 	if len(is.Want) == 0 {
 		for _, server := range is.Now {
 			is.Want = append(is.Want, server.Host)
@@ -184,18 +184,18 @@ func (s *voterChanger) look(ctx context.Context) {
 	var err error
 	switch {
 	case step.Invite != "":
-		var is wire.SeatAnswer
-		if is, err = s.peers.To(step.Invite).TakeSeat(ctx, s.order(committed, "")); err == nil {
-			err = s.Voter.Change(ctx, is.Seat, consensus.SeatLearns)
+		var is wire.VoterAnswer
+		if is, err = s.peers.To(step.Invite).SetVoter(ctx, s.order(committed, "")); err == nil {
+			err = s.Voter.Change(ctx, is.ServerID, consensus.AddLearner)
 		} else {
 			s.lead.mu.Lock()
 			s.refused[step.Invite] = refusedVoter{time.Now(), err.Error()}
 			s.lead.mu.Unlock()
 		}
 	case step.Vote != "":
-		err = s.Voter.Change(ctx, step.Vote, consensus.SeatVotes)
+		err = s.Voter.Change(ctx, step.Vote, consensus.AddVoter)
 	case step.Remove != "":
-		err = s.Voter.Change(ctx, step.Remove, consensus.SeatGoes)
+		err = s.Voter.Change(ctx, step.Remove, consensus.RemoveServer)
 	case step.HandOver:
 		err = s.Voter.Transfer(ctx, "")
 	default:
@@ -267,7 +267,7 @@ func (s *voterChanger) dismiss(ctx context.Context, ledger ledger.Ledger, now le
 		if err := s.Voter.Settle(ctx); err != nil { // makes sure that the removal is committed
 			return err
 		}
-		if _, err := s.peers.To(h).TakeSeat(ctx, s.order(ledger, of.ServerID)); err != nil {
+		if _, err := s.peers.To(h).SetVoter(ctx, s.order(ledger, of.ServerID)); err != nil {
 			return err
 		}
 	}
@@ -299,7 +299,7 @@ func (s *voterChanger) renew(ctx context.Context, h ft.HostID) error {
 	s.lead.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, VoterTimeout)
 	defer cancel()
-	_, err := s.peers.To(h).TakeSeat(ctx, s.order(s.Voter.Ledger(), of.ServerID))
+	_, err := s.peers.To(h).SetVoter(ctx, s.order(s.Voter.Ledger(), of.ServerID))
 	if no := new(ft.Fault); errors.As(err, &no) && no.Code == ft.FaultRefused {
 		s.lead.mu.Lock()
 		delete(s.given, of.ServerID) // it keeps its raft server
@@ -328,10 +328,10 @@ func (s *voterChanger) asked(ctx context.Context, now leader.VoterSet, except ft
 	return now
 }
 
-func (s *voterChanger) order(ledger ledger.Ledger, leave string) wire.SeatOrder {
+func (s *voterChanger) order(ledger ledger.Ledger, leave string) wire.VoterOrder {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
-	return wire.SeatOrder{Leader: s.Host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
+	return wire.VoterOrder{Leader: s.Host, Term: s.lead.term, Cluster: ledger.Cluster, Leave: leave}
 }
 
 func describe(s leader.VoterChange) string {
@@ -352,7 +352,7 @@ func describe(s leader.VoterChange) string {
 // hosts have begun one, the one whose id sorts first keeps it. This host must lead: until then it may not have read its
 // whole ledger.
 func (s *voterChanger) giveWay(ctx context.Context) error {
-	server, own := s.Voter.Seat(), s.Voter.Cluster()
+	server, own := s.Voter.ServerID(), s.Voter.Cluster()
 	only := []ft.HostID{s.Host}
 	sole := slices.Equal(s.ConfiguredVoters(), only) && slices.Equal(s.Voter.Voters(), only)
 	if !s.others || own == "" || !sole || !s.LedgerState().Unused {

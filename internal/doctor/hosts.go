@@ -205,7 +205,7 @@ func workers(r *round) (all []Finding) {
 		}
 		f := Finding{
 			"workers", Warning, c.Host, fmt.Sprintf("%d mirrored guests run here, and libvirt handles only %d requests at once", n, c.Workers),
-			"If the host is cut off, it pauses some of them up to 20 s late. They may then run twice.",
+			"If the host is cut off, it pauses some of them up to 20 s late. They may then run on two hosts (split brain).",
 			fmt.Sprintf("set max_workers = %d in /etc/libvirt/virtqemud.conf, or in libvirtd.conf if that runs, and restart it", 2*n),
 		}
 		if c.Workers == 0 {

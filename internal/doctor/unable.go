@@ -44,7 +44,7 @@ func resumers(r *round) (all []Finding) {
 		if file != "" {
 			all = append(all, Finding{
 				"libvirt-guests", severity, "", fmt.Sprintf("libvirt-guests starts guests at boot on %s (ON_BOOT=start)", listed(hosts[file])),
-				"It does not ask the leader. A guest that was failed over while its host was down would run twice.",
+				"It does not ask the leader. A guest that was failed over while its host was down would run on two hosts (split brain).",
 				fmt.Sprintf("set ON_BOOT=ignore in %s there", file),
 			})
 		}

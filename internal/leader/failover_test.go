@@ -125,7 +125,7 @@ func TestNoFailover(t *testing.T) {
 			w.step()
 			w.dies("host-e")
 		}, "is not heard"},
-		{"the primary stands on a host that is alive", func(w *world) {
+		{"the primary is paused on a host that is alive", func(w *world) {
 			w.dies("host-e")
 			w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateAlive, false
 			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), pausedGuest)

@@ -106,7 +106,7 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			primary(s)
 			s.colo("host-b", ft.RolePrimary, 3)
 		}, []string{"seen-twice web: pair web is frozen: web runs on both host-a and host-b; nothing is done to it until a person has looked", "web host-a - frozen"}, ft.ProtectionUnprotected},
-		{"the primary stands", func(s *scene) { pausedGuest(primary(s)) }, []string{"web host-a -"}, ft.ProtectionUnprotected},
+		{"the primary is paused", func(s *scene) { pausedGuest(primary(s)) }, []string{"web host-a -"}, ft.ProtectionUnprotected},
 		{"halves that are two guests", func(s *scene) {
 			primary(s)
 			asHalf(s.guest("host-b", "other", nil), ft.RoleSecondary, 3)

@@ -16,7 +16,7 @@ type voterWorld struct {
 	story []string
 }
 
-func seated(t *testing.T, voters ...ft.HostID) *voterWorld {
+func withVoters(t *testing.T, voters ...ft.HostID) *voterWorld {
 	w := &voterWorld{t: t, VoterSet: VoterSet{Self: voters[0], Index: 1000, Hosts: map[ft.HostID]ft.LedgerOf{}, Want: voters}}
 	for _, v := range voters {
 		w.Now = append(w.Now, ft.RaftServer{ID: string(v), Host: v, Votes: true})
@@ -111,7 +111,7 @@ func TestVoterSet(t *testing.T) {
 		}, "waits: the agent of d is too old to become a voter"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := seated(t, "a", "b", "c")
+			w := withVoters(t, "a", "b", "c")
 			tt.do(w)
 			if got := w.run(); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)

@@ -118,7 +118,7 @@ func (c *Cluster) SpeaksRaft(names []string) bool {
 
 // LedgerState returns what this host reports about its copy of the ledger.
 func (c *Cluster) LedgerState() ft.LedgerOf {
-	is := ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: c.Voter.Seat(), Recovering: c.Recovering.Load()}
+	is := ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: c.Voter.ServerID(), Recovering: c.Recovering.Load()}
 	if is.ServerID != "" {
 		ledger := c.Voter.Ledger()
 		is.Has, is.Unused, is.Index = ledger.Version, ledger.Unused(), c.Voter.Applied()

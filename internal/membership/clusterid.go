@@ -93,7 +93,7 @@ func (c *Cluster) NewID() ft.ClusterID {
 
 // LearnID learns this host's cluster id from its own ledger, or from the leader that it follows.
 func (c *Cluster) LearnID() {
-	if c.Voter.Seat() != "" {
+	if c.Voter.ServerID() != "" {
 		id := c.Voter.Cluster()
 		c.SetID(id)
 		c.Gossip.SetCluster(c.ID(), id != "")

@@ -124,7 +124,7 @@ func (c *Cluster) LedgerLost() bool { return c.sole.waitsFor() != nil || c.lostA
 
 // lostAll reports whether this host's copy of the ledger is damaged, and no host that it hears has another one.
 func (c *Cluster) lostAll() bool {
-	return c.Voter.Hurt() != nil && c.Voter.Seat() == "" &&
+	return c.Voter.Hurt() != nil && c.Voter.ServerID() == "" &&
 		!slices.ContainsFunc(c.Gossip.Members(), func(m ft.Member) bool { return m.Host != c.Host && m.State != ft.StateDead && m.HasLedger })
 }
 
@@ -136,7 +136,7 @@ func (c *Cluster) reconnect() string {
 // alone returns why this host does not begin a ledger, or nil.
 func (c *Cluster) alone() error {
 	away := c.sole.waitsFor()
-	if away == nil || c.Voter.Seat() != "" {
+	if away == nil || c.Voter.ServerID() != "" {
 		return nil
 	}
 	return &ft.Fault{

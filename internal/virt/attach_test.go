@@ -8,7 +8,7 @@ import (
 	"libvirt.org/go/libvirtxml"
 )
 
-// The process of a copy gets the shared disks when the guest moves there. libvirt must not change their files when that process ends, nor
+// The process of a replica gets the shared disks when the guest moves there. libvirt must not change their files when that process ends, nor
 // when the one ends that the guest has left.
 func TestFilesOnSharedStorageAreSpared(t *testing.T) {
 	const (
@@ -106,6 +106,6 @@ func TestSharedDisksKeepTheirPlaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	if disks, err := g.Attachable(); err != nil || len(disks) > 0 {
-		t.Errorf("a guest without shared disks: %v, %v: want none, so that its copy is not restarted", disks, err)
+		t.Errorf("a guest without shared disks: %v, %v: want none, so that its replica is not restarted", disks, err)
 	}
 }

@@ -229,7 +229,7 @@ func TestSecondaryNeedsAnAddressAndPorts(t *testing.T) {
 	}
 }
 
-// The copy of a disk frees what is written with zeros, unless the guest's user has said that it must not. The primary
+// The replica of a disk frees what is written with zeros, unless the guest's user has said that it must not. The primary
 // stays as it is.
 func TestACopyTakesNoRoomForZeros(t *testing.T) {
 	for driver, want := range map[string]string{

@@ -138,7 +138,7 @@ func TestReleasedMarks(t *testing.T) {
 }
 
 // A clone of a mirrored guest has the metadata of the original. If it counted as the same primary, its agent would ask to
-// serve in the name of the pair, and the original would lose its copy.
+// serve in the name of the pair, and the original would lose its replica.
 func TestACloneIsInNoPair(t *testing.T) {
 	const original, clone = "11111111-2222-3333-4444-555555555555", "99999999-2222-3333-4444-555555555555"
 	for _, tt := range []struct {

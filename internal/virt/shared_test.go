@@ -206,7 +206,7 @@ func TestRefusedByName(t *testing.T) {
 	if err != nil || chip.Mark().TPM != "2.0" || !strings.Contains(chip.Guest().NoLockStep, "it has a TPM") {
 		t.Fatalf("a TPM: %v, want it refused for COLO only", err)
 	}
-	for range 2 { // the copy's process exports the disk, and cannot do so from an I/O thread
+	for range 2 { // the replica's process exports the disk, and cannot do so from an I/O thread
 		waits, err := def.Secondary(ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1}}, nil, "br", "10.0.0.2", testPorts)
 		if err != nil || strings.Contains(waits, "iothread=") {
 			t.Errorf("%v: %s", err, waits)

@@ -51,16 +51,16 @@ type Recovery struct {
 	Newest time.Time `json:"newest,omitzero"`
 }
 
-// SeatOrder tells a host to give up its seat, or to take one.
-type SeatOrder struct {
+// VoterOrder tells a host to become a raft server, or to stop being one.
+type VoterOrder struct {
 	Leader  ft.HostID    `json:"leader"`
 	Term    ft.Term      `json:"term"`
 	Cluster ft.ClusterID `json:"cluster"`
-	// Leave is the seat to give up; empty: the host gets a seat.
+	// Leave is the server ID to give up; empty: the host gets one.
 	Leave string `json:"leave,omitempty"`
 }
 
-// SeatAnswer is the host's seat.
-type SeatAnswer struct {
-	Seat string `json:"seat"`
+// VoterAnswer is the host's ID as a raft server.
+type VoterAnswer struct {
+	ServerID string `json:"seat"`
 }

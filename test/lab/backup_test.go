@@ -15,7 +15,7 @@ import (
 )
 
 // What backup tools do with a guest's disks works on a mirrored guest, too: some of it at any time, the rest by ftctl
-// backup. The guest writes all the time, and its copy is equal to its disk afterwards.
+// backup. The guest writes all the time, and its replica is equal to its disk afterwards.
 //
 //test:long
 func TestMirrorAndBackups(t *testing.T) {
@@ -39,7 +39,7 @@ func TestMirrorAndBackups(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		work []string
-		size string // of the copy afterwards
+		size string // of the replica afterwards
 		some bool   // only what has changed is copied
 	}{
 		{name: "blockcommit", work: []string{"blockcommit", "web", "vda", "--active", "--pivot", "--wait"}, size: "64 MiB", some: true},
@@ -56,13 +56,13 @@ func TestMirrorAndBackups(t *testing.T) {
 			if err := labErr(append([]string{"virsh", "host-b"}, tt.work...)...); err == nil {
 				t.Error("it works without ftctl backup")
 			}
-			before := shortCopies(t)
+			before := resyncs(t)
 			began := time.Now()
 			p.ftctl(t, append([]string{"backup", "web", "--", "./lab", "virsh", "host-b"}, tt.work...)...)
 			worked := time.Since(began)
 			p.mirrored(t, "host-c")
 			t.Logf("%v, protected again after %v; longest silence %d ms", worked.Round(10*time.Millisecond), time.Since(began).Round(10*time.Millisecond), silence(w, began))
-			if some := shortCopies(t) > before; some != tt.some {
+			if some := resyncs(t) > before; some != tt.some {
 				t.Errorf("only what has changed was copied: %v, want %v", some, tt.some)
 			}
 			p.alike(t, "host-b", "host-c", tt.size)
@@ -94,13 +94,13 @@ func (p *coloPair) nightly(t *testing.T) {
 	}
 }
 
-// shortCopies counts how often a copy got only what had changed.
-func shortCopies(t *testing.T) int {
+// resyncs counts how often a replica got only what had changed.
+func resyncs(t *testing.T) int {
 	t.Helper()
 	return strings.Count(lab(t, "exec", "host-b", "cat", "/var/log/ftagent.log"), "gets what has changed since")
 }
 
-// alike compares the first disk of the guest, of this size, with its copy on another host, while the guest is paused.
+// alike compares the first disk of the guest, of this size, with its replica on another host, while the guest is paused.
 func (p *coloPair) alike(t *testing.T, at, copied ft.HostID, size string) {
 	t.Helper()
 	path := ""
@@ -130,6 +130,6 @@ func (p *coloPair) alike(t *testing.T, at, copied ft.HostID, size string) {
 		}
 	}
 	if out, err := exec.Command("qemu-img", images...).CombinedOutput(); err != nil {
-		t.Errorf("the copy differs: %v: %s", err, out)
+		t.Errorf("the replica differs: %v: %s", err, out)
 	}
 }

@@ -75,7 +75,7 @@ put 1 || put 2 || put 3 || { echo "etcd has no majority while $1 is off"; exit 1
 }
 
 // quietInSwitches checks that web missed no more than its switch-overs: its longest silence was while it moved to the host of
-// its copy.
+// its replica.
 func quietInSwitches(t *testing.T, w *prober, since time.Time) {
 	t.Helper()
 	var switches [][2]time.Time

@@ -12,8 +12,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// The disk of a mirrored guest's host is full: the guest is paused, as it would be without a copy. It continues from
-// its copy, with every acknowledged write, and is protected again when there is room.
+// The disk of a mirrored guest's host is full: the guest is paused, as it would be without a replica. It continues from
+// its replica, with every acknowledged write, and is protected again when there is room.
 //
 //test:long
 func TestMirrorOnAFullDisk(t *testing.T) {
@@ -33,14 +33,14 @@ func TestMirrorOnAFullDisk(t *testing.T) {
 	last := lastState(w)
 	began := time.Now()
 	p.ftctl(t, "switch", "web", "--yes")
-	t.Logf("the guest goes to its copy: %v", time.Since(began).Round(10*time.Millisecond))
+	t.Logf("the guest goes to its replica: %v", time.Since(began).Round(10*time.Millisecond))
 	w.goesOn(t)
 	if at := p.line(t, "web").Primary.Host; at != "host-c" {
 		t.Errorf("it is on %s, want host-c", at)
 	}
 	p.has(t, "host-c", last)
 	steady(t, w.seen())
-	p.alone(t) // its old disk, which is now its copy, is still full
+	p.alone(t) // its old disk, which is now its replica, is still full
 	lab(t, "exec", "host-b", "rm", images+"/web-fill")
 	eventually(t, 2*time.Minute, "protected again", func() error {
 		if _, errs, code := ftctl(t, p.at, "protect", "web", "--yes"); code != 0 {

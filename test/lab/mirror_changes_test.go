@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A mirrored guest gets another disk while it runs. The disk is copied, too, without a new copy of the others. The guest can
-// move to its copy and back. Another disk is detached. When the guest's host is lost, it starts with the disks that it had.
+// A mirrored guest gets another disk while it runs. The disk is copied, too, without a new replica of the others. The guest can
+// move to its replica and back. Another disk is detached. When the guest's host is lost, it starts with the disks that it had.
 //
 //test:long
 func TestMirrorChanges(t *testing.T) {
@@ -43,7 +43,7 @@ func TestMirrorChanges(t *testing.T) {
 	p.mirrored(t, "host-c")
 	t.Logf("a new disk is copied after %v; longest silence %d ms", time.Since(began).Round(10*time.Millisecond), silence(w, began))
 	if out := lab(t, "exec", "host-c", "qemu-io", "-r", "-U", "-f", "raw", "-c", "read -P 5 0 8M", more); strings.Contains(out, "verification failed") {
-		t.Errorf("the copy of the new disk differs:\n%s", out)
+		t.Errorf("the replica of the new disk differs:\n%s", out)
 	}
 	if l := p.line(t, "web"); l.Protection.Generation != 1 {
 		t.Errorf("generation %d: all disks were copied again", l.Protection.Generation)
@@ -62,8 +62,8 @@ func TestMirrorChanges(t *testing.T) {
 		return nil
 	})
 	p.mirrored(t, "host-c")
-	eventually(t, time.Minute, "the copy told", func() error {
-		if out := lab(t, "exec", "host-c", "virsh", "dumpxml", "web", "--inactive"); strings.Count(out, bus) > 1 { // once in the copy's own definition
+	eventually(t, time.Minute, "the replica told", func() error {
+		if out := lab(t, "exec", "host-c", "virsh", "dumpxml", "web", "--inactive"); strings.Count(out, bus) > 1 { // once in the replica's own definition
 			return errors.New(out)
 		}
 		return nil

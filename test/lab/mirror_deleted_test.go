@@ -13,7 +13,7 @@ import (
 )
 
 // Somebody deletes the definition of a mirrored guest by mistake, first while it runs, then after it was stopped. It starts from its
-// copy, but only with --force, since it may have been deleted on purpose.
+// replica, but only with --force, since it may have been deleted on purpose.
 //
 //test:long
 func TestMirrorDeleted(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 )
 
 // A guest with UEFI, and disks on three buses, is mirrored as it runs. One disk is the volume of a pool, on a SCSI controller
-// with an I/O thread. The guest moves to its copy and back, and is an ordinary guest again.
+// with an I/O thread. The guest moves to its replica and back, and is an ordinary guest again.
 //
 //test:long
 func TestMirrorDevices(t *testing.T) {
@@ -32,7 +32,7 @@ func TestMirrorDevices(t *testing.T) {
 	wantFives(t, "host-c", more)
 	had := variables(t, "host-b")
 	if has := variables(t, "host-c"); has != had { // a switch sends them with the memory
-		t.Errorf("the variables of its firmware are %s, and in the copy %s", had, has)
+		t.Errorf("the variables of its firmware are %s, and in the replica %s", had, has)
 	}
 	for _, to := range []ft.HostID{"host-c", "host-b"} {
 		p.switches(t, w, to)

@@ -10,7 +10,7 @@ import (
 )
 
 // A mirrored guest is on the leader's own host, which loses power. The next leader has never heard that host. It knows from
-// the others that the host had a watchdog, and starts the guest from its copy without an operator.
+// the others that the host had a watchdog, and starts the guest from its replica without an operator.
 //
 //test:long
 func TestMirrorOnTheLeader(t *testing.T) {

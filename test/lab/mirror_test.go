@@ -16,9 +16,9 @@ import (
 	"ftagent/internal/ft"
 )
 
-// A typical guest, with UEFI and an I/O thread, gets a copy of its disks on another host while it runs. A drain moves
-// the copy, which stays current while daemons are restarted and the network is cut for a moment. When the copy is lost,
-// the guest keeps running and gets another. Then the guest's host loses power: the guest starts from the copy, with
+// A typical guest, with UEFI and an I/O thread, gets a replica of its disks on another host while it runs. A drain moves
+// the replica, which stays current while daemons are restarted and the network is cut for a moment. When the replica is lost,
+// the guest keeps running and gets another. Then the guest's host loses power: the guest starts from the replica, with
 // every write that had been acknowledged. Nobody can start it from its old disks. Then the leader fails it over on its
 // own: its host's agent dies, and a watchdog resets the host; the next one is cut off for good, and a fence device
 // switches it off. In the end it is an ordinary guest.
@@ -51,16 +51,16 @@ func TestMirrorStory(t *testing.T) {
 	})
 	p.mirrored(t, "host-c")
 	if now := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid"); now != process {
-		t.Errorf("while daemons were restarted, the process of the copy changed from %s to %s", process, now)
+		t.Errorf("while daemons were restarted, the process of the replica changed from %s to %s", process, now)
 	}
 
 	began, paused = time.Now(), pauses(t, "host-b")
 	t.Cleanup(func() { _, _, _ = ftctl(t, p.at, "drain", "--abort", "host-c") }) // also if the test fails
 	p.ftctl(t, "drain", "host-c", "--yes")
 	at := p.mirrored(t, "")
-	t.Logf("the copy moves to %s: %v; paused for %v; longest silence %d ms", at, time.Since(began).Round(10*time.Millisecond), paused(), silence(w, began))
+	t.Logf("the replica moves to %s: %v; paused for %v; longest silence %d ms", at, time.Since(began).Round(10*time.Millisecond), paused(), silence(w, began))
 	if at == "host-c" {
-		t.Errorf("the copy has not left host-c")
+		t.Errorf("the replica has not left host-c")
 	}
 	p.alike(t, "host-b", at, "64 MiB")
 	p.ftctl(t, "drain", "--abort", "host-c")
@@ -77,33 +77,33 @@ func TestMirrorStory(t *testing.T) {
 	p.switches(t, w, "host-b")
 
 	began = time.Now()
-	short := shortCopies(t)
+	short := resyncs(t)
 	lab(t, "exec", string(at), "sh", "-c", "kill -9 $(cat /run/libvirt/qemu/web.pid)")
-	eventually(t, time.Minute, "the copy brought up to date", func() error {
-		if shortCopies(t) == short {
+	eventually(t, time.Minute, "the replica brought up to date", func() error {
+		if resyncs(t) == short {
 			return errors.New("nothing was sent")
 		}
 		return nil
 	})
 	w.goesOn(t)
 	p.mirrored(t, at)
-	t.Logf("its copy's process killed, it is mirrored there again after %v; longest silence %d ms", time.Since(began).Round(100*time.Millisecond), silence(w, began))
+	t.Logf("its replica's process killed, it is mirrored there again after %v; longest silence %d ms", time.Since(began).Round(100*time.Millisecond), silence(w, began))
 	p.alike(t, "host-b", at, "64 MiB")
-	short = shortCopies(t)
+	short = resyncs(t)
 
 	began = time.Now()
 	lab(t, "crash", string(at))
 	p.alone(t)
 	w.goesOn(t)
-	t.Logf("its copy lost, the guest goes on alone after %v at the most", time.Since(began).Round(100*time.Millisecond))
+	t.Logf("its replica lost, the guest goes on alone after %v at the most", time.Since(began).Round(100*time.Millisecond))
 	lab(t, "hostup", string(at))
 	lab(t, "agent", string(at), "start")
 	p.settled(t)
 	began = time.Now()
 	p.ftctl(t, "protect", "web", "--yes")
-	p.mirrored(t, at) // the content of the copy is tested below: the guest starts from it
-	t.Logf("its copy is back, and up to date after %v", time.Since(began).Round(100*time.Millisecond))
-	if shortCopies(t) == short {
+	p.mirrored(t, at) // the content of the replica is tested below: the guest starts from it
+	t.Logf("its replica is back, and up to date after %v", time.Since(began).Round(100*time.Millisecond))
+	if resyncs(t) == short {
 		t.Error("all of its disks was copied")
 	}
 	w.goesOn(t)
@@ -136,7 +136,7 @@ func TestMirrorStory(t *testing.T) {
 	documented(t, "Mirrored guests", "protected, moved, failed over")
 }
 
-// onlyForItsHost checks that the images of a copy are served to the guest's host and to no other, not even one with a
+// onlyForItsHost checks that the images of a replica are served to the guest's host and to no other, not even one with a
 // certificate of the cluster.
 func (p *coloPair) onlyForItsHost(t *testing.T, guest, at, other string) {
 	t.Helper()
@@ -147,14 +147,14 @@ func (p *coloPair) onlyForItsHost(t *testing.T, guest, at, other string) {
 		return string(out), err
 	}
 	if out, err := list(guest); err != nil || !strings.Contains(out, "exports available") {
-		t.Errorf("the guest's host does not see the copy at %s:%s: %v: %s", at, port, err, out)
+		t.Errorf("the guest's host does not see the replica at %s:%s: %v: %s", at, port, err, out)
 	}
 	if out, err := list(other); err == nil {
-		t.Errorf("%s is served the copy, too: %s", other, out)
+		t.Errorf("%s is served the replica, too: %s", other, out)
 	}
 }
 
-// failsOver starts the guest from its copy, after its host was lost. last is what the guest had reported.
+// failsOver starts the guest from its replica, after its host was lost. last is what the guest had reported.
 func (p *coloPair) failsOver(t *testing.T, at ft.HostID, last sight) {
 	t.Helper()
 	began := time.Now()
@@ -172,7 +172,7 @@ func (p *coloPair) failsOver(t *testing.T, at ft.HostID, last sight) {
 	p.is(t, at, "a primary")
 }
 
-// takenOver causes a fault on the guest's host, and waits until the leader has started the guest from its copy and given it
+// takenOver causes a fault on the guest's host, and waits until the leader has started the guest from its replica and given it
 // a new one. It returns where the guest is then.
 func (p *coloPair) takenOver(t *testing.T, w *prober, fault ...string) ft.HostID {
 	t.Helper()
@@ -200,7 +200,7 @@ func (p *coloPair) takenOver(t *testing.T, w *prober, fault ...string) ft.HostID
 	return to
 }
 
-// switches moves the running guest to the host of its copy. The disks that it leaves behind become its copy.
+// switches moves the running guest to the host of its replica. The disks that it leaves behind become its replica.
 func (p *coloPair) switches(t *testing.T, w *prober, to ft.HostID) {
 	t.Helper()
 	from := p.line(t, "web").Primary.Host
@@ -223,7 +223,7 @@ func silence(w *prober, since time.Time) int {
 	return max(gap(w.seen(), "tcp-gap", since).MS, gap(w.seen(), "udp-gap", since).MS)
 }
 
-// mirrored waits until the guest's copy is current, on the given host or, if at is empty, on any.
+// mirrored waits until the guest's replica is current, on the given host or, if at is empty, on any.
 func (p *coloPair) mirrored(t *testing.T, at ft.HostID) ft.HostID {
 	t.Helper()
 	return p.copied(t, "web", at)
@@ -233,7 +233,7 @@ func (p *coloPair) mirrored(t *testing.T, at ft.HostID) ft.HostID {
 func (p *coloPair) copied(t *testing.T, name string, at ft.HostID) ft.HostID {
 	t.Helper()
 	var line ft.PairLine
-	eventually(t, 2*time.Minute, "a current copy of "+name, func() error {
+	eventually(t, 2*time.Minute, "a current replica of "+name, func() error {
 		line = p.line(t, name)
 		if line.Status != ft.PairCompliant || line.Mechanism != ft.MechanismMirror || line.Secondary == nil || at != "" && line.Secondary.Host != at ||
 			line.Protection == nil || line.Protection.State != ft.ProtectionProtected {
@@ -254,7 +254,7 @@ func lastState(w *prober) (last sight) {
 	return last
 }
 
-// has checks that the copy has the last write that the guest reported. Once a second the guest writes its tick to the
+// has checks that the replica has the last write that the guest reported. Once a second the guest writes its tick to the
 // disk and then increments it.
 func (p *coloPair) has(t *testing.T, at ft.HostID, last sight) {
 	t.Helper()
@@ -277,7 +277,7 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 	}
 }
 
-// The guest's host is cut off but keeps running. The guest stops there before it is started from the copy, and is ended
+// The guest's host is cut off but keeps running. The guest stops there before it is started from the replica, and is ended
 // there when the host is back: two never serve at the same time.
 //
 //test:long
@@ -296,7 +296,7 @@ func TestMirrorAcrossACut(t *testing.T) {
 		}
 		return nil
 	})
-	was := ticksOn(t, "host-b") // the console, because QEMU's monitor blocks on the copy while the guest is stopped
+	was := ticksOn(t, "host-b") // the console, because QEMU's monitor blocks on the replica while the guest is stopped
 	t.Logf("cut off -> failover is allowed %v", time.Since(cut).Round(100*time.Millisecond))
 	p.has(t, "host-c", last)
 	serves(t)
@@ -308,7 +308,7 @@ func TestMirrorAcrossACut(t *testing.T) {
 	wantAt(t, homes{"web": "host-c"})
 }
 
-// A host loses its power. Its fence device confirms that, and the guest starts from its copy: by the leader alone, or by an
+// A host loses its power. Its fence device confirms that, and the guest starts from its replica: by the leader alone, or by an
 // operator's commands.
 //
 //test:long
@@ -372,7 +372,7 @@ func gone(h ft.HostID) error {
 	return nil
 }
 
-// A host that hears no leader for a while pauses its mirrored guest. When it learns that nobody has started the copy,
+// A host that hears no leader for a while pauses its mirrored guest. When it learns that nobody has started the replica,
 // it resumes the guest, which is still mirrored.
 //
 //test:long
@@ -384,7 +384,7 @@ func TestMirrorWithoutALeader(t *testing.T) {
 	for _, h := range []string{"host-a", "host-c", "host-e"} { // the voters
 		lab(t, "agent", h, "stop")
 	}
-	eventually(t, 2*time.Minute, "the guest halted", func() error {
+	eventually(t, 2*time.Minute, "the guest paused", func() error {
 		if q := halves(t)["host-b"]; q.Running {
 			return fmt.Errorf("%+v", q)
 		}

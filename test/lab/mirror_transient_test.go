@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// A transient guest moves to its copy and back, and then its host loses power. It starts from the copy, and is still transient.
+// A transient guest moves to its replica and back, and then its host loses power. It starts from the replica, and is still transient.
 //
 //test:long
 func TestMirrorTransient(t *testing.T) {

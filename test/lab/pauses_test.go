@@ -69,7 +69,7 @@ func TestCOLOPauses(t *testing.T) {
 	p.pauses(t, "colo", func() { p.protected(t) })
 }
 
-// The same for a mirrored guest, whose copy then moves.
+// The same for a mirrored guest, whose replica then moves.
 //
 //test:long
 func TestMirrorPauses(t *testing.T) {
@@ -79,7 +79,7 @@ func TestMirrorPauses(t *testing.T) {
 		paused := pauses(t, "host-b")
 		p.ftctl(t, "drain", string(at), "--yes")
 		p.mirrored(t, "")
-		t.Logf("a move of its copy: %v", paused())
+		t.Logf("a move of its replica: %v", paused())
 		p.ftctl(t, "drain", "--abort", string(at))
 	})
 }

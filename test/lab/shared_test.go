@@ -27,7 +27,7 @@ func share(t *testing.T, more ...string) {
 }
 
 // A guest has its first disk on shared storage, and another one on its host. Only the second is copied. When the
-// guest's host has lost power, it is started on the other host, from the shared disk and the copy, once the first host
+// guest's host has lost power, it is started on the other host, from the shared disk and the replica, once the first host
 // is known to be off.
 //
 //test:long
@@ -81,7 +81,7 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 	lab(t, "exec", "host-a", "test", "-s", sharedImage)
 }
 
-// A guest has its first disk and one on SATA on shared storage, and another one on its host. It moves to the copy of that, and back. The
+// A guest has its first disk and one on SATA on shared storage, and another one on its host. It moves to the replica of that, and back. The
 // process that it has left cannot write to the shared disks any more, and libvirt leaves their files alone when that ends, in whatever way.
 //
 //test:long
@@ -130,7 +130,7 @@ func TestSwitchWithASharedDisk(t *testing.T) {
 	switches("host-b", "host-c")
 	lab(t, "daemon", "host-b", "restart")
 	lab(t, "exec", "host-b", "sh", "-c", "kill -9 $(cat /run/libvirt/qemu/web.pid)")
-	eventually(t, time.Minute, "another process of the copy", func() error {
+	eventually(t, time.Minute, "another process of the replica", func() error {
 		if has := lab(t, "virsh", "host-b", "domblklist", "web"); strings.Contains(has, "vda") {
 			return errors.New(has)
 		}
@@ -149,7 +149,7 @@ func TestSwitchWithASharedDisk(t *testing.T) {
 	goesOn("the end of the pair, and a backup")
 }
 
-// A guest whose disks are all on shared storage has no copy. It goes to its second host by a live migration, and back.
+// A guest whose disks are all on shared storage has no replica. It goes to its second host by a live migration, and back.
 //
 //test:long
 func TestSwitchOnSharedStorage(t *testing.T) {

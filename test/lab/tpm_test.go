@@ -46,7 +46,7 @@ func endorsement(t *testing.T, state []byte) string {
 	return ""
 }
 
-// A guest with a TPM is mirrored, moves to its copy and back, and is started from its copy after its host was lost. It
+// A guest with a TPM is mirrored, moves to its replica and back, and is started from its replica after its host was lost. It
 // has the same TPM everywhere, with what that stored last. The host that was lost comes back with its old disks, which
 // get only what differs, and start the guest when the other host is lost.
 //

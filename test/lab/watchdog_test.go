@@ -44,10 +44,10 @@ func withWatchdogs(t *testing.T) {
 	lab(t, "configure")
 }
 
-// mirroredGuest is a guest of host-b that writes to its disk, and has a copy.
+// mirroredGuest is a guest of host-b that writes to its disk, and has a replica.
 type mirroredGuest struct {
 	name, address string
-	copy          ft.HostID
+	replica       ft.HostID
 	w             *prober
 }
 
@@ -75,7 +75,7 @@ func (m mirroredGuest) lastRan(t *testing.T, h ft.HostID) time.Time {
 }
 
 // A host with three mirrored guests that write falls silent, and has no fence device. The leader waits until the guests
-// have stopped there, and starts them from their copies with every write that had been acknowledged. If the host's agent
+// have stopped there, and starts them from their replicas with every write that had been acknowledged. If the host's agent
 // can pause them, it does. Otherwise the watchdog resets the host.
 //
 //test:long
@@ -99,10 +99,10 @@ func TestWatchdog(t *testing.T) {
 			}
 			for i, m := range all {
 				all[i].w = probeAt(t, m.address)
-				p.ftctl(t, "protect", m.name, "--kind", "mirror", "--to", string(m.copy), "--yes")
+				p.ftctl(t, "protect", m.name, "--kind", "mirror", "--to", string(m.replica), "--yes")
 			}
 			for _, m := range all {
-				p.copied(t, m.name, m.copy)
+				p.copied(t, m.name, m.replica)
 				eventually(t, time.Minute, "half a minute of writes", func() error {
 					if n := m.lastTold().Tick; n < 30 {
 						return fmt.Errorf("%d", n)
@@ -142,12 +142,12 @@ func TestWatchdog(t *testing.T) {
 				return nil
 			})
 			for _, m := range all {
-				hasTick(t, m.copy, m.image(), m.lastTold())
+				hasTick(t, m.replica, m.image(), m.lastTold())
 			}
 			for _, m := range all {
 				servesAt(t, m.address)
 				ran := m.lastRan(t, "host-b")
-				t.Logf("%s: last ran on host-b after %v, was started on %s after %v, and serves after %v", m.name, ran.Sub(began).Round(100*time.Millisecond), m.copy, started[m.name].Sub(began).Round(100*time.Millisecond), time.Since(began).Round(time.Second))
+				t.Logf("%s: last ran on host-b after %v, was started on %s after %v, and serves after %v", m.name, ran.Sub(began).Round(100*time.Millisecond), m.replica, started[m.name].Sub(began).Round(100*time.Millisecond), time.Since(began).Round(time.Second))
 				if !ran.Before(started[m.name]) {
 					t.Errorf("%s ran on two hosts", m.name)
 				}

@@ -37,7 +37,7 @@ func BenchmarkFio(b *testing.B) {
 	b.Cleanup(func() { _ = os.RemoveAll(folder) })
 	w := &writer{rnd: rand.New(rand.NewPCG(1, 1))}
 	w.fill()
-	var all [4]*qemu // alone, over the network, mirrored, its copy
+	var all [4]*qemu // alone, over the network, mirrored, its replica
 	for n := range all {
 		image := filepath.Join(folder, string(rune('a'+n)))
 		err := os.WriteFile(image, w.want[:], 0o600)

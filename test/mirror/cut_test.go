@@ -19,9 +19,9 @@ import (
 	"ftagent/internal/sockdiag"
 )
 
-// The network between a guest and its copy is cut, and nothing else. Their connection stays established, and the guest's writes wait.
-// The product's code notices that within seconds, and can make the guest go on without the copy.
-func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
+// The network between a guest and its replica is cut, and nothing else. Their connection stays established, and the guest's writes wait.
+// The product's code notices that within seconds, and can make the guest go on without the replica.
+func TestACutBetweenAGuestAndItsReplica(t *testing.T) {
 	const inside = "FTAGENT_TEST_IN_OWN_NETWORK"
 	if os.Getenv(inside) == "" { // a network namespace of its own, so that it cuts nothing else
 		again := exec.CommandContext(t.Context(), "unshare", "--net", os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.v")
@@ -75,7 +75,7 @@ func TestACutBetweenAGuestAndItsCopy(t *testing.T) {
 	t.Logf("noticed after %v", time.Since(began).Round(100*time.Millisecond))
 	select {
 	case err := <-written:
-		t.Fatalf("the writes did not wait for the copy: %v", err)
+		t.Fatalf("the writes did not wait for the replica: %v", err)
 	default:
 	}
 	link := protect.Link{Generation: 1, Address: "127.0.0.1", Ports: ft.Ports{NBD: p.port}, Disks: 1}

@@ -31,8 +31,8 @@ func TestAReplicaFailsDuringAResync(t *testing.T) {
 		name   string
 		resync func(*failing, context.Context) error
 	}{
-		{"first copy", (*failing).firstCopy},
-		{"first copy that is ready", (*failing).readyCopy},
+		{"first sync", (*failing).firstSync},
+		{"first sync that is ready", (*failing).readySync},
 		{"comparison", (*failing).comparison},
 		{"round", (*failing).round},
 		{"last round", (*failing).lastRound},
@@ -144,8 +144,8 @@ func (f *failing) sent(ctx context.Context, l protect.Link) error {
 	}
 }
 
-// firstCopy is also how a disk is copied that was attached later.
-func (f *failing) firstCopy(ctx context.Context) error {
+// firstSync is also how a disk is copied that was attached later.
+func (f *failing) firstSync(ctx context.Context) error {
 	f.link.Since = 0
 	if err := f.primary.StartResync(ctx, f.link, 16<<20); err != nil {
 		return err
@@ -155,7 +155,7 @@ func (f *failing) firstCopy(ctx context.Context) error {
 	return f.sent(ctx, f.link)
 }
 
-func (f *failing) readyCopy(ctx context.Context) error {
+func (f *failing) readySync(ctx context.Context) error {
 	f.link.Since = 0
 	if err := errors.Join(f.primary.StartResync(ctx, f.link, 0), f.sent(ctx, f.link)); err != nil {
 		return err

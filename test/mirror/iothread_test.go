@@ -16,8 +16,8 @@ import (
 	"ftagent/internal/protect/mirror"
 )
 
-// A disk with an I/O thread gets a copy, then another one, during which the first is lost, and is put back. The device
-// writes at each stage, and the copies have all of it. An export would not do: QEMU 7.2 can end when it moves one between
+// A disk with an I/O thread gets a replica, then another one, during which the first is lost, and is put back. The device
+// writes at each stage, and the replicas have all of it. An export would not do: QEMU 7.2 can end when it moves one between
 // threads while somebody is connected.
 func TestIOThreads(t *testing.T) {
 	thread := []string{"-object", "iothread,id=iothread1", "-device"}
@@ -115,7 +115,7 @@ func withIOThread(t *testing.T, writer string, device0 []string) {
 	parts := func(generation int) func() error {
 		return func() error { return primary.DetachReplica(ctx, link(generation)) }
 	}
-	catchUp := func() error { // the third copy gets what has changed: more than fits into a pause, where QEMU allows it
+	catchUp := func() error { // the third replica gets what has changed: more than fits into a pause, where QEMU allows it
 		for range 100 {
 			if err := writes(); err != nil {
 				return err

@@ -21,8 +21,8 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// The serving QEMU is killed 200 times under load. Each time, the copy has every acknowledged write; it serves next,
-// with a new copy of its own.
+// The serving QEMU is killed 200 times under load. Each time, the replica has every acknowledged write; it serves next,
+// with a new replica of its own.
 func TestKills(t *testing.T) {
 	const kills, atOnce = 200, 8
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
@@ -71,16 +71,16 @@ func (w *writer) killed(ctx context.Context, t *testing.T, folder string, times 
 	return nil
 }
 
-// pair is a disk that one QEMU serves, and its copy in another QEMU.
+// pair is a disk that one QEMU serves, and its replica in another QEMU.
 type pair struct {
 	*writer
 	here, away *qemu
 	conn       net.Conn
-	holds      time.Duration // how long writes wait for the copy; 0: 20 s, more than a test needs
-	port       int           // of the copy
+	holds      time.Duration // how long writes wait for the replica; 0: 20 s, more than a test needs
+	port       int           // of the replica
 }
 
-// protect has the product's code make the copy while the disk is written to, and checks that both images are equal.
+// protect has the product's code make the replica while the disk is written to, and checks that both images are equal.
 func (p *pair) protect(ctx context.Context, generation int) error {
 	port, err := freePort(ctx)
 	if err != nil {
@@ -102,7 +102,7 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	if p.conn, err = connect(ctx, p.here.socket(), "load"); err != nil {
 		return err
 	}
-	if err := primary.StartResync(ctx, link, 64<<20); err != nil { // so slow that an incomplete copy would be noticed
+	if err := primary.StartResync(ctx, link, 64<<20); err != nil { // so slow that an incomplete replica would be noticed
 		return err
 	}
 	err = p.write(p.conn, func() (bool, error) {
@@ -118,7 +118,7 @@ func (p *pair) protect(ctx context.Context, generation int) error {
 	return errors.Join(p.check(p.here.image), p.check(p.away.image))
 }
 
-// lose kills the serving QEMU while it writes, and checks the copy.
+// lose kills the serving QEMU while it writes, and checks the replica.
 func (p *pair) lose(ctx context.Context) error {
 	defer p.conn.Close()
 	left := 1 + p.rnd.IntN(500)

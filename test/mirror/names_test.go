@@ -17,8 +17,8 @@ import (
 	"ftagent/internal/protect/mirror"
 )
 
-// A copy is lost, and another guest's copy listens on its port before the disk has left it. The disk's QEMU connects again, but
-// is refused: none of its writes reach the other copy.
+// A replica is lost, and another guest's replica listens on its port before the disk has left it. The disk's QEMU connects again, but
+// is refused: none of its writes reach the other replica.
 func TestThePortOfAnotherGuest(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -68,6 +68,6 @@ func TestThePortOfAnotherGuest(t *testing.T) {
 	}
 	other, err := os.ReadFile(images[2])
 	if err != nil || !bytes.Equal(other, make([]byte, len(other))) {
-		t.Errorf("the disk of one guest was written to the copy of another: %v", err)
+		t.Errorf("the disk of one guest was written to the replica of another: %v", err)
 	}
 }

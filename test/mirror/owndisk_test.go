@@ -21,8 +21,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A guest whose own disk accepts no more writes gets an error, as it would without a copy. It can still read every
-// acknowledged write, and its copy has them too.
+// A guest whose own disk accepts no more writes gets an error, as it would without a replica. It can still read every
+// acknowledged write, and its replica has them too.
 func TestItsOwnDiskFails(t *testing.T) {
 	signal.Ignore(syscall.SIGXFSZ) // the QEMU processes started below inherit this
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

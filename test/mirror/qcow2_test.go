@@ -23,13 +23,13 @@ import (
 	"ftagent/internal/protect/mirror"
 )
 
-// QEMU stores the tables of a qcow2 image only when it flushes the image. So a copy whose process was killed lacks writes
+// QEMU stores the tables of a qcow2 image only when it flushes the image. So a replica whose process was killed lacks writes
 // that the guest was told are done, although the guest's next flush succeeds. It gets them again with what has changed.
-// A copy whose process was told to end has them.
-func TestACopyInQcow2(t *testing.T) {
+// A replica whose process was told to end has them.
+func TestAReplicaInQcow2(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	w, folder := &writer{rnd: rand.New(rand.NewPCG(5, 1))}, t.TempDir() // of zeros: the copy begins without clusters
+	w, folder := &writer{rnd: rand.New(rand.NewPCG(5, 1))}, t.TempDir() // of zeros: the replica begins without clusters
 	images := []string{filepath.Join(folder, "a"), filepath.Join(folder, "b.qcow2")}
 	err := errors.Join(os.WriteFile(images[0], nil, 0o600), os.Truncate(images[0], int64(len(w.want))))
 	if err == nil {
@@ -113,7 +113,7 @@ func (w *writer) checkAt(conn net.Conn) error {
 	if err == nil {
 		_, err = io.ReadFull(conn, w.got[:])
 	}
-	return errors.Join(err, w.compare("the copy"))
+	return errors.Join(err, w.compare("the replica"))
 }
 
 // ask sends a request about a disk's first bytes, and reads the head of the answer.

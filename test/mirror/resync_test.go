@@ -17,9 +17,9 @@ import (
 	"ftagent/internal/protect/mirror"
 )
 
-// A copy is killed again and again under load, and comes back with its old image. It receives what was written since,
+// A replica is killed again and again under load, and comes back with its old image. It receives what was written since,
 // while writes continue, and is equal to the disk each time.
-func TestACopyThatWasAway(t *testing.T) {
+func TestAReplicaThatWasAway(t *testing.T) {
 	const times = 9
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -52,12 +52,12 @@ func TestACopyThatWasAway(t *testing.T) {
 		}
 	}
 	if quick < times/2 {
-		t.Errorf("%d of %d copies got only what had changed", quick, times-1)
+		t.Errorf("%d of %d replicas got only what had changed", quick, times-1)
 	}
 	t.Logf("%d acknowledged writes", w.acknowledged)
 }
 
-// comesBack kills the copy while the disk is written to, and makes the next copy from its image.
+// comesBack kills the replica while the disk is written to, and makes the next replica from its image.
 func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (protect.Link, error) {
 	primary, image := mirror.NewPrimary(p.here), p.away.image
 	port, err := freePort(ctx)
@@ -70,7 +70,7 @@ func (p *pair) comesBack(ctx context.Context, t *testing.T, generation int) (pro
 		if left--; left == 0 {
 			p.away.kill()
 		}
-		return left > -100, nil // a hundred more, acknowledged without the copy
+		return left > -100, nil // a hundred more, acknowledged without the replica
 	})
 	if err != nil {
 		return l, err

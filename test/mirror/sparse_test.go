@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// The copy of a disk that is mostly empty takes no more room than the disk.
-func TestACopyStaysSparse(t *testing.T) {
+// The replica of a disk that is mostly empty takes no more room than the disk.
+func TestAReplicaStaysSparse(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	p, folder := pair{writer: &writer{rnd: rand.New(rand.NewPCG(5, 1)), span: 64}}, t.TempDir()

@@ -20,7 +20,7 @@ import (
 )
 
 // A disk gets an overlay while it is mirrored. While the mirroring is suspended the overlay is committed, as at the end of
-// a backup, and the disk is written to all the time. Afterwards the copy gets only what has changed, and is equal.
+// a backup, and the disk is written to all the time. Afterwards the replica gets only what has changed, and is equal.
 func TestACommitWhileTheMirroringIsSuspended(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

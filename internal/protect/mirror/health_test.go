@@ -192,7 +192,7 @@ func TestOwnDiskThatFails(t *testing.T) {
 	later := now.Add(protect.OwnDiskFor)
 	v.Poll(later, observation{State: protect.State{Run: "io-error"}, Replicates: ft.RolePrimary})
 	if h := v.Judge(later, 0); h.OwnDisk == "" {
-		t.Errorf("while it stands: %+v", h)
+		t.Errorf("while it is paused: %+v", h)
 	}
 	v.Poll(later, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	if h := v.Judge(later, 0); h.OwnDisk != "" {

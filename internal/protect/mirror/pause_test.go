@@ -34,13 +34,13 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 				}
 				e := w.Engine(t, "p")
 				e.Hypervisor = h
-				halt := func() error {
+				pause := func() error {
 					ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 					defer cancel()
 					return e.PausePrimary(ctx, protecttest.GuestUUID)
 				}
 				for time.Since(began) < 15*time.Second {
-					if err := halt(); (err == nil) != tt.paused || tt.paused && time.Since(began) > 15*time.Second {
+					if err := pause(); (err == nil) != tt.paused || tt.paused && time.Since(began) > 15*time.Second {
 						t.Fatalf("after %v: %v, want it paused: %v", time.Since(began), err, tt.paused)
 					}
 					time.Sleep(time.Second)
@@ -50,7 +50,7 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 				}
 				time.Sleep(time.Until(h.ends))
 				h.full, h.hangs = false, false
-				if err := halt(); err != nil || w.Primary().Run != "paused" {
+				if err := pause(); err != nil || w.Primary().Run != "paused" {
 					t.Errorf("after the write has failed: %v, it is %s", err, w.Primary().Run)
 				}
 			})
@@ -63,11 +63,11 @@ func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
-		q, e, halted := w.Primary(), w.Engine(t, "p"), false
-		e.Paused = func(string) bool { return halted }
-		q.Before = func(command string) { halted = halted || command == "stop" }
-		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !halted || q.Run != "paused" {
-			t.Errorf("%v: paused %v, it is %s", err, halted, q.Run)
+		q, e, paused := w.Primary(), w.Engine(t, "p"), false
+		e.Paused = func(string) bool { return paused }
+		q.Before = func(command string) { paused = paused || command == "stop" }
+		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !paused || q.Run != "paused" {
+			t.Errorf("%v: paused %v, it is %s", err, paused, q.Run)
 		}
 		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
 			t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)

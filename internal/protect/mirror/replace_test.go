@@ -344,7 +344,7 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 	}
 }
 
-// A write to the replica fails, because its pool is full. The guest believes that the write is done, so it stands until the
+// A write to the replica fails, because its pool is full. The guest believes that the write is done, so it is paused until the
 // leader has confirmed that nobody starts the replica.
 func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -22,15 +22,15 @@ import (
 	"ftagent/internal/ft"
 )
 
-// A seat is a server in raft's configuration, with the log that belongs to it. Its id is also its address. A host that
-// has begun the ledger has its name as the id; every later seat is HOST/NUMBER. So a host that was reinstalled, and has
+// A server is an entry in raft's configuration, with the log that belongs to it. Its id is also its address. A host that
+// has begun the ledger has its name as the id; every later raft server is HOST/NUMBER. So a host that was reinstalled, and has
 // forgotten its votes, is a different voter.
 
-// Files next to the log of a seat.
+// Files next to the log of a raft server.
 const (
-	seatFile    = "seat"    // its id, if that is not the host's name
-	clusterFile = "cluster" // the ledger's id: reading it from the log may require a leader
-	leftFile    = "left"    // instead of a log: the leader has removed this host's seat
+	serverIDFile = "seat"    // its id, if that is not the host's name
+	clusterFile  = "cluster" // the ledger's id: reading it from the log may require a leader
+	leftFile     = "left"    // instead of a log: the leader has removed this host's raft server
 )
 
 // beginEvery is how often a host without a ledger checks whether it may begin one.
@@ -39,19 +39,19 @@ const beginEvery = 250 * time.Millisecond
 // hurtFor is how long to wait before an unusable log is tried again.
 const hurtFor = 10 * time.Second
 
-// HostOf returns the host of a seat.
-func HostOf(seat string) ft.HostID {
-	host, _, _ := strings.Cut(seat, "/")
+// HostOf returns the host of a raft server.
+func HostOf(server string) ft.HostID {
+	host, _, _ := strings.Cut(server, "/")
 	return ft.HostID(host)
 }
 
-// Cluster returns the id of the ledger in which this host has a seat; "" if it has no seat, or has not received the
+// Cluster returns the id of the ledger in which this host has a raft server; "" if it has no raft server, or has not received the
 // ledger yet.
 func (c *Consensus) Cluster() ft.ClusterID {
 	id := c.Ledger().Cluster
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if id == "" || id == c.cluster || c.seat == "" {
+	if id == "" || id == c.cluster || c.serverID == "" {
 		return c.cluster
 	}
 	if err := atomicfile.Write(filepath.Join(c.o.Dir, clusterFile), []byte(id+"\n"), 0o600); err != nil {
@@ -61,8 +61,8 @@ func (c *Consensus) Cluster() ft.ClusterID {
 	return id
 }
 
-// seatOf returns the seat to which the log in the directory belongs; "" if there is no log.
-func (c *Consensus) seatOf() (string, error) {
+// serverIDOf returns the server to which the log in the directory belongs; "" if there is no log.
+func (c *Consensus) serverIDOf() (string, error) {
 	if b, err := os.ReadFile(filepath.Join(c.o.Dir, clusterFile)); err == nil {
 		c.cluster = ft.ClusterID(strings.TrimSpace(string(b)))
 	}
@@ -70,12 +70,12 @@ func (c *Consensus) seatOf() (string, error) {
 		c.left = true
 		return "", nil
 	}
-	b, err := os.ReadFile(filepath.Join(c.o.Dir, seatFile))
+	b, err := os.ReadFile(filepath.Join(c.o.Dir, serverIDFile))
 	if err == nil {
 		if id := strings.TrimSpace(string(b)); HostOf(id) == c.o.Host {
 			return id, nil
 		}
-		return "", fmt.Errorf("%s is of another host: %q", filepath.Join(c.o.Dir, seatFile), b)
+		return "", fmt.Errorf("%s is of another host: %q", filepath.Join(c.o.Dir, serverIDFile), b)
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return "", err
@@ -95,7 +95,7 @@ func (c *Consensus) seatOf() (string, error) {
 	return string(c.o.Host), nil
 }
 
-// await returns this host's seat, begins a ledger, or waits until the host gets a seat.
+// await returns this host's raft server, begins a ledger, or waits until the host gets a raft server.
 func (c *Consensus) await(ctx context.Context) (id string, begin bool) {
 	for {
 		id, hurt := c.look()
@@ -119,17 +119,17 @@ func (c *Consensus) await(ctx context.Context) (id string, begin bool) {
 	}
 }
 
-// first returns the seat with which this host begins the ledger, or one that it has got meanwhile; "" if it was told to leave.
+// first returns the server with which this host begins the ledger, or one that it has got meanwhile; "" if it was told to leave.
 func (c *Consensus) first() (id string, begin bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.seat == "" && !c.left {
-		c.seat, begin = string(c.o.Host), true
+	if c.serverID == "" && !c.left {
+		c.serverID, begin = string(c.o.Host), true
 	}
-	return c.seat, begin
+	return c.serverID, begin
 }
 
-// look returns the seat, or an error that says why there is none. An unusable log is tried again: the disk may have
+// look returns the server, or an error that says why there is none. An unusable log is tried again: the disk may have
 // been full.
 func (c *Consensus) look() (string, error) {
 	c.mu.Lock()
@@ -137,17 +137,17 @@ func (c *Consensus) look() (string, error) {
 	if c.hurt != nil && time.Since(c.hurtAt) >= hurtFor {
 		c.hurtAt = time.Now()
 		if c.o.room() != nil {
-			return c.seat, c.hurt
+			return c.serverID, c.hurt
 		}
-		if id, err := c.seatOf(); err == nil && c.opens(id) {
+		if id, err := c.serverIDOf(); err == nil && c.opens(id) {
 			c.o.Log.Info().Str("seat", id).Msg("this host's part of the ledger can be used again")
-			c.seat, c.hurt = id, nil
+			c.serverID, c.hurt = id, nil
 		}
 	}
-	return c.seat, c.hurt
+	return c.serverID, c.hurt
 }
 
-// opens reports whether raft can start from the log of a seat. It logs nothing, because it is tried for years if need be.
+// opens reports whether raft can start from the log of a raft server. It logs nothing, because it is tried for years if need be.
 func (c *Consensus) opens(id string) bool {
 	if id == "" {
 		return true
@@ -162,7 +162,7 @@ func (c *Consensus) opens(id string) bool {
 	return err == nil
 }
 
-// stored returns raft's configuration from the stores of a seat, and restores f from its snapshot.
+// stored returns raft's configuration from the stores of a raft server, and restores f from its snapshot.
 func (c *Consensus) stored(id string, f *fsm, s stores, log hclog.Logger) (raft.Configuration, error) {
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
 	return whole(func() (raft.Configuration, error) {
@@ -176,11 +176,11 @@ func (c *Consensus) hasLeft() bool {
 	return c.left
 }
 
-// Seat returns the seat of this host, or "".
-func (c *Consensus) Seat() string {
+// ServerID returns the ID of this host's raft server, or "".
+func (c *Consensus) ServerID() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.seat
+	return c.serverID
 }
 
 // Hurt returns why this host does not vote although it has a log; nil if nothing is wrong.
@@ -190,11 +190,11 @@ func (c *Consensus) Hurt() error {
 	return c.hurt
 }
 
-// Sit gives this host a seat, which the leader will then add. A seat in the same cluster is kept. Any other log is
+// Join gives this host a raft server, which the leader will then add. A server in the same cluster is kept. Any other log is
 // moved away.
-func (c *Consensus) Sit(ctx context.Context, cluster ft.ClusterID) (string, error) {
+func (c *Consensus) Join(ctx context.Context, cluster ft.ClusterID) (string, error) {
 	c.mu.Lock()
-	id, hurt := c.seat, c.hurt
+	id, hurt := c.serverID, c.hurt
 	c.mu.Unlock()
 	if id != "" && hurt == nil && c.Ledger().Cluster == cluster {
 		return id, nil
@@ -209,17 +209,17 @@ func (c *Consensus) Sit(ctx context.Context, cluster ft.ClusterID) (string, erro
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.seat != "" {
-		return c.seat, nil // another call was faster
+	if c.serverID != "" {
+		return c.serverID, nil // another call was faster
 	}
 	if err := c.setAside(); err != nil {
 		return "", err
 	}
-	id, err := c.newSeat(c.o.Dir)
+	id, err := c.newServerID(c.o.Dir)
 	if err != nil {
 		return "", err
 	}
-	c.seat, c.hurt, c.left = id, nil, false
+	c.serverID, c.hurt, c.left = id, nil, false
 	select {
 	case c.given <- struct{}{}:
 	default: // it is awake already
@@ -227,21 +227,21 @@ func (c *Consensus) Sit(ctx context.Context, cluster ft.ClusterID) (string, erro
 	return id, nil
 }
 
-// newSeat stores the id of a new seat in the directory of its log.
-func (c *Consensus) newSeat(dir string) (string, error) {
+// newServerID stores the id of a new raft server in the directory of its log.
+func (c *Consensus) newServerID(dir string) (string, error) {
 	b := make([]byte, 4)
 	_, _ = rand.Read(b) // never fails
 	id := string(c.o.Host) + "/" + hex.EncodeToString(b)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	return id, atomicfile.Write(filepath.Join(dir, seatFile), []byte(id+"\n"), 0o600)
+	return id, atomicfile.Write(filepath.Join(dir, serverIDFile), []byte(id+"\n"), 0o600)
 }
 
-// Leave ends a seat that the leader has removed, and moves its log away. If this host has lost the log, it begins no other
+// Leave ends a raft server that the leader has removed, and moves its log away. If this host has lost the log, it begins no other
 // ledger.
 func (c *Consensus) Leave(ctx context.Context, id string) error {
-	switch c.Seat() {
+	switch c.ServerID() {
 	case id:
 		if err := c.pause(ctx, id); err != nil {
 			return err
@@ -252,7 +252,7 @@ func (c *Consensus) Leave(ctx context.Context, id string) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.seat != "" {
+	if c.serverID != "" {
 		return nil // it has got another one
 	}
 	c.left, c.hurt = true, nil
@@ -267,14 +267,14 @@ func (c *Consensus) Leave(ctx context.Context, id string) error {
 	return atomicfile.Write(filepath.Join(c.o.Dir, leftFile), nil, 0o600)
 }
 
-// pause stops raft for a seat and keeps its log. After that this host has no seat, and begins no ledger.
+// pause stops raft for a raft server and keeps its log. After that this host has no raft server, and begins no ledger.
 func (c *Consensus) pause(ctx context.Context, id string) error {
 	c.mu.Lock()
-	if c.seat != id {
+	if c.serverID != id {
 		c.mu.Unlock()
 		return errors.New("this host has no ledger any more")
 	}
-	c.seat, c.left = "", true
+	c.serverID, c.left = "", true
 	stop, ended := c.stop, c.ended
 	c.mu.Unlock()
 	if stop == nil {
@@ -290,11 +290,11 @@ func (c *Consensus) pause(ctx context.Context, id string) error {
 	}
 }
 
-// resume gives a host its seat back after a pause.
+// resume gives a host its raft server back after a pause.
 func (c *Consensus) resume(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.seat, c.left = id, false
+	c.serverID, c.left = id, false
 	select {
 	case c.given <- struct{}{}:
 	default:
@@ -317,8 +317,8 @@ func (c *Consensus) setAside() error {
 	return os.Rename(c.o.Dir, old)
 }
 
-// Seats returns the voters and the learners, by host; nil if this host has no ledger.
-func (c *Consensus) Seats() []ft.RaftServer {
+// Servers returns the voters and the learners, by host; nil if this host has no ledger.
+func (c *Consensus) Servers() []ft.RaftServer {
 	r := c.running()
 	if r == nil {
 		return nil
@@ -338,7 +338,7 @@ func (c *Consensus) Seats() []ft.RaftServer {
 // Voters returns the hosts that vote, by name; nil if this host has no ledger.
 func (c *Consensus) Voters() []ft.HostID {
 	var out []ft.HostID
-	for _, s := range c.Seats() {
+	for _, s := range c.Servers() {
 		if s.Votes {
 			out = append(out, s.Host)
 		}
@@ -364,30 +364,30 @@ func (c *Consensus) Stored() (term ft.Term, index uint64) {
 	return ft.Term(n), r.LastIndex()
 }
 
-// SeatChange is one change of a seat.
-type SeatChange uint8
+// ServerChange is one change of a raft server.
+type ServerChange uint8
 
-// Changes of a seat.
+// Changes of a raft server.
 const (
-	SeatLearns SeatChange = iota // it receives the ledger, but has no vote
-	SeatVotes
-	SeatGoes
+	AddLearner ServerChange = iota // it receives the ledger, but has no vote
+	AddVoter
+	RemoveServer
 )
 
-// Change makes one change of a seat, on the leader, and returns when it is committed. It returns the same errors as
+// Change makes one change of a raft server, on the leader, and returns when it is committed. It returns the same errors as
 // Propose.
-func (c *Consensus) Change(ctx context.Context, id string, change SeatChange) error {
+func (c *Consensus) Change(ctx context.Context, id string, change ServerChange) error {
 	r := c.running()
 	if r == nil {
 		return ErrNotLeader
 	}
 	var f raft.IndexFuture
 	switch change {
-	case SeatLearns:
+	case AddLearner:
 		f = r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, acceptWithin)
-	case SeatVotes:
+	case AddVoter:
 		f = r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, acceptWithin)
-	case SeatGoes:
+	case RemoveServer:
 		f = r.RemoveServer(raft.ServerID(id), 0, acceptWithin)
 	}
 	return committed(ctx, f)
