@@ -17,18 +17,14 @@ const completeTimeout = 2 * time.Second
 // complete offers names from the cluster for a command's first argument.
 func (a *app) complete(names func(context.Context, Cluster) ([]string, error)) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 || a.snapshot != "" {
+		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		ctx, cancel := context.WithTimeout(c.Context(), completeTimeout)
 		defer cancel()
-		cl, err := a.cluster()
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
-		}
-		all, err := names(ctx, cl)
-		if err != nil {
-			return nil, cobra.ShellCompDirectiveNoFileComp
+		var all []string
+		if cl := a.optional(); cl != nil {
+			all, _ = names(ctx, cl) // without an answer there are none
 		}
 		return all, cobra.ShellCompDirectiveNoFileComp
 	}

@@ -126,7 +126,7 @@ func (a *app) root() *cobra.Command {
 		Example: rootExample,
 	})
 	root.SilenceErrors, root.SilenceUsage = true, true
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return unknownFlag(c, err) })
 	root.Version = a.o.Version
 	root.SetVersionTemplate("ftctl {{.Version}}\n")
 
@@ -172,8 +172,6 @@ func (a *app) root() *cobra.Command {
 	acceptDays(root)
 	return root
 }
-
-func flagError(c *cobra.Command, err error) error { return unknownFlag(c, err) }
 
 // unknownFlag adds the most similar flag to the error for an unknown one.
 func unknownFlag(c *cobra.Command, err error) *exit.Error {

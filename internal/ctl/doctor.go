@@ -71,16 +71,11 @@ func (a *app) doctor(ctx context.Context, _ []string) error {
 		}
 	}
 	v.Worst = doctor.Worst(v.Findings)
-	if err := a.Print(v, func(p *ui.Page) { p.Doctor(v, len(r.Hosts)) }); err != nil {
-		return err
-	}
-	switch {
-	case v.Worst == doctor.Error:
+	err = a.answer(v, v.Worst == doctor.Warning, func(p *ui.Page) { p.Doctor(v, len(r.Hosts)) })
+	if err == nil && v.Worst == doctor.Error {
 		return exit.Silent(exit.Failed)
-	case v.Worst == doctor.Warning && a.exitCode:
-		return answerNo
 	}
-	return nil
+	return err
 }
 
 // withoutAgent checks what can be checked without an agent: this host's configuration.

@@ -99,26 +99,20 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	}
 	outage := func(v *planner.DrillResult) { o := is.OutageOf(v.Hosts); v.Outage = &o }
 	o := planner.DrillOptions{BandwidthMiBs: int64(speed), Key: key}
-	var ok bool
-	if d.all {
-		v, drillErr := planner.DrillAll(s, level, o)
-		err, ok = drillErr, v.NPlusOne
-		if err == nil {
-			for i := range v.Drills {
-				outage(&v.Drills[i])
-			}
-			err = d.Print(v, func(p *ui.Page) { p.Survey(&v) })
-		}
-	} else {
-		v, drillErr := planner.Drill(s, args, o)
-		if drillErr != nil {
-			return exit.New(exit.Usage, drillErr.Error(), "")
+	if !d.all {
+		v, err := planner.Drill(s, args, o)
+		if err != nil {
+			return exit.New(exit.Usage, err.Error(), "")
 		}
 		outage(&v)
-		err, ok = d.Print(v, func(p *ui.Page) { p.Drill(&v, is.Failover) }), v.OK()
+		return d.answer(v, !v.OK(), func(p *ui.Page) { p.Drill(&v, is.Failover) })
 	}
-	if err == nil && d.exitCode && !ok {
-		return answerNo
+	v, err := planner.DrillAll(s, level, o)
+	if err != nil {
+		return err
 	}
-	return err
+	for i := range v.Drills {
+		outage(&v.Drills[i])
+	}
+	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
 }

@@ -8,12 +8,19 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 )
 
-// answerNo ends a command with --exit-code that has printed everything on stdout.
-var answerNo = exit.Silent(exit.No)
+// answer prints the answer to a question. With --exit-code, a no ends the command with exit.No.
+func (a *app) answer(v any, no bool, text func(*ui.Page)) error {
+	err := a.Print(v, text)
+	if err == nil && no && a.exitCode {
+		return exit.Silent(exit.No)
+	}
+	return err
+}
 
 // usage returns an error in the command line of c.
 func usage(c *cobra.Command, format string, args ...any) *exit.Error {

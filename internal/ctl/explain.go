@@ -56,13 +56,7 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		if err := a.Print(e, func(p *ui.Page) { p.Explanation(&e) }); err != nil {
-			return err
-		}
-		if a.exitCode && e.Problem != nil {
-			return answerNo
-		}
-		return nil
+		return a.answer(e, e.Problem != nil, func(p *ui.Page) { p.Explanation(&e) })
 	})
 }
 

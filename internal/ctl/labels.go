@@ -73,11 +73,7 @@ func (a *app) labelsCommand() *cobra.Command {
 			return exit.New(exit.Usage, args[0]+": "+err.Error(), "")
 		}
 		changes := compareLabels(s.Hosts, want)
-		err = a.Print(labelsFileAnswer{changes, left}, func(p *ui.Page) { p.LabelChanges(args[0], len(s.Hosts), changes, left) })
-		if err == nil && a.exitCode && len(changes) > 0 {
-			return answerNo
-		}
-		return err
+		return a.answer(labelsFileAnswer{changes, left}, len(changes) > 0, func(p *ui.Page) { p.LabelChanges(args[0], len(s.Hosts), changes, left) })
 	})
 }
 

@@ -75,13 +75,7 @@ func (a *app) placeCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		if err := a.Print(v, func(p *ui.Page) { p.Placement(&v) }); err != nil {
-			return err
-		}
-		if a.exitCode && len(v.Places) < v.Copies && (v.Group == nil || len(v.Group.Places) == 0) {
-			return answerNo
-		}
-		return nil
+		return a.answer(v, len(v.Places) < v.Copies && (v.Group == nil || len(v.Group.Places) == 0), func(p *ui.Page) { p.Placement(&v) })
 	})
 }
 

@@ -116,7 +116,8 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 	if primariesLeave {
 		d.plan.Staying = nil
 	}
-	err = a.Print(d.plan, func(p *ui.Page) {
+	refused := slices.ContainsFunc(d.plan.Preflight, func(f ft.Preflight) bool { return f.Fails() })
+	err = a.answer(d.plan, len(d.plan.Moves) > 0 && !refused, func(p *ui.Page) {
 		if p.Proposal(d.plan, d.hosts, d.pause); len(d.plan.Moves) > 0 {
 			if text := a.estimate(ctx, d.plan); text != "" {
 				p.Linef("%s", text)
@@ -125,15 +126,10 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 			p.Linef("dry run: nothing was moved")
 		}
 	})
-	switch {
-	case err != nil:
-		return err
-	case slices.ContainsFunc(d.plan.Preflight, func(f ft.Preflight) bool { return f.Fails() }):
+	if err == nil && refused {
 		return exit.Silent(exit.Refused)
-	case a.exitCode && len(d.plan.Moves) > 0:
-		return answerNo
 	}
-	return nil
+	return err
 }
 
 // draft is a plan with what its text needs.

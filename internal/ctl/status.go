@@ -29,16 +29,10 @@ rest.`,
 		if err != nil {
 			return err
 		}
-		if err := a.Print(s, func(p *ui.Page) {
+		return a.answer(s, s.Summary.Compliant != s.Summary.Pairs || len(ui.BadGroups(s.Groups)) > 0, func(p *ui.Page) {
 			a.explainDrains(ctx, p, &s)
 			p.Status(s, a.snapshot)
-		}); err != nil {
-			return err
-		}
-		if a.exitCode && (s.Summary.Compliant != s.Summary.Pairs || len(ui.BadGroups(s.Groups)) > 0) {
-			return answerNo
-		}
-		return nil
+		})
 	})
 	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a pair or group is not compliant")
 	return c

@@ -75,15 +75,11 @@ func (a *app) whatIfCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		err = a.Print(v, func(p *ui.Page) { p.WhatIf(&v) })
 		room := len(v.Homeless) == 0
 		for _, g := range v.Added {
 			room = room && g.Fit == g.Count
 		}
-		if err == nil && a.exitCode && !(room && v.NPlusOne) {
-			return answerNo
-		}
-		return err
+		return a.answer(v, !room || !v.NPlusOne, func(p *ui.Page) { p.WhatIf(&v) })
 	})
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -61,10 +60,13 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	if err != nil {
 		return err
 	}
-	id, err := selfIssued(ca, ft.HostID(h.Name), address)
+	id, err := issue(ca, ft.HostID(h.Name), []net.IP{address})
 	if err != nil {
 		return err
 	}
+	secret := make([]byte, 32)
+	_, _ = rand.Read(secret) // never fails
+	id.gossipKey = keyFile([][]byte{secret})
 	edits := append(labelEdits(h.Labels),
 		config.Edit{Key: "host.name", Value: config.Text(h.Name)},
 		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
@@ -82,21 +84,6 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	}
 	m.say("Let the next host in:  ftctl cluster invite")
 	return nil
-}
-
-// selfIssued makes the first host's credentials, and the cluster's gossip key.
-func selfIssued(ca *pki.CA, host ft.HostID, address net.IP) (credentials, error) {
-	key, request, err := pki.NewKey(host)
-	if err != nil {
-		return credentials{}, err
-	}
-	c, err := ca.Issue(host, request, []net.IP{address})
-	if err != nil {
-		return credentials{}, err
-	}
-	secret := make([]byte, 32)
-	_, _ = rand.Read(secret) // never fails
-	return credentials{ca: c.CA, cert: c.Cert, key: key, gossipKey: []byte(base64.StdEncoding.EncodeToString(secret) + "\n")}, nil
 }
 
 // Invite prints a token, and lets this many hosts join with it: those with these names, or any. listen is where it

@@ -31,13 +31,7 @@ func newClusterDir(file string) clusterDir {
 	if abs, err := filepath.Abs(file); err == nil { // the agent starts in another directory, so the paths must be absolute
 		file = abs
 	}
-	d := clusterDir{dir: filepath.Dir(file), config: file, gid: -1}
-	if g, err := user.LookupGroup(agentGroup); err == nil {
-		if n, err := strconv.Atoi(g.Gid); err == nil {
-			d.gid = n
-		}
-	}
-	return d
+	return clusterDir{dir: filepath.Dir(file), config: file, gid: groupID(agentGroup)}
 }
 
 func (d clusterDir) path(name string) string { return filepath.Join(d.dir, name) }
@@ -131,12 +125,8 @@ func (d clusterDir) settle(id credentials, edits ...config.Edit) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range []struct {
-		name   string
-		b      []byte
-		secret bool
-	}{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}, {"gossip.key", id.gossipKey, true}} {
-		if err := d.write(d.path(f.name), f.b, f.secret); err != nil {
+	for _, f := range []file{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}, {"gossip.key", id.gossipKey, true}} {
+		if err := d.write(d.path(f.path), f.b, f.secret); err != nil {
 			return err
 		}
 	}
@@ -241,8 +231,11 @@ func labelEdits(l ft.Labels) []config.Edit {
 }
 
 // qemuGroup returns the group that QEMU runs as, so that QEMU can read its keys; -1 if there is none.
-func qemuGroup() int {
-	for _, name := range []string{"libvirt-qemu", "qemu", "kvm"} {
+func qemuGroup() int { return groupID("libvirt-qemu", "qemu", "kvm") }
+
+// groupID returns the id of the first of these groups that exists; -1 if none does.
+func groupID(names ...string) int {
+	for _, name := range names {
 		if g, err := user.LookupGroup(name); err == nil {
 			if n, err := strconv.Atoi(g.Gid); err == nil {
 				return n

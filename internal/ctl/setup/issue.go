@@ -64,18 +64,23 @@ func (m *Machine) Issue(host ft.HostID, ips []net.IP, out string, libvirt bool) 
 	if err != nil {
 		return err
 	}
-	key, request, err := pki.NewKey(host)
+	id, err := issue(ca, host, ips)
 	if err != nil {
 		return exit.New(exit.Usage, err.Error(), "")
 	}
-	cert, err := ca.Issue(host, request, ips)
-	if err != nil {
-		return exit.New(exit.Usage, err.Error(), "")
-	}
-	id := credentials{ca: cert.CA, cert: cert.Cert, key: key}
 	files := []file{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}}
 	if libvirt {
 		files, d.gid = libvirtFiles(id), qemuGroup()
 	}
 	return m.writeIssued(d, out, files)
+}
+
+// issue makes a key and a certificate for a host.
+func issue(ca *pki.CA, host ft.HostID, ips []net.IP) (credentials, error) {
+	key, request, err := pki.NewKey(host)
+	if err != nil {
+		return credentials{}, err
+	}
+	c, err := ca.Issue(host, request, ips)
+	return credentials{ca: c.CA, cert: c.Cert, key: key}, err
 }

@@ -37,11 +37,7 @@ func (m *Machine) Renew(ctx context.Context, dir string, due bool, only []string
 }
 
 func (m *Machine) renewHosts(ctx context.Context, ca *pki.CA, due bool, only []string) error {
-	c, err := m.Connect()
-	if err != nil {
-		return err
-	}
-	r, err := c.KeyRound(ctx)
+	c, r, err := m.keys(ctx)
 	if err != nil {
 		return err
 	}

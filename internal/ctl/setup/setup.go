@@ -42,3 +42,13 @@ func (m *Machine) dir() clusterDir { return newClusterDir(m.ConfigFile) }
 
 func (m *Machine) say(format string, args ...any)  { ui.Tellf(m.Stdout, format+"\n", args...) }
 func (m *Machine) warn(format string, args ...any) { ui.Tellf(m.Stderr, format+"\n", args...) }
+
+// keys connects, and asks all hosts for their keys.
+func (m *Machine) keys(ctx context.Context) (Cluster, wire.KeyRound, error) {
+	c, err := m.Connect()
+	if err != nil {
+		return nil, wire.KeyRound{}, err
+	}
+	r, err := c.KeyRound(ctx)
+	return c, r, err
+}

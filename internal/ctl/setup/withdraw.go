@@ -45,11 +45,7 @@ func (m *Machine) hasCertificate(ctx context.Context, ca *pki.CA, name string) e
 	if err != nil || had {
 		return err
 	}
-	c, err := m.Connect()
-	if err != nil {
-		return err
-	}
-	r, err := c.KeyRound(ctx)
+	_, r, err := m.keys(ctx)
 	if err != nil {
 		return err
 	}
@@ -78,11 +74,7 @@ func (m *Machine) hasCertificate(ctx context.Context, ca *pki.CA, name string) e
 
 // withdraw revokes the earlier certificates of a host on all hosts.
 func (m *Machine) withdraw(ctx context.Context, ca *pki.CA, h ft.HostID) error {
-	c, err := m.Connect()
-	if err != nil {
-		return err
-	}
-	r, err := c.KeyRound(ctx)
+	c, r, err := m.keys(ctx)
 	if err != nil {
 		return err
 	}

@@ -103,12 +103,8 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 	slices.SortStableFunc(sorted, func(a, b planner.DrillPair) int { return cmp.Compare(rank(a), rank(b)) })
 	g := p.grid("PAIR", "LOSES", "RUNS ON", "NEW SECONDARY ON", "AFTER", "WHY NOT")
 	g.rights("AFTER")
-	hidden := 0
-	for i, d := range sorted {
-		if !p.wide && i >= pairsMax {
-			hidden++
-			continue
-		}
+	sorted, hidden := first(p, sorted, pairsMax)
+	for _, d := range sorted {
 		switch rank(d) {
 		case 0:
 			g.row(d.Pair, p.paint(styleLoud, d.Loses.String()), p.paint(styleLoud, "nowhere"), "-", "-", "")

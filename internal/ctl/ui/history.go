@@ -116,13 +116,10 @@ func (p *Page) samples(all []ft.Sample, now time.Time) {
 // exposures lists how long pairs, or groups, were not protected.
 func (p *Page) exposures(what string, all []ft.PairExposure) {
 	noun := strings.ToLower(what)
-	rest := 0
 	shown := slices.DeleteFunc(phrase.ByName(all, func(x *ft.PairExposure) string { return x.Pair }), func(x ft.PairExposure) bool { return x.UnprotectedS+x.NonCompliantS+x.UnknownS == 0 })
 	slices.SortStableFunc(shown, worse)
 	good := len(all) - len(shown)
-	if n := len(shown) - historyPairsMax; n > 0 && !p.wide {
-		shown, rest = shown[:historyPairsMax], n
-	}
+	shown, rest := first(p, shown, historyPairsMax)
 	if len(shown) == 0 {
 		p.Linef("every %s was always compliant", noun)
 		return
@@ -133,9 +130,7 @@ func (p *Page) exposures(what string, all []ft.PairExposure) {
 		g.row(x.Pair, p.paint(statusStyle(x.Status), x.Status.String()), long(x.UnprotectedS), long(x.NonCompliantS), long(x.UnknownS))
 	}
 	g.end()
-	if rest > 0 {
-		p.Linef("and %d more: -o wide lists all", rest)
-	}
+	p.more(rest, "")
 	if good > 0 {
 		p.Linef("%s: never less than compliant", phrase.Count(good, "other "+noun))
 	}

@@ -23,10 +23,8 @@ func (p *Page) Placement(v *planner.Placement) {
 	p.Linef("")
 	if len(v.Places) > 0 {
 		g := p.grid("", "PRIMARY", "SECONDARY", "RA LEFT")
-		for i, at := range v.Places {
-			if !p.wide && i >= pairsMax {
-				break
-			}
+		places, more := first(p, v.Places, pairsMax)
+		for i, at := range places {
 			word := "best"
 			if v.Copies > 1 {
 				word = fmt.Sprintf("pair %d", i+1)
@@ -39,9 +37,7 @@ func (p *Page) Placement(v *planner.Placement) {
 			}
 		}
 		g.end()
-		if n := len(v.Places) - pairsMax; !p.wide && n > 0 {
-			p.Linef("and %s: -o wide lists all", phrase.Count(n, "more pair"))
-		}
+		p.more(more, "pair")
 	}
 	if len(v.Places) < v.Copies {
 		if len(v.Places) > 0 {

@@ -67,10 +67,8 @@ func (p *Page) moves(all []ft.Move, domains map[ft.HostID]ft.Domain) {
 	g.rights("ID", "WAVE")
 	g.spares("GUEST", "WAVE", "AFTER")
 	g.onlyWide("KIND") // WHY has it too
-	for i, m := range all {
-		if !p.wide && i == movesMax {
-			break
-		}
+	all, more := first(p, all, movesMax)
+	for _, m := range all {
 		why := m.Reason
 		if !p.wide {
 			why = whyMove(m)
@@ -78,9 +76,7 @@ func (p *Page) moves(all []ft.Move, domains map[ft.HostID]ft.Domain) {
 		g.row(strconv.Itoa(m.ID), m.Pair, m.Domain, moveIn(m, domains), kind(m), after(m.After), strconv.Itoa(m.Wave), why)
 	}
 	g.end()
-	if more := len(all) - movesMax; more > 0 && !p.wide {
-		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more move"))
-	}
+	p.more(more, "move")
 }
 
 // whyMove returns the reason for a move without what the table shows already.
@@ -146,17 +142,12 @@ func (p *Page) staying(all []ft.Staying) {
 	}
 	p.Linef("\n%s", p.paint(styleWarn, fmt.Sprintf("PRIMARIES ON DRAINING HOSTS: %d, which no plan moves", len(all))))
 	g := p.grid("PAIR", "PRIMARY", "HOST", "WHAT TO DO")
-	rest := 0
-	if !p.wide {
-		rest = max(0, len(all)-badMax)
-	}
-	for _, s := range phrase.ByName(all, func(s *ft.Staying) string { return s.Pair })[:len(all)-rest] {
+	all, rest := first(p, phrase.ByName(all, func(s *ft.Staying) string { return s.Pair }), badMax)
+	for _, s := range all {
 		g.row(s.Pair, s.Domain, string(s.Host), s.Remedy)
 	}
 	g.end()
-	if rest > 0 {
-		p.Linef("and %d more: -o wide lists all", rest)
-	}
+	p.more(rest, "")
 }
 
 // problemsMax is how many reasons are listed for what a plan does not solve.

@@ -49,10 +49,8 @@ func (p *Page) placed(all []wire.Protectable) {
 	p.Linef("")
 	g := p.grid("GUEST", "RUNS ON", "KIND", "SECONDARY ON", "MEMORY", "DISK")
 	g.rights("MEMORY", "DISK")
-	for i, x := range all {
-		if !p.wide && i == pairsMax {
-			break
-		}
+	all, more := first(p, all, pairsMax)
+	for _, x := range all {
 		disk := "-" // the disk is shared, or there is none
 		if x.DiskGiB > 0 {
 			disk = fmt.Sprintf("%d GiB", x.DiskGiB)
@@ -60,9 +58,7 @@ func (p *Page) placed(all []wire.Protectable) {
 		g.row(x.Guest, hostIn(x.Host, x.Domain), x.Kind.String(), hostIn(x.To, x.ToDomain), ft.MiB(x.MemoryMiB).String(), disk)
 	}
 	g.end()
-	if more := len(all) - pairsMax; more > 0 && !p.wide {
-		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more guest"))
-	}
+	p.more(more, "guest")
 }
 
 // cannot lists guests that cannot have a secondary, grouped by reason.
@@ -78,19 +74,14 @@ func (p *Page) cannot(all []wire.Protectable) {
 		}
 		return cmp.Or(g.Common, g.Why)
 	})
-	more := 0
-	if !p.wide {
-		more = max(0, len(causes)-causesMax)
-	}
-	for _, c := range causes[:len(causes)-more] {
+	causes, more := first(p, causes, causesMax)
+	for _, c := range causes {
 		p.Parf(4, "%s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), c.first.Why)
 		if c.first.Remedy != "" {
 			p.Parf(8, "    remedy: %s", c.first.Remedy)
 		}
 	}
-	if more > 0 {
-		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more reason"))
-	}
+	p.more(more, "reason")
 	colo := slices.ContainsFunc(all, func(g wire.Protectable) bool { return g.Kind.Has(ft.LockStep) && !g.Paired })
 	if colo {
 		p.Parf(4, "a COLO secondary needs twice the guest's memory, and more than mirrored disks do: try --kind mirror")

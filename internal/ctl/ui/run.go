@@ -38,31 +38,18 @@ func (p *Page) Run(v wire.RunView, estimate string) {
 	g.spares("GUEST", "AFTER", "TRY")
 	g.onlyWide("KIND")
 	all := steps(v)
-	listed := all
-	if !p.wide {
-		listed = firstSteps(all)
+	if !p.wide && len(all) > movesMax { // by interest: what failed, what is under way, what comes next, and what is done
+		turn := map[ft.MovePhase]int{ft.MoveFailed: 0, ft.MoveSkipped: 0, ft.MoveIntent: 1, ft.MoveWaiting: 2, ft.MoveDone: 3}
+		slices.SortStableFunc(all, func(a, b step) int { return cmp.Compare(turn[a.phase], turn[b.phase]) })
 	}
-	for _, s := range listed {
+	all, more := first(p, all, movesMax)
+	for _, s := range all {
 		m := s.move
 		g.row(strconv.Itoa(m.ID), m.Pair, m.Domain, moveIn(m, nil), kind(m), after(m.After), tries(s.attempt), p.paint(phaseStyle(s.phase), state(s)))
 	}
 	g.end()
-	if more := len(all) - len(listed); more > 0 {
-		p.Linef("and %s: -o wide lists all", phrase.Count(more, "more move"))
-	}
+	p.more(more, "move")
 	p.problems(r.Plan.Unresolved)
-}
-
-// firstSteps returns all steps of a small plan. For a large one they are sorted by interest: what failed, what is under
-// way, what comes next, and what is done.
-func firstSteps(all []step) []step {
-	if len(all) <= movesMax {
-		return all
-	}
-	turn := map[ft.MovePhase]int{ft.MoveFailed: 0, ft.MoveSkipped: 0, ft.MoveIntent: 1, ft.MoveWaiting: 2, ft.MoveDone: 3}
-	sorted := slices.Clone(all)
-	slices.SortStableFunc(sorted, func(a, b step) int { return cmp.Compare(turn[a.phase], turn[b.phase]) })
-	return sorted[:movesMax]
 }
 
 // state returns a step's text, also for a move that has not begun.
@@ -151,10 +138,7 @@ func (p *Page) Plans(all []PlanLine) {
 		p.Linef("no plans: \"ftctl rebalance --dry-run\" makes one")
 		return
 	}
-	more := 0
-	if n := len(all) - plansMax; n > 0 && !p.wide {
-		all, more = all[:plansMax], n
-	}
+	all, more := first(p, all, plansMax)
 	g := p.grid("PLAN", "STATE", "MOVES", "COMPLIANT", "APPROACH", "WHEN", "BY")
 	for _, l := range all {
 		state := l.State
@@ -169,9 +153,7 @@ func (p *Page) Plans(all []PlanLine) {
 		g.row(l.ID, p.paint(planStyle(state), state), moves, fmt.Sprintf("%d → %d of %d", c.Before.Compliant, c.After.Compliant, c.After.Pairs), l.Approach.String(), phrase.Clock(l.At), Dash(l.By))
 	}
 	g.end()
-	if more > 0 {
-		p.Linef("and %d more: -o wide lists all", more)
-	}
+	p.more(more, "")
 }
 
 func planStyle(state string) style {

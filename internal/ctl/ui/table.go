@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"ftagent/internal/phrase"
 )
 
 // grid is a table in the plain style of every ftctl list: aligned columns, three spaces between them, no borders, no
@@ -21,6 +23,23 @@ type grid struct {
 }
 
 func (p *Page) grid(head ...string) *grid { return &grid{page: p, head: head} }
+
+// first returns the first n rows of a long list, or all with -o wide, and how many are left out.
+func first[T any](p *Page, all []T, n int) (shown []T, more int) {
+	if p.wide || len(all) <= n {
+		return all, 0
+	}
+	return all[:n], len(all) - n
+}
+
+// more says how many rows were left out, if any. noun may be empty.
+func (p *Page) more(n int, noun string) {
+	if n > 0 && noun == "" {
+		p.Linef("and %d more: -o wide lists all", n)
+	} else if n > 0 {
+		p.Linef("and %s: -o wide lists all", phrase.Count(n, "more "+noun))
+	}
+}
 
 // numbers returns the numbers of columns, from 1.
 func (g *grid) numbers(columns []string) []int {
