@@ -29,15 +29,6 @@ type OutdatedReplica struct {
 	Insist string    `json:"insist,omitempty"` // why it needs --force, too
 }
 
-// WasComplete reports whether the metadata are those of a mirrored guest's disks that had all of its writes at some time, and were
-// not touched by a resync since: a replica that was declared in sync, or what a primary has left behind.
-func (m *PairMark) WasComplete() bool {
-	if m == nil || !m.Mechanism.Has(DiskReplica) || m.Replication == nil {
-		return false
-	}
-	return m.Role == RolePrimary || m.State().WasInSync()
-}
-
 // WasPrimary reports whether a half has its owner's definition and the disks on which the guest itself has run. Such a half becomes a
 // FormerPrimary when its agent learns of a failover.
 func (m *PairMark) WasPrimary() bool {

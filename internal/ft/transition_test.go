@@ -3,7 +3,13 @@ package ft
 import (
 	"errors"
 	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -228,4 +234,44 @@ func (s states) list() string {
 	}
 	join := func(s states) string { return strings.ReplaceAll(strings.Trim(fmt.Sprint(s), "[]"), " ", ", ") }
 	return strings.NewReplacer(join(anyPrimary), "*primary*", join(anySecondary), "*secondary*", join(standalone), "*standalone*").Replace(join(s))
+}
+
+// Outside this package, the product neither assigns to the Replication of a half nor builds one. virt reads it from XML.
+func TestOnlyApplyChangesMetadata(t *testing.T) {
+	isReplication := func(e ast.Expr) bool {
+		s, ok := e.(*ast.SelectorExpr)
+		return ok && s.Sel.Name == "Replication"
+	}
+	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+		if err == nil && d.IsDir() && slices.Contains([]string{"ft", "virt", "sim", "protecttest", "testdata"}, d.Name()) {
+			return filepath.SkipDir
+		}
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		files := token.NewFileSet()
+		f, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		for n := range ast.Preorder(f) {
+			changes := false
+			switch n := n.(type) {
+			case *ast.CompositeLit:
+				changes = n.Type != nil && types.ExprString(n.Type) == "ft.Replication" && len(n.Elts) > 0
+			case *ast.AssignStmt:
+				changes = slices.ContainsFunc(n.Lhs, func(e ast.Expr) bool {
+					field, ok := e.(*ast.SelectorExpr)
+					return ok && (isReplication(field) || isReplication(field.X))
+				})
+			}
+			if changes {
+				t.Errorf("%v: use PairMark.Apply", files.Position(n.Pos()))
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 }

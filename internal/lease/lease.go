@@ -162,5 +162,5 @@ func (l *Lease) MustRelease(g ft.Guest) bool {
 	if lockStep(g) || l.suspect || g.Health == nil {
 		return true
 	}
-	return g.Health.Protection != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionUnprotected
+	return g.Health.Protection != ft.ProtectionProtected || g.Pair.State().Standalone()
 }

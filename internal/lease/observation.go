@@ -150,7 +150,7 @@ func (o Observation) writesStalled() bool {
 	if lockStep(o.Guest) || h == nil || h.Mode != "primary" {
 		return false
 	}
-	return h.Apart >= o.FenceAfter && o.Guest.Pair.Replication.State != ft.ProtectionUnprotected
+	return h.Apart >= o.FenceAfter && !o.Guest.Pair.State().Standalone()
 }
 
 // secondaryLost reports whether the guest runs without a secondary. A mirrored guest that was restarted does so whatever
@@ -159,7 +159,7 @@ func (o Observation) secondaryLost() bool {
 	if !o.independent() || o.Guest.State != ft.GuestRunning || o.Guest.Health.Protection != ft.ProtectionUnprotected {
 		return false
 	}
-	return !lockStep(o.Guest) || o.Guest.Pair.Replication.State == ft.ProtectionUnprotected
+	return !lockStep(o.Guest) || o.Guest.Pair.State().Standalone()
 }
 
 func (o Observation) inLockStep() bool {

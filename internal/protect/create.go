@@ -119,16 +119,18 @@ func (h *Secondaries) Claim(ctx context.Context, images []Image, define func(con
 	return made, defined, err
 }
 
-// Define defines a secondary with free ports.
+// Define defines a secondary with free ports, and stores in m what its metadata say.
 func (h *Secondaries) Define(ctx context.Context, c Creation, m *ft.Replication) error {
 	b, def := c.Request, c.Definition
 	place, err := h.Place(ctx, len(def.Guest().NICs))
 	if err != nil {
 		return err
 	}
-	m.Ports, m.Images = place.Ports, DigestsOf(def.Guest().Disks)
-	mark := b.Mark
-	mark.Replication = m
+	mark, err := b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Ports, m.Images = place.Ports, DigestsOf(def.Guest().Disks) }))
+	if err != nil {
+		return err
+	}
+	*m = *mark.Replication
 	doc, err := def.Secondary(mark, b.Home, h.Bridge, h.Address, m.Ports)
 	if err != nil {
 		return err

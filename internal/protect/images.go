@@ -86,11 +86,14 @@ func (h *Secondaries) bootsFrom(g ft.Guest, def Definition, k ft.DiskSpec) bool 
 // WithImageList returns an old primary with a list of images in its metadata. If it has none, its own are those at the paths of the
 // guest's present disks: the replica that took over had its paths from it.
 func WithImageList(g ft.Guest, guest Definition) ft.Guest {
-	mark, m := *g.Pair, *g.Pair.Replication
-	if len(m.Images) == 0 && m.Generation > 0 && m.State == ft.ProtectionUnprotected {
-		m.Images = DigestsOf(slices.DeleteFunc(slices.Clone(guest.Guest().Disks), func(k ft.DiskSpec) bool { return !IsCopied(m, k) }))
+	mark, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) {
+		if len(m.Images) == 0 && m.Generation > 0 && m.State == ft.ProtectionUnprotected {
+			m.Images = DigestsOf(slices.DeleteFunc(slices.Clone(guest.Guest().Disks), func(k ft.DiskSpec) bool { return !IsCopied(*m, k) }))
+		}
+	}))
+	if err == nil { // otherwise no image counts as its own, so none is deleted
+		g.Pair = &mark
 	}
-	mark.Replication, g.Pair = &m, &mark
 	return g
 }
 

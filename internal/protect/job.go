@@ -84,18 +84,22 @@ func (t *Job) Reload(ctx context.Context) (err error) {
 		Name: t.Order.Move.Pair, Role: ft.RolePrimary, Mechanism: t.Order.Pair.Mechanism,
 		Separation: t.Order.Pair.Separation, SeparateBy: t.Order.Pair.SeparateBy, Pinned: t.Order.Pair.Pinned,
 	}
-	m := t.Definition.Mark()
-	m.Strict, m.Sources = t.Order.Strict, "" // those of the secondary, not of the guest
 	if g.Pair != nil {
 		t.Metadata = *g.Pair
-		if c := g.Pair.Replication; c != nil {
-			m.Generation, m.State, m.Peer, m.Ports, m.Next, m.Strict = c.Generation, c.State, c.Peer, c.Ports, c.Next, c.Strict
-			m.DiskGiB, m.VHost, m.Autostart, m.Suspended = c.DiskGiB, c.VHost, c.Autostart, c.Suspended
-			m.Sources, m.Images = c.Sources, c.Images
-		}
 	}
-	t.Stored, t.Metadata.Replication = t.Metadata.Replication, &m
-	return nil
+	t.Stored = t.Metadata.Replication
+	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(t.withDevices))
+	return err
+}
+
+// withDevices replaces what the metadata say about the guest's devices with what its definition says now.
+func (t *Job) withDevices(m *ft.Replication) {
+	is := t.Definition.Mark()
+	m.NetDev, m.Bridge, m.NICs, m.TPM, m.Machine = is.NetDev, is.Bridge, is.NICs, is.TPM, is.Machine
+	m.Disk, m.Local, m.Disks, m.Order, m.Shared = is.Disk, is.Local, is.Disks, is.Order, is.Shared
+	if t.Stored == nil {
+		m.Strict = t.Order.Strict
+	}
 }
 
 func neverProtected(m *ft.PairMark) bool {

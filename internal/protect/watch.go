@@ -301,10 +301,12 @@ func (w *Watch) note(ctx context.Context, uuid string, p Probe) {
 	h := w.halves[uuid]
 	changed := false
 	if h != nil {
-		g, mark, m := h.guest, *h.guest.Pair, *h.guest.Pair.Replication
-		outdated := w.outdated[uuid] >= m.Generation && mark.Role == ft.RolePrimary && m.State == ft.ProtectionProtected
-		if m.State == ft.ProtectionMoving && w.held[uuid] == 0 { // left by an order that failed
-			m.State, mark.Replication, g.Pair = ft.ProtectionProtected, &m, &mark
+		g, state := h.guest, h.guest.Pair.State()
+		outdated := state == ft.Protected && w.outdated[uuid] >= g.Pair.Replication.Generation
+		if state == ft.Replacing && w.held[uuid] == 0 { // left by an order that failed
+			if mark, err := g.Pair.Apply(ft.AbortReplacement{}); err == nil {
+				g.Pair = &mark
+			}
 		}
 		if p.Described(g); outdated {
 			p.Outdated()

@@ -46,7 +46,7 @@ func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.St
 	switch {
 	case err != nil:
 		return false, err
-	case have.Outdated:
+	case g.Pair.State().Outdated():
 		return false, protect.Refuse(ft.RefusedOutdated, "%s on %s is outdated: another secondary protects", g.Name, host)
 	case have.Generation != r.Generation:
 		return false, protect.Refuse(ft.RefusedOutdated, "%s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)

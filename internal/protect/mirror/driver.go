@@ -86,7 +86,13 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 }
 
 // Replace creates, moves or removes the replica of a guest.
-func (e *Driver) Replace(ctx context.Context, j *protect.Job) error { return e.newJob(j).replace(ctx) }
+func (e *Driver) Replace(ctx context.Context, j *protect.Job) error {
+	t, err := e.newJob(j)
+	if err != nil {
+		return err
+	}
+	return t.replace(ctx)
+}
 
 // Sync says how much of its guest a replica has. Only the metadata tell: QEMU just exports images.
 func (*Driver) Sync(g ft.Guest, st protect.State) protect.Sync {

@@ -31,22 +31,24 @@ type job struct {
 }
 
 // newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
-func (e *Driver) newJob(j *protect.Job) *job {
-	t := &job{Job: j, d: e, p: NewPrimary(j.Session)}
+func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
+	t = &job{Job: j, d: e, p: NewPrimary(j.Session)}
 	j.OnEvent = t.notice
 	j.Detach = func(ctx context.Context, old *protect.Target) error { return t.p.DetachReplica(ctx, old.Link) }
-	m := t.Metadata.Replication
-	for _, k := range t.Definition.Guest().Disks {
-		m.Order = append(m.Order, k.Target)
-	}
-	if c := j.Stored; c != nil && c.Generation > 0 {
-		m.SetCopied(c.Copied())
-		t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
-		if len(t.detached) > 0 {
-			m.Order = c.Order // which QEMU has until the disks are numbered anew
+	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(func(m *ft.Replication) {
+		m.Order = nil
+		for _, k := range t.Definition.Guest().Disks {
+			m.Order = append(m.Order, k.Target)
 		}
-	}
-	return t
+		if c := j.Stored; c != nil && c.Generation > 0 {
+			m.SetCopied(c.Copied())
+			t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
+			if len(t.detached) > 0 {
+				m.Order = c.Order // which QEMU has until the disks are numbered anew
+			}
+		}
+	}))
+	return t, err
 }
 
 // open opens a mirrored guest of this host.
@@ -58,8 +60,11 @@ func (e *Driver) open(ctx context.Context, r wire.SecondaryRef) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := e.newJob(j)
-	if err := t.p.endCompare(ctx); err != nil {
+	t, err := e.newJob(j)
+	if err == nil {
+		err = t.p.endCompare(ctx)
+	}
+	if err != nil {
 		t.Session.Close()
 		return nil, err
 	}
@@ -79,10 +84,15 @@ func (t *job) notice(e qmp.Event) {
 // describe describes the replica of a generation to the host that makes it or already has it.
 func (t *job) describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	b, err := t.Job.DescribeSecondary(ctx, generation, state)
-	b.Since, b.Mark.Replication.Machine = t.since, t.Definition.Machine()
-	if generation != t.Metadata.Replication.Generation {
-		b.Mark.Replication.SetCopied(len(t.Definition.Guest().Disks))
+	if err != nil {
+		return b, err
 	}
+	b.Since = t.since
+	b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) {
+		if m.Machine = t.Definition.Machine(); generation != t.Metadata.Replication.Generation {
+			m.SetCopied(len(t.Definition.Guest().Disks))
+		}
+	}))
 	if err == nil && t.d.Identity != nil {
 		b.Peer, err = t.d.Identity()
 	}
@@ -98,7 +108,9 @@ func (t *job) createReplica(ctx context.Context, at ft.HostID, generation int, o
 	if t.sources, err = t.sourcesDigest(ctx); err != nil {
 		return protect.Link{}, err
 	}
-	b.Mark.Replication.Sources = t.sources
+	if b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
+		return protect.Link{}, err
+	}
 	return t.CreateSecondary(ctx, at, b, old)
 }
 

@@ -26,11 +26,11 @@ func judgeTakeOver(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 		return false, err
 	case r.Outdated > 0:
 		return false, judgeOutdated(host, r, g, st)
-	case have.Outdated:
+	case g.Pair.State().Outdated():
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated: another one is current", g.Name, host)
 	case have.Generation != r.Generation:
 		return false, protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have.Generation, r.Generation)
-	case have.State != ft.ProtectionProtected:
+	case !g.Pair.State().CanTakeOver():
 		return false, protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	}
 	return false, nil
@@ -41,7 +41,7 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 	switch have := g.Pair.Replication.Generation; {
 	case have != r.Outdated:
 		return protect.Refuse(ft.RefusedOutdated, "the replica of %s on %s is of generation %d, not %d", g.Name, host, have, r.Outdated)
-	case !g.Pair.WasComplete():
+	case g.Pair.Role == ft.RoleSecondary && !g.Pair.State().WasInSync():
 		return protect.Refuse(ft.RefusedNotSecondary, "the replica of %s on %s was never complete", g.Name, host)
 	case st.Running || g.Pair.WasPrimary() && g.State.Active():
 		return protect.Refuse(ft.RefusedNotSecondary, "%s was started from its old disks on %s: stop it there with virsh destroy", g.Name, host)

@@ -160,7 +160,7 @@ func (h *Replicas) unready(ctx context.Context, uuid string) (string, error) {
 		return "", nil
 	case err != nil:
 		return "", err
-	case isReplica(g) && g.Pair.Replication.Outdated:
+	case isReplica(g) && g.Pair.State().Outdated():
 		return h.Unready(uuid), nil // perhaps that is why
 	case !inSync(g):
 		return "", nil

@@ -34,7 +34,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 			return err
 		}
 		if there.Runs {
-			there.Outdated = g.Pair.Replication.State == ft.ProtectionUnprotected
+			there.Outdated = g.Pair.State().Standalone()
 			return h.resumeArrived(ctx, a, g, st)
 		}
 		there.Endpoint = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
