@@ -146,6 +146,11 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 	}
 	if c.seen {
 		p.Replication = &c.mark
+		if list := c.mark.Images; len(list) > 1 && list[0] == imagesOwner(p) {
+			c.mark.Images = list[1:]
+		} else {
+			c.mark.Images = nil
+		}
 	}
 	return mark{&p, uuid, c.newer}, nil
 }
@@ -223,7 +228,9 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
 		x.Order, x.Machine, x.TPM = strings.Join(c.Order, " "), c.Machine, c.TPM
-		x.Images = strings.Join(c.Images, " ")
+		if len(c.Images) > 0 {
+			x.Images = imagesOwner(p) + " " + strings.Join(c.Images, " ")
+		}
 	}
 	for _, name := range ft.MigrationOptionNames {
 		if text := p.Migration.Text(name); text != "" {

@@ -18,4 +18,11 @@ func TestMarkKeepsTheCopiedImages(t *testing.T) {
 	if err != nil || got.pair == nil || !slices.Equal(got.pair.Replication.Images, m.Images) {
 		t.Errorf("%s is read as %+v, %v", text, got.pair, err)
 	}
+	// A released agent changes the half, and keeps the attribute that it does not know.
+	for was, is := range map[string]string{`role="primary"`: `role="secondary"`, `generation="1"`: `generation="2"`} {
+		changed := strings.NewReplacer("<pair ", `<pair xmlns="`+markSpace+`" `, was, is).Replace(text)
+		if got, err := parseMark(changed); err != nil || got.pair.Replication.Images != nil || got.newer.String() != "" {
+			t.Errorf("%s is read as %+v, %v: want no images", changed, got.pair, err)
+		}
+	}
 }

@@ -54,6 +54,10 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 	return true, err
 }
 
+// imagesOwner is the first word of the attribute images. A released agent keeps that attribute as it is when the half gets
+// another role or generation, on this host or another. The list is then about other files, and is ignored.
+func imagesOwner(p ft.PairMark) string { return fmt.Sprintf("%v/%d", p.Role, p.Replication.Generation) }
+
 func number(value string, p *int) error {
 	n, err := strconv.ParseUint(value, 10, 31)
 	if err != nil {

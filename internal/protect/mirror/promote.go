@@ -95,8 +95,8 @@ func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest) (home wire
 		return home, nil, err
 	}
 	runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
-	if err != nil {
-		return home, nil, err
+	if err != nil { // no reason to leave the guest down
+		runs = def
 	}
 	if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
 		if err := hv.Quit(ctx, g.UUID); err != nil {
