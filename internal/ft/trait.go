@@ -1,6 +1,7 @@
 package ft
 
-// Trait is something that a kind of pair can do. Code outside the drivers asks for a trait, and does not compare kinds.
+// Trait is something that a kind of pair can do. Code outside the drivers asks for a trait. It compares kinds only to find out
+// whether a released version knows one.
 type Trait uint8
 
 // The traits. A kind whose halves are one guest has either LockStep or DiskReplica.
