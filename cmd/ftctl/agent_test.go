@@ -282,8 +282,10 @@ func (a *agent) view(id string) (wire.RunView, error) {
 	v := wire.RunView{Run: *a.ledger.Clone().Run, Orders: []ft.OrderStatus{}}
 	for _, m := range v.Run.Moves {
 		if m.Phase == ft.MoveIntent {
-			v.Orders = append(v.Orders, ft.OrderStatus{ID: ft.OrderID(r, m.Move, m.Attempt), Phase: ft.OrderMigrating,
-				Progress: ft.Progress{TotalBytes: 2096128000, RemainingBytes: 1215752192, DoneBytes: 880375808, BytesPerSecond: 118 << 20, Elapsed: 7 * time.Second}})
+			v.Orders = append(v.Orders, ft.OrderStatus{
+				ID: ft.OrderID(r, m.Move, m.Attempt), Phase: ft.OrderMigrating,
+				Progress: ft.Progress{TotalBytes: 2096128000, RemainingBytes: 1215752192, DoneBytes: 880375808, BytesPerSecond: 118 << 20, Elapsed: 7 * time.Second},
+			})
 		}
 	}
 	return v, nil

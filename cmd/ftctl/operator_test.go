@@ -215,8 +215,10 @@ func (a *agent) upgrades() error {
 // past adds a history to the ledger: vm-1 loses its secondary for an hour, and gets it back.
 func (a *agent) past() error {
 	for i, e := range []ledger.Entry{
-		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairCompliant}, {Pair: "vm-2", Status: ft.PairNonCompliant}, {Pair: "vm-3", Status: ft.PairCompliant}},
-			Summary: &ft.Compliance{Pairs: 3, Compliant: 2, NonCompliant: 1}},
+		{
+			Pairs:   []ft.PairChange{{Pair: "vm-1", Status: ft.PairCompliant}, {Pair: "vm-2", Status: ft.PairNonCompliant}, {Pair: "vm-3", Status: ft.PairCompliant}},
+			Summary: &ft.Compliance{Pairs: 3, Compliant: 2, NonCompliant: 1},
+		},
 		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairUnprotected, Reason: "its secondary does not run"}}, Summary: &ft.Compliance{Pairs: 3, Compliant: 1, NonCompliant: 1, Unprotected: 1}},
 		{Pairs: []ft.PairChange{{Pair: "vm-1", Status: ft.PairCompliant}}, Summary: &ft.Compliance{Pairs: 3, Compliant: 2, NonCompliant: 1}},
 	} {

@@ -40,8 +40,13 @@ func TestLeaderDiesBetweenSteps(t *testing.T) {
 		what string
 		n    int
 	}{
-		{"move starts", 1}, {"move starts", 4}, {"order taken", 1}, {"order taken", 4},
-		{"move ended", 1}, {"move ended", 4}, {"plan ended", 1},
+		{"move starts", 1},
+		{"move starts", 4},
+		{"order taken", 1},
+		{"order taken", 4},
+		{"move ended", 1},
+		{"move ended", 4},
+		{"plan ended", 1},
 	} {
 		t.Run(fmt.Sprintf("%s %d", tt.what, tt.n), func(t *testing.T) {
 			inBubble(t, func(t *testing.T, c *cluster) {

@@ -31,13 +31,19 @@ func TestFaultsComeBackAsTheyWere(t *testing.T) {
 		want    ft.Fault
 		refusal *ft.Refusal
 	}{
-		{name: "fault", err: &ft.Fault{Code: ft.FaultInput, Text: "no pair vm-9", Hint: "see ftctl pairs"},
-			want: ft.Fault{Code: ft.FaultInput, Text: "no pair vm-9", Hint: "see ftctl pairs"}},
-		{name: "wrapped fault", err: fmt.Errorf("plan p-1: %w", &ft.Fault{Code: ft.FaultUnavailable, Text: "no quorum"}),
-			want: ft.Fault{Code: ft.FaultUnavailable, Text: "plan p-1: no quorum"}},
+		{
+			name: "fault", err: &ft.Fault{Code: ft.FaultInput, Text: "no pair vm-9", Hint: "see ftctl pairs"},
+			want: ft.Fault{Code: ft.FaultInput, Text: "no pair vm-9", Hint: "see ftctl pairs"},
+		},
+		{
+			name: "wrapped fault", err: fmt.Errorf("plan p-1: %w", &ft.Fault{Code: ft.FaultUnavailable, Text: "no quorum"}),
+			want: ft.Fault{Code: ft.FaultUnavailable, Text: "plan p-1: no quorum"},
+		},
 		{name: "refusal", err: no, refusal: no, want: ft.Fault{Code: ft.FaultRefused, Text: no.Detail, Refusal: no}},
-		{name: "stale term", err: fmt.Errorf("term 3: %w", ledger.ErrStaleTerm), refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"},
-			want: ft.Fault{Code: ft.FaultRefused, Text: "term 3: stale term", Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"}}},
+		{
+			name: "stale term", err: fmt.Errorf("term 3: %w", ledger.ErrStaleTerm), refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"},
+			want: ft.Fault{Code: ft.FaultRefused, Text: "term 3: stale term", Refusal: &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: "term 3: stale term"}},
+		},
 		{name: "busy", err: ledger.ErrBusy, want: ft.Fault{Code: ft.FaultRefused, Cause: ft.CauseInPlan, Text: ledger.ErrBusy.Error()}},
 		{name: "forbidden", err: &ft.Fault{Code: ft.FaultForbidden, Text: "no"}, want: ft.Fault{Code: ft.FaultForbidden, Text: "no"}},
 		{name: "any other", err: errors.New("disk full"), want: ft.Fault{Code: ft.FaultFailed, Text: "disk full"}},
@@ -102,24 +108,38 @@ func TestWhatCurlSees(t *testing.T) {
 		{name: "canonical snapshot", method: "GET", path: "/v1/snapshot", code: 200, want: string(snapshot.Canonical())},
 		{name: "accepted", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, code: 202},
 		{name: "nothing to say", method: "DELETE", path: "/v1/pairs/vm-1", code: 204},
-		{name: "unknown field", method: "POST", path: "/v1/plans", body: `{"aproach":"swap"}`, code: 400,
-			want: `{"code":"input","error":"request: unknown field \"aproach\"","field":"aproach"}`},
-		{name: "bad enum", method: "POST", path: "/v1/plans", body: `{"approach":"quick"}`, code: 400,
-			want: `{"code":"input","error":"request: \"quick\" is not a valid approach: want auto, swap, move, optimal"}`},
+		{
+			name: "unknown field", method: "POST", path: "/v1/plans", body: `{"aproach":"swap"}`, code: 400,
+			want: `{"code":"input","error":"request: unknown field \"aproach\"","field":"aproach"}`,
+		},
+		{
+			name: "bad enum", method: "POST", path: "/v1/plans", body: `{"approach":"quick"}`, code: 400,
+			want: `{"code":"input","error":"request: \"quick\" is not a valid approach: want auto, swap, move, optimal"}`,
+		},
 		{name: "no JSON", method: "POST", path: "/v1/plans", body: `approach`, code: 400, want: `{"code":"input","error":"request: invalid character`},
 		{name: "no body", method: "POST", path: "/v1/plans", code: 400, want: `{"code":"input","error":"request has no body: want JSON"}`},
 		{name: "two values", method: "POST", path: "/v1/plans", body: `{}{}`, code: 400, want: `{"code":"input","error":"request: more than one JSON value"}`},
-		{name: "too long", method: "POST", path: "/v1/plans", body: `{"approach":"` + strings.Repeat("x", 1<<20) + `"}`, code: 400,
-			want: `{"code":"input","error":"request is longer than 1 MiB"}`},
-		{name: "too long a report", method: "POST", path: "/v1/reports", body: `{"version":"` + strings.Repeat("x", 8<<20) + `"}`, code: 400,
-			want: `{"code":"input","error":"request is longer than 8 MiB"}`},
-		{name: "other name", method: "PUT", path: "/v1/pairs/vm-2", body: `{"name":"vm-1"}`, code: 400,
-			want: `{"code":"input","error":"pair \"vm-1\" is sent to the address of \"vm-2\""}`},
-		{name: "no endpoint", method: "PATCH", path: "/v1/status", code: 400,
-			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"is this agent older than what asks it? compare ftctl version","cause":"no-endpoint"}`},
+		{
+			name: "too long", method: "POST", path: "/v1/plans", body: `{"approach":"` + strings.Repeat("x", 1<<20) + `"}`, code: 400,
+			want: `{"code":"input","error":"request is longer than 1 MiB"}`,
+		},
+		{
+			name: "too long a report", method: "POST", path: "/v1/reports", body: `{"version":"` + strings.Repeat("x", 8<<20) + `"}`, code: 400,
+			want: `{"code":"input","error":"request is longer than 8 MiB"}`,
+		},
+		{
+			name: "other name", method: "PUT", path: "/v1/pairs/vm-2", body: `{"name":"vm-1"}`, code: 400,
+			want: `{"code":"input","error":"pair \"vm-1\" is sent to the address of \"vm-2\""}`,
+		},
+		{
+			name: "no endpoint", method: "PATCH", path: "/v1/status", code: 400,
+			want: `{"code":"input","error":"no such endpoint: PATCH /v1/status","hint":"is this agent older than what asks it? compare ftctl version","cause":"no-endpoint"}`,
+		},
 		{name: "a panic", method: "GET", path: "/v1/plans/panic", code: 500, want: `{"code":"failed","error":"internal error in the agent: see its log"}`},
-		{name: "a browser", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, header: []string{"Origin", "http://evil.example"}, code: 403,
-			want: `{"code":"forbidden","error":"the API is not for browsers"}`},
+		{
+			name: "a browser", method: "POST", path: "/v1/plans/p-1/apply", body: `{"by":"x"}`, header: []string{"Origin", "http://evil.example"}, code: 403,
+			want: `{"code":"forbidden","error":"the API is not for browsers"}`,
+		},
 		{name: "unavailable", method: "GET", path: "/v1/status", fail: &ft.Fault{Code: ft.FaultUnavailable, Text: "no quorum"}, code: 503, want: `{"code":"unavailable","error":"no quorum"}`},
 		{name: "refused", method: "GET", path: "/v1/status", fail: &ft.Refusal{Code: "x", Detail: "y"}, code: 409, want: `{"code":"refused","error":"y","refusal":{"code":"x","detail":"y"}}`},
 		{name: "following fails at once", method: "GET", path: "/v1/plans/p-9/events", fail: &ft.Fault{Code: ft.FaultInput, Text: "no plan p-9"}, code: 400, want: `{"code":"input","error":"no plan p-9"}`},

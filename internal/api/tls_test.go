@@ -88,16 +88,31 @@ func TestHandshakesThatMustFail(t *testing.T) {
 		o    api.Options
 		want string
 	}{
-		{"without a certificate", api.Options{Addr: a.addr, Host: "host-a", TLS: bare},
-			"host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: certificate required)"},
-		{"with a certificate of another CA", api.Options{Addr: a.addr, Host: "host-a", TLS: stranger},
-			"host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: bad certificate)"},
-		{"to a server of another CA", api.Options{Addr: a.addr, Host: "host-a", TLS: other},
-			"certificate of host-a is not accepted: it is not signed by the cluster's ca"},
-		{"to another host than meant", api.Options{Addr: a.addr, Host: "host-c", TLS: b},
-			"what answers on " + a.addr + " is not host-c: its certificate is for host-a, not host-c"},
-		{"to a port without TLS", api.Options{Addr: plain.addr, Host: "host-p", TLS: b},
-			"what answers on " + plain.addr + " does not speak TLS"},
+		{
+			"without a certificate",
+			api.Options{Addr: a.addr, Host: "host-a", TLS: bare},
+			"host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: certificate required)",
+		},
+		{
+			"with a certificate of another CA",
+			api.Options{Addr: a.addr, Host: "host-a", TLS: stranger},
+			"host-a refused the connection: a certificate signed by the cluster's CA is needed (tls: bad certificate)",
+		},
+		{
+			"to a server of another CA",
+			api.Options{Addr: a.addr, Host: "host-a", TLS: other},
+			"certificate of host-a is not accepted: it is not signed by the cluster's ca",
+		},
+		{
+			"to another host than meant",
+			api.Options{Addr: a.addr, Host: "host-c", TLS: b},
+			"what answers on " + a.addr + " is not host-c: its certificate is for host-a, not host-c",
+		},
+		{
+			"to a port without TLS",
+			api.Options{Addr: plain.addr, Host: "host-p", TLS: b},
+			"what answers on " + plain.addr + " does not speak TLS",
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

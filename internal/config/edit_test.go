@@ -18,9 +18,14 @@ func TestWriteIntoThePackagedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	edits := []Edit{
-		{"host.name", Text("host-b")}, {"host.labels.rack", Text("r2")}, {"cluster.join", List([]string{"10.0.0.1:7946"})},
-		{"cluster.voters", List([]ft.HostID{"host-a"})}, {"gossip.key_file", Text("/k")},
-		{"tls.ca", Text("/ca")}, {"tls.cert", Text("/c")}, {"tls.key", Text("/y")},
+		{"host.name", Text("host-b")},
+		{"host.labels.rack", Text("r2")},
+		{"cluster.join", List([]string{"10.0.0.1:7946"})},
+		{"cluster.voters", List([]ft.HostID{"host-a"})},
+		{"gossip.key_file", Text("/k")},
+		{"tls.ca", Text("/ca")},
+		{"tls.cert", Text("/c")},
+		{"tls.key", Text("/y")},
 	}
 	got, err := Write("x.toml", packaged, edits...)
 	if err != nil {

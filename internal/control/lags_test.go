@@ -29,7 +29,8 @@ func TestLags(t *testing.T) {
 				half("mirror", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{}),
 				half("cut", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{Apart: time.Minute}),
 				half("alone", ft.MechanismMirror, ft.RolePrimary, &ft.ReplicationHealth{Apart: time.Hour}),
-				half("db", ft.MechanismReplicated, ft.RolePrimary, nil), {},
+				half("db", ft.MechanismReplicated, ft.RolePrimary, nil),
+				{},
 			}},
 			// A secondary, and a primary that was replaced, say nothing about the lag.
 			{Host: "b", Guests: []ft.Guest{

@@ -35,8 +35,13 @@ func TestWhatAReceiverIsNotifiedOf(t *testing.T) {
 		{name: "one of a host's alarms ends", told: disk + " " + cert, steps: []step{{0, cert, "-" + disk}, {40, cert, ""}, {50, "", "-" + cert}}},
 		{name: "a ledger that stores nothing", full: true, steps: []step{{0, disk, ""}, {30, disk, "+" + disk}, {40, disk, ""}, {99, disk, ""}, {100, "", "-" + disk}, {110, "", ""}, {120, disk, ""}, {150, disk, "+" + disk}}},
 		{name: "Alertmanager", form: "alertmanager", told: same + " " + disk, steps: []step{
-			{0, same + " " + disk, "+" + same + " +" + disk}, {59, same + " " + disk, ""}, {60, same + " " + disk, "+" + same + " +" + disk},
-			{70, alone + " " + disk, "+" + disk + " -" + same}, {100, alone + " " + disk, "+" + alone + " +" + disk}, {110, "", "-" + alone + " -" + disk}, {300, "", ""},
+			{0, same + " " + disk, "+" + same + " +" + disk},
+			{59, same + " " + disk, ""},
+			{60, same + " " + disk, "+" + same + " +" + disk},
+			{70, alone + " " + disk, "+" + disk + " -" + same},
+			{100, alone + " " + disk, "+" + alone + " +" + disk},
+			{110, "", "-" + alone + " -" + disk},
+			{300, "", ""},
 		}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -30,7 +30,7 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	var able []ft.HostID // those that can elect a leader, as far as this host knows
 	is := wire.Recovery{Host: b.Host, There: []ft.HostID{}, Missing: []ft.HostID{}}
 	others := b.askOthers(ctx)
-	begins := own.ServerID == "" && (b.LedgerLost()) // a new ledger
+	begins := own.ServerID == "" && b.LedgerLost() // a new ledger
 	if is.Refused = b.continues(others, begins); is.Refused != "" {
 		return is, nil, others
 	}

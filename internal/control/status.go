@@ -18,7 +18,7 @@ type API struct{ *Controller }
 
 // leading returns the leader part of this agent, or a fault if this host does not lead.
 func (b API) leading() (*Controller, error) {
-	if !b.Controller.Leading() {
+	if !b.Leading() {
 		return nil, ErrNotLeading
 	}
 	return b.Controller, nil

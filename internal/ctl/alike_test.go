@@ -40,7 +40,6 @@ func TestWhatIsSaidOfManyHostsIsSaidOnce(t *testing.T) {
 
 // A host is not taken for another one whose name begins with its own.
 func TestAHostIsNotTakenForALongerName(t *testing.T) {
-
 	s := numbered(20, 10, 60)
 	for i := range s.Pairs {
 		s.Pairs[i].Primary.Host, s.Pairs[i].Secondary.Host = "host-1", "host-12"

@@ -24,12 +24,18 @@ func TestDrainWithMembersOfGroups(t *testing.T) {
 		{name: "it leaves"},
 		{name: "it is pinned", pinned: "pg-2", code: exit.Failed, says: "pg-2 of group db stays on host-2: it is pinned"},
 		{name: "another one is pinned", pinned: "pg-1"},
-		{name: "the other rack has a member", change: func(s *ft.Snapshot) { s.Hosts[2].State = ft.StateDead }, code: exit.Failed,
-			says: "pg-2 of group db stays on host-2: on every other open host, one failure would take too many of the group's members"},
-		{name: "there is no room", change: func(s *ft.Snapshot) { s.Hosts[2].Free.CPU = 0 }, code: exit.Failed,
-			says: "pg-2 of group db stays on host-2: no host has room for it; host-3 has the most: cpu 1 short"},
-		{name: "all others are closed", change: func(s *ft.Snapshot) { s.Hosts[0].Cordoned, s.Hosts[2].Cordoned = true, true }, code: exit.Failed,
-			says: "pg-2 of group db stays on host-2: no other host is open"},
+		{
+			name: "the other rack has a member", change: func(s *ft.Snapshot) { s.Hosts[2].State = ft.StateDead }, code: exit.Failed,
+			says: "pg-2 of group db stays on host-2: on every other open host, one failure would take too many of the group's members",
+		},
+		{
+			name: "there is no room", change: func(s *ft.Snapshot) { s.Hosts[2].Free.CPU = 0 }, code: exit.Failed,
+			says: "pg-2 of group db stays on host-2: no host has room for it; host-3 has the most: cpu 1 short",
+		},
+		{
+			name: "all others are closed", change: func(s *ft.Snapshot) { s.Hosts[0].Cordoned, s.Hosts[2].Cordoned = true, true }, code: exit.Failed,
+			says: "pg-2 of group db stays on host-2: no other host is open",
+		},
 		{name: "it does not run", down: "shut-off"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -131,8 +131,10 @@ func TestWhatTheLeaderStillDoesIsTold(t *testing.T) {
 		took   time.Duration
 	}{
 		{"it finds another way", 30 * time.Second, true, 0, "1 move done, 1 failed; plan p-2 continues with the rest: 2 moves\n", "", 30 * time.Second},
-		{"it has not yet", 0, true, 1, "1 move done, 1 failed; waiting for the leader to find another way for the rest\n",
-			"1 of 2 moves not made yet\nftctl: hint: the leader makes another plan for the rest as soon as it can, until ", 35 * time.Second},
+		{
+			"it has not yet", 0, true, 1, "1 move done, 1 failed; waiting for the leader to find another way for the rest\n",
+			"1 of 2 moves not made yet\nftctl: hint: the leader makes another plan for the rest as soon as it can, until ", 35 * time.Second,
+		},
 		{"it does not try", 0, false, 1, "", "1 of 2 moves not made\nftctl: hint: when the cause is gone, ftctl rebalance plans again from what is there now\n", 3 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

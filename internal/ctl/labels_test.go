@@ -48,7 +48,7 @@ func TestCompareLabels(t *testing.T) {
 	}
 	table := map[ft.HostID]ft.Labels{"a": {Rack: "r1"}, "b": {Rack: "r2"}}
 	got := compareLabels(hosts, table)
-	want := []ui.LabelChange{{"b", true, "rack=r1", "rack=r2"}, {"c", false, "rack=r3", "rack=r3"}}
+	want := []ui.LabelChange{{Host: "b", InFile: true, Now: "rack=r1", Then: "rack=r2"}, {Host: "c", Now: "rack=r3", Then: "rack=r3"}}
 	if len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("%+v, not %+v", got, want)
 	}

@@ -61,13 +61,17 @@ func snapshotOf(t *testing.T, path string) ft.Snapshot {
 func numberedPairs() ft.Snapshot {
 	s := ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}
 	for h := range 12 {
-		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprintf("host-%d", h+1)), Labels: ft.Labels{Rack: fmt.Sprintf("r%d", h/2+1)},
-			Capacity: ft.Resources{CPU: 64, MemoryMiB: 262144}, Free: ft.Resources{CPU: 48, MemoryMiB: 196608}})
+		s.Hosts = append(s.Hosts, ft.Host{
+			Name: ft.HostID(fmt.Sprintf("host-%d", h+1)), Labels: ft.Labels{Rack: fmt.Sprintf("r%d", h/2+1)},
+			Capacity: ft.Resources{CPU: 64, MemoryMiB: 262144}, Free: ft.Resources{CPU: 48, MemoryMiB: 196608},
+		})
 	}
 	for p := range 24 {
 		name, at := fmt.Sprintf("vm-%d", p+1), p%12
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Half{Domain: name, Host: s.Hosts[at].Name}, Secondary: &ft.Half{Domain: name + "-s", Host: s.Hosts[at^1].Name},
-			Demand: ft.Resources{CPU: 2, MemoryMiB: 4096}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Primary: &ft.Half{Domain: name, Host: s.Hosts[at].Name}, Secondary: &ft.Half{Domain: name + "-s", Host: s.Hosts[at^1].Name},
+			Demand: ft.Resources{CPU: 2, MemoryMiB: 4096},
+		})
 	}
 	return s
 }
@@ -130,8 +134,10 @@ func TestAnonymousSnapshotGivesTheSamePlan(t *testing.T) {
 }
 
 func TestNamesInTexts(t *testing.T) {
-	snap := ft.Snapshot{Hosts: []ft.Host{{Name: "web", Labels: ft.Labels{Rack: "r1"}}, {Name: "web-2"}}, Pairs: []ft.Pair{{Name: "alive"}},
-		Groups: []ft.Group{{Name: "etcd", Members: []ft.GroupMember{{Half: ft.Half{Domain: "etcd-1"}}}}}}
+	snap := ft.Snapshot{
+		Hosts: []ft.Host{{Name: "web", Labels: ft.Labels{Rack: "r1"}}, {Name: "web-2"}}, Pairs: []ft.Pair{{Name: "alive"}},
+		Groups: []ft.Group{{Name: "etcd", Members: []ft.GroupMember{{Half: ft.Half{Domain: "etcd-1"}}}}},
+	}
 	var s scrubber
 	s.rename(snap, []string{"lone"}, []string{"ann"})
 	for in, want := range map[string]string{

@@ -570,8 +570,10 @@ func TestADrainThatIsDone(t *testing.T) {
 		other *int
 		want  string
 	}{
-		{"host-a", new(0), "host-a is drained, and 2 guests are left there"}, {"host-b", new(0), "host-b is kept empty"},
-		{"host-b", new(1), "host-b is drained, and 1 guest is left there"}, {"host-b", nil, "host-b is drained"},
+		{"host-a", new(0), "host-a is drained, and 2 guests are left there"},
+		{"host-b", new(0), "host-b is kept empty"},
+		{"host-b", new(1), "host-b is drained, and 1 guest is left there"},
+		{"host-b", nil, "host-b is drained"},
 	} {
 		r := six()
 		half := &ft.HalfStatus{Half: ft.Half{Host: "host-a"}}

@@ -153,17 +153,23 @@ func TestStatus(t *testing.T) {
 		t.Errorf("matrix (-want +got):\n%s", d)
 	}
 	wantPairs := []ft.PairLine{
-		{Name: "a", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
+		{
+			Name: "a", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h5"}, FaultDomain: "dc2"},
 			Secondary: &ft.HalfStatus{Half: ft.Half{Domain: "a", Host: "h6"}}, Status: ft.PairUnknown, Reason: "host h6 has no rack label and none above it",
-			Short: &ft.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"}},
-		{Name: "m", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "m", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
-			Status: ft.PairUnprotected, Reason: "it has no secondary"},
-		{Name: "z", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
+			Short: &ft.ShortReason{Brief: "h6 has no rack label and none above it", Common: "a host has no rack label and none above it"},
+		},
+		{
+			Name: "m", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "m", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
+			Status: ft.PairUnprotected, Reason: "it has no secondary",
+		},
+		{
+			Name: "z", Primary: &ft.HalfStatus{Half: ft.Half{Domain: "z", Host: "h1"}, FaultDomain: "dc1/p1/r1"},
 			Secondary: &ft.HalfStatus{Half: ft.Half{Domain: "z", Host: "h3"}, FaultDomain: "dc1/p1/r2"},
 			Status:    ft.PairNonCompliant, Reason: "both halves in pod dc1/p1; the pair itself asks for separation by pod",
 			Short: &ft.ShortReason{
 				Brief: "both halves in pod dc1/p1; the pair itself asks for separation by pod", Common: "both halves in one pod; the pair itself asks for separation by pod", Shared: "dc1/p1",
-			}},
+			},
+		},
 	}
 	if d := cmp.Diff(wantPairs, got.Pairs); d != "" {
 		t.Errorf("pairs (-want +got):\n%s", d)
@@ -194,8 +200,10 @@ func TestSpread(t *testing.T) {
 		{"even", []ft.Host{host(5, nil), host(5, nil), host(5, nil)}, 0},
 		{"two to one", []ft.Host{host(4, nil), host(2, nil)}, 1.0 / 3},
 		{"all full", []ft.Host{host(0, nil), host(0, nil)}, 0},
-		{"closed hosts do not count", []ft.Host{host(4, nil), host(2, nil),
-			host(9, func(h *ft.Host) { h.Cordoned = true }), host(9, func(h *ft.Host) { h.Draining = true }), host(9, func(h *ft.Host) { h.State = ft.StateDead })}, 1.0 / 3},
+		{"closed hosts do not count", []ft.Host{
+			host(4, nil), host(2, nil),
+			host(9, func(h *ft.Host) { h.Cordoned = true }), host(9, func(h *ft.Host) { h.Draining = true }), host(9, func(h *ft.Host) { h.State = ft.StateDead }),
+		}, 1.0 / 3},
 		{"shares, not amounts", []ft.Host{host(5, nil), host(10, func(h *ft.Host) { h.Capacity.CPU = 20 })}, 0},
 		{"nothing to share", []ft.Host{host(5, nil), host(0, func(h *ft.Host) { h.Capacity.CPU = 0 })}, 0},
 	}

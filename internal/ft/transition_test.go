@@ -52,11 +52,33 @@ func halfIn(kind Mechanism, s ReplicationState) PairMark {
 // Each event, in each state of each kind, leads to a state of its row, or is refused if it has no row.
 func TestApplyFollowsTheTable(t *testing.T) {
 	events := []ReplicationEvent{
-		StartSync{On: "c"}, StartReplacement{On: "c"}, CompleteSync{Generation: 6}, AbortReplacement{}, AbortSync{}, GoStandalone{},
-		GoStandalone{Resync: true}, AdoptReplica{Generation: 6}, Reboot{}, SkipGenerations{UpTo: 9}, SetSuspension{},
-		SetSuspension{Suspension{Until: noon}}, MarkInSync{}, Outdate{}, Invalidate{}, Promote{Generation: 5}, PromoteOutdated{Generation: 105},
-		Retire{}, HandOver{}, HandOver{Outdated: true}, TakeBack{}, TakeBack{Standalone: true}, Arrive{As: Protected}, Arrive{As: NeedsResync},
-		Arrive{As: Unprotected}, TurnAway{Was: *halfIn(MechanismMirror, ReplicaInSync).Replication}, Reconfigure(func(r *Replication) { r.VHost = true }),
+		StartSync{On: "c"},
+		StartReplacement{On: "c"},
+		CompleteSync{Generation: 6},
+		AbortReplacement{},
+		AbortSync{},
+		GoStandalone{},
+		GoStandalone{Resync: true},
+		AdoptReplica{Generation: 6},
+		Reboot{},
+		SkipGenerations{UpTo: 9},
+		SetSuspension{},
+		SetSuspension{Suspension{Until: noon}},
+		MarkInSync{},
+		Outdate{},
+		Invalidate{},
+		Promote{Generation: 5},
+		PromoteOutdated{Generation: 105},
+		Retire{},
+		HandOver{},
+		HandOver{Outdated: true},
+		TakeBack{},
+		TakeBack{Standalone: true},
+		Arrive{As: Protected},
+		Arrive{As: NeedsResync},
+		Arrive{As: Unprotected},
+		TurnAway{Was: *halfIn(MechanismMirror, ReplicaInSync).Replication},
+		Reconfigure(func(r *Replication) { r.VHost = true }),
 	}
 	used := map[int]bool{}
 	for _, kind := range []Mechanism{MechanismMirror, MechanismCOLO} {
@@ -232,7 +254,13 @@ func (s states) list() string {
 	if s == nil {
 		return "*stays*"
 	}
-	join := func(s states) string { return strings.ReplaceAll(strings.Trim(fmt.Sprint(s), "[]"), " ", ", ") }
+	join := func(s states) string {
+		var names []string
+		for _, state := range s {
+			names = append(names, state.String())
+		}
+		return strings.Join(names, ", ")
+	}
 	return strings.NewReplacer(join(anyPrimary), "*primary*", join(anySecondary), "*secondary*", join(standalone), "*standalone*").Replace(join(s))
 }
 

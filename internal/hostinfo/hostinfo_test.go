@@ -144,10 +144,12 @@ func TestObserve(t *testing.T) {
 			name: "pools on one file system",
 			set: func(hv *hypervisor, _ fstest.MapFS, _ *Options) {
 				hv.facts.Pools = []ft.Pool{
-					{Name: "default", CapacityGiB: 500, FreeGiB: 200, FileSystem: "a"}, {Name: "iso", CapacityGiB: 500, FreeGiB: 200, FileSystem: "a"},
+					{Name: "default", CapacityGiB: 500, FreeGiB: 200, FileSystem: "a"},
+					{Name: "iso", CapacityGiB: 500, FreeGiB: 200, FileSystem: "a"},
 					{Name: "quota", CapacityGiB: 50, FreeGiB: 10, FileSystem: "a"},
 					{Name: "fast", CapacityGiB: 100, FreeGiB: 90, FileSystem: "b"},
-					{Name: "lvm", CapacityGiB: 10, FreeGiB: 5}, {Name: "rbd", CapacityGiB: 10, FreeGiB: 5},
+					{Name: "lvm", CapacityGiB: 10, FreeGiB: 5},
+					{Name: "rbd", CapacityGiB: 10, FreeGiB: 5},
 				}
 			},
 			capacity: ft.Resources{CPU: 64, MemoryMiB: 60 << 10, DiskGiB: 620, NICMbps: 10000},

@@ -97,12 +97,17 @@ func TestAutomaticModeIsHeld(t *testing.T) {
 		held string
 		free func(*world)
 	}{
-		{"paused", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause, Stamped: ft.Stamped{By: "ann@host-a"}}) },
-			"paused by ann@host-a", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryResume}) }},
+		{
+			"paused", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause, Stamped: ft.Stamped{By: "ann@host-a"}}) },
+			"paused by ann@host-a", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryResume}) },
+		},
 		{"no quorum", func(w *world) { w.quorum = false }, "the leader has no quorum", func(w *world) { w.quorum = true }},
-		{"by day", func(w *world) { w.with.Auto.Windows = []ft.Window{night}; w.after(12 * time.Hour) },
-			"outside the maintenance windows", func(w *world) { w.after(10 * time.Hour) }},
-		{"a rack is lost", func(w *world) { w.lose("host-e", "host-f"); w.want(); w.after(time.Hour) },
+		{
+			"by day", func(w *world) { w.with.Auto.Windows = []ft.Window{night}; w.after(12 * time.Hour) },
+			"outside the maintenance windows", func(w *world) { w.after(10 * time.Hour) },
+		},
+		{
+			"a rack is lost", func(w *world) { w.lose("host-e", "host-f"); w.want(); w.after(time.Hour) },
 			"2 of 6 hosts lost in 1s (rack fd3)", func(w *world) {
 				w.back("host-e", "host-f")
 				// vm-6, both halves of which were lost, counts as in violation from now on.
@@ -111,7 +116,8 @@ func TestAutomaticModeIsHeld(t *testing.T) {
 				w.want()
 				w.after(5 * time.Minute)
 				w.commit(ledger.Entry{Kind: ledger.EntryResume})
-			}},
+			},
+		},
 		{"the hour's moves were made", func(w *world) {
 			w.with.Auto.MovesPerHour = 1
 			w.run(&ft.Run{Plan: ft.Plan{ID: "p-2", Moves: []ft.Move{move(1, "vm-2", "host-d", "host-e")}}, By: "ann@host-a"})

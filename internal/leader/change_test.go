@@ -18,16 +18,31 @@ func TestClusterChangesDuringARun(t *testing.T) {
 		then   []string // by the next Step
 	}{
 		{"nothing", func(*world) {}, []string{"result 1 done ", "intent 2"}, nil},
-		{"the destination's rack becomes the primary's", func(w *world) { w.hosts["host-d"].rack = "fd3" },
-			[]string{"result 1 done ", "result 2 skipped fault-domain", "end partly"}, []string{first + "host-a"}},
-		{"the destination loses its label", func(w *world) { w.hosts["host-d"].rack = "" },
-			[]string{"result 1 done ", "result 2 skipped destination", "end partly"}, []string{first + "host-a"}},
-		{"its rack is renamed: still another one", func(w *world) { w.hosts["host-c"].rack, w.hosts["host-d"].rack = "row-9", "row-9" },
-			[]string{"result 1 done ", "intent 2"}, nil},
-		{"the violation ends by a label", func(w *world) { w.hosts["host-e"].rack = "fd4"; w.hosts["host-d"].state = ft.StateDead },
-			[]string{"result 1 done ", "result 2 skipped destination", "end partly"}, []string{}},
-		{"the destination dies", func(w *world) { w.hosts["host-d"].state = ft.StateDead },
-			[]string{"result 1 done ", "result 2 skipped destination", "end partly"}, []string{first + "host-a"}},
+		{
+			"the destination's rack becomes the primary's", func(w *world) { w.hosts["host-d"].rack = "fd3" },
+			[]string{"result 1 done ", "result 2 skipped fault-domain", "end partly"},
+			[]string{first + "host-a"},
+		},
+		{
+			"the destination loses its label", func(w *world) { w.hosts["host-d"].rack = "" },
+			[]string{"result 1 done ", "result 2 skipped destination", "end partly"},
+			[]string{first + "host-a"},
+		},
+		{
+			"its rack is renamed: still another one", func(w *world) { w.hosts["host-c"].rack, w.hosts["host-d"].rack = "row-9", "row-9" },
+			[]string{"result 1 done ", "intent 2"},
+			nil,
+		},
+		{
+			"the violation ends by a label", func(w *world) { w.hosts["host-e"].rack = "fd4"; w.hosts["host-d"].state = ft.StateDead },
+			[]string{"result 1 done ", "result 2 skipped destination", "end partly"},
+			[]string{},
+		},
+		{
+			"the destination dies", func(w *world) { w.hosts["host-d"].state = ft.StateDead },
+			[]string{"result 1 done ", "result 2 skipped destination", "end partly"},
+			[]string{first + "host-a"},
+		},
 		{"the destination is forgotten", func(w *world) {
 			w.put("vm-2s", "host-a") // moved by hand before
 			w.put("vm-5p", "host-a")

@@ -49,8 +49,11 @@ func TestViewOfCOLOPairs(t *testing.T) {
 		state ft.Protection
 	}{
 		{"protected", func(s *scene) { primary(s); s.colo("host-b", ft.RoleSecondary, 3) }, []string{"web host-a host-b"}, ft.ProtectionProtected},
-		{"the secondary's host has not reported", func(s *scene) { primary(s); s.unheard("host-b") },
-			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported its guests to the leader", "web host-a host-b"}, ft.ProtectionProtected},
+		{
+			"the secondary's host has not reported", func(s *scene) { primary(s); s.unheard("host-b") },
+			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported its guests to the leader", "web host-a host-b"},
+			ft.ProtectionProtected,
+		},
 		{"the primary runs standalone, and its secondary does not know", func(s *scene) {
 			is(ft.ProtectionUnprotected, "none")(primary(s))
 			s.colo("host-b", ft.RoleSecondary, 3)

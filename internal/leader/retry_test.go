@@ -86,8 +86,11 @@ func TestLabelsThatAreOnTheirWay(t *testing.T) {
 		detail string
 	}{
 		{"to the host: it is asked again", func(*world) {}, [][]string{{"intent 1"}, {"order p-1#3.1/1.2"}}, "no luck"},
-		{"to the leader", func(w *world) { w.hosts["host-c"].rack = "fd1" }, [][]string{{"result 1 failed fault-domain", "end partly"}},
-			"given up after 1 attempt (fault-domain): host-c is in rack fd1, and so is the primary of vm-1"},
+		{
+			"to the leader", func(w *world) { w.hosts["host-c"].rack = "fd1" },
+			[][]string{{"result 1 failed fault-domain", "end partly"}},
+			"given up after 1 attempt (fault-domain): host-c is in rack fd1, and so is the primary of vm-1",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := rests(t, ft.RefusedFaultDomain)
@@ -111,14 +114,22 @@ func TestRetryIsCheckedAgain(t *testing.T) {
 		code   string
 		detail string
 	}{
-		{"the destination is dead", func(w *world) { w.hosts["host-c"].state = ft.StateDead }, ft.RefusedDestination,
-			"given up after 1 attempt (migration): host-c is dead"},
-		{"its label has changed", func(w *world) { w.hosts["host-c"].rack = "fd1" }, ft.RefusedFaultDomain,
-			"given up after 1 attempt (migration): host-c is in rack fd1, and so is the primary of vm-1"},
-		{"somebody has moved the guest", func(w *world) { w.put("vm-1s", "host-d") }, ft.RefusedNotHere,
-			"given up after 1 attempt (migration): vm-1s is on host-d, not on host-b as planned"},
-		{"the destination is cordoned", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-c"}) }, ft.RefusedDestination,
-			"given up after 1 attempt (migration): host-c is cordoned"},
+		{
+			"the destination is dead", func(w *world) { w.hosts["host-c"].state = ft.StateDead }, ft.RefusedDestination,
+			"given up after 1 attempt (migration): host-c is dead",
+		},
+		{
+			"its label has changed", func(w *world) { w.hosts["host-c"].rack = "fd1" }, ft.RefusedFaultDomain,
+			"given up after 1 attempt (migration): host-c is in rack fd1, and so is the primary of vm-1",
+		},
+		{
+			"somebody has moved the guest", func(w *world) { w.put("vm-1s", "host-d") }, ft.RefusedNotHere,
+			"given up after 1 attempt (migration): vm-1s is on host-d, not on host-b as planned",
+		},
+		{
+			"the destination is cordoned", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-c"}) }, ft.RefusedDestination,
+			"given up after 1 attempt (migration): host-c is cordoned",
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			w := rests(t, ft.RefusedMigration)

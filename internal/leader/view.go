@@ -145,11 +145,15 @@ func unlabelled(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 		case lacks == ft.LevelUnset:
 			continue
 		case h.Domain(level) == "":
-			out = append(out, ft.Alarm{Code: ft.AlarmUnlabelled, Host: h.Name,
-				Text: fmt.Sprintf("%s has no label of level %v or above: it is never a destination; set host.labels in its ftagent.toml", h.Name, level)})
+			out = append(out, ft.Alarm{
+				Code: ft.AlarmUnlabelled, Host: h.Name,
+				Text: fmt.Sprintf("%s has no label of level %v or above: it is never a destination; set host.labels in its ftagent.toml", h.Name, level),
+			})
 		default:
-			out = append(out, ft.Alarm{Code: ft.AlarmUnlabelled, Host: h.Name,
-				Text: fmt.Sprintf("%s has no %v label, so the status of its pairs with hosts that may be in the same %v is unknown: set host.labels.%v in its ftagent.toml", h.Name, lacks, level, lacks)})
+			out = append(out, ft.Alarm{
+				Code: ft.AlarmUnlabelled, Host: h.Name,
+				Text: fmt.Sprintf("%s has no %v label, so the status of its pairs with hosts that may be in the same %v is unknown: set host.labels.%v in its ftagent.toml", h.Name, lacks, level, lacks),
+			})
 		}
 	}
 	for i := range hosts {

@@ -144,13 +144,19 @@ func TestBuildView(t *testing.T) {
 			s.in.Alarms = []ft.Alarm{{Code: ft.AlarmSameName, Host: "host-b", Text: "two hosts are called host-b"}}
 		}, []string{"same-name host-b: two hosts"}},
 
-		{"silent for long", func(s *scene) { s.pair("host-a", "host-b"); s.age("host-b", 16*time.Second) },
-			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but its last report is 16s old", "vm-1 host-a host-b"}},
+		{
+			"silent for long", func(s *scene) { s.pair("host-a", "host-b"); s.age("host-b", 16*time.Second) },
+			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but its last report is 16s old", "vm-1 host-a host-b"},
+		},
 		{"as old as may be", func(s *scene) { s.age("host-b", 15*time.Second) }, nil},
-		{"never heard", func(s *scene) { s.unheard("host-b") },
-			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported"}},
-		{"heard, but its guests are not known", func(s *scene) { s.report("host-b").Report.GuestsKnown = false },
-			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported"}},
+		{
+			"never heard", func(s *scene) { s.unheard("host-b") },
+			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported"},
+		},
+		{
+			"heard, but its guests are not known", func(s *scene) { s.report("host-b").Report.GuestsKnown = false },
+			[]string{"unsettled: no fresh report from host-b", "silent host-b: host-b is alive but has not reported"},
+		},
 		{"its libvirt has never answered", func(s *scene) {
 			s.pair("host-a", "host-c")
 			s.report("host-b").Report.GuestsKnown, s.report("host-b").Report.Availability.Hypervisor = false, "libvirt: no such socket"
@@ -160,8 +166,10 @@ func TestBuildView(t *testing.T) {
 			s.report("host-b").Report.GuestsKnown, s.report("host-b").Report.Availability.Hypervisor = false, "libvirt: no such socket"
 			s.age("host-b", 16*time.Second)
 		}, []string{"unsettled: no fresh report from host-b", "hypervisor host-b: host-b: libvirt: no such socket", "silent host-b: host-b is alive but has not reported"}},
-		{"two are silent", func(s *scene) { s.unheard("host-d"); s.unheard("host-b") },
-			[]string{"unsettled: no fresh report from host-b, host-d", "silent host-b", "silent host-d"}},
+		{
+			"two are silent", func(s *scene) { s.unheard("host-d"); s.unheard("host-b") },
+			[]string{"unsettled: no fresh report from host-b, host-d", "silent host-b", "silent host-d"},
+		},
 		{"a dead host need not report", func(s *scene) {
 			s.pair("host-a", "host-b")
 			s.member("host-b").State = ft.StateDead

@@ -14,7 +14,7 @@ import (
 func (l *Ledger) switchOff(e Entry) error {
 	was := l.Controls.SwitchOff(ft.HostID(e.Target))
 	no := fmt.Errorf("ledger %v of %s, attempt %d: %w", e.Kind, e.Target, e.Attempt, ErrSuperseded)
-	next := ft.SwitchOff{Control: ft.Control{e.Target, e.Stamped}, Attempt: e.Attempt, Running: true}
+	next := ft.SwitchOff{Control: ft.Control{Target: e.Target, Stamped: e.Stamped}, Attempt: e.Attempt, Running: true}
 	ev := ft.Event{Kind: ft.EventFailover, Host: ft.HostID(e.Target)}
 	switch {
 	case e.Kind == EntryFence:

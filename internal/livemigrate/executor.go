@@ -106,9 +106,13 @@ func New(o Options) (*Executor, error) {
 		missing bool
 		name    string
 	}{
-		{o.Host == "", "host"}, {o.Hypervisor == nil, "hypervisor"}, {o.Peers == nil, "peers"},
-		{o.Directory == nil, "directory"}, {o.Terms == nil, "terms"},
-		{o.Journal == nil, "journal"}, {o.NoGuest == nil, "no-guest test"},
+		{o.Host == "", "host"},
+		{o.Hypervisor == nil, "hypervisor"},
+		{o.Peers == nil, "peers"},
+		{o.Directory == nil, "directory"},
+		{o.Terms == nil, "terms"},
+		{o.Journal == nil, "journal"},
+		{o.NoGuest == nil, "no-guest test"},
 	} {
 		if m.missing {
 			errs = append(errs, fmt.Errorf("%s: missing", m.name))

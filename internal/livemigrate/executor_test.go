@@ -413,7 +413,8 @@ func TestRoomIsOfTheGuestsKind(t *testing.T) {
 			huge  int64 // MiB of the 1500 that are free
 			want  string
 		}{
-			{huge: 0}, {huge: 1000, want: "memory 500 MiB short"},
+			{huge: 0},
+			{huge: 1000, want: "memory 500 MiB short"},
 			{needs: ft.GuestNeeds{HugePages: true}, huge: 400, want: "memory in huge pages 600 MiB short"},
 			{needs: ft.GuestNeeds{HugePages: true, Pages: []ft.PageNeed{{SizeKiB: 2048, MemoryMiB: 300}}}, huge: 400},
 			{needs: ft.GuestNeeds{HugePages: true}, huge: 1000},

@@ -92,13 +92,19 @@ func TestJudgeNeeds(t *testing.T) {
 			h.HugePages = []ft.HugePages{{SizeKiB: 2048, Free: 2000, FreeOf: map[int]int64{0: 1960, 1: 40}}}
 		}, want: "fails huge-pages 80 MiB of huge pages of 2048 KiB in NUMA cell 1 2 are free, 100 MiB are needed"},
 		{name: "a CD image", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso"}), has: paths(true)},
-		{name: "a CD image that is not there", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso"}), has: paths(false),
-			want: "fails disk sda: /images/seed.iso does not exist: eject it, or copy it to this host"},
-		{name: "one that a move may drop", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso", Optional: true}), has: paths(false),
-			want: "warning disk sda: /images/seed.iso does not exist: the guest would run here without this medium"},
+		{
+			name: "a CD image that is not there", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso"}), has: paths(false),
+			want: "fails disk sda: /images/seed.iso does not exist: eject it, or copy it to this host",
+		},
+		{
+			name: "one that a move may drop", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso", Optional: true}), has: paths(false),
+			want: "warning disk sda: /images/seed.iso does not exist: the guest would run here without this medium",
+		},
 		{name: "a CD image behind a mount that hangs", needs: medium(ft.DiskNeed{Target: "sda", Path: "/images/seed.iso"}), want: "warning disk sda: it is not known whether"},
-		{name: "a CD image in a pool that is not there", needs: medium(ft.DiskNeed{Target: "sda", Pool: "iso"}), has: func(h *ft.HostOffer) { h.Pools = []ft.Pool{} },
-			want: "fails disk sda: storage pool iso does not exist"},
+		{
+			name: "a CD image in a pool that is not there", needs: medium(ft.DiskNeed{Target: "sda", Pool: "iso"}), has: func(h *ft.HostOffer) { h.Pools = []ft.Pool{} },
+			want: "fails disk sda: storage pool iso does not exist",
+		},
 		{name: "a CD image that is not in its pool", needs: medium(ft.DiskNeed{Target: "sda", Pool: "iso", Path: "/images/seed.iso"}), has: func(h *ft.HostOffer) {
 			paths(false)(h)
 			h.Pools = []ft.Pool{{Name: "iso", Path: "/images"}}
@@ -124,18 +130,22 @@ func TestJudgeNeeds(t *testing.T) {
 		{name: "shared memory", needs: blocked("shmem", "shm0"), want: "fails blocked the guest shares memory shm0"},
 		{name: "a shared disk that libvirt takes for a local one", needs: blocked("local-disk", "vda"), want: "fails blocked disk vda is shared according to libvirt.shared_paths"},
 		{name: "virtiofs", needs: blocked("virtiofs", "srv"), want: "fails blocked the guest has a virtiofs directory (srv), which this version"},
-		{name: "virtiofs on a newer host", needs: func(n *ft.GuestNeeds) {
-			blocked("virtiofs", "srv")(n)
-			n.Versions = ft.Versions{Libvirt: 11003000, QEMU: 10000002}
-		}, has: func(h *ft.HostOffer) { h.Versions = ft.Versions{Libvirt: 11003000, QEMU: 10000002} },
-			want: "warning blocked the guest has a virtiofs directory (srv): it can only move if both hosts have virtiofsd 1.11"},
+		{
+			name: "virtiofs on a newer host", needs: func(n *ft.GuestNeeds) {
+				blocked("virtiofs", "srv")(n)
+				n.Versions = ft.Versions{Libvirt: 11003000, QEMU: 10000002}
+			}, has: func(h *ft.HostOffer) { h.Versions = ft.Versions{Libvirt: 11003000, QEMU: 10000002} },
+			want: "warning blocked the guest has a virtiofs directory (srv): it can only move if both hosts have virtiofsd 1.11",
+		},
 		{name: "autodestroy", needs: blocked("autodestroy", ""), want: "fails blocked the guest is destroyed when the connection that started it closes"},
 		{name: "slirp-helper", needs: blocked("slirp", "52:54:00:00:00:02"), want: "fails blocked network interface 52:54:00:00:00:02 uses slirp-helper"},
 		{name: "swtpm", needs: blocked("tpm", ""), want: "fails blocked the guest's TPM keeps its state on shared storage"},
 		{name: "libvirt says no", needs: blocked("libvirt", "no slot"), want: "fails blocked libvirt does not migrate the guest: no slot"},
 		{name: "a NUMA cell", needs: bound(0, 1), has: func(h *ft.HostOffer) { h.Cells = []int{0, 1} }},
-		{name: "a NUMA cell that is not there", needs: bound(0, 1, 3), has: func(h *ft.HostOffer) { h.Cells = []int{0} },
-			want: "fails numa the guest's memory is bound to NUMA cell 1 3, which this host does not have"},
+		{
+			name: "a NUMA cell that is not there", needs: bound(0, 1, 3), has: func(h *ft.HostOffer) { h.Cells = []int{0} },
+			want: "fails numa the guest's memory is bound to NUMA cell 1 3, which this host does not have",
+		},
 		{name: "NUMA cells that are not known", needs: bound(1), want: "warning numa the guest's memory is bound to NUMA cell 1, and libvirt"},
 		{name: "long queues, and a QEMU that takes them", needs: longQueues, has: qemu(11000004)},
 		{name: "long queues", needs: longQueues, has: qemu(11001000), want: "fails version QEMU 11.1.0 here refuses the guest, because its virtio queues (for example those of net0)"},

@@ -128,7 +128,7 @@ func (c *Cluster) NoLeader() error {
 		if alarm.Code == ft.AlarmCluster {
 			return &ft.Fault{
 				Code: ft.FaultUnavailable, Text: "no leader is known; " + alarm.Text, NotApplied: true,
-				Hint: fmt.Sprintf("see \"Two clusters\" in man 7 ftagent: if its own cluster is gone for good, delete %s and restart its agent", c.identity.path),
+				Hint: fmt.Sprintf("see \"Two clusters\" in man 7 ftagent: if its own cluster is gone for good, delete %s and restart its agent", c.path),
 			}
 		}
 	}

@@ -29,54 +29,77 @@ func (m *metric) desc() *prometheus.Desc { return prometheus.NewDesc(m.name, m.h
 
 // Metrics that are counted as events happen, by the host that leads at the time.
 var (
-	moves = metric{name: "ftagent_moves_total", labels: []string{"outcome"}, counts: true,
-		help: "Moves that ended while this host led, by outcome: done, failed or skipped."}
-	moveTook = metric{name: "ftagent_move_duration_seconds",
-		help: "Duration of the moves that were done while this host led (histogram)."}
+	moves = metric{
+		name: "ftagent_moves_total", labels: []string{"outcome"}, counts: true,
+		help: "Moves that ended while this host led, by outcome: done, failed or skipped.",
+	}
+	moveTook = metric{
+		name: "ftagent_move_duration_seconds",
+		help: "Duration of the moves that were done while this host led (histogram).",
+	}
 )
 
 // table has all other metrics. The number of series depends only on the numbers of hosts, pairs and
 // fault domains.
 var table = []metric{
-	{name: "ftagent_build_info", labels: []string{"version"}, help: "Always 1; the label has the version of the agent.",
-		ofAgent: func(s *Sample, put put) { put(1, s.Version) }},
-	{name: "ftagent_leads", help: "1 on the host that leads, 0 on the others.",
-		ofAgent: func(s *Sample, put put) { put(one(s.Leads)) }},
-	{name: "ftagent_term", help: "Newest term of a leader that this host knows; it grows with each election.",
-		ofAgent: func(s *Sample, put put) { put(float64(s.Term)) }},
-	{name: "ftagent_quorum", help: "1 while this voter reaches a majority of the voters.",
+	{
+		name: "ftagent_build_info", labels: []string{"version"}, help: "Always 1; the label has the version of the agent.",
+		ofAgent: func(s *Sample, put put) { put(1, s.Version) },
+	},
+	{
+		name: "ftagent_leads", help: "1 on the host that leads, 0 on the others.",
+		ofAgent: func(s *Sample, put put) { put(one(s.Leads)) },
+	},
+	{
+		name: "ftagent_term", help: "Newest term of a leader that this host knows; it grows with each election.",
+		ofAgent: func(s *Sample, put put) { put(float64(s.Term)) },
+	},
+	{
+		name: "ftagent_quorum", help: "1 while this voter reaches a majority of the voters.",
 		ofAgent: func(s *Sample, put put) {
 			if s.Voter != nil {
 				put(one(s.Voter.Quorum))
 			}
-		}},
-	{name: "ftagent_ledger_version", help: "Format version of this voter's ledger; all voters have the same.",
+		},
+	},
+	{
+		name: "ftagent_ledger_version", help: "Format version of this voter's ledger; all voters have the same.",
 		ofAgent: func(s *Sample, put put) {
 			if s.Voter != nil {
 				put(float64(s.Voter.LedgerVersion))
 			}
-		}},
-	{name: "ftagent_certificate_expiry_timestamp_seconds", labels: []string{"certificate"},
+		},
+	},
+	{
+		name: "ftagent_certificate_expiry_timestamp_seconds", labels: []string{"certificate"},
 		help: "When this host's certificate expires, and when the first CA certificate that it trusts does, as Unix time.",
 		ofAgent: func(s *Sample, put put) {
 			for name, end := range s.Certificates {
 				put(float64(end.Unix()), name)
 			}
-		}},
-	{name: "ftagent_libvirt_up", help: "1 while this host's libvirt answers.",
-		ofAgent: func(s *Sample, put put) { put(one(s.LibvirtUp)) }},
-	{name: "ftagent_guests", labels: []string{"role"}, help: "Running guests on this host by their role in a pair; none: in no pair.",
+		},
+	},
+	{
+		name: "ftagent_libvirt_up", help: "1 while this host's libvirt answers.",
+		ofAgent: func(s *Sample, put put) { put(one(s.LibvirtUp)) },
+	},
+	{
+		name: "ftagent_guests", labels: []string{"role"}, help: "Running guests on this host by their role in a pair; none: in no pair.",
 		ofAgent: func(s *Sample, put put) {
 			if s.Guests != nil {
 				for _, r := range []ft.Role{ft.RoleUnset, ft.RolePrimary, ft.RoleSecondary} {
 					put(float64(s.Guests[r]), cmp.Or(r.String(), "none"))
 				}
 			}
-		}},
+		},
+	},
 
-	{name: "ftagent_pairs", labels: []string{"mechanism", "status"}, help: "Number of pairs by kind and status.",
-		ofCluster: pairs},
-	{name: "ftagent_pairs_in_one_domain", labels: []string{"by"},
+	{
+		name: "ftagent_pairs", labels: []string{"mechanism", "status"}, help: "Number of pairs by kind and status.",
+		ofCluster: pairs,
+	},
+	{
+		name: "ftagent_pairs_in_one_domain", labels: []string{"by"},
 		help: "Number of pairs with both halves in one fault domain, for each label in policy.separation.",
 		ofCluster: func(c *Cluster, put put) {
 			n := 0
@@ -87,14 +110,18 @@ var table = []metric{
 			for _, k := range c.Status.Keys {
 				put(float64(k.Shared), k.Key)
 			}
-		}},
-	{name: "ftagent_pair_status", labels: []string{"pair", "status"}, help: "Always 1; the label has the status of the pair.",
+		},
+	},
+	{
+		name: "ftagent_pair_status", labels: []string{"pair", "status"}, help: "Always 1; the label has the status of the pair.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
 				put(1, c.Status.Pairs[i].Name, c.Status.Pairs[i].Status.String())
 			}
-		}},
-	{name: "ftagent_pair_lost", labels: []string{"pair", "half"},
+		},
+	},
+	{
+		name: "ftagent_pair_lost", labels: []string{"pair", "half"},
 		help: "1 while a half of the pair is lost with its host; the label says which: primary, secondary or both. Absent for other pairs.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
@@ -102,54 +129,69 @@ var table = []metric{
 					put(1, p.Name, p.Lost.String())
 				}
 			}
-		}},
-	{name: "ftagent_pair_exposed", labels: []string{"pair"},
+		},
+	},
+	{
+		name: "ftagent_pair_exposed", labels: []string{"pair"},
 		help: "1 if the loss of the primary's host would end the guest now, although the pair is compliant; for example, while its disks are being copied.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
 				put(one(c.Status.Pairs[i].Exposed()), c.Status.Pairs[i].Name)
 			}
-		}},
-	{name: "ftagent_pair_suspended", labels: []string{"pair"},
+		},
+	},
+	{
+		name: "ftagent_pair_suspended", labels: []string{"pair"},
 		help: "1 if the pair is unprotected only because an operator has suspended its mirroring, for example with ftctl backup.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
 				put(one(c.Status.Pairs[i].Suspended()), c.Status.Pairs[i].Name)
 			}
-		}},
-	{name: "ftagent_pair_unprotected_seconds_total", labels: []string{"pair"}, counts: true,
+		},
+	},
+	{
+		name: "ftagent_pair_unprotected_seconds_total", labels: []string{"pair"}, counts: true,
 		help: "Total time that the pair had no secondary.",
 		ofCluster: func(c *Cluster, put put) {
 			for _, x := range c.Exposures {
 				put(float64(x.UnprotectedS)+float64(x.MovesUnprotectedMS)/1000, x.Pair)
 			}
-		}},
-	{name: "ftagent_pair_copy_lag_seconds", labels: []string{"pair"},
+		},
+	},
+	{
+		name: "ftagent_pair_copy_lag_seconds", labels: []string{"pair"},
 		help: "How far the secondary is behind: time since the last checkpoint of a COLO pair, or since a mirrored guest's replica was cut off; 0: up to date.",
 		ofCluster: func(c *Cluster, put put) {
 			for name, lag := range c.Lags {
 				put(lag.Seconds(), name)
 			}
-		}},
-	{name: "ftagent_group_status", labels: []string{"group", "status"},
+		},
+	},
+	{
+		name: "ftagent_group_status", labels: []string{"group", "status"},
 		help: "Always 1; the label has the status of the group. It is compliant if enough members survive the loss of any one fault domain.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Groups {
 				put(1, c.Status.Groups[i].Name, c.Status.Groups[i].Status.String())
 			}
-		}},
-	{name: "ftagent_group_members", labels: []string{"group"}, help: "Number of running members of the group.",
+		},
+	},
+	{
+		name: "ftagent_group_members", labels: []string{"group"}, help: "Number of running members of the group.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Groups {
 				put(float64(c.Status.Groups[i].Running), c.Status.Groups[i].Name)
 			}
-		}},
-	{name: "ftagent_host_state", labels: []string{"host", "state"}, help: "Always 1; the label has the state of the host: alive, suspect or dead.",
+		},
+	},
+	{
+		name: "ftagent_host_state", labels: []string{"host", "state"}, help: "Always 1; the label has the state of the host: alive, suspect or dead.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Hosts {
 				put(1, string(c.Status.Hosts[i].Name), c.Status.Hosts[i].State.String())
 			}
-		}},
+		},
+	},
 	ofDomain("cpus", "vCPUs", func(r ft.Resources) int64 { return r.CPU }, 1),
 	freeIn("cpus", "vCPUs", func(r ft.Resources) int64 { return r.CPU }, 1),
 	ofDomain("memory_bytes", "memory", func(r ft.Resources) int64 { return r.MemoryMiB }, 1<<20),
@@ -158,14 +200,17 @@ var table = []metric{
 	freeIn("disk_bytes", "storage", diskGiB, 1<<30),
 	ofDomain("network_bytes_per_second", "network bandwidth", func(r ft.Resources) int64 { return r.NICMbps }, 1e6/8),
 	freeIn("network_bytes_per_second", "network bandwidth", func(r ft.Resources) int64 { return r.NICMbps }, 1e6/8),
-	{name: "ftagent_fault_domain_expendable", labels: []string{"fault_domain"},
+	{
+		name: "ftagent_fault_domain_expendable", labels: []string{"fault_domain"},
 		help: "1 if the fault domain can be lost without harm (N+1): every pair continues and can be protected again, according to ftctl drill --all.",
 		ofCluster: func(c *Cluster, put put) {
 			for name, ok := range c.NPlusOne {
 				put(one(ok), name)
 			}
-		}},
-	{name: "ftagent_alarms", labels: []string{"code"}, help: "Number of alarms in ftctl status by code; codes without an alarm are absent.",
+		},
+	},
+	{
+		name: "ftagent_alarms", labels: []string{"code"}, help: "Number of alarms in ftctl status by code; codes without an alarm are absent.",
 		ofCluster: func(c *Cluster, put put) {
 			n := map[string]int{}
 			for _, a := range c.Status.Alarms {
@@ -174,19 +219,32 @@ var table = []metric{
 			for code, n := range n {
 				put(float64(n), code)
 			}
-		}},
-	{name: "ftagent_settled", help: "1 while the leader has recent reports from every host, which it needs to make a plan.",
-		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Settled)) }},
-	{name: "ftagent_view_age_seconds", help: "Age of the oldest report that the leader uses.",
-		ofCluster: func(c *Cluster, put put) { put(c.Status.ViewAgeS) }},
-	{name: "ftagent_paused", help: "1 while an operator has paused all moves.",
-		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Controls != nil && c.Status.Controls.Pause != nil)) }},
-	{name: "ftagent_plan_running", help: "1 while a plan is running.",
-		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Run != nil && c.Status.Run.Outcome == ft.RunRunning)) }},
-	{name: "ftagent_plan_held", help: "1 while a plan is running but none of its moves may start.",
-		ofCluster: func(c *Cluster, put put) { put(one(c.Held)) }},
-	{name: "ftagent_evaluation_duration_seconds", help: "Time that the leader needed to compute these metrics of the cluster.",
-		ofCluster: func(c *Cluster, put put) { put(c.Took.Seconds()) }},
+		},
+	},
+	{
+		name: "ftagent_settled", help: "1 while the leader has recent reports from every host, which it needs to make a plan.",
+		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Settled)) },
+	},
+	{
+		name: "ftagent_view_age_seconds", help: "Age of the oldest report that the leader uses.",
+		ofCluster: func(c *Cluster, put put) { put(c.Status.ViewAgeS) },
+	},
+	{
+		name: "ftagent_paused", help: "1 while an operator has paused all moves.",
+		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Controls != nil && c.Status.Controls.Pause != nil)) },
+	},
+	{
+		name: "ftagent_plan_running", help: "1 while a plan is running.",
+		ofCluster: func(c *Cluster, put put) { put(one(c.Status.Run != nil && c.Status.Run.Outcome == ft.RunRunning)) },
+	},
+	{
+		name: "ftagent_plan_held", help: "1 while a plan is running but none of its moves may start.",
+		ofCluster: func(c *Cluster, put put) { put(one(c.Held)) },
+	},
+	{
+		name: "ftagent_evaluation_duration_seconds", help: "Time that the leader needed to compute these metrics of the cluster.",
+		ofCluster: func(c *Cluster, put put) { put(c.Took.Seconds()) },
+	},
 }
 
 // pairs provides a value for each combination of mechanism and status, including zeros.

@@ -26,8 +26,10 @@ const endedAgo = 24 * time.Hour
 func alerts(m Message) []alert {
 	all := []alert{}
 	for _, c := range m.Began {
-		all = append(all, alert{Labels: m.labels(c.Key, c.Severity.String()), StartsAt: m.At, EndsAt: m.At.Add(lasts),
-			Annotations: map[string]string{"summary": oneLine(c.Text), "severity": c.Severity.String()}})
+		all = append(all, alert{
+			Labels: m.labels(c.Key, c.Severity.String()), StartsAt: m.At, EndsAt: m.At.Add(lasts),
+			Annotations: map[string]string{"summary": oneLine(c.Text), "severity": c.Severity.String()},
+		})
 	}
 	end := func(key, severity string) {
 		all = append(all, alert{Labels: m.labels(key, severity), EndsAt: m.At.Add(-endedAgo)})

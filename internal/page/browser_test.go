@@ -221,7 +221,8 @@ func TestBrowserKeyboard(t *testing.T) {
 // changing is a cluster that changes while somebody looks.
 type changing struct{ atomic.Pointer[made] }
 
-func (c *changing) Status(ctx context.Context) (ft.Status, error)     { return c.Load().Status(ctx) }
+func (c *changing) Status(ctx context.Context) (ft.Status, error) { return c.Load().Status(ctx) }
+
 func (c *changing) History(ctx context.Context) (wire.History, error) { return c.Load().History(ctx) }
 func (c *changing) Plans(ctx context.Context) (wire.PlanList, error)  { return c.Load().Plans(ctx) }
 func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {

@@ -51,8 +51,10 @@ type Options struct {
 
 // Serve serves the page until ctx ends. It closes the listener.
 func Serve(ctx context.Context, ln net.Listener, o Options) error {
-	s := &http.Server{Handler: New(o), ReadHeaderTimeout: lookFor, ReadTimeout: 2 * lookFor, WriteTimeout: 4 * lookFor, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
-		ErrorLog: log.New(io.Discard, "", 0)} // errors caused by unknown clients are of no interest
+	s := &http.Server{
+		Handler: New(o), ReadHeaderTimeout: lookFor, ReadTimeout: 2 * lookFor, WriteTimeout: 4 * lookFor, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
+		ErrorLog: log.New(io.Discard, "", 0),
+	} // errors caused by unknown clients are of no interest
 	ended := context.AfterFunc(ctx, func() { _ = s.Close() })
 	defer ended()
 	ln = connlimit.Listener(ln, connections, connectionsEach)

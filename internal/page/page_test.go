@@ -220,8 +220,10 @@ func TestPageIsInNaturalOrder(t *testing.T) {
 	c.s.Hosts[23].Labels = ft.Labels{}
 	_, _, page := get(t, Options{Source: c}, "/", "")
 	for _, names := range [][2]string{
-		{">r2</a>", ">r10</a>"}, {">r12</a>", "without a label"},
-		{`<th scope="col">r2</th>`, `<th scope="col">r10</th>`}, {`<th scope="row">vm-2</th>`, `<th scope="row">vm-10</th>`},
+		{">r2</a>", ">r10</a>"},
+		{">r12</a>", "without a label"},
+		{`<th scope="col">r2</th>`, `<th scope="col">r10</th>`},
+		{`<th scope="row">vm-2</th>`, `<th scope="row">vm-10</th>`},
 	} {
 		if a, b := strings.Index(page, names[0]), strings.Index(page, names[1]); a < 0 || b < a {
 			t.Errorf("%q is at %d, %q at %d", names[0], a, names[1], b)

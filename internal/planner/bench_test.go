@@ -13,8 +13,10 @@ import (
 
 // flavours are the sizes of the guests in the tight clusters.
 var flavours = []ft.Resources{
-	{CPU: 1, MemoryMiB: 2048, DiskGiB: 20, NICMbps: 50}, {CPU: 2, MemoryMiB: 4096, DiskGiB: 40, NICMbps: 100},
-	{CPU: 4, MemoryMiB: 8192, DiskGiB: 80, NICMbps: 200}, {CPU: 4, MemoryMiB: 16384, DiskGiB: 80, NICMbps: 200},
+	{CPU: 1, MemoryMiB: 2048, DiskGiB: 20, NICMbps: 50},
+	{CPU: 2, MemoryMiB: 4096, DiskGiB: 40, NICMbps: 100},
+	{CPU: 4, MemoryMiB: 8192, DiskGiB: 80, NICMbps: 200},
+	{CPU: 4, MemoryMiB: 16384, DiskGiB: 80, NICMbps: 200},
 	{CPU: 8, MemoryMiB: 32768, DiskGiB: 160, NICMbps: 500},
 }
 
@@ -79,8 +81,10 @@ func clusterOf(demand func(*rand.Rand) ft.Resources, hosts, racks int, headroom 
 	}
 	for p := range pairs {
 		name := fmt.Sprintf("vm%06d", p)
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: need[p],
-			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[primary[p]].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[secondary[p]].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: need[p],
+			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[primary[p]].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[secondary[p]].Name},
+		})
 	}
 	return s
 }

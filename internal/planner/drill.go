@@ -233,8 +233,10 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 // run simulates the failure of hosts, then restores the scene.
 func (d *drill) run(names []string, hosts []int) DrillResult {
 	c := d.c
-	out := DrillResult{Version: DrillVersion, Domains: names, Hosts: []ft.HostID{}, Pairs: []DrillPair{},
-		Assumed: fmt.Sprintf("each copy runs at %v/s, as many at once as the limits on migrations allow, and starts at once", ft.MiB(d.bandwidth))}
+	out := DrillResult{
+		Version: DrillVersion, Domains: names, Hosts: []ft.HostID{}, Pairs: []DrillPair{},
+		Assumed: fmt.Sprintf("each copy runs at %v/s, as many at once as the limits on migrations allow, and starts at once", ft.MiB(d.bandwidth)),
+	}
 	before := slices.Clone(c.down)
 	var pairs []int
 	for _, h := range hosts {

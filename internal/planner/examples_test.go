@@ -174,8 +174,10 @@ func large(hosts, pairs int) ft.Snapshot {
 	s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}
 	for h := range hosts {
 		free := ft.Resources{CPU: 15 + rnd.Int64N(5), MemoryMiB: 32768, DiskGiB: 1000, NICMbps: 4000}
-		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprintf("h%05d", h)), Labels: ft.Labels{Rack: fmt.Sprintf("r%03d", h/10)},
-			Capacity: ft.Resources{CPU: 200, MemoryMiB: 1 << 20, DiskGiB: 10000, NICMbps: 40000}, Free: free})
+		s.Hosts = append(s.Hosts, ft.Host{
+			Name: ft.HostID(fmt.Sprintf("h%05d", h)), Labels: ft.Labels{Rack: fmt.Sprintf("r%03d", h/10)},
+			Capacity: ft.Resources{CPU: 200, MemoryMiB: 1 << 20, DiskGiB: 10000, NICMbps: 40000}, Free: free,
+		})
 	}
 	for p := range pairs {
 		name := fmt.Sprintf("vm%06d", p)
@@ -183,8 +185,10 @@ func large(hosts, pairs int) ft.Snapshot {
 		if p%5 == 0 {
 			b = a/10*10 + (a+1+rnd.IntN(9))%10
 		}
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: ft.Resources{CPU: 1 + rnd.Int64N(4), MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
-			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[a].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[b].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: ft.Resources{CPU: 1 + rnd.Int64N(4), MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
+			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[a].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[b].Name},
+		})
 	}
 	return s
 }

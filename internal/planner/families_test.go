@@ -24,7 +24,8 @@ func rack(name string) ft.Labels { return ft.Labels{Rack: name} }
 func cube(n int64) ft.Resources { return ft.Resources{CPU: n, MemoryMiB: n, DiskGiB: n, NICMbps: n} }
 
 var families = []family{
-	{name: "hosts of three sizes",
+	{
+		name: "hosts of three sizes",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			return ft.Host{Labels: rack(fmt.Sprint("r", rnd.IntN(3))), Free: cube(rnd.Int64N([]int64{2, 4, 12}[rnd.IntN(3)]))}
 		},
@@ -39,19 +40,25 @@ var families = []family{
 					}
 				}
 			}
-		}},
-	{name: "another resource on each host",
+		},
+	},
+	{
+		name: "another resource on each host",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			free := [4]int64{9, 9, 9, 9}
 			free[i], free[(i+1)%4] = rnd.Int64N(4), rnd.Int64N(6)
-			return ft.Host{Labels: rack(fmt.Sprint("r", rnd.IntN(3))), Capacity: cube(50),
-				Free: ft.Resources{CPU: free[0], MemoryMiB: free[1], DiskGiB: free[2], NICMbps: free[3]}}
+			return ft.Host{
+				Labels: rack(fmt.Sprint("r", rnd.IntN(3))), Capacity: cube(50),
+				Free: ft.Resources{CPU: free[0], MemoryMiB: free[1], DiskGiB: free[2], NICMbps: free[3]},
+			}
 		},
 		pair: func(rnd *rand.Rand, p *ft.Pair) {
 			p.Demand = ft.Resources{CPU: rnd.Int64N(4), MemoryMiB: rnd.Int64N(4), DiskGiB: rnd.Int64N(4), NICMbps: rnd.Int64N(4)}
 			p.CopyGiB = rnd.Int64N(3)
-		}},
-	{name: "four levels, some left out",
+		},
+	},
+	{
+		name: "four levels, some left out",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			h := ft.Host{Capacity: cube(50), Free: cube(rnd.Int64N(4))}
 			for _, label := range []*string{&h.Labels.Datacenter, &h.Labels.Pod, &h.Labels.Rack, &h.Labels.Chassis} {
@@ -69,8 +76,10 @@ var families = []family{
 		},
 		then: func(rnd *rand.Rand, s *ft.Snapshot) {
 			s.Policy.Separation = ft.Levels()[rnd.IntN(len(ft.Levels()))]
-		}},
-	{name: "chassis inside racks",
+		},
+	},
+	{
+		name: "chassis inside racks",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			return ft.Host{Labels: ft.Labels{Rack: fmt.Sprint("r", i/2), Chassis: fmt.Sprint("c", rnd.IntN(2))}, Capacity: cube(50), Free: cube(rnd.Int64N(3))}
 		},
@@ -78,8 +87,10 @@ var families = []family{
 			p.Demand = cube(1 + rnd.Int64N(2))
 			p.Separation = []ft.Level{ft.LevelUnset, ft.LevelUnset, ft.LevelRack}[rnd.IntN(3)]
 		},
-		then: func(_ *rand.Rand, s *ft.Snapshot) { s.Policy.Separation = ft.LevelChassis }},
-	{name: "hosts for primaries only",
+		then: func(_ *rand.Rand, s *ft.Snapshot) { s.Policy.Separation = ft.LevelChassis },
+	},
+	{
+		name: "hosts for primaries only",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			h := ft.Host{Labels: rack(fmt.Sprint("r", i%3)), Capacity: cube(50), Free: cube(rnd.Int64N(4))}
 			if h.Cordoned = i == 3; i == 2 {
@@ -94,8 +105,10 @@ var families = []family{
 				p.Primary.Host = s.Hosts[len(s.Hosts)-1-rnd.IntN(min(2, len(s.Hosts)))].Name
 				p.Secondary.Host = s.Hosts[rnd.IntN(max(1, len(s.Hosts)-1))].Name
 			}
-		}},
-	{name: "hosts that do not answer",
+		},
+	},
+	{
+		name: "hosts that do not answer",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			h := ft.Host{Labels: rack(fmt.Sprint("r", rnd.IntN(3))), Capacity: cube(50), Free: cube(rnd.Int64N(4))}
 			if rnd.IntN(3) == 0 {
@@ -103,22 +116,27 @@ var families = []family{
 			}
 			return h
 		},
-		pair: func(rnd *rand.Rand, p *ft.Pair) { p.Demand = cube(1 + rnd.Int64N(3)) }},
-	{name: "full hosts with one hole",
+		pair: func(rnd *rand.Rand, p *ft.Pair) { p.Demand = cube(1 + rnd.Int64N(3)) },
+	},
+	{
+		name: "full hosts with one hole",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			return ft.Host{Labels: rack(fmt.Sprint("r", rnd.IntN(3))), Capacity: cube(50)}
 		},
 		pair: func(rnd *rand.Rand, p *ft.Pair) { p.Demand = cube([]int64{1, 1, 2, 3}[rnd.IntN(4)]) },
 		then: func(rnd *rand.Rand, s *ft.Snapshot) {
 			s.Hosts[rnd.IntN(len(s.Hosts))].Free = s.Pairs[rnd.IntN(len(s.Pairs))].Demand
-		}},
-	{name: "a rack that is drained",
+		},
+	},
+	{
+		name: "a rack that is drained",
 		host: func(rnd *rand.Rand, i int) ft.Host {
 			return ft.Host{Labels: rack(fmt.Sprint("r", i%3)), Capacity: cube(50), Free: cube(rnd.Int64N(5)), Draining: i%3 == 0}
 		},
 		pair: func(rnd *rand.Rand, p *ft.Pair) {
 			p.Demand, p.Pinned = cube(1+rnd.Int64N(3)), rnd.IntN(10) == 0
-		}},
+		},
+	},
 }
 
 func (f *family) make(rnd *rand.Rand, ruled bool) ft.Snapshot {
@@ -140,8 +158,10 @@ func (f *family) make(rnd *rand.Rand, ruled bool) ft.Snapshot {
 		f.then(rnd, &s)
 	}
 	if ruled && len(s.Pairs) > 1 {
-		r := ft.Rule{Name: "rule", Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
-			Scope: []ft.Scope{ft.ScopeSecondary, ft.ScopeSecondary, ft.ScopeBoth}[rnd.IntN(3)], Level: ft.Levels()[rnd.IntN(4)]}
+		r := ft.Rule{
+			Name: "rule", Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
+			Scope: []ft.Scope{ft.ScopeSecondary, ft.ScopeSecondary, ft.ScopeBoth}[rnd.IntN(3)], Level: ft.Levels()[rnd.IntN(4)],
+		}
 		for i := range 2 + rnd.IntN(len(s.Pairs)-1) {
 			r.Members = append(r.Members, s.Pairs[i].Name)
 		}

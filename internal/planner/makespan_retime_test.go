@@ -18,8 +18,10 @@ func TestRetime(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
 		s := nearlyFull(rnd)
 		for i := range seed % 3 { // some pairs have affinity or anti-affinity rules
-			r := ft.Rule{Name: fmt.Sprint("rule", i), Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
-				Scope: ft.ScopeSecondary, Level: []ft.Level{ft.LevelHost, ft.LevelRack}[rnd.IntN(2)], Members: []string{s.Pairs[0].Name}}
+			r := ft.Rule{
+				Name: fmt.Sprint("rule", i), Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
+				Scope: ft.ScopeSecondary, Level: []ft.Level{ft.LevelHost, ft.LevelRack}[rnd.IntN(2)], Members: []string{s.Pairs[0].Name},
+			}
 			for _, p := range s.Pairs[1:] {
 				if rnd.IntN(2) == 0 {
 					r.Members = append(r.Members, p.Name)
@@ -121,8 +123,10 @@ func TestRetimeSplitsAChain(t *testing.T) {
 		add := func(size, from, to int) { // from a host in its primary's rack to one in the other rack
 			p := len(s.Pairs)
 			vm := fmt.Sprintf("vm%02d", p)
-			s.Pairs = append(s.Pairs, ft.Pair{Name: vm, Demand: need(size),
-				Primary: &ft.Half{Domain: vm + "p", Host: name(hosts - 2 + from%2)}, Secondary: &ft.Half{Domain: vm + "s", Host: name(from)}})
+			s.Pairs = append(s.Pairs, ft.Pair{
+				Name: vm, Demand: need(size),
+				Primary: &ft.Half{Domain: vm + "p", Host: name(hosts - 2 + from%2)}, Secondary: &ft.Half{Domain: vm + "s", Host: name(from)},
+			})
 			moves = append(moves, step{pair: int32(p), from: int32(from), to: int32(to)})
 		}
 		for i := range c.chain {
@@ -150,12 +154,16 @@ func TestMend(t *testing.T) {
 		name, rack string
 		room       int64
 	}{{"a0", "a", 0}, {"a1", "a", 0}, {"b0", "b", 1}, {"b1", "b", 0}, {"b2", "b", 1}} {
-		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(h.name), Labels: ft.Labels{Rack: h.rack}, Capacity: ft.Resources{CPU: 9, MemoryMiB: 9216, DiskGiB: 9, NICMbps: 9},
-			Free: ft.Resources{CPU: h.room, MemoryMiB: 1024 * h.room, DiskGiB: h.room, NICMbps: h.room}})
+		s.Hosts = append(s.Hosts, ft.Host{
+			Name: ft.HostID(h.name), Labels: ft.Labels{Rack: h.rack}, Capacity: ft.Resources{CPU: 9, MemoryMiB: 9216, DiskGiB: 9, NICMbps: 9},
+			Free: ft.Resources{CPU: h.room, MemoryMiB: 1024 * h.room, DiskGiB: h.room, NICMbps: h.room},
+		})
 	}
 	for _, p := range [][3]string{{"v", "a1", "b2"}, {"x", "a1", "a0"}, {"y", "b0", "b1"}, {"z", "a1", "b1"}} {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: p[0], Demand: need,
-			Primary: &ft.Half{Domain: p[0] + "p", Host: ft.HostID(p[1])}, Secondary: &ft.Half{Domain: p[0] + "s", Host: ft.HostID(p[2])}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: p[0], Demand: need,
+			Primary: &ft.Half{Domain: p[0] + "p", Host: ft.HostID(p[1])}, Secondary: &ft.Half{Domain: p[0] + "s", Host: ft.HostID(p[2])},
+		})
 	}
 	w := newWorld(fdmatrix.Build(s), Options{})
 	const a0, b0, b1, b2, v, x, y, z = 0, 2, 3, 4, 0, 1, 2, 3

@@ -33,8 +33,10 @@ const (
 
 func newWaves(t *fdmatrix.Table) *waves {
 	l := t.Snapshot.Policy.Limits
-	return &waves{limits: l, each: [4]*int{hostOut: &l.HostOut, hostIn: &l.HostIn, domainOut: l.DomainOut, domainIn: l.DomainIn},
-		domain: t.Policy().Of, total: map[int]int{}, slots: map[slot]int{}}
+	return &waves{
+		limits: l, each: [4]*int{hostOut: &l.HostOut, hostIn: &l.HostIn, domainOut: l.DomainOut, domainIn: l.DomainIn},
+		domain: t.Policy().Of, total: map[int]int{}, slots: map[slot]int{},
+	}
 }
 
 func (v *waves) add(h hop, after []int) {

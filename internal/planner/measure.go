@@ -33,8 +33,10 @@ type measure struct {
 
 func newMeasure(w *world, g goal) *measure {
 	n, weights := len(w.free), w.s.Policy.Weights
-	m := &measure{unit: make([][kinds]float64, n), aim: make([][kinds]float64, n),
-		price: [kinds]float64{weights.CPU, weights.Memory, weights.Disk, weights.NIC, weights.Memory}}
+	m := &measure{
+		unit: make([][kinds]float64, n), aim: make([][kinds]float64, n),
+		price: [kinds]float64{weights.CPU, weights.Memory, weights.Disk, weights.NIC, weights.Memory},
+	}
 	if m.price == [kinds]float64{} {
 		m.price = [kinds]float64{1, 1, 1, 1, 1}
 	}

@@ -18,8 +18,10 @@ func TestMovesAreInNaturalOrder(t *testing.T) {
 	}
 	for _, n := range []int{1, 10, 100, 2, 20, 3} { // sorted by bytes, as in a snapshot
 		name := fmt.Sprintf("vm-%d", n)
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024},
-			Primary: &ft.Half{Domain: name + "p", Host: "a"}, Secondary: &ft.Half{Domain: name + "s", Host: "b"}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024},
+			Primary: &ft.Half{Domain: name + "p", Host: "a"}, Secondary: &ft.Half{Domain: name + "s", Host: "b"},
+		})
 	}
 	plan, err := Plan(s, Options{})
 	if err != nil || len(plan.Moves) != len(s.Pairs) {

@@ -22,8 +22,10 @@ func TestTooFewPieces(t *testing.T) {
 		}
 		pair := func(secondary ft.HostID, need int64) {
 			name := fmt.Sprint("vm", len(s.Pairs))
-			s.Pairs = append(s.Pairs, ft.Pair{Name: name, Primary: &ft.Half{Domain: name + "p", Host: "x"},
-				Secondary: &ft.Half{Domain: name + "s", Host: secondary}, Demand: ft.Resources{MemoryMiB: need}})
+			s.Pairs = append(s.Pairs, ft.Pair{
+				Name: name, Primary: &ft.Half{Domain: name + "p", Host: "x"},
+				Secondary: &ft.Half{Domain: name + "s", Host: secondary}, Demand: ft.Resources{MemoryMiB: need},
+			})
 		}
 		host("x", "r1", 0)
 		host("y", "r1", 0)
@@ -42,10 +44,12 @@ func TestTooFewPieces(t *testing.T) {
 		}
 		return plan.Unresolved
 	}
-	want := []ft.Problem{{Pair: "vm0", Code: ft.ProblemNoCapacity,
+	want := []ft.Problem{{
+		Pair: "vm0", Code: ft.ProblemNoCapacity,
 		Reason: "both halves in rack r1, and other secondaries move only whole, and however they are placed, no host has room for its 4 GiB of memory: " +
 			"in whole pieces of 2 GiB of memory all open hosts together have at most 2 GiB of memory to spare",
-		Remedy: "1 GiB of memory more on b"}}
+		Remedy: "1 GiB of memory more on b",
+	}}
 	if d := cmp.Diff(want, plan("a")); d != "" {
 		t.Errorf("with one that needs 1 GiB: unresolved (-want +got):\n%s", d)
 	}

@@ -17,9 +17,11 @@ func nearlyFull(rnd *rand.Rand) ft.Snapshot {
 	s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}
 	hosts := 2 + rnd.IntN(4)
 	for i := range hosts {
-		h := ft.Host{Name: ft.HostID(fmt.Sprint("h", i)), Labels: ft.Labels{Rack: fmt.Sprint("r", rnd.IntN(3))},
+		h := ft.Host{
+			Name: ft.HostID(fmt.Sprint("h", i)), Labels: ft.Labels{Rack: fmt.Sprint("r", rnd.IntN(3))},
 			Capacity: ft.Resources{CPU: 90, MemoryMiB: 90, DiskGiB: 90, NICMbps: 90},
-			Free:     ft.Resources{CPU: rnd.Int64N(5), MemoryMiB: rnd.Int64N(8), DiskGiB: rnd.Int64N(6), NICMbps: 9}}
+			Free:     ft.Resources{CPU: rnd.Int64N(5), MemoryMiB: rnd.Int64N(8), DiskGiB: rnd.Int64N(6), NICMbps: 9},
+		}
 		h.Cordoned, h.Draining = rnd.IntN(15) == 0, rnd.IntN(15) == 0
 		s.Hosts = append(s.Hosts, h)
 	}
@@ -32,8 +34,10 @@ func nearlyFull(rnd *rand.Rand) ft.Snapshot {
 		half := func(kind string) *ft.Half {
 			return &ft.Half{Domain: fmt.Sprint("vm", i, kind), Host: s.Hosts[rnd.IntN(hosts)].Name}
 		}
-		s.Pairs = append(s.Pairs, ft.Pair{Name: fmt.Sprint("vm", i), Primary: half("p"), Secondary: half("s"),
-			Demand: sizes[rnd.IntN(len(sizes))], Pinned: rnd.IntN(20) == 0})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: fmt.Sprint("vm", i), Primary: half("p"), Secondary: half("s"),
+			Demand: sizes[rnd.IntN(len(sizes))], Pinned: rnd.IntN(20) == 0,
+		})
 	}
 	return s
 }
@@ -111,11 +115,13 @@ func scatteredPlace() ft.Snapshot {
 // The reason for the unresolved pair is the proof, with its numbers. The remedy is the smallest addition that
 // was seen to help.
 func TestScatteredIsTheReason(t *testing.T) {
-	want := []ft.Problem{{Pair: "big", Code: ft.ProblemNoCapacity,
+	want := []ft.Problem{{
+		Pair: "big", Code: ft.ProblemNoCapacity,
 		Reason: "both halves in rack r1, and other secondaries move only whole, and however they are placed, no host has room for its " +
 			"4 cpu and 8 MiB of memory: with what then stays on other hosts that takes at best 6 cpu and 12 MiB of memory in all, " +
 			"and all open hosts together have 4 cpu and 10 MiB of memory",
-		Remedy: "2 cpu more on a"}}
+		Remedy: "2 cpu more on a",
+	}}
 	plan, err := Plan(scatteredPlace(), Options{Approach: ft.ApproachOptimal})
 	if err != nil {
 		t.Fatal(err)

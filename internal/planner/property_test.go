@@ -72,9 +72,11 @@ func clusters(t *rapid.T) ft.Snapshot {
 		s.Pairs = append(s.Pairs, p)
 	}
 	for i := range rapid.IntRange(0, 2).Draw(t, "rules") {
-		r := ft.Rule{Name: fmt.Sprint("rule-", i), Type: rapid.SampledFrom([]ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity, ft.RuleAntiAffinity}).Draw(t, "type"),
+		r := ft.Rule{
+			Name: fmt.Sprint("rule-", i), Type: rapid.SampledFrom([]ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity, ft.RuleAntiAffinity}).Draw(t, "type"),
 			Scope: rapid.SampledFrom([]ft.Scope{ft.ScopeSecondary, ft.ScopeBoth, ft.ScopePrimary}).Draw(t, "scope"),
-			Level: rapid.SampledFrom([]ft.Level{ft.LevelHost, ft.LevelRack}).Draw(t, "level")}
+			Level: rapid.SampledFrom([]ft.Level{ft.LevelHost, ft.LevelRack}).Draw(t, "level"),
+		}
 		for j := range pairs {
 			if rapid.IntRange(0, 2).Draw(t, "member") == 0 || j == 0 {
 				r.Members = append(r.Members, s.Pairs[j].Name)

@@ -54,8 +54,10 @@ func candidates(t *fdmatrix.Table, need fdmatrix.Need, hosts []hostPrice, free f
 	layer, out := t.Layer(need.Level), make([]Candidate, len(hosts))
 	for i, s := range hosts {
 		left := free(s.host)
-		out[i] = Candidate{Host: t.Snapshot.Hosts[s.host].Name, FaultDomain: layer.Name(s.host), Free: left,
-			RA: t.Snapshot.Policy.Weights.RA(left), Excluded: s.e, Why: s.why}
+		out[i] = Candidate{
+			Host: t.Snapshot.Hosts[s.host].Name, FaultDomain: layer.Name(s.host), Free: left,
+			RA: t.Snapshot.Policy.Weights.RA(left), Excluded: s.e, Why: s.why,
+		}
 		if s.e == ft.ExcludedNot {
 			out[i].Rank = i + 1
 		}

@@ -55,8 +55,10 @@ func newRuleCounts(t *fdmatrix.Table) *ruleCounts {
 		if from.Scope == ft.ScopePrimary {
 			continue
 		}
-		r := rule{name: from.Name, anti: from.Type == ft.RuleAntiAffinity, both: from.Scope == ft.ScopeBoth, level: from.Level,
-			of: of, count: map[int]int{}}
+		r := rule{
+			name: from.Name, anti: from.Type == ft.RuleAntiAffinity, both: from.Scope == ft.ScopeBoth, level: from.Level,
+			of: of, count: map[int]int{},
+		}
 		if len(from.Members) > 1 && slices.Contains(lacks, false) {
 			r.lacks = lacks
 		}

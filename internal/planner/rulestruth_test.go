@@ -91,9 +91,11 @@ func ruled(rnd *rand.Rand) ft.Snapshot {
 	hosts, racks, most := 2+rnd.IntN(3), 2+rnd.IntN(3), 1+rnd.Int64N(4)
 	for i := range hosts {
 		rack := rnd.IntN(racks)
-		h := ft.Host{Name: ft.HostID(fmt.Sprint("h", i)), Capacity: ft.Resources{CPU: 60, MemoryMiB: 60, DiskGiB: 60, NICMbps: 60},
+		h := ft.Host{
+			Name: ft.HostID(fmt.Sprint("h", i)), Capacity: ft.Resources{CPU: 60, MemoryMiB: 60, DiskGiB: 60, NICMbps: 60},
 			Labels: ft.Labels{Pod: fmt.Sprint("p", rack%2), Rack: fmt.Sprint("r", rack), Chassis: fmt.Sprint("c", rnd.IntN(2))},
-			Free:   ft.Resources{CPU: rnd.Int64N(2*most + 1), MemoryMiB: rnd.Int64N(3*most + 1), DiskGiB: 9, NICMbps: 9}}
+			Free:   ft.Resources{CPU: rnd.Int64N(2*most + 1), MemoryMiB: rnd.Int64N(3*most + 1), DiskGiB: 9, NICMbps: 9},
+		}
 		if rare(16) {
 			h.Labels = ft.Labels{}
 		}
@@ -121,9 +123,11 @@ func ruled(rnd *rand.Rand) ft.Snapshot {
 		s.Pairs = append(s.Pairs, p)
 	}
 	for i := range 1 + rnd.IntN(3) {
-		r := ft.Rule{Name: fmt.Sprint("rule", i), Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
+		r := ft.Rule{
+			Name: fmt.Sprint("rule", i), Type: []ft.RuleType{ft.RuleAffinity, ft.RuleAntiAffinity}[rnd.IntN(2)],
 			Scope: []ft.Scope{ft.ScopeSecondary, ft.ScopeSecondary, ft.ScopeBoth, ft.ScopePrimary}[rnd.IntN(4)],
-			Level: pick(ft.LevelUnset, ft.LevelHost, ft.LevelChassis, ft.LevelRack, ft.LevelPod)}
+			Level: pick(ft.LevelUnset, ft.LevelHost, ft.LevelChassis, ft.LevelRack, ft.LevelPod),
+		}
 		for j := range s.Pairs {
 			if rnd.IntN(2) == 0 {
 				r.Members = append(r.Members, s.Pairs[j].Name)
@@ -259,8 +263,10 @@ func crowded(s ft.Snapshot) ft.Snapshot {
 		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(rack), Labels: ft.Labels{Pod: fmt.Sprint("far", i), Rack: rack, Chassis: "c"}, Cordoned: true})
 	}
 	for i := range 10 {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: fmt.Sprint("zz", i), Primary: &ft.Half{Domain: fmt.Sprint("zz", i, "p"), Host: "yonder"},
-			Secondary: &ft.Half{Domain: fmt.Sprint("zz", i, "s"), Host: "beyond"}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: fmt.Sprint("zz", i), Primary: &ft.Half{Domain: fmt.Sprint("zz", i, "p"), Host: "yonder"},
+			Secondary: &ft.Half{Domain: fmt.Sprint("zz", i, "s"), Host: "beyond"},
+		})
 	}
 	return s
 }

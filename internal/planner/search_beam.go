@@ -148,8 +148,10 @@ type beamSearch struct {
 }
 
 func (s *search) newBeamer(target, c int, v variant) *beamSearch {
-	b := &beamSearch{s: s, c: c, target: target, lackPrice: v.lackPrice, penalty: v.movePrice, slack: s.slack(),
-		known: make([]bool, len(s.demand)), arrivals: make([][]arrival, len(s.demand))}
+	b := &beamSearch{
+		s: s, c: c, target: target, lackPrice: v.lackPrice, penalty: v.movePrice, slack: s.slack(),
+		known: make([]bool, len(s.demand)), arrivals: make([][]arrival, len(s.demand)),
+	}
 	s.beams++
 	for r, d := range s.demand[c] {
 		if s.spare[r] > 0 {

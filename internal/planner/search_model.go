@@ -172,10 +172,12 @@ type step struct {
 
 func newSearch(m *model, seed uint64, noise float64) *search {
 	w := m.w
-	s := &search{model: m, chance: chance(seed*0x9E3779B97F4A7C15 + 0x1234567), noise: noise,
+	s := &search{
+		model: m, chance: chance(seed*0x9E3779B97F4A7C15 + 0x1234567), noise: noise,
 		free: make([]amounts, m.hosts), sec: make([]int32, len(w.sec)), on: make([][]int32, m.hosts), pos: make([]int32, len(w.sec)),
 		fit: make([]hostSet, len(m.demand)), fresh: make([]int, len(m.demand)), bad: make([][]int32, len(m.class)),
-		badPos: make([]int32, len(w.sec)), count: make([]int, len(m.demand)), ready: make([]float64, m.hosts), kind: make([][]int32, m.hosts), known: make([]bool, m.hosts), stamp: make([]int, 2*len(m.class)), coins: make([]coined, coinsKept)}
+		badPos: make([]int32, len(w.sec)), count: make([]int, len(m.demand)), ready: make([]float64, m.hosts), kind: make([][]int32, m.hosts), known: make([]bool, m.hosts), stamp: make([]int, 2*len(m.class)), coins: make([]coined, coinsKept),
+	}
 	for h := range s.free {
 		s.free[h] = amountsOf(w.free[h])
 	}

@@ -67,8 +67,10 @@ func TestRoomKeepsToTheSlack(t *testing.T) {
 		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprint("h", i)), Labels: ft.Labels{Rack: fmt.Sprint("r", max(i, 1))}, Capacity: amount(9), Free: amount(free)})
 	}
 	pair := func(name string, need int64, primary, secondary int) {
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: amount(need),
-			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[primary].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[secondary].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: amount(need),
+			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[primary].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[secondary].Name},
+		})
 	}
 	pair("x", 4, 0, 1)
 	pair("y", 2, 0, 2)
@@ -149,8 +151,10 @@ func TestWalksShareNothing(t *testing.T) {
 	}
 	same("without rules")
 	for i := range 10 {
-		s.Rules = append(s.Rules, ft.Rule{Name: fmt.Sprint("apart", i), Type: ft.RuleAntiAffinity, Scope: ft.ScopeSecondary, Level: ft.LevelHost,
-			Members: []string{s.Pairs[20*i].Name, s.Pairs[20*i+7].Name, s.Pairs[20*i+13].Name}})
+		s.Rules = append(s.Rules, ft.Rule{
+			Name: fmt.Sprint("apart", i), Type: ft.RuleAntiAffinity, Scope: ft.ScopeSecondary, Level: ft.LevelHost,
+			Members: []string{s.Pairs[20*i].Name, s.Pairs[20*i+7].Name, s.Pairs[20*i+13].Name},
+		})
 	}
 	same("with rules")
 }

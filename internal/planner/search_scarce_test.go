@@ -15,14 +15,18 @@ import (
 func traded(rnd *rand.Rand, hosts, racks int, free ft.Resources) ft.Snapshot {
 	s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}
 	for i := range hosts {
-		s.Hosts = append(s.Hosts, ft.Host{Name: ft.HostID(fmt.Sprintf("h%02d", i)), Labels: ft.Labels{Rack: fmt.Sprint("r", i%racks)},
-			Capacity: ft.Resources{CPU: 90, MemoryMiB: 900}, Free: free})
+		s.Hosts = append(s.Hosts, ft.Host{
+			Name: ft.HostID(fmt.Sprintf("h%02d", i)), Labels: ft.Labels{Rack: fmt.Sprint("r", i%racks)},
+			Capacity: ft.Resources{CPU: 90, MemoryMiB: 900}, Free: free,
+		})
 	}
 	for i := range 10 * hosts {
 		at, n := i%hosts, int64([]int{1, 1, 2, 2, 4, 4, 8}[rnd.IntN(7)])
 		on := (at + 1 + rnd.IntN(racks-1)) % hosts
-		s.Pairs = append(s.Pairs, ft.Pair{Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: n * (2 + rnd.Int64N(2))},
-			Primary: &ft.Half{Domain: fmt.Sprint("p", i), Host: s.Hosts[on].Name}, Secondary: &ft.Half{Domain: fmt.Sprint("s", i), Host: s.Hosts[at].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: n * (2 + rnd.Int64N(2))},
+			Primary: &ft.Half{Domain: fmt.Sprint("p", i), Host: s.Hosts[on].Name}, Secondary: &ft.Half{Domain: fmt.Sprint("s", i), Host: s.Hosts[at].Name},
+		})
 	}
 	for range 20 * hosts {
 		a, b := &s.Pairs[rnd.IntN(len(s.Pairs))], &s.Pairs[rnd.IntN(len(s.Pairs))]

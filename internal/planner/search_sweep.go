@@ -52,8 +52,10 @@ func (s *search) sweep(c int, far bool) bool {
 
 // newSweeper returns a beamSearch that scores room for any class on any host.
 func (s *search) newSweeper() *beamSearch {
-	b := &beamSearch{s: s, c: -1, target: -1, lackPrice: 1, penalty: sweepPenalty, slack: s.slack(), other: s.order,
-		known: make([]bool, len(s.demand)), arrivals: make([][]arrival, len(s.demand)), all: s.spare}
+	b := &beamSearch{
+		s: s, c: -1, target: -1, lackPrice: 1, penalty: sweepPenalty, slack: s.slack(), other: s.order,
+		known: make([]bool, len(s.demand)), arrivals: make([][]arrival, len(s.demand)), all: s.spare,
+	}
 	s.beams++
 	for c, d := range s.demand {
 		if s.count[c] == 0 {

@@ -27,8 +27,10 @@ func roomy(rnd *rand.Rand, hosts, pairs int) ft.Snapshot {
 		} else if b%6 == a%6 {
 			b = (b + 1) % hosts
 		}
-		p := ft.Pair{Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: 2048 * n * (1 + rnd.Int64N(3)), DiskGiB: 10 * n, NICMbps: 100},
-			Primary: &ft.Half{Domain: fmt.Sprint("p", i), Host: s.Hosts[a].Name}, Secondary: &ft.Half{Domain: fmt.Sprint("s", i), Host: s.Hosts[b].Name}}
+		p := ft.Pair{
+			Name: fmt.Sprintf("vm%03d", i), Demand: ft.Resources{CPU: n, MemoryMiB: 2048 * n * (1 + rnd.Int64N(3)), DiskGiB: 10 * n, NICMbps: 100},
+			Primary: &ft.Half{Domain: fmt.Sprint("p", i), Host: s.Hosts[a].Name}, Secondary: &ft.Half{Domain: fmt.Sprint("s", i), Host: s.Hosts[b].Name},
+		}
 		for _, h := range []int{a, b} {
 			s.Hosts[h].Free = s.Hosts[h].Free.Sub(p.Demand)
 		}
@@ -88,8 +90,10 @@ func TestNudgedPlans(t *testing.T) {
 func crowd(rnd *rand.Rand, s ft.Snapshot) {
 	for i := range s.Hosts {
 		h, per := &s.Hosts[i], 1+rnd.Int64N(100)
-		h.Free = h.Free.Sub(ft.Resources{CPU: h.Capacity.CPU * per / 1000, MemoryMiB: h.Capacity.MemoryMiB * per / 1000,
-			DiskGiB: h.Capacity.DiskGiB * per / 1000, NICMbps: h.Capacity.NICMbps * per / 1000}).Clamp(h.Capacity)
+		h.Free = h.Free.Sub(ft.Resources{
+			CPU: h.Capacity.CPU * per / 1000, MemoryMiB: h.Capacity.MemoryMiB * per / 1000,
+			DiskGiB: h.Capacity.DiskGiB * per / 1000, NICMbps: h.Capacity.NICMbps * per / 1000,
+		}).Clamp(h.Capacity)
 	}
 }
 

@@ -18,8 +18,10 @@ func racks(hosts int, used int64) ft.Snapshot {
 	for i := range hosts {
 		for n := range used / 2 {
 			name := fmt.Sprintf("vm-%d-%d", i, n)
-			p := ft.Pair{Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1, DiskGiB: 1, NICMbps: 1},
-				Primary: &ft.Half{Domain: name, Host: s.Hosts[i].Name}, Secondary: &ft.Half{Domain: name + "-s", Host: s.Hosts[(i+1)%hosts].Name}}
+			p := ft.Pair{
+				Name: name, Demand: ft.Resources{CPU: 1, MemoryMiB: 1, DiskGiB: 1, NICMbps: 1},
+				Primary: &ft.Half{Domain: name, Host: s.Hosts[i].Name}, Secondary: &ft.Half{Domain: name + "-s", Host: s.Hosts[(i+1)%hosts].Name},
+			}
 			for _, h := range []int{i, (i + 1) % hosts} {
 				s.Hosts[h].Free = s.Hosts[h].Free.Sub(p.Demand)
 			}

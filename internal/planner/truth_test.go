@@ -90,9 +90,11 @@ func tiny(rnd *rand.Rand) ft.Snapshot {
 	s := ft.Snapshot{Version: 1, Policy: ft.DefaultPolicy()}
 	hosts, racks, most := 2+rnd.IntN(3), 2+rnd.IntN(2), 1+rnd.Int64N(4)
 	for i := range hosts {
-		h := ft.Host{Name: ft.HostID(fmt.Sprint("h", i)), Labels: ft.Labels{Pod: fmt.Sprint("p", i%2), Rack: fmt.Sprint("r", rnd.IntN(racks))},
+		h := ft.Host{
+			Name: ft.HostID(fmt.Sprint("h", i)), Labels: ft.Labels{Pod: fmt.Sprint("p", i%2), Rack: fmt.Sprint("r", rnd.IntN(racks))},
 			Capacity: ft.Resources{CPU: 60, MemoryMiB: 60, DiskGiB: 60, NICMbps: 60},
-			Free:     ft.Resources{CPU: rnd.Int64N(most + 1), MemoryMiB: rnd.Int64N(2*most + 1), DiskGiB: 9, NICMbps: 9}}
+			Free:     ft.Resources{CPU: rnd.Int64N(most + 1), MemoryMiB: rnd.Int64N(2*most + 1), DiskGiB: 9, NICMbps: 9},
+		}
 		h.Cordoned, h.Draining = rnd.IntN(20) == 0, rnd.IntN(20) == 0
 		s.Hosts = append(s.Hosts, h)
 	}

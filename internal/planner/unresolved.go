@@ -79,8 +79,10 @@ func (w *world) explainRule(p int) (ft.Problem, bool) {
 		if name = w.rules.fixed[p]; name == "" {
 			return ft.Problem{}, false
 		}
-		return ft.Problem{Code: ft.ProblemRule, Rule: name, Reason: fmt.Sprintf("its primary on %s breaks rule %s", w.s.Hosts[w.t.Rows[p].Primary].Name, name),
-			Remedy: "move a primary by hand, or relax the rule: no plan moves primaries"}, true
+		return ft.Problem{
+			Code: ft.ProblemRule, Rule: name, Reason: fmt.Sprintf("its primary on %s breaks rule %s", w.s.Hosts[w.t.Rows[p].Primary].Name, name),
+			Remedy: "move a primary by hand, or relax the rule: no plan moves primaries",
+		}, true
 	}
 	problem := ft.Problem{Code: ft.ProblemRule, Rule: name, Remedy: "ftctl rebalance --repair-rules looks for moves that solve this"}
 	problem.Reason = fmt.Sprintf("its secondary on %s breaks rule %s: %s", w.s.Hosts[w.sec[p]].Name, name, w.breach(p, name))
@@ -150,9 +152,11 @@ func (w *world) explainDown(p int, reason string) ft.Problem {
 	if reason != "" {
 		reason += ", and "
 	}
-	return ft.Problem{Code: ft.ProblemHostDown,
+	return ft.Problem{
+		Code:   ft.ProblemHostDown,
 		Reason: fmt.Sprintf("%sthe %s's host %s is %v", reason, half, host.Name, host.State),
-		Remedy: fmt.Sprintf("bring %s back; nothing is moved while it does not answer", host.Name)}
+		Remedy: fmt.Sprintf("bring %s back; nothing is moved while it does not answer", host.Name),
+	}
 }
 
 // explainDestinations says why no host can take a secondary that may be moved.
@@ -171,9 +175,11 @@ func (w *world) explainDestinations(p int, reason string, a ft.Approach) ft.Prob
 			continue
 		}
 		if l == 0 {
-			return ft.Problem{Code: ft.ProblemNoCapacity,
+			return ft.Problem{
+				Code:   ft.ProblemNoCapacity,
 				Reason: fmt.Sprintf("%s, and no secondary elsewhere can trade places with it", reason),
-				Remedy: fmt.Sprintf("host %s has room: use approach move or auto", w.s.Hosts[h].Name)}
+				Remedy: fmt.Sprintf("host %s has room: use approach move or auto", w.s.Hosts[h].Name),
+			}
 		}
 		if nearest < 0 || l < lack {
 			nearest, lack = h, l
@@ -185,16 +191,20 @@ func (w *world) explainDestinations(p int, reason string, a ft.Approach) ft.Prob
 	case nearest < 0 && ruled < 0 && cannot != "":
 		return ft.Problem{Code: ft.ProblemNoFaultDomain, Reason: reason + ", and " + cannot, Remedy: remedy}
 	case nearest < 0 && ruled < 0:
-		return ft.Problem{Code: ft.ProblemNoFaultDomain,
+		return ft.Problem{
+			Code:   ft.ProblemNoFaultDomain,
 			Reason: fmt.Sprintf("%s, and there is no open host outside %s", reason, domain),
-			Remedy: openAnother(w.t, row.Need, row.Primary, func(h int) bool { return w.opens(p, h) })}
+			Remedy: openAnother(w.t, row.Need, row.Primary, func(h int) bool { return w.opens(p, h) }),
+		}
 	case nearest < 0 || ruled >= 0 && most == 0:
 		return w.explainForbidden(p, reason, rule, ruled, nearest, a)
 	case a == ft.ApproachSwap || a == ft.ApproachMove:
 		name := w.s.Hosts[nearest].Name
-		return ft.Problem{Code: ft.ProblemNoCapacity,
+		return ft.Problem{
+			Code:   ft.ProblemNoCapacity,
 			Reason: fmt.Sprintf("%s, and no open host outside %s has room: nearest is %s (%s)", reason, domain, name, w.need[p].Short(w.free[nearest])),
-			Remedy: fmt.Sprintf("make room on %s, or add a host outside %s", name, domain)}
+			Remedy: fmt.Sprintf("make room on %s, or add a host outside %s", name, domain),
+		}
 	}
 	return ft.Problem{Code: ft.ProblemNoCapacity, Reason: reason + ", and " + w.whyNoRoom(p, nearest, domain), Remedy: w.leastRemedy(p, nearest)}
 }

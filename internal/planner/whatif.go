@@ -270,8 +270,10 @@ func withPairs(s ft.Snapshot, demand ft.Resources, places []PlacedPair) ft.Snaps
 	}
 	for _, place := range places {
 		name := fmt.Sprintf("new-guest-%d", len(s.Pairs)+1)
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: demand,
-			Primary: &ft.Half{Domain: name, Host: place.Primary}, Secondary: &ft.Half{Domain: name + "-copy", Host: place.Secondary}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: demand,
+			Primary: &ft.Half{Domain: name, Host: place.Primary}, Secondary: &ft.Half{Domain: name + "-copy", Host: place.Secondary},
+		})
 		for _, h := range []ft.HostID{place.Primary, place.Secondary} {
 			at[h].Free = at[h].Free.Sub(demand)
 		}

@@ -145,8 +145,10 @@ func TestExplainAgreesWithTheMoves(t *testing.T) {
 			checkOutcome(t, e, plan)
 		}
 	})
-	for _, e := range []ft.Exclusion{ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining,
-		ft.ExcludedUnlabelled, ft.ExcludedUnknown, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedRoom, ft.ExcludedRule} {
+	for _, e := range []ft.Exclusion{
+		ft.ExcludedHere, ft.ExcludedDown, ft.ExcludedCordoned, ft.ExcludedDraining,
+		ft.ExcludedUnlabelled, ft.ExcludedUnknown, ft.ExcludedPrimary, ft.ExcludedDomain, ft.ExcludedRoom, ft.ExcludedRule,
+	} {
 		if refused[e] == 0 {
 			t.Errorf("no host was excluded for %v: the test shows nothing of it", e)
 		}

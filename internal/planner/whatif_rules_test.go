@@ -68,8 +68,10 @@ func TestExplainWithWishes(t *testing.T) {
 				}
 				took++
 				if r.movable(p) {
-					checkEveryOrder(t, s, planner.Options{Approach: o.Approach, Drain: o.Drain}, ft.Plan{Moves: []ft.Move{{ID: 1, Pair: pair.Name,
-						From: pair.Secondary.Host, To: c.Host}}})
+					checkEveryOrder(t, s, planner.Options{Approach: o.Approach, Drain: o.Drain}, ft.Plan{Moves: []ft.Move{{
+						ID: 1, Pair: pair.Name,
+						From: pair.Secondary.Host, To: c.Host,
+					}}})
 				}
 			}
 			for _, m := range plan.Moves {

@@ -103,11 +103,13 @@ func required(what string, set map[string]bool) error {
 
 const (
 	// BuildWithin limits how long a host may take to make a secondary: QEMU starts slowly with a lot of memory in huge
-	// pages. While nothing protects the guest, another host is better than one that does not answer for BuildSoon, which
-	// is long enough for an agent to restart. AskAgain is the pause between requests.
+	// pages.
 	BuildWithin = 2 * time.Minute
-	BuildSoon   = 20 * time.Second
-	AskAgain    = time.Second
+	// BuildSoon is the limit while nothing protects the guest: then another host is better than one that does not answer. It is long
+	// enough for an agent to restart.
+	BuildSoon = 20 * time.Second
+	// AskAgain is the pause between requests.
+	AskAgain = time.Second
 	// peerTimeout limits a request that is quick to carry out.
 	peerTimeout = 30 * time.Second
 	// DropWithin limits the wait for the end of a secondary. Its host continues without us, and the watch does not look

@@ -244,7 +244,7 @@ func (w *resourcesWire) resources(name string, r *ft.Resources) error {
 			return missing(name + "." + ft.ResourceNames[n])
 		}
 	}
-	*r = ft.Resources{*w.CPU, *w.MemoryMiB, *w.DiskGiB, *w.NICMbps, w.HugeMiB}
+	*r = ft.Resources{CPU: *w.CPU, MemoryMiB: *w.MemoryMiB, DiskGiB: *w.DiskGiB, NICMbps: *w.NICMbps, HugeMiB: w.HugeMiB}
 	return nil
 }
 

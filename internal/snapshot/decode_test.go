@@ -38,16 +38,22 @@ func TestDecodeDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	host := func(name ft.HostID) ft.Host {
-		return ft.Host{Name: name, Capacity: ft.Resources{CPU: 8, MemoryMiB: 8192, DiskGiB: 100, NICMbps: 1000},
-			Free: ft.Resources{CPU: 4, MemoryMiB: 4096, DiskGiB: 50, NICMbps: 500}, State: ft.StateAlive}
+		return ft.Host{
+			Name: name, Capacity: ft.Resources{CPU: 8, MemoryMiB: 8192, DiskGiB: 100, NICMbps: 1000},
+			Free: ft.Resources{CPU: 4, MemoryMiB: 4096, DiskGiB: 50, NICMbps: 500}, State: ft.StateAlive,
+		}
 	}
 	want := ft.Snapshot{
 		Version: 1,
-		Policy: ft.Policy{Separation: ft.LevelRack, Approach: ft.ApproachAuto,
-			Weights: ft.Weights{CPU: 0.4, Memory: 0.3, Disk: 0.2, NIC: 0.1}, Limits: ft.Limits{Cluster: 5, HostOut: 2, HostIn: 2}},
+		Policy: ft.Policy{
+			Separation: ft.LevelRack, Approach: ft.ApproachAuto,
+			Weights: ft.Weights{CPU: 0.4, Memory: 0.3, Disk: 0.2, NIC: 0.1}, Limits: ft.Limits{Cluster: 5, HostOut: 2, HostIn: 2},
+		},
 		Hosts: []ft.Host{host("h1"), host("h2")},
-		Pairs: []ft.Pair{{Name: "p1", Mechanism: ft.MechanismReplicated, Primary: &ft.Half{Domain: "p1p", Host: "h1"},
-			Secondary: &ft.Half{Domain: "p1s", Host: "h2"}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024, DiskGiB: 10, NICMbps: 10}}},
+		Pairs: []ft.Pair{{
+			Name: "p1", Mechanism: ft.MechanismReplicated, Primary: &ft.Half{Domain: "p1p", Host: "h1"},
+			Secondary: &ft.Half{Domain: "p1s", Host: "h2"}, Demand: ft.Resources{CPU: 1, MemoryMiB: 1024, DiskGiB: 10, NICMbps: 10},
+		}},
 	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("defaults (-want +got):\n%s", d)
@@ -282,8 +288,10 @@ func cluster(hosts, pairs int) ft.Snapshot {
 	}
 	for i := range pairs {
 		name := fmt.Sprintf("vm%06d", i)
-		s.Pairs = append(s.Pairs, ft.Pair{Name: name, Demand: ft.Resources{CPU: 2, MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
-			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[i%hosts].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[(i+1)%hosts].Name}})
+		s.Pairs = append(s.Pairs, ft.Pair{
+			Name: name, Demand: ft.Resources{CPU: 2, MemoryMiB: 2048, DiskGiB: 40, NICMbps: 100},
+			Primary: &ft.Half{Domain: name + "p", Host: s.Hosts[i%hosts].Name}, Secondary: &ft.Half{Domain: name + "s", Host: s.Hosts[(i+1)%hosts].Name},
+		})
 	}
 	return s
 }

@@ -209,8 +209,12 @@ func conformPauses(t *testing.T, m *Monitor) {
 		do                 func() error
 		running, suspended bool
 	}{
-		{send("cont"), true, false}, {send("stop"), false, false}, {send("cont"), true, false},
-		{func() error { return m.Suspend(ctx) }, false, true}, {send("stop"), false, true}, {send("cont"), true, false},
+		{send("cont"), true, false},
+		{send("stop"), false, false},
+		{send("cont"), true, false},
+		{func() error { return m.Suspend(ctx) }, false, true},
+		{send("stop"), false, true},
+		{send("cont"), true, false},
 	} {
 		var is struct {
 			Running bool `json:"running"`

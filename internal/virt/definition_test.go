@@ -189,9 +189,11 @@ func TestNoCOLOForAGuest(t *testing.T) {
 		{"an I/O thread", strings.Replace(disk, "name='qemu'", "name='qemu' iothread='1'", 1) + nic, "I/O thread"},
 		{"a host device", disk + nic + `<hostdev mode='subsystem' type='usb'><source><vendor id='0x1'/><product id='0x1'/></source></hostdev>`, "host devices (usb 1:1)"},
 		{"a PCI device", disk + nic + `<hostdev mode='subsystem' type='pci'><source><address domain='0x0000' bus='0x0a' slot='0x10' function='0x1'/></source></hostdev>`, "host devices (pci 0000:0a:10.1)"},
-		{"two others", disk + nic + `<hostdev mode='subsystem' type='usb'><source><address bus='1' device='4'/></source></hostdev>` +
-			`<hostdev mode='subsystem' type='mdev' model='vfio-pci'><source><address uuid='c2177883-f1bb-47f0-914d-32a22e3a8804'/></source></hostdev>`,
-			"host devices (usb bus 1 device 4, mediated device c2177883-f1bb-47f0-914d-32a22e3a8804)"},
+		{
+			"two others", disk + nic + `<hostdev mode='subsystem' type='usb'><source><address bus='1' device='4'/></source></hostdev>` +
+				`<hostdev mode='subsystem' type='mdev' model='vfio-pci'><source><address uuid='c2177883-f1bb-47f0-914d-32a22e3a8804'/></source></hostdev>`,
+			"host devices (usb bus 1 device 4, mediated device c2177883-f1bb-47f0-914d-32a22e3a8804)",
+		},
 		{"a SCSI device", disk + nic + `<hostdev mode='subsystem' type='scsi'><source><adapter name='scsi_host2'/><address bus='0' target='3' unit='1'/></source></hostdev>`, "host devices (scsi_host2 0:3:1)"},
 		{"shared memory", disk + nic + `<shmem name='ring'/>`, "shared memory (ring)"},
 		{"a memory module", disk + nic + `<memory model='dimm'><target><size unit='MiB'>512</size><node>0</node></target><alias name='dimm0'/></memory>`, "memory modules (dimm dimm0)"},

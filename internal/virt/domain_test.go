@@ -43,14 +43,18 @@ func TestParseDomain(t *testing.T) {
 			uplinks: []string{"br0", "virbr0"}, loaded: []string{"sdd", "fda"},
 		}},
 		{file: "plain.xml", want: domain{uuid: "92eb5ffe-e6ae-4fec-8ad7-1c777531578f", name: "builder", cpu: 4, memoryMiB: 2048}},
-		{file: "badmeta.xml", want: domain{uuid: "4a8a08f0-9d37-4737-9564-9038408b5f33", name: "odd", cpu: 1, memoryMiB: 954},
+		{
+			file: "badmeta.xml", want: domain{uuid: "4a8a08f0-9d37-4737-9564-9038408b5f33", name: "odd", cpu: 1, memoryMiB: 954},
 			mark: `metadata: pair: attribute "role": "tertiary" is not a valid role: want primary, secondary; ` +
 				`attribute "mechanism": "magic" is not a valid mechanism: want replicated, colo, mirror; ` +
-				`attribute "name": missing`},
-		{file: "colo.xml", want: domain{uuid: "8277e091-0d74-4c9b-9fd6-ea3b9c1b2a3c", name: "ftvm", cpu: 1, memoryMiB: 96,
+				`attribute "name": missing`,
+		},
+		{file: "colo.xml", want: domain{
+			uuid: "8277e091-0d74-4c9b-9fd6-ea3b9c1b2a3c", name: "ftvm", cpu: 1, memoryMiB: 96,
 			mark: mark{pair: &ft.PairMark{Name: "ftvm", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{
 				Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"}, Ports: ft.Ports{Migrate: 9000, Mirror: 9001},
-			}}}}},
+			}}},
+		}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.file, func(t *testing.T) {

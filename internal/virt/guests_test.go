@@ -68,9 +68,11 @@ func TestGuests(t *testing.T) {
 		d := hosting()
 		c := start(t, d)
 		guest := func(name string, n byte, state ft.GuestState) ft.Guest {
-			return ft.Guest{UUID: uuidN(n), Name: name, State: state, CopyGiB: 2,
+			return ft.Guest{
+				UUID: uuidN(n), Name: name, State: state, CopyGiB: 2,
 				Demand: ft.Resources{CPU: 2, MemoryMiB: 1024, DiskGiB: 2},
-				Pair:   &ft.PairMark{Name: "p", Role: ft.RoleSecondary}}
+				Pair:   &ft.PairMark{Name: "p", Role: ft.RoleSecondary},
+			}
 		}
 		want := []ft.Guest{guest("a", 2, ft.GuestShutOff), guest("b", 1, ft.GuestRunning), guest("in", 3, ft.GuestIncoming)}
 		got, err := c.Guests(t.Context())

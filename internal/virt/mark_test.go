@@ -30,34 +30,48 @@ func TestParseMark(t *testing.T) {
 		{name: "foreign attribute", in: `<ft:pair xmlns:ft="https://ftagent.org/xmlns/pair/1" xmlns:o="urn:o" o:note="x" name="vm-1" role="primary"/>`, want: vm1},
 		{name: "version 2", in: `<ft:pair xmlns:ft="https://ftagent.org/xmlns/pair/2" name="vm-1"/>`},
 		{name: "prefix without a namespace", in: `<ft:pair name="vm-1" role="primary"/>`},
-		{name: "all", in: open + `name="vm-1" role="secondary" mechanism="replicated" separation="datacenter" pinned="false"/>`,
-			want: &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelDatacenter}},
-		{name: "colo", in: open + `name="vm-1" role="primary" mechanism="colo" state="moving"/>`,
-			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{State: ft.ProtectionMoving}}},
-		{name: "colo, all", in: open + `name="web" role="secondary" mechanism="colo" generation="3" state="protected" next="host-c" strict="true" fenced="true">
+		{
+			name: "all", in: open + `name="vm-1" role="secondary" mechanism="replicated" separation="datacenter" pinned="false"/>`,
+			want: &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Separation: ft.LevelDatacenter},
+		},
+		{
+			name: "colo", in: open + `name="vm-1" role="primary" mechanism="colo" state="moving"/>`,
+			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{State: ft.ProtectionMoving}},
+		},
+		{
+			name: "colo, all", in: open + `name="web" role="secondary" mechanism="colo" generation="3" state="protected" next="host-c" strict="true" fenced="true">
 			<ft:peer host="h2" address="10.78.0.12"/> <ft:ports migrate="9000" mirror="9001" compare="9002" nbd="9003"/>
 			<ft:net netdev="hostnet0" bridge="br0"/><ft:disk top="colo-disk0" local="parent0" gib="3"/></ft:pair>`,
 			want: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{
 				Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"},
 				Ports:  ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
 				NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Outdated: true,
-			}}},
-		{name: "mirror, suspended", in: open + `name="web" role="primary" mechanism="mirror" generation="3"><ft:suspended until="2026-12-21T22:00:00Z" by="ann@host-a"/></ft:pair>`,
+			}},
+		},
+		{
+			name: "mirror, suspended", in: open + `name="web" role="primary" mechanism="mirror" generation="3"><ft:suspended until="2026-12-21T22:00:00Z" by="ann@host-a"/></ft:pair>`,
 			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{
 				Generation: 3, Suspended: &ft.Suspension{Until: time.Date(2026, 12, 21, 22, 0, 0, 0, time.UTC), By: "ann@host-a"},
-			}}},
-		{name: "mirror, no longer suspended", in: open + `name="web" role="primary" mechanism="mirror"><ft:suspended/></ft:pair>`,
-			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Suspended: &ft.Suspension{}}}},
+			}},
+		},
+		{
+			name: "mirror, no longer suspended", in: open + `name="web" role="primary" mechanism="mirror"><ft:suspended/></ft:pair>`,
+			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Suspended: &ft.Suspension{}}},
+		},
 		{name: "colo, odd peer", in: open + `name="web" role="primary" mechanism="colo"><ft:peer host="a b"/></ft:pair>`, err: `element "peer": `},
 		{name: "colo, odd port", in: open + `name="web" role="primary" mechanism="colo"><ft:ports nbd="x"/></ft:pair>`, err: `element "ports": `},
 		{name: "colo, odd generation", in: open + `name="web" role="primary" mechanism="colo" generation="-1"/>`, err: `attribute "generation": "-1": want a number`},
-		{name: "colo, odd element", in: open + `name="web" role="primary" mechanism="colo"><ft:pear/></ft:pair>`,
-			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO}, newer: "<pear>"},
+		{
+			name: "colo, odd element", in: open + `name="web" role="primary" mechanism="colo"><ft:pear/></ft:pair>`,
+			want: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO}, newer: "<pear>",
+		},
 
-		{name: "tuned", in: open + `name="vm-1" role="secondary" bandwidth="200MiB/s" downtime-max="500ms" auto-converge="no" post-copy="yes" timeout-per-gib="30s"/>`,
+		{
+			name: "tuned", in: open + `name="vm-1" role="secondary" bandwidth="200MiB/s" downtime-max="500ms" auto-converge="no" post-copy="yes" timeout-per-gib="30s"/>`,
 			want: &ft.PairMark{Name: "vm-1", Role: ft.RoleSecondary, Migration: &ft.MigrationOptions{
 				BandwidthMiB: new(int64(200)), DowntimeMax: new(500 * time.Millisecond), AutoConverge: new(false), PostCopy: new(true), TimeoutPerGiB: new(30 * time.Second),
-			}}},
+			}},
+		},
 
 		{name: "no name", in: open + `role="primary"/>`, err: `attribute "name": missing`},
 		{name: "no role", in: open + `name="vm-1"/>`, err: `attribute "role": missing`},
@@ -67,8 +81,10 @@ func TestParseMark(t *testing.T) {
 		{name: "both roles", in: open + `name="vm-1" role="primary,secondary"/>`, err: `is not a valid role`},
 		{name: "role in capitals", in: open + `name="vm-1" role="Primary"/>`, err: `is not a valid role`},
 		{name: "mechanism", in: open + `name="vm-1" role="primary" mechanism=""/>`, err: `is not a valid mechanism`},
-		{name: "its own labels", in: open + `name="vm-1" role="primary" separate-by="rack power"/>`,
-			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, SeparateBy: ft.SeparateBy{"rack", "power"}}},
+		{
+			name: "its own labels", in: open + `name="vm-1" role="primary" separate-by="rack power"/>`,
+			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, SeparateBy: ft.SeparateBy{"rack", "power"}},
+		},
 		{name: "two levels", in: open + `name="vm-1" role="primary" separate-by="rack pod"/>`, want: vm1, newer: `separate-by="rack pod"`},
 		{name: "separation", in: open + `name="vm-1" role="primary" separation="row"/>`, want: vm1, newer: `separation="row"`},
 		{name: "pinned", in: open + `name="vm-1" role="primary" pinned="yes"/>`, err: `"yes": want true or false`},

@@ -49,28 +49,40 @@ func TestMigrateEnds(t *testing.T) {
 		text    string
 	}{
 		{name: "done", end: func(_ *fakeDaemon, end chan reply, _ context.CancelFunc) { end <- reply{payload: u32(nil, 0)} }},
-		{name: "refused", text: "unsafe migration (libvirt error 81)",
+		{
+			name: "refused", text: "unsafe migration (libvirt error 81)",
 			end: func(_ *fakeDaemon, end chan reply, _ context.CancelFunc) {
 				end <- reply{code: 81, message: "unsafe migration"}
-			}},
-		{name: "daemon dies", unknown: true, want: ErrNotConnected,
-			end: func(d *fakeDaemon, end chan reply, _ context.CancelFunc) { d.kill(true); end <- reply{hang: true} }},
-		{name: "caller goes", unknown: true, want: context.Canceled,
+			},
+		},
+		{
+			name: "daemon dies", unknown: true, want: ErrNotConnected,
+			end: func(d *fakeDaemon, end chan reply, _ context.CancelFunc) { d.kill(true); end <- reply{hang: true} },
+		},
+		{
+			name: "caller goes", unknown: true, want: context.Canceled,
 			end: func(_ *fakeDaemon, end chan reply, cancel context.CancelFunc) {
 				cancel()
 				end <- reply{hang: true}
-			}},
-		{name: "daemon frozen for an hour", after: time.Hour,
+			},
+		},
+		{
+			name: "daemon frozen for an hour", after: time.Hour,
 			end: func(d *fakeDaemon, end chan reply, _ context.CancelFunc) {
 				d.freeze()
 				time.Sleep(time.Hour)
 				d.unfreeze()
 				end <- reply{payload: u32(nil, 0)}
-			}},
-		{name: "no such guest", uuid: uuidN(9), want: ErrNoGuest,
-			end: func(*fakeDaemon, chan reply, context.CancelFunc) {}},
-		{name: "no uuid", uuid: "g", text: `"g" is not a uuid`,
-			end: func(*fakeDaemon, chan reply, context.CancelFunc) {}},
+			},
+		},
+		{
+			name: "no such guest", uuid: uuidN(9), want: ErrNoGuest,
+			end: func(*fakeDaemon, chan reply, context.CancelFunc) {},
+		},
+		{
+			name: "no uuid", uuid: "g", text: `"g" is not a uuid`,
+			end: func(*fakeDaemon, chan reply, context.CancelFunc) {},
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -145,20 +157,28 @@ func TestMigrateArgs(t *testing.T) {
 		params map[string]any
 	}{
 		{name: "plain", flags: base, params: map[string]any{}},
-		{name: "all", m: ft.Migration{MigrateURI: "tcp://10.0.0.2", BandwidthMiB: 40, AutoConverge: true, TLS: true, Unsafe: true},
-			flags: base | 8192 | 65536 | 512, params: map[string]any{"migrate_uri": "tcp://10.0.0.2", "bandwidth": uint64(40)}},
-		{name: "auto-converge in other steps", m: ft.Migration{AutoConverge: true, ConvergeInitial: 30, ConvergeIncrement: 15},
-			flags: base | 8192, params: map[string]any{"auto_converge.initial": int32(30), "auto_converge.increment": int32(15)}},
+		{
+			name: "all", m: ft.Migration{MigrateURI: "tcp://10.0.0.2", BandwidthMiB: 40, AutoConverge: true, TLS: true, Unsafe: true},
+			flags: base | 8192 | 65536 | 512, params: map[string]any{"migrate_uri": "tcp://10.0.0.2", "bandwidth": uint64(40)},
+		},
+		{
+			name: "auto-converge in other steps", m: ft.Migration{AutoConverge: true, ConvergeInitial: 30, ConvergeIncrement: 15},
+			flags: base | 8192, params: map[string]any{"auto_converge.initial": int32(30), "auto_converge.increment": int32(15)},
+		},
 		{name: "steps without auto-converge", m: ft.Migration{ConvergeInitial: 30, ConvergeIncrement: 15}, flags: base, params: map[string]any{}},
 		{name: "parallel", m: ft.Migration{Connections: 4}, flags: base | 131072, params: map[string]any{"parallel.connections": int32(4)}},
 		{name: "one connection", m: ft.Migration{Connections: 1}, flags: base, params: map[string]any{}},
-		{name: "parallel with a copy", m: ft.Migration{Connections: 4}, disks: []string{"vda"},
-			flags: base | 131072 | 64, params: map[string]any{"parallel.connections": int32(4), "migrate_disks": "vda"}},
+		{
+			name: "parallel with a copy", m: ft.Migration{Connections: 4}, disks: []string{"vda"},
+			flags: base | 131072 | 64, params: map[string]any{"parallel.connections": int32(4), "migrate_disks": "vda"},
+		},
 		{name: "post-copy", m: ft.Migration{PostCopy: true}, flags: base | 32768, params: map[string]any{}},
 		{name: "post-copy that broke off", m: ft.Migration{PostCopy: true, Resume: true}, flags: base | 32768 | 524288, params: map[string]any{}},
 		{name: "post-copy is not parallel", m: ft.Migration{PostCopy: true, Connections: 4}, flags: base | 32768, params: map[string]any{}},
-		{name: "no post-copy with a copy", m: ft.Migration{PostCopy: true, Connections: 4}, disks: []string{"vda"},
-			flags: base | 131072 | 64, params: map[string]any{"parallel.connections": int32(4), "migrate_disks": "vda"}},
+		{
+			name: "no post-copy with a copy", m: ft.Migration{PostCopy: true, Connections: 4}, disks: []string{"vda"},
+			flags: base | 131072 | 64, params: map[string]any{"parallel.connections": int32(4), "migrate_disks": "vda"},
+		},
 	}
 	for _, tt := range tests {
 		flags, ps := migrateArgs(tt.m, tt.disks)

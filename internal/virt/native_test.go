@@ -121,12 +121,15 @@ func (h nativeHand) DomainDefineXMLFlags(xml string, _ libvirt.DomainDefineFlags
 }
 
 func (h nativeHand) DomainCreate(d libvirt.Domain) error { return h.domain(d, (*lib.Domain).Create) }
+
 func (h nativeHand) DomainSuspend(d libvirt.Domain) error {
 	return h.domain(d, (*lib.Domain).Suspend)
 }
+
 func (h nativeHand) DomainDestroy(d libvirt.Domain) error {
 	return h.domain(d, (*lib.Domain).Destroy)
 }
+
 func (h nativeHand) DomainSnapshotCreateXML(d libvirt.Domain, xml string, _ uint32) (s libvirt.DomainSnapshot, err error) {
 	err = h.domain(d, func(d *lib.Domain) error {
 		made, err := d.CreateSnapshotXML(xml, 0)
@@ -140,6 +143,7 @@ func (h nativeHand) DomainSnapshotCreateXML(d libvirt.Domain, xml string, _ uint
 	s.Dom = d
 	return s, err
 }
+
 func (h nativeHand) DomainSnapshotDelete(s libvirt.DomainSnapshot, _ libvirt.DomainSnapshotDeleteFlags) error {
 	return h.domain(s.Dom, func(d *lib.Domain) error {
 		found, err := d.SnapshotLookupByName(s.Name, 0)
@@ -150,6 +154,7 @@ func (h nativeHand) DomainSnapshotDelete(s libvirt.DomainSnapshot, _ libvirt.Dom
 		return found.Delete(0)
 	})
 }
+
 func (h nativeHand) DomainUndefine(d libvirt.Domain) error {
 	return h.domain(d, (*lib.Domain).Undefine)
 }

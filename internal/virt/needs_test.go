@@ -78,8 +78,14 @@ func TestParseReads(t *testing.T) {
 		</devices></domain>`
 	n, err := parseNeeds(disks, sharing{targets: map[string]string{"iso": "/srv/iso", "lun": "/dev/disk/by-path"}, pools: map[string]bool{"lun": true}})
 	want := []ft.DiskNeed{
-		{Target: "sda", Drive: true, Path: "/images/seed.iso"}, {Target: "sdc", Drive: true, Path: "/images/o.iso", Optional: true}, {Target: "sdd", Drive: true, Path: "/dev/sr0", Optional: true},
-		{Target: "sde", Drive: true, Pool: "iso", Path: "/srv/iso/x.iso"}, {Target: "sdg", Drive: true, Pool: "lun"}, {Target: "vdb", Path: "/images/r.img"}, {Target: "vdc", Path: "/images/s.img"}, {Target: "kernel", Path: "/boot/vmlinuz"},
+		{Target: "sda", Drive: true, Path: "/images/seed.iso"},
+		{Target: "sdc", Drive: true, Path: "/images/o.iso", Optional: true},
+		{Target: "sdd", Drive: true, Path: "/dev/sr0", Optional: true},
+		{Target: "sde", Drive: true, Pool: "iso", Path: "/srv/iso/x.iso"},
+		{Target: "sdg", Drive: true, Pool: "lun"},
+		{Target: "vdb", Path: "/images/r.img"},
+		{Target: "vdc", Path: "/images/s.img"},
+		{Target: "kernel", Path: "/boot/vmlinuz"},
 	}
 	if diff := cmp.Diff(want, n.Reads); diff != "" || err != nil {
 		t.Errorf("-want +got, %v:\n%s", err, diff)
@@ -173,32 +179,53 @@ func TestNeeds(t *testing.T) {
 		mark    string
 		want    ft.GuestNeeds
 	}{
-		{name: "an older QEMU than the one installed, which sends the device", version: `"major":7,"minor":2,"micro":22`,
-			want: ft.GuestNeeds{Devices: []string{"pci 0000:3b:00.0"}, Versions: ft.Versions{Libvirt: 9000000, QEMU: 7002022}}},
-		{name: "one that cannot say so", version: `"major":5,"minor":2,"micro":0`,
-			want: ft.GuestNeeds{HostDevices: []string{"pci 0000:3b:00.0"}, Versions: ft.Versions{Libvirt: 9000000, QEMU: 5002000}}},
-		{name: "all that blocks", version: `"major":7,"minor":2,"micro":22`, snaps: 2,
+		{
+			name: "an older QEMU than the one installed, which sends the device", version: `"major":7,"minor":2,"micro":22`,
+			want: ft.GuestNeeds{Devices: []string{"pci 0000:3b:00.0"}, Versions: ft.Versions{Libvirt: 9000000, QEMU: 7002022}},
+		},
+		{
+			name: "one that cannot say so", version: `"major":5,"minor":2,"micro":0`,
+			want: ft.GuestNeeds{HostDevices: []string{"pci 0000:3b:00.0"}, Versions: ft.Versions{Libvirt: 9000000, QEMU: 5002000}},
+		},
+		{
+			name: "all that blocks", version: `"major":7,"minor":2,"micro":22`, snaps: 2,
 			migrate: `"blocked-reasons":["VFIO device doesn't support migration"]`, jobs: `{"device":"copy-vda","type":"mirror","len":1}`,
 			want: ft.GuestNeeds{Devices: []string{"pci 0000:3b:00.0"}, Versions: ft.Versions{Libvirt: 9000000, QEMU: 7002022}, Blockers: []ft.Blocker{
-				{Kind: "snapshots", Name: "2"}, {Kind: "qemu", Name: "VFIO device doesn't support migration"}, {Kind: "block-job", Name: "mirror copy-vda"}}}},
+				{Kind: "snapshots", Name: "2"}, {Kind: "qemu", Name: "VFIO device doesn't support migration"}, {Kind: "block-job", Name: "mirror copy-vda"},
+			}},
+		},
 		{name: "queues of the length that was asked for", version: qemu7, virtio: net + `,"x-query-virtio-queue-status":{"vring-num":256}`, want: at7()},
-		{name: "queues that QEMU made longer", version: qemu7, virtio: net + `,"x-query-virtio-queue-status":{"vring-num":1024},"qom-get":256`,
-			want: at7(func(n *ft.GuestNeeds) { n.LongQueues = "net0" })},
+		{
+			name: "queues that QEMU made longer", version: qemu7, virtio: net + `,"x-query-virtio-queue-status":{"vring-num":1024},"qom-get":256`,
+			want: at7(func(n *ft.GuestNeeds) { n.LongQueues = "net0" }),
+		},
 		{name: "long queues as asked for", version: qemu7, virtio: net + `,"x-query-virtio-queue-status":{"vring-num":1024},"qom-get":1024`, want: at7()},
-		{name: "it ends with a connection", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: domain is marked for auto destroy"},
-			want: at7(blocked("autodestroy", ""))},
-		{name: "slirp-helper", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: a slirp-helper cannot be migrated"},
-			want: at7(blocked("slirp", "52:54:00:00:00:02"))},
-		{name: "no dbus-vmstate", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: cannot migrate this domain without dbus-vmstate support"},
-			want: at7(blocked("slirp", "52:54:00:00:00:02"))},
-		{name: "swtpm", version: qemu7, begin: reply{code: 3, message: "this function is not supported by the connection driver: the running swtpm does not support migration with shared storage"},
-			want: at7(blocked("tpm", ""))},
-		{name: "what we do not know", version: qemu7, begin: reply{code: 55, message: "domain's dimm info lacks slot ID or base address"},
-			want: at7(blocked("libvirt", "domain's dimm info lacks slot ID or base address"))},
+		{
+			name: "it ends with a connection", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: domain is marked for auto destroy"},
+			want: at7(blocked("autodestroy", "")),
+		},
+		{
+			name: "slirp-helper", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: a slirp-helper cannot be migrated"},
+			want: at7(blocked("slirp", "52:54:00:00:00:02")),
+		},
+		{
+			name: "no dbus-vmstate", version: qemu7, begin: reply{code: 55, message: "Requested operation is not valid: cannot migrate this domain without dbus-vmstate support"},
+			want: at7(blocked("slirp", "52:54:00:00:00:02")),
+		},
+		{
+			name: "swtpm", version: qemu7, begin: reply{code: 3, message: "this function is not supported by the connection driver: the running swtpm does not support migration with shared storage"},
+			want: at7(blocked("tpm", "")),
+		},
+		{
+			name: "what we do not know", version: qemu7, begin: reply{code: 55, message: "domain's dimm info lacks slot ID or base address"},
+			want: at7(blocked("libvirt", "domain's dimm info lacks slot ID or base address")),
+		},
 		{name: "driver native", version: qemu7, begin: reply{code: 3, message: "virDomainMigrateBegin3Params"}, want: at7()},
 		{name: "a job holds libvirt up", version: qemu7, begin: reply{code: 68, message: "cannot acquire state change lock"}, want: at7()},
-		{name: "a COLO half, which no libvirt migrates", version: qemu7, begin: reply{code: 55, message: "domain is marked for auto destroy"},
-			mark: "<metadata><f:pair xmlns:f='" + markSpace + "' name='web' role='primary' mechanism='colo'/></metadata>", want: at7()},
+		{
+			name: "a COLO half, which no libvirt migrates", version: qemu7, begin: reply{code: 55, message: "domain is marked for auto destroy"},
+			mark: "<metadata><f:pair xmlns:f='" + markSpace + "' name='web' role='primary' mechanism='colo'/></metadata>", want: at7(),
+		},
 		{name: "no monitor", no: true, want: ft.GuestNeeds{HostDevices: []string{"pci 0000:3b:00.0"}, Versions: versions}},
 	}
 	for _, tt := range tests {

@@ -179,8 +179,10 @@ func (x *needsXML) reads(storage sharing) (reads []ft.DiskNeed) {
 		}
 	}
 	for _, f := range []ft.DiskNeed{
-		{Target: "kernel", Path: x.OS.Kernel}, {Target: "initrd", Path: x.OS.Initrd},
-		{Target: "device tree", Path: x.OS.DTB}, {Target: "firmware", Path: x.OS.Loader},
+		{Target: "kernel", Path: x.OS.Kernel},
+		{Target: "initrd", Path: x.OS.Initrd},
+		{Target: "device tree", Path: x.OS.DTB},
+		{Target: "firmware", Path: x.OS.Loader},
 	} {
 		if strings.HasPrefix(f.Path, "/") { // Xen uses names for firmware
 			reads = append(reads, f)

@@ -159,9 +159,11 @@ func (driver) options(fd int) (uint32, error) {
 func (driver) setTimeout(fd, s int) error {
 	return unix.IoctlSetPointerInt(fd, unix.WDIOC_SETTIMEOUT, s)
 }
+
 func (driver) setPretimeout(fd, s int) error {
 	return unix.IoctlSetPointerInt(fd, unix.WDIOC_SETPRETIMEOUT, s)
 }
+
 func (driver) pretimeout(fd int) (int, error) { return unix.IoctlGetInt(fd, unix.WDIOC_GETPRETIMEOUT) }
 func (driver) timeout(fd int) (int, error)    { return unix.IoctlGetInt(fd, unix.WDIOC_GETTIMEOUT) }
 func (driver) keepAlive(fd int) error         { return unix.IoctlWatchdogKeepalive(fd) }

@@ -34,15 +34,19 @@ func TestOKToStop(t *testing.T) {
 		{name: "nothing is there", hosts: []ft.HostID{"host-c"}},
 		{name: "a primary is there", hosts: []ft.HostID{"host-a"}, want: "1 guest of a pair serves there: web"},
 		{name: "both halves are", hosts: []ft.HostID{"host-a", "host-b"}, want: "1 guest of a pair serves there: web\n2 of 3 voters are there, and the others are not a majority: nothing would take over"},
-		{name: "the primary's host is dead", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[0].State = ft.StateDead },
-			want: "1 secondary is there, and its primary nowhere: web\n1 of 3 voters are there, and the others are not a majority: nothing would take over"},
+		{
+			name: "the primary's host is dead", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[0].State = ft.StateDead },
+			want: "1 secondary is there, and its primary nowhere: web\n1 of 3 voters are there, and the others are not a majority: nothing would take over",
+		},
 		{name: "other guests are there", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = &two }, want: "2 guests in no pair run there"},
 		{name: "they are not known", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = nil }, want: "it is not known whether other guests run on host-b"},
 		{name: "a member of a group is there, which spares one", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c", "host-d", "host-a")},
 		{name: "and one that does not", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c"), want: "group db: 1 of 3 members would run, and 2 must"},
 		{name: "too many voters are there", hosts: []ft.HostID{"host-b", "host-c"}, want: "2 of 3 voters are there, and the others are not a majority: nothing would take over"},
-		{name: "another voter restarts", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[2].State = ft.StateSuspect },
-			want: "1 of 3 voters are there, and the others are not a majority: nothing would take over"},
+		{
+			name: "another voter restarts", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[2].State = ft.StateSuspect },
+			want: "1 of 3 voters are there, and the others are not a majority: nothing would take over",
+		},
 		{name: "another member's host restarts", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) {
 			group(new(1), "host-b", "host-c", "host-d")(s)
 			s.Hosts[3].State = ft.StateSuspect
@@ -52,8 +56,10 @@ func TestOKToStop(t *testing.T) {
 		}},
 		{name: "a migration is under way", hosts: []ft.HostID{"host-b"}, run: run, want: "1 migration is under way from or to there"},
 		{name: "between others", hosts: []ft.HostID{"host-c"}, run: run},
-		{name: "the leader has not heard all", hosts: []ft.HostID{"host-c"}, change: func(s *ft.Status) { s.Settled, s.Unsettled = false, "host-d is not heard" },
-			want: "the state of the guests is not certain: host-d is not heard"},
+		{
+			name: "the leader has not heard all", hosts: []ft.HostID{"host-c"}, change: func(s *ft.Status) { s.Settled, s.Unsettled = false, "host-d is not heard" },
+			want: "the state of the guests is not certain: host-d is not heard",
+		},
 	} {
 		s := ft.Status{Leader: &leader, Settled: true, Failover: &ft.FailoverTerms{Voters: []ft.HostID{"host-a", "host-b", "host-c"}}}
 		for _, h := range []ft.HostID{"host-a", "host-b", "host-c", "host-d"} {

@@ -126,8 +126,10 @@ func (r *Runner) Preflight(ctx context.Context, plan *ft.Plan) {
 		m := moves[i]
 		f, err := r.Cluster.Preflight(ctx, wire.PreflightRequest{Pair: m.Pair, To: m.To})
 		if err != nil {
-			f = ft.Preflight{Version: 1, Pair: m.Pair, Domain: m.Domain, From: m.From, To: m.To,
-				Checks: []ft.Check{{Code: ft.RefusedUnreachable, Result: ft.CheckFails, Host: m.From, Text: err.Error()}}}
+			f = ft.Preflight{
+				Version: 1, Pair: m.Pair, Domain: m.Domain, From: m.From, To: m.To,
+				Checks: []ft.Check{{Code: ft.RefusedUnreachable, Result: ft.CheckFails, Host: m.From, Text: err.Error()}},
+			}
 		}
 		if len(m.After) > 0 {
 			f.Checks = afterOtherMoves(f.Checks)

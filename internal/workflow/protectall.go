@@ -223,7 +223,7 @@ func (p *ProtectAll) startBatch(ctx context.Context, wishes []wire.ProtectWish) 
 		}
 		switch {
 		case ctx.Err() != nil:
-			return ft.Plan{}, nil
+			return ft.Plan{}, nil //nolint:nilerr // an interrupt only ends the series of batches
 		case refused(err): // a pause, another plan, a new host: these end by themselves
 			if since = time.Now(); err.Error() != p.waiting {
 				p.waiting = err.Error()

@@ -174,9 +174,28 @@ func TestEveryKeyIsNamed(t *testing.T) {
 		}
 	}
 	for _, v := range []any{
-		ft.Snapshot{}, ft.Plan{}, ft.StoredPlan{}, ft.Status{}, wire.RunView{}, ft.Event{}, ft.Sample{}, ft.PairExposure{}, wire.LeaderInfo{}, ft.Preflight{},
-		wire.Voters{}, wire.FailoverView{}, wire.Protecting{}, wire.ProtectAll{}, wire.PairSet{}, wire.Operated{}, wire.VersionInfo{},
-		planner.Explanation{}, planner.DrillResult{}, planner.Survey{}, planner.Placement{}, doctor.Finding{},
+		ft.Snapshot{},
+		ft.Plan{},
+		ft.StoredPlan{},
+		ft.Status{},
+		wire.RunView{},
+		ft.Event{},
+		ft.Sample{},
+		ft.PairExposure{},
+		wire.LeaderInfo{},
+		ft.Preflight{},
+		wire.Voters{},
+		wire.FailoverView{},
+		wire.Protecting{},
+		wire.ProtectAll{},
+		wire.PairSet{},
+		wire.Operated{},
+		wire.VersionInfo{},
+		planner.Explanation{},
+		planner.DrillResult{},
+		planner.Survey{},
+		planner.Placement{},
+		doctor.Finding{},
 	} {
 		walk(reflect.TypeOf(v))
 	}

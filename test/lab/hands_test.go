@@ -25,8 +25,10 @@ var swapHome = homes{"vm-1s": "host-b", "vm-2s": "host-d", "vm-3s": "host-e", "v
 // byHand migrates a guest with plain virsh.
 func byHand(guest string, from, to ft.HostID, more ...string) error {
 	uri := "qemu:///system?socket=" + filepath.Join(dir, "run", string(from), "libvirt", "libvirt-sock")
-	args := append([]string{"180", "virsh", "-q", "-c", uri, "migrate", "--live", "--p2p", "--persistent", "--undefinesource",
-		"--auto-converge", "--abort-on-error", guest, "qemu+tls://" + string(to) + "/system"}, more...)
+	args := append([]string{
+		"180", "virsh", "-q", "-c", uri, "migrate", "--live", "--p2p", "--persistent", "--undefinesource",
+		"--auto-converge", "--abort-on-error", guest, "qemu+tls://" + string(to) + "/system",
+	}, more...)
 	if out, err := exec.Command("timeout", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("virsh migrate %s %s -> %s: %w: %s", guest, from, to, err, out)
 	}

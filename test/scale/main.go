@@ -48,7 +48,6 @@ func main() {
 	defer stop()
 	var err error
 	if *from >= 0 {
-
 		err = serve(ctx, *dir, *from, *n, *hosts)
 	} else {
 		err = measure(ctx, os.Stdout, *hosts)

@@ -217,8 +217,10 @@ func (m *Machine) libvirtFree(h Host) error {
 func labelEdits(l ft.Labels) []config.Edit {
 	var out []config.Edit
 	for _, e := range []config.Edit{
-		{Key: "host.labels.datacenter", Value: l.Datacenter}, {Key: "host.labels.pod", Value: l.Pod},
-		{Key: "host.labels.rack", Value: l.Rack}, {Key: "host.labels.chassis", Value: l.Chassis},
+		{Key: "host.labels.datacenter", Value: l.Datacenter},
+		{Key: "host.labels.pod", Value: l.Pod},
+		{Key: "host.labels.rack", Value: l.Rack},
+		{Key: "host.labels.chassis", Value: l.Chassis},
 	} {
 		if e.Value != "" {
 			out = append(out, config.Edit{Key: e.Key, Value: config.Text(e.Value)})

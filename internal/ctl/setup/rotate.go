@@ -181,7 +181,6 @@ func (r *rotation) elsewhere(is wire.KeyRound) error {
 	return exit.New(
 		exit.Failed, "all hosts have certificates from the new CA, but these are away and still have old ones: "+strings.Join(names, ", "),
 		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+strings.Join(append(names, r.without...), ","))
-
 }
 
 // all waits until no host lacks anything. If the missing files are not just being written, it returns an error that

@@ -47,16 +47,20 @@ const (
 // cluster returns a status with n pairs, the first of them not compliant, in this many racks.
 func cluster(n, racks int) ft.Status {
 	leader := ft.HostID("host-a")
-	s := ft.Status{Version: 1, Leader: &leader, Term: 4, ViewAgeS: 1.2, Settled: true, Level: ft.LevelRack,
-		Summary: ft.Compliance{Pairs: n, Compliant: n - 1, NonCompliant: 1}}
+	s := ft.Status{
+		Version: 1, Leader: &leader, Term: 4, ViewAgeS: 1.2, Settled: true, Level: ft.LevelRack,
+		Summary: ft.Compliance{Pairs: n, Compliant: n - 1, NonCompliant: 1},
+	}
 	for i := range racks {
 		s.Matrix.Domains = append(s.Matrix.Domains, ft.Domain(fmt.Sprintf("r%02d", i)))
 		s.Matrix.Cells = append(s.Matrix.Cells, make([]int, racks))
 	}
 	for i := range n {
-		l := ft.PairLine{Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
+		l := ft.PairLine{
+			Name: fmt.Sprintf("vm-%d", i), Status: ft.PairCompliant,
 			Primary:   &ft.HalfStatus{Half: ft.Half{Host: "host-a", Domain: "p"}, FaultDomain: "r00"},
-			Secondary: &ft.HalfStatus{Half: ft.Half{Host: "host-b", Domain: "s"}, FaultDomain: "r01"}}
+			Secondary: &ft.HalfStatus{Half: ft.Half{Host: "host-b", Domain: "s"}, FaultDomain: "r01"},
+		}
 		if i == 0 {
 			l.Status, l.Reason, l.Secondary.FaultDomain = ft.PairNonCompliant, "both halves in rack r00", "r00"
 			l.Short = &ft.ShortReason{Brief: "same rack", Common: "both halves in one rack", Shared: "r00"}

@@ -79,8 +79,10 @@ func (p *Page) placedGroup(v *planner.Placement) {
 }
 
 func (p *Page) placeRow(word string, at planner.PlacedPair) []string {
-	return []string{word, hostIn(at.Primary, at.PrimaryDomain), hostIn(at.Secondary, at.SecondaryDomain),
-		fmt.Sprintf("%.1f and %.1f", at.PrimaryRA, at.SecondaryRA)}
+	return []string{
+		word, hostIn(at.Primary, at.PrimaryDomain), hostIn(at.Secondary, at.SecondaryDomain),
+		fmt.Sprintf("%.1f and %.1f", at.PrimaryRA, at.SecondaryRA),
+	}
 }
 
 func copiesOf(n int, size string) string {

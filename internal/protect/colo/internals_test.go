@@ -2,8 +2,10 @@ package colo
 
 // What the external tests need of this package.
 
-const BootWithin = bootWithin
-const CheckpointWithin = checkpointWithin
-const LeaveWithin = leaveWithin
+const (
+	BootWithin       = bootWithin
+	CheckpointWithin = checkpointWithin
+	LeaveWithin      = leaveWithin
+)
 
 var Resume = resume

@@ -2,16 +2,20 @@ package mirror
 
 // What the external tests need of this package.
 
-const TroubleAfter = troubleAfter
-const Bitmaps = bitmaps
-const MediumPart = mediumPart
-const TpmEvery = tpmEvery
-const UpdateEvery = updateEvery
+const (
+	TroubleAfter = troubleAfter
+	Bitmaps      = bitmaps
+	MediumPart   = mediumPart
+	TpmEvery     = tpmEvery
+	UpdateEvery  = updateEvery
+)
 
 type StoredLinks = storedLinks
 
-var ErrNewerCopy = errNewerCopy
-var IsExporting = isExporting
-var InSync = inSync
-var MediaNotes = mediaNotes
-var VariablesOf = variablesOf
+var (
+	ErrNewerCopy = errNewerCopy
+	IsExporting  = isExporting
+	InSync       = inSync
+	MediaNotes   = mediaNotes
+	VariablesOf  = variablesOf
+)

@@ -83,7 +83,7 @@ func (t *job) notice(e qmp.Event) {
 
 // describe describes the replica of a generation to the host that makes it or already has it.
 func (t *job) describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
-	b, err := t.Job.DescribeSecondary(ctx, generation, state)
+	b, err := t.DescribeSecondary(ctx, generation, state)
 	if err != nil {
 		return b, err
 	}

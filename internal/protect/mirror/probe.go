@@ -158,7 +158,7 @@ func (w *probe) Tend(ctx context.Context, s protect.Session) {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	if err := (protect.On(s)).Resume(ctx); err != nil {
+	if err := protect.On(s).Resume(ctx); err != nil {
 		w.Log.Error().Err(err).Msg("the guest could not be resumed: tried again")
 		return
 	}

@@ -95,7 +95,7 @@ func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest) (home wire
 		return home, nil, err
 	}
 	runs, err := h.RunningDefinition(ctx, g.UUID) // it has the images that the guest starts from
-	if err != nil { // no reason to leave the guest down
+	if err != nil {                               // no reason to leave the guest down
 		runs = def
 	}
 	if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then

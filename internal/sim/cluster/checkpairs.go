@@ -187,7 +187,6 @@ func (s *Sim) checkProtects(t *replacement) {
 	}
 	// A replica that was given up is made again.
 	if next == nil || next.metadata().Replication.Generation <= g.generation && !x.mirrored() {
-
 		return
 	}
 	g.generation = next.metadata().Replication.Generation
