@@ -232,3 +232,52 @@ func TestANewPairOfAnOldGuestIsLeftToItsOperator(t *testing.T) {
 	w.after(time.Hour)
 	w.want()
 }
+
+// host-b was asked to start web, and the guest loses its metadata there before the leader has heard that it runs.
+func TestAFailoverEndsForATargetWithoutMetadata(t *testing.T) {
+	running := func(g *ft.Guest) { g.State = ft.GuestRunning }
+	for _, tt := range []struct {
+		name  string
+		state func(*ft.Guest)
+		ends  bool
+	}{
+		{"it runs", running, true},
+		{"it is shut off, and may have written", stopped, true},
+		{"it may be the process of the replica", func(g *ft.Guest) { g.State, g.Stopped = ft.GuestPaused, ft.StopPaused }, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := mirrorWorld(t, FailoverAuto)
+			w.replica()
+			w.loses()
+			w.want(begins)
+			w.want("promote web at host-b")
+			w.replica(noMetadata, tt.state)
+			if !tt.ends {
+				w.want()
+				return
+			}
+			w.want("failover-result web host-e -> host-b done")
+			w.want("restore web at host-b")
+			if m := w.restored[0]; m.Role != ft.RolePrimary || m.Replication.Generation != 3 {
+				t.Errorf("metadata %+v, %+v: want a primary of generation 3", m, m.Replication)
+			}
+		})
+	}
+}
+
+// An owner who starts the target by hand does not take the guest away from a primary that serves.
+func TestAPlannedFailoverDoesNotEndWhileItsSourceServes(t *testing.T) {
+	for _, switchover := range []bool{false, true} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.commit(ledger.Entry{Kind: ledger.EntryFailover, Stamped: ft.Stamped{At: w.now}, Failover: &ft.Failover{
+			Pair: "web", UUID: uuidOf("web"), From: "host-e", To: "host-b", Generation: 3, Count: w.ledger.ServeRecord("web").Count,
+			Copied: true, Planned: true, Switch: switchover,
+		}})
+		w.replica(noMetadata, func(g *ft.Guest) { g.State = ft.GuestRunning })
+		if said := w.step(); !w.ledger.ServeRecord("web").Failing() {
+			t.Errorf("switchover %v: %q: want it to stay open", switchover, said)
+		}
+		w.primary(stopped)
+		w.want("failover-result web host-e -> host-b done")
+	}
+}

@@ -43,7 +43,7 @@ func (d *decision) continueAttempts() {
 func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 	kind, no := f.Kind(), d.state.Replies.refusal(f)
 	switch {
-	case promoted(d.view.Host(f.To), f):
+	case promoted(d.view.Host(f.To), f), d.promotedWithoutMetadata(f, a):
 		d.succeed(f)
 	case no != nil:
 		d.refused(f, a, no)
@@ -76,6 +76,26 @@ func promoted(to *ft.HostView, f ft.Failover) bool {
 	// After a switchover the guest may have stopped or be stuck there already. It is the primary all the same, and it cannot
 	// leave its replica until the switchover has ended.
 	return f.Kind() == ft.FailoverSwitchover && (!g.State.Active() || stuck(g.Health))
+}
+
+// promotedWithoutMetadata reports whether a mirrored guest belongs on the target, which reports it without metadata. No host promotes
+// such a domain, and noteGuests restores metadata only after the failover. The target's disks were in sync, and may have newer writes
+// by now, so the failover must not fail. A COLO secondary runs before it is promoted, so its state would prove nothing.
+func (d *decision) promotedWithoutMetadata(f ft.Failover, a *Attempt) bool {
+	to, w := d.view.Host(f.To), d.state.Ledger.ServeRecord(f.Pair)
+	if mirrored := f.Copied || w.Guest.Settings.Mechanism.Has(ft.DiskReplica); !mirrored || !hasTold(to) {
+		return false
+	}
+	g := to.Guest(f.UUID)
+	switch {
+	case g == nil || g.Pair != nil:
+		return false
+	case f.Kind().Planned() && !d.primaryPaused(f) && !hasNotStarted(d.view.Host(f.From), f.UUID): // the source may still serve
+		return false
+	case g.State.Active(): // libvirt shows the process of a replica like a guest that its owner has paused
+		return g.State == ft.GuestRunning
+	}
+	return a.MaybeAsked && rival(d.view, w, f) == "" // it may have run there
 }
 
 // stuck reports whether an agent has paused a primary, or its replica has been in trouble for a while.
