@@ -271,6 +271,10 @@ func (s *Sim) failoverCommitted(e ledger.Entry) {
 		s.fig.count(countStayed)
 	case e.Kind == ledger.EntryFailoverResult && f.Phase == ft.FailoverDone:
 		s.fig.count("(failovers done)")
+		// If its owner has started the target, no promotion has told it apart from the former primary.
+		if x := s.host(f.To).half(f.UUID); x != nil && x.mirrored() && x.isGuest() {
+			x.life = s.lives(x)
+		}
 		s.fig.Failovers = append(s.fig.Failovers, s.now-s.truth.failing[f.Pair])
 	case e.Kind == ledger.EntryFailoverResult:
 		s.fig.count("(failovers failed)")
