@@ -19,7 +19,7 @@ func (e Entry) Needs() int {
 	if f := e.Failover; f != nil {
 		newer = newer || f.Replicated || f.Switch || f.Swapped
 	}
-	newerKind := func(p ft.Pair) bool { return p.Mechanism >= ft.MechanismMirror } // the first ledger knows the kinds before it
+	newerKind := func(p ft.Pair) bool { return p.Mechanism == ft.MechanismMirror }
 	if r := e.Run; r != nil {
 		newer = newer || slices.ContainsFunc(r.Pairs, newerKind) || slices.ContainsFunc(r.Plan.Moves, func(m ft.Move) bool { return m.Unpaired })
 	}
