@@ -265,7 +265,7 @@ func (a *Agent) buildProbePorts() {
 	}
 	var secondaries checkup.PortRange
 	if p := a.guests.protection; p != nil {
-		secondaries = checkup.PortRange{Host: p.address, First: a.cfg.COLO.Ports.First, Last: a.cfg.COLO.Ports.Last}
+		secondaries = checkup.PortRange{Host: p.address, First: a.cfg.Replication.Ports.First, Last: a.cfg.Replication.Ports.Last}
 	}
 	a.probePorts = checkup.NewPorts(checkup.PortRange{Host: checkup.MemoryHost(a.cfg), First: a.info.ports.First, Last: a.info.ports.Last}, secondaries)
 }

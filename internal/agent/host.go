@@ -46,7 +46,7 @@ func (a *Agent) newHost() (*host, error) {
 	observer, err := hostinfo.New(o)
 	h := &host{
 		observer: observer, turn: make(chan struct{}, 1),
-		hypervisor: a.o.Hypervisor, root: root, uri: a.cfg.MigrationURI(), isolated: a.cfg.COLO.Bridge, ports: memoryPorts(a.cfg, root), stat: make(chan struct{}, 1),
+		hypervisor: a.o.Hypervisor, root: root, uri: a.cfg.MigrationURI(), isolated: a.cfg.Replication.Bridge, ports: memoryPorts(a.cfg, root), stat: make(chan struct{}, 1),
 	}
 	h.turn <- struct{}{}
 	return h, err

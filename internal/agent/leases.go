@@ -59,7 +59,7 @@ func (a *Agent) askLeader(ctx context.Context, q wire.LeaseRequest) (wire.LeaseA
 type leaseHost struct{ *protection }
 
 func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.libvirt.Guests(ctx) }
-func (h leaseHost) Start(ctx context.Context, uuid string) error { return h.libvirt.Start(ctx, uuid) }
+func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.libvirt.Start(ctx, uuid) }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {
 	return h.engine.PausePrimary(ctx, uuid)

@@ -36,7 +36,7 @@ func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, tls: a.cfg.Protect.TLS}
-		if a.cfg.COLO.Bridge == ft.COLOBridge {
+		if a.cfg.Replication.Bridge == ft.COLOBridge {
 			m.isolate = colo.Isolate
 		}
 		if a.cfg.Failover.Watchdog != "" {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 )
 
 // metadataTimeout limits writing the metadata of one guest.
@@ -40,7 +41,7 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 	case p != nil && g.Pair == nil:
 		p.watch.NewPair(g.UUID)
 	}
-	return b.hypervisor.SetPair(ctx, g.UUID, meta)
+	return protect.Store(ctx, b.hypervisor, g.UUID, meta)
 }
 
 // SetGuestGroup writes the metadata of a guest of this host, for the leader.

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/promote"
+	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -103,7 +104,7 @@ func (b *guestAPI) promoted(ctx context.Context, uuid string) {
 	if err == nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 		meta := *g.Pair
 		meta.Role = ft.RolePrimary
-		err = b.hypervisor.SetPair(ctx, uuid, &meta)
+		err = protect.Store(ctx, b.hypervisor, uuid, &meta)
 	}
 	if err != nil {
 		b.log.Error().Err(err).Str("guest", uuid).Msg("it is promoted, but its metadata do not say so yet")

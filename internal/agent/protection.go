@@ -69,7 +69,7 @@ func (a *Agent) buildProtection() (err error) {
 }
 
 func (a *Agent) protectSettings() protect.Settings {
-	c, f := a.cfg.COLO, a.cfg.Failover
+	c, f := a.cfg.Replication, a.cfg.Failover
 	return protect.Settings{
 		CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter, Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict",
 		FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
@@ -90,7 +90,7 @@ func (a *Agent) buildSecondaries(p *protection) (err error) {
 	if p.address == "" {
 		return nil
 	}
-	c, log := a.cfg.COLO, a.component("protect")
+	c, log := a.cfg.Replication, a.component("protect")
 	p.kept = &keptImages{
 		file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: log,
 		unused: func(ctx context.Context, image string) (bool, error) { return protect.Unused(ctx, p.libvirt, image) },
@@ -126,7 +126,7 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 	}
 	p.engine, err = protect.NewEngine(protect.EngineOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Peers: a.peers, Settings: settings, Term: a.terms.Highest, Log: log,
-		Hold: p.watch.Hold, Lost: p.watch.Lost, Silent: a.silent, Kill: p.sever, Paused: p.leases.Paused, ReleaseSecondary: p.leases.ConfirmForOrder,
+		Hold: p.watch.Hold, Lost: p.watch.Lost, Silent: a.silent, Kill: p.sever, LeaseExpired: p.leases.Paused, ReleaseSecondary: p.leases.ConfirmForOrder,
 	})
 	return err
 }
@@ -145,7 +145,7 @@ func (p *protection) hasSecondaries() bool { return p != nil && p.secondaries !=
 
 // secondariesAddress returns the address on which the secondaries of this host listen; empty if there can be none.
 func (a *Agent) secondariesAddress() (string, error) {
-	if ip := a.cfg.COLOAddress(); ip != "" {
+	if ip := a.cfg.ReplicationAddress(); ip != "" {
 		return ip, nil
 	}
 	if !a.cfg.TLS.On() {

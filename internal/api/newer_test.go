@@ -14,7 +14,7 @@ func TestNewerHostsAreHeard(t *testing.T) {
 	a := start(t, nil, "host-a")
 	for path, body := range map[string]any{
 		"/v1/reports": report, "/v1/orders": order, "/v1/orders/" + url.PathEscape(order.ID) + "/abort": abort, "/v1/reservations": reserve,
-		"/v1/checks/order": order, "/v1/checks/arrival": reserve, "/v1/colo/build": build, "/v1/colo/promote": secondaryRef, "/v1/colo/may": coloAsk, "/v1/fences/run": fenceOrder,
+		"/v1/checks/order": order, "/v1/checks/arrival": reserve, "/v1/colo/build": build, "/v1/colo/promote": secondaryRef, "/v1/colo/may": leaseRequest, "/v1/fences/run": fenceOrder,
 	} {
 		b, err := json.Marshal(body)
 		if err != nil {

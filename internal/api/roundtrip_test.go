@@ -28,7 +28,7 @@ var (
 	}
 	fenceOrder   = wire.FenceOrder{ID: "4/1", Host: "host-c", Term: 4, By: "host-b"}
 	secondaryRef = wire.SecondaryRef{Term: 4, By: "host-b", Pair: "vm-1", UUID: "u", Generation: 2}
-	coloAsk      = wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
+	leaseRequest = wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "vm-1", UUID: "u", Host: "host-b", Generation: 2}}
 	pairSet      = wire.PairSet{Name: "vm-1", Primary: ft.Half{Domain: "vm-1p", Host: "host-a"}, Secondary: ft.Half{Domain: "vm-1s", Host: "host-b"}}
 )
 
@@ -332,8 +332,8 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
-			name: "may", hosts: true, want: call{"may", "host-b", coloAsk}, gives: wire.LeaseAnswer{May: ft.LeaseGranted},
-			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, coloAsk) },
+			name: "may", hosts: true, want: call{"may", "host-b", leaseRequest}, gives: wire.LeaseAnswer{May: ft.LeaseGranted},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return c.MayServe(ctx, leaseRequest) },
 		},
 		{
 			name: "halt", hosts: true, want: call{"halt", "host-b", secondaryRef},

@@ -15,27 +15,27 @@ const DefaultPath = "/etc/ftagent/ftagent.toml"
 // Config is ftagent.toml with all defaults filled in. One table has all keys, their defaults and their
 // meaning: see Reference.
 type Config struct {
-	Host      Host
-	Cluster   Cluster
-	Gossip    Gossip
-	API       API
-	Metrics   Metrics
-	TLS       TLS
-	Libvirt   Libvirt
-	Migration Migration
-	Protect   Protect
-	COLO      COLO
-	Failover  Failover
-	Promotion Promotion
-	Group     Group
-	Page      Page
-	Audit     Audit
-	Policy    Policy
-	Auto      Auto
-	Fence     []Fence   // [[fence]]
-	Notify    []Notify  // [[notify]]
-	Rules     []ft.Rule // [[rules]]
-	Log       Log
+	Host        Host
+	Cluster     Cluster
+	Gossip      Gossip
+	API         API
+	Metrics     Metrics
+	TLS         TLS
+	Libvirt     Libvirt
+	Migration   Migration
+	Protect     Protect
+	Replication Replication
+	Failover    Failover
+	Promotion   Promotion
+	Group       Group
+	Page        Page
+	Audit       Audit
+	Policy      Policy
+	Auto        Auto
+	Fence       []Fence   // [[fence]]
+	Notify      []Notify  // [[notify]]
+	Rules       []ft.Rule // [[rules]]
+	Log         Log
 
 	// Unknown are keys and words in the file that this version does not know, because they are from a newer
 	// version or mistyped. They are ignored.
@@ -202,7 +202,7 @@ func defaults() *Config {
 		Libvirt:   Libvirt{Driver: "rpc", MigrationURI: "qemu+tls://{host}/system", Timeout: 5 * time.Second},
 		Migration: Migration{AutoConverge: true, Connections: 1, Timeout: time.Hour, TimeoutPerGiB: 5 * time.Minute, StallTimeout: time.Minute},
 		Protect:   Protect{Kind: "colo", TLS: true},
-		COLO: COLO{
+		Replication: Replication{
 			Mode: "available", CheckpointDelay: 5 * time.Second, CompareTimeout: time.Second, HangAfter: 3 * time.Second,
 			Bridge: ft.COLOBridge, MaxUnprotectedPairs: 1, Ports: Ports{49300, 49399},
 		},

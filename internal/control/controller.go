@@ -191,7 +191,7 @@ func (l *Controller) settings() leader.Settings {
 	p, a, f := l.cfg.Policy, l.cfg.Auto, l.cfg.Failover
 	modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
-		MaxUnprotected: l.cfg.COLO.MaxUnprotectedPairs,
+		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
 		Failover: leader.FailoverSettings{
 			Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(),
 			ResetAfter: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),
@@ -205,10 +205,10 @@ func (l *Controller) settings() leader.Settings {
 func (l *Controller) gossipInputs() leader.Inputs {
 	members := l.Gossip.Members()
 	in := leader.Inputs{
-		Policy: l.cfg.Policy.Policy, Rules: l.cfg.Rules, COLOStrict: l.cfg.COLO.Mode == "strict", MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
+		Policy: l.cfg.Policy.Policy, Rules: l.cfg.Rules, COLOStrict: l.cfg.Replication.Mode == "strict", MaxAge: leader.MissedReports * l.cfg.Cluster.Interval,
 		Members: members, Alarms: slices.Concat(l.Gossip.Conflicts(), l.certificates(members, time.Now()), l.keys.KeyAlarms()),
 	}
-	in.Policy.COLOBandwidthMiB, in.Policy.BandwidthMiB = int64(l.cfg.COLO.Bandwidth), int64(l.cfg.Migration.Bandwidth)
+	in.Policy.SyncBandwidthMiB, in.Policy.BandwidthMiB = int64(l.cfg.Replication.Bandwidth), int64(l.cfg.Migration.Bandwidth)
 	for _, h := range l.Gossip.Availabilities() {
 		in.Availabilities = append(in.Availabilities, h.Availability)
 	}

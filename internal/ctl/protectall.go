@@ -22,7 +22,7 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, request
 	todo := len(w.Guests(wire.ProspectCan))
 	s, _ := cl.Snapshot(ctx) // without it, the estimate assumes no limit
 	total, serial := w.Volume()
-	takes := ui.Estimate(total, serial, a.lastRun(ctx), s.Policy.COLOBandwidthMiB, "colo.bandwidth")
+	takes := ui.Estimate(total, serial, a.lastRun(ctx), s.Policy.SyncBandwidthMiB, "colo.bandwidth")
 	survey := func(p *ui.Page) {
 		if p.Protectable(w.All.Guests); takes != "" {
 			p.Linef("\n%s", takes)

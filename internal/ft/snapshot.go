@@ -31,13 +31,13 @@ type Policy struct {
 	Weights  Weights  `json:"weights"`  // weights of the resources in RA, which is used to compare hosts
 	Limits   Limits   `json:"limits"`   // how many migrations run at once
 	// Expected rate at which memory is copied to a COLO secondary, in MiB/s; left out: 1000.
-	COLOBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s,omitempty"`
+	SyncBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s,omitempty"`
 	// Speed limit of one migration, in MiB/s, by which times are estimated; left out: none.
 	BandwidthMiB int64 `json:"bandwidth_mib_per_s,omitempty"`
 }
 
-// DefaultCOLOBandwidthMiB is roughly the rate at which a 10 Gbit/s network copies memory, in MiB/s.
-const DefaultCOLOBandwidthMiB = 1000
+// DefaultSyncBandwidthMiB is roughly the rate at which a 10 Gbit/s network copies memory, in MiB/s.
+const DefaultSyncBandwidthMiB = 1000
 
 // DefaultPolicy returns the policy of a snapshot or configuration that does not set one.
 func DefaultPolicy() Policy {

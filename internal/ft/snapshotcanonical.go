@@ -118,8 +118,8 @@ func appendPolicy(b []byte, p Policy) []byte {
 		b = appendInt(b, `, "domain_in": `, int64(*p.Limits.DomainIn))
 	}
 	b = append(b, '}')
-	if p.COLOBandwidthMiB != 0 {
-		b = appendInt(b, `, "colo_bandwidth_mib_per_s": `, p.COLOBandwidthMiB)
+	if p.SyncBandwidthMiB != 0 {
+		b = appendInt(b, `, "colo_bandwidth_mib_per_s": `, p.SyncBandwidthMiB)
 	}
 	if p.BandwidthMiB != 0 {
 		b = appendInt(b, `, "bandwidth_mib_per_s": `, p.BandwidthMiB)

@@ -81,7 +81,7 @@ func (p Policy) validate() error {
 	if err := amount("policy.bandwidth_mib_per_s", p.BandwidthMiB); err != nil {
 		return err
 	}
-	return amount("policy.colo_bandwidth_mib_per_s", p.COLOBandwidthMiB)
+	return amount("policy.colo_bandwidth_mib_per_s", p.SyncBandwidthMiB)
 }
 
 func (h *Host) validate() error {

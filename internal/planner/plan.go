@@ -203,7 +203,7 @@ func (o ProtectOptions) check(s ft.Snapshot) error {
 			return noPair(name)
 		}
 		if m := s.Pairs[p].Mechanism; !m.OneGuest() {
-			return fmt.Errorf("pair %s is %v: only a COLO pair gets its secondary from a plan", name, m)
+			return fmt.Errorf("pair %s is %v: only a mirrored guest or a COLO pair gets its secondary from a plan", name, m)
 		}
 	}
 	return nil

@@ -311,7 +311,7 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 	for i := range s.Pairs {
 		pairs[s.Pairs[i].Name] = &s.Pairs[i]
 	}
-	bandwidth := cmp.Or(s.Policy.COLOBandwidthMiB, ft.DefaultCOLOBandwidthMiB)
+	bandwidth := cmp.Or(s.Policy.SyncBandwidthMiB, ft.DefaultSyncBandwidthMiB)
 	for i := range moves {
 		m, p := &moves[i], pairs[moves[i].Pair]
 		if !p.Mechanism.Has(ft.LockStep) || m.From == "" || m.To == "" {

@@ -47,8 +47,8 @@ type EngineOptions struct {
 	ReleaseSecondary func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error
 	// Lost returns why a primary must leave its secondary (Watch.Lost), or an empty string. Nil: it never must.
 	Lost func(uuid string) string
-	// Paused reports whether a guest must stay paused until ResumePrimary resumes it. Nil means that none ever must.
-	Paused func(uuid string) bool
+	// LeaseExpired reports whether a primary has lost its lease, and must stay paused until ResumePrimary resumes it.
+	LeaseExpired func(uuid string) bool
 	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
 	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (sockdiag.Kill). Nil: that is not possible.
@@ -72,16 +72,14 @@ type Engine struct {
 func NewEngine(o EngineOptions) (*Engine, error) {
 	err := required("engine", map[string]bool{
 		"Host": o.Host != "", "Hypervisor": o.Hypervisor != nil, "Drivers": o.Drivers != nil, "Peers": o.Peers != nil, "Hold": o.Hold != nil,
-		"ReleaseSecondary": o.ReleaseSecondary != nil, "Term": o.Term != nil, "Settings": o.Settings.CheckpointDelay > 0 && o.Settings.CompareTimeout > 0,
+		"ReleaseSecondary": o.ReleaseSecondary != nil, "LeaseExpired": o.LeaseExpired != nil, "Term": o.Term != nil,
+		"Settings": o.Settings.CheckpointDelay > 0 && o.Settings.CompareTimeout > 0,
 	})
 	if err != nil {
 		return nil, err
 	}
 	if o.Lost == nil {
 		o.Lost = func(string) string { return "" }
-	}
-	if o.Paused == nil {
-		o.Paused = func(string) bool { return false }
 	}
 	if o.Silent == nil {
 		o.Silent = func(context.Context, ft.HostID) bool { return false }
@@ -136,7 +134,7 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 	defer release()
 	t := &Job{
 		Engine: e, Order: o, Report: tell, Cancelled: stopped, ReleaseWatch: release, Resumed: resumed,
-		mustPause: func() bool { return ctx.Err() != nil && e.Paused(uuid) }, // whoever pauses the guest interrupts the order first
+		mustPause: func() bool { return ctx.Err() != nil && e.LeaseExpired(uuid) }, // whoever pauses the guest interrupts the order first
 		Log:       e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {
@@ -165,7 +163,7 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 func (e *Engine) NewJob(ctx context.Context, o ft.Order) (*Job, error) {
 	t := &Job{
 		Engine: e, Order: o, Report: func(ft.OrderStatus) {}, Cancelled: func() *ft.Refusal { return nil },
-		mustPause: func() bool { return e.Paused(o.GuestUUID()) },
+		mustPause: func() bool { return e.LeaseExpired(o.GuestUUID()) },
 		Log:       e.Log.With().Str("guest", o.Move.Pair).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {

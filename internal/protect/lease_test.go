@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 )
@@ -56,5 +57,11 @@ func TestALeaseExpires(t *testing.T) {
 				t.Errorf("%d steps were taken, want %d", is.steps, tt.steps)
 			}
 		})
+	}
+}
+
+func TestNoEngineWithoutALease(t *testing.T) {
+	if _, err := NewEngine(EngineOptions{}); err == nil || !strings.Contains(err.Error(), "LeaseExpired") {
+		t.Errorf("got %v, want LeaseExpired among the options that are missing", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// This file has the only calls of Hypervisor.SetPair for a protected guest's life cycle. The events, and the states in which each is
-// allowed, are in package ft.
+// This file has the only calls of libvirt's SetPair. The events, and the states in which each is allowed,
+// are in package ft.
 
 // MetadataStore is where a half's metadata are kept: libvirt.
 type MetadataStore interface {
@@ -44,9 +44,9 @@ func (h *Secondaries) Apply(ctx context.Context, g ft.Guest, events ...ft.Replic
 	return err
 }
 
-// deleteMetadata makes a guest an ordinary one, when its pair has ended.
-func deleteMetadata(ctx context.Context, from MetadataStore, uuid string) error {
-	return from.SetPair(ctx, uuid, nil)
+// Store writes metadata that have no transition: the first of a pair, those of a replicated pair, or nil when a pair has ended.
+func Store(ctx context.Context, to MetadataStore, uuid string, m *ft.PairMark) error {
+	return to.SetPair(ctx, uuid, m)
 }
 
 // Start returns the event with which a primary begins a secondary on a host. old is its present one, or nil.

@@ -87,7 +87,7 @@ func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 					}
 				}
 				e := w.Engine(t, "p")
-				e.Paused = func(string) bool { return tt.paused && ctx.Err() != nil }
+				e.LeaseExpired = func(string) bool { return tt.paused && ctx.Err() != nil }
 				if err := e.Execute(ctx, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
 					t.Fatalf("%v: the order was not interrupted", err)
 				}

@@ -34,7 +34,7 @@ func (e *Engine) Unprotect(ctx context.Context, uuid string, m ft.Replication) e
 			return err
 		}
 	}
-	return deleteMetadata(ctx, hv, uuid)
+	return Store(ctx, hv, uuid, nil)
 }
 
 // ordinary defines the disk of a guest from a pair of the first release in the usual way. Its QEMU has the disk in its

@@ -101,7 +101,7 @@ type snapshotWire struct {
 			DomainOut *int `json:"domain_out"`
 			DomainIn  *int `json:"domain_in"`
 		} `json:"limits"`
-		COLOBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s"`
+		SyncBandwidthMiB int64 `json:"colo_bandwidth_mib_per_s"`
 		BandwidthMiB     int64 `json:"bandwidth_mib_per_s"`
 	} `json:"policy"`
 	Hosts  []hostWire `json:"hosts"`
@@ -220,7 +220,7 @@ func (w *snapshotWire) policy() ft.Policy {
 	set(&p.Limits.HostOut, from.Limits.HostOut)
 	set(&p.Limits.HostIn, from.Limits.HostIn)
 	p.Limits.DomainOut, p.Limits.DomainIn = from.Limits.DomainOut, from.Limits.DomainIn
-	p.COLOBandwidthMiB, p.BandwidthMiB = from.COLOBandwidthMiB, from.BandwidthMiB
+	p.SyncBandwidthMiB, p.BandwidthMiB = from.SyncBandwidthMiB, from.BandwidthMiB
 	return p
 }
 

@@ -13,9 +13,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// conformCOLO tests what COLO pairs need from a driver: creating and removing guests and their images, and QEMU's
+// conformProtection tests what COLO pairs need from a driver: creating and removing guests and their images, and QEMU's
 // monitor.
-func conformCOLO(t *testing.T, p place) {
+func conformProtection(t *testing.T, p place) {
 	const (
 		image = "/var/lib/libvirt/images/virt-test.qcow2"
 		uuid  = "f7a6e017-1111-4000-8000-000000000001"

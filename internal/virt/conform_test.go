@@ -114,7 +114,7 @@ func conform(t *testing.T, p place) {
 	t.Run("needs", func(t *testing.T) { conformNeeds(t, p) })
 	t.Run("events", func(t *testing.T) { conformEvents(t, p) })
 	if !p.mock {
-		t.Run("colo", func(t *testing.T) { conformCOLO(t, p) })
+		t.Run("colo", func(t *testing.T) { conformProtection(t, p) })
 		t.Run("snapshots", func(t *testing.T) { conformSnapshots(t, p) })
 	}
 	t.Run("two clients", func(t *testing.T) { // each one receives its events

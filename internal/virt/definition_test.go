@@ -28,7 +28,7 @@ func testdata(t *testing.T, name string) string {
 	return string(b)
 }
 
-func readCOLO(t *testing.T, doc string) *Definition {
+func readSpec(t *testing.T, doc string) *Definition {
 	t.Helper()
 	g, err := ReadSpec(doc)
 	if err != nil {
@@ -53,7 +53,7 @@ func arguments(t *testing.T, doc string) []string {
 var operatorsArguments = []string{"-global", "isa-debugcon.iobase=0x402"}
 
 func TestCOLOReadsARunningGuest(t *testing.T) {
-	g := readCOLO(t, testdata(t, "running.xml"))
+	g := readSpec(t, testdata(t, "running.xml"))
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
 		Disks: []ft.DiskSpec{
@@ -73,7 +73,7 @@ func TestCOLOReadsARunningGuest(t *testing.T) {
 
 // The secondary has the guest's own definition, except that its network is elsewhere and its QEMU waits.
 func TestSecondaryIsTheGuestsOwn(t *testing.T) {
-	g := readCOLO(t, testdata(t, "running.xml"))
+	g := readSpec(t, testdata(t, "running.xml"))
 	mark := testMark
 	mark.Role = ft.RoleSecondary
 	home := wire.OriginalDomain{Definition: testdata(t, "ordinary.xml"), Autostart: true}
@@ -109,7 +109,7 @@ func TestSecondaryIsTheGuestsOwn(t *testing.T) {
 	} else if diff := cmp.Diff(p.mark.pair, &mark); diff != "" {
 		t.Errorf("mark (-got +want):\n%s", diff)
 	}
-	if got, err := readCOLO(t, doc).Home(testMark); err != nil || got != home {
+	if got, err := readSpec(t, doc).Home(testMark); err != nil || got != home {
 		t.Errorf("promoted, it becomes %+v, %v: want what the user had defined", got, err)
 	}
 }
@@ -117,7 +117,7 @@ func TestSecondaryIsTheGuestsOwn(t *testing.T) {
 // Pairs of the released version have their disk in QEMU's arguments until they end.
 func TestPairsOfTheFirstVersion(t *testing.T) {
 	first := testdata(t, "colo-first-primary.xml")
-	g := readCOLO(t, first)
+	g := readSpec(t, first)
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
 		Disks: []ft.DiskSpec{{Device: "vd0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
@@ -140,7 +140,7 @@ func TestPairsOfTheFirstVersion(t *testing.T) {
 	}
 	// A promoted secondary is defined as a primary from its own definition.
 	mark.Role = ft.RolePrimary
-	home, err := readCOLO(t, released).Home(mark)
+	home, err := readSpec(t, released).Home(mark)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,11 +151,11 @@ func TestPairsOfTheFirstVersion(t *testing.T) {
 
 // When such a pair ends, libvirt knows the guest's disk from its next start on.
 func TestOrdinaryGuestOfTheFirstVersion(t *testing.T) {
-	doc, err := readCOLO(t, testdata(t, "colo-first-primary.xml")).Ordinary()
+	doc, err := readSpec(t, testdata(t, "colo-first-primary.xml")).Ordinary()
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := readCOLO(t, doc)
+	g := readSpec(t, doc)
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
 		Disks: []ft.DiskSpec{{Target: "vda", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"}},
@@ -167,7 +167,7 @@ func TestOrdinaryGuestOfTheFirstVersion(t *testing.T) {
 }
 
 func TestSecondaryArgumentsEscapeCommas(t *testing.T) {
-	g := readCOLO(t, strings.ReplaceAll(testdata(t, "colo-first-primary.xml"), "/var/lib/libvirt/images/", "/srv/a,b/"))
+	g := readSpec(t, strings.ReplaceAll(testdata(t, "colo-first-primary.xml"), "/var/lib/libvirt/images/", "/srv/a,b/"))
 	all := strings.Join(g.secondaryArgs("10.0.0.2", testPorts), " ")
 	if !strings.Contains(all, "file.file.filename=/srv/a,,b/web.qcow2.active,") {
 		t.Errorf("arguments %s: want the comma of a path twice", all)
@@ -218,7 +218,7 @@ func TestNoCOLOForAGuest(t *testing.T) {
 }
 
 func TestSecondaryNeedsAnAddressAndPorts(t *testing.T) {
-	g := readCOLO(t, testdata(t, "ordinary.xml"))
+	g := readSpec(t, testdata(t, "ordinary.xml"))
 	twice := testPorts
 	twice.NBD = twice.Mirror
 	for _, bad := range []struct {
@@ -238,7 +238,7 @@ func TestACopyTakesNoRoomForZeros(t *testing.T) {
 		"<driver name='qemu' type='qcow2'/>":                  `discard="unmap"`,
 		"<driver name='qemu' type='qcow2' discard='ignore'/>": `discard="ignore"`,
 	} {
-		g := readCOLO(t, guestWith(t, nil, strings.Replace(localDisk, "<driver name='qemu' type='qcow2'/>", driver, 1)))
+		g := readSpec(t, guestWith(t, nil, strings.Replace(localDisk, "<driver name='qemu' type='qcow2'/>", driver, 1)))
 		m := g.Mark()
 		mark := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &m}
 		doc, err := g.Secondary(mark, nil, "br-colo", "10.0.0.2", testPorts)

@@ -10,7 +10,7 @@ import (
 // Whatever a migration must find on both sides changes the digest of a running guest, and nothing else does.
 func TestMachine(t *testing.T) {
 	doc := testdata(t, "running.xml")
-	was := readCOLO(t, doc).Machine()
+	was := readSpec(t, doc).Machine()
 	for name, tt := range map[string]struct {
 		old, with string
 		changes   bool
@@ -24,7 +24,7 @@ func TestMachine(t *testing.T) {
 		if !strings.Contains(doc, tt.old) {
 			t.Fatalf("%s: the document has no %s", name, tt.old)
 		}
-		if is := readCOLO(t, strings.Replace(doc, tt.old, tt.with, 1)).Machine(); (is != was) != tt.changes {
+		if is := readSpec(t, strings.Replace(doc, tt.old, tt.with, 1)).Machine(); (is != was) != tt.changes {
 			t.Errorf("%s: %s, was %s: want it changed: %v", name, is, was, tt.changes)
 		}
 	}
@@ -41,7 +41,7 @@ func TestOrderOfDisks(t *testing.T) {
 		t.Fatal(err)
 	}
 	doc := strings.Replace(testdata(t, "running.xml"), "<metadata>", "<metadata>"+strings.Replace(element, "<pair ", `<pair xmlns="`+markSpace+`" `, 1), 1)
-	disks := readCOLO(t, doc).Guest().Disks
+	disks := readSpec(t, doc).Guest().Disks
 	if len(disks) != 2 || disks[0].Target != "sdb" || disks[1].Target != "vda" {
 		t.Errorf("%+v: want sdb, then vda", disks)
 	}

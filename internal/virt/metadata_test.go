@@ -48,7 +48,7 @@ func TestMarkWhoseNamespaceIsDeclaredFurtherOut(t *testing.T) {
 func TestForeignMetadataIsKept(t *testing.T) {
 	doc := inMetadata(t, `xmlns:far="urn:far"`, `<metadata xmlns:app="http://host-a/app?a=1&amp;b=2" xmlns:unused="urn:u">
 		<app:info owner="a"/> <!-- a note --> <o:x xmlns:o="urn:o"><far:y/></o:x></metadata>`)
-	written, err := readCOLO(t, doc).Secondary(testMark, nil, "br-colo", "10.0.0.2", testPorts)
+	written, err := readSpec(t, doc).Secondary(testMark, nil, "br-colo", "10.0.0.2", testPorts)
 	if err != nil {
 		t.Fatal(err)
 	}

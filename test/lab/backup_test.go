@@ -19,7 +19,7 @@ import (
 //
 //test:long
 func TestMirrorAndBackups(t *testing.T) {
-	p := newCOLOPair(t, "host-b", true)
+	p := newProtectedGuest(t, "host-b", true)
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
@@ -75,7 +75,7 @@ func TestMirrorAndBackups(t *testing.T) {
 }
 
 // nightly runs the script of docs/guests.md on the guest's host.
-func (p *coloPair) nightly(t *testing.T) {
+func (p *protectedGuest) nightly(t *testing.T) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/guests.md")
 	if err != nil {
@@ -101,7 +101,7 @@ func resyncs(t *testing.T) int {
 }
 
 // alike compares the first disk of the guest, of this size, with its replica on another host, while the guest is paused.
-func (p *coloPair) alike(t *testing.T, at, copied ft.HostID, size string) {
+func (p *protectedGuest) alike(t *testing.T, at, copied ft.HostID, size string) {
 	t.Helper()
 	path := ""
 	for _, line := range strings.Split(lab(t, "virsh", string(at), "domblklist", "web"), "\n") {

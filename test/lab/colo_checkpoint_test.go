@@ -17,7 +17,7 @@ const stopWhileSending = `read -r qemu </run/libvirt/qemu/web.pid; read -r was <
 // The primary's host loses power in the middle of a checkpoint. The secondary's QEMU waits for the rest of the memory,
 // and its monitor does not answer meanwhile. It takes over even so. The test needs a QEMU up to 10.0: that of 11.1 answers.
 func TestCOLOCrashInACheckpoint(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	w := probe(t)
 	w.goesOn(t)

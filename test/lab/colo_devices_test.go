@@ -30,7 +30,7 @@ func TestCOLODevices(t *testing.T) {
 	}
 	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "raw", more, "8M")
 	lab(t, "exec", "host-b", "qemu-io", "-f", "raw", "-c", "write -q -P 5 0 8M", more)
-	p := newCOLOPair(t, "host-b", false, "--uefi", "--memory", "192", "--disk", more+":raw:scsi", "--second-nic", "shared")
+	p := newProtectedGuest(t, "host-b", false, "--uefi", "--memory", "192", "--disk", more+":raw:scsi", "--second-nic", "shared")
 	w := probe(t)
 	p.protect(t, "host-c")
 	w.goesOn(t)

@@ -18,7 +18,7 @@ import (
 
 // coloMove is a running move of web's secondary, with the role of each host.
 type coloMove struct {
-	*coloPair
+	*protectedGuest
 	primary, old, new, leader ft.HostID
 }
 
@@ -166,7 +166,7 @@ func failoverRefused(t *testing.T, m *coloMove) {
 func TestCOLOFaults(t *testing.T) {
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_COLO_BANDWIDTH", "8MiB/s") // so that each stage lasts long enough
-	p := newCOLOPair(t, "host-b", true)
+	p := newProtectedGuest(t, "host-b", true)
 	lab(t, "configure")
 	p.settled(t)
 	p.protect(t, "host-c")
@@ -175,7 +175,7 @@ func TestCOLOFaults(t *testing.T) {
 	}
 }
 
-func (f coloFault) test(t *testing.T, p *coloPair) {
+func (f coloFault) test(t *testing.T, p *protectedGuest) {
 	t.Cleanup(func() { tell(t) })
 	m := p.start(t)
 	w := probe(t)
@@ -201,11 +201,11 @@ func (f coloFault) test(t *testing.T, p *coloPair) {
 }
 
 // start begins a move of the secondary of a protected pair, under a leader whose host has no half of the pair.
-func (p *coloPair) start(t *testing.T) *coloMove {
+func (p *protectedGuest) start(t *testing.T) *coloMove {
 	t.Helper()
 	p.mended(t)
 	l := p.protected(t)
-	m := &coloMove{coloPair: p, primary: l.Primary.Host, old: l.Secondary.Host}
+	m := &coloMove{protectedGuest: p, primary: l.Primary.Host, old: l.Secondary.Host}
 	eventually(t, 2*time.Minute, "a leader that has no half", func() error {
 		s, err := status(t, p.at)
 		if err != nil {
@@ -236,7 +236,7 @@ func (p *coloPair) start(t *testing.T) *coloMove {
 }
 
 // run returns the run of the newest plan.
-func (p *coloPair) run(t *testing.T) (rv wire.RunView) {
+func (p *protectedGuest) run(t *testing.T) (rv wire.RunView) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "a run", func() (err error) {
 		defer func() {
@@ -256,7 +256,7 @@ func (p *coloPair) run(t *testing.T) (rv wire.RunView) {
 }
 
 // someone points ftctl at an agent that answers.
-func (p *coloPair) someone(t *testing.T) {
+func (p *protectedGuest) someone(t *testing.T) {
 	t.Helper()
 	for _, h := range append([]ft.HostID{p.at}, hosts...) {
 		if _, _, code := ftctl(t, h, "status"); code == 0 {
@@ -305,7 +305,7 @@ func (m *coloMove) ended(t *testing.T) {
 func (m *coloMove) outcome(t *testing.T) []ft.MoveRun { return m.run(t).Run.Moves }
 
 // mended undoes the faults, and protects the pair if that does not happen automatically.
-func (p *coloPair) mended(t *testing.T) {
+func (p *protectedGuest) mended(t *testing.T) {
 	t.Helper()
 	for _, h := range hosts {
 		_ = labErr("hostup", string(h)) // up already: nothing to do

@@ -20,7 +20,7 @@ import (
 // is a pair. ftctl asks for this migration only on hosts with vhost; the lab's hosts have none, so the test uses the
 // API.
 func TestCOLOAfterAMigration(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	w := probe(t)
 	c, err := api.NewClient(api.Options{Socket: socket("host-a"), Timeout: 30 * time.Second})
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 //test:long
 func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 	programs := build(t, firstRelease)
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	lab(t, "guests", "clear")
 	t.Cleanup(func() { // after the guests have ended
@@ -30,7 +30,7 @@ func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 		lab(t, "agent", "all", "restart")
 	})
 	t.Cleanup(func() { lab(t, "exec", "host-c", "ip", "link", "del", ft.COLOBridge) })
-	t.Cleanup(clearCOLO)
+	t.Cleanup(clearProtected)
 	t.Cleanup(func() { tell(t) })
 	lab(t, "exec", "host-c", "ip", "link", "add", ft.COLOBridge, "up", "type", "bridge")
 	lab(t, "agent", "all", "stop")
@@ -42,11 +42,11 @@ func TestCOLOPairOfTheReleasedVersion(t *testing.T) {
 		t.Setenv("FTLAB_BIN", programs)
 		lab(t, "agent", "all", "start")
 	})
-	p := &coloPair{at: "host-a"}
+	p := &protectedGuest{at: "host-a"}
 	p.settled(t)
 	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "qcow2", "/var/lib/libvirt/images/web.qcow2", "64M")
 	lab(t, "exec", "host-b", "virsh", "-q", "pool-refresh", "default")
-	define(t, "host-b", "web", "--memory", "128", "--serve", coloAddress+"/24", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2")
+	define(t, "host-b", "web", "--memory", "128", "--serve", guestAddress+"/24", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2")
 	serves(t)
 	out, errs, code := command(t, exec.Command(filepath.Join(programs, "ftctl"), "--socket", socket("host-a"), "protect", "web", "--restart", "--to", "host-c", "--yes"))
 	if code != 0 {

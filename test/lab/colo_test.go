@@ -41,8 +41,8 @@ func TestCOLOTwentyMoves(t *testing.T) {
 	steady(t, w.stop())
 }
 
-func coloStory(t *testing.T, moves int) (*coloPair, *prober) {
-	p := newCOLOPair(t, "host-b", false)
+func coloStory(t *testing.T, moves int) (*protectedGuest, *prober) {
+	p := newProtectedGuest(t, "host-b", false)
 	beside(t, "host-a", "host-c")
 	w := probe(t)
 	began, paused := time.Now(), pauses(t, "host-b")
@@ -119,7 +119,7 @@ func boots(t *testing.T, at ft.HostID, name string) bool {
 }
 
 // oneRack relabels the secondaries' host into the primaries' rack, and has a rebalance repair that.
-func (p *coloPair) oneRack(t *testing.T) {
+func (p *protectedGuest) oneRack(t *testing.T) {
 	t.Helper()
 	rack := func(name string) {
 		lab(t, "exec", "host-c", "sed", "-i", `s/^rack = .*/rack = "`+name+`"/`, "/etc/ftagent/ftagent.toml")
@@ -141,7 +141,7 @@ func (p *coloPair) oneRack(t *testing.T) {
 }
 
 // drain moves the secondaries of both pairs off their hosts.
-func (p *coloPair) drain(t *testing.T) {
+func (p *protectedGuest) drain(t *testing.T) {
 	t.Helper()
 	web, rep := p.line(t, "web"), p.line(t, "rep")
 	from := []string{"rebalance", "--yes", "--drain", string(web.Secondary.Host), "--drain", string(rep.Secondary.Host)}
@@ -150,7 +150,7 @@ func (p *coloPair) drain(t *testing.T) {
 }
 
 // bothMoved checks that both secondaries have left their hosts, and that both pairs are compliant.
-func (p *coloPair) bothMoved(t *testing.T, web, rep ft.HostID) {
+func (p *protectedGuest) bothMoved(t *testing.T, web, rep ft.HostID) {
 	t.Helper()
 	for pair, from := range map[string]ft.HostID{"web": web, "rep": rep} {
 		if l := p.line(t, pair); l.Status != ft.PairCompliant || l.Secondary.Host == from {
@@ -160,13 +160,13 @@ func (p *coloPair) bothMoved(t *testing.T, web, rep ft.HostID) {
 }
 
 // failover crashes the primary's host, and fails over to the secondary.
-func (p *coloPair) failover(t *testing.T, w *prober) {
+func (p *protectedGuest) failover(t *testing.T, w *prober) {
 	t.Helper()
 	p.crashed(t, w, p.protected(t))
 }
 
 // crashed does that without asking QEMU first.
-func (p *coloPair) crashed(t *testing.T, w *prober, was ft.PairLine) {
+func (p *protectedGuest) crashed(t *testing.T, w *prober, was ft.PairLine) {
 	t.Helper()
 	lab(t, "crash", string(was.Primary.Host))
 	crashed := time.Now()
@@ -196,7 +196,7 @@ func (p *coloPair) crashed(t *testing.T, w *prober, was ft.PairLine) {
 }
 
 // is waits until the persistent definition of the guest on a host is the one of a primary.
-func (p *coloPair) is(t *testing.T, at ft.HostID, what string) {
+func (p *protectedGuest) is(t *testing.T, at ft.HostID, what string) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "the definition of "+what, func() error {
 		xml := lab(t, "virsh", string(at), "dumpxml", "web", "--inactive")
@@ -208,7 +208,7 @@ func (p *coloPair) is(t *testing.T, at ft.HostID, what string) {
 }
 
 // comesBack starts a crashed host again, and checks that the old primary there is no longer one.
-func (p *coloPair) comesBack(t *testing.T, h ft.HostID) {
+func (p *protectedGuest) comesBack(t *testing.T, h ft.HostID) {
 	lab(t, "hostup", string(h))
 	lab(t, "agent", string(h), "start")
 	p.settled(t)
@@ -222,7 +222,7 @@ func (p *coloPair) comesBack(t *testing.T, h ft.HostID) {
 }
 
 // drill runs a failover drill of the pair.
-func (p *coloPair) drill(t *testing.T, w *prober) {
+func (p *protectedGuest) drill(t *testing.T, w *prober) {
 	was := p.protected(t)
 	began := time.Now()
 	t.Logf("\n%s", p.ftctl(t, "drill", "pair", "web", "--yes"))
@@ -237,7 +237,7 @@ func (p *coloPair) drill(t *testing.T, w *prober) {
 }
 
 // unprotect ends the pair: the guest keeps running, and nothing else of the pair is left.
-func (p *coloPair) unprotect(t *testing.T) {
+func (p *protectedGuest) unprotect(t *testing.T) {
 	was := p.protected(t)
 	p.ftctl(t, "unprotect", "web", "--yes")
 	eventually(t, 2*time.Minute, "no pair", func() error {
@@ -262,7 +262,7 @@ func (p *coloPair) unprotect(t *testing.T) {
 			return nil
 		})
 	}
-	if out := lab(t, "exec", string(was.Primary.Host), "qemu-io", "-r", "-U", "-f", "raw", "-c", "read -P 9 0 8M", coloData); strings.Contains(out, "failed") {
+	if out := lab(t, "exec", string(was.Primary.Host), "qemu-io", "-r", "-U", "-f", "raw", "-c", "read -P 9 0 8M", dataImage); strings.Contains(out, "failed") {
 		t.Errorf("its second disk has changed: %s", out)
 	}
 	if now := ownXML(t, was.Primary.Host); now != p.own {
@@ -276,7 +276,7 @@ func (p *coloPair) unprotect(t *testing.T) {
 //
 //test:long
 func TestCOLOSecondaryHangs(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	w := probe(t)
 	hung := "kill -STOP $(cat /run/libvirt/qemu/web.pid)"
@@ -297,7 +297,7 @@ func TestCOLOSecondaryHangs(t *testing.T) {
 //
 //test:long
 func TestCOLOGuestReboots(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	lab(t, "virsh", "host-b", "reset", "web")
 	began := time.Now()
@@ -325,7 +325,7 @@ func TestCOLOGuestReboots(t *testing.T) {
 }
 
 // alone waits until the primary runs without its secondary.
-func (p *coloPair) alone(t *testing.T) {
+func (p *protectedGuest) alone(t *testing.T) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "the primary alone", func() error {
 		if l := p.line(t, "web"); l.Status != ft.PairUnprotected || l.Protection.State != ft.ProtectionUnprotected {
@@ -336,7 +336,7 @@ func (p *coloPair) alone(t *testing.T) {
 }
 
 // line returns the line of a pair in ftctl status.
-func (p *coloPair) line(t *testing.T, pair string) (line ft.PairLine) {
+func (p *protectedGuest) line(t *testing.T, pair string) (line ft.PairLine) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "a status with "+pair, func() error {
 		s, err := status(t, p.at)

@@ -32,7 +32,7 @@ func BenchmarkFioInGuest(b *testing.B) {
 	clear()
 	b.Cleanup(clear)
 	lab(b, "exec", "host-b", "sh", "-c", "head -c 64M /dev/urandom >"+image+"; virsh -q pool-refresh default")
-	define(b, "host-b", name, "--memory", "512", "--initrd", "initrd-fio", "--serve", coloAddress+"/24", "--disk", image, "--append", "lab.run=measure,/dev/vda")
+	define(b, "host-b", name, "--memory", "512", "--initrd", "initrd-fio", "--serve", guestAddress+"/24", "--disk", image, "--append", "lab.run=measure,/dev/vda")
 
 	figure := regexp.MustCompile(`fio (\w+)=(\d+)`)
 	read := func() [][]string {

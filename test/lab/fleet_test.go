@@ -23,7 +23,7 @@ import (
 //
 //test:long
 func TestWholeFleet(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	define(t, "host-d", "plain")
 	t.Cleanup(func() { lab(t, "guests", "clear") })

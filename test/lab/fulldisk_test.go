@@ -18,10 +18,10 @@ import (
 //test:long
 func TestMirrorOnAFullDisk(t *testing.T) {
 	const images = "/var/lib/libvirt/images"
-	clearCOLO()
+	clearProtected()
 	lab(t, "exec", "host-b", "mount", "-t", "tmpfs", "-o", "size=40M", "tmpfs", images)
 	t.Cleanup(func() { _ = labErr("exec", "host-b", "umount", images) })
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")

@@ -24,7 +24,7 @@ import (
 // Three members of an etcd cluster, from Debian's package, run in guests in two racks. Live migrations place them so that
 // a majority survives the loss of any one rack. Meanwhile etcd keeps its quorum, and all that it is told.
 func TestGroup(t *testing.T) {
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	stand(t)
 	lab(t, "guests", "clear")

@@ -17,7 +17,7 @@ import (
 // The hosts of a guest and of the leader are restarted, one after the other, while the guest serves: it does not
 // reboot, and its clients keep their connection.
 func TestFleetMaintenance(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 	s, err := status(t, p.at)
@@ -52,7 +52,7 @@ func TestFleetMaintenance(t *testing.T) {
 //
 //test:long
 func TestMaintenanceOfACOLOPair(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	w := probe(t)
 	out, errs, code := ftctl(t, "host-f", "maintain", "host-b", "--each", restarts(t), "--yes", "--wait", "4m")

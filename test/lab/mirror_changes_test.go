@@ -25,7 +25,7 @@ func TestMirrorChanges(t *testing.T) {
 	remove()
 	t.Cleanup(remove)
 	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "raw", bus, "4M") // on a SCSI controller, which takes more disks
-	p := newCOLOPair(t, "host-b", true, "--disk", bus+":raw:scsi")
+	p := newProtectedGuest(t, "host-b", true, "--disk", bus+":raw:scsi")
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")

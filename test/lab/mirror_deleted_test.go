@@ -17,7 +17,7 @@ import (
 //
 //test:long
 func TestMirrorDeleted(t *testing.T) {
-	p := newCOLOPair(t, "host-c", false)
+	p := newProtectedGuest(t, "host-c", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-f", "--yes")
 	p.mirrored(t, "host-f")
 	at, to := ft.HostID("host-c"), ft.HostID("host-f")

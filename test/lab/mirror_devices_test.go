@@ -24,7 +24,7 @@ func TestMirrorDevices(t *testing.T) {
 	t.Cleanup(remove)
 	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "raw", more, "8M")
 	lab(t, "exec", "host-b", "qemu-io", "-f", "raw", "-c", "write -q -P 5 0 8M", more)
-	p := newCOLOPair(t, "host-b", false, "--uefi", "--memory", "192", "--threads", "2", "--disk", "default/more.img:raw:scsi")
+	p := newProtectedGuest(t, "host-b", false, "--uefi", "--memory", "192", "--threads", "2", "--disk", "default/more.img:raw:scsi")
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")

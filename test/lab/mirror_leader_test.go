@@ -17,7 +17,7 @@ func TestMirrorOnTheLeader(t *testing.T) {
 	lab(t, "mend")
 	withWatchdogs(t)
 	const lost, to = "host-c", "host-f"
-	p := newCOLOPair(t, lost, false)
+	p := newProtectedGuest(t, lost, false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", to, "--yes")
 	p.mirrored(t, to)
 	eventually(t, 3*time.Minute, "the guest's host leads", func() error {

@@ -17,7 +17,7 @@ import (
 
 // owned is a guest without a system, whose owner makes snapshots and backups. The test writes to its disk through QEMU.
 type owned struct {
-	*coloPair
+	*protectedGuest
 	t      *testing.T
 	blocks int // how many it has written
 }
@@ -28,7 +28,7 @@ const ownedDisk = "/var/lib/libvirt/images/shop.qcow2"
 func newOwned(t *testing.T) *owned {
 	t.Helper()
 	lab(t, "mend")
-	o := &owned{coloPair: &coloPair{at: "host-e"}, t: t}
+	o := &owned{protectedGuest: &protectedGuest{at: "host-e"}, t: t}
 	o.settled(t)
 	t.Cleanup(func() {
 		tell(t)

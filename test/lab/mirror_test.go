@@ -23,7 +23,7 @@ import (
 // own: its host's agent dies, and a watchdog resets the host; the next one is cut off for good, and a fence device
 // switches it off. In the end it is an ordinary guest.
 func TestMirrorStory(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false, "--uefi", "--threads", "1", "--memory", "192")
+	p := newProtectedGuest(t, "host-b", false, "--uefi", "--threads", "1", "--memory", "192")
 	w := probe(t)
 	lab(t, "virsh", "host-b", "autostart", "web")
 	began, paused := time.Now(), pauses(t, "host-b")
@@ -138,7 +138,7 @@ func TestMirrorStory(t *testing.T) {
 
 // onlyForItsHost checks that the images of a replica are served to the guest's host and to no other, not even one with a
 // certificate of the cluster.
-func (p *coloPair) onlyForItsHost(t *testing.T, guest, at, other string) {
+func (p *protectedGuest) onlyForItsHost(t *testing.T, guest, at, other string) {
 	t.Helper()
 	port := strings.TrimSpace(lab(t, "exec", at, "sh", "-c", `ss -Hltnp | grep "pid=$(cat /run/libvirt/qemu/web.pid)," | sed 's/.*:\([0-9]*\) .*:.*/\1/'`))
 	list := func(from string) (string, error) {
@@ -155,7 +155,7 @@ func (p *coloPair) onlyForItsHost(t *testing.T, guest, at, other string) {
 }
 
 // failsOver starts the guest from its replica, after its host was lost. last is what the guest had reported.
-func (p *coloPair) failsOver(t *testing.T, at ft.HostID, last sight) {
+func (p *protectedGuest) failsOver(t *testing.T, at ft.HostID, last sight) {
 	t.Helper()
 	began := time.Now()
 	eventually(t, 2*time.Minute, "the failover", func() error {
@@ -174,7 +174,7 @@ func (p *coloPair) failsOver(t *testing.T, at ft.HostID, last sight) {
 
 // takenOver causes a fault on the guest's host, and waits until the leader has started the guest from its replica and given it
 // a new one. It returns where the guest is then.
-func (p *coloPair) takenOver(t *testing.T, w *prober, fault ...string) ft.HostID {
+func (p *protectedGuest) takenOver(t *testing.T, w *prober, fault ...string) ft.HostID {
 	t.Helper()
 	lost, to := p.line(t, "web").Primary.Host, p.mirrored(t, "")
 	w.goesOn(t)
@@ -201,7 +201,7 @@ func (p *coloPair) takenOver(t *testing.T, w *prober, fault ...string) ft.HostID
 }
 
 // switches moves the running guest to the host of its replica. The disks that it leaves behind become its replica.
-func (p *coloPair) switches(t *testing.T, w *prober, to ft.HostID) {
+func (p *protectedGuest) switches(t *testing.T, w *prober, to ft.HostID) {
 	t.Helper()
 	from := p.line(t, "web").Primary.Host
 	began := time.Now()
@@ -224,13 +224,13 @@ func silence(w *prober, since time.Time) int {
 }
 
 // mirrored waits until the guest's replica is current, on the given host or, if at is empty, on any.
-func (p *coloPair) mirrored(t *testing.T, at ft.HostID) ft.HostID {
+func (p *protectedGuest) mirrored(t *testing.T, at ft.HostID) ft.HostID {
 	t.Helper()
 	return p.copied(t, "web", at)
 }
 
 // copied does that for any guest.
-func (p *coloPair) copied(t *testing.T, name string, at ft.HostID) ft.HostID {
+func (p *protectedGuest) copied(t *testing.T, name string, at ft.HostID) ft.HostID {
 	t.Helper()
 	var line ft.PairLine
 	eventually(t, 2*time.Minute, "a current replica of "+name, func() error {
@@ -256,7 +256,7 @@ func lastState(w *prober) (last sight) {
 
 // has checks that the replica has the last write that the guest reported. Once a second the guest writes its tick to the
 // disk and then increments it.
-func (p *coloPair) has(t *testing.T, at ft.HostID, last sight) {
+func (p *protectedGuest) has(t *testing.T, at ft.HostID, last sight) {
 	t.Helper()
 	hasTick(t, at, "/var/lib/libvirt/images/web.qcow2", last)
 }
@@ -282,7 +282,7 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 //
 //test:long
 func TestMirrorAcrossACut(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 	w := probe(t)
@@ -315,7 +315,7 @@ func TestMirrorAcrossACut(t *testing.T) {
 func TestMirrorAfterAFence(t *testing.T) {
 	for _, by := range []string{"leader", "operator"} {
 		t.Run(by, func(t *testing.T) {
-			p := newCOLOPair(t, "host-f", false)
+			p := newProtectedGuest(t, "host-f", false)
 			withStrip(t, by == "leader")
 			p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 			p.mirrored(t, "host-c")
@@ -377,7 +377,7 @@ func gone(h ft.HostID) error {
 //
 //test:long
 func TestMirrorWithoutALeader(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-d", "--yes")
 	p.mirrored(t, "host-d")
 	w := probe(t)

@@ -13,7 +13,7 @@ import (
 //
 //test:long
 func TestMirrorTransient(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	lab(t, "virsh", "host-b", "undefine", "web")
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")

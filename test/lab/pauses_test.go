@@ -65,7 +65,7 @@ func pausesIn(events string) (all []time.Duration) {
 //
 //test:long
 func TestCOLOPauses(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.pauses(t, "colo", func() { p.protected(t) })
 }
 
@@ -73,7 +73,7 @@ func TestCOLOPauses(t *testing.T) {
 //
 //test:long
 func TestMirrorPauses(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	p.pauses(t, "mirror", func() {
 		at := p.mirrored(t, "")
 		paused := pauses(t, "host-b")
@@ -85,7 +85,7 @@ func TestMirrorPauses(t *testing.T) {
 }
 
 // pauses protects a guest several times, and reports its longest pauses. done waits until it is protected.
-func (p *coloPair) pauses(t *testing.T, kind string, done func()) {
+func (p *protectedGuest) pauses(t *testing.T, kind string, done func()) {
 	t.Helper()
 	var longest []time.Duration
 	for range 5 {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// coloAddress is the address of the COLO guest in the guests' network.
-const coloAddress = "10.78.0.100"
+// guestAddress is the address of the COLO guest in the guests' network.
+const guestAddress = "10.78.0.100"
 
 // sight is one line of the prober's output.
 type sight struct {
@@ -44,7 +44,7 @@ type prober struct {
 // serves waits until the guest answers.
 func serves(t *testing.T) {
 	t.Helper()
-	servesAt(t, coloAddress)
+	servesAt(t, guestAddress)
 }
 
 func servesAt(t *testing.T, address string) {
@@ -60,7 +60,7 @@ func servesAt(t *testing.T, address string) {
 // probe starts to watch the guest, once it serves.
 func probe(t *testing.T) *prober {
 	t.Helper()
-	return probeAt(t, coloAddress)
+	return probeAt(t, guestAddress)
 }
 
 func probeAt(t *testing.T, address string) *prober {

@@ -123,7 +123,7 @@ func emptyLab(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	clearCOLO()
+	clearProtected()
 	lab(t, "guests", "clear")
 	lab(t, "mend")
 	stand(t)

@@ -22,7 +22,7 @@ func share(t *testing.T, more ...string) {
 	lab(t, "virsh", "host-b", "undefine", "web")
 	lab(t, "exec", "host-b", "mv", "/var/lib/libvirt/images/web.qcow2", sharedImage)
 	t.Cleanup(func() { _ = labErr("exec", "host-a", "rm", "-f", sharedImage) })
-	define(t, "host-b", "web", append([]string{"--memory", "128", "--serve", coloAddress + "/24", "--machine", "q35", "--disk", sharedImage + ":qcow2"}, more...)...)
+	define(t, "host-b", "web", append([]string{"--memory", "128", "--serve", guestAddress + "/24", "--machine", "q35", "--disk", sharedImage + ":qcow2"}, more...)...)
 	serves(t)
 }
 
@@ -32,16 +32,16 @@ func share(t *testing.T, more ...string) {
 //
 //test:long
 func TestMirrorOnSharedStorage(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	withStrip(t, false)
-	share(t, "--disk", coloData)
+	share(t, "--disk", dataImage)
 	p.own = ownXML(t, "host-b")
 	w := probe(t)
 
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 	images := lab(t, "exec", "host-c", "ls", "/var/lib/libvirt/images")
-	if waits := lab(t, "virsh", "host-c", "domblklist", "web"); strings.Contains(waits, sharedImage) || !strings.Contains(waits, coloData) || strings.Contains(images, "qcow2") {
+	if waits := lab(t, "virsh", "host-c", "domblklist", "web"); strings.Contains(waits, sharedImage) || !strings.Contains(waits, dataImage) || strings.Contains(images, "qcow2") {
 		t.Errorf("the secondary has open:\n%s\nand its host has %s", waits, images)
 	}
 	w.goesOn(t)
@@ -87,10 +87,10 @@ func TestMirrorOnSharedStorage(t *testing.T) {
 //test:long
 func TestSwitchWithASharedDisk(t *testing.T) {
 	const raw = "/run/lab/shared/web.img"
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	t.Cleanup(func() { _ = labErr("exec", "host-a", "rm", "-f", raw, sharedImage+".night") })
 	lab(t, "exec", "host-b", "truncate", "-s", "8M", raw)
-	share(t, "--disk", coloData, "--disk", raw)
+	share(t, "--disk", dataImage, "--disk", raw)
 	p.own = ownXML(t, "host-b")
 	w := probe(t)
 	owners := func() string { return lab(t, "exec", "host-a", "stat", "-c", "%U", sharedImage, raw) }
@@ -153,7 +153,7 @@ func TestSwitchWithASharedDisk(t *testing.T) {
 //
 //test:long
 func TestSwitchOnSharedStorage(t *testing.T) {
-	p := newCOLOPair(t, "host-b", false)
+	p := newProtectedGuest(t, "host-b", false)
 	share(t)
 	w := probe(t)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")

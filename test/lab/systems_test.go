@@ -27,7 +27,7 @@ func TestOldAndNewHosts(t *testing.T) {
 	t.Cleanup(func() { lab(t, "guests", "clear") })
 	define(t, "host-a", "old-p", "--memory", "96", "--nic-mbps", "100", "--pair", "old", "--role", "primary")
 	define(t, "host-c", "old-s", "--memory", "96", "--nic-mbps", "100", "--pair", "old", "--role", "secondary", "--append", "lab.check=8,200")
-	p := &coloPair{at: "host-a"}
+	p := &protectedGuest{at: "host-a"}
 	p.settled(t)
 
 	for _, h := range []string{"host-d", "host-f"} {

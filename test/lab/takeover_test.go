@@ -55,7 +55,7 @@ func TestTakeover(t *testing.T) {
 			t.Fatalf("FTLAB_TAKEOVER: no row matches %q; their names are like %s", expr, allRows()[0])
 		}
 	}
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	stand(t)
 	lab(t, "guests", "clear")

@@ -56,11 +56,11 @@ func unableAre(t *testing.T, h ft.HostID, unable bool) {
 //
 //test:long
 func TestHostsThatCannotMirror(t *testing.T) {
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	stand(t)
 	lab(t, "guests", "clear")
-	t.Cleanup(clearCOLO)
+	t.Cleanup(clearProtected)
 	settled(t, "host-a")
 	likeRHEL(t, "host-c", "host-d", "host-e")
 	for name, h := range map[string]ft.HostID{"web": "host-b", "web-2": "host-c"} {

@@ -27,18 +27,18 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 			fatalf(t, "released ftctl %s: exit %d\n%s%s", strings.Join(args, " "), code, out, errs)
 		}
 	}
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	lab(t, "guests", "clear")
 	t.Cleanup(func() { lab(t, "agent", "all", "restart") }) // in today's version
-	t.Cleanup(clearCOLO)
+	t.Cleanup(clearProtected)
 	t.Cleanup(func() { tell(t) })
 	lab(t, "agent", "all", "stop")
 	for _, h := range hosts {
 		lab(t, "exec", string(h), "sh", "-c", "rm -rf /var/lib/ftagent/*")
 	}
 	u.start(u.released, hosts...)
-	p := &coloPair{at: "host-a"}
+	p := &protectedGuest{at: "host-a"}
 	settled(t, p.at)
 
 	// The hosts are upgraded in the order of their names: the COLO pair's primary before its secondary, and the mirrored
@@ -48,7 +48,7 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 	db.write(t, from)
 	lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "qcow2", "/var/lib/libvirt/images/web.qcow2", "64M")
 	lab(t, "exec", "host-b", "virsh", "-q", "pool-refresh", "default")
-	define(t, "host-b", "web", "--memory", "128", "--serve", coloAddress+"/24", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2")
+	define(t, "host-b", "web", "--memory", "128", "--serve", guestAddress+"/24", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2")
 	releasedCtl("protect", upgradedName, "--kind", "mirror", "--to", string(replica), "--yes")
 	serves(t)
 	releasedCtl("protect", "web", "--kind", "colo", "--to", "host-c", "--yes")
@@ -95,7 +95,7 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 }
 
 const (
-	upgradedName  = "web-db" // clearCOLO removes it
+	upgradedName  = "web-db" // clearProtected removes it
 	upgradedImage = "/var/lib/libvirt/images/web-db.qcow2"
 )
 

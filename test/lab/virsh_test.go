@@ -14,7 +14,7 @@ import (
 
 // idle is a mirrored guest without a system, which first runs on host-b, with its replica on host-c.
 type idle struct {
-	*coloPair
+	*protectedGuest
 	t      *testing.T
 	writes int
 }
@@ -26,9 +26,9 @@ func newIdle(t *testing.T, source string) *idle {
 	t.Helper()
 	lab(t, "mend")
 	lab(t, "guests", "clear")
-	t.Cleanup(clearCOLO)
+	t.Cleanup(clearProtected)
 	t.Cleanup(func() { tell(t) })
-	g := &idle{coloPair: &coloPair{at: "host-a"}, t: t}
+	g := &idle{protectedGuest: &protectedGuest{at: "host-a"}, t: t}
 	g.settled(t)
 	lab(t, "exec", "host-b", "sh", "-ec", `qemu-img create -q -f qcow2 `+idleImage+` 64M; cat >/run/web.xml <<E
 		<domain type='qemu'><name>web</name><memory unit='MiB'>32</memory><os><type machine='pc'>hvm</type></os><devices>
@@ -92,7 +92,7 @@ func (g *idle) resynced(after func()) {
 //
 //test:long
 func TestVirshOnAReplica(t *testing.T) {
-	clearCOLO()
+	clearProtected()
 	g := newIdle(t, `<interface type='direct'><source dev='br0' mode='bridge'/>`)
 	isUp := func(h ft.HostID) bool {
 		return strings.Contains(lab(t, "exec", string(h), "ip", "-oneline", "link", "show", "up", "type", "macvtap"), "macvtap")
@@ -149,7 +149,7 @@ func TestVirshOnAReplica(t *testing.T) {
 //
 //test:long
 func TestLeases(t *testing.T) {
-	clearCOLO()
+	clearProtected()
 	for _, h := range []string{"host-b", "host-c"} {
 		lab(t, "exec", h, "sh", "-ec", `echo 'lock_manager = "lockd"' >>/etc/libvirt/qemu.conf; virtlockd --daemon </dev/null >/dev/null 2>&1`)
 		lab(t, "daemon", h, "restart")

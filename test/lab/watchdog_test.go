@@ -91,8 +91,8 @@ func TestWatchdog(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withWatchdogs(t)
-			p := newCOLOPair(t, "host-b", false)
-			all := []mirroredGuest{{"web", coloAddress, "host-c", nil}, {"web-2", "10.78.0.101", "host-d", nil}, {"web-3", "10.78.0.102", "host-e", nil}}
+			p := newProtectedGuest(t, "host-b", false)
+			all := []mirroredGuest{{"web", guestAddress, "host-c", nil}, {"web-2", "10.78.0.101", "host-d", nil}, {"web-3", "10.78.0.102", "host-e", nil}}
 			for _, m := range all[1:] {
 				lab(t, "exec", "host-b", "qemu-img", "create", "-q", "-f", "qcow2", m.image(), "64M")
 				define(t, "host-b", m.name, "--memory", "128", "--serve", m.address+"/24", "--machine", "q35", "--disk", m.image()+":qcow2")

@@ -64,7 +64,7 @@ func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
 		q, e, paused := w.Primary(), w.Engine(t, "p"), false
-		e.Paused = func(string) bool { return paused }
+		e.LeaseExpired = func(string) bool { return paused }
 		q.Before = func(command string) { paused = paused || command == "stop" }
 		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !paused || q.Run != "paused" {
 			t.Errorf("%v: paused %v, it is %s", err, paused, q.Run)

@@ -215,7 +215,8 @@ func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.Secon
 func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	t.Helper()
 	e, err := protect.NewEngine(protect.EngineOptions{
-		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, Hold: func(string) func() { return func() {} },
+		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, LeaseExpired: func(string) bool { return false },
+		Hold: func(string) func() { return func() {} },
 		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, standalone bool) error {
 			w.Mu.Lock()
 			defer w.Mu.Unlock()

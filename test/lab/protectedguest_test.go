@@ -15,25 +15,25 @@ import (
 	"ftagent/internal/ft"
 )
 
-// coloPair is a guest named web that serves clients, and its COLO pair. Tests control it with ftctl alone.
-type coloPair struct {
+// protectedGuest is a guest named web that serves clients, and its COLO pair. Tests control it with ftctl alone.
+type protectedGuest struct {
 	at  ft.HostID // the host whose agent ftctl asks
 	own string    // the guest's definition before it became a pair
 }
 
-// coloData is a disk that the guest has but does not use.
-const coloData = "/var/lib/libvirt/images/web-data.img"
+// dataImage is a disk that the guest has but does not use.
+const dataImage = "/var/lib/libvirt/images/web-data.img"
 
-// newCOLOPair starts an ordinary guest with a qcow2 disk on a host, and waits until it serves. With data, most of the
+// newProtectedGuest starts an ordinary guest with a qcow2 disk on a host, and waits until it serves. With data, most of the
 // disk is filled, so that copying it takes a while.
-func newCOLOPair(t *testing.T, at ft.HostID, data bool, more ...string) *coloPair {
+func newProtectedGuest(t *testing.T, at ft.HostID, data bool, more ...string) *protectedGuest {
 	t.Helper()
-	clearCOLO()
+	clearProtected()
 	lab(t, "mend")
 	lab(t, "guests", "clear")
-	t.Cleanup(clearCOLO)
+	t.Cleanup(clearProtected)
 	t.Cleanup(func() { tell(t) })
-	p := &coloPair{at: "host-a"}
+	p := &protectedGuest{at: "host-a"}
 	p.settled(t)
 	eventually(t, 2*time.Minute, "no pair left of earlier tests", func() error {
 		s, err := status(t, p.at)
@@ -46,11 +46,11 @@ func newCOLOPair(t *testing.T, at ft.HostID, data bool, more ...string) *coloPai
 	if data { // outside the area that the guest writes to
 		lab(t, "exec", string(at), "qemu-io", "-f", "qcow2", "-c", "write -q -P 7 16M 48M", "/var/lib/libvirt/images/web.qcow2")
 	}
-	lab(t, "exec", string(at), "qemu-img", "create", "-q", "-f", "raw", coloData, "8M")
-	lab(t, "exec", string(at), "qemu-io", "-f", "raw", "-c", "write -q -P 9 0 8M", coloData)
+	lab(t, "exec", string(at), "qemu-img", "create", "-q", "-f", "raw", dataImage, "8M")
+	lab(t, "exec", string(at), "qemu-io", "-f", "raw", "-c", "write -q -P 9 0 8M", dataImage)
 	lab(t, "exec", string(at), "virsh", "-q", "pool-refresh", "default")
 	define(t, at, "web", append([]string{
-		"--memory", "128", "--serve", coloAddress + "/24", "--machine", "q35", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2", "--disk", coloData,
+		"--memory", "128", "--serve", guestAddress + "/24", "--machine", "q35", "--disk", "/var/lib/libvirt/images/web.qcow2:qcow2", "--disk", dataImage,
 	}, more...)...)
 	serves(t)
 	p.own = ownXML(t, at)
@@ -78,9 +78,9 @@ func define(t testing.TB, at ft.HostID, name string, options ...string) {
 	}
 }
 
-// clearCOLO brings every host up, ends every guest whose name begins with web, and deletes their images and the bridge
+// clearProtected brings every host up, ends every guest whose name begins with web, and deletes their images and the bridge
 // of their secondaries.
-func clearCOLO() {
+func clearProtected() {
 	for _, h := range hosts {
 		_ = labErr("hostup", string(h)) // up already: nothing to do
 		_ = labErr("link", string(h), "up")
@@ -111,7 +111,7 @@ func tell(t *testing.T) {
 }
 
 // ftctl runs ftctl and requires exit code 0.
-func (p *coloPair) ftctl(t *testing.T, args ...string) string {
+func (p *protectedGuest) ftctl(t *testing.T, args ...string) string {
 	t.Helper()
 	out, errs, code := ftctl(t, p.at, args...)
 	if code != 0 {
@@ -121,7 +121,7 @@ func (p *coloPair) ftctl(t *testing.T, args ...string) string {
 }
 
 // settled waits for a leader that has heard from every host that is alive.
-func (p *coloPair) settled(t *testing.T) {
+func (p *protectedGuest) settled(t *testing.T) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "a settled view", func() error {
 		s, err := status(t, p.at)
@@ -133,7 +133,7 @@ func (p *coloPair) settled(t *testing.T) {
 }
 
 // protect makes the guest a pair.
-func (p *coloPair) protect(t *testing.T, to ft.HostID) {
+func (p *protectedGuest) protect(t *testing.T, to ft.HostID) {
 	t.Helper()
 	began := time.Now()
 	p.ftctl(t, "protect", "web", "--to", string(to), "--yes")
@@ -142,7 +142,7 @@ func (p *coloPair) protect(t *testing.T, to ft.HostID) {
 }
 
 // protected waits until the pair is protected, according to both ftctl and QEMU.
-func (p *coloPair) protected(t *testing.T) (line ft.PairLine) {
+func (p *protectedGuest) protected(t *testing.T) (line ft.PairLine) {
 	t.Helper()
 	eventually(t, 2*time.Minute, "the pair protected", func() error {
 		line = p.line(t, "web")

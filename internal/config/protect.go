@@ -11,8 +11,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// COLO is [colo]: settings for pairs that QEMU runs in lock-step.
-type COLO struct {
+// Replication is [colo]: the connections to secondaries of either kind, and the timings of lock-step execution.
+type Replication struct {
 	Mode            string // available, strict
 	CheckpointDelay time.Duration
 	CompareTimeout  time.Duration
@@ -21,7 +21,7 @@ type COLO struct {
 	Bridge              string // the bridge to which secondaries are connected
 	MaxUnprotectedPairs int
 	Ports               Ports
-	Address             string // IP address; empty: see COLOAddress
+	Address             string // IP address; empty: see ReplicationAddress
 	Bandwidth           MiBps  // 0: no limit
 }
 
@@ -62,7 +62,7 @@ type Ports struct{ First, Last int }
 // The minimum number of ports: for the memory of one incoming guest, and for one secondary.
 const (
 	memoryPortsMin = 1
-	coloPortsMin   = 4
+	portsMin       = 4
 )
 
 func ports(p *Ports, least int) value {
@@ -110,11 +110,11 @@ func (c *Config) checkFailover(m *mistakes) {
 		formatDuration(f.PromoteAfter), formatDuration(f.FenceAfter), formatDuration(f.FenceAfter+ft.FenceMargin))
 }
 
-// COLOAddress returns the address on which the QEMUs of secondaries listen: colo.address, or else the
+// ReplicationAddress returns the address on which the QEMUs of secondaries listen: colo.address, or else the
 // IP address in libvirt.migrate_uri; empty: the address of the API.
-func (c *Config) COLOAddress() string {
-	if c.COLO.Address != "" {
-		return c.COLO.Address
+func (c *Config) ReplicationAddress() string {
+	if c.Replication.Address != "" {
+		return c.Replication.Address
 	}
 	if u, err := parseURI(c.MigrateURI()); err == nil && isAddress(u.Hostname()) {
 		return u.Hostname()
