@@ -34,7 +34,8 @@ func (p *Primary) StartMirrorJobs(ctx context.Context, l Link, bandwidth int64) 
 	}
 	return p.pausedIfThreads(ctx, func() error {
 		for n := range l.EachDisk() {
-			if err := p.StartMirrorJob(ctx, QuorumOf(n), l.Job(n), l.Node(n), limits[n]); err != nil {
+			job := qmp.Copy{Job: l.Job(n), Source: QuorumOf(n), Target: l.Node(n), Speed: limits[n], PauseOnError: true} // see CancelResync
+			if err := p.QEMU.BlockdevMirror(ctx, job); err != nil {
 				return err
 			}
 		}
@@ -69,11 +70,6 @@ func (p *Primary) Limits(ctx context.Context, l Link, bandwidth int64) (map[int]
 	return limits, nil
 }
 
-// StartMirrorJob starts a job that copies a node and keeps the target in sync from then on.
-func (p *Primary) StartMirrorJob(ctx context.Context, node, id, target string, bandwidth int64) error {
-	return p.QEMU.BlockdevMirror(ctx, qmp.Copy{Job: id, Source: node, Target: target, Speed: bandwidth})
-}
-
 // ResyncProgress returns how far the resync is, and whether all disks are in sync. It fails if one of the jobs did.
 func (p *Primary) ResyncProgress(ctx context.Context, l Link) (copied ft.Progress, ready bool, err error) {
 	jobs, err := p.Jobs(ctx)
@@ -99,14 +95,36 @@ func (p *Primary) ResyncProgress(ctx context.Context, l Link) (copied ft.Progres
 	return copied, ready, nil
 }
 
-// Jobs returns QEMU's jobs by ID.
+// Jobs returns QEMU's jobs by ID. A resync that an error has paused is never resumed, so it counts as concluded with that error.
 func (p *Primary) Jobs(ctx context.Context) (map[string]*qmp.Job, error) {
 	all, err := p.QEMU.QueryJobs(ctx)
-	found := map[string]*qmp.Job{}
+	found, paused := map[string]*qmp.Job{}, false
 	for _, j := range all {
 		found[j.ID] = &j
+		paused = paused || j.Status == qmp.JobPaused || j.Status == qmp.JobStandby
+	}
+	if !paused {
+		return found, err
+	}
+	details, err := p.QEMU.QueryBlockJobs(ctx)
+	for _, d := range details {
+		if j, why := found[d.ID], writeErrors[d.IOStatus]; j != nil && why != "" && GenerationOf(d.ID, "resync") > 0 {
+			j.Status, j.Error = qmp.JobConcluded, why
+		}
 	}
 	return found, err
+}
+
+// writeErrors are QEMU's own words for the io-status of a job.
+var writeErrors = map[string]string{"failed": "Input/output error", "nospace": "No space left on device"}
+
+// job returns a job as QEMU shows it; zero if there is none.
+func (p *Primary) job(ctx context.Context, id string) (qmp.Job, error) {
+	all, err := p.QEMU.QueryJobs(ctx)
+	if i := slices.IndexFunc(all, func(j qmp.Job) bool { return j.ID == id }); i >= 0 {
+		return all[i], nil
+	}
+	return qmp.Job{}, err
 }
 
 // endMirrors ends the mirror jobs of all disks, once they are in sync.
@@ -141,6 +159,36 @@ func (p *Primary) endMirrors(ctx context.Context, l Link) error {
 	return nil
 }
 
+// CancelResync ends the job that copies a disk. The connection to its target has been cut.
+//
+// A mirror job that ends early frees a bitmap which the guest's writes in flight still use, and that can crash QEMU (7.2 and 10.0,
+// immediate_exit in block/mirror.c). So an error only pauses the job, and the guest is paused while the job ends. In lock-step
+// nobody but COLO may pause it.
+func (p *Primary) CancelResync(ctx context.Context, id string) error {
+	j, err := p.job(ctx, id)
+	if err != nil || j.ID == "" {
+		return err
+	}
+	cancel := func() error { return p.CancelJob(ctx, id) }
+	if j.Type != "mirror" || j.Status == qmp.JobConcluded {
+		return cancel()
+	}
+	s, err := Ask(ctx, p.QEMU.Monitor)
+	if err != nil {
+		return err
+	}
+	if !s.Running || s.Mode != qmp.COLONone {
+		return cancel()
+	}
+	if err = p.QEMU.Stop(ctx); qmp.Refused(err) { // the job must end, as Cont must succeed
+		err = p.QEMU.Stop(ctx)
+	}
+	if err == nil {
+		err = cancel()
+	}
+	return errors.Join(err, p.QEMU.Continue(context.WithoutCancel(ctx)))
+}
+
 // CancelJob ends a job, without waiting until its target is in sync.
 func (p *Primary) CancelJob(ctx context.Context, id string) error {
 	cancel := func() error { return qmp.IgnoreRefusal(p.QEMU.BlockJobCancel(ctx, id, true)) }
@@ -148,12 +196,11 @@ func (p *Primary) CancelJob(ctx context.Context, id string) error {
 		return err
 	}
 	err := qmp.Until(ctx, "end of the job", func(ctx context.Context) (bool, error) {
-		all, err := p.Jobs(ctx)
-		j := all[id]
-		if j != nil && (j.Status == qmp.JobReady || j.Status == qmp.JobRunning) { // QEMU refused the first cancel
+		j, err := p.job(ctx, id)
+		if slices.Contains([]string{qmp.JobReady, qmp.JobRunning, qmp.JobPaused, qmp.JobStandby}, j.Status) { // QEMU refused the first cancel
 			err = errors.Join(err, cancel())
 		}
-		return j == nil || j.Status == qmp.JobConcluded, err
+		return j.ID == "" || j.Status == qmp.JobConcluded, err
 	})
 	if err != nil {
 		return err

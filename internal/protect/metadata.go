@@ -32,6 +32,9 @@ func Apply(ctx context.Context, to MetadataStore, uuid string, m ft.PairMark, ev
 // Apply changes the metadata of the job's guest, and keeps their list of images current. Without events it stores them as they were
 // read, with the guest's present devices.
 func (t *Job) Apply(ctx context.Context, events ...ft.ReplicationEvent) (err error) {
+	if g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID()); err == nil && g.Pair.State() == ft.FormerPrimary {
+		return Refuse(ft.RefusedOutdated, "%s was failed over meanwhile", g.Name)
+	}
 	was, disks := *t.Metadata.Replication, t.Definition.Guest().Disks
 	images := ft.Reconfigure(func(m *ft.Replication) { m.Images = copiedImages(was, *m, disks) })
 	t.Metadata, err = Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, append(slices.Clip(events), images)...)

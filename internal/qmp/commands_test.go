@@ -191,6 +191,10 @@ var commands = []struct {
 		want: `blockdev-mirror {"auto-dismiss":false,"copy-mode":"write-blocking","device":"s","job-id":"j","on-target-error":"report","sync":"full","target":"t"}`,
 	},
 	{
+		method: "BlockdevMirror", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t", PauseOnError: true}},
+		want: `blockdev-mirror {"auto-dismiss":false,"copy-mode":"write-blocking","device":"s","job-id":"j","on-target-error":"stop","sync":"full","target":"t"}`,
+	},
+	{
 		method: "BlockdevBackup", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t", Speed: 1}, "b"},
 		want: `blockdev-backup {"auto-dismiss":false,"bitmap":"b","bitmap-mode":"never","device":"s","job-id":"j","on-target-error":"report","speed":1,"sync":"bitmap","target":"t"}`,
 	},
@@ -201,7 +205,7 @@ var commands = []struct {
 		answer: `[{"id":"j","type":"mirror","status":"concluded","error":"e","current-progress":1,"total-progress":2}]`,
 		result: `[{ID:j Type:mirror Status:concluded Error:e Current:1 Total:2}]`,
 	},
-	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit"}]`, result: `[{ID:j Type:commit}]`},
+	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit IOStatus:ok}]`},
 
 	{method: "Do", args: list{bitmap.AddWithGranularity(512)}, want: `block-dirty-bitmap-add {"granularity":512,"name":"b","node":"n"}`},
 	{method: "Do", args: list{bitmap.Merge(qmp.Bitmap{Node: "m", Name: "c"})}, want: `block-dirty-bitmap-merge {"bitmaps":[{"name":"c","node":"m"}],"node":"n","target":"b"}`},

@@ -15,7 +15,9 @@ type Job struct {
 // Some values of Job.Status.
 const (
 	JobRunning   = "running"
-	JobReady     = "ready" // the target of a mirror job is in sync
+	JobReady     = "ready"   // the target of a mirror job is in sync
+	JobPaused    = "paused"  // for a moment while its nodes are drained, or after an error (Copy.PauseOnError)
+	JobStandby   = "standby" // the same, if it was ready
 	JobAborting  = "aborting"
 	JobConcluded = "concluded" // it has ended, and waits for JobDismiss
 	JobNull      = "null"      // it is being deleted
@@ -30,6 +32,8 @@ func (c Client) QueryJobs(ctx context.Context) ([]Job, error) {
 type BlockJob struct {
 	ID   string `json:"device"`
 	Type string `json:"type"`
+	// IOStatus is ok, or why the job is paused: failed or nospace.
+	IOStatus string `json:"io-status"`
 }
 
 // QueryBlockJobs returns the jobs on block nodes.
@@ -37,15 +41,19 @@ func (c Client) QueryBlockJobs(ctx context.Context) ([]BlockJob, error) {
 	return query[[]BlockJob](ctx, c, "query-block-jobs", nil)
 }
 
-// Copy describes a job that copies one node to another. The job ends if a write to the target fails. When it has ended,
-// it stays until JobDismiss, so that its error can be read.
+// Copy describes a job that copies one node to another. When it has ended, it stays until JobDismiss, so that its error
+// can be read.
 type Copy struct {
 	Job, Source, Target string
 	Speed               int64 // bytes per second; 0: no limit
+	PauseOnError        bool  // if a write to the target fails, the job is paused instead of ended; the guest is not
 }
 
 func (j Copy) args() object {
 	args := object{"job-id": j.Job, "device": j.Source, "target": j.Target, "auto-dismiss": false, "on-target-error": "report"}
+	if j.PauseOnError {
+		args["on-target-error"] = "stop"
+	}
 	if j.Speed > 0 {
 		args["speed"] = j.Speed
 	}

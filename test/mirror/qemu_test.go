@@ -63,7 +63,11 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(q.kill)
+	t.Cleanup(func() {
+		if q.kill(); t.Failed() {
+			t.Logf("the QEMU of %s: %v: %s", filepath.Base(image), q.process.ProcessState, q.said.String())
+		}
+	})
 	q.in = json.NewDecoder(q.conn)
 	if err := q.QMP(ctx, "qmp_capabilities", nil, nil); err != nil { // skips the greeting as if it were an event
 		q.kill()

@@ -166,7 +166,7 @@ func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 	var errs []error
 	for n := range l.Connections() {
-		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
+		errs = append(errs, p.CancelResync(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	return errors.Join(append(errs, p.RemoveFilters(ctx, l))...)
 }

@@ -46,7 +46,7 @@ func (p *Primary) KeepVariables(ctx context.Context, l protect.Link) error {
 	if err := p.Connect(ctx, l, variablesOf(l), protect.VariablesExport); err != nil {
 		return fmt.Errorf("the firmware's variables: %w", err)
 	}
-	if err := p.StartMirrorJob(ctx, variablesNode(g), variablesOf(l), variablesOf(l), 0); err != nil {
+	if err := p.QEMU.BlockdevMirror(ctx, qmp.Copy{Job: variablesOf(l), Source: variablesNode(g), Target: variablesOf(l)}); err != nil {
 		return err
 	}
 	return qmp.Until(ctx, "copy of the firmware's variables", func(ctx context.Context) (bool, error) {

@@ -154,7 +154,7 @@ func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
 				return err
 			}
 		}
-		if err := p.CancelJob(ctx, l.Job(n)); err != nil {
+		if err := p.CancelResync(ctx, l.Job(n)); err != nil {
 			return err
 		}
 		if g.HasChild(g.Replicas(n), node) {

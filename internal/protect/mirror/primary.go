@@ -30,7 +30,7 @@ func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 	errs := []error{p.CancelJob(ctx, variablesOf(l)), p.QEMU.Sweep(ctx, variablesOf(l))}
 	for n := range l.Connections() {
-		errs = append(errs, p.CancelJob(ctx, l.Job(n)), p.dropRound(ctx, l, n), p.QEMU.Sweep(ctx, l.Node(n)))
+		errs = append(errs, p.CancelResync(ctx, l.Job(n)), p.dropRound(ctx, l, n), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	if l.TLS {
 		errs = append(errs, qmp.IgnoreRefusal(p.QEMU.ObjectDel(ctx, l.ID("tls"))))

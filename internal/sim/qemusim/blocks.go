@@ -245,6 +245,8 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 		return all, "", true
 	case "x-debug-query-block-graph":
 		return q.graph(), "", true
+	case "query-block-jobs":
+		return q.queryBlockJobs(), "", true
 	case "query-jobs":
 		return q.queryJobs(), "", true
 	case "query-block-exports":

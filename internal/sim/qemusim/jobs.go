@@ -15,6 +15,7 @@ type Job struct {
 	source        string // of a backup: the node whose changes are sent
 	bitmap        string
 	paused        bool // the guest has been paused since the job began
+	pauses        bool // an error pauses it
 	begun, takes  time.Duration
 }
 
@@ -46,7 +47,7 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 		return ""
 	}
 	speed, _ := in["speed"].(float64)
-	j := &Job{Speed: int64(speed), target: target, of: str(in, "device"), begun: q.w.now()}
+	j := &Job{Speed: int64(speed), target: target, of: str(in, "device"), begun: q.w.now(), pauses: str(in, "on-target-error") == "stop"}
 	if command == "blockdev-backup" {
 		j.source, j.bitmap, j.paused = device, str(in, "bitmap"), q.Run != "running"
 	} else if q.w.Time != nil {
@@ -92,7 +93,23 @@ func (q *QEMU) sent(j *Job) {
 	}
 }
 
-func (j *Job) breaks() { j.Status, j.Error = "concluded", "Input/output error" }
+func (j *Job) breaks() {
+	if j.Status, j.Error = "concluded", "Input/output error"; j.pauses {
+		j.Status, j.Error = "paused", ""
+	}
+}
+
+func (q *QEMU) queryBlockJobs() any {
+	all := []any{}
+	for _, id := range sorted(q.Jobs) {
+		io := "ok"
+		if q.Jobs[id].Status == "paused" {
+			io = "failed"
+		}
+		all = append(all, object0{"device": id, "io-status": io})
+	}
+	return all
+}
 
 // drain makes QEMU wait for writes in flight to the replica of a disk. All of QEMU waits, including its monitor, until the
 // other side answers or the connection is killed.
@@ -166,7 +183,15 @@ func (q *QEMU) endJob(command string, in map[string]any) (id, no string) {
 		delete(q.Jobs, id)
 		return id, ""
 	}
-	if !q.isSilent(j.target) {
+	force, _ := in["force"].(bool)
+	if j.Status == "paused" && !force {
+		return id, fmt.Sprintf("The block job for device '%s' is currently paused", id)
+	}
+	guestWrites := q.Run == "running" && q.Mode == "none"
+	if force && j.pauses && j.Status != "concluded" && guestWrites {
+		q.wrong("a mirror job ends while the guest writes: use after free")
+	}
+	if j.Status == "paused" || !q.isSilent(j.target) {
 		if status, _ := q.state(j); status == "ready" && q.nodes[j.target] != nil {
 			q.nodes[j.target].copied = true
 		}
