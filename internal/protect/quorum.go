@@ -110,7 +110,7 @@ func (q QEMU) Refill(ctx context.Context) error {
 	}
 	var held []int
 	for disk := range g.Nodes { // some may already have been put back
-		if g.held(QuorumOf(disk)) != "" {
+		if g.held(QuorumOf(disk)) != "" && !g.unused(QuorumOf(disk)) {
 			held = append(held, disk)
 		}
 	}
@@ -125,6 +125,11 @@ func (q QEMU) Refill(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// unused reports whether a quorum with a placeholder has no device, because that is on its own disk: not yet, or not any more.
+func (g Graph) unused(quorum string) bool {
+	return g.HasDrive(ImageBehind(g.held(quorum))) && !g.HasDrive(quorum) && !g.HasDrive(PlaceholderOf(quorum))
 }
 
 // HasQuorums reports whether each disk of a guest is on its own quorum.

@@ -63,6 +63,16 @@ func (g Graph) Parents(node string) (all []string) {
 	return all
 }
 
+// HasDrive reports whether a drive is directly above a node, such as that of a device.
+func (g Graph) HasDrive(node string) bool {
+	for _, e := range g.Edges {
+		if g.vertex(e.Parent).Type == "block-backend" && g.vertex(e.Child).Name == node {
+			return true
+		}
+	}
+	return false
+}
+
 func (g Graph) vertex(id int) Vertex {
 	for _, v := range g.Nodes {
 		if v.ID == id {

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -25,6 +26,7 @@ type health struct {
 	restartAsked bool      // a restart of the replica's process was requested since then
 	hung         time.Time // since when the replica's process does not answer
 	cut          time.Time // since when nothing that the guest writes arrives at its replica
+	badSince     time.Time // since when Judge has seen bad
 	waits        time.Time // since when the guest's writes may be waiting for its replica
 	waitedTill   time.Time // when they last seemed to continue
 	waitedFrom   time.Time // since when they may have waited then
@@ -135,6 +137,12 @@ func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 		h.Apart = v.waited(now)
 	} else if !v.closed.IsZero() {
 		h.Apart = now.Sub(v.closed)
+	}
+	if v.Role == ft.RolePrimary && v.bad != "" && v.writesToReplica() { // its writes wait no more, so the leader has less time to answer
+		v.badSince = cmp.Or(v.badSince, now)
+		h.Apart = max(h.Apart, late+now.Sub(v.badSince))
+	} else {
+		v.badSince = time.Time{}
 	}
 	switch {
 	case v.seen.Replicates != ft.RoleUnset:

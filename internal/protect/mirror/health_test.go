@@ -72,6 +72,20 @@ func TestAJobFails(t *testing.T) {
 	}
 }
 
+// Writes that have failed are not held back, so the lease keeper must pause the guest soon if the leader does not answer.
+func TestFailedWritesCountAsLate(t *testing.T) {
+	now, late := time.Now(), 7*time.Second
+	v := &health{}
+	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
+	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.bad = eventsMissed
+	for _, after := range []time.Duration{0, 3 * time.Second} {
+		if got := v.Judge(now.Add(after), late).Apart; got != late+after {
+			t.Errorf("%v after the failure they have been apart for %v, want %v", after, got, late+after)
+		}
+	}
+}
+
 // Failed writes to an old replica that is being left say nothing about the new one.
 func TestAnOldReplicaIsNotHeard(t *testing.T) {
 	now := time.Now()

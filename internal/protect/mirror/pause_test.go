@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -124,4 +125,17 @@ func (s writingSession) QMP(ctx context.Context, command string, in, out any) er
 	case <-time.After(time.Until(h.ends)):
 		return s.Session.QMP(ctx, command, in, out)
 	}
+}
+
+// Quorums are made before the disks move onto them, and deleted after they have left. An agent may be stopped in between.
+func TestAGuestIsResumedBesideUnusedQuorums(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		q := w.Primary()
+		p := protect.NewPrimary(q)
+		err := errors.Join(p.PrepareQuorums(t.Context(), protecttest.MirrorShapes["one disk"].Disks), p.QEMU.Stop(t.Context()), p.QEMU.Resume(t.Context()))
+		if err != nil || q.Run != "running" {
+			t.Errorf("it is %s: %v", q.Run, err)
+		}
+	})
 }
