@@ -87,7 +87,7 @@ var actions = [...][Revoked + 1]Action{
 	downIsolated:       {},
 	isolatedStandalone: {Pending: ActionNone, Held: ActionNone, Expired: ActionPause, Revoked: ActionPause},
 	isolated:           {Pending: ActionPause, Held: ActionPause, Expired: ActionPause, Revoked: ActionPause},
-	stalled:            {Pending: ActionRequest, Held: ActionPause, Expired: ActionRequest, Revoked: ActionRequest},
+	stalled:            {Pending: ActionPause, Held: ActionPause, Expired: ActionRequest, Revoked: ActionRequest},
 	secondaryLost:      {Pending: ActionRequest, Held: ActionRelease, Expired: ActionRequest, Revoked: ActionRequest},
 	unbound:            {Pending: ActionRequest, Held: ActionBind, Expired: ActionRequest, Revoked: ActionRequest},
 	steady:             {Pending: ActionRequest, Held: ActionNone, Expired: ActionRequest, Revoked: ActionRequest},

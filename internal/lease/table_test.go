@@ -56,7 +56,7 @@ func TestNext(t *testing.T) {
 		{"in a switchover", observed(mirror, paused, sent, busy), 0, "expired request", "held none", "expired request"},
 		{"its replica is lost", observed(mirror, lost), 0, "pending request", "held release", "expired request"},
 		{"its replica is lost and outdated", observed(mirror, lost), 3, "pending request", "held none", "expired request"},
-		{"its writes are about to fail", observed(mirror, waits), 0, "pending request", "held pause", "expired request"},
+		{"its writes are about to fail", observed(mirror, waits), 0, "pending pause", "held pause", "expired request"},
 		{"its writes may fail", observed(mirror, waits), 3, "pending request", "held none", "expired request"},
 		{"isolated", observed(mirror, cutOff), 0, "pending pause", "held pause", "expired pause"},
 		{"isolated, and QEMU has not answered", observed(colo, cutOff, unasked), 3, "pending pause", "held pause", "expired pause"},

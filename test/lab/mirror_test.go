@@ -34,8 +34,6 @@ func TestMirrorStory(t *testing.T) {
 		t.Errorf("its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
 	}
 
-	p.onlyForItsHost(t, "host-b", "host-c", "host-d")
-
 	process := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid")
 	for _, h := range []string{"host-b", "host-c"} {
 		lab(t, "daemon", h, "restart")
@@ -53,6 +51,8 @@ func TestMirrorStory(t *testing.T) {
 	if now := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid"); now != process {
 		t.Errorf("while daemons were restarted, the process of the replica changed from %s to %s", process, now)
 	}
+	// Not right before the restart: the next agent would miss this client's connection, and take it for one of the guest's.
+	p.onlyForItsHost(t, "host-b", "host-c", "host-d")
 
 	began, paused = time.Now(), pauses(t, "host-b")
 	t.Cleanup(func() { _, _, _ = ftctl(t, p.at, "drain", "--abort", "host-c") }) // also if the test fails
