@@ -30,47 +30,87 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		if !found {
 			return protect.Refuse(ft.RefusedNotHere, "%s has no guest %s", h.Host, a.UUID)
 		}
-		if there.Runs, err = judgeArrival(h.Host, a, g, st); err != nil {
+		f, err := h.observeArrival(ctx, a, g, st)
+		if err != nil {
 			return err
 		}
-		if there.Runs {
+		if there.Runs = f.Half == halfPrimary; there.Runs {
 			there.Outdated = g.Pair.State().Standalone()
-			return h.resumeArrived(ctx, a, g, st)
+		} else {
+			there.Endpoint = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
 		}
-		there.Endpoint = wire.Endpoint{Address: h.Address, Ports: g.Pair.Replication.Ports}
-		switch {
-		case a.Back != nil:
-			there.Outdated, err = h.arrive(ctx, a, g, st.Running)
-			return err
-		case a.Sent:
-			return nil
+		switch step := nextReceiveStep(f); step {
+		case stepReportRuns, stepReportReady:
+		case stepRefuseOutdated:
+			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", h.Host, a.Pair, a.Generation)
+		case stepRefuseNoMemory:
+			err = protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, h.Host, st.Run)
+		case stepListen, stepRestart:
+			err = h.awaitMemory(ctx, a, g, step == stepListen)
+		case stepTakeOver, stepPauseFirst, stepComplete:
+			there.Outdated, err = h.arrive(ctx, a, g, step)
+		case stepResume:
+			err = h.resumeArrived(ctx, a)
 		}
-		return h.awaitMemory(ctx, a, g, st)
+		return err
 	})
 	return there, err
 }
 
-// judgeArrival checks that a guest may continue from this replica. runs means that it has become the primary here, so it may
-// have run, whatever has happened to it since.
-func judgeArrival(host ft.HostID, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (runs bool, err error) {
+// observeArrival gathers the facts about a request, and changes nothing. It refuses a guest that is not the pair's.
+func (h *Replicas) observeArrival(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (receiveFacts, error) {
+	f := receiveFacts{Process: processOf(g, st)}
+	if a.Back != nil {
+		f.Asked = askedToTakeOver
+	} else if a.Sent {
+		f.Asked = askedIfArrived
+	}
 	if isPrimaryOf(g, a.Pair) && g.Pair.Replication.Generation == a.Generation {
-		return true, nil
+		f.Half = halfPrimary
+		return f, nil
 	}
-	have, err := protect.SecondaryMetadata(host, a.Pair, g)
-	switch {
-	case err != nil:
-		return false, err
-	case have.Generation != a.Generation || !inSync(g):
-		return false, protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", host, a.Pair, a.Generation)
-	case a.Sent && !st.Running && st.Run != qmp.RunPaused && st.Run != "io-error": // io-error: its own disk was full
-		return false, protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, host, st.Run)
+	have, err := protect.SecondaryMetadata(h.Host, a.Pair, g)
+	if err != nil || have.Generation != a.Generation || !inSync(g) {
+		return f, err
 	}
-	return false, nil
+	if f.Half = halfInSync; f.Process != processRunning || f.Asked != askedToTakeOver {
+		return f, nil
+	}
+	def, err := h.RunningDefinition(ctx, a.UUID)
+	if err != nil {
+		return f, err
+	}
+	err = h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
+		onQuorums, err := NewPrimary(m).HasQuorums(ctx, def.Guest().Disks)
+		if err != nil {
+			return undecided(err) // it runs, so the old host must not take it back
+		}
+		if onQuorums {
+			f.Process = processOnQuorums
+		}
+		return nil
+	})
+	return f, err
 }
 
-// awaitMemory makes the replica's process wait for the guest's memory. If the process has already received some, or needs other disks on
+// processOf says what libvirt and QEMU show of a half's process, without looking at its disks.
+func processOf(g ft.Guest, st protect.State) receivingProcess {
+	switch {
+	case st.Running:
+		return processRunning
+	case st.Run == qmp.RunPaused && g.State == ft.GuestPaused:
+		return processArrived
+	case st.Run == qmp.RunPaused, st.Run == "io-error": // io-error: its own disk was full
+		return processPaused
+	case st.Run == qmp.RunInMigrate && slices.Contains([]string{"", "none", "setup"}, st.Migrate): // newer QEMUs say setup while they listen
+		return processWaiting
+	}
+	return processUnusable
+}
+
+// awaitMemory makes the replica's process wait for the guest's memory. If the process is not fresh, or needs other disks on
 // shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
-func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
+func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, fresh bool) error {
 	if err := h.settle(ctx, g); err != nil {
 		return err
 	}
@@ -79,7 +119,6 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 		return err
 	}
 	by := client{a.Peer, a.Named}
-	fresh := st.Run == qmp.RunInMigrate && slices.Contains([]string{"", "none", "setup"}, st.Migrate) // newer QEMUs say setup while they listen
 	if fresh {
 		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 			return err
@@ -131,7 +170,7 @@ func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest
 //
 // It becomes the primary before it runs. If this agent is stopped in between, the lease keeper pauses it like any other primary, and the
 // old host learns that its memory is of no use any more.
-func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
+func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, step receiveStep) (outdated bool, err error) {
 	lease, err := h.wanted(ctx, a)
 	if err != nil {
 		return false, err
@@ -145,10 +184,10 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		UUID: a.UUID, Generation: a.Generation, Address: a.Back.Address, Ports: a.Back.Ports,
 		Disks: len(guest.Disks), HoldWrites: h.HoldWrites, TLS: a.Peer != "",
 	}
-	replicated := false
+	replicated, runs := false, step != stepTakeOver
 	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		p := NewPrimary(m)
-		if replicated, err = p.prepareArrived(ctx, guest.Disks, l, runs, !a.Unlike); err == nil {
+		if replicated, err = p.prepareArrived(ctx, guest.Disks, l, step, !a.Unlike); err == nil {
 			if err := h.makePrimary(ctx, a, g, replicated); err != nil {
 				return err
 			}
@@ -224,12 +263,8 @@ func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.
 	return protect.Refuse(ft.RefusedMigration, "%s cannot continue on %s: %v", g.Name, h.Host, why)
 }
 
-// resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way. libvirt shows
-// it as paused since its process was started. One that it shows as running has run, and was paused by the lease keeper.
-func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) error {
-	if st.Run != qmp.RunPaused || g.State != ft.GuestPaused {
-		return nil
-	}
+// resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way.
+func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest) error {
 	lease, err := h.wanted(ctx, a)
 	if err != nil {
 		if _, over := errors.AsType[*ft.Refusal](err); over {
@@ -277,15 +312,12 @@ func (p *Primary) announce(ctx context.Context) error {
 
 // prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
 // It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, runs, replicated bool) (bool, error) {
+func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, step receiveStep, replicated bool) (bool, error) {
+	if step == stepComplete {
+		return p.writesTo(ctx, l)
+	}
+	runs := step == stepPauseFirst
 	if runs {
-		onQuorums, err := p.HasQuorums(ctx, disks)
-		if err != nil {
-			return false, err
-		}
-		if onQuorums {
-			return p.writesTo(ctx, l)
-		}
 		if err := p.QEMU.Stop(ctx); err != nil {
 			return false, err
 		}

@@ -1,0 +1,79 @@
+package mirror
+
+// receiveFacts are what decides the next step of a switchover on the host that the guest comes to, also after a restart of its agent.
+type receiveFacts struct {
+	Asked   receiveRequest
+	Half    receivingHalf
+	Process receivingProcess
+}
+
+// receiveRequest is how far the old host says that it is.
+type receiveRequest uint8
+
+const (
+	askedToListen   receiveRequest = iota // it has not sent the guest's memory
+	askedIfArrived                        // it has sent it
+	askedToTakeOver                       // it has sent it, and has made its half the replica
+)
+
+// receivingHalf is what the metadata here say, for the generation of the request.
+type receivingHalf uint8
+
+const (
+	halfOutdated receivingHalf = iota // a replica that is not in sync, or of another generation
+	halfInSync
+	halfPrimary // so it may have run, whatever has happened to it since
+)
+
+// receivingProcess is the state of the half's QEMU.
+type receivingProcess uint8
+
+const (
+	processUnusable  receivingProcess = iota // there is none, or it has only a part of the guest's memory
+	processWaiting                           // it has received no memory
+	processArrived                           // it has the memory, and libvirt has shown it as paused since its start
+	processPaused                            // it has the memory, but has run or has failed to write to its disk
+	processRunning                           // somebody has resumed it
+	processOnQuorums                         // it runs, and an earlier agent has prepared its disks
+)
+
+// receiveStep is a step of a switchover on its target. DESIGN.md describes them.
+type receiveStep string
+
+const (
+	stepResume         receiveStep = "resume"
+	stepReportRuns     receiveStep = "report that it runs"
+	stepRefuseOutdated receiveStep = "refuse: outdated"
+	stepListen         receiveStep = "listen"
+	stepRestart        receiveStep = "restart and listen"
+	stepRefuseNoMemory receiveStep = "refuse: no memory"
+	stepReportReady    receiveStep = "report that it is ready"
+	stepTakeOver       receiveStep = "take over"
+	stepPauseFirst     receiveStep = "pause and take over"
+	stepComplete       receiveStep = "complete"
+)
+
+// nextReceiveStep returns what to do about a request. A refusal lets the guest continue on its old host, so a primary never refuses.
+func nextReceiveStep(f receiveFacts) receiveStep {
+	switch {
+	case f.Half == halfPrimary && f.Process == processArrived:
+		return stepResume
+	case f.Half == halfPrimary: // if it is paused, the lease keeper has done that, and resumes it
+		return stepReportRuns
+	case f.Half == halfOutdated:
+		return stepRefuseOutdated
+	case f.Asked == askedToListen && f.Process == processWaiting:
+		return stepListen
+	case f.Asked == askedToListen:
+		return stepRestart
+	case f.Process == processUnusable, f.Process == processWaiting:
+		return stepRefuseNoMemory
+	case f.Asked == askedIfArrived:
+		return stepReportReady
+	case f.Process == processOnQuorums:
+		return stepComplete
+	case f.Process == processRunning:
+		return stepPauseFirst
+	}
+	return stepTakeOver
+}
