@@ -310,7 +310,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		{"promotions", a.promotions.Run},
 	}
 	if p := a.guests.protection; p != nil {
-		parts = append(parts, p.parts(a.reportSoon.kick)...)
+		parts = append(parts, p.parts()...)
 	}
 	if a.keys.store != nil {
 		parts = append(parts, part{"keys", a.keys.share})

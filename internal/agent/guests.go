@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/livemigrate"
 	"ftagent/internal/membership"
 	"ftagent/internal/promote"
+	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -49,10 +50,9 @@ func (b *guestAPI) withHealth(guests []ft.Guest) []ft.Guest {
 			g = h.Shown(g)
 		}
 		g.NoLink = b.info.noLink(g)
-		if p.replicas != nil && g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
-			g.Unready = p.replicas.Unready(g.UUID)
-			if drives, known := p.replicas.Loaded(g.UUID); known {
-				g.Loaded = drives
+		if g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
+			if d, ok := p.drivers[g.Pair.Mechanism].(protect.Replicator); ok {
+				g = d.WithReadiness(g)
 			}
 		}
 		guests[i] = g

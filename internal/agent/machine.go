@@ -4,9 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
-	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/protect/colo"
 	"ftagent/internal/sockdiag"
 	"ftagent/internal/virt"
 )
@@ -17,10 +15,10 @@ type machine struct {
 	sever       func(address string, ports ...int) error
 	connections func(address string, port int) ([]uint64, error)
 	unanswered  func(address string, port int) (bool, error)
-	portFree    func(port int) bool     // nil: found out by listening on it
-	isolate     func(needed bool) error // nil: the bridge for COLO secondaries is not ours to make
-	tls         bool                    // QEMUs encrypt replication, and the agent reads their exports
-	contactDir  string                  // keeps the last contact with a leader across a crash; empty: nothing does
+	portFree    func(port int) bool // nil: found out by listening on it
+	bridges     bool                // the agent may make bridges
+	tls         bool                // QEMUs encrypt replication, and the agent reads their exports
+	contactDir  string              // keeps the last contact with a leader across a crash; empty: nothing does
 }
 
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
@@ -35,10 +33,7 @@ type simulatedHost interface {
 func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
-		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, tls: a.cfg.Protect.TLS}
-		if a.cfg.Replication.Bridge == ft.COLOBridge {
-			m.isolate = colo.Isolate
-		}
+		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, bridges: true, tls: a.cfg.Protect.TLS}
 		if a.cfg.Failover.Watchdog != "" {
 			m.contactDir = filepath.Dir(a.cfg.API.Socket)
 		}

@@ -88,10 +88,14 @@ func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r wire.Susp
 	if err := b.OnlyLeader(peer, "suspends the mirroring of a guest"); err != nil {
 		return err
 	}
+	d, err := able[protect.Suspender](b.protection, r.UUID)
+	if err != nil {
+		return err
+	}
 	defer b.reportSoon.kick()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), suspendTimeout)
 	defer cancel()
-	return b.protection.mirrors.Suspend(ctx, r.SecondaryRef, r.Suspension)
+	return d.Suspend(ctx, r.SecondaryRef, r.Suspension)
 }
 
 // Medium answers the host of a guest's replica about one of the guest's read-only images.
@@ -99,7 +103,11 @@ func (b *guestAPI) Medium(ctx context.Context, _ ft.HostID, r wire.MediumRequest
 	if b.protection == nil {
 		return wire.MediumPart{}, b.noProtection()
 	}
-	return b.protection.mirrors.Medium(ctx, r)
+	d, err := able[protect.Replicator](b.protection, r.UUID)
+	if err != nil {
+		return wire.MediumPart{}, err
+	}
+	return d.Medium(ctx, r)
 }
 
 // Hung returns the protected guests of this host whose QEMU does not answer.

@@ -2,22 +2,19 @@ package agent
 
 import (
 	"context"
-	"crypto/tls"
 	"net"
 	"path/filepath"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
-	"ftagent/internal/protect/colo"
-	"ftagent/internal/protect/mirror"
 )
 
 // protection is what a host does for mirrored guests and COLO pairs.
 type protection struct {
 	*machine
 	drivers     protect.Drivers
-	mirrors     *mirror.Driver
+	background  []part // of the drivers
 	engine      *protect.Engine
 	watch       *protect.Watch
 	leases      *lease.Keeper
@@ -26,7 +23,6 @@ type protection struct {
 	// address is where secondaries listen. If it is empty there can be none, and the following are nil.
 	address     string
 	secondaries *protect.Secondaries
-	replicas    *mirror.Replicas
 	kept        *keptImages
 }
 
@@ -54,17 +50,7 @@ func (a *Agent) buildProtection() (err error) {
 		return err
 	}
 	p.switchovers = newSwitchovers(a, p)
-	identity, clientTLS := a.replicationTLS(p)
-	p.mirrors = mirror.New(p.engine, mirror.Options{
-		Replicas: p.replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave,
-		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
-		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
-	})
-	p.switchovers.run = p.mirrors.Switch
-
-	// One line for each kind of protection.
-	p.drivers[ft.MechanismMirror] = p.mirrors
-	p.drivers[ft.MechanismCOLO] = colo.New(p.secondaries, p.isolate)
+	a.buildDrivers(p, bootID)
 	return nil
 }
 
@@ -74,15 +60,6 @@ func (a *Agent) protectSettings() protect.Settings {
 		CheckpointDelay: c.CheckpointDelay, CompareTimeout: c.CompareTimeout, HangAfter: c.HangAfter, Bandwidth: int64(c.Bandwidth) << 20, Strict: c.Mode == "strict",
 		FenceAfter: f.FenceAfter, HoldWrites: lease.WritesWait(f.FenceAfter, f.Watchdog != ""),
 	}
-}
-
-// replicationTLS returns the identity of QEMU, and the configuration with which the agent reads QEMU's exports; nil without
-// protect.tls.
-func (a *Agent) replicationTLS(p *protection) (identity func() (string, error), client *tls.Config) {
-	if !p.tls {
-		return nil, nil
-	}
-	return protect.Identity, a.keys.clientTLS
 }
 
 // buildSecondaries builds what makes and promotes secondaries, if this host can have any.
@@ -102,14 +79,7 @@ func (a *Agent) buildSecondaries(p *protection) (err error) {
 		Kept: func(image string) { p.kept.set(image, true) },
 		Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) },
 	})
-	if err != nil {
-		return err
-	}
-	identity, clientTLS := a.replicationTLS(p)
-	p.replicas = mirror.NewReplicas(p.secondaries, mirror.ReplicaOptions{
-		HoldWrites: a.protectSettings().HoldWrites, Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote,
-	})
-	return nil
+	return err
 }
 
 // buildEngine builds what watches the halves of this host, and what carries out the orders for its primaries.
@@ -131,13 +101,18 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 	return err
 }
 
-// parts returns what must run. changed asks for a report.
-func (p *protection) parts(changed func()) []part {
-	parts := []part{{"protect", p.watch.Run}, {"lease", p.leases.Run}, {"switchovers", p.switchovers.Run}, {"TPMs", p.mirrors.KeepTPMs}}
-	if p.replicas != nil {
-		parts = append(parts, part{"kept images", p.kept.Run}, part{"replicas", func(ctx context.Context) error { return p.replicas.Run(ctx, changed) }})
+// parts returns what must run.
+func (p *protection) parts() []part {
+	parts := []part{{"protect", p.watch.Run}, {"lease", p.leases.Run}, {"switchovers", p.switchovers.Run}}
+	if p.hasSecondaries() {
+		parts = append(parts, part{"kept images", p.kept.Run})
 	}
-	return parts
+	return append(parts, p.background...)
+}
+
+// able returns the driver with the ability T for a guest. It does not ask libvirt, which may be waiting for that guest's QEMU.
+func able[T any](p *protection, uuid string) (T, error) {
+	return protect.Able[T](p.drivers, p.watch.Metadata(uuid))
 }
 
 // hasSecondaries reports whether this host can have secondaries. p may be nil.

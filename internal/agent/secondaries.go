@@ -8,7 +8,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
-	"ftagent/internal/protect/colo"
 	"ftagent/internal/wire"
 )
 
@@ -87,11 +86,15 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 	if err != nil {
 		return err
 	}
-	p := b.protection
-	defer time.AfterFunc(colo.UnblockAfter, func() {
-		colo.Unblock(r, p.watch.Metadata(r.UUID), p.sever, b.log.With().Str("component", "protect").Logger())
-	}).Stop()
+	defer time.AfterFunc(protect.UnblockAfter, func() { b.protection.unblock(r) }).Stop()
 	return h.Promote(ctx, r, granted)
+}
+
+// unblock frees a secondary whose promotion takes too long, if its driver can.
+func (p *protection) unblock(r wire.SecondaryRef) {
+	if d, err := able[protect.Unblocker](p, r.UUID); err == nil {
+		d.Unblock(r, p.watch.Metadata(r.UUID), p.sever)
+	}
 }
 
 // leaseToPromote asks the leader for a lease, which it grants while the failover is under way. An agent that was suspended
@@ -129,7 +132,11 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 	if err := b.authorize(ctx, peer, r.SecondaryRef); err != nil {
 		return wire.SwitchoverTarget{}, err
 	}
-	there, err := b.protection.replicas.Receive(ctx, r)
+	d, err := able[protect.Switcher](b.protection, r.UUID)
+	if err != nil {
+		return wire.SwitchoverTarget{}, err
+	}
+	there, err := d.ReceiveGuest(ctx, r)
 	if r.Back != nil && err == nil {
 		b.protection.leases.Acquire(r.UUID)
 		b.reportSoon.kick()
@@ -142,7 +149,11 @@ func (b *guestAPI) StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState
 	if err := b.authorize(ctx, peer, s.SecondaryRef); err != nil {
 		return err
 	}
-	return b.protection.replicas.StoreTPM(ctx, s)
+	d, err := able[protect.Replicator](b.protection, s.UUID)
+	if err != nil {
+		return err
+	}
+	return d.ReceiveTPM(ctx, s)
 }
 
 // ImageSums returns digests of an old image of this host, at the request of the guest's host.
@@ -150,5 +161,9 @@ func (b *guestAPI) ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestR
 	if err := b.authorize(ctx, peer, r.SecondaryRef); err != nil {
 		return nil, err
 	}
-	return b.protection.replicas.Sums(ctx, r)
+	d, err := able[protect.Replicator](b.protection, r.UUID)
+	if err != nil {
+		return nil, err
+	}
+	return d.ImageSums(ctx, r)
 }

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/promote"
+	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -18,7 +19,7 @@ import (
 // the drill of a member of a group, whose application is asked first. The leader repeats its request. While the work is
 // under way a repetition does nothing, and the reason for a refusal is returned once.
 type switchovers struct {
-	run        func(ctx context.Context, r wire.SecondaryRef) error
+	switcher   func(uuid string) (protect.Switcher, error)
 	hypervisor Hypervisor
 	leave      *promote.Leave
 	leases     *lease.Keeper
@@ -43,6 +44,7 @@ const refusalFor = 15 * time.Second
 
 func newSwitchovers(a *Agent, p *protection) *switchovers {
 	return &switchovers{
+		switcher:   func(uuid string) (protect.Switcher, error) { return able[protect.Switcher](p, uuid) },
 		hypervisor: a.o.Hypervisor, leave: a.leave(), leases: p.leases, reportSoon: a.reportSoon, log: a.component("lease"),
 		asked: make(chan wire.SecondaryRef), under: map[string]bool{}, no: map[string]switchoverRefusal{},
 	}
@@ -108,6 +110,15 @@ func (s *switchovers) drill(ctx context.Context, uuid string) error {
 		return err
 	}
 	return s.leases.PauseForDrill(ctx, g)
+}
+
+// run moves a guest to the host of its secondary.
+func (s *switchovers) run(ctx context.Context, r wire.SecondaryRef) error {
+	d, err := s.switcher(r.UUID)
+	if err != nil {
+		return err
+	}
+	return d.Switch(ctx, r)
 }
 
 func (s *switchovers) execute(ctx context.Context, r wire.SecondaryRef) {

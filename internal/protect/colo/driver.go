@@ -16,6 +16,8 @@ type Driver struct {
 	Isolate func(needed bool) error
 }
 
+var _ protect.Unblocker = (*Driver)(nil)
+
 // New returns the driver of a host. s is nil if the host can have no secondaries.
 func New(s *protect.Secondaries, isolate func(needed bool) error) *Driver {
 	return &Driver{Secondaries: s, Isolate: isolate}

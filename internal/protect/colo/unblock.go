@@ -1,27 +1,20 @@
 package colo
 
 import (
-	"time"
-
-	"github.com/rs/zerolog"
-
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
-
-// UnblockAfter is how long a promotion may take before its secondary is taken to be blocked.
-const UnblockAfter = 2 * time.Second
 
 // Unblock kills the connections to the secondary that the leader wants promoted. If its primary's host fails in the
 // middle of a checkpoint, QEMU waits for the rest of the memory for ever, and its monitor does not answer. Newer libvirts
 // do not describe such a guest either, so m are the metadata that the watch has last seen; nil: none.
 //
 // The part of the checkpoint has only reached QEMU's cache, so the guest continues from its own state.
-func Unblock(r wire.SecondaryRef, m *ft.PairMark, kill func(address string, ports ...int) error, log zerolog.Logger) {
+func (d *Driver) Unblock(r wire.SecondaryRef, m *ft.PairMark, kill func(address string, ports ...int) error) {
 	if !isSecondary(m) || m.Name != r.Pair {
 		return
 	}
 	if c := m.Replication; c.Generation == r.Generation && !c.Outdated {
-		log.Warn().Err(kill("", c.Ports.All()...)).Str("pair", r.Pair).Msg("the promotion waits: killing the old primary's connections")
+		d.Log.Warn().Err(kill("", c.Ports.All()...)).Str("pair", r.Pair).Msg("the promotion waits: killing the old primary's connections")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -30,13 +31,13 @@ func TestUnblock(t *testing.T) {
 		tt.change(&m, &r)
 		watched := map[string]*ft.PairMark{"uuid": &m}
 		var got []int
-		Unblock(r, watched[r.UUID], func(address string, ports ...int) error {
+		New(&protect.Secondaries{SecondariesOptions: protect.SecondariesOptions{Log: zerolog.Nop()}}, nil).Unblock(r, watched[r.UUID], func(address string, ports ...int) error {
 			if address != "" {
 				t.Errorf("%s: ports of %s, want this host's", name, address)
 			}
 			got = ports
 			return nil
-		}, zerolog.Nop())
+		})
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: killed %v, want %v", name, got, tt.want)
 		}

@@ -45,7 +45,7 @@ type Options struct {
 	Hangs func(ctx context.Context, at ft.HostID, uuid string) (bool, error)
 }
 
-// Driver is the protect.Driver of mirrored guests. Switchover, suspension, the TPM and media are its own operations.
+// Driver is the protect.Driver of mirrored guests. It is also a protect.Switcher, Suspender and Replicator.
 type Driver struct {
 	*protect.Engine
 	Options

@@ -1,0 +1,54 @@
+package agent
+
+import (
+	"context"
+	"crypto/tls"
+	"path/filepath"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
+	"ftagent/internal/protect/mirror"
+)
+
+// This is the only file of the agent that names the drivers.
+
+// buildDrivers builds a driver for each kind of protection.
+func (a *Agent) buildDrivers(p *protection, bootID string) {
+	p.drivers[ft.MechanismMirror] = a.buildMirror(p, bootID)
+	p.drivers[ft.MechanismCOLO] = a.buildCOLO(p)
+}
+
+func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
+	identity, clientTLS := a.replicationTLS(p)
+	var replicas *mirror.Replicas
+	if p.hasSecondaries() {
+		replicas = mirror.NewReplicas(p.secondaries, mirror.ReplicaOptions{
+			HoldWrites: a.protectSettings().HoldWrites, Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote,
+		})
+		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
+	}
+	d := mirror.New(p.engine, mirror.Options{
+		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave,
+		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
+		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
+	})
+	p.background = append(p.background, part{"TPMs", d.KeepTPMs})
+	return d
+}
+
+func (a *Agent) buildCOLO(p *protection) protect.Driver {
+	if p.bridges && a.cfg.Replication.Bridge == ft.COLOBridge { // any other belongs to the user
+		return colo.New(p.secondaries, colo.Isolate)
+	}
+	return colo.New(p.secondaries, nil)
+}
+
+// replicationTLS returns the identity of QEMU, and the configuration with which the agent reads QEMU's exports; nil without
+// protect.tls.
+func (a *Agent) replicationTLS(p *protection) (identity func() (string, error), client *tls.Config) {
+	if !p.tls {
+		return nil, nil
+	}
+	return protect.Identity, a.keys.clientTLS
+}

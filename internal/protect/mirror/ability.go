@@ -1,0 +1,37 @@
+package mirror
+
+import (
+	"context"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// The parts of the driver's abilities that belong to the replica's host. Requests reach only a host that has Replicas.
+
+// ReceiveGuest is Replicas.Receive.
+func (e *Driver) ReceiveGuest(ctx context.Context, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+	return e.Replicas.Receive(ctx, r)
+}
+
+// ReceiveTPM is Replicas.StoreTPM.
+func (e *Driver) ReceiveTPM(ctx context.Context, s wire.TPMState) error {
+	return e.Replicas.StoreTPM(ctx, s)
+}
+
+// ImageSums is Replicas.Sums.
+func (e *Driver) ImageSums(ctx context.Context, r wire.DigestRequest) ([]byte, error) {
+	return e.Replicas.Sums(ctx, r)
+}
+
+// WithReadiness adds Replicas.Unready and Replicas.Loaded to a secondary.
+func (e *Driver) WithReadiness(g ft.Guest) ft.Guest {
+	if e.Replicas == nil {
+		return g
+	}
+	g.Unready = e.Replicas.Unready(g.UUID)
+	if drives, known := e.Replicas.Loaded(g.UUID); known {
+		g.Loaded = drives
+	}
+	return g
+}
