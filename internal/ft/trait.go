@@ -18,11 +18,13 @@ const (
 	Suspendable
 	// SharedDisks: disks on shared storage are allowed, and are not replicated.
 	SharedDisks
+	// Migratable: both halves are ordinary guests, which libvirt migrates.
+	Migratable
 )
 
 // traits has a row for each kind of pair.
 var traits = [MechanismUnknown]Trait{
-	MechanismReplicated: 0,
+	MechanismReplicated: Migratable,
 	MechanismCOLO:       LockStep,
 	MechanismMirror:     DiskReplica | Switchover | Suspendable | SharedDisks,
 }

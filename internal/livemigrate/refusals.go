@@ -44,7 +44,7 @@ func JudgeGuest(host ft.HostID, o ft.Order, g ft.Guest, found bool) error {
 		return refuse(ft.RefusedNotHere, "%s is %v on %s, not running", g.Name, g.State, host)
 	case o.Move.Unpaired && g.PairError != "":
 		return refuse(ft.RefusedNotSecondary, "the metadata of %s are malformed: %s", g.Name, g.PairError)
-	case o.Move.Primary != "" && (g.Pair == nil || g.Pair.Name != o.Move.Primary || g.Pair.Role != ft.RolePrimary || g.Pair.Mechanism != ft.MechanismReplicated):
+	case o.Move.Primary != "" && (g.Pair == nil || g.Pair.Name != o.Move.Primary || g.Pair.Role != ft.RolePrimary || !g.Pair.Mechanism.Has(ft.Migratable)):
 		return refuse(ft.RefusedNotSecondary, "%s is not the primary of the replicated pair %s any more", g.Name, o.Move.Primary)
 	case o.Move.Unpaired && o.Move.Primary == "" && g.Pair != nil:
 		return refuse(ft.RefusedNotSecondary, "%s is the %v of pair %s, but the order is for a guest that is in no pair", g.Name, g.Pair.Role, g.Pair.Name)

@@ -254,7 +254,7 @@ func pairs(c *Cluster, put put) {
 		is  ft.PairStatus
 	}
 	n := map[kind]int{}
-	for _, how := range []ft.Mechanism{ft.MechanismReplicated, ft.MechanismCOLO, ft.MechanismMirror} {
+	for how := range ft.MechanismUnknown {
 		for _, is := range []ft.PairStatus{ft.PairUnknown, ft.PairCompliant, ft.PairNonCompliant, ft.PairUnprotected, ft.PairConflict} {
 			n[kind{how, is}] = 0
 		}

@@ -81,7 +81,7 @@ func newGroupSearch(t *fdmatrix.Table, o Options) *groupSearch {
 // grouped returns the pair whose secondary a member is, if that secondary is moved by migration; -1: none.
 func (w *world) grouped(m *ft.GroupMember) int {
 	p, known := w.pair(m.Pair)
-	if !known || w.s.Pairs[p].Mechanism != ft.MechanismReplicated {
+	if !known || !w.s.Pairs[p].Mechanism.Has(ft.Migratable) {
 		return -1
 	}
 	if half := w.s.Pairs[p].Secondary; half == nil || half.Domain != m.Domain || half.Host != m.Host {

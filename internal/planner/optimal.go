@@ -165,7 +165,7 @@ func (w *world) extend(g goal, o Options) bool {
 	return len(then.hops) > 0
 }
 
-// heed replans with the new secondaries of COLO pairs in place, if rules are to be repaired. A new secondary
+// heed replans with the new secondaries of protected guests in place, if rules are to be repaired. A new secondary
 // may allow moves that a rule prevented before, and may then have to move itself. heed adds the moves of the
 // other secondaries to this plan, and makes the hosts on which the new ones end their preferred hosts. It
 // reports whether it changed anything.

@@ -40,7 +40,7 @@ type Options struct {
 	// Even moves as few secondaries as needed to bring the used share of memory on all hosts within this
 	// distance of each other, 0 to 1. 0: no such moves.
 	Even float64
-	// Protect says which COLO pairs without a secondary get one. The approaches swap and move use it only
+	// Protect says which protected guests without a secondary get one. The approaches swap and move use it only
 	// with ProtectOptions.Only, because they fix violations of the separation only.
 	Protect ProtectOptions
 	// Preferred names the preferred host for a pair's new secondary. If that host cannot take it, or if the pair
@@ -49,7 +49,7 @@ type Options struct {
 	// Groups names the groups to repair; nil: all. Members of others move only as secondaries of their pairs.
 	// No move makes any group worse, listed or not.
 	Groups []string
-	// Unprotect names a COLO pair to end. Nothing else is planned then.
+	// Unprotect names a protected guest to end. Nothing else is planned then.
 	Unprotect string
 }
 
@@ -162,7 +162,7 @@ func (w *world) approach(plan *ft.Plan, o Options) {
 	}
 }
 
-// planEnd returns the plan that ends a COLO pair.
+// planEnd returns the plan that ends a protected guest.
 func (w *world) planEnd(plan ft.Plan, o Options) (ft.Plan, error) {
 	moves, err := w.unprotect(o.Unprotect)
 	if err != nil {

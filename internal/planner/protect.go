@@ -9,7 +9,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ProtectOptions says which COLO pairs without a secondary get one. The zero value means all pairs that can.
+// ProtectOptions says which protected guests without a secondary get one. The zero value means all pairs that can.
 type ProtectOptions struct {
 	// Pairs names the pairs that may get a secondary; nil: all.
 	Pairs []string
@@ -26,7 +26,7 @@ func (o ProtectOptions) wants(pair string) bool {
 	return o.Pairs == nil || slices.Contains(o.Pairs, pair)
 }
 
-// protection is the part of a plan that gives COLO pairs new secondaries.
+// protection is the part of a plan that gives protected guests new secondaries.
 type protection struct {
 	w       *world
 	o       ProtectOptions
@@ -37,7 +37,7 @@ type protection struct {
 	leaning []int              // pairs, in the order in which they got hosts
 }
 
-// protect chooses hosts for the secondaries of the COLO pairs that have none. It looks at the cluster as it
+// protect chooses hosts for the secondaries of the protected guests that have none. It looks at the cluster as it
 // is when all hops have ended. Like Place, it chooses hosts in another fault domain than the primary's; it
 // also respects the placement rules. The pairs with the most data go first.
 //
@@ -80,7 +80,7 @@ func (w *world) protect(o ProtectOptions) *protection {
 	return x
 }
 
-// lacksSecondary reports whether a pair is a COLO pair that runs without a secondary.
+// lacksSecondary reports whether a pair is one guest that runs without a secondary.
 func (w *world) lacksSecondary(p int) bool {
 	pair, row := &w.s.Pairs[p], w.t.Rows[p]
 	return pair.Mechanism.OneGuest() && row.Placed == ft.PairUnprotected && row.Primary >= 0 && w.s.Hosts[row.Primary].State == ft.StateAlive
@@ -329,7 +329,7 @@ func estimate(s ft.Snapshot, moves []ft.Move) {
 	}
 }
 
-// unprotect returns the move that ends a COLO pair: its secondary is removed and not replaced.
+// unprotect returns the move that ends a protected guest: its secondary is removed and not replaced.
 func (w *world) unprotect(name string) ([]ft.Move, error) {
 	p := slices.IndexFunc(w.s.Pairs, func(p ft.Pair) bool { return p.Name == name })
 	if p < 0 {

@@ -50,7 +50,7 @@ func (w *world) unresolved(a ft.Approach, x *protection, then *fdmatrix.Table) [
 	return out
 }
 
-// left returns the rule that a pair breaks after the plan because of where the new secondaries of COLO pairs
+// left returns the rule that a pair breaks after the plan because of where the new secondaries of protected guests
 // are.
 func left(then *fdmatrix.Table, p int) (ft.Problem, bool) {
 	if rule, h, label := then.Unsure(p); rule != "" {

@@ -10,8 +10,8 @@ import (
 	"ftagent/internal/wire"
 )
 
-// An ability is an interface that a Driver may implement as well. Its methods may get a request about a guest that is gone, or is of
-// another kind, and must then change nothing.
+// An ability is an interface that a Driver may implement as well. A driver that Able has found may get a request about a guest that is
+// gone, or is of another kind, and must check that itself.
 
 // Switcher is the ability of kinds with ft.Switchover.
 type Switcher interface {
@@ -47,6 +47,12 @@ type Replicator interface {
 type Unblocker interface {
 	// Unblock is called when a promotion has taken UnblockAfter. m are the metadata that the watch has last seen; nil: none.
 	Unblock(r wire.SecondaryRef, m *ft.PairMark, kill func(address string, ports ...int) error)
+}
+
+// Restorer is the ability of kinds that change the definition of their guest.
+type Restorer interface {
+	// Restore undoes that when the pair ends, before the metadata m are removed. The guest may be shut off.
+	Restore(ctx context.Context, e *Engine, uuid string, m ft.Replication) error
 }
 
 // UnblockAfter is how long a promotion may take before its secondary is taken to be blocked.

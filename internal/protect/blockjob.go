@@ -162,8 +162,7 @@ func (p *Primary) endMirrors(ctx context.Context, l Link) error {
 // CancelResync ends the job that copies a disk. The connection to its target has been cut.
 //
 // A mirror job that ends early frees a bitmap which the guest's writes in flight still use, and that can crash QEMU (7.2 and 10.0,
-// immediate_exit in block/mirror.c). So an error only pauses the job, and the guest is paused while the job ends. In lock-step
-// nobody but COLO may pause it.
+// immediate_exit in block/mirror.c). So an error only pauses the job, and the guest is paused while the job ends.
 func (p *Primary) CancelResync(ctx context.Context, id string) error {
 	j, err := p.job(ctx, id)
 	if err != nil || j.ID == "" {
@@ -177,7 +176,7 @@ func (p *Primary) CancelResync(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if !s.Running || s.Mode != qmp.COLONone {
+	if !s.Running {
 		return cancel()
 	}
 	if err = p.QEMU.Stop(ctx); qmp.Refused(err) { // the job must end, as Cont must succeed

@@ -41,12 +41,13 @@ func (h *Secondaries) find(ctx context.Context, c *Creation) error {
 	if err != nil || !exists {
 		return err
 	}
-	sync := SyncStale
-	if d := h.Drivers.of(g); d != nil {
-		sync = d.Sync(g, st)
-	}
 	c.Existing, c.State = g, st
-	c.Found, err = judgeBuild(h.Host, c.Request.Mark, g, sync)
+	if d := h.Drivers.of(g); d != nil {
+		if c.Sync, err = d.Sync(ctx, g, st); err != nil {
+			return err
+		}
+	}
+	c.Found, err = judgeBuild(h.Host, c.Request.Mark, g, c.Sync)
 	if c.Found == FindInSync && h.ruledOut(ctx, g) {
 		return nil
 	}

@@ -27,7 +27,7 @@ type Driver interface {
 	// On the secondary's host. The guest is locked.
 
 	// Sync says how much of its guest a secondary has. st is the state of its QEMU, if that runs.
-	Sync(g ft.Guest, st State) Sync
+	Sync(ctx context.Context, g ft.Guest, st State) (Sync, error)
 	// Create makes a secondary, unless it exists, and returns where it listens for its primary.
 	Create(ctx context.Context, c Creation) (wire.Endpoint, error)
 	// Promote makes a secondary the guest that serves, or refuses if it is not the one in the request.
@@ -76,7 +76,9 @@ type Creation struct {
 	Request    wire.CreateSecondary
 	Definition Definition // read from the request
 	Found      Finding
-	// Existing is the secondary that was found, and State that of its QEMU. It may be of another kind, unless it is FindSame.
+	// Existing is the secondary that was found, State that of its QEMU, and Sync what its driver says of it. It may be of another kind,
+	// unless it is FindSame.
 	Existing ft.Guest
 	State    State
+	Sync     Sync
 }

@@ -3,6 +3,7 @@ package protect_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -90,6 +91,37 @@ func TestAGuestThatChangesItsKindGetsAnotherProbe(t *testing.T) {
 		// Only the probe of a mirrored guest reports a generation.
 		if h, _ := watch.Health(protecttest.GuestUUID); h.Mode != "primary" || (h.Generation > 0) != (other == ft.MechanismMirror) {
 			t.Errorf("got %+v, want the health of a %v primary", h, other)
+		}
+	})
+}
+
+// The names of QEMU's objects are those of the first release, but no command is COLO's.
+func TestAMirroredGuestGetsNoCommandOfCOLO(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, one)
+		w.Primary().Before = func(command string) {
+			if strings.Contains(command, "colo") {
+				t.Errorf("QEMU got %s", command)
+			}
+		}
+		for _, hosts := range [][2]ft.HostID{{"", "x"}, {"x", "y"}, {"y", ""}} {
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(hosts[0], hosts[1]), false); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}
+
+// The next checkpoint would resume it.
+func TestAGuestInLockStepWithoutADriverDoesNotCountAsPaused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.Protected(t)
+		e := w.Engine(t, "p")
+		clear(e.Drivers)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := e.PausePrimary(ctx, protecttest.GuestUUID); err == nil {
+			t.Error("got no error, want one")
 		}
 	})
 }

@@ -38,9 +38,9 @@ func (g Graph) held(quorum string) string {
 
 // Image returns libvirt's node for a disk on a quorum. It is empty if that node does not receive the writes yet.
 func (g Graph) Image(disk int) string {
-	quorum, replication := QuorumOf(disk), ReplicationOf(disk)
-	if g.Has(replication) {
-		for _, e := range g.Children(replication) {
+	quorum, layer := QuorumOf(disk), LayerOf(disk)
+	if g.Has(layer) {
+		for _, e := range g.Children(layer) {
 			if e.Role == "file" && IsLibvirts(e.Node) {
 				return e.Node
 			}

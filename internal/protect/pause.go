@@ -36,15 +36,26 @@ func (e *Engine) PausePrimary(ctx context.Context, uuid string) error {
 	if d := e.Drivers.of(g); d != nil {
 		return d.Pause(ctx, uuid, s)
 	}
-	return KeepPaused(ctx, s)
+	return pauseUnknown(ctx, s)
+}
+
+// pauseUnknown pauses a guest that has no driver, such as one whose metadata are damaged. Nobody knows what its migration is for, and
+// that may resume it, so it counts as paused only without one.
+func pauseUnknown(ctx context.Context, m Monitor) error {
+	return pauseUntil(ctx, m, func(s State) bool { return !qmp.Migrating(s.Migrate) })
 }
 
 // KeepPaused pauses a guest until QEMU says that it is paused: the end of a migration may resume it.
 func KeepPaused(ctx context.Context, m Monitor) error {
+	return pauseUntil(ctx, m, func(State) bool { return true })
+}
+
+// pauseUntil pauses a guest again and again, until it is paused in a state that lasts.
+func pauseUntil(ctx context.Context, m Monitor, lasts func(State) bool) error {
 	return qmp.Until(ctx, "pause", func(ctx context.Context) (bool, error) {
 		s, err := Ask(ctx, m)
 		if err != nil || !s.Running {
-			return err == nil && s.Mode == qmp.COLONone, err
+			return err == nil && lasts(s), err
 		}
 		return false, On(m).Stop(ctx)
 	})

@@ -18,24 +18,16 @@ func On(m Monitor) QEMU { return QEMU{qmp.On(m)} }
 
 // State is what QEMU reports about itself.
 type State struct {
-	Run     string // query-status: running, paused, inmigrate, colo, ...
+	Run     string // query-status: running, paused, inmigrate, ...
 	Running bool
-	Mode    string // query-colo-status: none, primary, secondary
-	Migrate string // query-migrate: empty, setup, active, colo, completed, failed, ...
+	Migrate string // query-migrate: empty, setup, active, completed, failed, ...
 	Error   string // of the last outgoing migration
 }
 
-// Ask queries QEMU's state. This takes three queries and a few milliseconds.
+// Ask queries QEMU's state. This takes two queries and a few milliseconds.
 func Ask(ctx context.Context, m Monitor) (State, error) {
 	c := qmp.On(m)
 	run, err := c.QueryStatus(ctx)
-	if err != nil {
-		return State{}, err
-	}
-	mode, err := c.QueryCOLOStatus(ctx)
-	if qmp.IsUnknownCommand(err) { // this QEMU was built without COLO
-		mode, err = qmp.COLONone, nil
-	}
 	if err != nil {
 		return State{}, err
 	}
@@ -43,7 +35,7 @@ func Ask(ctx context.Context, m Monitor) (State, error) {
 	if err != nil {
 		return State{}, err
 	}
-	return State{Run: run.State, Running: run.Running, Mode: mode, Migrate: migration.Status, Error: migration.Error}, nil
+	return State{Run: run.State, Running: run.Running, Migrate: migration.Status, Error: migration.Error}, nil
 }
 
 // Resume resumes a guest, but never on a placeholder. One that its owner has paused only gets its disks back.

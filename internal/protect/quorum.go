@@ -22,9 +22,9 @@ const Placeholders = "ftagent-"
 // PlaceholderOf names the placeholder of a node.
 func PlaceholderOf(node string) string { return Placeholders + node }
 
-// ReplicationOf names the replication node that a secondary has between the quorum of a disk and its image. After a
-// promotion, QEMU writes the overlay back into the image, and the node then uses the image directly.
-func ReplicationOf(disk int) string { return Nth("childs0", disk) }
+// LayerOf names the node that a driver may have between the quorum of a disk and its image, such as for an overlay. It stays after a
+// promotion, until the quorum is removed.
+func LayerOf(disk int) string { return Nth("childs0", disk) }
 
 // ReplicasOf names the inner quorum, below that of the disk, which holds the disk's replicas.
 func ReplicasOf(disk int) string { return "colo-copies" + strconv.Itoa(disk) }
@@ -80,7 +80,7 @@ func (q QEMU) fillAs(ctx context.Context, g Graph, disk int) error {
 		return nil
 	}
 	own := strings.TrimPrefix(holder, Placeholders)
-	if r := ReplicationOf(disk); g.Has(r) {
+	if r := LayerOf(disk); g.Has(r) {
 		own = r
 	}
 	if !g.HasChild(quorum, own) {
@@ -209,7 +209,7 @@ func (p *Primary) InsertQuorumsAnd(ctx context.Context, disks []ft.DiskSpec, do 
 }
 
 // RemoveQuorums puts each disk back where libvirt expects it, which makes the guest an ordinary one again. The guest must be
-// paused, its quorums must have no replicas left, and its disks must be Written.
+// paused, its quorums must have no replicas left, and each disk must have its Graph.Image.
 func (p *Primary) RemoveQuorums(ctx context.Context, disks []ft.DiskSpec) error {
 	return p.QEMU.InMain(ctx, func() error {
 		all, err := p.QEMU.DisksOf(ctx, disks)
@@ -262,24 +262,13 @@ func (q QEMU) RemoveQuorum(ctx context.Context, disk int, d Device) error {
 	if err := q.drop(ctx, g, quorum, func(child string) bool { return child != holder && child != ReplicasOf(disk) }); err != nil {
 		return err
 	}
-	if err := q.Sweep(ctx, ReplicationOf(disk)); err != nil {
+	if err := q.Sweep(ctx, LayerOf(disk)); err != nil {
 		return err
 	}
 	if err := q.Put(ctx, d, image); err != nil {
 		return err
 	}
 	return q.Sweep(ctx, quorum, ReplicasOf(disk), holder, PlaceholderOf(quorum))
-}
-
-// Written reports whether a promoted secondary has written its overlays back into its images.
-func (p *Primary) Written(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
-	g, err := p.QEMU.Graph(ctx)
-	for i := range disks {
-		if g.Has(ReplicationOf(i)) && g.Image(i) == "" {
-			return false, err
-		}
-	}
-	return err == nil, err
 }
 
 // drop removes children from a quorum.

@@ -29,7 +29,7 @@ func (q QEMU) threadOf(ctx context.Context, d Device) (string, error) {
 	return strings.TrimPrefix(thread, "/objects/"), err
 }
 
-// HasThreads reports whether the guest uses I/O threads. COLO's own have other names.
+// HasThreads reports whether the guest uses I/O threads. Those that a driver adds have other names.
 func (q QEMU) HasThreads(ctx context.Context) (bool, error) {
 	threads, err := q.QueryIOThreads(ctx)
 	return slices.ContainsFunc(threads, func(id string) bool { return strings.HasPrefix(id, "iothread") }), err

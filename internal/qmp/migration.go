@@ -38,6 +38,15 @@ func Sending(status string) bool {
 	return false
 }
 
+// Migrating reports whether a migration with this status has begun, and not ended.
+func Migrating(status string) bool {
+	switch status {
+	case "", "none", MigrationCompleted, MigrationFailed, MigrationCancelled:
+		return false
+	}
+	return true
+}
+
 // QueryMigrate returns the state of the migration.
 func (c Client) QueryMigrate(ctx context.Context) (Migration, error) {
 	return query[Migration](ctx, c, "query-migrate", nil)

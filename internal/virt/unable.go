@@ -53,7 +53,7 @@ func (c *Client) unable(ctx context.Context, lib uint64, capabilities string) (u
 		u = tooOld(lib)
 	} else if u = c.emulators.ask(ctx, defaultEmulator(capabilities), askQEMUWait); u != (ft.Unable{}) {
 		for _, path := range c.guestEmulators() {
-			if other := c.emulators.ask(ctx, path, askQEMUWait); other.Mirror == "" && u.Why(ft.MechanismCOLO) != "" {
+			if other := c.emulators.ask(ctx, path, askQEMUWait); other.Mirror == "" && u != (ft.Unable{}) {
 				u = other
 			}
 		}

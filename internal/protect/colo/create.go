@@ -12,21 +12,25 @@ import (
 )
 
 // Sync says how much of its guest a secondary has. Only a QEMU that is in COLO has all of it.
-func (*Driver) Sync(_ ft.Guest, st protect.State) protect.Sync {
-	switch {
-	case st.Mode == qmp.COLOSecondary:
-		return protect.SyncCurrent
-	case st.Run == qmp.RunInMigrate:
-		return protect.SyncIncomplete
+func (d *Driver) Sync(ctx context.Context, g ft.Guest, st protect.State) (_ protect.Sync, err error) {
+	mode := qmp.COLONone
+	if g.State.Active() {
+		err = d.WithMonitor(ctx, g.UUID, func(m protect.Monitor) (err error) { mode, err = askMode(ctx, m); return err })
 	}
-	return protect.SyncStale
+	switch {
+	case mode == qmp.COLOSecondary:
+		return protect.SyncCurrent, err
+	case st.Run == qmp.RunInMigrate:
+		return protect.SyncIncomplete, err
+	}
+	return protect.SyncStale, err
 }
 
 // Create makes and starts a secondary that waits for its primary, unless it exists.
 func (d *Driver) Create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
 	if g, st := c.Existing, c.State; c.Found == protect.FindSame && g.State.Active() {
 		place = wire.Endpoint{Address: d.Address, Ports: g.Pair.Replication.Ports}
-		if st.Mode != qmp.COLOSecondary && (st.Migrate == "" || st.Migrate == "none") {
+		if c.Sync != protect.SyncCurrent && (st.Migrate == "" || st.Migrate == "none") {
 			err = d.listen(ctx, c, place.Ports)
 		}
 		if err == nil {

@@ -16,7 +16,11 @@ type Driver struct {
 	Isolate func(needed bool) error
 }
 
-var _ protect.Unblocker = (*Driver)(nil)
+// Its abilities. No trait stands for them.
+var (
+	_ protect.Unblocker = (*Driver)(nil)
+	_ protect.Restorer  = (*Driver)(nil)
+)
 
 // New returns the driver of a host. s is nil if the host can have no secondaries.
 func New(s *protect.Secondaries, isolate func(needed bool) error) *Driver {

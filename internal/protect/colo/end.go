@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 )
 
 // endPair ends the pair. Its guest continues as an ordinary one.
@@ -37,5 +38,35 @@ func (t *job) endPair(ctx context.Context) error {
 			return err
 		}
 	}
-	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
+	return t.Unprotect(ctx, t.Order.GuestUUID(), t.Metadata)
+}
+
+// Restore gives a guest back the definition that it had before the pair.
+func (*Driver) Restore(ctx context.Context, e *protect.Engine, uuid string, m ft.Replication) error {
+	if err := ordinary(ctx, e, uuid); err != nil || !m.VHost {
+		return err
+	}
+	return allowVhost(ctx, e.Hypervisor, uuid)
+}
+
+// ordinary defines the disk of a guest from a pair of the first release in the usual way. Its QEMU has the disk in its
+// arguments until the guest is started again.
+func ordinary(ctx context.Context, e *protect.Engine, uuid string) error {
+	hv := e.Hypervisor
+	doc, err := hv.DomainXML(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	def, err := hv.ReadSpec(doc)
+	if err != nil || !def.InArguments() {
+		return nil //nolint:nilerr // what cannot be protected has no such disk
+	}
+	if doc, err = def.Ordinary(); err != nil {
+		return err
+	}
+	if err := hv.Define(ctx, doc); err != nil {
+		return err
+	}
+	e.Log.Warn().Str("guest", def.Guest().Name).Msg("shut the guest down and start it: until then libvirt does not know its disk")
+	return nil
 }

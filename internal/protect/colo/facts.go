@@ -11,7 +11,7 @@ import (
 // Facts are what a primary's QEMU reports about its pair. After a restart of the agent or a lost answer, they decide
 // how a move continues, not anything that we remember.
 type Facts struct {
-	State protect.State
+	State State
 	// Old is the generation in the metadata; 0 if the guest never had a secondary. New is the highest later generation
 	// that has objects in QEMU; 0 if none has.
 	Old, New int
@@ -83,14 +83,14 @@ func Decide(f Facts) Step {
 }
 
 // isPrimaryInCOLO also counts the moment when the migration has turned into COLO, and QEMU does not report its role yet.
-func isPrimaryInCOLO(s protect.State) bool {
+func isPrimaryInCOLO(s State) bool {
 	return s.Mode == qmp.COLOPrimary || s.Migrate == qmp.MigrationCOLO
 }
 
 // look collects the facts about a guest with the given number of disks. It takes seven or eight queries.
 func look(ctx context.Context, m protect.Monitor, old, disks int) (f Facts, err error) {
 	f.Old = old
-	if f.State, err = protect.Ask(ctx, m); err != nil {
+	if f.State, err = askState(ctx, m); err != nil {
 		return f, err
 	}
 	if err := f.lookAtFilters(ctx, qmp.On(m)); err != nil {

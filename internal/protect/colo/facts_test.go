@@ -1,17 +1,13 @@
 package colo
 
-import (
-	"testing"
-
-	"ftagent/internal/protect"
-)
+import "testing"
 
 func TestDecide(t *testing.T) {
-	colo := protect.State{Run: "running", Running: true, Mode: "primary", Migrate: "colo"}
-	standalone := protect.State{Run: "running", Running: true, Mode: "none", Migrate: "completed"}
-	paused := protect.State{Run: "paused", Mode: "none", Migrate: "completed"}
-	fresh := protect.State{Run: "running", Running: true, Mode: "none", Migrate: "none"}
-	with := func(s protect.State, migrate string) protect.State { s.Migrate = migrate; return s }
+	colo := State{Run: "running", Running: true, Mode: "primary", Migrate: "colo"}
+	standalone := State{Run: "running", Running: true, Mode: "none", Migrate: "completed"}
+	paused := State{Run: "paused", Mode: "none", Migrate: "completed"}
+	fresh := State{Run: "running", Running: true, Mode: "none", Migrate: "none"}
+	with := func(s State, migrate string) State { s.Migrate = migrate; return s }
 	for _, tt := range []struct {
 		name string
 		f    Facts
@@ -34,7 +30,7 @@ func TestDecide(t *testing.T) {
 		{"the copy of memory has failed", Facts{State: with(standalone, "failed"), Old: 1, New: 2, NewNode: true}, StepStandalone},
 		{"COLO with the new one, its packets not let through", Facts{State: colo, Old: 1, New: 2, NewNode: true}, StepProtect},
 		{"COLO with the first one", Facts{State: colo, New: 1, NewNode: true}, StepProtect},
-		{"in a checkpoint with the new one", Facts{State: protect.State{Run: "colo", Mode: "primary", Migrate: "colo"}, Old: 1, New: 2, NewNode: true}, StepProtect},
+		{"in a checkpoint with the new one", Facts{State: State{Run: "colo", Mode: "primary", Migrate: "colo"}, Old: 1, New: 2, NewNode: true}, StepProtect},
 		{"its secondary was lost long ago", Facts{State: standalone, Old: 1}, StepStandalone},
 	} {
 		if got := Decide(tt.f); got != tt.want {

@@ -12,6 +12,7 @@ import (
 // health is what we know about one half of a COLO pair. It is given QEMU's events and answers with their times, and judges them.
 type health struct {
 	protect.Health
+	mode       string // State.Mode; empty until QEMU has answered in this role
 	stopped    bool
 	checkpoint time.Time // time of the last checkpoint, or when COLO was first seen
 	seen       bool      // whether there was a checkpoint
@@ -19,6 +20,14 @@ type health struct {
 	reset      bool      // the guest was reset since COLO began
 	bad        string    // why a write to the secondary's disk has failed
 	badAt      time.Time
+}
+
+// SetMetadata takes the state from the metadata, and forgets what QEMU said in another role.
+func (v *health) SetMetadata(m ft.PairMark) {
+	if v.Role != ft.RoleUnset && v.Role != m.Role {
+		v.mode = ""
+	}
+	v.Health.SetMetadata(m)
 }
 
 // Event handles an event from QEMU.
@@ -38,7 +47,7 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 			v.exit = "COLO has ended with an error: the other half is lost, or cannot be reached"
 		}
 	case qmp.EventReset: // a secondary resets before each checkpoint, but QEMU sends no event for that
-		v.reset = v.QEMU.Mode == qmp.COLOPrimary
+		v.reset = v.mode == qmp.COLOPrimary
 	case qmp.EventQuorumBad:
 		if protect.IsReplicaNode(data.Node) {
 			v.bad, v.badAt = protect.WriteFailure(data), now
@@ -49,8 +58,8 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 }
 
 // Poll takes QEMU's answers to the regular queries.
-func (v *health) Poll(now time.Time, st protect.State) {
-	if st.Mode != qmp.COLONone && v.QEMU.Mode != st.Mode {
+func (v *health) Poll(now time.Time, st State) {
+	if st.Mode != qmp.COLONone && v.mode != st.Mode {
 		v.exit, v.bad, v.reset, v.LeftBecause = "", "", false, "" // these were about another secondary
 		if !v.seen || v.checkpoint.Before(v.Answered) {           // from an earlier COLO
 			v.checkpoint, v.seen = now, false // the first checkpoint has as much time as any other
@@ -59,17 +68,18 @@ func (v *health) Poll(now time.Time, st protect.State) {
 	if st.Mode == qmp.COLONone {
 		v.exit, v.reset = "", false
 	}
-	v.QEMU, v.Answered = st, now
+	v.QEMU = protect.State{Run: st.Run, Running: st.Running, Migrate: st.Migrate, Error: st.Error}
+	v.mode, v.Answered = st.Mode, now
 }
 
 // Judge returns the current verdict. late is the age at which a checkpoint is overdue.
 func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
-	h := ft.ReplicationHealth{Mode: v.QEMU.Mode, Paused: v.QEMU.Mode == qmp.COLONone && v.QEMU.Run == qmp.RunPaused}
+	h := ft.ReplicationHealth{Mode: v.mode, Paused: v.mode == qmp.COLONone && v.QEMU.Run == qmp.RunPaused}
 	if v.seen {
 		h.Checkpoint = max(now.Sub(v.checkpoint), time.Millisecond)
 	}
 	switch {
-	case v.QEMU.Mode == qmp.COLOPrimary || v.QEMU.Mode == qmp.COLOSecondary:
+	case v.mode == qmp.COLOPrimary || v.mode == qmp.COLOSecondary:
 		h.Protection, h.Reason = v.protection(now, late)
 	case v.Role != ft.RoleSecondary && v.State == ft.ProtectionMoving:
 		h.Protection, h.Reason = ft.ProtectionUnprotected, "memory is copied to the new secondary"
@@ -102,7 +112,7 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 // are no more checkpoints. late is the same as for Judge.
 func (v *health) Lost(now time.Time, late time.Duration) string {
 	switch {
-	case v.Role != ft.RolePrimary || v.QEMU.Mode != qmp.COLOPrimary:
+	case v.Role != ft.RolePrimary || v.mode != qmp.COLOPrimary:
 		return ""
 	case v.exit != "":
 		return v.exit

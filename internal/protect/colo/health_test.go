@@ -13,18 +13,18 @@ import (
 func TestHealth(t *testing.T) {
 	const late = 8 * time.Second
 	start := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	primary, none := protect.State{Run: "running", Running: true, Mode: "primary"}, protect.State{Run: "running", Running: true, Mode: "none"}
+	primary, none := State{Run: "running", Running: true, Mode: "primary"}, State{Run: "running", Running: true, Mode: "none"}
 	type happening struct {
 		at     time.Duration
 		event  string
 		data   string
-		poll   *protect.State
+		poll   *State
 		silent bool
 	}
 	checkpoint := func(at time.Duration) []happening {
 		return []happening{{at: at, event: "STOP"}, {at: at + 20*time.Millisecond, event: "RESUME"}}
 	}
-	poll := func(at time.Duration, s protect.State) happening { return happening{at: at, poll: &s} }
+	poll := func(at time.Duration, s State) happening { return happening{at: at, poll: &s} }
 	for _, tt := range []struct {
 		name   string
 		role   ft.Role
@@ -45,7 +45,7 @@ func TestHealth(t *testing.T) {
 		},
 		{
 			name: "a secondary is never left by itself", role: ft.RoleSecondary, at: 10 * time.Second, want: ft.ProtectionDegraded, reason: "no checkpoint",
-			seen: []happening{poll(0, protect.State{Mode: "secondary"}), poll(10*time.Second, protect.State{Mode: "secondary"})},
+			seen: []happening{poll(0, State{Mode: "secondary"}), poll(10*time.Second, State{Mode: "secondary"})},
 		},
 		{
 			name: "COLO has broken", role: ft.RolePrimary, at: 2 * time.Second, want: ft.ProtectionDegraded, reason: "ended with an error", lost: "ended with an error",
@@ -77,12 +77,12 @@ func TestHealth(t *testing.T) {
 		},
 		{name: "a move", role: ft.RolePrimary, state: ft.ProtectionMoving, seen: append(checkpoint(0), poll(time.Second, primary)), at: time.Second, want: ft.ProtectionMoving},
 		{name: "standalone in a move", role: ft.RolePrimary, state: ft.ProtectionMoving, seen: []happening{poll(0, none)}, want: ft.ProtectionUnprotected, reason: "memory"},
-		{name: "a secondary that waits", role: ft.RoleSecondary, seen: []happening{poll(0, protect.State{Run: "inmigrate", Mode: "none"})}, want: ft.ProtectionSeeding, reason: "waits"},
-		{name: "the primary's host answers to nobody", role: ft.RoleSecondary, seen: append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), at: 3 * time.Second, want: ft.ProtectionDegraded, reason: "answers to nobody"},
-		{name: "but makes checkpoints", role: ft.RoleSecondary, seen: append(append(checkpoint(0), poll(0, protect.State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), checkpoint(3*time.Second)...), at: 4 * time.Second, want: ft.ProtectionProtected},
+		{name: "a secondary that waits", role: ft.RoleSecondary, seen: []happening{poll(0, State{Run: "inmigrate", Mode: "none"})}, want: ft.ProtectionSeeding, reason: "waits"},
+		{name: "the primary's host answers to nobody", role: ft.RoleSecondary, seen: append(checkpoint(0), poll(0, State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), at: 3 * time.Second, want: ft.ProtectionDegraded, reason: "answers to nobody"},
+		{name: "but makes checkpoints", role: ft.RoleSecondary, seen: append(append(checkpoint(0), poll(0, State{Run: "running", Mode: "secondary"}), happening{at: 2 * time.Second, silent: true}), checkpoint(3*time.Second)...), at: 4 * time.Second, want: ft.ProtectionProtected},
 		{
 			name: "paused for a drill", role: ft.RolePrimary, state: ft.ProtectionProtected, at: 2 * time.Second, want: ft.ProtectionUnprotected, reason: "is paused",
-			seen: append(checkpoint(0), poll(time.Second, primary), poll(2*time.Second, protect.State{Run: "paused", Mode: "none", Migrate: "completed"})),
+			seen: append(checkpoint(0), poll(time.Second, primary), poll(2*time.Second, State{Run: "paused", Mode: "none", Migrate: "completed"})),
 		},
 		{name: "silence", role: ft.RolePrimary, seen: append(checkpoint(0), poll(0, primary)), at: 6 * time.Second, want: ft.ProtectionDegraded, reason: "does not answer"},
 	} {
@@ -113,12 +113,12 @@ func TestHealth(t *testing.T) {
 func TestAPausedGuestIsReported(t *testing.T) {
 	start := time.Now()
 	for _, tt := range []struct {
-		qemu protect.State
+		qemu State
 		want ft.GuestState
 	}{
-		{protect.State{Mode: "none", Run: "paused"}, ft.GuestPaused},
-		{protect.State{Mode: "none", Run: "running", Running: true}, ft.GuestRunning},
-		{protect.State{Mode: "primary", Run: "paused"}, ft.GuestRunning},
+		{State{Mode: "none", Run: "paused"}, ft.GuestPaused},
+		{State{Mode: "none", Run: "running", Running: true}, ft.GuestRunning},
+		{State{Mode: "primary", Run: "paused"}, ft.GuestRunning},
 	} {
 		v := &health{Health: protect.Health{Role: ft.RolePrimary}}
 		v.Poll(start, tt.qemu)

@@ -22,7 +22,7 @@ func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
 	if err := qmp.On(m).Stop(ctx); err != nil {
 		return err
 	}
-	s, err := protect.Ask(ctx, m)
+	s, err := askState(ctx, m)
 	if err != nil {
 		return err
 	}
@@ -31,7 +31,13 @@ func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
 			return fmt.Errorf("pause: %w", err)
 		}
 	}
-	return protect.KeepPaused(ctx, m) // the end of COLO may resume the guest
+	return qmp.Until(ctx, "pause", func(ctx context.Context) (bool, error) { // the end of COLO may resume the guest
+		s, err := askState(ctx, m)
+		if err != nil || !s.Running {
+			return err == nil && s.Mode == qmp.COLONone, err
+		}
+		return false, qmp.On(m).Stop(ctx)
+	})
 }
 
 // leaveNow ends COLO. If that takes too long it yanks the connections to the secondary.

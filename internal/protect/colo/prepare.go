@@ -16,7 +16,7 @@ func (t *job) deleteOverlays(ctx context.Context) error {
 	}
 	disks := t.Definition.Guest().Disks
 	for {
-		written, err := t.p.Written(ctx, disks)
+		written, err := t.p.committed(ctx, disks)
 		if err != nil {
 			return err
 		}
@@ -40,6 +40,18 @@ func (t *job) deleteOverlays(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// committed reports whether a promoted secondary has written its overlays back into its images. Its replication nodes then use the
+// images directly.
+func (p *Primary) committed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
+	g, err := p.QEMU.Graph(ctx)
+	for i := range disks {
+		if g.Has(protect.LayerOf(i)) && g.Image(i) == "" {
+			return false, err
+		}
+	}
+	return err == nil, err
 }
 
 // becomePrimary prepares the guest for a secondary. The guest keeps running, unless its packets bypass QEMU:

@@ -43,7 +43,7 @@ func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
-	st, err := protect.Ask(ask, s)
+	st, err := askState(ask, s)
 	cancel()
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (w *probe) MustLeave(now time.Time) (why string, certain bool) {
 // Tend calls Finish for a secondary that is no longer in lock-step: its promotion may have been interrupted.
 func (w *probe) Tend(ctx context.Context, _ protect.Session) {
 	v := &w.v
-	apart := v.Last.Protection == ft.ProtectionDegraded || v.QEMU.Mode == qmp.COLONone && v.QEMU.Running
+	apart := v.Last.Protection == ft.ProtectionDegraded || v.mode == qmp.COLONone && v.QEMU.Running
 	if w.d.Secondaries == nil || v.Role != ft.RoleSecondary || !apart {
 		return
 	}

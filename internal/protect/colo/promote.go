@@ -19,11 +19,11 @@ import (
 func (d *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) error {
 	began := clock.Now(ctx)
 	if !g.State.Active() { // there is no monitor to ask
-		_, err := judgePromote(d.Host, r, g, protect.State{})
+		_, err := judgePromote(d.Host, r, g, State{})
 		return err
 	}
 	return d.WithMonitor(ctx, r.UUID, func(q protect.Monitor) error {
-		st, err := protect.Ask(ctx, q)
+		st, err := askState(ctx, q)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (d *Driver) Promote(ctx context.Context, r wire.SecondaryRef, g ft.Guest, l
 }
 
 // judgePromote checks that a guest may be promoted. done means that it already was.
-func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.State) (done bool, err error) {
+func judgePromote(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st State) (done bool, err error) {
 	if !g.State.Active() {
 		return false, protect.Refuse(ft.RefusedNotHere, "%s does not run on %s: it has no guest to continue", g.Name, host)
 	}

@@ -102,7 +102,7 @@ func (t *job) lookAfterFailure(ctx context.Context, next protect.Target, old int
 func (t *job) resumeBeforeExit(ctx context.Context) error {
 	quick, cancel := clock.WithTimeout(context.WithoutCancel(ctx), leaveWithin)
 	defer cancel()
-	s, err := protect.Ask(quick, t.Session)
+	s, err := askState(quick, t.Session)
 	if err == nil && s.Run == qmp.RunPaused && s.Mode == qmp.COLONone && !qmp.Sending(s.Migrate) {
 		_ = t.p.QEMU.Resume(quick) // if this fails, the next agent does it
 	}

@@ -86,7 +86,7 @@ func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []pr
 		}
 		active, hidden := disks[n].Overlays()
 		err := s.q.BlockdevAdd(ctx, qmp.Replication{
-			Name: protect.ReplicationOf(n), Top: protect.QuorumOf(n), Image: d.Node,
+			Name: protect.LayerOf(n), Top: protect.QuorumOf(n), Image: d.Node,
 			Active: qmp.Overlay{Name: protect.Nth("active0", n), File: active},
 			Hidden: qmp.Overlay{Name: protect.Nth("hidden0", n), File: hidden},
 		})
@@ -143,7 +143,7 @@ func (s *Secondary) Detach(ctx context.Context, nics int) error {
 // Promote makes the secondary the guest that serves. It is the second half of a promotion. The guest runs when Promote
 // returns.
 func (s *Secondary) Promote(ctx context.Context, nics int) error {
-	st, err := protect.Ask(ctx, s.q.Monitor)
+	st, err := askState(ctx, s.q.Monitor)
 	if err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (s *Secondary) Promote(ctx context.Context, nics int) error {
 		return err
 	}
 	err = qmp.Until(ctx, "promotion", func(ctx context.Context) (bool, error) {
-		st, err := protect.Ask(ctx, s.q.Monitor)
+		st, err := askState(ctx, s.q.Monitor)
 		return st.Mode == qmp.COLONone && st.Running, err
 	})
 	if err != nil {

@@ -160,7 +160,7 @@ func (p *Primary) Seeded(ctx context.Context) (c Seeding, err error) {
 	case qmp.MigrationFailed, qmp.MigrationCancelled, qmp.MigrationCompleted:
 		return Seeding{}, fmt.Errorf("the copy of memory has %s: %s", m.Status, m.Error)
 	case qmp.MigrationCOLO:
-		s, err := protect.Ask(ctx, p.QEMU.Monitor)
+		s, err := askState(ctx, p.QEMU.Monitor)
 		c.InCOLO = s.Mode == qmp.COLOPrimary
 		return c, err
 	}

@@ -72,7 +72,7 @@ func (p *Primary) Leave(ctx context.Context, l protect.Link) error {
 	if err != nil {
 		return err
 	}
-	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	s, err := askState(ctx, p.QEMU.Monitor)
 	if err == nil && s.Mode != qmp.COLONone {
 		err = fmt.Errorf("COLO has ended, but QEMU is %s", s.Mode)
 	}
@@ -93,7 +93,7 @@ func (p *Primary) GoStandalone(ctx context.Context, l protect.Link, generations 
 // Reset turns a primary back into an ordinary guest that serves, from any state. It ends COLO if necessary. Missing
 // objects are not an error. l gives the number of the guest's disks and interfaces.
 func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int) error {
-	s, err := protect.Ask(ctx, p.QEMU.Monitor)
+	s, err := askState(ctx, p.QEMU.Monitor)
 	if err != nil {
 		return err
 	}
@@ -124,12 +124,12 @@ func (p *Primary) Reset(ctx context.Context, l protect.Link, generations ...int)
 }
 
 // endMigration ends the copy of memory or the COLO that QEMU is in according to s, and returns its state afterwards.
-func (p *Primary) endMigration(ctx context.Context, s protect.State, l protect.Link, generations []int) (_ protect.State, err error) {
+func (p *Primary) endMigration(ctx context.Context, s State, l protect.Link, generations []int) (_ State, err error) {
 	if qmp.Sending(s.Migrate) {
 		if err := p.StopMemory(ctx); err != nil {
 			return s, err
 		}
-		if s, err = protect.Ask(ctx, p.QEMU.Monitor); err != nil { // COLO may have begun just before
+		if s, err = askState(ctx, p.QEMU.Monitor); err != nil { // COLO may have begun just before
 			return s, err
 		}
 	}
@@ -148,9 +148,9 @@ func (p *Primary) endMigration(ctx context.Context, s protect.State, l protect.L
 }
 
 // awaitEnd waits for the end of COLO, and returns QEMU's state then.
-func awaitEnd(ctx context.Context, m protect.Monitor) (s protect.State, err error) {
+func awaitEnd(ctx context.Context, m protect.Monitor) (s State, err error) {
 	err = qmp.Until(ctx, "end of COLO", func(ctx context.Context) (_ bool, err error) {
-		s, err = protect.Ask(ctx, m)
+		s, err = askState(ctx, m)
 		return s.Mode == qmp.COLONone && s.Migrate != qmp.MigrationCOLO, err
 	})
 	return s, err
@@ -166,9 +166,21 @@ func (p *Primary) Abandon(ctx context.Context, l protect.Link) error {
 func (p *Primary) remove(ctx context.Context, l protect.Link) error {
 	var errs []error
 	for n := range l.Connections() {
-		errs = append(errs, p.CancelResync(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
+		errs = append(errs, p.cancelResync(ctx, l.Job(n)), p.QEMU.Sweep(ctx, l.Node(n)))
 	}
 	return errors.Join(append(errs, p.RemoveFilters(ctx, l))...)
+}
+
+// cancelResync is CancelResync, which pauses the guest, unless COLO runs: then nothing else may pause it.
+func (p *Primary) cancelResync(ctx context.Context, id string) error {
+	mode, err := askMode(ctx, p.QEMU.Monitor)
+	switch {
+	case err != nil:
+		return err
+	case mode != qmp.COLONone:
+		return p.CancelJob(ctx, id)
+	}
+	return p.CancelResync(ctx, id)
 }
 
 // Yank breaks the connections to a secondary that hangs. Otherwise the primary would pause at the next checkpoint

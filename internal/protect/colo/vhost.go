@@ -137,3 +137,16 @@ func (t *job) shutDown(ctx context.Context, uuid string) error {
 		}
 	}
 }
+
+// allowVhost lets a guest use vhost again from its next start.
+func allowVhost(ctx context.Context, hv protect.Hypervisor, uuid string) error {
+	home, err := hv.Home(ctx, uuid)
+	if err != nil || home.Transient {
+		return err
+	}
+	doc, err := hv.SetVhost(home.Definition, true)
+	if err != nil {
+		return err
+	}
+	return hv.Define(ctx, doc)
+}

@@ -95,14 +95,14 @@ func (e *Driver) Replace(ctx context.Context, j *protect.Job) error {
 }
 
 // Sync says how much of its guest a replica has. Only the metadata tell: QEMU just exports images.
-func (*Driver) Sync(g ft.Guest, st protect.State) protect.Sync {
+func (*Driver) Sync(_ context.Context, g ft.Guest, st protect.State) (protect.Sync, error) {
 	switch active := g.State.Active(); {
 	case active && inSync(g) && !st.Running:
-		return protect.SyncCurrent
+		return protect.SyncCurrent, nil
 	case active && st.Run == qmp.RunInMigrate, !active && g.Pair.Replication.State == ft.ProtectionSeeding:
-		return protect.SyncIncomplete
+		return protect.SyncIncomplete, nil
 	}
-	return protect.SyncStale
+	return protect.SyncStale, nil
 }
 
 // Create makes a replica, or updates the one that exists.

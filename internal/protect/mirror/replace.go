@@ -222,5 +222,5 @@ func (t *job) unprotect(ctx context.Context, current []int) error {
 			return err
 		}
 	}
-	return t.Unprotect(ctx, t.Order.GuestUUID(), *t.Metadata.Replication)
+	return t.Unprotect(ctx, t.Order.GuestUUID(), t.Metadata)
 }

@@ -1,4 +1,4 @@
-package protect_test
+package colo_test
 
 import (
 	"testing"
@@ -11,7 +11,7 @@ import (
 // off.
 func TestAPairOfTheFirstVersionEndsAsAnOrdinaryGuest(t *testing.T) {
 	for _, runs := range []bool{true, false} {
-		w := protecttest.NewWorld(t, one.InTheOldWay())
+		w := protecttest.NewWorld(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1).InTheOldWay())
 		p := w.Hosts["p"]
 		if _, err := w.Execute(t.Context(), t, protecttest.COLOOrder("", "x"), false); err != nil {
 			t.Fatal(err)
