@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
-	"ftagent/internal/livemigrate"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
 	"ftagent/internal/watchdog"
@@ -82,14 +81,17 @@ func (h leaseHost) Write(ctx context.Context, uuid string, meta ft.PairMark, e f
 	return err
 }
 
+// leaseOf returns the lease for a job on a primary.
+func (p *protection) leaseOf(uuid string) protect.Lease { return protect.LeaseOf(p.leases, uuid) }
+
 // leasedOrders is a livemigrate.Mechanism whose orders run only while their guest may.
 type leasedOrders struct {
-	livemigrate.Mechanism
+	engine *protect.Engine
 	leases *lease.Keeper
 }
 
 func (m leasedOrders) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
 	return m.leases.RunOrder(ctx, o.GuestUUID(), func(ctx context.Context, again bool) error {
-		return m.Mechanism.Execute(ctx, o, resumed || again, tell, stopped)
+		return m.engine.Execute(ctx, protect.LeaseOf(m.leases, o.GuestUUID()), o, resumed || again, tell, stopped)
 	})
 }

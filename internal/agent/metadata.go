@@ -35,7 +35,7 @@ func (b *guestAPI) setGuestPair(ctx context.Context, domain string, meta *ft.Pai
 	g, p := guests[i], b.protection
 	switch {
 	case p != nil && meta == nil && isProtectedPrimary(g):
-		return p.engine.End(ctx, g)
+		return p.engine.End(ctx, p.leaseOf(g.UUID), g)
 	case leader.Overtaken(meta, g.Pair):
 		return nil
 	case p != nil && g.Pair == nil:

@@ -95,7 +95,7 @@ func (b *guestAPI) SuspendGuest(ctx context.Context, peer ft.HostID, r wire.Susp
 	defer b.reportSoon.kick()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), suspendTimeout)
 	defer cancel()
-	return d.Suspend(ctx, r.SecondaryRef, r.Suspension)
+	return d.Suspend(ctx, b.protection.leaseOf(r.UUID), r.SecondaryRef, r.Suspension)
 }
 
 // Medium answers the host of a guest's replica about one of the guest's read-only images.

@@ -111,7 +111,7 @@ func (b *guestAPI) leaseToPromote(ctx context.Context, r wire.SecondaryRef) (pro
 	case a.May != ft.LeaseGranted:
 		return protect.Lease{}, &ft.Refusal{Code: ft.RefusedStaleTerm, Detail: fmt.Sprintf("no failover of %s to %s, generation %d, is under way", r.Pair, b.Host, r.Generation)}
 	}
-	return protect.Lease{Until: until}, nil
+	return protect.LeaseUntil(until), nil
 }
 
 // record asks the leader what the ledger says about the pair of a secondary here.

@@ -118,7 +118,7 @@ func (s *switchovers) run(ctx context.Context, r wire.SecondaryRef) error {
 	if err != nil {
 		return err
 	}
-	return d.Switch(ctx, r)
+	return d.Switch(ctx, protect.LeaseOf(s.leases, r.UUID), r)
 }
 
 func (s *switchovers) execute(ctx context.Context, r wire.SecondaryRef) {

@@ -118,13 +118,18 @@ func (k *Keeper) Until() time.Time {
 	return k.accepted.Add(k.o.FenceAfter)
 }
 
-// Paused reports whether a guest must not run.
-func (k *Keeper) Paused(uuid string) bool {
+// State returns the state of a guest's lease. It is Unknown for a guest that needs none.
+func (k *Keeper) State(uuid string) State {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	p := k.primaries[uuid]
-	return p != nil && p.Paused()
+	if p := k.primaries[uuid]; p != nil {
+		return p.State()
+	}
+	return Unknown
 }
+
+// Paused reports whether a guest must not run.
+func (k *Keeper) Paused(uuid string) bool { return k.State(uuid).Paused() }
 
 // Run checks the guests until ctx ends. It pauses no guest when it ends.
 func (k *Keeper) Run(ctx context.Context) error {

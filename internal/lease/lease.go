@@ -40,6 +40,9 @@ var stateNames = enum.Names{"unknown", "pending", "held", "expired", "revoked"}
 
 func (s State) String() string { return stateNames.Text(int(s)) }
 
+// Paused reports whether a guest must not run in this state.
+func (s State) Paused() bool { return s == Expired || s == Revoked }
+
 // event is what changes the state of a lease.
 type event uint8
 
@@ -99,7 +102,7 @@ func (l *Lease) apply(e event) { l.state = transitions[l.state][e] }
 func (l *Lease) State() State { return l.state }
 
 // Paused reports whether the guest must not run.
-func (l *Lease) Paused() bool { return l.state == Expired || l.state == Revoked }
+func (l *Lease) Paused() bool { return l.state.Paused() }
 
 // Next takes the result of one check of the guest, and returns what to do.
 func (l *Lease) Next(o Observation) Action {

@@ -17,7 +17,7 @@ import (
 type Switcher interface {
 	// Switch moves a guest of this host to the host of its secondary. A refusal means that it still serves here. After any other
 	// error, call Switch again.
-	Switch(ctx context.Context, r wire.SecondaryRef) error
+	Switch(ctx context.Context, lease Lease, r wire.SecondaryRef) error
 	// ReceiveGuest is the part of the secondary's host.
 	ReceiveGuest(ctx context.Context, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 }
@@ -25,7 +25,7 @@ type Switcher interface {
 // Suspender is the ability of kinds with ft.Suspendable.
 type Suspender interface {
 	// Suspend suspends the replication of a guest of this host, extends that, or ends it. A refusal means that nothing has changed.
-	Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error
+	Suspend(ctx context.Context, lease Lease, r wire.SecondaryRef, s ft.Suspension) error
 }
 
 // Replicator is the ability of kinds with ft.DiskReplica: it supplies a replica with what a guest needs to boot from it.

@@ -21,11 +21,11 @@ func TestAutostartIsTakenAndGivenBack(t *testing.T) {
 			return err
 		},
 		"by hand": func(t *testing.T, w *protecttest.World) error {
-			return w.Engine(t, "p").End(t.Context(), w.Hosts["p"].Described(t))
+			return w.Engine(t, "p").End(t.Context(), protecttest.Lease(), w.Hosts["p"].Described(t))
 		},
 		"by hand, shut off": func(t *testing.T, w *protecttest.World) error {
 			w.Hosts["p"].End(protecttest.GuestUUID)
-			return w.Engine(t, "p").End(t.Context(), w.Hosts["p"].Described(t))
+			return w.Engine(t, "p").End(t.Context(), protecttest.Lease(), w.Hosts["p"].Described(t))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

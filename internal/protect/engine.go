@@ -47,8 +47,6 @@ type EngineOptions struct {
 	ReleaseSecondary func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error
 	// Lost returns why a primary must leave its secondary (Watch.Lost), or an empty string. Nil: it never must.
 	Lost func(uuid string) string
-	// LeaseExpired reports whether a primary has lost its lease, and must stay paused until ResumePrimary resumes it.
-	LeaseExpired func(uuid string) bool
 	// Silent reports whether a host answers nobody. Nil means that no host is ever silent.
 	Silent func(ctx context.Context, at ft.HostID) bool
 	// Kill ends connections from this host's QEMUs to ports of an address, without asking QEMU (sockdiag.Kill). Nil: that is not possible.
@@ -58,7 +56,7 @@ type EngineOptions struct {
 	Log  zerolog.Logger
 }
 
-// Engine executes orders for protected guests on the primary's host, through their drivers. It implements livemigrate.Mechanism.
+// Engine executes orders for protected guests on the primary's host, through their drivers.
 type Engine struct {
 	EngineOptions
 	guestLocks
@@ -72,7 +70,7 @@ type Engine struct {
 func NewEngine(o EngineOptions) (*Engine, error) {
 	err := required("engine", map[string]bool{
 		"Host": o.Host != "", "Hypervisor": o.Hypervisor != nil, "Drivers": o.Drivers != nil, "Peers": o.Peers != nil, "Hold": o.Hold != nil,
-		"ReleaseSecondary": o.ReleaseSecondary != nil, "LeaseExpired": o.LeaseExpired != nil, "Term": o.Term != nil,
+		"ReleaseSecondary": o.ReleaseSecondary != nil, "Term": o.Term != nil,
 		"Settings": o.Settings.CheckpointDelay > 0 && o.Settings.CompareTimeout > 0,
 	})
 	if err != nil {
@@ -123,8 +121,11 @@ const (
 	LookAgain = 200 * time.Millisecond
 )
 
-// Execute carries out an order, as livemigrate.Mechanism requires.
-func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+// Execute carries out an order under its guest's lease. The other arguments are those of livemigrate.Mechanism.
+func (e *Engine) Execute(ctx context.Context, lease Lease, o ft.Order, resumed bool, tell func(ft.OrderStatus), stopped func() *ft.Refusal) error {
+	if lease.missing() {
+		return errNoLease
+	}
 	uuid := o.GuestUUID()
 	if err := e.Lock(ctx, uuid); err != nil {
 		return err
@@ -134,7 +135,7 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 	defer release()
 	t := &Job{
 		Engine: e, Order: o, Report: tell, Cancelled: stopped, ReleaseWatch: release, Resumed: resumed,
-		mustPause: func() bool { return ctx.Err() != nil && e.LeaseExpired(uuid) }, // whoever pauses the guest interrupts the order first
+		mustPause: func() bool { return ctx.Err() != nil && lease.State(ctx).Paused() }, // whoever pauses the guest interrupts the order first
 		Log:       e.Log.With().Str("order", o.ID).Str("guest", o.Move.Domain).Str("from", string(o.Move.From)).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {
@@ -160,10 +161,13 @@ func (e *Engine) Execute(ctx context.Context, o ft.Order, resumed bool, tell fun
 
 // NewJob opens a guest of this host for work that is no order of the leader's: it reports nothing, and nobody can cancel it. The
 // caller closes its session.
-func (e *Engine) NewJob(ctx context.Context, o ft.Order) (*Job, error) {
+func (e *Engine) NewJob(ctx context.Context, lease Lease, o ft.Order) (*Job, error) {
+	if lease.missing() {
+		return nil, errNoLease
+	}
 	t := &Job{
 		Engine: e, Order: o, Report: func(ft.OrderStatus) {}, Cancelled: func() *ft.Refusal { return nil },
-		mustPause: func() bool { return e.LeaseExpired(o.GuestUUID()) },
+		mustPause: func() bool { return lease.State(ctx).Paused() },
 		Log:       e.Log.With().Str("guest", o.Move.Pair).Str("to", string(o.Move.To)).Logger(),
 	}
 	if err := t.Reload(ctx); err != nil {

@@ -2,30 +2,72 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/qmp"
 )
 
-// Lease is the leader's confirmation that a secondary on this host may begin to serve. It expires, because an agent may be suspended
-// between the confirmation and its command to QEMU: if a leader has not heard this host for promote_after, it gives the failover up,
-// and the other half serves. The zero Lease allows nothing.
+// Lease is the right of a half to serve. Whatever may start or resume a guest takes one as an argument, and reads its state at that
+// step. The zero Lease is missing, and allows nothing.
 //
-// Once the half is a primary, package lease looks after its right to go on.
-type Lease struct{ Until time.Time }
+//	state             a secondary        a job on a primary
+//	missing           stays as it is     does not begin
+//	unknown, pending  stays as it is     resumes the guest that it has paused
+//	held              begins to serve    resumes the guest that it has paused
+//	expired, revoked  stays as it is     leaves the guest paused
+type Lease struct {
+	state func(now time.Time) lease.State
+}
+
+// LeaseKeeper knows the leases of a host's primaries: a lease.Keeper.
+type LeaseKeeper interface {
+	State(uuid string) lease.State
+}
+
+// LeaseOf returns the lease of a primary. Its state follows the keeper's.
+func LeaseOf(k LeaseKeeper, uuid string) Lease {
+	return Lease{func(time.Time) lease.State { return k.State(uuid) }}
+}
+
+// LeaseUntil returns the lease with which the leader confirms that a secondary may begin to serve. It expires, because an agent may be
+// suspended between the confirmation and its command to QEMU: if a leader has not heard this host for promote_after, it gives the failover
+// up, and the other half serves.
+func LeaseUntil(end time.Time) Lease {
+	return Lease{func(now time.Time) lease.State {
+		if now.Before(end) {
+			return lease.Held
+		}
+		return lease.Expired
+	}}
+}
 
 // AlreadyServing returns the lease for a half that clients may hear already. Its promotion must be completed, with or without a leader,
 // because only a primary is paused when its host is cut off.
 func AlreadyServing(ctx context.Context) Lease {
-	return Lease{Until: clock.Now(ctx).Add(SecondaryTimeout)}
+	return LeaseUntil(clock.Now(ctx).Add(SecondaryTimeout))
 }
 
-// check returns an error if the lease has expired.
+// errNoLease reports a job that was given no lease. That is a fault of its caller.
+var errNoLease = errors.New("no lease for the guest")
+
+func (l Lease) missing() bool { return l.state == nil }
+
+// State returns the present state of the lease. A missing one counts as expired.
+func (l Lease) State(ctx context.Context) lease.State {
+	if l.missing() {
+		return lease.Expired
+	}
+	return l.state(clock.Now(ctx))
+}
+
+// check returns an error unless a secondary may begin to serve.
 func (l Lease) check(ctx context.Context) error {
-	if clock.Now(ctx).Before(l.Until) {
+	if l.State(ctx) == lease.Held {
 		return nil
 	}
 	return &ft.Fault{Code: ft.FaultUnavailable, Text: "the lease to serve here has expired", Hint: "ask again"}

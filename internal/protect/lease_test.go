@@ -2,9 +2,12 @@ package protect
 
 import (
 	"context"
-	"strings"
+	"errors"
 	"testing"
 	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 )
 
 // counting is a hypervisor that counts the steps with which a half begins to serve.
@@ -26,6 +29,11 @@ func (h *counting) QMP(_ context.Context, command string, _, _ any) error {
 	return nil
 }
 
+// fixed is a keeper whose leases are all in one state.
+type fixed lease.State
+
+func (f fixed) State(string) lease.State { return lease.State(f) }
+
 // An agent that was suspended after the leader had confirmed a promotion does not finish it.
 func TestALeaseExpires(t *testing.T) {
 	for _, tt := range []struct {
@@ -34,8 +42,10 @@ func TestALeaseExpires(t *testing.T) {
 		steps int // of 3
 	}{
 		{"none", Lease{}, 0},
-		{"held", Lease{Until: time.Now().Add(time.Minute)}, 3},
-		{"expired", Lease{Until: time.Now().Add(-time.Nanosecond)}, 0},
+		{"held", LeaseUntil(time.Now().Add(time.Minute)), 3},
+		{"expired", LeaseUntil(time.Now().Add(-time.Nanosecond)), 0},
+		{"pending", LeaseOf(fixed(lease.Pending), "u-1"), 0},
+		{"revoked", LeaseOf(fixed(lease.Revoked), "u-1"), 0},
 		{"already serving", AlreadyServing(t.Context()), 3},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -60,8 +70,13 @@ func TestALeaseExpires(t *testing.T) {
 	}
 }
 
-func TestNoEngineWithoutALease(t *testing.T) {
-	if _, err := NewEngine(EngineOptions{}); err == nil || !strings.Contains(err.Error(), "LeaseExpired") {
-		t.Errorf("got %v, want LeaseExpired among the options that are missing", err)
+// The engine has no hypervisor: a job that began would panic.
+func TestNoJobWithoutALease(t *testing.T) {
+	var e Engine
+	if err := e.Execute(t.Context(), Lease{}, ft.Order{}, false, nil, nil); !errors.Is(err, errNoLease) {
+		t.Errorf("an order: got %v, want %v", err, errNoLease)
+	}
+	if _, err := e.NewJob(t.Context(), Lease{}, ft.Order{}); !errors.Is(err, errNoLease) {
+		t.Errorf("another job: got %v, want %v", err, errNoLease)
 	}
 }

@@ -32,6 +32,7 @@ func Apply(ctx context.Context, to MetadataStore, uuid string, m ft.PairMark, ev
 // Apply changes the metadata of the job's guest, and keeps their list of images current. Without events it stores them as they were
 // read, with the guest's present devices.
 func (t *Job) Apply(ctx context.Context, events ...ft.ReplicationEvent) (err error) {
+	// The lease cannot tell: the keeper forgets it once the metadata say this, and so does an agent that restarts.
 	if g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID()); err == nil && g.Pair.State() == ft.FormerPrimary {
 		return Refuse(ft.RefusedOutdated, "%s was failed over meanwhile", g.Name)
 	}

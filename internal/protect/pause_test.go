@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/protect"
 	"ftagent/internal/protect/protecttest"
 )
 
@@ -26,7 +27,7 @@ func TestAPausedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 						letGo() // the lease keeper interrupts an order before it pauses a guest
 					}
 				}
-				err := e.Execute(ctx, protecttest.COLOOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+				err := e.Execute(ctx, protecttest.Lease(), protecttest.COLOOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 				if ctx.Err() == nil || len(q.Jobs) == 0 {
 					t.Fatalf("%v, jobs %v: want it stopped while the disk is copied", err, q.Jobs)
 				}
@@ -87,8 +88,8 @@ func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 					}
 				}
 				e := w.Engine(t, "p")
-				e.LeaseExpired = func(string) bool { return tt.paused && ctx.Err() != nil }
-				if err := e.Execute(ctx, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
+				lease := protect.LeaseOf(protecttest.Expires(func() bool { return tt.paused && ctx.Err() != nil }), protecttest.GuestUUID)
+				if err := e.Execute(ctx, lease, tt.next, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err == nil || ctx.Err() == nil {
 					t.Fatalf("%v: the order was not interrupted", err)
 				}
 				q.Before = nil

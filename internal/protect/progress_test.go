@@ -20,7 +20,7 @@ func TestTheCopyOfTheDisksIsProgress(t *testing.T) {
 			}
 		}
 		o := protecttest.COLOOrder("", "x")
-		if err := w.Engine(t, o.Pair.Primary.Host).Execute(t.Context(), o, false, tell, func() *ft.Refusal { return nil }); err != nil {
+		if err := w.Engine(t, o.Pair.Primary.Host).Execute(t.Context(), protecttest.Lease(), o, false, tell, func() *ft.Refusal { return nil }); err != nil {
 			t.Fatal(err)
 		}
 		if most.Fraction() == 0 || most.DoneBytes == 0 {

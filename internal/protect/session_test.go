@@ -49,7 +49,7 @@ func TestAMoveGoesOnWhileLibvirtRestarts(t *testing.T) {
 					e.Hypervisor = p
 					var once sync.Once
 					var restarts sync.WaitGroup
-					err := e.Execute(t.Context(), protecttest.COLOOrder("x", "y"), false, func(s ft.OrderStatus) {
+					err := e.Execute(t.Context(), protecttest.Lease(), protecttest.COLOOrder("x", "y"), false, func(s ft.OrderStatus) {
 						if s.Stage == tt.stage {
 							once.Do(func() {
 								restarts.Go(func() {

@@ -7,7 +7,7 @@ import (
 )
 
 // End ends the pair of a primary without an order, when a user removes its metadata.
-func (e *Engine) End(ctx context.Context, g ft.Guest) error {
+func (e *Engine) End(ctx context.Context, lease Lease, g ft.Guest) error {
 	if !g.State.Active() {
 		return e.Unprotect(ctx, g.UUID, *g.Pair)
 	}
@@ -15,7 +15,7 @@ func (e *Engine) End(ctx context.Context, g ft.Guest) error {
 		ID: "unset", Move: ft.Move{Pair: g.Pair.Name, Domain: g.Name, From: g.Pair.Replication.Peer.Host},
 		Pair: ft.Pair{Name: g.Pair.Name, Mechanism: g.Pair.Mechanism, Primary: &ft.Half{Domain: g.Name, Host: e.Host, UUID: g.UUID}},
 	}
-	return e.Execute(ctx, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+	return e.Execute(ctx, lease, o, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 }
 
 // Unprotect removes a primary's metadata, after restoring the guest's settings that the pair had changed.

@@ -403,7 +403,7 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 		w := protecttest.Protected(t)
 		p := w.Hosts["p"]
 		ctx, cancel := context.WithCancel(t.Context())
-		err := w.Engine(t, "p").Execute(ctx, protecttest.COLOOrder("x", "y"), false, func(s ft.OrderStatus) {
+		err := w.Engine(t, "p").Execute(ctx, protecttest.Lease(), protecttest.COLOOrder("x", "y"), false, func(s ft.OrderStatus) {
 			if s.Stage == ft.StageCleaning {
 				cancel()
 			}
@@ -421,7 +421,7 @@ func TestAGenerationIsUsedOnce(t *testing.T) {
 			t.Errorf("%s, packets compared: %v, generation %d: want it to serve, and generation 2 to be over", q.Run, q.Compared(), p.Metadata().Replication.Generation)
 		}
 		aborted := &ft.Refusal{Code: ft.RefusedAborted}
-		err = w.Engine(t, "p").Execute(t.Context(), protecttest.COLOOrder("x", "y"), true, func(ft.OrderStatus) {}, func() *ft.Refusal { return aborted })
+		err = w.Engine(t, "p").Execute(t.Context(), protecttest.Lease(), protecttest.COLOOrder("x", "y"), true, func(ft.OrderStatus) {}, func() *ft.Refusal { return aborted })
 		if m := p.Metadata().Replication; err == nil || m.State != ft.ProtectionUnprotected || m.Generation < 2 {
 			t.Errorf("%v, %v, generation %d: want the leader to know that generation 2 is over", err, m.State, m.Generation)
 		}

@@ -22,7 +22,7 @@ func TestAPairOfTheFirstVersionEndsAsAnOrdinaryGuest(t *testing.T) {
 			}
 		} else {
 			p.End(protecttest.GuestUUID)
-			if err := w.Engine(t, "p").End(t.Context(), p.Described(t)); err != nil {
+			if err := w.Engine(t, "p").End(t.Context(), protecttest.Lease(), p.Described(t)); err != nil {
 				t.Fatal(err)
 			}
 		}

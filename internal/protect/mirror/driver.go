@@ -18,6 +18,8 @@ type Options struct {
 	// they are nil, no guest can be switched over.
 	Replicas *Replicas
 	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	// Lease returns the lease for the jobs that a probe starts by itself. Nil: there is none, so they do not begin.
+	Lease func(uuid string) protect.Lease
 	// Identity returns the name in the certificate of this host's QEMUs. Nil means that the replication is not
 	// encrypted.
 	Identity func() (string, error)
@@ -56,6 +58,9 @@ type Driver struct {
 
 // New returns the driver for the guests of an engine. Without an engine it only keeps replicas and watches halves.
 func New(e *protect.Engine, o Options) *Driver {
+	if o.Lease == nil {
+		o.Lease = func(string) protect.Lease { return protect.Lease{} }
+	}
 	if o.Connections == nil {
 		o.Connections = func(string, int) ([]uint64, error) { return []uint64{1}, nil }
 	}

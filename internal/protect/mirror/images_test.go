@@ -197,12 +197,12 @@ func TestAnImageSwappedIntoAReplica(t *testing.T) {
 		},
 		"asked to listen again": func(r replicated) {
 			r.x.End(protecttest.GuestUUID)
-			_ = r.e.Renew(r.t.Context(), protecttest.GuestUUID) // refused
+			_ = r.e.Renew(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID) // refused
 		},
 		"started by hand, and asked to listen": func(r replicated) {
 			r.x.End(protecttest.GuestUUID)
 			_ = r.x.Start(r.t.Context(), protecttest.GuestUUID)
-			_ = r.e.Renew(r.t.Context(), protecttest.GuestUUID)
+			_ = r.e.Renew(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)
 			if offers, _ := mirror.IsExporting(r.t.Context(), protect.On(r.x.QEMU())); offers {
 				r.t.Error("the image is exported")
 			}
@@ -257,7 +257,7 @@ func TestImagesOfAReleasedAgent(t *testing.T) {
 			swapImage(r.p)
 			r.p.End(protecttest.GuestUUID)
 			_ = r.p.Start(r.t.Context(), protecttest.GuestUUID)
-			_ = r.e.Update(r.t.Context(), protecttest.GuestUUID)
+			_ = r.e.Update(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)
 			failOver(r.t, r.World, r.p, r.x)
 			drop(r, r.p)
 			wantForeignUntouched(r.t, r.p)

@@ -52,8 +52,8 @@ func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
 }
 
 // open opens a mirrored guest of this host.
-func (e *Driver) open(ctx context.Context, r wire.SecondaryRef) (*job, error) {
-	j, err := e.NewJob(ctx, ft.Order{
+func (e *Driver) open(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) (*job, error) {
+	j, err := e.NewJob(ctx, lease, ft.Order{
 		ID: "switch", Term: r.Term, Level: ft.LevelHost, Move: ft.Move{Kind: ft.KindMove, Pair: r.Pair, From: e.Host, To: r.To},
 		Pair: ft.Pair{Name: r.Pair, Mechanism: ft.MechanismMirror, Primary: &ft.Half{Host: e.Host, UUID: r.UUID}},
 	})

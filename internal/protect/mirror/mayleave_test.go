@@ -32,11 +32,11 @@ func TestSwitchoverAsksTheApplication(t *testing.T) {
 					return nil
 				}
 				r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: w.Hosts["p"].Metadata().Replication.Generation, To: "x"}
-				if err := e.Switch(t.Context(), r); !errors.Is(err, stay) {
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); !errors.Is(err, stay) {
 					t.Errorf("%v, want %v", err, stay)
 				}
 				wantSwapped(t, w, "p", "x", disks, "it leads")
-				if err := e.Switch(t.Context(), r); err != nil || asked != 2 {
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); err != nil || asked != 2 {
 					t.Errorf("asked %d times, %v", asked, err)
 				}
 				wantSwapped(t, w, "x", "p", disks, "it does not lead any more")

@@ -84,7 +84,7 @@ func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
 	if _, err := x.Secondaries.Restart(t.Context(), g, !x.Older && !w.Hosts["p"].Older); err != nil { // as for a new device
 		t.Fatal(err)
 	}
-	if err := w.Engine(t, "p").Renew(t.Context(), protecttest.GuestUUID); err != nil {
+	if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 		t.Fatal(err)
 	}
 	goes("x", "its process was restarted")

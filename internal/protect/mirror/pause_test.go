@@ -65,9 +65,9 @@ func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
 		q, e, paused := w.Primary(), w.Engine(t, "p"), false
-		e.LeaseExpired = func(string) bool { return paused }
+		lease := protect.LeaseOf(protecttest.Expires(func() bool { return paused }), protecttest.GuestUUID)
 		q.Before = func(command string) { paused = paused || command == "stop" }
-		if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil || !paused || q.Run != "paused" {
+		if err := e.Update(t.Context(), lease, protecttest.GuestUUID); err != nil || !paused || q.Run != "paused" {
 			t.Errorf("%v: paused %v, it is %s", err, paused, q.Run)
 		}
 		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {

@@ -50,7 +50,7 @@ func (w *probe) Run(ctx context.Context) {
 		if !hasReplica(meta) {
 			continue
 		}
-		err := w.d.Update(ctx, w.UUID)
+		err := w.d.Update(ctx, w.d.Lease(w.UUID), w.UUID)
 		if failed++; err == nil {
 			failed = 0
 		} else {
@@ -106,7 +106,7 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 	}
 	w.listen(ctx)
 	if w.d.Engine != nil {
-		w.renew(ctx, w.d.Renew)
+		w.renew(ctx, func(ctx context.Context, uuid string) error { return w.d.Renew(ctx, w.d.Lease(uuid), uuid) })
 	}
 	return nil
 }

@@ -227,7 +227,7 @@ func TestANewReplicaIsOutdatedBeforeWritesFail(t *testing.T) {
 			}
 			return &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}
 		}
-		err := e.Execute(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 		if took := time.Since(began); err == nil || w.Over != 1 || took > e.Settings.FenceAfter {
 			t.Errorf("%v; after %v replicas up to generation %d are ruled out: want 1, within %v", err, took, w.Over, e.Settings.FenceAfter)
 		}
@@ -421,7 +421,7 @@ func TestTheWatchContinuesWhileAnOldReplicaIsRemoved(t *testing.T) {
 				t.Errorf("%s is asked, held %d times, with %+v", at, held, w.Hosts["p"].Metadata().Replication)
 			}
 		}}
-		err := e.Execute(t.Context(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
+		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("x", "y"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
 		if err != nil || !asked || held != 0 {
 			t.Errorf("%v, asked %v, held %d times", err, asked, held)
 		}

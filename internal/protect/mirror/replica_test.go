@@ -61,7 +61,7 @@ func (r replicated) order(from, to ft.HostID) {
 
 func (r replicated) update() {
 	r.t.Helper()
-	if err := r.e.Update(r.t.Context(), protecttest.GuestUUID); err != nil {
+	if err := r.e.Update(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -75,7 +75,9 @@ func (r replicated) failOver() error {
 	return r.x.Secondaries.Promote(r.t.Context(), r.request(), protecttest.Lease())
 }
 
-func (r replicated) switchOver() error { return r.e.Switch(r.t.Context(), r.request()) }
+func (r replicated) switchOver() error {
+	return r.e.Switch(r.t.Context(), protecttest.Lease(), r.request())
+}
 
 // unready returns the result of a check of the replica now.
 func (r replicated) unready() string {
@@ -139,7 +141,7 @@ func TestAResyncLeavesTheReplicasBackingFileStandalone(t *testing.T) {
 		if err := r.switchOver(); err != nil {
 			r.t.Fatal(err)
 		}
-		if err := r.Engine(r.t, "x").Suspend(r.t.Context(), r.request(), ft.Suspension{}); err != nil {
+		if err := r.Engine(r.t, "x").Suspend(r.t.Context(), protecttest.Lease(), r.request(), ft.Suspension{}); err != nil {
 			r.t.Fatal(err)
 		}
 		o := protecttest.MirrorOrder("", "p")
@@ -310,7 +312,7 @@ func TestAReplicaThatHasLostItsImage(t *testing.T) {
 				if harm(r.x); !strings.Contains(r.unready(), want) {
 					r.t.Fatalf("unready: %q", r.unready())
 				}
-				if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
+				if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
 					r.t.Errorf("update: %v, want the guest to leave the replica", no)
 				}
 				if m := r.x.Metadata().Replication; !m.Outdated || m.State == ft.ProtectionProtected {
@@ -326,7 +328,7 @@ func TestADiskThatIsAttachedAgainIsNotTheReplicas(t *testing.T) {
 		second := r.p.Dom().Live.Disks[1]
 		r.p.Detach(protecttest.GuestUUID, second.Target)
 		r.p.Attach(protecttest.GuestUUID, second, 1)
-		if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
+		if no, ok := errors.AsType[*ft.Refusal](r.e.Update(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)); !ok || no.Code != ft.RefusedOutdated {
 			r.t.Errorf("update: %v, want the guest to leave the replica", no)
 		}
 	})

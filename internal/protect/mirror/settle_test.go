@@ -40,7 +40,7 @@ func TestWhatAGuestHasLeftIsAReplica(t *testing.T) {
 	for name, before := range map[string]func(*testing.T, *protecttest.World) error{
 		"at once": func(*testing.T, *protecttest.World) error { return nil },
 		"after its guest's host told it": func(t *testing.T, w *protecttest.World) error {
-			return w.Engine(t, "x").Update(t.Context(), protecttest.GuestUUID)
+			return w.Engine(t, "x").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID)
 		},
 		"after a late request, twice": func(t *testing.T, w *protecttest.World) error {
 			if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
@@ -91,7 +91,7 @@ func TestWhatAGuestHasLeftIsEnded(t *testing.T) {
 		"the replica is made again": func(t *testing.T, w *protecttest.World) error {
 			r := wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}
 			for _, s := range []ft.Suspension{{By: "ann@x", Until: time.Now().Add(time.Hour)}, {By: "ann@x"}} {
-				if err := w.Engine(t, "x").Suspend(t.Context(), r, s); err != nil {
+				if err := w.Engine(t, "x").Suspend(t.Context(), protecttest.Lease(), r, s); err != nil {
 					return err
 				}
 			}

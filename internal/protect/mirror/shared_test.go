@@ -67,7 +67,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				if local == 0 { // else it may lack writes
 					y.End(protecttest.GuestUUID)
 				}
-				if err := w.Engine(t, "p").Renew(t.Context(), protecttest.GuestUUID); err != nil {
+				if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 					t.Fatal(err)
 				}
 				wantShared(t, w, "y", local)

@@ -158,7 +158,7 @@ func TestANewReplicaKeepsTheSnapshotsOfItsHost(t *testing.T) {
 		}
 		r.x.Snapshot(protecttest.GuestUUID, ".second")
 		for _, s := range []ft.Suspension{{Until: time.Now().Add(time.Hour)}, {}} { // this outdates the replica
-			if err := r.Engine(r.t, "x").Suspend(r.t.Context(), r.request(), s); err != nil {
+			if err := r.Engine(r.t, "x").Suspend(r.t.Context(), protecttest.Lease(), r.request(), s); err != nil {
 				r.t.Fatal(err)
 			}
 		}

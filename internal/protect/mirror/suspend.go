@@ -25,13 +25,13 @@ import (
 
 // Suspend suspends the mirroring of a guest of this host, extends that, or ends it if the suspension is over. The leader
 // then makes a new replica. A refusal means that nothing has changed.
-func (e *Driver) Suspend(ctx context.Context, r wire.SecondaryRef, s ft.Suspension) error {
+func (e *Driver) Suspend(ctx context.Context, lease protect.Lease, r wire.SecondaryRef, s ft.Suspension) error {
 	if !e.TryLock(r.UUID) {
 		return protect.Refuse(ft.RefusedBusy, "the replica of %s is being made or moved: try again when that has ended", r.Pair)
 	}
 	defer e.Unlock(r.UUID)
 	defer e.Hold(r.UUID)()
-	t, err := e.open(ctx, r)
+	t, err := e.open(ctx, lease, r)
 	if err != nil {
 		return err
 	}

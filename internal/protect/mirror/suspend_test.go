@@ -25,7 +25,7 @@ func suspendFor(ctx context.Context, t *testing.T, w *protecttest.World, d time.
 	if d > 0 {
 		s.Until = time.Now().Add(d)
 	}
-	return w.Engine(t, "p").Suspend(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, s)
+	return w.Engine(t, "p").Suspend(ctx, protecttest.Lease(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1}, s)
 }
 
 // While the mirroring is suspended, libvirt can work on the disks as on those of any guest. Then the replica gets what has
@@ -192,7 +192,7 @@ func TestNoSuspensionInTheMiddle(t *testing.T) {
 		if !e.TryLock(protecttest.GuestUUID) {
 			t.Fatal("nothing works on the guest")
 		}
-		refused(e.Suspend(t.Context(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
+		refused(e.Suspend(t.Context(), protecttest.Lease(), wire.SecondaryRef{Pair: "web", UUID: protecttest.GuestUUID}, ft.Suspension{Until: time.Now().Add(time.Hour)}), "being made or moved")
 		w.Freed = errors.New("no leader")
 		if err := suspendFor(t.Context(), t, w, time.Hour); !errors.Is(err, w.Freed) || !slices.Equal(written(q, 1), []int{1}) {
 			t.Errorf("%v, replicas %v: want the replica kept until the leader says that nobody starts it", err, written(q, 1))

@@ -61,13 +61,13 @@ func TestSwitchoverIsAskedAgainAndOneAnswerIsLate(t *testing.T) {
 					}
 					return there, err
 				}
-				if err := first.Switch(ctx, r); !errors.Is(err, context.Canceled) {
+				if err := first.Switch(ctx, protecttest.Lease(), r); !errors.Is(err, context.Canceled) {
 					t.Fatalf("first attempt: %v, want it interrupted", err)
 				}
 
 				e := w.Engine(t, "p")
 				e.Hypervisor = lateOnce{e.Hypervisor, new(bool)}
-				if err := e.Switch(t.Context(), r); errors.As(err, new(*ft.Refusal)) {
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); errors.As(err, new(*ft.Refusal)) {
 					t.Errorf("second attempt: %v: a refusal says that the guest stays", err)
 				}
 				if runs := whereItRuns(w); len(runs) != 1 || runs[0] != "x" {

@@ -45,12 +45,12 @@ func TestTheLeaderChangesDuringASwitchover(t *testing.T) {
 					}
 					return there, err
 				}
-				err := e.Switch(t.Context(), r)
+				err := e.Switch(t.Context(), protecttest.Lease(), r)
 				if _, refused := errors.AsType[*ft.Refusal](err); refused || heard != (err == nil) {
 					t.Fatalf("%v: want no refusal, and an error only for an old term", err)
 				}
 				known = 4
-				if err := e.Switch(t.Context(), r); err != nil {
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); err != nil {
 					t.Fatal(err)
 				}
 				wantSwapped(t, w, "x", "p", len(w.Hosts["x"].Dom().Live.Disks), "asked again")
@@ -87,7 +87,7 @@ func TestAGuestArrivesAsAPrimary(t *testing.T) {
 					}
 					return wire.SwitchoverTarget{}, errors.New("no answer in time")
 				}
-				if err := e.Switch(t.Context(), r); err != nil {
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); err != nil {
 					t.Fatal(err)
 				}
 				want := 0
@@ -117,8 +117,8 @@ func TestAGuestStopsDuringASwitchover(t *testing.T) {
 			}
 			return receive(ctx, at, a)
 		}
-		_ = e.Switch(ctx, r) // its host crashes
-		err := w.Engine(t, "p").Switch(t.Context(), r)
+		_ = e.Switch(ctx, protecttest.Lease(), r) // its host crashes
+		err := w.Engine(t, "p").Switch(t.Context(), protecttest.Lease(), r)
 		if _, refused := errors.AsType[*ft.Refusal](err); !refused || w.Hosts["x"].QEMU().Run != "inmigrate" || !w.Hosts["p"].Dom().Config.Waits {
 			t.Errorf("%v, and the process on x is %s: want a refusal, and two replicas without the guest's memory", err, w.Hosts["x"].QEMU().Run)
 		}
@@ -132,7 +132,7 @@ func TestASwitchoverToAHalfOfAnotherPrimary(t *testing.T) {
 		e.Receive = func(context.Context, ft.HostID, wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultForbidden, Text: "it does not belong to a primary on p"}
 		}
-		err := e.Switch(t.Context(), r)
+		err := e.Switch(t.Context(), protecttest.Lease(), r)
 		if _, refused := errors.AsType[*ft.Refusal](err); !refused || w.Primary().Run != "running" {
 			t.Errorf("%v, and the guest is %s: want a refusal", err, w.Primary().Run)
 		}

@@ -44,7 +44,7 @@ func TestSwitchoverToAHostThatIsSlow(t *testing.T) {
 				}
 				e := w.Engine(t, "p")
 				e.Settings.HoldWrites = time.Minute
-				if err := e.Switch(t.Context(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
+				if err := e.Switch(t.Context(), protecttest.Lease(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
 					t.Fatalf("%v, after %d restarts: want one", err, restarts)
 				}
 				wantSwapped(t, w, "x", "p", 1, "in the end")

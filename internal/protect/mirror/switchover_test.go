@@ -23,7 +23,7 @@ import (
 func switchOver(ctx context.Context, t *testing.T, w *protecttest.World, from, to ft.HostID) error {
 	t.Helper()
 	m := w.Hosts[from].Metadata()
-	return w.Engine(t, from).Switch(ctx, wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: m.Replication.Generation, To: to})
+	return w.Engine(t, from).Switch(ctx, protecttest.Lease(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: m.Replication.Generation, To: to})
 }
 
 // wantSwapped checks that the guest runs on one host, and that each write goes to the disks on the other.
@@ -305,7 +305,7 @@ func TestAReplicaIsStartedAnew(t *testing.T) {
 		x := w.Hosts["x"]
 		images, before := maps.Clone(x.Images), x.QEMU()
 		before.Fail["block-export-add"] = "no"
-		if err := w.Engine(t, "p").Renew(t.Context(), protecttest.GuestUUID); err != nil {
+		if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 			t.Fatal(err)
 		}
 		wantMirror(t, w, "x", len(d.Disks), "renewed")

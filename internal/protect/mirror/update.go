@@ -31,7 +31,7 @@ func hasReplica(m *ft.PairMark) bool {
 
 // Update tells the host of a guest's replica what has changed in the guest's definition, and takes the next step in the resync of new
 // disks. It does nothing while an order works on the guest. For a replica it is Replicas.Calm.
-func (e *Driver) Update(ctx context.Context, uuid string) error {
+func (e *Driver) Update(ctx context.Context, lease protect.Lease, uuid string) error {
 	if !e.TryLock(uuid) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (e *Driver) Update(ctx context.Context, uuid string) error {
 	if err != nil || !hasReplica(g.Pair) {
 		return err
 	}
-	t, err := e.open(ctx, e.refOf(g))
+	t, err := e.open(ctx, lease, e.refOf(g))
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (e *Driver) setLastSent(uuid, what string) {
 
 // Renew makes the process of a guest's replica listen again, and restarts it if necessary. The guest's writes wait for it. If it
 // has ended by itself, it is refused: see Replicas.outdateIfUntrusted.
-func (e *Driver) Renew(ctx context.Context, uuid string) error {
+func (e *Driver) Renew(ctx context.Context, lease protect.Lease, uuid string) error {
 	g, err := e.Hypervisor.Guest(ctx, uuid)
 	if err != nil {
 		return err
@@ -133,7 +133,7 @@ func (e *Driver) Renew(ctx context.Context, uuid string) error {
 	if m.State() != ft.Protected || m.Mechanism != ft.MechanismMirror {
 		return errors.New("the guest has no replica")
 	}
-	t, err := e.open(ctx, e.refOf(g))
+	t, err := e.open(ctx, lease, e.refOf(g))
 	if err != nil {
 		return err
 	}

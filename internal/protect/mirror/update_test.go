@@ -163,7 +163,7 @@ func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 					}
 					update := func(ctx context.Context, times int) (err error) {
 						for range times {
-							err = w.Engine(t, "p").Update(ctx, protecttest.GuestUUID)
+							err = w.Engine(t, "p").Update(ctx, protecttest.Lease(), protecttest.GuestUUID)
 						}
 						return err
 					}
@@ -205,7 +205,7 @@ func TestADefinitionChanges(t *testing.T) {
 		p, x, e := w.Hosts["p"], w.Hosts["x"], w.Engine(t, "p")
 		update := func() {
 			t.Helper()
-			if err := e.Update(t.Context(), protecttest.GuestUUID); err != nil {
+			if err := e.Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 				t.Fatal(err)
 			}
 			wantMirror(t, w, "x", 2, "updated")
@@ -303,7 +303,7 @@ func TestBandwidthIsThatOfAllDisks(t *testing.T) {
 			}
 			e := w.Engine(t, "p")
 			e.Settings.Bandwidth = limit
-			if err := e.Execute(t.Context(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
+			if err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil }); err != nil {
 				t.Fatal(err)
 			}
 			if most > limit || most < limit-4 {
@@ -343,7 +343,7 @@ func TestADiskIsDetached(t *testing.T) {
 						return
 					case "its process is restarted":
 						x.QEMU().Fail["block-export-add"] = "no"
-						if err := w.Engine(t, "p").Renew(t.Context(), protecttest.GuestUUID); err != nil {
+						if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
 							t.Fatal(err)
 						}
 						if len(x.Dom().Live.Disks) != 3 {
@@ -414,7 +414,7 @@ func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 						}
 					}
 					for range updates {
-						_ = w.Engine(t, "p").Update(ctx, protecttest.GuestUUID) // it is tried again
+						_ = w.Engine(t, "p").Update(ctx, protecttest.Lease(), protecttest.GuestUUID) // it is tried again
 					}
 					_, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
 					more = i > n

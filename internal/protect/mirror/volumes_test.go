@@ -36,13 +36,13 @@ func TestReplicasOfVolumes(t *testing.T) {
 				}
 				disk(x, tt.want)
 				r := wire.SecondaryRef{Term: 3, Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"}
-				if err := w.Engine(t, "p").Switch(t.Context(), r); err != nil {
+				if err := w.Engine(t, "p").Switch(t.Context(), protecttest.Lease(), r); err != nil {
 					t.Fatal(err)
 				}
 				disk(x, tt.want)
 				disk(p, volume)
 				r.To = "p"
-				if err := w.Engine(t, "x").Switch(t.Context(), r); err != nil {
+				if err := w.Engine(t, "x").Switch(t.Context(), protecttest.Lease(), r); err != nil {
 					t.Fatal(err)
 				}
 				disk(x, tt.want)

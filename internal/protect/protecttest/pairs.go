@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -208,4 +209,15 @@ func WritesTo(q *qemusim.QEMU, disk int) (all []string) {
 }
 
 // Lease returns a lease that outlasts a test.
-func Lease() protect.Lease { return protect.Lease{Until: time.Now().Add(time.Hour)} }
+func Lease() protect.Lease { return protect.LeaseUntil(time.Now().Add(24 * time.Hour)) }
+
+// Expires is a protect.LeaseKeeper whose leases are held until it returns true.
+type Expires func() bool
+
+// State implements protect.LeaseKeeper.
+func (e Expires) State(string) lease.State {
+	if e() {
+		return lease.Expired
+	}
+	return lease.Held
+}

@@ -215,7 +215,7 @@ func (w *World) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.Secon
 func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	t.Helper()
 	e, err := protect.NewEngine(protect.EngineOptions{
-		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w, LeaseExpired: func(string) bool { return false },
+		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w,
 		Hold: func(string) func() { return func() {} },
 		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, standalone bool) error {
 			w.Mu.Lock()
@@ -244,6 +244,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	d := mirror.New(e, mirror.Options{
 		Identity: func() (string, error) { return "CN=" + string(at), nil },
 		Replicas: w.Hosts[at].Secondaries,
+		Lease:    func(string) protect.Lease { return Lease() },
 		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			h, err := w.reach(at, "receive", a.Generation)
 			if err != nil {
@@ -296,7 +297,7 @@ func (w *World) kill(address string, ports ...int) error {
 func (w *World) Execute(ctx context.Context, t *testing.T, o ft.Order, resumed bool) (ft.OrderStatus, error) {
 	t.Helper()
 	var last ft.OrderStatus
-	err := w.Engine(t, o.Pair.Primary.Host).Execute(ctx, o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
+	err := w.Engine(t, o.Pair.Primary.Host).Execute(ctx, Lease(), o, resumed, func(s ft.OrderStatus) { last = s }, func() *ft.Refusal { return nil })
 	return last, err
 }
 

@@ -280,11 +280,11 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at.name, Hypervisor: libvirt{at.kvm, &agent{host: at}}, Peers: maker{s}, Settings: s.settings(), Log: zerolog.Nop(),
 		Hold: func(string) func() { return func() {} }, ReleaseSecondary: func(context.Context, string, ft.PairMark, bool) error { return nil },
-		Term: func() ft.Term { return 0 }, LeaseExpired: func(string) bool { return false }, Drivers: protect.Drivers{},
+		Term: func() ft.Term { return 0 }, Drivers: protect.Drivers{},
 	})
 	if err == nil {
 		e.Drivers[ft.MechanismMirror], e.Drivers[ft.MechanismCOLO] = mirror.New(e, mirror.Options{}), colo.New(nil, nil)
-		err = e.Execute(ctx, ft.Order{
+		err = e.Execute(ctx, protect.AlreadyServing(ctx), ft.Order{
 			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.protected.pair, Domain: g.name, To: peer.name},
 			Pair: ft.Pair{Name: g.protected.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},
 		}, false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })

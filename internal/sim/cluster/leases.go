@@ -151,3 +151,5 @@ func (f files) Remove(name string) error {
 	delete(f, name)
 	return nil
 }
+
+func (a *agent) leaseOf(uuid string) protect.Lease { return protect.LeaseOf(a.leases, uuid) }

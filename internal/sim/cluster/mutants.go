@@ -244,11 +244,14 @@ func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader
 // switches returns what carries out a switchover. A broken one takes any error for a sign that the guest has stayed, and resumes it
 // as soon as the other host has answered, whatever that says.
 func (b Mutants) switches(a *agent) func(context.Context, wire.SecondaryRef) error {
+	right := func(ctx context.Context, r wire.SecondaryRef) error {
+		return a.mirrors.Switch(ctx, a.leaseOf(r.UUID), r)
+	}
 	if !b.Stay {
-		return a.mirrors.Switch
+		return right
 	}
 	return func(ctx context.Context, r wire.SecondaryRef) error {
-		err := a.mirrors.Switch(ctx, r)
+		err := right(ctx, r)
 		if err == nil || ctx.Err() != nil {
 			return err
 		}

@@ -106,7 +106,7 @@ func (a *agent) startProtection() {
 	})
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
-			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent, LeaseExpired: a.leases.Paused,
+			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent,
 			Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
 		})
 	}
@@ -114,7 +114,7 @@ func (a *agent) startProtection() {
 		panic("simulator: " + err.Error())
 	}
 	a.mirrors = mirror.New(a.engine, mirror.Options{
-		Replicas: a.halves, Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Receive: a.receive, Replica: a.guestOn,
+		Lease: a.leaseOf, Replicas: a.halves, Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Receive: a.receive, Replica: a.guestOn,
 		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
 			return request(ctx, a, at, "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
 				all, err := b.watch.Hung()

@@ -28,7 +28,7 @@ func (c *carried) carry(resumed bool) {
 func (t *replacement) carry(ctx context.Context, resumed bool) error {
 	return t.a.leases.RunOrder(ctx, t.c.o.GuestUUID(), func(ctx context.Context, again bool) error {
 		t.on = true
-		err := t.a.engine.Execute(ctx, t.c.o, resumed || again, t.tell, t.stopped)
+		err := t.a.engine.Execute(ctx, t.a.leaseOf(t.c.o.GuestUUID()), t.c.o, resumed || again, t.tell, t.stopped)
 		t.on = false
 		return err
 	})

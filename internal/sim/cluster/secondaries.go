@@ -120,7 +120,7 @@ func (b *agent) stillWanted(ctx context.Context, r wire.SecondaryRef) (protect.L
 	case w.May != ft.LeaseGranted && !b.s.o.Mutants.Promotion:
 		return protect.Lease{}, refusal(ft.RefusedStaleTerm, "no such failover is under way")
 	}
-	return protect.Lease{Until: until}, nil
+	return protect.LeaseUntil(until), nil
 }
 
 // lives starts another life of a guest.

@@ -88,7 +88,7 @@ func (p *operator) suspend(l *lead, g *guest, d time.Duration, confirmed func(*h
 			worksOn(ctx, g)
 			ctx, cancel := clock.WithTimeout(ctx, suspendTimeout)
 			defer cancel()
-			err := b.mirrors.Suspend(ctx, r, is)
+			err := b.mirrors.Suspend(ctx, b.leaseOf(r.UUID), r, is)
 			s.trace.add("%s: suspension of %s for %v: %v", b.name, g.name, d, err)
 			x := b.half(g.uuid)
 			if err == nil && x != nil && d > 0 {
