@@ -85,6 +85,9 @@ type Replication struct {
 	// Strict pauses the guest while memory is copied to a new secondary, so that it is never unprotected.
 	// Otherwise it keeps running.
 	Strict bool `json:"strict,omitempty"`
+	// Latched says that the guest's writes go through the relay, which acknowledges none without this generation's replica
+	// until that is outdated. Left out for a mirrored guest: a released version has protected it, and it waits for the upgrade.
+	Latched bool `json:"latched,omitempty"`
 	// Outdated is set on a secondary that must never be promoted because it may lack writes.
 	Outdated bool `json:"fenced,omitempty"`
 	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a replica again.
@@ -233,6 +236,10 @@ type ReplicationHealth struct {
 	// Apart is how long a mirrored guest and its replica have been disconnected. For the guest itself: how
 	// long its writes may have been waiting for the replica.
 	Apart time.Duration `json:"apart,omitempty"`
+	// Outlived is, for a latched replica, how long after the last beat the kernel of its guest's host has still answered. The guest
+	// may have been restarted without its replica in that time. PeerSilent says that this kernel does not answer now.
+	Outlived   time.Duration `json:"outlived,omitempty"`
+	PeerSilent bool          `json:"peer_silent,omitempty"`
 	// Paused says that the guest is paused, and not for a checkpoint. libvirt cannot tell: it takes a guest that was
 	// paused through QEMU's monitor for one at a checkpoint.
 	Paused bool `json:"stands,omitempty"`

@@ -25,6 +25,8 @@ type Availability struct {
 	// ResetAfter is that of the host's report. A new leader learns it in this way if the host was lost together with
 	// the last one.
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
+	// Relay says that the agent mirrors guests through the relay. Older agents do not.
+	Relay bool `json:"relay,omitempty"`
 }
 
 // Report is what a host sends directly to the leader: its guests and its orders.

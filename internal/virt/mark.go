@@ -146,6 +146,7 @@ func readMark(d *xml.Decoder, e xml.StartElement) (mark, error) {
 	}
 	if c.seen {
 		p.Replication = &c.mark
+		c.mark.Latched = c.latched > 0 && c.latched == c.mark.Generation
 		if list := c.mark.Images; len(list) > 1 && list[0] == imagesOwner(p) {
 			c.mark.Images = list[1:]
 		} else {
@@ -209,6 +210,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Next       ft.HostID  `xml:"next,attr,omitempty"`
 		Strict     bool       `xml:"strict,attr,omitempty"`
 		Fenced     bool       `xml:"fenced,attr,omitempty"`
+		Latched    int        `xml:"latched,attr,omitempty"`
 		VHost      bool       `xml:"vhost,attr,omitempty"`
 		Autostart  bool       `xml:"autostart,attr,omitempty"`
 		Shared     string     `xml:"shared,attr,omitempty"`
@@ -228,6 +230,9 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
 		x.Order, x.Machine, x.TPM = strings.Join(c.Order, " "), c.Machine, c.TPM
+		if c.Latched {
+			x.Latched = c.Generation
+		}
 		if len(c.Images) > 0 {
 			x.Images = imagesOwner(p) + " " + strings.Join(c.Images, " ")
 		}

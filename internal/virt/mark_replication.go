@@ -17,6 +17,8 @@ type replicationReader struct {
 	mark  ft.Replication
 	seen  bool
 	newer newerXML
+	// latched is the generation that is. A released agent keeps the attribute when it makes another one, which is not.
+	latched int
 }
 
 func (c *replicationReader) setAttr(name, value string) (known bool, err error) {
@@ -45,6 +47,8 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		c.mark.Sources = value
 	case "tpm":
 		c.mark.TPM = value
+	case "latched":
+		err = number(value, &c.latched)
 	case "fenced":
 		c.mark.Outdated, err = strconv.ParseBool(value)
 	default:

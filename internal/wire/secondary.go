@@ -1,6 +1,10 @@
 package wire
 
-import "ftagent/internal/ft"
+import (
+	"time"
+
+	"ftagent/internal/ft"
+)
 
 // CreateSecondary asks a host to create and start a secondary that waits for its primary. Repeating the
 // request for the same generation returns the same answer.
@@ -24,6 +28,15 @@ type CreateSecondary struct {
 	// Named says that the primary's QEMU asks for the disks by names that have the guest's UUID. Otherwise
 	// the host also offers them by those of older agents, which are the same for all guests.
 	Named bool `json:"named,omitempty"`
+	// Relay is set if the guest's relay writes to the replica. An older agent rejects a request with this field.
+	Relay *Relay `json:"relay,omitempty"`
+}
+
+// Relay describes the relay of a host to the host of a replica, which lets it connect and offers it an export for beats.
+type Relay struct {
+	Name string `json:"name,omitempty"` // in its certificate; empty: it does not encrypt
+	// Reopen asks that the exports be closed and opened again, so that no request of an earlier connection is left.
+	Reopen bool `json:"reopen,omitempty"`
 }
 
 // OriginalDomain is the guest as its user defined it, which a secondary becomes when it is promoted.
@@ -73,6 +86,9 @@ type SecondaryRef struct {
 	Promotion *ft.Promotion `json:"promotion,omitempty"`
 	// To is the host with the replica of a mirrored guest, where the guest continues instead of being paused.
 	To ft.HostID `json:"to,omitempty"`
+	// Quiet is how long after the last beat a promotion may start a latched guest, if that is longer than usual: the time in which
+	// the watchdog resets its old host.
+	Quiet time.Duration `json:"quiet,omitempty"`
 }
 
 // TPMState gives the host of a mirrored guest's replica the state of the guest's TPM, with which the guest
@@ -89,6 +105,7 @@ type SwitchoverRequest struct {
 	SecondaryRef
 	Peer  string `json:"peer,omitempty"`  // as CreateSecondary.Peer
 	Named bool   `json:"named,omitempty"` // as CreateSecondary.Named
+	Relay *Relay `json:"relay,omitempty"` // as CreateSecondary.Relay
 	// Sent says that all of its memory was sent, and that it has not run since.
 	Sent bool `json:"sent,omitempty"`
 	// Back is where the disks on the old host can be written; from now on they are the replica. Nil: the
@@ -108,6 +125,8 @@ type SwitchoverTarget struct {
 	Peer string `json:"peer,omitempty"` // the name in the certificate of that host's QEMU
 	// Named says that this host will ask for the guest's old disks by names that have its UUID.
 	Named bool `json:"named,omitempty"`
+	// Relay is that host's, which will write to the guest's old disks.
+	Relay *Relay `json:"relay,omitempty"`
 	// Runs says that the guest has resumed there.
 	Runs bool `json:"runs,omitempty"`
 	// Outdated says that it has resumed there without the disks that it has left, which must not take over.
