@@ -86,6 +86,9 @@ type Observation struct {
 	Guest  GuestState         // according to libvirt
 	Health *ReplicationHealth // according to QEMU; nil: it was not asked yet
 	Now    time.Time          // zero: no suspension counts as expired
+	// Successor says that a primary's next replica exists, or is ordered. A move outdates the old replica a moment before the
+	// primary names the new one, and the ledger is ahead of the hosts' reports.
+	Successor bool
 }
 
 // Observed returns what a host's report says of one of its guests.
@@ -112,13 +115,24 @@ func primaryState(record ServeRecord, m PairMark, seen Observation) ReplicationS
 	case record.Failing():
 		return FailingOver
 	}
+	return r.protectedState(record, seen)
+}
+
+// ProtectionOf returns what `ftctl status` calls the state of a primary. It has no word for a failover or a switchover, and shows
+// how the guest is protected meanwhile.
+func ProtectionOf(record ServeRecord, m PairMark, seen Observation) Protection {
+	return m.replication().protectedState(record, seen).Protection()
+}
+
+// protectedState is the part of StateOf that says how a primary is protected, wherever the guest may serve.
+func (r Replication) protectedState(record ServeRecord, seen Observation) ReplicationState {
 	s := r.State.State()
 	if seen.Health != nil {
 		s = seen.Health.Protection.State()
 	} else if seen.Guest == GuestPaused {
 		s = Unprotected
 	}
-	if s == Unprotected || s.HasReplica() && record.outdates(r.Generation) {
+	if s == Unprotected || s.HasReplica() && record.outdates(r.Generation) && !seen.Successor {
 		return r.standalone(seen.Now)
 	}
 	return s

@@ -196,6 +196,7 @@ func TestStateOf(t *testing.T) {
 		{"writes wait", mirror, none, Protected, runs(ProtectionDegraded), Degraded},
 		{"restarted without its replica", mirror, none, Protected, runs(ProtectionUnprotected), Unprotected},
 		{"the ledger has outdated its replica", mirror, outdated, Protected, runs(ProtectionDegraded), Unprotected},
+		{"the same, for its successor", mirror, outdated, Replacing, Observation{Guest: GuestRunning, Successor: true}, Replacing},
 		{"during a backup", mirror, none, Suspended, Observation{Now: noon.Add(-time.Minute)}, Suspended},
 		{"the suspension has expired", mirror, none, Suspended, Observation{Now: noon}, NeedsResync},
 		{"failover", colo, ServeRecord{Failover: &Failover{}}, Protected, off, FailingOver},

@@ -42,6 +42,7 @@ func pausedGuest(g *ft.Guest)  { g.State, g.Health = ft.GuestPaused, nil }
 func TestViewOfCOLOPairs(t *testing.T) {
 	primary := func(s *scene) *ft.Guest { return s.colo("host-a", ft.RolePrimary, 3, withPeer("host-b")) }
 	over := []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}}
+	left := []ft.ServeRecord{{Pair: "web", UUID: uuidOf("web"), Host: "host-a", Generation: 3}}
 	tests := []struct {
 		name  string
 		set   func(*scene)
@@ -76,6 +77,20 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			s.colo("host-c", ft.RoleSecondary, 4)
 			s.moving()
 		}, []string{"web host-a host-c"}, ft.ProtectionProtected},
+		{"the ledger has outdated the secondary, and the primary has not reported since", func(s *scene) {
+			primary(s)
+			s.in.Records = left
+		}, []string{"web host-a host-b"}, ft.ProtectionUnprotected},
+		{"the same in a move", func(s *scene) {
+			is(ft.ProtectionMoving, "primary")(primary(s))
+			s.in.Records = left
+			s.moving()
+		}, []string{"web host-a host-b"}, ft.ProtectionMoving},
+		{"the same after a move", func(s *scene) {
+			is(ft.ProtectionMoving, "primary")(primary(s))
+			s.colo("host-c", ft.RoleSecondary, 4)
+			s.in.Records = left
+		}, []string{"web host-a host-c"}, ft.ProtectionMoving},
 		{"no secondary was ever made", func(s *scene) { s.colo("host-a", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none")) }, []string{"web host-a -"}, ft.ProtectionUnprotected},
 		{"the primary's host is dead: the last known primary stays", func(s *scene) {
 			primary(s)

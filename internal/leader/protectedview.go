@@ -257,7 +257,7 @@ func (c pairMaker) named(primary reportedHalf) *ft.Half {
 	return &ft.Half{Domain: primary.guest.Name, Host: m.Peer.Host, UUID: primary.guest.UUID}
 }
 
-// protection returns what the primary's host reports, as long as that host is heard.
+// protection returns how a pair is protected, as long as the primary's host is heard.
 func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out ft.PairProtection) {
 	switch {
 	case primary == nil:
@@ -275,9 +275,12 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 		return out
 	}
 	out.Generation = primary.generation()
-	// Without the ledger, which is ahead of the hosts: a move outdates the old replica a moment before the primary names the new one.
-	out.State = primary.state(ft.ServeRecord{}).Protection()
-	if h := primary.guest.Health; h != nil {
+	seen := primary.guest.Observed(primary.host.Host, time.Time{})
+	seen.Successor = c.move != nil || secondary != nil
+	out.State = ft.ProtectionOf(c.record, *primary.guest.Pair, seen)
+	if h := primary.guest.Health; h != nil && h.Protection != out.State { // its host has not reported since
+		out.Reason = cmp.Or(h.Reason, "its secondary is outdated")
+	} else if h != nil {
 		out.Reason, out.Since = h.Reason, c.in.Now.Add(-primary.host.Age-h.For).Truncate(time.Second)
 	} else if primary.guest.State == ft.GuestPaused {
 		out.Reason = fmt.Sprintf("its guest is paused on %s", primary.host.Host)
