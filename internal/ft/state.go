@@ -53,6 +53,9 @@ func (s ReplicationState) WasInSync() bool {
 	return s.CanTakeOver() || s.in(ReplicaUnconfirmed, ReplicaOutdated, FormerPrimary, Superseded)
 }
 
+// Synced reports whether the metadata of a replica say that its resync has completed, whether or not it was outdated since.
+func (s ReplicationState) Synced() bool { return s.in(ReplicaInSync, ReplicaOutdated) }
+
 // Outdated reports whether a secondary is ruled out for good: only a resync, under a new generation, makes it useful again.
 func (s ReplicationState) Outdated() bool {
 	return s.in(ReplicaOutdated, ReplicaInvalid, FormerPrimary)

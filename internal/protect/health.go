@@ -12,7 +12,7 @@ import (
 type Health struct {
 	// According to the metadata.
 	Role       ft.Role
-	State      ft.Protection
+	State      ft.ReplicationState
 	Generation int
 	Suspended  *ft.Suspension // of the replication; nil: it was not suspended since the last resync
 
@@ -33,7 +33,7 @@ func (v *Health) SetMetadata(m ft.PairMark) {
 	if v.Role != ft.RoleUnset && v.Role != m.Role {
 		v.QEMU = State{} // right after a switchover, the guest looks as if it ran standalone
 	}
-	v.Role, v.State, v.Generation, v.Suspended = m.Role, m.Replication.State, m.Replication.Generation, m.Replication.Suspended
+	v.Role, v.State, v.Generation, v.Suspended = m.Role, m.State(), m.Replication.Generation, m.Replication.Suspended
 }
 
 // Event notes a failed write to the guest's own disk, and returns the event's data.
@@ -85,9 +85,9 @@ func (v *Health) standalone(now time.Time, paused bool) (ft.Protection, string) 
 	switch {
 	case v.Role == ft.RoleSecondary:
 		return ft.ProtectionSeeding, "waits for its primary"
-	case v.State == ft.ProtectionSeeding:
+	case v.State == ft.Syncing:
 		return ft.ProtectionSeeding, ""
-	case v.State == ft.ProtectionMoving:
+	case v.State == ft.Replacing:
 		return ft.ProtectionUnprotected, "its new secondary is not in sync yet"
 	case paused:
 		return ft.ProtectionUnprotected, "its guest is paused"

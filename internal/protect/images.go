@@ -33,8 +33,8 @@ func DigestsOf(disks []ft.DiskSpec) (all []string) {
 // only when their replica has got in sync, and are forgotten when the guest no longer has them.
 func copiedImages(was, is ft.Replication, disks []ft.DiskSpec) []string {
 	all := DigestsOf(disks)
-	synced := is.Generation != was.Generation || is.Copied() > was.Copied() || was.State == ft.ProtectionSeeding && len(was.Images) == 0
-	if is.State == ft.ProtectionProtected && synced {
+	synced := is.Generation != was.Generation || is.Copied() > was.Copied() || was.State.State() == ft.Syncing && len(was.Images) == 0
+	if is.State.State() == ft.Protected && synced {
 		return all[:min(is.Copied(), len(all))]
 	}
 	return slices.DeleteFunc(all, func(d string) bool { return !slices.Contains(was.Images, d) })
@@ -86,8 +86,9 @@ func (h *Secondaries) bootsFrom(g ft.Guest, def Definition, k ft.DiskSpec) bool 
 // WithImageList returns an old primary with a list of images in its metadata. If it has none, its own are those at the paths of the
 // guest's present disks: the replica that took over had its paths from it.
 func WithImageList(g ft.Guest, guest Definition) ft.Guest {
+	old := g.Pair.State() == ft.FormerPrimary || g.Pair.State().Standalone()
 	mark, err := g.Pair.Apply(ft.Reconfigure(func(m *ft.Replication) {
-		if len(m.Images) == 0 && m.Generation > 0 && m.State == ft.ProtectionUnprotected {
+		if len(m.Images) == 0 && m.Generation > 0 && old {
 			m.Images = DigestsOf(slices.DeleteFunc(slices.Clone(guest.Guest().Disks), func(k ft.DiskSpec) bool { return !IsCopied(*m, k) }))
 		}
 	}))

@@ -103,7 +103,7 @@ func (t *Job) withDevices(m *ft.Replication) {
 }
 
 func neverProtected(m *ft.PairMark) bool {
-	return m == nil || m.Replication == nil || m.Replication.Generation == 0 && m.Replication.State == ft.ProtectionUnprotected
+	return m == nil || m.Replication == nil || m.Replication.Generation == 0 && m.State().Standalone()
 }
 
 // Link describes a generation as the primary's QEMU knows it. Without a place it can only be removed, not created.

@@ -28,8 +28,8 @@ func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 	if err != nil {
 		return FindNothing, err
 	}
-	switch {
-	case have.Outdated && !g.State.Active():
+	switch outdated := g.Pair.State().Outdated(); {
+	case outdated && !g.State.Active():
 		return FindOld, nil // even of an earlier pair of this guest, with higher generations
 	case sync == SyncIncomplete && g.State.Active() && have.Peer.Host != want.Replication.Peer.Host:
 		return FindOld, nil // it waits for a primary that was failed over in the middle of its move
@@ -37,11 +37,11 @@ func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 		return FindOld, nil // left behind when this host was cut off
 	case have.Generation > want.Replication.Generation:
 		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
-	case have.Generation == want.Replication.Generation && have.Outdated:
+	case have.Generation == want.Replication.Generation && outdated:
 		return FindNothing, Refuse(ft.RefusedOutdated, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
 	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism:
 		return FindSame, nil
-	case !have.Outdated && sync == SyncCurrent:
+	case !outdated && sync == SyncCurrent:
 		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may be in sync (generation %d), and the ledger has not outdated it", host, want.Name, have.Generation)
 	}
 	return FindOld, nil

@@ -11,7 +11,7 @@ import (
 // Outdate makes sure that a secondary is never promoted. A missing secondary is not an error.
 func (h *Secondaries) Outdate(ctx context.Context, r wire.SecondaryRef) error {
 	return h.ifOutdated(ctx, r, func(ctx context.Context, g ft.Guest) error {
-		if g.Pair.Replication.Outdated {
+		if g.Pair.State().Outdated() {
 			return nil
 		}
 		return h.Apply(ctx, g, ft.Outdate{})

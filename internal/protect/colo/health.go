@@ -81,7 +81,7 @@ func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 	switch {
 	case v.mode == qmp.COLOPrimary || v.mode == qmp.COLOSecondary:
 		h.Protection, h.Reason = v.protection(now, late)
-	case v.Role != ft.RoleSecondary && v.State == ft.ProtectionMoving:
+	case v.State == ft.Replacing:
 		h.Protection, h.Reason = ft.ProtectionUnprotected, "memory is copied to the new secondary"
 	}
 	return v.Conclude(now, h)
@@ -100,7 +100,7 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 		return ft.ProtectionDegraded, fmt.Sprintf("no checkpoint for %v", now.Sub(v.checkpoint).Round(100*time.Millisecond))
 	case v.bad != "" && now.Sub(v.badAt) < badFor:
 		return ft.ProtectionDegraded, v.bad
-	case v.State == ft.ProtectionMoving:
+	case v.State == ft.Replacing:
 		return ft.ProtectionMoving, ""
 	case v.seen:
 		return ft.ProtectionProtected, ""

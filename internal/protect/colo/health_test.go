@@ -86,7 +86,7 @@ func TestHealth(t *testing.T) {
 		},
 		{name: "silence", role: ft.RolePrimary, seen: append(checkpoint(0), poll(0, primary)), at: 6 * time.Second, want: ft.ProtectionDegraded, reason: "does not answer"},
 	} {
-		v := &health{Health: protect.Health{Role: tt.role, State: tt.state}}
+		v := &health{Health: protect.Health{Role: tt.role, State: tt.state.State()}}
 		for _, h := range tt.seen {
 			if h.silent {
 				v.Silence(start.Add(h.at), true)

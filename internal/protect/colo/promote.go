@@ -83,7 +83,7 @@ func (d *Driver) promote(ctx context.Context, g ft.Guest, q protect.Monitor, lea
 	}
 	d.Log.Warn().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("secondary was promoted: it serves")
 	var promote ft.ReplicationEvent = ft.Promote{Generation: g.Pair.Replication.Generation}
-	if g.Pair.Replication.Outdated { // since the promotion was interrupted: as a primary it needs a lease, and gets none
+	if g.Pair.State().Outdated() { // since the promotion was interrupted: as a primary it needs a lease, and gets none
 		promote = ft.PromoteOutdated{Generation: g.Pair.Replication.Generation}
 	}
 	autostart := home.Autostart

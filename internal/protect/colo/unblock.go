@@ -14,7 +14,7 @@ func (d *Driver) Unblock(r wire.SecondaryRef, m *ft.PairMark, kill func(address 
 	if !isSecondary(m) || m.Name != r.Pair {
 		return
 	}
-	if c := m.Replication; c.Generation == r.Generation && !c.Outdated {
+	if c := m.Replication; c.Generation == r.Generation && !m.State().Outdated() {
 		d.Log.Warn().Err(kill("", c.Ports.All()...)).Str("pair", r.Pair).Msg("the promotion waits: killing the old primary's connections")
 	}
 }

@@ -95,7 +95,7 @@ func (h *Replicas) Sums(ctx context.Context, r wire.DigestRequest) ([]byte, erro
 	switch {
 	case err != nil:
 		return nil, err
-	case m.Generation != r.Generation || m.State == ft.ProtectionProtected || h.Agent == nil || !inRange:
+	case m.Generation != r.Generation || g.Pair.State().Synced() || h.Agent == nil || !inRange:
 		return nil, protect.Refuse(ft.RefusedNotHere, "%s has no old images for generation %d of %s", h.Host, r.Generation, r.Pair)
 	}
 	e := Exports{Address: h.Address, TLS: h.Agent, Name: string(h.Host)}

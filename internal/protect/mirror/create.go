@@ -36,7 +36,7 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		}
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("replica does not listen: it is made again")
 	}
-	if b.Mark.Replication.State == ft.ProtectionProtected { // it would be empty
+	if b.Mark.State().Synced() { // it would be empty
 		return place, protect.Refuse(ft.RefusedNotHere, "%s has no replica of %s of generation %d that could be in sync", h.Host, b.Mark.Name, b.Mark.Replication.Generation)
 	}
 	if err := h.CheckRoom(ctx, c); err != nil {
@@ -197,7 +197,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 		}
 		kept = kept && there && protect.HasImage(own, d)
 	}
-	known := b.Since > 0 && m.Generation == b.Since && m.State == ft.ProtectionProtected && m.Peer.Host == b.Mark.Replication.Peer.Host
+	known := b.Since > 0 && m.Generation == b.Since && g.Pair.State().Synced() && m.Peer.Host == b.Mark.Replication.Peer.Host
 	if !kept || !known && h.Agent == nil {
 		return reusedImages{}, h.Delete(ctx, g)
 	}
@@ -224,7 +224,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 
 // markInSync records that a replica is in sync, when its primary says so: from then on it receives each write.
 func (h *Replicas) markInSync(ctx context.Context, want ft.PairMark, g ft.Guest) error {
-	if want.Replication.State != ft.ProtectionProtected || g.Pair.Replication.State == ft.ProtectionProtected {
+	if !want.State().Synced() || g.Pair.State().Synced() {
 		return nil
 	}
 	return h.Apply(ctx, g, ft.MarkInSync{})

@@ -104,7 +104,7 @@ func (*Driver) Sync(_ context.Context, g ft.Guest, st protect.State) (protect.Sy
 	switch active := g.State.Active(); {
 	case active && inSync(g) && !st.Running:
 		return protect.SyncCurrent, nil
-	case active && st.Run == qmp.RunInMigrate, !active && g.Pair.Replication.State == ft.ProtectionSeeding:
+	case active && st.Run == qmp.RunInMigrate, !active && !g.Pair.State().WasInSync():
 		return protect.SyncIncomplete, nil
 	}
 	return protect.SyncStale, nil

@@ -159,7 +159,7 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 	switch why := v.trouble(now, late); {
 	case why != "":
 		return ft.ProtectionDegraded, why
-	case v.State == ft.ProtectionMoving:
+	case v.State == ft.Replacing:
 		return ft.ProtectionMoving, ""
 	case v.behind != "":
 		return ft.ProtectionDegraded, v.behind
@@ -185,7 +185,7 @@ func (v *health) trouble(now time.Time, late time.Duration) string {
 	switch {
 	case v.Suspended != nil && v.Role == ft.RolePrimary: // by an agent that was stopped before it had left the replica
 		return "its mirroring is suspended"
-	case v.State == ft.ProtectionUnprotected && v.Role == ft.RolePrimary && v.seen.Generation == v.Generation:
+	case v.State.Standalone() && v.seen.Generation == v.Generation:
 		return "an order that failed or was stopped has ended it" // and QEMU did not answer when the guest was to leave it
 	case v.staleSources != "":
 		return v.staleSources

@@ -220,7 +220,7 @@ func (w *probe) listen(ctx context.Context) {
 	}
 	m := meta.Replication
 	v.Silence(clock.Now(ctx), m.Peer.Host != "" && w.Silent(ctx, m.Peer.Host))
-	if m.State != ft.ProtectionProtected && m.State != ft.ProtectionMoving || m.Ports.NBD == 0 {
+	if s := meta.State(); !s.HasReplica() && !s.Synced() || m.Ports.NBD == 0 {
 		v.NoReplica()
 		return
 	}
@@ -247,7 +247,7 @@ func (w *probe) listen(ctx context.Context) {
 	switch {
 	case meta.Role == ft.RoleSecondary:
 		w.forgetConnections(v)
-	case m.State == ft.ProtectionProtected:
+	case meta.State() == ft.Protected:
 		w.checkConnections(v, all)
 	}
 }

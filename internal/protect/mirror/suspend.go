@@ -43,7 +43,7 @@ func (e *Driver) Suspend(ctx context.Context, lease protect.Lease, r wire.Second
 	disks := t.Definition.Guest().Disks
 	mirrored, err := t.p.onQuorum(ctx, disks)
 	if len(disks) == 0 { // all are on shared storage, where the replica would look for them at their old places
-		mirrored = m.State != ft.ProtectionUnprotected
+		mirrored = !t.Metadata.State().Standalone()
 	}
 	switch {
 	case err != nil:

@@ -60,7 +60,8 @@ type switchover struct {
 // run swaps the guest and its replica, from whatever state they are in.
 func (t *switchover) run(ctx context.Context) (err error) {
 	m, to := t.Metadata.Replication, t.Order.Move.To
-	if t.Metadata.Mechanism != ft.MechanismMirror || m.State != ft.ProtectionProtected || m.Peer.Host != to {
+	paired := t.Metadata.State() == ft.Protected || t.Metadata.State().Synced() // the latter once it was handed over
+	if t.Metadata.Mechanism != ft.MechanismMirror || !paired || m.Peer.Host != to {
 		return protect.Refuse(ft.RefusedMechanism, "%s has no replica in sync on %s", t.Metadata.Name, to)
 	}
 	f := switchoverFacts{HandedOver: t.handedOver()}
