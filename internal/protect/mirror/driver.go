@@ -9,11 +9,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
 // Options configure a Driver. All may be nil, as described.
 type Options struct {
+	// Relay is that of this host. Without it no guest gets a replica. RelayName returns the name in its certificate; nil means that it
+	// does not encrypt.
+	Relay     relay.Control
+	RelayName func() (string, error)
 	// Replicas are those of this host. Receive asks the host of a guest's replica to take over the running guest. If
 	// they are nil, no guest can be switched over.
 	Replicas *Replicas

@@ -18,9 +18,6 @@ import (
 // variablesWithin limits the copy of these few MiB, and its end.
 const variablesWithin = 20 * time.Second
 
-// variablesOf names both the node of the variables' copy and the job that updates it.
-func variablesOf(l protect.Link) string { return l.ID("vars") }
-
 // variablesNode returns QEMU's node of that file, or an empty string if there is none.
 func variablesNode(g protect.Graph) string {
 	for _, node := range []string{"libvirt-pflash1-format", "libvirt-pflash1-storage"} {

@@ -75,15 +75,6 @@ func (p *Primary) forgetChanges(ctx context.Context, l protect.Link) error {
 // target fails. So the source is a view of the disk, through which the guest does not write. The job may then read a block that is
 // being written, which is sent again in the next round.
 
-// viewOf names the view of a disk.
-func viewOf(l protect.Link, disk int) string { return protect.Nth(l.ID(protect.Views), disk) }
-
-// roundOf is the bitmap of a round on a node. That on the view has what the round sends, and that on the quorum what the guest
-// writes meanwhile.
-func roundOf(l protect.Link, node string) qmp.Bitmap {
-	return qmp.Bitmap{Node: node, Name: l.ID("round")}
-}
-
 // sendChanges starts to send what has changed since an earlier replica was attached. That stays in its bitmap until endRound.
 func (p *Primary) sendChanges(ctx context.Context, l protect.Link, bandwidth int64) error {
 	limits, err := p.Limits(ctx, l, bandwidth)
@@ -124,11 +115,6 @@ func (p *Primary) endRound(ctx context.Context, l protect.Link) error {
 		actions = append(actions, changes.Clear(), changes.Merge(round), round.Remove())
 	}
 	return p.QEMU.Transaction(ctx, actions...)
-}
-
-// dropRound removes what a round that has failed has left of a disk, after its job.
-func (p *Primary) dropRound(ctx context.Context, l protect.Link, disk int) error {
-	return errors.Join(p.QEMU.Sweep(ctx, viewOf(l, disk)), qmp.IgnoreRefusal(p.QEMU.Do(ctx, roundOf(l, protect.QuorumOf(disk)).Remove())))
 }
 
 // sendLast sends the remaining changes while the guest is paused. A backup job flushes nothing, but stop does, also if the

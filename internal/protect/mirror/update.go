@@ -122,35 +122,6 @@ func (e *Driver) setLastSent(uuid, what string) {
 	e.sent[uuid] = what
 }
 
-// Renew makes the process of a guest's replica listen again, and restarts it if necessary. The guest's writes wait for it. If it
-// has ended by itself, it is refused: see Replicas.outdateIfUntrusted.
-func (e *Driver) Renew(ctx context.Context, lease protect.Lease, uuid string) error {
-	g, err := e.Hypervisor.Guest(ctx, uuid)
-	if err != nil {
-		return err
-	}
-	m := g.Pair
-	if m.State() != ft.Protected || m.Mechanism != ft.MechanismMirror {
-		return errors.New("the guest has no replica")
-	}
-	t, err := e.open(ctx, lease, e.refOf(g))
-	if err != nil {
-		return err
-	}
-	defer func() { t.Session.Close() }()
-	e.setLastSent(uuid, "") // so that Update asks again if the answer is lost
-	l, err := t.createReplica(ctx, m.Replication.Peer.Host, m.Replication.Generation, nil)
-	if err == nil { // its host may have lost power before the last one was on disk
-		if err := t.sendTPM(ctx, m.Replication.Peer.Host, m.Replication.Generation); err != nil {
-			t.Log.Warn().Err(err).Msg("the replica's host may have an old state of the guest's TPM")
-		}
-	}
-	if err == nil && l.Disks == 0 {
-		err = t.p.connectLobby(ctx, t.link(l.Generation, wire.Endpoint{Address: l.Address, Ports: l.Ports}))
-	}
-	return err
-}
-
 // update gives a replica that is in sync what has changed in its guest's definition, and makes sure that it listens.
 func (h *Replicas) update(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (wire.Endpoint, error) {
 	if err := h.settle(ctx, g); err != nil {
