@@ -94,6 +94,12 @@ type Replication struct {
 	Suspended *Suspension `json:"suspended,omitempty"`
 }
 
+// AwaitsRelay reports whether these are the metadata of a mirrored guest that a released version has protected, or of its replica.
+// Its QEMU acknowledges a write that the replica has failed, so the rules of that version hold for it.
+func (m PairMark) AwaitsRelay() bool {
+	return m.Mechanism.Has(DiskReplica) && m.Replication != nil && m.Replication.Generation > 0 && !m.Replication.Latched
+}
+
 // Copied returns how many of the guest's disks are copied to the other half's host.
 func (m Replication) Copied() int {
 	if m.Disks == 0 && len(m.Shared) == 0 {

@@ -60,7 +60,8 @@ type Half struct {
 	UUID       string
 	Hypervisor Hypervisor
 	Settings   Settings
-	Begun      time.Time // when the watch has found the half
+	Begun      time.Time   // when the watch has found the half
+	Found      ft.PairMark // its metadata then
 	// Metadata returns the half's metadata as they were read last, or nil if it is gone. Reload reads them again, and reports whether
 	// they still name the same secondary.
 	Metadata func() *ft.PairMark

@@ -177,33 +177,30 @@ func (w *Watch) find(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	here := map[string]bool{}
+	guests = slices.DeleteFunc(slices.Clone(guests), func(g ft.Guest) bool { return w.o.Drivers.of(g) == nil || !g.State.Active() })
+	for _, h := range w.leave(guests) {
+		h.stop()
+		h.probe.Forget()
+	}
 	for _, g := range guests {
-		if d := w.o.Drivers.of(g); d != nil && g.State.Active() {
-			here[g.UUID] = w.follow(ctx, d, g)
-		}
+		w.follow(ctx, w.o.Drivers.of(g), g)
 	}
 	w.mu.Lock()
 	w.looked = true
 	w.mu.Unlock()
-	for _, h := range w.leave(here) {
-		h.stop()
-		h.probe.Forget()
-	}
 }
 
-// follow updates the description of a half, and starts to watch it if nobody does. It returns false if the guest is watched as a
-// half of another kind: that watch must end first.
-func (w *Watch) follow(ctx context.Context, d Driver, g ft.Guest) bool {
+// follow starts to watch a half, unless it is watched.
+func (w *Watch) follow(ctx context.Context, d Driver, g ft.Guest) {
 	w.mu.Lock()
 	h, uuid := w.halves[g.UUID], g.UUID
 	if h != nil {
-		defer w.mu.Unlock()
-		return h.describe(g)
+		w.mu.Unlock()
+		return
 	}
 	log := w.o.Log.With().Str("guest", g.Name).Logger()
 	p := d.NewProbe(Half{
-		UUID: uuid, Begun: clock.Now(ctx), Hypervisor: w.o.Hypervisor, Settings: w.o.Settings, Silent: w.o.Silent, Log: log,
+		UUID: uuid, Found: *g.Pair, Begun: clock.Now(ctx), Hypervisor: w.o.Hypervisor, Settings: w.o.Settings, Silent: w.o.Silent, Log: log,
 		Metadata: func() *ft.PairMark { return w.Metadata(uuid) },
 		Reload:   func(ctx context.Context) (ft.PairMark, bool, error) { return w.same(ctx, uuid) },
 		Held:     func() bool { return w.holds(uuid) },
@@ -214,22 +211,26 @@ func (w *Watch) follow(ctx context.Context, d Driver, g ft.Guest) bool {
 	watched := clock.Go(ctx, func(ctx context.Context) { w.watch(ctx, uuid, p, log) })
 	background := clock.Go(ctx, p.Run)
 	h.stop = func() { watched(); background() }
-	return true
 }
 
-// describe stores a newer description of the half, unless it is of another kind now.
+// describe stores a newer description of the half, unless that needs another probe.
 func (h *half) describe(g ft.Guest) bool {
-	if g.Pair.Mechanism != h.guest.Pair.Mechanism {
+	if was := h.guest.Pair; g.Pair.Mechanism != was.Mechanism || g.Pair.AwaitsRelay() != was.AwaitsRelay() {
 		return false
 	}
 	h.guest = g
 	return true
 }
 
-// leave forgets the halves that are no longer here, and returns them.
-func (w *Watch) leave(here map[string]bool) (gone []*half) {
+// leave updates the descriptions of the halves that run here. It forgets the others, and those that need another probe, and returns them.
+func (w *Watch) leave(running []ft.Guest) (gone []*half) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	here := map[string]bool{}
+	for _, g := range running {
+		h := w.halves[g.UUID]
+		here[g.UUID] = h != nil && h.describe(g)
+	}
 	for _, uuid := range slices.Sorted(maps.Keys(w.halves)) {
 		if !here[uuid] {
 			gone = append(gone, w.halves[uuid])
@@ -313,7 +314,7 @@ func (w *Watch) note(ctx context.Context, uuid string, p Probe) {
 		}
 		was := h.health
 		h.health = p.Verdict(clock.Now(ctx))
-		changed = was.Protection != h.health.Protection || was.Paused != h.health.Paused
+		changed = was.Protection != h.health.Protection || was.Paused != h.health.Paused || was.PeerSilent != h.health.PeerSilent
 	}
 	w.mu.Unlock()
 	if changed {

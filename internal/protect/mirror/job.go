@@ -74,7 +74,7 @@ func (e *Driver) open(ctx context.Context, lease protect.Lease, r wire.Secondary
 // notice notes that a write to a replica has failed.
 func (t *job) notice(e qmp.Event) {
 	if e.Event == qmp.EventQuorumBad {
-		v := health{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
+		v := releasedHealth{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
 		v.Event(time.Time{}, e)
 		t.missed = cmp.Or(t.missed, v.bad)
 		t.failed = max(t.failed, v.early)

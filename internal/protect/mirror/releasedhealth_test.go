@@ -22,15 +22,15 @@ func TestAnEarlyFailedWriteIsRemembered(t *testing.T) {
 		joined int // meanwhile
 		lost   bool
 	}{{"it is named", 2, true}, {"it is given up, and made again", 0, false}} {
-		v := health{}
+		v := releasedHealth{}
 		var at time.Time
 		mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionSeeding}}
 		v.SetMetadata(mark)
 		v.Event(at, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(lost)})
-		v.Poll(at, observation{State: protect.State{}, Generation: 1, Joined: tt.joined})
+		v.Poll(at, releasedObservation{State: protect.State{}, Generation: 1, Joined: tt.joined})
 		mark.Replication = &ft.Replication{Generation: 2, State: ft.ProtectionProtected}
 		v.SetMetadata(mark)
-		v.Poll(at, observation{State: protect.State{}, Replicates: ft.RolePrimary, Generation: 2, Joined: 2})
+		v.Poll(at, releasedObservation{State: protect.State{}, Replicates: ft.RolePrimary, Generation: 2, Joined: 2})
 		if why := v.Lost(at, 0); (why != "") != tt.lost {
 			t.Errorf("%s: the guest must leave it because %q", tt.name, why)
 		}
@@ -40,9 +40,9 @@ func TestAnEarlyFailedWriteIsRemembered(t *testing.T) {
 // A primary that a switchover has left paused is resumed by the lease keeper, once the leader allows it.
 func TestAGuestThatASwitchoverHasLeftPaused(t *testing.T) {
 	mark := ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 3, State: ft.ProtectionProtected}}
-	v := health{}
+	v := releasedHealth{}
 	v.SetMetadata(mark)
-	v.Poll(time.Now(), observation{State: protect.State{Run: "postmigrate"}, Replicates: ft.RolePrimary})
+	v.Poll(time.Now(), releasedObservation{State: protect.State{Run: "postmigrate"}, Replicates: ft.RolePrimary})
 	g := v.Judge(time.Now(), 0).Shown(ft.Guest{UUID: "u", State: ft.GuestRunning, Pair: &mark})
 	for _, carried := range []bool{true, false} {
 		var w lease.Lease
@@ -60,9 +60,9 @@ func TestAGuestThatASwitchoverHasLeftPaused(t *testing.T) {
 // A failed backup, or the failed replica of a new disk, says nothing about the replica that protects.
 func TestAJobFails(t *testing.T) {
 	now := time.Now()
-	v := &health{}
+	v := &releasedHealth{}
 	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	for device, left := range map[string]bool{"backup-vda-libvirt-1-format": false, "resync1.1": false, variablesOf(protect.Link{Generation: 1}): true} {
 		v.bad = ""
 		v.Event(now, qmp.Event{Event: "BLOCK_JOB_ERROR", Data: []byte(`{"device":"` + device + `","operation":"write","action":"report"}`)})
@@ -75,9 +75,9 @@ func TestAJobFails(t *testing.T) {
 // Writes that have failed are not held back, so the lease keeper must pause the guest soon if the leader does not answer.
 func TestFailedWritesCountAsLate(t *testing.T) {
 	now, late := time.Now(), 7*time.Second
-	v := &health{}
+	v := &releasedHealth{}
 	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	v.bad = eventsMissed
 	for _, after := range []time.Duration{0, 3 * time.Second} {
 		if got := v.Judge(now.Add(after), late).Apart; got != late+after {
@@ -95,9 +95,9 @@ func TestAnOldReplicaIsNotHeard(t *testing.T) {
 	bad := func(node string) qmp.Event {
 		return qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"node-name":"` + node + `","error":"Input/output error"}`)}
 	}
-	v := &health{}
+	v := &releasedHealth{}
 	v.SetMetadata(mark(1))
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	v.Event(now, bad("nbd1"))
 	if v.Lost(now, 0) == "" {
 		t.Error("writes to its replica fail: want it left")
@@ -116,7 +116,7 @@ func TestAnOldReplicaIsNotHeard(t *testing.T) {
 // when nobody can tell, and a restart of the replica's process.
 func TestHowLongWritesMayWait(t *testing.T) {
 	at := time.Now()
-	v := health{Health: protect.Health{Role: ft.RolePrimary}}
+	v := releasedHealth{Health: protect.Health{Role: ft.RolePrimary}}
 	for n, tt := range []struct {
 		do    func(now time.Time)
 		known bool
@@ -142,7 +142,7 @@ func TestHowLongWritesMayWait(t *testing.T) {
 // The network is back, so the replica seems well. But its process had begun to hang before that, and the writes have waited all along.
 func TestAReplicaThatHangsWhenTheNetworkIsBack(t *testing.T) {
 	at := time.Now()
-	v := health{Health: protect.Health{Role: ft.RolePrimary}}
+	v := releasedHealth{Health: protect.Health{Role: ft.RolePrimary}}
 	for s := range 30 {
 		now := at.Add(time.Duration(s) * time.Second)
 		v.Silence(now, s < 10)
@@ -158,12 +158,12 @@ func TestAReplicaThatHangsWhenTheNetworkIsBack(t *testing.T) {
 // A replica that has one trouble after another is left before the guest must be paused because of it.
 func TestAReplicaWithManyTroublesIsLeft(t *testing.T) {
 	begin := time.Now()
-	v := health{}
+	v := releasedHealth{}
 	v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
 	late := protect.Settings{FenceAfter: 10 * time.Second}.LeaveAfter()
 	for s := range 10 {
 		now := begin.Add(time.Duration(s) * time.Second)
-		v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+		v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 		v.Silence(now, s < 3)
 		v.Hung(now, s >= 3 && s < 6)
 		v.Closed(now, s >= 6)
@@ -179,9 +179,9 @@ func TestAReplicaWithManyTroublesIsLeft(t *testing.T) {
 func TestOwnDiskThatFails(t *testing.T) {
 	now := time.Now()
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
-	v := &health{}
+	v := &releasedHealth{}
 	v.SetMetadata(mark)
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	bad := func(kind, node string) {
 		v.Event(now, qmp.Event{Event: "QUORUM_REPORT_BAD", Data: []byte(`{"type":"` + kind + `","node-name":"` + node + `","error":"No space left on device"}`)})
 	}
@@ -204,11 +204,11 @@ func TestOwnDiskThatFails(t *testing.T) {
 	}
 	v.SetMetadata(mark)
 	later := now.Add(protect.OwnDiskFor)
-	v.Poll(later, observation{State: protect.State{Run: "io-error"}, Replicates: ft.RolePrimary})
+	v.Poll(later, releasedObservation{State: protect.State{Run: "io-error"}, Replicates: ft.RolePrimary})
 	if h := v.Judge(later, 0); h.OwnDisk == "" {
 		t.Errorf("while it is paused: %+v", h)
 	}
-	v.Poll(later, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(later, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	if h := v.Judge(later, 0); h.OwnDisk != "" {
 		t.Errorf("after it went on: %+v", h)
 	}
@@ -227,10 +227,10 @@ func TestAGuestThatHasChangedPlacesIsNotStandalone(t *testing.T) {
 	mark := func(r ft.Role) *ft.PairMark {
 		return &ft.PairMark{Name: "web", Role: r, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	}
-	v := health{}
+	v := releasedHealth{}
 	var w lease.Lease
 	v.SetMetadata(*mark(ft.RoleSecondary))
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}}) // its metadata is written last
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}}) // its metadata is written last
 	_ = v.Judge(now, late)
 	v.SetMetadata(*mark(ft.RolePrimary))
 	for s := range 5 { // for so long QEMU is not asked again
@@ -242,7 +242,7 @@ func TestAGuestThatHasChangedPlacesIsNotStandalone(t *testing.T) {
 			w.Grant(w.Request("a", "u", *g.Pair, d), ft.ServeRecord{})
 		}
 	}
-	v.Poll(now.Add(5*time.Second), observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary, Generation: 1})
+	v.Poll(now.Add(5*time.Second), releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary, Generation: 1})
 	if h := v.Judge(now.Add(5*time.Second), late); h.Protection != ft.ProtectionProtected {
 		t.Errorf("%+v, want protected", h)
 	}
@@ -252,10 +252,10 @@ func TestAGuestThatHasChangedPlacesIsNotStandalone(t *testing.T) {
 func TestWhenAReplicaIsAskedFor(t *testing.T) {
 	begin := time.Now()
 	at := func(s int) time.Time { return begin.Add(time.Duration(s) * time.Second) }
-	fresh := func() *health {
-		v := &health{}
+	fresh := func() *releasedHealth {
+		v := &releasedHealth{}
 		v.SetMetadata(ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}})
-		v.Poll(at(0), observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+		v.Poll(at(0), releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 		v.Closed(at(0), true)
 		return v
 	}
@@ -287,7 +287,7 @@ func TestWhenAReplicaIsAskedFor(t *testing.T) {
 		t.Error("a replica on a silent host is asked for")
 	}
 	v = fresh()
-	v.Poll(at(1), observation{State: protect.State{Run: "running", Running: true}})
+	v.Poll(at(1), releasedObservation{State: protect.State{Run: "running", Running: true}})
 	if v.NeedsRestart(at(2)) {
 		t.Error("the old replica of a guest that was restarted is asked for")
 	}
@@ -297,8 +297,8 @@ func TestWhenAReplicaIsAskedFor(t *testing.T) {
 func TestAFailedWriteOutlastsItsAgent(t *testing.T) {
 	for name, connection := range map[string]uint64{"with the same connection": 1, "after it has seen the next connection": 2} {
 		t.Run(name, func(t *testing.T) {
-			w := &probe{d: New(nil, Options{Links: storedLinks{}})}
-			first, next := &health{Health: protect.Health{Generation: 1}}, &health{Health: protect.Health{Generation: 1}}
+			w := &releasedProbe{upkeep: &upkeep{d: New(nil, Options{Links: storedLinks{}})}}
+			first, next := &releasedHealth{Health: protect.Health{Generation: 1}}, &releasedHealth{Health: protect.Health{Generation: 1}}
 			w.checkConnections(first, []uint64{1})
 			w.checkConnections(first, []uint64{connection})
 			if connection == 1 { // else it has not received the event yet
@@ -316,10 +316,10 @@ func TestAFailedWriteOutlastsItsAgent(t *testing.T) {
 // next one leaves it.
 func TestASuspensionThatWasInterrupted(t *testing.T) {
 	now := time.Now()
-	v := &health{}
+	v := &releasedHealth{}
 	mark := ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, State: ft.ProtectionProtected}}
 	v.SetMetadata(mark)
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}, Replicates: ft.RolePrimary})
 	if why := v.Lost(now, 0); why != "" {
 		t.Errorf("its replica is well, and is left: %s", why)
 	}
@@ -329,7 +329,7 @@ func TestASuspensionThatWasInterrupted(t *testing.T) {
 	}
 	mark.Replication.State = ft.ProtectionUnprotected
 	v.SetMetadata(mark)
-	v.Poll(now, observation{State: protect.State{Run: "running", Running: true}})
+	v.Poll(now, releasedObservation{State: protect.State{Run: "running", Running: true}})
 	if h := v.Judge(now, 0); h.Protection != ft.ProtectionUnprotected || !strings.Contains(h.Reason, "by ann@p") {
 		t.Errorf("%+v: want it told who has suspended the mirroring", h)
 	}
@@ -343,7 +343,7 @@ func TestAReplicaIsAskedForAgain(t *testing.T) {
 			err, answers = answers[0], answers[1:]
 			return err
 		}
-		w := &probe{Half: protect.Half{Held: func() bool { return false }, Metadata: func() *ft.PairMark { return nil }}}
+		w := &releasedProbe{upkeep: &upkeep{Half: protect.Half{Held: func() bool { return false }, Metadata: func() *ft.PairMark { return nil }}}}
 		w.v.Role, w.v.seen.Replicates, w.v.closed = ft.RolePrimary, ft.RolePrimary, time.Now().Add(-time.Second)
 		for range 3 {
 			w.renew(t.Context(), restart)

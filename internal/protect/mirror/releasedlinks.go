@@ -23,7 +23,7 @@ const noLink = "lost"
 
 // checkConnections compares, once, a guest's connections to its replica with those that an earlier agent has seen. Afterwards it keeps
 // them up to date.
-func (w *probe) checkConnections(v *health, connections []uint64) {
+func (w *releasedProbe) checkConnections(v *releasedHealth, connections []uint64) {
 	if w.d.Links == nil || v.Generation == 0 || len(connections) == 0 {
 		return
 	}
@@ -55,7 +55,7 @@ func (w *probe) checkConnections(v *health, connections []uint64) {
 }
 
 // forgetConnections forgets the connections of a guest that has moved to its replica. When it comes back, it has others.
-func (w *probe) forgetConnections(v *health) {
+func (w *releasedProbe) forgetConnections(v *releasedHealth) {
 	if w.d.Links != nil && !v.unlinked && w.d.Links.Keep(w.UUID, "") == nil {
 		v.links, v.unlinked = "", true
 	}

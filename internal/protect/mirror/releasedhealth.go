@@ -11,16 +11,14 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// health is what we know about one half of a mirrored guest. It is given observations with their times, and judges them.
-type health struct {
+// releasedHealth is what a releasedProbe knows. It is given observations with their times, and judges them.
+type releasedHealth struct {
 	protect.Health
-	seen observation
+	seen releasedObservation
 
-	staleSources string // why the replica must not take over
-	refused      string // why the replica's host has outdated it
-	behind       string // what a takeover would lack
-	bad          string // why the replica may lack a write
-	early        int    // generation of a newer replica that lacks a write: it is attached, and the metadata do not name it yet
+	shortfall
+	bad   string // why the replica may lack a write
+	early int    // generation of a newer replica that lacks a write: it is attached, and the metadata do not name it yet
 
 	closed       time.Time // since when the guest has no connection to its replica
 	restartAsked bool      // a restart of the replica's process was requested since then
@@ -37,8 +35,8 @@ type health struct {
 	unlinked  bool   // nothing is stored about them
 }
 
-// observation is what QEMU and the metadata show of one half.
-type observation struct {
+// releasedObservation is what QEMU and the metadata show of one half.
+type releasedObservation struct {
 	protect.State
 	// Replicates is the role in which the half takes part in the replication: as a guest that writes to the replica in its metadata,
 	// or as a replica that is in sync. Unset: it does not.
@@ -57,9 +55,9 @@ const missedEarly = "a write to the replica has failed at the end of its resync"
 const cutAfter = 2 * time.Second
 
 // SetMetadata takes the state from the metadata, and forgets what was seen of another generation, or in another role.
-func (v *health) SetMetadata(m ft.PairMark) {
+func (v *releasedHealth) SetMetadata(m ft.PairMark) {
 	if v.Role != ft.RoleUnset && v.Role != m.Role {
-		v.seen = observation{}
+		v.seen = releasedObservation{}
 	}
 	if v.Generation != m.Replication.Generation {
 		v.bad, v.OwnDisk = "", ""
@@ -72,7 +70,7 @@ func (v *health) SetMetadata(m ft.PairMark) {
 }
 
 // Event handles an event from QEMU.
-func (v *health) Event(now time.Time, e qmp.Event) {
+func (v *releasedHealth) Event(now time.Time, e qmp.Event) {
 	data := v.Health.Event(now, e)
 	switch {
 	case e.Event == qmp.EventQuorumBad && protect.IsReplicaNode(data.Node):
@@ -90,16 +88,16 @@ func (v *health) Event(now time.Time, e qmp.Event) {
 }
 
 // Lacks reports whether an event says that the replica lacks a write that the guest believes to be done.
-func (v *health) Lacks(e qmp.Event) bool {
+func (v *releasedHealth) Lacks(e qmp.Event) bool {
 	return e.Event == qmp.EventQuorumBad && v.bad != "" && v.writesToReplica()
 }
 
-func (v *health) writesToReplica() bool {
+func (v *releasedHealth) writesToReplica() bool {
 	return v.Role == ft.RolePrimary && v.seen.Replicates == ft.RolePrimary
 }
 
 // Poll takes QEMU's answers to the regular queries.
-func (v *health) Poll(now time.Time, o observation) {
+func (v *releasedHealth) Poll(now time.Time, o releasedObservation) {
 	if o.Replicates != ft.RoleUnset && o.Replicates != v.seen.Replicates {
 		v.bad, v.LeftBecause = "", ""                                                                    // these were about another replica
 		if o.Replicates == ft.RolePrimary && !v.deaf.IsZero() && now.Sub(v.deaf) < protect.SilentAfter { // it may have been the primary for all that time
@@ -116,7 +114,7 @@ func (v *health) Poll(now time.Time, o observation) {
 
 // Deaf notes that nobody has received QEMU's events until now. If the guest's writes have been waiting for its
 // replica for late by then, they may have failed, and QEMU cannot be asked about that afterwards.
-func (v *health) Deaf(now time.Time, late time.Duration) {
+func (v *releasedHealth) Deaf(now time.Time, late time.Duration) {
 	switch {
 	case late == 0:
 	case v.Role == ft.RolePrimary && v.bad == "" && v.waited(now) >= late:
@@ -127,7 +125,7 @@ func (v *health) Deaf(now time.Time, late time.Duration) {
 }
 
 // Judge returns the current verdict. late is how long the guest's writes may wait for its replica (0: no limit).
-func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
+func (v *releasedHealth) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 	h := ft.ReplicationHealth{
 		Generation: v.seen.Generation, Joined: v.seen.Joined,
 		Sent: v.Role == ft.RolePrimary && v.QEMU.Run == qmp.RunPostMigrate, Runs: v.Role == ft.RoleSecondary && v.QEMU.Running,
@@ -155,7 +153,7 @@ func (v *health) Judge(now time.Time, late time.Duration) ft.ReplicationHealth {
 }
 
 // protection judges a half that takes part in the replication.
-func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, string) {
+func (v *releasedHealth) protection(now time.Time, late time.Duration) (ft.Protection, string) {
 	switch why := v.trouble(now, late); {
 	case why != "":
 		return ft.ProtectionDegraded, why
@@ -168,7 +166,7 @@ func (v *health) protection(now time.Time, late time.Duration) (ft.Protection, s
 }
 
 // Lost returns why the guest must leave its replica, or an empty string. late is the same as for Judge.
-func (v *health) Lost(now time.Time, late time.Duration) string {
+func (v *releasedHealth) Lost(now time.Time, late time.Duration) string {
 	if !v.writesToReplica() {
 		return ""
 	}
@@ -180,17 +178,15 @@ func (v *health) Lost(now time.Time, late time.Duration) string {
 const troubleAfter = 4 * time.Second
 
 // trouble returns why a mirrored guest and its replica are no longer identical, or may soon not be.
-func (v *health) trouble(now time.Time, late time.Duration) string {
+func (v *releasedHealth) trouble(now time.Time, late time.Duration) string {
 	long := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) >= troubleAfter }
 	switch {
 	case v.Suspended != nil && v.Role == ft.RolePrimary: // by an agent that was stopped before it had left the replica
 		return "its mirroring is suspended"
 	case v.State.Standalone() && v.seen.Generation == v.Generation:
 		return "an order that failed or was stopped has ended it" // and QEMU did not answer when the guest was to leave it
-	case v.staleSources != "":
-		return v.staleSources
-	case v.refused != "":
-		return v.refused
+	case v.useless != "":
+		return v.useless
 	case v.bad != "":
 		return v.bad
 	case long(v.SilentSince) && v.Role == ft.RolePrimary:
@@ -210,14 +206,14 @@ func (v *health) trouble(now time.Time, late time.Duration) string {
 }
 
 // Closed notes whether the connection between a mirrored guest and its replica is closed.
-func (v *health) Closed(now time.Time, closed bool) {
+func (v *releasedHealth) Closed(now time.Time, closed bool) {
 	protect.Since(&v.closed, now, closed)
 	v.restartAsked = v.restartAsked && closed
 }
 
 // NeedsRestart reports, once, that a replica's process may have stopped listening: the guest's writes wait for it, and have
 // not failed yet. A guest that was restarted does not write to its old replica, and must not be connected to it again.
-func (v *health) NeedsRestart(now time.Time) bool {
+func (v *releasedHealth) NeedsRestart(now time.Time) bool {
 	closed := !v.closed.IsZero() && now.After(v.closed) && v.SilentSince.IsZero()
 	is := closed && v.writesToReplica() && v.bad == "" && !v.restartAsked
 	v.restartAsked = v.restartAsked || is
@@ -225,17 +221,17 @@ func (v *health) NeedsRestart(now time.Time) bool {
 }
 
 // Restarted notes that the replica's process listens again. The guest reconnects by itself.
-func (v *health) Restarted(now time.Time) { v.closed = now }
+func (v *releasedHealth) Restarted(now time.Time) { v.closed = now }
 
 // Hung notes whether the process of a mirrored guest's replica exists but does not answer.
-func (v *health) Hung(now time.Time, hung bool) { protect.Since(&v.hung, now, hung) }
+func (v *releasedHealth) Hung(now time.Time, hung bool) { protect.Since(&v.hung, now, hung) }
 
 // Cut notes whether nothing that a mirrored guest writes arrives at its replica any more, although they are still connected.
-func (v *health) Cut(now time.Time, cut bool) { protect.Since(&v.cut, now, cut) }
+func (v *releasedHealth) Cut(now time.Time, cut bool) { protect.Since(&v.cut, now, cut) }
 
 // Waits notes whether a mirrored guest's writes may be waiting for its replica. This lasts from the first sign of trouble
 // until the replica is known to be well, even if its process is restarted meanwhile.
-func (v *health) Waits(now time.Time, known bool) {
+func (v *releasedHealth) Waits(now time.Time, known bool) {
 	switch { // it has been silent for that long before anybody said so
 	case !v.hung.IsZero():
 		now = now.Add(-protect.SilentAfter)
@@ -255,7 +251,7 @@ func (v *health) Waits(now time.Time, known bool) {
 }
 
 // waited returns how long a mirrored guest's writes may have been waiting for its replica.
-func (v *health) waited(now time.Time) time.Duration {
+func (v *releasedHealth) waited(now time.Time) time.Duration {
 	if v.waits.IsZero() {
 		return 0
 	}
@@ -263,6 +259,6 @@ func (v *health) waited(now time.Time) time.Duration {
 }
 
 // NoReplica notes that a mirrored guest has no replica that it could wait for.
-func (v *health) NoReplica() {
+func (v *releasedHealth) NoReplica() {
 	v.closed, v.hung, v.cut, v.waits, v.waitedTill, v.restartAsked = time.Time{}, time.Time{}, time.Time{}, time.Time{}, time.Time{}, false
 }
