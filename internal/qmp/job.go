@@ -74,6 +74,17 @@ func (c Client) BlockdevBackup(ctx context.Context, j Copy, bitmap string) error
 	return c.run(ctx, "blockdev-backup", args)
 }
 
+// Backup is the action that starts to copy the blocks that are dirty in a bitmap of the source, which stays as it is. Without a
+// bitmap it copies the whole node.
+func (j Copy) Backup(bitmap string) Action {
+	args := j.args()
+	args["sync"] = "full"
+	if bitmap != "" {
+		args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", bitmap, "never"
+	}
+	return Action{"blockdev-backup", args}
+}
+
 // BlockJobCancel begins to end a job. Without force, a mirror job that is ready leaves its target in sync.
 func (c Client) BlockJobCancel(ctx context.Context, id string, force bool) error {
 	return c.run(ctx, "block-job-cancel", object{"device": id, "force": force})

@@ -14,6 +14,16 @@ func (c Client) QueryVersion(ctx context.Context) (uint64, error) {
 	return v.QEMU.Major*1000000 + v.QEMU.Minor*1000 + v.QEMU.Micro, err
 }
 
+// CPU is a processor of the guest.
+type CPU struct {
+	Thread int `json:"thread-id"` // on the host
+}
+
+// QueryCPUsFast returns the guest's processors.
+func (c Client) QueryCPUsFast(ctx context.Context) ([]CPU, error) {
+	return query[[]CPU](ctx, c, "query-cpus-fast", nil)
+}
+
 // Status is the run state of a guest.
 type Status struct {
 	State   string `json:"status"`

@@ -7,12 +7,22 @@ import (
 	"time"
 )
 
-// Node is a block node that BlockdevAdd creates: a Null, Quorum, NBD, View or Replication.
+// Node is a block node that BlockdevAdd creates: a Null, Quorum, NBD, Raw, View or Replication.
 type Node interface{ options() object }
 
 // BlockdevAdd creates a block node.
 func (c Client) BlockdevAdd(ctx context.Context, n Node) error {
 	return c.run(ctx, "blockdev-add", n.options())
+}
+
+// BlockdevReopen gives nodes that exist other options, such as another child, all between two requests of the guest. It flushes
+// them first.
+func (c Client) BlockdevReopen(ctx context.Context, all ...Node) error {
+	options := []object{}
+	for _, n := range all {
+		options = append(options, n.options())
+	}
+	return c.run(ctx, "blockdev-reopen", object{"options": options})
 }
 
 // BlockdevDel deletes a block node that nothing uses.
@@ -38,6 +48,7 @@ type Quorum struct {
 	Name      string
 	Threshold int // on how many children a write must succeed
 	Children  []Child
+	Unmap     bool // zeroes that are written may become holes
 }
 
 func (n Quorum) options() object {
@@ -45,7 +56,11 @@ func (n Quorum) options() object {
 	for _, c := range n.Children {
 		children = append(children, c.reference())
 	}
-	return object{"driver": "quorum", "node-name": n.Name, "vote-threshold": n.Threshold, "read-pattern": "fifo", "children": children}
+	o := object{"driver": "quorum", "node-name": n.Name, "vote-threshold": n.Threshold, "read-pattern": "fifo", "children": children}
+	if n.Unmap {
+		o["discard"] = "unmap"
+	}
+	return o
 }
 
 // Child is a child of a new Quorum: a Named or a Sink.
@@ -74,6 +89,7 @@ type NBD struct {
 	Export         string
 	ReconnectDelay time.Duration // optional, in whole seconds: how long requests wait for a closed connection
 	TLSCreds       string        // optional
+	Unmap          bool          // zeroes that are written may become holes
 }
 
 func (n NBD) options() object {
@@ -84,8 +100,18 @@ func (n NBD) options() object {
 	if n.ReconnectDelay > 0 {
 		o["reconnect-delay"] = int(n.ReconnectDelay.Seconds())
 	}
+	if n.Unmap {
+		o["discard"], o["detect-zeroes"] = "unmap", "unmap"
+	}
 	optional(o, "tls-creds", n.TLSCreds)
 	return o
+}
+
+// Raw is a node that passes every request on to another one.
+type Raw struct{ Name, Of string }
+
+func (n Raw) options() object {
+	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "discard": "unmap"}
 }
 
 // View is a read-only node above another one. Whoever uses it does not forbid others to write to that node.
@@ -132,6 +158,15 @@ func (c Client) BlockdevSetIOThread(ctx context.Context, node, thread string) er
 	args := object{"node-name": node, "iothread": nil}
 	optional(args, "iothread", thread)
 	return c.run(ctx, "x-blockdev-set-iothread", args)
+}
+
+// BlockdevInIOThread reports whether a node that a device uses is in an I/O thread; empty: the main thread. QEMU has no query for
+// that. But it refuses to move such a node, unless it is there already (x-blockdev-set-iothread).
+func (c Client) BlockdevInIOThread(ctx context.Context, node, thread string) (bool, error) {
+	args := object{"node-name": node, "iothread": nil, "force": true}
+	optional(args, "iothread", thread)
+	err := c.run(ctx, "x-blockdev-set-iothread", args)
+	return err == nil, IgnoreRefusal(err)
 }
 
 // BlockdevSetActive activates all nodes, as Cont does after a migration. QEMU has it since 10.0.
