@@ -1,0 +1,233 @@
+package relay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// This file has both ends of the control socket. A connection carries one call as lines of JSON: the relay's greeting, the call, the
+// answer. The client waits for the greeting, because systemd accepts connections while no relay runs, and the next relay must not carry out
+// a call that was given up long ago. Agent and relay may be of different versions: add to these messages, never change them.
+
+// DefaultDir has the relay's control socket and its state. It must outlast the relay and the agent, but not a boot.
+const DefaultDir = "/run/ftagent-relay"
+
+// Dir returns the directory of the relay that belongs to the agent with this API socket. An agent that is not installed as a service has
+// a relay of its own.
+func Dir(apiSocket string) string {
+	if strings.HasPrefix(apiSocket, "/run/") || strings.HasPrefix(apiSocket, "/var/run/") || strings.HasPrefix(apiSocket, "/var/lib/") {
+		return DefaultDir
+	}
+	return filepath.Join(filepath.Dir(apiSocket), "relay")
+}
+
+// Socket returns the path of the control socket in a relay's directory.
+func Socket(dir string) string { return filepath.Join(dir, "control.sock") }
+
+const (
+	// greetWithin is how long either end waits for the first line of the other.
+	greetWithin = 2 * time.Second
+	// callWithin limits all calls but Latch, whose flush takes as long as the replica's disk needs.
+	callWithin = 15 * time.Second
+	callBytes  = 1 << 20
+)
+
+type greeting struct {
+	Version int `json:"version"`
+}
+
+type call struct {
+	Method     string            `json:"method"`
+	UUID       string            `json:"uuid,omitempty"`
+	Generation int               `json:"generation,omitempty"`
+	Attachment Attachment        `json:"attachment,omitzero"`
+	Target     Target            `json:"target,omitzero"`
+	Exports    map[string]string `json:"exports,omitempty"`
+}
+
+type answer struct {
+	Guests []Guest `json:"guests,omitempty"`
+	Guest  Guest   `json:"guest,omitzero"`
+	Error  string  `json:"error,omitempty"`
+	Code   string  `json:"code,omitempty"`
+}
+
+// codes names the errors that keep their identity on the socket.
+var codes = map[string]error{"down": ErrDown, "no_guest": ErrNoGuest, "no_replica": ErrNoReplica}
+
+// remoteError is an error of the relay, in the client.
+type remoteError struct {
+	text string
+	is   error
+}
+
+func (e remoteError) Error() string { return e.text }
+func (e remoteError) Unwrap() error { return e.is }
+
+// Client is the Control of a relay in another process. It keeps no connection, so the relay may start later, or again.
+type Client struct{ socket string }
+
+// NewClient returns a client for the relay with this directory.
+func NewClient(dir string) *Client { return &Client{socket: Socket(dir)} }
+
+// Guests implements Control.
+func (c *Client) Guests(ctx context.Context) ([]Guest, error) {
+	a, err := c.ask(ctx, call{Method: "guests"})
+	return a.Guests, err
+}
+
+// Attach implements Control.
+func (c *Client) Attach(ctx context.Context, at Attachment) (Guest, error) {
+	a, err := c.ask(ctx, call{Method: "attach", Attachment: at})
+	return a.Guest, err
+}
+
+// Detach implements Control.
+func (c *Client) Detach(ctx context.Context, uuid string) error {
+	_, err := c.ask(ctx, call{Method: "detach", UUID: uuid})
+	return err
+}
+
+// Join implements Control.
+func (c *Client) Join(ctx context.Context, uuid string, r Target) error {
+	_, err := c.ask(ctx, call{Method: "join", UUID: uuid, Target: r})
+	return err
+}
+
+// Extend implements Control.
+func (c *Client) Extend(ctx context.Context, uuid string, generation int, exports map[string]string) error {
+	_, err := c.ask(ctx, call{Method: "extend", UUID: uuid, Generation: generation, Exports: exports})
+	return err
+}
+
+// Latch implements Control. Only ctx limits how long it takes.
+func (c *Client) Latch(ctx context.Context, uuid string, generation int) error {
+	_, err := c.askPatiently(ctx, call{Method: "latch", UUID: uuid, Generation: generation})
+	return err
+}
+
+// Reconnect implements Control.
+func (c *Client) Reconnect(ctx context.Context, uuid string, generation int) error {
+	_, err := c.ask(ctx, call{Method: "reconnect", UUID: uuid, Generation: generation})
+	return err
+}
+
+// Release implements Control.
+func (c *Client) Release(ctx context.Context, uuid string, generation int) error {
+	_, err := c.ask(ctx, call{Method: "release", UUID: uuid, Generation: generation})
+	return err
+}
+
+func (c *Client) ask(ctx context.Context, q call) (answer, error) {
+	ctx, cancel := context.WithTimeout(ctx, callWithin)
+	defer cancel()
+	return c.askPatiently(ctx, q)
+}
+
+func (c *Client) askPatiently(ctx context.Context, q call) (answer, error) {
+	a, err := c.exchange(ctx, q)
+	if err != nil {
+		if ctx.Err() != nil {
+			err = ctx.Err()
+		}
+		return answer{}, fmt.Errorf("%w: %w", ErrDown, err)
+	}
+	if a.Error != "" {
+		return answer{}, remoteError{text: a.Error, is: codes[a.Code]}
+	}
+	return a, nil
+}
+
+func (c *Client) exchange(ctx context.Context, q call) (a answer, err error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", c.socket)
+	if err != nil {
+		return a, err
+	}
+	hangUp := func() { _ = conn.Close() } // the answer says how it went
+	defer hangUp()
+	defer context.AfterFunc(ctx, hangUp)()
+	lines := json.NewDecoder(conn)
+	if err := first(conn, lines, &greeting{}); err != nil {
+		return a, err
+	}
+	if err := json.NewEncoder(conn).Encode(q); err != nil {
+		return a, err
+	}
+	err = lines.Decode(&a)
+	return a, err
+}
+
+// first reads the first line of the other end.
+func first(conn net.Conn, lines *json.Decoder, v any) error {
+	if err := conn.SetReadDeadline(time.Now().Add(greetWithin)); err != nil {
+		return err
+	}
+	if err := lines.Decode(v); err != nil {
+		return err
+	}
+	return conn.SetReadDeadline(time.Time{})
+}
+
+// Answer carries out the call that comes on a connection to the control socket, and closes it. A client that hangs up cancels its call.
+func Answer(ctx context.Context, conn net.Conn, c Control) error {
+	hangUp := func() { _ = conn.Close() } // the client notices
+	defer hangUp()
+	defer context.AfterFunc(ctx, hangUp)()
+	if err := json.NewEncoder(conn).Encode(greeting{Version: 1}); err != nil {
+		return err
+	}
+	var q call
+	if err := first(conn, json.NewDecoder(io.LimitReader(conn, callBytes)), &q); err != nil {
+		return err
+	}
+	wanted, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // ends with the connection
+		_, _ = io.Copy(io.Discard, conn)
+		cancel()
+	}()
+	a, err := q.carryOut(wanted, c)
+	if err != nil && ctx.Err() != nil {
+		err = ErrDown
+	}
+	if err != nil {
+		a = answer{Error: err.Error()}
+		for code, is := range codes {
+			if errors.Is(err, is) {
+				a.Code = code
+			}
+		}
+	}
+	return json.NewEncoder(conn).Encode(a)
+}
+
+func (q call) carryOut(ctx context.Context, c Control) (a answer, err error) {
+	switch q.Method {
+	case "guests":
+		a.Guests, err = c.Guests(ctx)
+	case "attach":
+		a.Guest, err = c.Attach(ctx, q.Attachment)
+	case "detach":
+		err = c.Detach(ctx, q.UUID)
+	case "join":
+		err = c.Join(ctx, q.UUID, q.Target)
+	case "extend":
+		err = c.Extend(ctx, q.UUID, q.Generation, q.Exports)
+	case "latch":
+		err = c.Latch(ctx, q.UUID, q.Generation)
+	case "reconnect":
+		err = c.Reconnect(ctx, q.UUID, q.Generation)
+	case "release":
+		err = c.Release(ctx, q.UUID, q.Generation)
+	default:
+		err = fmt.Errorf("the relay does not know the call %q: restart it", q.Method)
+	}
+	return a, err
+}
