@@ -50,6 +50,7 @@ var commands = []struct {
 	{method: "AnnounceSelf", want: `announce-self {"initial":50,"max":550,"rounds":5,"step":100}`},
 	{method: "QueryVersion", want: `query-version`, answer: `{"qemu":{"major":9,"minor":2,"micro":1},"package":""}`, result: `9002001`},
 	{method: "QueryStatus", want: `query-status`, answer: `{"status":"running","running":true}`, result: `{State:running Running:true}`},
+	{method: "QueryCPUsFast", want: `query-cpus-fast`, answer: `[{"cpu-index":0,"thread-id":7}]`, result: `[{Thread:7}]`},
 	{method: "HumanMonitorCommand", args: list{"i /xw 0xcf8"}, want: `human-monitor-command {"command-line":"i /xw 0xcf8"}`, answer: `"0x1"`, result: `0x1`},
 	{
 		method: "QueryYank", want: `query-yank`,
@@ -169,6 +170,15 @@ var commands = []struct {
 	{method: "BlockdevDelChild", args: list{"q", "children.1"}, want: `x-blockdev-change {"child":"children.1","parent":"q"}`},
 	{method: "BlockdevSetIOThread", args: list{"n", "i"}, want: `x-blockdev-set-iothread {"iothread":"i","node-name":"n"}`},
 	{method: "BlockdevSetIOThread", args: list{"n", ""}, want: `x-blockdev-set-iothread {"iothread":null,"node-name":"n"}`},
+	{
+		method: "BlockdevReopen", args: list{qmp.Raw{Name: "a", Of: "b"}, qmp.Raw{Name: "c", Of: "d"}},
+		want: `blockdev-reopen {"options":[{"discard":"unmap","driver":"raw","file":"b","node-name":"a"},{"discard":"unmap","driver":"raw","file":"d","node-name":"c"}]}`,
+	},
+	{
+		method: "BlockdevAdd", args: list{qmp.NBD{Name: "n", Host: "h", Port: 1, Export: "e", Unmap: true}},
+		want: `blockdev-add {"detect-zeroes":"unmap","discard":"unmap","driver":"nbd","export":"e","node-name":"n","server":{"host":"h","port":"1","type":"inet"}}`,
+	},
+	{method: "BlockdevInIOThread", args: list{"n", "t"}, want: `x-blockdev-set-iothread {"force":true,"iothread":"t","node-name":"n"}`, result: `true`},
 	{method: "BlockdevSetActive", want: `blockdev-set-active {"active":true}`},
 	{
 		method: "QueryNamedBlockNodes", want: `query-named-block-nodes {"flat":true}`,
@@ -197,6 +207,10 @@ var commands = []struct {
 	{
 		method: "BlockdevBackup", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t", Speed: 1}, "b"},
 		want: `blockdev-backup {"auto-dismiss":false,"bitmap":"b","bitmap-mode":"never","device":"s","job-id":"j","on-target-error":"report","speed":1,"sync":"bitmap","target":"t"}`,
+	},
+	{
+		method: "Do", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t"}.Backup("")},
+		want: `blockdev-backup {"auto-dismiss":false,"device":"s","job-id":"j","on-target-error":"report","sync":"full","target":"t"}`,
 	},
 	{method: "BlockJobCancel", args: list{"j", false}, want: `block-job-cancel {"device":"j","force":false}`},
 	{method: "JobDismiss", args: list{"j"}, want: `job-dismiss {"id":"j"}`},

@@ -40,18 +40,35 @@ func tracked(disks []ft.DiskSpec) []ft.DiskSpec {
 	return slices.DeleteFunc(slices.Clone(disks), func(k ft.DiskSpec) bool { return k.Target == Variables })
 }
 
-// Changed returns how many bytes have changed since Track. known is false if a disk has no such bitmap, or there are no disks.
+// Changed returns how many bytes have changed since Track. known is false if there are no disks, or if one has no such bitmap
+// where its state has it.
 func Changed(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) (bytes int64, known bool, err error) {
-	all, err := bitmaps(ctx, q)
-	disks = tracked(disks)
-	for _, k := range disks {
-		dirty, there := all[Changes(k.Target, generation)]
+	all, err := Observe(ctx, q, tracked(disks))
+	if err != nil {
+		return 0, false, err
+	}
+	dirty, err := bitmaps(ctx, q)
+	for _, d := range all {
+		n, there := dirty[d.changes(generation)]
 		if !there {
 			return 0, false, err
 		}
-		bytes += dirty
+		bytes += n
 	}
-	return bytes, len(disks) > 0, err
+	return bytes, len(all) > 0, err
+}
+
+// changes is the bitmap that has a disk's changes in its present state.
+func (d Disk) changes(generation int) qmp.Bitmap {
+	b := Changes(d.Name, generation)
+	switch d.State {
+	case Plain, Partial:
+		b = changesBelow(d.Image, d.Bytes, generation)
+	case Quorum:
+		b.Node = d.node
+	case Relayed, Vacated:
+	}
+	return b
 }
 
 // bitmaps returns the dirty bytes of each bitmap.
@@ -95,12 +112,8 @@ func changesBelow(node string, bytes uint64, generation int) qmp.Bitmap {
 // or before a disk leaves the Quorum of an older version.
 func TrackBelow(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) error {
 	return eachDisk(ctx, q, tracked(disks), func(g protect.Graph, d Disk) error {
-		from := Changes(d.Name, generation)
-		if d.State == Quorum {
-			from.Node = d.node
-		}
 		for _, node := range g.Chain(d.Image) {
-			if err := inherit(ctx, q, changesBelow(node, d.Bytes, generation), from); err != nil {
+			if err := inherit(ctx, q, changesBelow(node, d.Bytes, generation), d.changes(generation)); err != nil {
 				return err
 			}
 		}

@@ -40,7 +40,7 @@ func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 		qmp.NBD{Name: toRelay + d.Name, Host: to.Address, Port: to.Port, Export: to.Export(d.Name), ReconnectDelay: forEver, Unmap: true},
 		qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name},
 		qmp.Quorum{Name: both + d.Name, Threshold: 2, Children: []qmp.Child{qmp.Named(foot + d.Name), qmp.Named(toRelay + d.Name)}, Unmap: true},
-		qmp.Raw{Name: top + d.Name, Of: both + d.Name},
+		qmp.Raw{Name: top + d.Name, Of: toRelay + d.Name}, // above the quorum, QEMU 7.2 would abort at its first turn
 	} {
 		if err := q.BlockdevAdd(ctx, n); err != nil {
 			return err
