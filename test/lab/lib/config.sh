@@ -83,7 +83,7 @@ E2
 }
 
 agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
-  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' mode=${FTLAB_FENCE:-} other cpu memory disk nic
+  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' replication='' driver=${FTLAB_DRIVER:-rpc} mode=${FTLAB_FENCE:-} other cpu memory disk nic
   for other in $HOSTS; do
     [ "$other" = "$host" ] || join+="${join:+, }\"${ADDRESS[$other]}:7946\""
   done
@@ -92,6 +92,10 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
     case " $HOSTS " in *" $other "*) voters+="${voters:+, }\"$other\"" ;; esac
   done
   case $voters in *host-e*) ;; *) voters='"host-a"' ;; esac
+  [ -z "${FTLAB_VOTERS:-}" ] || voters=\"${FTLAB_VOTERS//,/\", \"}\"
+  [ "$host" != "${FTLAB_WITNESS:-}" ] || driver=none
+  [ -z "${FTLAB_REPLICATION:-}" ] || replication="
+address = \"${REPLICATION[$host]}\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then
     capacity="cpu = $cpu
@@ -144,7 +148,7 @@ cert = "/etc/ftagent/host.pem"
 key = "/etc/ftagent/host.key"
 
 [libvirt]
-driver = "${FTLAB_DRIVER:-rpc}"
+driver = "$driver"
 shared_paths = ["/run/lab/shared"]
 
 [migration]
@@ -153,7 +157,7 @@ bandwidth = "${FTLAB_BANDWIDTH:-unlimited}"
 unsafe = true # the hosts share one kernel, and so its cache of the shared folder
 
 [colo]
-bandwidth = "${FTLAB_COLO_BANDWIDTH:-unlimited}"
+bandwidth = "${FTLAB_COLO_BANDWIDTH:-unlimited}"$replication
 
 [policy.limits]
 cluster = ${FTLAB_AT_ONCE:-5}

@@ -1,19 +1,21 @@
 # shellcheck shell=bash
 # A host and its network. Sourced by lab.
 #
-# The namespace $PREFIX-switch has two bridges: mgmt (10.77.0.0/24) for libvirt, migrations and ftagent, and guest
-# (10.78.0.0/24) for the guests. Their clients run in the namespace itself, as 10.78.0.1. In each host's namespace, eth0
-# is connected to mgmt and eth1 to guest. eth1 is a port of the host's own bridge br0, to which its guests are
-# connected. No interface, address or route is created outside these namespaces.
+# The namespace $PREFIX-switch has three bridges: mgmt (10.77.0.0/24) for libvirt, migrations and ftagent, guest
+# (10.78.0.0/24) for the guests, and replication (10.79.0.0/24). The guests' clients run in the namespace itself, as
+# 10.78.0.1. In each host's namespace, eth0 to eth2 are connected to them. eth1 is a port of the host's own bridge br0, to
+# which its guests are connected. No interface, address or route is created outside these namespaces.
 
 SWITCH=$PREFIX-switch
+NETWORKS=(mgmt guest replication)
 
 # Tests call lab thousands of times, and a new process is slow in a virtual machine. So lookups start none.
-declare -A ADDRESS RACK UUID
+declare -A ADDRESS REPLICATION RACK UUID
 for ((n = 1; n <= ${#LETTERS}; n++)); do
   host=host-${LETTERS:n-1:1}
   ADDRESS[$host]=10.77.0.$((10 + n))
-  RACK[$host]=fd$(((n + 1) / 2))
+  REPLICATION[$host]=10.79.0.$((10 + n))
+  RACK[$host]=fd$(((n - 1) / ${FTLAB_PER_RACK:-2} + 1))
   printf -v "UUID[$host]" 'f7a6e017-0000-4000-8000-%012d' "$n"
 done
 
@@ -40,7 +42,7 @@ switch_up() {
   netns_exists "$SWITCH" && return
   ip netns add "$SWITCH"
   local bridge
-  for bridge in mgmt guest; do
+  for bridge in "${NETWORKS[@]}"; do
     ip -n "$SWITCH" link add "$bridge" type bridge forward_delay 0 mcast_snooping 0
     ip -n "$SWITCH" link set "$bridge" up
   done
@@ -48,23 +50,23 @@ switch_up() {
 }
 
 network_up() { # HOST
-  local ns=$PREFIX-$1
+  local ns=$PREFIX-$1 i link
   network_down "$1" # what a crash or a half-failed start has left
   ip netns add "$ns"
-  ip link add eth0 netns "$ns" type veth peer name "$1.0" netns "$SWITCH"
-  ip link add eth1 netns "$ns" type veth peer name "$1.1" netns "$SWITCH"
-  ip -n "$SWITCH" link set "$1.0" master mgmt up
-  ip -n "$SWITCH" link set "$1.1" master guest up
+  for i in "${!NETWORKS[@]}"; do
+    ip link add "eth$i" netns "$ns" type veth peer name "$1.$i" netns "$SWITCH"
+    ip -n "$SWITCH" link set "$1.$i" master "${NETWORKS[i]}" up
+  done
   ip -n "$ns" link add br0 type bridge forward_delay 0 mcast_snooping 0
   ip -n "$ns" link set eth1 master br0 up
   ip -n "$ns" addr add "${ADDRESS[$1]}/24" dev eth0
-  local link
-  for link in lo eth0 br0; do ip -n "$ns" link set "$link" up; done
+  ip -n "$ns" addr add "${REPLICATION[$1]}/24" dev eth2
+  for link in lo eth0 eth2 br0; do ip -n "$ns" link set "$link" up; done
 }
 
 network_down() { # HOST
-  local port
-  for port in "$1.0" "$1.1"; do ip -n "$SWITCH" link del "$port" 2>/dev/null || true; done
+  local i
+  for i in "${!NETWORKS[@]}"; do ip -n "$SWITCH" link del "$1.$i" 2>/dev/null || true; done
   ! netns_exists "$PREFIX-$1" || ip netns del "$PREFIX-$1"
 }
 
