@@ -221,3 +221,11 @@ func (e Expires) State(string) lease.State {
 	}
 	return lease.Held
 }
+
+// MirroredByReleased returns a world in which a version without the relay has mirrored a guest to x.
+func MirroredByReleased(t *testing.T, d qemusim.Definition) *World {
+	t.Helper()
+	w := NewWorld(t, d)
+	w.Hosts["p"].MirrorAsReleased(GuestUUID, w.Hosts["x"].Host, 49300)
+	return w
+}

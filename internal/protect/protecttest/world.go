@@ -84,6 +84,8 @@ func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, e
 	return s, nil
 }
 
+func (h *Host) relayName() (string, error) { return "CN=agent " + string(h.Name), nil }
+
 // ReadSpec reads a simulated definition.
 func (h *Host) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
 
@@ -244,7 +246,8 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	d := mirror.New(e, mirror.Options{
 		Identity: func() (string, error) { return "CN=" + string(at), nil },
 		Replicas: w.Hosts[at].Secondaries,
-		Lease:    func(string) protect.Lease { return Lease() },
+		Relay:    w.Hosts[at].Relay(), RelayName: w.Hosts[at].relayName,
+		Lease: func(string) protect.Lease { return Lease() },
 		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			h, err := w.reach(at, "receive", a.Generation)
 			if err != nil {

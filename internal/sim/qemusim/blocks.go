@@ -13,6 +13,7 @@ import (
 type blocks struct {
 	nodes   map[string]*node
 	devices []*device
+	flash   *device // for the firmware's variables; nil: it has none
 	// Jobs are the jobs that replica disks, by ID.
 	Jobs    map[string]*Job
 	nbd     int               // port of the NBD server; 0: it does not run
@@ -40,22 +41,45 @@ type node struct {
 	thread       bool          // it is in the I/O thread: see threads.go
 	// bitmaps holds, by name, how many bytes have changed since the bitmap was created.
 	bitmaps map[string]int64
+	origins map[string]int // of the bitmaps: see resync.origin
+	target  string         // of libvirt's node for an image: the guest's disk
+	hinge   bool           // it is a raw node that passes everything on
+	local   bool           // of an nbd node: it is connected to the relay
+	highest uint64         // the end of the highest write
 }
+
+// passes reports whether a node of ours passes writes on to its children.
+func (n *node) passes() bool { return n.hinge || n.driver == "quorum" }
 
 type edge struct{ name, child string }
 
 type device struct {
 	shared   bool // it is on shared storage, and not copied
 	id, node string
+	target   string
 	virtio   bool
 }
 
 // path returns QEMU's name for the device.
 func (d *device) path() string {
+	if d.target == variables {
+		return "/machine/" + d.id
+	}
 	if d.virtio {
 		return "/machine/peripheral/" + d.id + "/virtio-backend"
 	}
 	return d.id
+}
+
+// variables is what the firmware's variables are called among the disks.
+const variables = "vars"
+
+// drives returns the devices of the disks, and that of the firmware's variables.
+func (q *QEMU) drives() []*device {
+	if q.flash == nil {
+		return q.devices
+	}
+	return append(slices.Clip(q.devices), q.flash)
 }
 
 // writeBack is how long a promoted secondary takes to write its overlays back.
@@ -89,6 +113,8 @@ func (q *QEMU) disks(d Definition) {
 	if d.UEFI {
 		add("libvirt-pflash1-storage", "file")
 		add("libvirt-pflash1-format", "raw", edge{"file", "libvirt-pflash1-storage"})
+		q.flash = &device{id: "system.flash1", target: variables, node: "libvirt-pflash1-format"}
+		q.nodes[q.flash.node].target = variables
 	}
 	for i, k := range d.Disks {
 		q.disk(len(d.Disks)-i, k) // libvirt does not number the disks in their order
@@ -106,7 +132,8 @@ func (q *QEMU) disk(n int, k ft.DiskSpec) {
 	storage, format := fmt.Sprintf("libvirt-%d-storage", n), fmt.Sprintf("libvirt-%d-format", n)
 	add(storage, "file")
 	add(format, k.Format, edge{"file", storage})
-	q.devices = append(q.devices, &device{id: k.Device, node: format, virtio: strings.HasPrefix(k.Device, "virtio") && !q.pinned})
+	q.devices = append(q.devices, &device{id: k.Device, target: k.Target, node: format, virtio: strings.HasPrefix(k.Device, "virtio") && !q.pinned})
+	q.nodes[format].target = k.Target
 	q.move(format, q.pinned)
 }
 
@@ -116,7 +143,7 @@ func (q *QEMU) plug(k ft.DiskSpec) { q.disk(len(q.devices)+10, k) }
 // stored reports whether data written to a node is kept.
 func (q *QEMU) stored(name string) bool {
 	n := q.nodes[name]
-	if n == nil || n.driver == "null-co" || n.driver == "blkdebug" {
+	if n == nil || n.driver == "null-co" || n.driver == "blkdebug" || n.local {
 		return false
 	}
 	if n.driver == "quorum" { // reads go to its first child
@@ -182,11 +209,11 @@ func (q *QEMU) Children(of string) (all []string) {
 	return all
 }
 
-// takers returns the nodes, at any depth, that receive the writes to a quorum.
+// takers returns the nodes, at any depth, that receive the writes to a quorum or a hinge.
 func (q *QEMU) takers(of string) (all []string) {
-	for _, c := range q.Children(of) {
-		if all = append(all, c); q.nodes[c].driver == "quorum" {
-			all = append(all, q.takers(c)...)
+	if n := q.nodes[of]; n != nil && n.passes() {
+		for _, e := range n.edges {
+			all = append(append(all, e.child), q.takers(e.child)...)
 		}
 	}
 	return all
@@ -194,7 +221,7 @@ func (q *QEMU) takers(of string) (all []string) {
 
 // writer returns what writes to a node, and so excludes other writers. Empty: nothing does.
 func (q *QEMU) writer(name string) string {
-	for _, d := range q.devices {
+	for _, d := range q.drives() {
 		if d.node == name {
 			return "device " + d.id
 		}
@@ -228,21 +255,9 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 	case "query-block":
 		return q.queryBlock(), "", true
 	case "query-blockstats":
-		all := []any{}
-		for _, d := range q.devices {
-			all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "wr_operations": q.Wrote}})
-		}
-		return all, "", true
+		return q.queryBlockstats(in["query-nodes"] == true), "", true
 	case "query-named-block-nodes":
-		all := []any{}
-		for _, name := range sorted(q.nodes) {
-			notes := []any{}
-			for _, b := range sorted(q.nodes[name].bitmaps) {
-				notes = append(notes, object0{"name": b, "count": q.nodes[name].bitmaps[b]})
-			}
-			all = append(all, object0{"node-name": name, "file": q.nodes[name].export, "dirty-bitmaps": notes})
-		}
-		return all, "", true
+		return q.queryNodes(), "", true
 	case "x-debug-query-block-graph":
 		return q.graph(), "", true
 	case "query-block-jobs":
@@ -259,19 +274,23 @@ func (q *QEMU) ofBlocks(command string, in map[string]any) (out any, no string, 
 		name, no = q.open(in, true)
 	case "blockdev-del":
 		no = q.del(name)
+	case "blockdev-reopen":
+		name, no = q.reopen(in)
 	case "x-blockdev-change":
 		name, no = q.change(in)
 	case "qom-set":
 		name, no = q.drive(in)
 	case "blockdev-mirror", "blockdev-backup":
 		name, no = str(in, "target"), q.copy(command, in)
-	case "block-dirty-bitmap-add", "block-dirty-bitmap-remove":
+	case "block-dirty-bitmap-add", "block-dirty-bitmap-remove", "block-dirty-bitmap-clear":
 		name, no = q.bitmap(command, in)
+	case "block-dirty-bitmap-merge":
+		name, no = str(in, "target"), q.merge(in)
 	case "transaction":
 		name, no = q.transact(in)
 	case "block-job-cancel", "job-dismiss":
 		name, no = q.endJob(command, in)
-	case "nbd-server-start", "nbd-server-stop", "block-export-add", "nbd-server-add":
+	case "nbd-server-start", "nbd-server-stop", "block-export-add", "block-export-del", "nbd-server-add":
 		name, no = "", q.offer(command, in)
 	default:
 		return nil, "", false
@@ -298,24 +317,57 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 	case command == "block-dirty-bitmap-remove":
 		delete(n.bitmaps, name)
 	case command == "block-dirty-bitmap-clear":
-		n.bitmaps[name] = 0
+		n.bitmaps[name], n.origins[name] = 0, q.acknowledged
 	case there:
 		return name, fmt.Sprintf("Bitmap already exists: %s", name)
 	default:
-		if q.Run == "running" && strings.HasPrefix(name, "since") {
-			q.wrong("what is on its way to the replica is not noted: the guest runs")
-		}
 		if n.bitmaps == nil {
 			n.bitmaps = map[string]int64{}
 		}
-		n.bitmaps[name] = written
+		if n.origins == nil {
+			n.origins = map[string]int{}
+		}
+		n.bitmaps[name], n.origins[name] = written, q.acknowledged
+		if in["granularity"] != nil && !strings.HasPrefix(name, "since") {
+			n.origins[name] = anywhere
+		}
 	}
 	return name, ""
 }
 
+func (q *QEMU) queryNodes() any {
+	all := []any{}
+	for _, name := range sorted(q.nodes) {
+		n, notes := q.nodes[name], []any{}
+		for _, b := range sorted(n.bitmaps) {
+			notes = append(notes, object0{"name": b, "count": n.bitmaps[b]})
+		}
+		file := n.export
+		if n.local {
+			file = fmt.Sprintf("nbd://%s:%d/%s", relayAddress, relayPort, n.export)
+		}
+		all = append(all, object0{"node-name": name, "drv": n.driver, "file": file, "dirty-bitmaps": notes, "image": object0{"virtual-size": n.bytes}})
+	}
+	return all
+}
+
+func (q *QEMU) queryBlockstats(ofNodes bool) any {
+	all := []any{}
+	if ofNodes {
+		for _, name := range sorted(q.nodes) {
+			all = append(all, object0{"node-name": name, "stats": object0{"wr_highest_offset": q.nodes[name].highest}})
+		}
+		return all
+	}
+	for _, d := range q.devices {
+		all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "wr_operations": q.Wrote}})
+	}
+	return all
+}
+
 func (q *QEMU) queryBlock() any {
 	all := []any{object0{"device": "", "qdev": "sata0-0-0", "removable": true}} // a drive without a medium
-	for _, d := range q.devices {
+	for _, d := range q.drives() {
 		all = append(all, object0{"device": "", "qdev": d.path(), "inserted": object0{
 			"node-name": d.node, "image": object0{"virtual-size": q.nodes[d.node].bytes},
 		}})
@@ -334,7 +386,7 @@ func (q *QEMU) graph() any {
 			edges = append(edges, object0{"parent": ids[name], "child": ids[e.child], "name": e.name})
 		}
 	}
-	for i, d := range q.devices {
+	for i, d := range q.drives() {
 		id := len(ids) + 1 + i
 		nodes = append(nodes, object0{"id": id, "type": "block-backend", "name": d.id})
 		edges = append(edges, object0{"parent": id, "child": ids[d.node], "name": "root"})
@@ -352,6 +404,7 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 	if q.nodes[n.name] != nil {
 		return n.name, fmt.Sprintf("Duplicate nodes with node-name='%s'", n.name)
 	}
+	n.hinge = n.driver == "raw" && in["read-only"] != true
 	if size, ok := in["size"].(float64); ok {
 		n.bytes = uint64(size)
 	}
@@ -372,7 +425,7 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 		case map[string]any:
 			var child string
 			if child, no = q.open(below, false); no == "" {
-				n.edges = append(n.edges, edge{key, child})
+				n.edges, n.bytes = append(n.edges, edge{key, child}), q.nodes[child].bytes
 			}
 		}
 		if no != "" {
@@ -396,7 +449,7 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 			return n.name, no
 		}
 		n.edges = append(n.edges, edge{fmt.Sprintf("children.%d", i), child})
-		n.next = i + 1
+		n.next, n.bytes = i+1, q.nodes[child].bytes
 	}
 	q.nodes[n.name] = n
 	return n.name, ""
@@ -434,7 +487,7 @@ func (q *QEMU) del(name string) (no string) {
 		return fmt.Sprintf("Failed to find node with node-name='%s'", name)
 	case !n.own:
 		return fmt.Sprintf("Node %s is not owned by the monitor", name)
-	case q.writer(name) != "" || q.parent(name) != "":
+	case q.writer(name) != "" || q.parent(name) != "" || q.serves(name):
 		return fmt.Sprintf("Block device %s is in use", name)
 	}
 	q.close(n)
@@ -491,19 +544,20 @@ func (q *QEMU) change(in map[string]any) (name, no string) {
 // drive attaches a device to another node.
 func (q *QEMU) drive(in map[string]any) (name, no string) {
 	name = str(in, "value")
-	for _, d := range q.devices {
-		if str(in, "path") != "/machine/peripheral/"+d.id || str(in, "property") != "drive" {
+	for _, d := range q.drives() {
+		if str(in, "path") != "/machine/peripheral/"+d.id && (d != q.flash || str(in, "path") != d.path()) || str(in, "property") != "drive" {
 			continue
 		}
 		if d.node == name {
 			q.crash("qom-set drive to the node that the device has: assertion failed")
 			return name, ""
 		}
-		if no = q.mayWrite(name); no == "" && q.nodes[name].thread != q.pinned {
+		if no = q.mayWrite(name); no == "" && q.nodes[name].thread != (q.pinned && d != q.flash) {
 			no = "Different aio context is not supported for new node"
 		}
 		if no == "" {
 			d.node = name
+			q.checkDisks()
 		}
 		return name, no
 	}

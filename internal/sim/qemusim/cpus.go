@@ -17,9 +17,11 @@ type cpus struct {
 
 // Pause does what virsh suspend does, which is nothing unless the guest runs. The world must be locked.
 func (q *QEMU) Pause() {
-	if q.Run == "running" {
+	if q.settle(); q.Run == "running" && !q.blocked {
 		q.ByOwner = true
-		q.become("paused")
+		if q.become("paused"); q.pending {
+			q.block(nil)
+		}
 	}
 }
 
@@ -60,6 +62,11 @@ func (q *QEMU) through(ctx context.Context, do func()) error {
 	}
 	q.w.mu.Lock()
 	defer q.w.mu.Unlock()
-	do()
+	if q.settle(); !q.blocked {
+		do()
+	}
+	if q.blocked {
+		return errMonitor
+	}
 	return nil
 }

@@ -39,6 +39,11 @@ type Host struct {
 	// It may be nil.
 	Answers func(ctx context.Context) error
 
+	// Clock is the host's own clock, which its relay reads. Nil: it has the world's time.
+	Clock func() time.Duration
+
+	born    time.Time
+	relay   *Relay
 	w       *World
 	domains map[string]*Domain
 }
@@ -53,13 +58,15 @@ type Domain struct {
 	Snapshots, Checkpoints []string
 	Job                    string
 
-	owns []ft.SharedDisk // libvirt gives these files to root when QEMU ends
+	data map[string]Content // by the disks' targets
+	owns []ft.SharedDisk    // libvirt gives these files to root when QEMU ends
 }
 
 // Host adds a host to the world.
 func (w *World) Host(name ft.HostID, address string) *Host {
 	h := &Host{Name: name, Address: address, Images: map[string]bool{}, TPMs: map[string]string{}, KeptTPMs: map[string]string{}, Fail: map[string]error{}, w: w, domains: map[string]*Domain{}}
 	h.Version2, h.Replaced, h.Files, h.Fetched = map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]bool{}
+	h.born, h.relay = time.Now(), &Relay{Fail: map[string]error{}, h: h, guests: map[string]*attached{}}
 	w.hosts = append(w.hosts, h)
 	return h
 }
@@ -69,12 +76,18 @@ func (h *Host) Domain(uuid string) *Domain { return h.domains[uuid] }
 
 // Run defines and starts a guest, and creates its images.
 func (h *Host) Run(d Definition) *Domain {
-	dom := &Domain{Config: &d}
+	dom := &Domain{Config: &d, data: map[string]Content{}}
 	h.domains[d.UUID] = dom
 	for _, k := range d.Disks {
 		h.Images[k.Image] = true
 	}
 	h.start(dom)
+	for _, k := range d.Disks {
+		dom.data[k.Target] = Content{by: dom.QEMU}
+	}
+	if d.UEFI {
+		dom.data[variables] = Content{by: dom.QEMU}
+	}
 	return dom
 }
 
@@ -88,6 +101,7 @@ func (h *Host) Attach(uuid string, k ft.DiskSpec, place int) {
 	}
 	h.Images[k.Image] = true
 	d.QEMU.plug(k)
+	d.data[k.Target] = Content{d.QEMU, -int(h.w.connects())} // unlike any other
 }
 
 // Detach takes a disk away from a running guest. libvirt cannot close its image while other nodes use it.
@@ -117,6 +131,7 @@ func (h *Host) start(dom *Domain) {
 		h.TPMs[uuid] = "new on " + string(h.Name)
 	}
 	dom.Live, dom.QEMU = &live, begin(h.w, h, live)
+	dom.QEMU.found = dom.Contents()
 	if live.Files {
 		dom.owns = live.Shared
 	}
@@ -160,6 +175,8 @@ func (h *Host) Crash() {
 			h.End(uuid)
 		}
 	}
+	h.relay.Wipe()
+	h.relay.down = false
 }
 
 // Remove ends a guest, and deletes its definition and its images.
@@ -337,6 +354,11 @@ func (h *Host) Guests(ctx context.Context) (all []ft.Guest, err error) {
 // SetPair writes a guest's metadata.
 func (h *Host) SetPair(ctx context.Context, uuid string, p *ft.PairMark) error {
 	return h.on(ctx, uuid, func(d *Domain) error {
+		if q := d.QEMU; q != nil && q.blocked {
+			if q.settle(); q.blocked {
+				return errors.New("timed out during operation: cannot acquire state change lock")
+			}
+		}
 		if err := h.call("set-pair"); err != nil {
 			return err
 		}
@@ -376,7 +398,7 @@ func (h *Host) Session(ctx context.Context, uuid string) (s *Session, err error)
 // Occupied returns how long a guest's QEMU has been carrying out a command.
 func (h *Host) Occupied(ctx context.Context, uuid string) (busy time.Duration, err error) {
 	err = h.on(ctx, uuid, func(d *Domain) error {
-		if d.QEMU != nil && d.QEMU.drains {
+		if d.QEMU != nil && (d.QEMU.drains || d.QEMU.blocked) {
 			busy = h.w.now() - d.QEMU.since
 		}
 		return nil
@@ -484,7 +506,7 @@ func (h *Host) Define(ctx context.Context, doc string) error {
 	}
 	d := h.domains[def.UUID]
 	if d == nil {
-		d = &Domain{}
+		d = &Domain{data: map[string]Content{}}
 		h.domains[def.UUID] = d
 	}
 	d.Config = &def

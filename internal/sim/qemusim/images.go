@@ -35,7 +35,19 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 	}
 	h.Images[image] = true
 	delete(h.Version2, image)
+	h.empty(image)
 	return nil
+}
+
+// empty forgets the content of an image.
+func (h *Host) empty(image string) {
+	for _, d := range h.domains {
+		for _, k := range d.Definition().Disks {
+			if k.Image == image {
+				delete(d.data, k.Target)
+			}
+		}
+	}
 }
 
 // PlaceDisks puts block devices into files if the host has no LVM.
@@ -136,6 +148,7 @@ func (h *Host) DeleteImage(ctx context.Context, image string) error {
 	if err == nil {
 		delete(h.Images, image)
 		delete(h.Internal, image)
+		h.empty(image)
 	}
 	return err
 }

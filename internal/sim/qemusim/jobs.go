@@ -17,6 +17,8 @@ type Job struct {
 	paused        bool // the guest has been paused since the job began
 	pauses        bool // an error pauses it
 	begun, takes  time.Duration
+	resync        *resync // nil: it sends none through the relay
+	after         int     // the guest's last write before it began
 }
 
 // copy starts to copy a node, either all of it or the changes in a bitmap.
@@ -33,16 +35,17 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	}
 	device := str(in, "device")
 	if command == "blockdev-backup" {
-		if _, there := q.nodes[device].bitmaps[str(in, "bitmap")]; !there {
+		if _, there := q.nodes[device].bitmaps[str(in, "bitmap")]; !there && str(in, "sync") != "full" {
 			return fmt.Sprintf("Bitmap '%s' could not be found", str(in, "bitmap"))
 		}
-		if q.nodes[device].driver == "quorum" {
+		if q.nodes[device].passes() || len(q.Children(device)) == 0 {
 			q.wrong("the guest's writes fail if the target of a backup job does")
 		} else {
 			device = q.Children(device)[0] // of a view
 		}
 	}
-	if (command == "blockdev-mirror" || q.Version[0] < 9) && (q.threads && q.Run == "running" && slices.Contains(q.Drives(), device) || q.nodes[device].thread) {
+	relayed := command == "blockdev-backup" && q.nodes[target].local
+	if (command == "blockdev-mirror" || q.Version[0] < 9 && !relayed) && (q.threads && q.Run == "running" && slices.Contains(q.Drives(), device) || q.nodes[device].thread) {
 		q.crash("a disk is written to in an I/O thread while " + command + " copies it: segmentation fault, or assertion failed")
 		return ""
 	}
@@ -53,8 +56,25 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
+	if relayed {
+		q.beginResync(j)
+	}
 	q.Jobs[id] = j
 	return ""
+}
+
+// beginResync makes a backup job one that sends through the relay.
+func (q *QEMU) beginResync(j *Job) {
+	if j.resync, j.after = q.resyncOf(q.nodes[j.target]), q.acknowledged; j.resync == nil {
+		j.breaks()
+		return
+	}
+	if q.w.Time != nil && j.resync.disk != variables {
+		j.takes = q.w.Time.CopyDisk(q)
+	}
+	if j.bitmap != "" {
+		j.resync.origin, j.takes = q.nodes[j.of].origins[j.bitmap], j.takes/4
+	}
 }
 
 // state returns a job's status, and its progress from 0 to 1000.
@@ -62,9 +82,14 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 	past := q.w.now() - j.begun
 	switch {
 	case j.Status != "":
+		if j.Status == "concluded" && j.Error == "" && j.resync != nil {
+			return j.Status, 1000
+		}
 		return j.Status, 750
 	case q.isSilent(j.target):
 		return "running", 750
+	case j.resync != nil:
+		return q.resyncState(j, past)
 	case q.nodes[j.target] != nil && q.nodes[j.target].remote != nil && q.nodes[j.target].remote.ended():
 		j.breaks()
 		return j.Status, 750
@@ -73,6 +98,9 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 	case j.source != "":
 		q.sent(j)
 		return j.Status, 1000
+	}
+	if n := q.nodes[j.target]; n != nil {
+		q.copied(n)
 	}
 	return "ready", 1000
 }
@@ -194,8 +222,18 @@ func (q *QEMU) endJob(command string, in map[string]any) (id, no string) {
 	if j.Status == "paused" || !q.isSilent(j.target) {
 		if status, _ := q.state(j); status == "ready" && q.nodes[j.target] != nil {
 			q.nodes[j.target].copied = true
+		} else if status == "running" && j.resync != nil {
+			j.Error = "Operation canceled"
 		}
 		j.Status = "concluded"
 	}
 	return id, ""
+}
+
+// copied gives the image behind an nbd node the content of the guest's disk.
+func (q *QEMU) copied(n *node) {
+	if o := n.remote; o != nil && !o.ended() && o.imageOf(n.export) != "" {
+		disk := o.imageOf(n.export)
+		o.host.domains[o.uuid].data[disk] = q.host.domains[q.uuid].data[disk]
+	}
 }

@@ -22,7 +22,7 @@ func (q *QEMU) image(like string) *node {
 	q.made++
 	storage, format := fmt.Sprintf("libvirt-%d-storage", 100+q.made), fmt.Sprintf("libvirt-%d-format", 100+q.made)
 	q.nodes[storage] = &node{name: storage, driver: "file", bytes: q.nodes[like].bytes}
-	n := &node{name: format, driver: "qcow2", own: true, edges: []edge{{"file", storage}}, next: 1, needs: 1, bytes: q.nodes[like].bytes}
+	n := &node{name: format, driver: "qcow2", own: true, edges: []edge{{"file", storage}}, next: 1, needs: 1, bytes: q.nodes[like].bytes, target: q.nodes[like].target}
 	q.nodes[format] = n
 	return n
 }
@@ -48,7 +48,7 @@ func (q *QEMU) Resize(disk int, bytes uint64) { q.nodes[q.rootOf(disk)].bytes = 
 // top returns libvirt's node of a disk, which may be below a quorum.
 func (q *QEMU) top(disk int) string {
 	name := q.devices[disk].node
-	for q.nodes[name].driver == "quorum" {
+	for q.nodes[name].passes() {
 		name = q.Children(name)[0]
 	}
 	return name
@@ -57,7 +57,7 @@ func (q *QEMU) top(disk int) string {
 // rootOf is top for a disk that is not below a quorum: QEMU refuses the work otherwise.
 func (q *QEMU) rootOf(disk int) string {
 	name := q.devices[disk].node
-	if q.nodes[name].driver == "quorum" {
+	if q.nodes[name].passes() {
 		q.wrong("Need a root block node")
 	}
 	return q.top(disk)
@@ -83,6 +83,7 @@ func (q *QEMU) replace(old, with string) {
 // transact carries out all actions, or none.
 func (q *QEMU) transact(in map[string]any) (name, no string) {
 	actions, _ := in["actions"].([]any)
+	var begun []string
 	before := map[*node]map[string]int64{}
 	for _, n := range q.nodes {
 		before[n] = n.bitmaps
@@ -91,14 +92,22 @@ func (q *QEMU) transact(in map[string]any) (name, no string) {
 	for _, a := range actions {
 		one, _ := a.(map[string]any)
 		data, _ := one["data"].(map[string]any)
-		if str(one, "type") == "block-dirty-bitmap-merge" {
+		switch kind := str(one, "type"); kind {
+		case "block-dirty-bitmap-merge":
 			no = q.merge(data)
-		} else {
-			name, no = q.bitmap(str(one, "type"), data)
+		case "blockdev-backup":
+			if no = q.copy(kind, data); no == "" {
+				begun = append(begun, str(data, "job-id"))
+			}
+		default:
+			name, no = q.bitmap(kind, data)
 		}
 		if no != "" {
 			for n, was := range before {
 				n.bitmaps = was
+			}
+			for _, id := range begun {
+				delete(q.Jobs, id)
 			}
 			return name, no
 		}
@@ -109,6 +118,12 @@ func (q *QEMU) transact(in map[string]any) (name, no string) {
 // merge adds what other bitmaps have recorded to one.
 func (q *QEMU) merge(in map[string]any) (no string) {
 	n, target := q.nodes[str(in, "node")], str(in, "target")
+	if n == nil {
+		return missing(str(in, "node"))
+	}
+	if _, there := n.bitmaps[target]; !there {
+		return fmt.Sprintf("Dirty bitmap '%s' not found", target)
+	}
 	all, _ := in["bitmaps"].([]any)
 	for _, b := range all {
 		of, _ := b.(map[string]any)
@@ -124,6 +139,7 @@ func (q *QEMU) merge(in map[string]any) (no string) {
 			return "Bitmaps are of different sizes and can't be merged"
 		}
 		n.bitmaps[target] += count
+		n.origins[target] = min(n.origins[target], from.origins[str(of, "name")])
 	}
 	return ""
 }
@@ -132,8 +148,8 @@ func (q *QEMU) merge(in map[string]any) (no string) {
 func (q *QEMU) Noted(prefix string) bool {
 	for i, d := range q.devices {
 		noted := false
-		for _, n := range []*node{q.nodes[d.node], q.nodes[q.top(i)]} {
-			for name := range n.bitmaps {
+		for _, n := range append(q.takers(d.node), d.node, q.top(i)) {
+			for name := range q.nodes[n].bitmaps {
 				noted = noted || strings.HasPrefix(name, prefix)
 			}
 		}

@@ -178,6 +178,8 @@ func (q *QEMU) fails(how string) {
 func (q *QEMU) arrive() {
 	o := q.to
 	switch {
+	case q.holdsUp():
+		return
 	case q.Jobs[backupJob] != nil: // "bdrv_inactivate_all() failed"
 		q.fails("failed")
 		return
@@ -229,6 +231,31 @@ func (q *QEMU) arrive() {
 	if q.w.Time != nil {
 		q.checkpoints(q.count)
 	}
+}
+
+// holdsUp reports whether the end of a copy of memory has to wait for a write. The guest is paused then.
+func (q *QEMU) holdsUp() bool {
+	if q.settle(); !q.pending {
+		return false
+	}
+	n, run := q.count, q.Run
+	if !q.blocked {
+		q.become("paused")
+		q.block(nil)
+	}
+	earlier := q.then
+	q.then = func() {
+		if earlier != nil {
+			earlier()
+		}
+		if q.count == n && q.Migrate == "active" {
+			q.arrive()
+		}
+		if q.Migrate != "completed" && earlier == nil && !q.ByOwner {
+			q.become(run)
+		}
+	}
+	return true
 }
 
 // Source returns the QEMU from which this one has received its guest in a switchover, or nil.

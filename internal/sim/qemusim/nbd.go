@@ -8,7 +8,10 @@ import (
 )
 
 // export is a node that is exported under a name.
-type export struct{ name, node string }
+type export struct {
+	name, node string
+	serial     uint64 // no two have the same; connections end with it
+}
 
 // dial connects an nbd node to another QEMU's export.
 func (q *QEMU) dial(n *node, in map[string]any) (no string) {
@@ -20,6 +23,9 @@ func (q *QEMU) dial(n *node, in map[string]any) (no string) {
 	}
 	address, port := inet(in["server"])
 	n.port, n.link, n.export = port, q.w.connects(), str(in, "export")
+	if address == relayAddress && port == relayPort {
+		return q.dialRelay(n)
+	}
 	n.remote = q.find(address, func(o *QEMU) bool { return o.nbd == port })
 	if n.remote == nil {
 		return fmt.Sprintf("Failed to connect to '%s:%d': Connection refused", address, port)
@@ -30,7 +36,27 @@ func (q *QEMU) dial(n *node, in map[string]any) (no string) {
 	return fmt.Sprintf("Requested export not available: server reported: export '%s' not present", n.export)
 }
 
-func (q *QEMU) exported(name string) bool { return slices.Contains(q.Exports(), name) }
+func (q *QEMU) exported(name string) bool { return q.export(name).node != "" }
+
+// export returns the export with a name, or the zero value.
+func (q *QEMU) export(name string) export {
+	for _, e := range q.exports {
+		if e.name == name {
+			return e
+		}
+	}
+	return export{}
+}
+
+// serves reports whether a node is exported.
+func (q *QEMU) serves(node string) bool {
+	for _, e := range q.exports {
+		if e.node == node {
+			return true
+		}
+	}
+	return false
+}
 
 // Exports returns the names of the exports.
 func (q *QEMU) Exports() (all []string) {
@@ -55,6 +81,11 @@ func (q *QEMU) offer(command string, in map[string]any) (no string) {
 		}
 		q.nbd = 0
 		clear(q.exports)
+	case "block-export-del":
+		if q.exports[str(in, "id")].node == "" {
+			return fmt.Sprintf("Export '%s' is not found", str(in, "id"))
+		}
+		delete(q.exports, str(in, "id"))
 	default:
 		id, node := str(in, "id"), str(in, "node-name")
 		switch {
@@ -65,12 +96,12 @@ func (q *QEMU) offer(command string, in map[string]any) (no string) {
 		case q.nodes[node] == nil:
 			return missing(node)
 		}
-		for _, d := range q.devices {
-			if d.node == node && q.Run != "inmigrate" {
+		for _, d := range q.drives() {
+			if (d.node == node && d != q.flash || in["writable"] == true && slices.Contains(q.takers(d.node), node)) && q.Run != "inmigrate" {
 				return fmt.Sprintf("Permission conflict on node '%s': permissions 'write' are both required by an unnamed block device and unshared by block device '%s'", node, d.id)
 			}
 		}
-		q.exports[id] = export{str(in, "name"), node}
+		q.exports[id] = export{str(in, "name"), node, q.w.connects()}
 	}
 	return ""
 }
@@ -174,25 +205,40 @@ func (q *QEMU) reached(n *node) *QEMU {
 // Replicated reports whether each of the guest's disks has a replica on this secondary.
 func (q *QEMU) Replicated(at *QEMU) bool {
 	for _, d := range q.devices {
-		if !d.shared && !slices.ContainsFunc(q.takers(d.node), func(c string) bool { return q.reached(q.nodes[c]) == at }) {
+		relayed := q.relayed(d, func(l *link) bool { return l.remote == at })
+		if !d.shared && !relayed && !slices.ContainsFunc(q.takers(d.node), func(c string) bool { return q.reached(q.nodes[c]) == at }) {
 			return false
 		}
 	}
 	return true
 }
 
+// relayed reports whether the relay passes the writes to a device on to one of these replicas, or holds them for it.
+func (q *QEMU) relayed(d *device, which func(*link) bool) bool {
+	g := q.attached()
+	return g != nil && q.toRelay(d) != nil && slices.ContainsFunc(g.replicas, func(l *link) bool { return which(l) && l.gets(d.target) })
+}
+
 // WritesTo reports whether each write of the guest also goes to the replica of this generation on this host, or waits for
 // it. copied means that all earlier data was copied there, too. A guest whose disks are all on shared storage is only
 // connected to its secondary.
 func (q *QEMU) WritesTo(h *Host, generation int) (goes, copied bool) {
-	if len(q.devices) == 0 {
+	wanted := func(l *link) bool { return l.Generation == generation && l.remote.host == h }
+	local := slices.DeleteFunc(slices.Clone(q.devices), func(d *device) bool { return d.shared })
+	if len(local) == 0 {
 		for _, n := range q.nodes {
 			goes = goes || n.leadsTo(h, generation)
 		}
+		g := q.attached()
+		goes = goes || g != nil && slices.ContainsFunc(g.replicas, wanted)
 		return goes, goes
 	}
 	copied = true
-	for _, d := range q.devices {
+	for _, d := range local {
+		if q.relayed(d, wanted) {
+			copied = copied && q.equals(d.target, q.attached().replica(generation).remote)
+			continue
+		}
 		all := q.takers(d.node)
 		i := slices.IndexFunc(all, func(c string) bool { return q.nodes[c].leadsTo(h, generation) })
 		if i < 0 {

@@ -56,6 +56,7 @@ type QEMU struct {
 
 	cpus
 	blocks
+	writes
 	packets
 	migration
 
@@ -115,8 +116,10 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	}
 	q.w.mu.Lock()
 	defer q.w.mu.Unlock()
+	q.settle()
 	if q.Before != nil && !q.Hangs {
 		q.Before(command)
+		q.settle()
 	}
 	if q.Deaf() {
 		return errMonitor
@@ -139,7 +142,11 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	}
 	no, fails := q.Fail[command]
 	var out any
-	if !fails {
+	switch {
+	case fails:
+	case q.pending && Drains(command) && command != "stop":
+		q.block(func() { q.answer(command, in) })
+	default:
 		out, no = q.answer(command, in)
 	}
 	if q.crashed != "" {
@@ -161,8 +168,11 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	return json.Unmarshal(b, reply)
 }
 
-// Deaf reports whether the monitor does not answer, because QEMU hangs or waits for a silent host.
-func (q *QEMU) Deaf() bool { return q.Hangs || q.drains }
+// Deaf reports whether the monitor does not answer, because QEMU hangs, or waits for a silent host or for the relay.
+func (q *QEMU) Deaf() bool { return q.Hangs || q.drains || q.blocked }
+
+// process returns the ID of the thread of its first processor.
+func (q *QEMU) process() int { return 1000 + int(q.serial) }
 
 // Host returns the host on which this QEMU runs.
 func (q *QEMU) Host() *Host { return q.host }
@@ -197,6 +207,9 @@ func (q *QEMU) isSilent(what string) bool {
 	}
 	o := q.to
 	if n := q.nodes[what]; n != nil {
+		if n.local {
+			return false
+		}
 		o = n.remote
 	}
 	return q.w.Time != nil && o != nil && !q.answers(o)
@@ -226,6 +239,8 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 		return object0{"status": q.Run, "running": q.Run == "running"}, "", true
 	case "human-monitor-command":
 		return q.ports.command(str(in, "command-line")), "", true
+	case "query-cpus-fast":
+		return []any{object0{"cpu-index": 0, "thread-id": q.process()}}, "", true
 	case "query-version":
 		return object0{"qemu": object0{"major": q.Version[0], "minor": q.Version[1], "micro": q.Version[2]}}, "", true
 	case "x-query-virtio":
@@ -249,7 +264,9 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 		if q.Run != "postmigrate" {
 			q.become("paused")
 		}
-		q.drain()
+		if q.drain(); q.pending {
+			q.block(nil)
+		}
 	case "cont":
 		if q.Unplugged {
 			q.wrong("the process that the guest has left is resumed")

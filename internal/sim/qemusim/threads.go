@@ -37,12 +37,18 @@ func (q *QEMU) ofThreads(command string, in map[string]any) (out any, no string,
 		if q.nodes[name] == nil {
 			return nil, missing(name), true
 		}
+		if in["force"] == true { // of a node that a device uses
+			if q.nodes[name].thread != (str(in, "iothread") != "") {
+				return nil, "Cannot change iothread of active block backend", true
+			}
+			return nil, "", true
+		}
 		for _, d := range q.devices {
 			if d.node == name {
 				return nil, "Node " + name + " is associated with a BlockBackend and could be in use (use force=true to override this check)", true
 			}
 		}
-		q.move(name, str(in, "iothread") != "")
+		q.move(name, str(in, "iothread") != "" && q.pinned) // virtio-blk moves its nodes by itself
 		q.note("%s %s %s", command, name, str(in, "iothread"))
 		return nil, "", true
 	}

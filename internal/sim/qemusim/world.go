@@ -11,6 +11,8 @@ import (
 type World struct {
 	// Reaches reports whether connections between two hosts work. Nil: all do. It is called while the world is locked.
 	Reaches func(a, b ft.HostID) bool
+	// Acknowledged is called when a guest is told that a write is complete, while the world is locked. It may be nil.
+	Acknowledged func(q *QEMU)
 	// Time schedules what QEMU does by itself. Nil: everything happens at once.
 	Time Time
 	// Wrong is called for anything that would make a guest lose data. Nil: it is recorded in QEMU.Said only.
@@ -84,8 +86,10 @@ func (w *World) now() time.Duration {
 }
 
 // reaches reports whether connections between two QEMUs work.
-func (w *World) reaches(a, b *QEMU) bool {
-	return w.Reaches == nil || a.host == b.host || w.Reaches(a.host.Name, b.host.Name)
+func (w *World) reaches(a, b *QEMU) bool { return w.replicates(a.host, b.host) }
+
+func (w *World) replicates(a, b *Host) bool {
+	return a == b || w.Reaches == nil || w.Reaches(a.Name, b.Name)
 }
 
 // at returns the QEMUs on the host with this address.

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/relay"
 	"ftagent/internal/sim/qemusim"
 )
 
@@ -104,6 +105,40 @@ func (h *Host) Unanswered(address string, port int) (bool, error) {
 	return h.kvm.Unanswered(address, port)
 }
 
+// Relay returns the host's relay.
+func (h *Host) Relay() relay.Control { return h.kvm.Relay() }
+
+// StopRelay ends the process of the host's relay, in order or by a crash.
+func (h *Host) StopRelay(orderly bool) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Relay().Stop(orderly)
+}
+
+// StartRelay starts it again.
+func (h *Host) StartRelay() {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Relay().Start()
+}
+
+// BreakDisks makes the QEMU of a replica answer writes with an error, or not at all. Empty and false: it works again.
+func (h *Host) BreakDisks(uuid, failure string, hangs bool) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	q := h.kvm.Domain(uuid).QEMU
+	q.DiskError, q.DiskHangs = failure, hangs
+}
+
+// Holds reports whether a write of a guest waits for the relay.
+func (h *Host) Holds(uuid string) bool {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.c.world.Settle()
+	d := h.kvm.Domain(uuid)
+	return d != nil && d.QEMU != nil && d.QEMU.Held()
+}
+
 // Libvirt returns the host as package protect uses it.
 func (h *Host) Libvirt() protect.Hypervisor { return libvirt{h.kvm} }
 
@@ -127,4 +162,9 @@ func (s session) QMP(ctx context.Context, command string, args, reply any) error
 		return err
 	}
 	return s.Session.QMP(ctx, command, args, reply)
+}
+
+// MirrorAsReleased gives a guest a replica on another host, as the versions without a relay did.
+func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
+	h.kvm.MirrorAsReleased(uuid, to.kvm, port)
 }

@@ -1,0 +1,358 @@
+package qemusim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"ftagent/internal/relay"
+)
+
+// Where every host's relay listens for QEMU.
+const (
+	relayAddress = "127.0.0.1"
+	relayPort    = 297
+)
+
+// Relay simulates the relay of a host (relay.Control). It sends its beats, and passes on writes, whenever anybody looks at it or
+// at a QEMU: see World.Settle.
+type Relay struct {
+	// Answers is called before each call, while the world is unlocked. It may be nil.
+	Answers func(ctx context.Context) error
+	// Fail makes calls fail, by the name of their method. Calls records those that may change something, such as "Join 2".
+	Fail  map[string]error
+	Calls []string
+	// Flaws are safeguards that it lacks.
+	Flaws Flaws
+
+	h       *Host
+	down    bool
+	started time.Duration
+	guests  map[string]*attached
+}
+
+// Flaws break a relay, to show that checks notice it.
+type Flaws struct {
+	FailsOpen   bool // it acknowledges writes that a latched replica has not confirmed
+	AnyReplica  bool // one latched replica is enough for a write
+	LatchesNone bool // Latch succeeds, but the replica stays syncing
+}
+
+// attached is a guest of the relay.
+type attached struct {
+	relay.Attachment
+	q        *QEMU // nil: no process has that ID
+	released int
+	replicas []*link // sorted by generation
+}
+
+// Relay returns the relay of the host.
+func (h *Host) Relay() *Relay { return h.relay }
+
+// Stop ends the relay's process, in order or by a crash. The world must be locked.
+func (r *Relay) Stop(orderly bool) {
+	r.h.w.Settle()
+	for _, g := range r.guests {
+		for _, l := range g.replicas {
+			l.giveUp("the relay was restarted")
+			l.resumes = orderly && !l.disconnected && l.waiting == nil
+			l.disconnected, l.answered = true, false
+		}
+	}
+	r.down = true
+}
+
+// Start starts the relay's process again. The world must be locked.
+func (r *Relay) Start() {
+	if !r.down {
+		return
+	}
+	r.down, r.started = false, r.now()
+	for _, uuid := range sorted(r.guests) {
+		for _, l := range r.guests[uuid].replicas {
+			if l.beat = r.started; l.resumes && l.latched {
+				_ = r.connect(l) // otherwise it stays disconnected
+			}
+		}
+	}
+	r.h.w.Settle()
+}
+
+// Restart is Stop and Start. It locks the world.
+func (r *Relay) Restart(orderly bool) {
+	r.h.w.mu.Lock()
+	defer r.h.w.mu.Unlock()
+	r.Stop(orderly)
+	r.Start()
+}
+
+// Down reports whether the relay's process has ended.
+func (r *Relay) Down() bool { return r.down }
+
+// Wipe makes the relay lose what it has stored. The world must be locked.
+func (r *Relay) Wipe() { r.guests, r.started = map[string]*attached{}, r.now() }
+
+// now is the time by the clock of the relay's host.
+func (r *Relay) now() time.Duration {
+	switch w := r.h.w; {
+	case r.h.Clock != nil:
+		return r.h.Clock()
+	case w.Time != nil:
+		return w.Time.Now()
+	}
+	return time.Since(r.h.born)
+}
+
+// call carries out a call with the world locked.
+func (r *Relay) call(ctx context.Context, method string, generation int, do func() error) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if r.Answers != nil {
+		if err := r.Answers(ctx); err != nil {
+			return err
+		}
+	}
+	w := r.h.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case r.down:
+		return relay.ErrDown
+	case generation > 0:
+		r.Calls = append(r.Calls, fmt.Sprint(method, " ", generation))
+	case method != "Guests":
+		r.Calls = append(r.Calls, method)
+	}
+	if err := r.Fail[method]; err != nil {
+		return err
+	}
+	r.h.settle()
+	if method != "Guests" {
+		defer r.h.settle()
+	}
+	return do()
+}
+
+// onGuest is call for an attached guest.
+func (r *Relay) onGuest(ctx context.Context, method, uuid string, generation int, do func(*attached) error) error {
+	return r.call(ctx, method, generation, func() error {
+		if r.guests[uuid] == nil {
+			return relay.ErrNoGuest
+		}
+		return do(r.guests[uuid])
+	})
+}
+
+// onReplica is call for a replica that has joined.
+func (r *Relay) onReplica(ctx context.Context, method, uuid string, generation int, do func(*attached, *link) error) error {
+	return r.onGuest(ctx, method, uuid, generation, func(g *attached) error {
+		if l := g.replica(generation); l != nil {
+			return do(g, l)
+		}
+		return relay.ErrNoReplica
+	})
+}
+
+func (g *attached) replica(generation int) *link {
+	for _, l := range g.replicas {
+		if l.Generation == generation {
+			return l
+		}
+	}
+	return nil
+}
+
+func (g *attached) ended() bool { return g.q == nil || g.q.ended() }
+
+// Guests implements relay.Control.
+func (r *Relay) Guests(ctx context.Context) (all []relay.Guest, err error) {
+	err = r.call(ctx, "Guests", 0, func() error {
+		for _, uuid := range sorted(r.guests) {
+			all = append(all, r.describe(r.guests[uuid]))
+		}
+		return nil
+	})
+	return all, err
+}
+
+func (r *Relay) describe(g *attached) relay.Guest {
+	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Released: g.released}
+	out.Disks = maps.Clone(g.Disks)
+	for _, l := range g.replicas {
+		out.Replicas = append(out.Replicas, l.describe(r.now()))
+	}
+	return out
+}
+
+// Attach implements relay.Control.
+func (r *Relay) Attach(ctx context.Context, a relay.Attachment) (out relay.Guest, err error) {
+	err = r.call(ctx, "Attach", 0, func() error {
+		g := r.guests[a.UUID]
+		if g == nil || g.Process != a.Process {
+			g = &attached{Attachment: relay.Attachment{Secret: a.Secret}}
+			if d := r.h.domains[a.UUID]; d != nil && d.QEMU != nil && d.QEMU.process() == a.Process {
+				g.q = d.QEMU
+			}
+			if g.Secret == "" {
+				g.Secret = fmt.Sprint("secret", r.h.w.connects())
+			}
+		}
+		a.Secret, a.Disks = g.Secret, maps.Clone(a.Disks)
+		g.Attachment, r.guests[a.UUID] = a, g
+		for _, l := range g.replicas {
+			maps.DeleteFunc(l.disks, func(disk string, _ *feed) bool { return a.Disks[disk] == 0 })
+		}
+		out = r.describe(g)
+		return nil
+	})
+	return out, err
+}
+
+// Detach implements relay.Control.
+func (r *Relay) Detach(ctx context.Context, uuid string) error {
+	return r.call(ctx, "Detach", 0, func() error {
+		g := r.guests[uuid]
+		if g != nil && !g.ended() && g.q.Run != "postmigrate" && g.q.UsesRelay() {
+			g.q.wrong("the relay forgets a guest that uses it: its writes wait for ever")
+		}
+		delete(r.guests, uuid)
+		return nil
+	})
+}
+
+// Join implements relay.Control.
+func (r *Relay) Join(ctx context.Context, uuid string, t relay.Target) error {
+	return r.onGuest(ctx, "Join", uuid, t.Generation, func(g *attached) error {
+		if l := g.replica(t.Generation); l != nil && (l.latched || l.givenUp == "") {
+			return nil
+		}
+		if t.Generation <= g.released {
+			return fmt.Errorf("generation %d was released", t.Generation)
+		}
+		l := &link{Target: t, disks: map[string]*feed{}}
+		if err := l.add(g, t.Exports); err != nil {
+			return err
+		}
+		if err := r.connect(l); err != nil {
+			return err
+		}
+		g.drop(t.Generation)
+		g.replicas = append(g.replicas, l)
+		slices.SortFunc(g.replicas, func(a, b *link) int { return a.Generation - b.Generation })
+		return nil
+	})
+}
+
+// Extend implements relay.Control.
+func (r *Relay) Extend(ctx context.Context, uuid string, generation int, exports map[string]string) error {
+	return r.onReplica(ctx, "Extend", uuid, generation, func(g *attached, l *link) error {
+		if !r.hears(l) {
+			return errSilent
+		}
+		for _, name := range exports {
+			if !l.remote.exported(name) {
+				return fmt.Errorf("export %s is not available", name)
+			}
+		}
+		l.givenUp = ""
+		for disk, f := range l.disks {
+			if f.syncing {
+				l.disks[disk] = &feed{export: f.export, syncing: true}
+			}
+		}
+		err := l.add(g, exports)
+		l.bind()
+		return err
+	})
+}
+
+var errSilent = errors.New("the replica does not answer")
+
+// Latch implements relay.Control.
+func (r *Relay) Latch(ctx context.Context, uuid string, generation int) error {
+	return r.onReplica(ctx, "Latch", uuid, generation, func(g *attached, l *link) error {
+		switch {
+		case l.givenUp != "":
+			return errors.New("the replica has missed a write: " + l.givenUp)
+		case !r.takes(l) || g.ended():
+			return errSilent
+		}
+		r.beat(l)
+		for _, disk := range sorted(l.disks) {
+			if l.disks[disk].syncing && !g.q.equals(disk, l.remote) {
+				g.q.wrong("a replica is latched that lacks data of " + disk)
+			}
+			l.disks[disk].syncing = r.Flaws.LatchesNone
+		}
+		l.latched = !r.Flaws.LatchesNone
+		return nil
+	})
+}
+
+// Reconnect implements relay.Control.
+func (r *Relay) Reconnect(ctx context.Context, uuid string, generation int) error {
+	return r.onReplica(ctx, "Reconnect", uuid, generation, func(g *attached, l *link) error {
+		if !l.latched {
+			return errors.New("the replica is not latched")
+		}
+		if !l.disconnected {
+			return nil
+		}
+		was, open := l.remote, l.open() && l.waiting != nil
+		if err := r.connect(l); err != nil {
+			return err
+		}
+		switch {
+		case g.ended():
+		case open:
+			g.q.wrong("a write may be overtaken by its own copy on an earlier connection")
+		case was.crashed != "" && !l.remote.outdated() && len(l.disks) > 0:
+			g.q.wrong("it goes on with a replica whose process has not written everything")
+		}
+		return nil
+	})
+}
+
+// Release implements relay.Control.
+func (r *Relay) Release(ctx context.Context, uuid string, generation int) error {
+	return r.onGuest(ctx, "Release", uuid, generation, func(g *attached) error {
+		g.drop(generation)
+		g.released = max(g.released, generation)
+		return nil
+	})
+}
+
+func (g *attached) drop(generation int) {
+	g.replicas = slices.DeleteFunc(g.replicas, func(l *link) bool { return l.Generation == generation })
+}
+
+// Latched returns the QEMUs of the replicas that the relay has latched for this process. A replica is not among reached if
+// it does not take a write now. The world must be locked.
+func (q *QEMU) Latched() (all, reached []*QEMU) {
+	if g := q.attached(); g != nil {
+		for _, l := range g.replicas {
+			if !l.latched {
+				continue
+			}
+			if all = append(all, l.remote); q.host.relay.takes(l) {
+				reached = append(reached, l.remote)
+			}
+		}
+	}
+	return all, reached
+}
+
+// attached returns what the relay knows about this process, or nil.
+func (q *QEMU) attached() *attached {
+	if q.host == nil {
+		return nil
+	}
+	if g := q.host.relay.guests[q.uuid]; g != nil && g.q == q {
+		return g
+	}
+	return nil
+}

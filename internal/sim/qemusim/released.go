@@ -1,0 +1,78 @@
+package qemusim
+
+import (
+	"fmt"
+	"strconv"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// MirrorAsReleased gives a running guest a replica of generation 1 on another host, as the versions without a relay did: two quorums
+// on each disk, a sink, a connection straight to the replica, and a bitmap. The replica listens on the four ports from port on.
+func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	dom := h.domains[uuid]
+	def := *dom.Live
+	m := def.Mark()
+	m.Generation, m.State, m.Autostart = 1, ft.ProtectionProtected, dom.Autostart
+	m.Ports = ft.Ports{Migrate: port, Mirror: port + 1, Compare: port + 2, NBD: port + 3}
+	for _, k := range def.Disks {
+		m.Order = append(m.Order, k.Target)
+	}
+	theirs := m
+	m.Peer, theirs.Peer, theirs.Machine = ft.Peer{Host: to.Name, Address: to.Address}, ft.Peer{Host: h.Name}, def.Machine()
+	def.Pair = &ft.PairMark{Name: def.Name, Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &m}
+	dom.Config.Pair, dom.Live.Pair, dom.Autostart = def.Pair, def.Pair, false
+
+	def.Back = &wire.OriginalDomain{Definition: def.Doc(), Autostart: m.Autostart}
+	def.Pair = &ft.PairMark{Name: def.Name, Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &theirs}
+	def.Waits, def.Shared, def.Pinned, def.Chain = true, nil, false, false
+	replica := to.Run(def)
+	replica.data = dom.Contents()
+	replica.QEMU.found = dom.Contents()
+	dom.QEMU.connectAsReleased(replica.QEMU, def, m.Ports.NBD)
+	dom.QEMU.Said, replica.QEMU.Said = nil, nil
+	h.changed()
+}
+
+func (q *QEMU) connectAsReleased(o *QEMU, def Definition, port int) {
+	server := object0{"type": "inet", "host": o.host.Address, "port": strconv.Itoa(port)}
+	connect := func(name, export, image string) {
+		export = q.uuid + "." + export
+		o.must("block-export-add", object0{"id": "ftagent-" + export, "node-name": image, "name": export, "writable": true})
+		q.must("blockdev-add", object0{"driver": "nbd", "node-name": name, "export": export, "server": server, "reconnect-delay": 15.0})
+		q.nodes[name].copied = true
+	}
+	o.must("nbd-server-start", object0{"addr": server})
+	if len(def.Disks) == 0 {
+		o.must("blockdev-add", object0{"driver": "null-co", "node-name": "lobby"})
+		connect("nbd1", "parent0", "lobby")
+	}
+	for n := range def.Disks {
+		d, nbd, inner, outer := q.devices[n], "nbd1", fmt.Sprint("colo-copies", n), fmt.Sprint("colo-disk", n)
+		if n > 0 {
+			nbd += "." + strconv.Itoa(n)
+		}
+		connect(nbd, fmt.Sprint("parent", n), o.devices[n].node)
+		image, sink := d.node, object0{"driver": "blkdebug", "image": object0{"driver": "null-co"}}
+		d.node = outer
+		q.must("blockdev-add", object0{"driver": "quorum", "node-name": inner, "vote-threshold": 1.0, "children": []any{sink, nbd}})
+		q.must("blockdev-add", object0{"driver": "quorum", "node-name": outer, "vote-threshold": 2.0, "children": []any{image, inner}})
+		q.must("block-dirty-bitmap-add", object0{"node": outer, "name": "since1"})
+		q.move(outer, q.pinned)
+	}
+	if q.flash != nil {
+		connect("vars1", variables, o.flash.node)
+		q.must("blockdev-mirror", object0{"job-id": "vars1", "device": q.flash.node, "target": "vars1"})
+		q.Jobs["vars1"].takes = 0
+	}
+}
+
+// must runs a command that cannot be refused.
+func (q *QEMU) must(command string, in object0) {
+	if _, no := q.answer(command, in); no != "" {
+		panic("qemusim: " + command + ": " + no)
+	}
+}

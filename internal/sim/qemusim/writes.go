@@ -1,0 +1,332 @@
+package qemusim
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// A guest that runs writes to all of its disks all the time. A write is made whenever anybody looks, which is enough: nobody can tell
+// what has happened between two looks.
+
+// Content stands for what a disk has: all acknowledged writes of a process up to one of them. The zero value is an empty disk.
+type Content struct {
+	by    *QEMU
+	write int
+}
+
+// writes is what a guest writes, and what becomes of it.
+type writes struct {
+	// Idle means that the guest writes nothing.
+	Idle bool
+	// DiskError is the error with which this QEMU answers the writes to its exported images; empty: none. DiskHangs means that it
+	// does not answer them, but everything else.
+	DiskError string
+	DiskHangs bool
+
+	acknowledged int                // counts the writes
+	found        map[string]Content // what the disks had when the process started
+	pending      bool               // a write is not acknowledged yet
+	blocked      bool               // the monitor waits for that
+	then         func()             // and carries out this command afterwards; may be nil
+}
+
+// Settle lets all guests write, and all relays send the beats that are due. The world must be locked.
+func (w *World) Settle() {
+	for _, h := range w.hosts {
+		h.settle()
+	}
+}
+
+func (h *Host) settle() {
+	for _, uuid := range sorted(h.domains) {
+		h.settleGuest(uuid)
+	}
+}
+
+func (h *Host) settleGuest(uuid string) {
+	if g := h.relay.guests[uuid]; g != nil && !h.relay.down {
+		for _, l := range g.replicas {
+			h.relay.tend(g, l)
+		}
+	}
+	if d := h.domains[uuid]; d != nil && d.QEMU != nil && (d.Live.Pair == nil || d.Live.Pair.Mechanism == ft.MechanismMirror) {
+		d.QEMU.write()
+	}
+}
+
+// settle is World.Settle for all that concerns this guest.
+func (q *QEMU) settle() {
+	if q.host == nil {
+		return
+	}
+	for _, h := range q.w.hosts {
+		if h == q.host || h.relay.guests[q.uuid] != nil {
+			h.settleGuest(q.uuid)
+		}
+	}
+}
+
+// Held reports whether a write of the guest waited for the relay at the last look.
+func (q *QEMU) Held() bool { return q.pending }
+
+// Blocked reports whether the monitor waits for such a write.
+func (q *QEMU) Blocked() bool { return q.blocked }
+
+// write makes a write, or tries to complete the one that is held.
+func (q *QEMU) write() {
+	if q.Hangs {
+		return
+	}
+	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked {
+		q.pending = true
+	}
+	if !q.pending || q.UsesRelay() && q.relayHolds() {
+		return
+	}
+	q.pending = false
+	q.acknowledge()
+	if then := q.then; q.blocked {
+		q.blocked, q.then = false, nil
+		if then != nil {
+			then()
+		}
+		q.host.changed()
+	}
+}
+
+// relayHolds sends a write to all replicas of the relay, and reports whether it has to wait.
+func (q *QEMU) relayHolds() bool {
+	r, g := q.host.relay, q.attached()
+	if r.down || g == nil {
+		return true
+	}
+	for _, d := range q.drives() {
+		if n := q.toRelay(d); n != nil && (n.export != g.Secret+"/"+d.target || g.Disks[d.target] == 0) {
+			return true
+		}
+	}
+	waits, confirmed := false, false
+	for _, l := range g.replicas {
+		waits = r.offer(l) || waits
+		confirmed = confirmed || l.latched && l.waiting == nil
+	}
+	return waits && !r.Flaws.FailsOpen && (!r.Flaws.AnyReplica || !confirmed)
+}
+
+// acknowledge completes a write. A replica has it all only if it had all earlier ones.
+func (q *QEMU) acknowledge() {
+	q.acknowledged++
+	own, now, some := q.host.domains[q.uuid], Content{q, q.acknowledged}, false
+	for _, d := range q.drives() {
+		if d.shared || !q.stored(d.node) {
+			continue
+		}
+		for _, o := range q.receivers(d) {
+			if theirs := o.host.domains[o.uuid]; theirs.data[d.target] == own.data[d.target] {
+				theirs.data[d.target] = now
+			}
+		}
+		own.data[d.target], some = now, true
+	}
+	if some && q.w.Acknowledged != nil {
+		q.w.Acknowledged(q)
+	}
+}
+
+// receivers returns the other QEMUs that store a write to a device now.
+func (q *QEMU) receivers(d *device) (all []*QEMU) {
+	for _, name := range q.takers(d.node) {
+		n := q.nodes[name]
+		if o := n.remote; o != nil && !o.ended() && o.exported(n.export) && q.w.reaches(q, o) && o.DiskError == "" {
+			all = append(all, o)
+		}
+		if g := q.attached(); n.local && g != nil {
+			for _, l := range g.replicas {
+				if l.gets(d.target) && q.host.relay.takes(l) && l.remote.imageOf(l.disks[d.target].export) == d.target {
+					all = append(all, l.remote)
+				}
+			}
+		}
+	}
+	for _, id := range sorted(q.Jobs) { // a mirror job passes each write on
+		if j := q.Jobs[id]; j.Status == "" && j.source == "" && j.of == d.node {
+			if o := q.nodes[j.target].remote; o != nil && !o.ended() && q.w.reaches(q, o) {
+				all = append(all, o)
+			}
+		}
+	}
+	return all
+}
+
+// imageOf returns the disk whose image is exported under a name.
+func (q *QEMU) imageOf(export string) string {
+	if n := q.nodes[q.export(export).node]; n != nil {
+		return n.target
+	}
+	return ""
+}
+
+// toRelay returns the node through which the writes to a device reach the relay, or nil.
+func (q *QEMU) toRelay(d *device) *node {
+	for _, name := range q.takers(d.node) {
+		if q.nodes[name].local {
+			return q.nodes[name]
+		}
+	}
+	return nil
+}
+
+// UsesRelay reports whether the writes to any disk go to the relay.
+func (q *QEMU) UsesRelay() bool {
+	return slices.ContainsFunc(q.drives(), func(d *device) bool { return q.toRelay(d) != nil })
+}
+
+// equals reports whether another QEMU has the same content of a disk.
+func (q *QEMU) equals(disk string, o *QEMU) bool {
+	own, theirs := q.host.domains[q.uuid], o.host.domains[o.uuid]
+	has, followed := own.data[disk]
+	return !followed || theirs != nil && theirs.data[disk] == has
+}
+
+// Contents returns what the local disks of a guest have, by their targets.
+func (d *Domain) Contents() map[string]Content { return maps.Clone(d.data) }
+
+// Has reports whether each local disk of a guest has this content.
+func (d *Domain) Has(all map[string]Content) bool {
+	return !slices.ContainsFunc(d.Definition().Disks, func(k ft.DiskSpec) bool { return d.data[k.Target] != all[k.Target] })
+}
+
+// Drains reports whether a command waits for the guest's writes.
+func Drains(command string) bool {
+	switch command {
+	case "stop", "transaction", "blockdev-reopen", "qom-set", "blockdev-backup", "blockdev-mirror", "x-blockdev-change":
+		return true
+	}
+	return false
+}
+
+// block makes the monitor wait for the write that is held, and then carry out a command, which may be nil.
+func (q *QEMU) block(then func()) {
+	q.blocked, q.since, q.then = true, q.w.now(), then
+	q.host.changed()
+}
+
+// anywhere is the origin of a bitmap that a comparison fills: it is good for a replica with any content.
+const anywhere = -1
+
+// resync is what a job sends to a replica through the relay.
+type resync struct {
+	link *link
+	feed *feed
+	disk string
+	// origin is the write after which it has all changes; anywhere: it has all that differs.
+	origin int
+}
+
+// resyncOf returns the resync that a node leads to, or nil if the relay does not offer its export now.
+func (q *QEMU) resyncOf(n *node) *resync {
+	g, parts := q.attached(), strings.Split(n.export, "/")
+	if g == nil || len(parts) != 3 || parts[0] != g.Secret {
+		return nil
+	}
+	generation, _ := strconv.Atoi(parts[2])
+	l := g.replica(generation)
+	if l == nil || !l.gets(parts[1]) || !l.disks[parts[1]].syncing {
+		return nil
+	}
+	return &resync{link: l, feed: l.disks[parts[1]], disk: parts[1], origin: anywhere}
+}
+
+// resyncState is state for a resync.
+func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int) {
+	r, s := q.host.relay, j.resync
+	if now := q.resyncOf(q.nodes[j.target]); now == nil || now.feed != s.feed {
+		j.breaks()
+		return j.Status, 750
+	}
+	waits := r.offer(s.link)
+	switch {
+	case !s.link.gets(s.disk):
+		j.breaks()
+		return j.Status, 750
+	case waits:
+		return "running", 750
+	case past < j.takes:
+		return "running", int(1000 * past / j.takes)
+	}
+	j.Status = "concluded"
+	o := s.link.remote
+	theirs := o.host.domains[o.uuid].data
+	had := theirs[s.disk]
+	known := s.origin == anywhere || had.by == q && had.write >= s.origin || s.origin == 0 && had == q.found[s.disk]
+	i := slices.IndexFunc(q.drives(), func(d *device) bool { return d.target == s.disk })
+	if known && i >= 0 && o.imageOf(s.feed.export) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
+		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
+	}
+	return j.Status, 1000
+}
+
+// dialRelay connects an nbd node to the relay of this host.
+func (q *QEMU) dialRelay(n *node) (no string) {
+	n.local = true
+	g := q.host.relay.guests[q.uuid]
+	parts := strings.Split(n.export, "/")
+	switch {
+	case q.host.relay.down:
+		return "Failed to read initial magic: Unexpected end-of-file before all data were read"
+	case g != nil && len(parts) > 1 && parts[0] == g.Secret && g.Disks[parts[1]] > 0 && (len(parts) == 2 || q.resyncOf(n) != nil):
+		n.bytes = g.Disks[parts[1]]
+		return ""
+	}
+	return "Requested export not available"
+}
+
+// reopen gives hinges other children, all or none.
+func (q *QEMU) reopen(in map[string]any) (names, no string) {
+	all, _ := in["options"].([]any)
+	turns := map[string]string{}
+	for _, o := range all {
+		options, _ := o.(map[string]any)
+		n, child := q.nodes[str(options, "node-name")], q.nodes[str(options, "file")]
+		switch {
+		case n == nil:
+			return "", "Failed to find node with node-name='" + str(options, "node-name") + "'"
+		case child == nil:
+			return "", missing(str(options, "file"))
+		case n.driver != "raw":
+			return "", "Cannot change the option 'file'"
+		case n.thread != child.thread && q.Version[0] < 8:
+			q.crash("a hinge is turned to a node in another thread")
+			return "", ""
+		}
+		turns[n.name] = child.name
+	}
+	for _, name := range sorted(turns) {
+		n := q.nodes[name]
+		was := q.nodes[n.edges[0].child]
+		n.edges, n.bytes = []edge{{"file", turns[name]}}, q.nodes[turns[name]].bytes
+		if !was.own && q.parent(was.name) == "" {
+			q.close(was)
+		}
+		names += " " + name + "=" + turns[name]
+	}
+	for _, name := range sorted(turns) {
+		q.move(turns[name], q.nodes[name].thread)
+	}
+	q.checkDisks()
+	return names[min(1, len(names)):], ""
+}
+
+// checkDisks notices a guest that runs without one of its disks.
+func (q *QEMU) checkDisks() {
+	for _, d := range q.drives() {
+		if q.Run == "running" && !q.Unplugged && !q.stored(d.node) {
+			q.wrong("the guest runs without its disk " + d.id)
+		}
+	}
+}
