@@ -3,187 +3,131 @@ package qemusim
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"ftagent/internal/relay"
 )
 
-// link is a relay's side of a replica.
+// link is a relay's side of a replica. The rules of relay.Replica are the product's own.
 type link struct {
-	relay.Target
+	relay.Replica
 	remote *QEMU
-	beats  uint64 // the serial of the export that it is connected to
-	disks  map[string]*feed
-
-	latched, answered bool
-	disconnected      bool
-	resumes           bool // the relay has closed the connections in order
-	givenUp, failed   string
-	beat              time.Duration  // when the last one was answered
-	waiting           *time.Duration // since when a write is not confirmed; nil: none
+	// connections has the connection for each disk, and for relay.BeatsDisk.
+	connections map[string]*connection
+	resumes     bool           // the relay has closed them in order
+	beat        time.Duration  // when the last one was answered
+	waiting     *time.Duration // since when a write is not confirmed; nil: none
 }
 
-// feed is the connection for one disk of a replica.
-type feed struct {
-	export  string
-	serial  uint64
-	syncing bool
-}
+// connection leads to one export of a replica, and ends with it.
+type connection struct{ serial uint64 }
 
-// add adds disks that are syncing. Those that are latched stay so.
-func (l *link) add(g *attached, exports map[string]string) error {
-	for _, disk := range sorted(exports) {
-		if g.Disks[disk] == 0 {
-			return fmt.Errorf("the guest has no disk %s", disk)
-		}
-		if l.disks[disk] == nil {
-			l.disks[disk] = &feed{export: exports[disk], syncing: true}
-		}
+// exportOf returns the name of the export for a disk.
+func (l *link) exportOf(disk string) string {
+	if disk == relay.BeatsDisk {
+		return l.Target.Beats
 	}
-	return nil
+	return l.Exports[disk]
 }
 
-// connect opens all connections to a replica, and gets a beat.
-func (r *Relay) connect(l *link) error {
-	var o *QEMU
-	for _, c := range r.h.w.at(l.Address) {
-		if c.nbd == l.Port && r.h.w.replicates(r.h, c.host) {
-			o = c
+// disks returns the disks that a replica has, after relay.BeatsDisk.
+func (l *link) disks() []string { return append([]string{relay.BeatsDisk}, sorted(l.Exports)...) }
+
+var errSilent = errors.New("the replica does not answer")
+
+// connect makes a link the next state of its replica. It opens the connections that this needs and the link lacks, and gets a beat.
+func (r *Relay) connect(l *link, next relay.Replica) error {
+	to := link{Replica: next, connections: map[string]*connection{}}
+	for _, o := range r.h.w.at(next.Address) {
+		if o.nbd == next.Port && r.h.w.replicates(r.h, o.host) {
+			to.remote = o
 		}
 	}
 	switch {
-	case o == nil:
-		return fmt.Errorf("connect to %s:%d: connection refused", l.Address, l.Port)
-	case o.Deaf():
+	case to.remote == nil:
+		return fmt.Errorf("connect to %s:%d: connection refused", next.Address, next.Port)
+	case to.remote.Deaf():
 		return errSilent
-	case !o.exported(l.Beats):
-		return errors.New("export " + l.Beats + " is not available")
 	}
-	for _, disk := range sorted(l.disks) {
-		if !o.exported(l.disks[disk].export) {
-			return errors.New("export " + l.disks[disk].export + " is not available")
+	for _, disk := range to.disks() {
+		e := to.remote.export(to.exportOf(disk))
+		switch {
+		case l.connections[disk] != nil && l.Sends(disk):
+			to.connections[disk] = l.connections[disk]
+		case e.node == "":
+			return fmt.Errorf("export %s is not available", to.exportOf(disk))
+		default:
+			to.connections[disk] = &connection{e.serial}
 		}
 	}
-	l.remote, l.disconnected, l.resumes = o, false, false
-	l.bind()
+	l.Replica, l.remote, l.connections, l.resumes = next, to.remote, to.connections, false
 	r.beat(l)
 	return nil
 }
 
-// bind notes which exports the connections lead to.
-func (l *link) bind() {
-	l.beats = l.remote.export(l.Beats).serial
-	for _, f := range l.disks {
-		f.serial = l.remote.export(f.export).serial
-	}
-}
-
-// open reports whether the replica has not closed any connection that is needed.
-func (l *link) open() bool {
-	if l.remote.ended() || l.remote.export(l.Beats).serial != l.beats {
-		return false
-	}
-	for _, f := range l.disks {
-		if !f.syncing && l.remote.export(f.export).serial != f.serial {
-			return false
-		}
-	}
-	return true
+// open reports whether the replica has not closed the connection for a disk.
+func (l *link) open(disk string) bool {
+	return !l.remote.ended() && l.remote.offers(l.connections[disk].serial)
 }
 
 // hears reports whether the replica would answer a beat.
 func (r *Relay) hears(l *link) bool {
-	return !r.down && !l.disconnected && l.open() && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
+	return !r.down && l.Beats() && l.open(relay.BeatsDisk) && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
 }
 
 // takes reports whether it would confirm a write.
 func (r *Relay) takes(l *link) bool {
-	return r.hears(l) && l.failed == "" && (len(l.disks) == 0 || l.remote.DiskError == "" && !l.remote.DiskHangs)
+	return r.hears(l) && (len(l.Exports) == 0 || l.remote.DiskError == "" && !l.remote.DiskHangs)
 }
 
 func (r *Relay) beat(l *link) {
-	l.beat, l.answered = r.now(), true
-	if n := l.remote.nodes[l.remote.export(l.Beats).node]; n != nil {
+	l.beat, l.Answered = r.now(), true
+	if n := l.remote.nodes[l.remote.export(l.Target.Beats).node]; n != nil {
 		n.highest += 512
 	}
 }
 
-// giveUp gives up the disks that are syncing.
-func (l *link) giveUp(why string) {
-	if l.givenUp == "" && (!l.latched || len(l.syncing()) > 0) {
-		l.givenUp = why
-	}
-}
-
-func (l *link) syncing() (all []string) {
-	for disk, f := range l.disks {
-		if f.syncing {
-			all = append(all, disk)
-		}
-	}
-	slices.Sort(all)
-	return all
-}
-
-// tend sends a beat if one is due, and notices what has become of the connections.
+// tend notices what has become of the connections, and sends a beat if one is due.
 func (r *Relay) tend(g *attached, l *link) {
 	now := r.now()
-	if r.h.w.replicates(r.h, l.remote.host) {
-		l.disconnected = l.disconnected || !l.open()
-		for _, f := range l.disks {
-			if l.disconnected || l.remote.export(f.export).serial != f.serial {
-				l.giveUp("the connection was closed")
-			}
+	for disk := range l.connections {
+		if l.Sends(disk) && !l.open(disk) && r.h.w.replicates(r.h, l.remote.host) {
+			l.Replica = l.Disconnect(disk)
 		}
 	}
-	due := r.h.w.Time == nil || now-l.beat >= relay.BeatEvery
-	if due && !g.ended() && r.hears(l) && (l.latched || l.givenUp == "") {
+	if (r.h.w.Time == nil || now-l.beat >= relay.BeatEvery) && !g.ended() && r.hears(l) {
 		r.beat(l)
 	}
 	switch {
-	case l.disconnected:
-		l.giveUp("the connection was closed")
 	case now-l.beat >= relay.SilentAfter:
-		l.giveUp("it has answered no beat")
+		l.Replica = l.GiveUp("it has answered no beat")
 	case l.waiting != nil && now-*l.waiting >= relay.SlowAfter && !r.takes(l):
-		l.giveUp("it has not confirmed a write")
+		l.Replica = l.GiveUp("it has not confirmed a write")
 	}
 }
 
-// offer sends a write to a replica. It reports whether the write waits for it.
+// offer sends a write to each disk of a replica. It reports whether the write waits for it.
 func (r *Relay) offer(l *link) (waits bool) {
-	if r.hears(l) && l.remote.DiskError != "" {
-		if l.giveUp(l.remote.DiskError); l.latched {
-			l.failed = l.remote.DiskError
+	for disk := range l.Exports {
+		if l.remote.DiskError != "" && l.Sends(disk) && r.hears(l) {
+			l.Replica = l.Fail(disk, l.remote.DiskError)
 		}
 	}
-	if r.takes(l) || len(l.disks) == 0 || !l.latched && l.givenUp != "" {
-		l.waiting = nil
-		return false
+	for disk := range l.Exports {
+		waits = waits || l.Awaits(disk)
 	}
-	if l.waiting == nil {
+	switch waits = waits && !r.takes(l); {
+	case !waits:
+		l.waiting = nil
+	case l.waiting == nil:
 		l.waiting = new(r.now())
 	}
-	return true
-}
-
-// gets reports whether the relay sends the writes to a disk to this replica, or holds them for it.
-func (l *link) gets(disk string) bool {
-	f := l.disks[disk]
-	return f != nil && (!f.syncing || l.givenUp == "")
+	return waits
 }
 
 func (l *link) describe(now time.Duration) relay.Replica {
-	out := relay.Replica{
-		Target: l.Target, Latched: l.latched, Syncing: l.syncing(), GivenUp: l.givenUp,
-		Failed: l.failed, Disconnected: l.disconnected && l.latched, Beat: now - l.beat, Answered: l.answered,
-	}
-	out.Exports = make(map[string]string, len(l.disks))
-	for disk, f := range l.disks {
-		out.Exports[disk] = f.export
-	}
-	if l.waiting != nil {
+	out := l.Replica
+	if out.Beat = now - l.beat; l.waiting != nil {
 		out.Waiting = now - *l.waiting
 	}
 	return out

@@ -48,6 +48,16 @@ func (q *QEMU) export(name string) export {
 	return export{}
 }
 
+// offers reports whether the export with this serial still exists.
+func (q *QEMU) offers(serial uint64) bool {
+	for _, e := range q.exports {
+		if e.serial == serial {
+			return true
+		}
+	}
+	return false
+}
+
 // serves reports whether a node is exported.
 func (q *QEMU) serves(node string) bool {
 	for _, e := range q.exports {
@@ -216,7 +226,7 @@ func (q *QEMU) Replicated(at *QEMU) bool {
 // relayed reports whether the relay passes the writes to a device on to one of these replicas, or holds them for it.
 func (q *QEMU) relayed(d *device, which func(*link) bool) bool {
 	g := q.attached()
-	return g != nil && q.toRelay(d) != nil && slices.ContainsFunc(g.replicas, func(l *link) bool { return which(l) && l.gets(d.target) })
+	return g != nil && q.toRelay(d) != nil && slices.ContainsFunc(g.replicas, func(l *link) bool { return which(l) && l.Awaits(d.target) })
 }
 
 // WritesTo reports whether each write of the guest also goes to the replica of this generation on this host, or waits for

@@ -36,9 +36,8 @@ type Relay struct {
 
 // Flaws break a relay, to show that checks notice it.
 type Flaws struct {
-	FailsOpen   bool // it acknowledges writes that a latched replica has not confirmed
-	AnyReplica  bool // one latched replica is enough for a write
-	LatchesNone bool // Latch succeeds, but the replica stays syncing
+	FailsOpen  bool // it acknowledges writes that a latched replica has not confirmed
+	AnyReplica bool // one latched replica is enough for a write
 }
 
 // attached is a guest of the relay.
@@ -57,9 +56,9 @@ func (r *Relay) Stop(orderly bool) {
 	r.h.w.Settle()
 	for _, g := range r.guests {
 		for _, l := range g.replicas {
-			l.giveUp("the relay was restarted")
-			l.resumes = orderly && !l.disconnected && l.waiting == nil
-			l.disconnected, l.answered = true, false
+			l.resumes = orderly && l.Beats() && l.waiting == nil
+			l.Replica = l.Restart()
+			l.Answered = false
 		}
 	}
 	r.down = true
@@ -73,8 +72,9 @@ func (r *Relay) Start() {
 	r.down, r.started = false, r.now()
 	for _, uuid := range sorted(r.guests) {
 		for _, l := range r.guests[uuid].replicas {
-			if l.beat = r.started; l.resumes && l.latched {
-				_ = r.connect(l) // otherwise it stays disconnected
+			l.beat = r.started
+			if next, err := l.Reconnect(); err == nil && l.resumes {
+				_ = r.connect(l, next) // otherwise it stays disconnected
 			}
 		}
 	}
@@ -204,7 +204,7 @@ func (r *Relay) Attach(ctx context.Context, a relay.Attachment) (out relay.Guest
 		a.Secret, a.Disks = g.Secret, maps.Clone(a.Disks)
 		g.Attachment, r.guests[a.UUID] = a, g
 		for _, l := range g.replicas {
-			maps.DeleteFunc(l.disks, func(disk string, _ *feed) bool { return a.Disks[disk] == 0 })
+			l.Replica = l.Keep(a.Disks)
 		}
 		out = r.describe(g)
 		return nil
@@ -227,17 +227,17 @@ func (r *Relay) Detach(ctx context.Context, uuid string) error {
 // Join implements relay.Control.
 func (r *Relay) Join(ctx context.Context, uuid string, t relay.Target) error {
 	return r.onGuest(ctx, "Join", uuid, t.Generation, func(g *attached) error {
-		if l := g.replica(t.Generation); l != nil && (l.latched || l.givenUp == "") {
+		if l := g.replica(t.Generation); l != nil && (l.Latched || l.GivenUp == "") {
 			return nil
 		}
 		if t.Generation <= g.released {
 			return fmt.Errorf("generation %d was released", t.Generation)
 		}
-		l := &link{Target: t, disks: map[string]*feed{}}
-		if err := l.add(g, t.Exports); err != nil {
+		l := new(link)
+		if err := g.has(t.Exports); err != nil {
 			return err
 		}
-		if err := r.connect(l); err != nil {
+		if err := r.connect(l, relay.Joined(t)); err != nil {
 			return err
 		}
 		g.drop(t.Generation)
@@ -247,48 +247,44 @@ func (r *Relay) Join(ctx context.Context, uuid string, t relay.Target) error {
 	})
 }
 
+// has refuses exports for disks that the guest lacks.
+func (g *attached) has(exports map[string]string) error {
+	for _, disk := range sorted(exports) {
+		if g.Disks[disk] == 0 {
+			return fmt.Errorf("the guest has no disk %s", disk)
+		}
+	}
+	return nil
+}
+
 // Extend implements relay.Control.
 func (r *Relay) Extend(ctx context.Context, uuid string, generation int, exports map[string]string) error {
 	return r.onReplica(ctx, "Extend", uuid, generation, func(g *attached, l *link) error {
-		if !r.hears(l) {
-			return errSilent
+		next, err := l.Extend(exports)
+		if err = errors.Join(err, g.has(exports)); err != nil {
+			return err
 		}
-		for _, name := range exports {
-			if !l.remote.exported(name) {
-				return fmt.Errorf("export %s is not available", name)
-			}
-		}
-		l.givenUp = ""
-		for disk, f := range l.disks {
-			if f.syncing {
-				l.disks[disk] = &feed{export: f.export, syncing: true}
-			}
-		}
-		err := l.add(g, exports)
-		l.bind()
-		return err
+		return r.connect(l, next)
 	})
 }
-
-var errSilent = errors.New("the replica does not answer")
 
 // Latch implements relay.Control.
 func (r *Relay) Latch(ctx context.Context, uuid string, generation int) error {
 	return r.onReplica(ctx, "Latch", uuid, generation, func(g *attached, l *link) error {
+		next, err := l.Latch()
 		switch {
-		case l.givenUp != "":
-			return errors.New("the replica has missed a write: " + l.givenUp)
+		case err != nil:
+			return err
 		case !r.takes(l) || g.ended():
 			return errSilent
 		}
 		r.beat(l)
-		for _, disk := range sorted(l.disks) {
-			if l.disks[disk].syncing && !g.q.equals(disk, l.remote) {
+		for _, disk := range l.Syncing {
+			if !g.q.equals(disk, l.remote) {
 				g.q.wrong("a replica is latched that lacks data of " + disk)
 			}
-			l.disks[disk].syncing = r.Flaws.LatchesNone
 		}
-		l.latched = !r.Flaws.LatchesNone
+		l.Latched, l.Syncing = next.Latched, next.Syncing
 		return nil
 	})
 }
@@ -296,21 +292,19 @@ func (r *Relay) Latch(ctx context.Context, uuid string, generation int) error {
 // Reconnect implements relay.Control.
 func (r *Relay) Reconnect(ctx context.Context, uuid string, generation int) error {
 	return r.onReplica(ctx, "Reconnect", uuid, generation, func(g *attached, l *link) error {
-		if !l.latched {
-			return errors.New("the replica is not latched")
+		next, err := l.Reconnect()
+		if err != nil || !l.Disconnected {
+			return err
 		}
-		if !l.disconnected {
-			return nil
-		}
-		was, open := l.remote, l.open() && l.waiting != nil
-		if err := r.connect(l); err != nil {
+		was, open := l.remote, !l.resumes && slices.ContainsFunc(sorted(l.Exports), l.open)
+		if err := r.connect(l, next); err != nil {
 			return err
 		}
 		switch {
 		case g.ended():
 		case open:
 			g.q.wrong("a write may be overtaken by its own copy on an earlier connection")
-		case was.crashed != "" && !l.remote.outdated() && len(l.disks) > 0:
+		case was.crashed != "" && !l.remote.outdated() && len(l.Exports) > 0:
 			g.q.wrong("it goes on with a replica whose process has not written everything")
 		}
 		return nil
@@ -335,7 +329,7 @@ func (g *attached) drop(generation int) {
 func (q *QEMU) Latched() (all, reached []*QEMU) {
 	if g := q.attached(); g != nil {
 		for _, l := range g.replicas {
-			if !l.latched {
+			if !l.Latched {
 				continue
 			}
 			if all = append(all, l.remote); q.host.relay.takes(l) {

@@ -88,6 +88,7 @@ func (w *World) now() time.Duration {
 // reaches reports whether connections between two QEMUs work.
 func (w *World) reaches(a, b *QEMU) bool { return w.replicates(a.host, b.host) }
 
+// replicates is reaches for hosts.
 func (w *World) replicates(a, b *Host) bool {
 	return a == b || w.Reaches == nil || w.Reaches(a.Name, b.Name)
 }

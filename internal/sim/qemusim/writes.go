@@ -113,7 +113,7 @@ func (q *QEMU) relayHolds() bool {
 	waits, confirmed := false, false
 	for _, l := range g.replicas {
 		waits = r.offer(l) || waits
-		confirmed = confirmed || l.latched && l.waiting == nil
+		confirmed = confirmed || l.Latched && l.waiting == nil
 	}
 	return waits && !r.Flaws.FailsOpen && (!r.Flaws.AnyReplica || !confirmed)
 }
@@ -147,7 +147,7 @@ func (q *QEMU) receivers(d *device) (all []*QEMU) {
 		}
 		if g := q.attached(); n.local && g != nil {
 			for _, l := range g.replicas {
-				if l.gets(d.target) && q.host.relay.takes(l) && l.remote.imageOf(l.disks[d.target].export) == d.target {
+				if l.Sends(d.target) && q.host.relay.takes(l) && l.remote.imageOf(l.Exports[d.target]) == d.target {
 					all = append(all, l.remote)
 				}
 			}
@@ -222,7 +222,7 @@ const anywhere = -1
 // resync is what a job sends to a replica through the relay.
 type resync struct {
 	link *link
-	feed *feed
+	over *connection
 	disk string
 	// origin is the write after which it has all changes; anywhere: it has all that differs.
 	origin int
@@ -236,22 +236,22 @@ func (q *QEMU) resyncOf(n *node) *resync {
 	}
 	generation, _ := strconv.Atoi(parts[2])
 	l := g.replica(generation)
-	if l == nil || !l.gets(parts[1]) || !l.disks[parts[1]].syncing {
+	if l == nil || !l.Resyncs(parts[1]) {
 		return nil
 	}
-	return &resync{link: l, feed: l.disks[parts[1]], disk: parts[1], origin: anywhere}
+	return &resync{link: l, over: l.connections[parts[1]], disk: parts[1], origin: anywhere}
 }
 
 // resyncState is state for a resync.
 func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int) {
 	r, s := q.host.relay, j.resync
-	if now := q.resyncOf(q.nodes[j.target]); now == nil || now.feed != s.feed {
+	if now := q.resyncOf(q.nodes[j.target]); now == nil || now.over != s.over {
 		j.breaks()
 		return j.Status, 750
 	}
 	waits := r.offer(s.link)
 	switch {
-	case !s.link.gets(s.disk):
+	case !s.link.Resyncs(s.disk):
 		j.breaks()
 		return j.Status, 750
 	case waits:
@@ -265,7 +265,7 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	had := theirs[s.disk]
 	known := s.origin == anywhere || had.by == q && had.write >= s.origin || s.origin == 0 && had == q.found[s.disk]
 	i := slices.IndexFunc(q.drives(), func(d *device) bool { return d.target == s.disk })
-	if known && i >= 0 && o.imageOf(s.feed.export) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
+	if known && i >= 0 && o.imageOf(s.link.Exports[s.disk]) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
 		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
 	}
 	return j.Status, 1000
