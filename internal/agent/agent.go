@@ -276,7 +276,7 @@ func (a *Agent) buildLead() (err error) {
 	}
 	a.lead = control.New(control.Options{
 		Cluster: a.Cluster, Config: a.cfg, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics,
-		Report: a.reportSoon.kick, DiskFull: a.full, Log: a.log,
+		Report: a.reportSoon.kick, DiskFull: a.full, Silent: a.kernelSilent, Log: a.log,
 	})
 	a.reporter = newReporter(a)
 	a.keys.peers, a.keys.lead, a.keys.root = a.peers, a.lead, a.info.root

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -24,6 +25,8 @@ type contacts struct {
 
 	mu  sync.Mutex
 	api map[ft.HostID]string
+	// before has the addresses of the last run. After a power cut, a host that stays away is not a member.
+	before map[ft.HostID]string
 }
 
 func openContacts(dir string, log zerolog.Logger) *contacts {
@@ -35,6 +38,7 @@ func openContacts(dir string, log zerolog.Logger) *contacts {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		log.Warn().Err(err).Msg("API addresses of the last run are not known")
 	}
+	c.before = c.api
 	return c
 }
 
@@ -72,6 +76,6 @@ func (c *contacts) hosts(without ft.HostID) []ft.HostID {
 func (c *contacts) address(h ft.HostID) (string, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	addr, ok := c.api[h]
-	return addr, ok
+	addr := cmp.Or(c.api[h], c.before[h])
+	return addr, addr != ""
 }

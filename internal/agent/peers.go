@@ -3,11 +3,8 @@ package agent
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
-	"syscall"
-	"time"
 
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
@@ -162,29 +159,6 @@ func (a *Agent) vouches(ctx context.Context, at ft.HostID, uuid string) bool {
 	}
 	g, err := a.peers.Guest(ctx, at, uuid)
 	return err == nil && g.Health != nil && g.Health.Protection == ft.ProtectionProtected
-}
-
-// silentWithin limits how long to wait for a host's kernel to answer.
-const silentWithin = 700 * time.Millisecond
-
-// silent reports whether a host is unreachable: membership does not see it, and its kernel does not answer our
-// connection either. If only the agent is gone, the guests still run and the kernel refuses the connection.
-func (a *Agent) silent(ctx context.Context, at ft.HostID) bool {
-	m, known := a.Gossip.Member(at)
-	if !known || m.State == ft.StateAlive || m.Left {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, silentWithin)
-	defer cancel()
-	dial := a.dialer()
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
-	}
-	conn, err := dial(ctx, "tcp", m.API)
-	if err == nil {
-		_ = conn.Close() // only the connection itself was of interest
-	}
-	return err != nil && !errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // medium asks the host of a mirrored guest about one of its read-only images.

@@ -81,11 +81,7 @@ func (r *reporter) Run(ctx context.Context) error {
 			continue // the next tick tries again
 		}
 		dirty, last = false, time.Now()
-		next := r.interval
-		if !r.report(ctx, told) {
-			next = min(next, leader.ReportAgain)
-		}
-		timer.Reset(next)
+		timer.Reset(min(r.interval, r.report(ctx, told)))
 	}
 }
 
@@ -102,18 +98,29 @@ func (r *reporter) followTerm(l ft.Leadership) {
 	r.log.Info().Str("leader", string(l.Leader)).Uint64("term", uint64(l.Term)).Msg("leader known")
 }
 
-// report observes, publishes and reports. It returns whether the leader has accepted the report.
-func (r *reporter) report(ctx context.Context, l ft.Leadership) bool {
+// report observes, publishes and reports. It returns when the next report is due at the latest.
+func (r *reporter) report(ctx context.Context, l ft.Leadership) time.Duration {
 	sent := time.Now()
 	rep, err := r.observe(ctx)
 	if err != nil {
-		return false // ctx has ended
+		return leader.ReportAgain // ctx has ended
 	}
 	r.health.note(rep)
 	r.LearnID()
 	if err := r.Gossip.Publish(rep.Availability); err != nil {
 		r.log.Warn().Err(err).Msg("availability not published")
 	}
+	switch delivered := r.send(ctx, l, rep, sent); {
+	case leader.MissesBeats(rep):
+		return leader.ReportMissing
+	case !delivered:
+		return leader.ReportAgain
+	}
+	return r.interval
+}
+
+// send gives a report that was begun at a time to the leader. It returns false if it should be repeated soon.
+func (r *reporter) send(ctx context.Context, l ft.Leadership, rep ft.Report, sent time.Time) bool {
 	switch {
 	case l.Leader == "":
 		return false
@@ -169,7 +176,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	return ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},
-			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter,
+			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter, Relay: true,
 		},
 		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withHealth(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
 		HighestTerm: highest, Cordoned: at.cordoned, Version: r.version,

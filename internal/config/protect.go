@@ -38,6 +38,8 @@ type Failover struct {
 	PromoteAfter time.Duration
 	// Fence lets the leader switch lost hosts off automatically.
 	Fence bool `json:",omitempty"` // omitted when false, because older agents do not know it
+	// RequireWatchdog fails mirrored guests over automatically only after a watchdog or a fence device has stopped their host.
+	RequireWatchdog bool `json:",omitempty"`
 	// Watchdog is the device that resets this host; empty: none. It may differ between hosts.
 	Watchdog string `json:"-"`
 }

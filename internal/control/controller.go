@@ -57,6 +57,7 @@ type Options struct {
 	Report func()
 	// DiskFull returns why this host cannot write to its disk; empty: it can.
 	DiskFull func() string
+	Silent   func(ctx context.Context, h ft.HostID) (bool, error) // see CoreOptions
 	Log      zerolog.Logger
 }
 
@@ -96,7 +97,7 @@ func New(o Options) *Controller {
 	}
 	l.Core = NewCore(CoreOptions{
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings(), FailoverMode: o.Config.Failover.Mode,
-		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.off, Committed: l.count, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
+		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.off, Silent: o.Silent, Committed: l.count, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
 		Log: log("leader"),
 	})
@@ -194,7 +195,7 @@ func (l *Controller) settings() leader.Settings {
 		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
 		Failover: leader.FailoverSettings{
 			Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(),
-			ResetAfter: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),
+			ResetAfter: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout), RequireWatchdog: f.RequireWatchdog, Quiet: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),
 		},
 		Attempts: p.Attempts, Replan: p.Replan, Brake: leader.Brake{Share: a.BrakeShare, Within: a.BrakeWithin},
 		Auto: leader.Auto{On: p.Mode == "auto", After: a.After, MovesPerHour: a.MovesPerHour, Windows: a.Windows, Cooldown: a.Cooldown, Even: a.Even},

@@ -46,6 +46,8 @@ type CoreOptions struct {
 	Decide func(time.Time, leader.State, ft.View) (leader.State, []leader.Action)
 	// PowerOff fences a host, and returns the device that did it.
 	PowerOff func(ctx context.Context, h ft.HostID) (by string, err error)
+	// Silent reports whether a connection to a host gets no answer from its kernel. An error means that nothing was found out.
+	Silent func(ctx context.Context, h ft.HostID) (bool, error)
 	// Committed is called for each entry of a step, with the run as it was before the step.
 	Committed func(ledger.Entry, *ft.Run)
 	// DiskFull returns why this host cannot write to its disk; empty: it can.
@@ -72,6 +74,7 @@ type Core struct {
 	urgent       bool         // a report has news that cannot wait for the next look
 	newest       leader.State // of the newest step, even if its entries were not committed
 	replies      leader.Replies
+	probes       leader.Probes
 	brake        string // the lost hosts that make the leader stop, while it is stopped
 	confirmed    bool   // an operator has confirmed that the hosts are lost
 	fences       map[ft.HostID]*fencing
@@ -93,7 +96,7 @@ func (c *Core) Begin(term ft.Term) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.term, c.reports, c.alive = term, map[ft.HostID]leader.Received{}, nil
-	c.newest, c.replies, c.brake, c.confirmed = leader.State{}, nil, "", false
+	c.newest, c.replies, c.probes, c.brake, c.confirmed = leader.State{}, nil, nil, "", false
 }
 
 // Resign ends the term, if there is one.

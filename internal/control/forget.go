@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
@@ -49,6 +50,9 @@ func (l *Controller) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is %v: only a host that is dead can be forgotten", h, hv.State),
 			Hint: fmt.Sprintf("to keep secondaries away from it, use ftctl cordon %s; to move them away, ftctl drain %s", h, h),
 		}
+	}
+	if pair := leader.BeatsFrom(&v, h); pair != "" {
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not gone: %s runs there, and writes to its replica", h, pair), Hint: fmt.Sprintf("start the agent on %s, or repair its network", h)}
 	}
 	l.mu.Lock()
 	silence := l.newest.SilenceOf(time.Now(), &v, h)

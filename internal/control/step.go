@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// promoteTimeout limits a request to promote. A promotion takes some tenths of a second; after the timeout it is
-	// requested again.
+	// promoteTimeout limits a request to promote. A promotion takes some tenths of a second, after the wait for a latched
+	// guest's lease. After the timeout it is requested again.
 	promoteTimeout = 10 * time.Second
 	// pauseTimeout limits a request to pause a primary.
 	pauseTimeout = 15 * time.Second
@@ -30,8 +30,11 @@ func (c *Core) Step(ctx context.Context, changed bool) {
 	c.confirmed, c.urgent = false, false
 	c.mu.Unlock()
 	// Building a view costs O(hosts and pairs), and reports arrive all the time.
-	news := changed || urgent || confirmed
-	if !news && !underWayIn(committed) && c.o.Now().Sub(c.stepped) < leader.LookEvery {
+	news, every := changed || urgent || confirmed, leader.LookEvery
+	if len(c.state.Probing) > 0 {
+		every = leader.StepEvery
+	}
+	if !news && !underWayIn(committed) && c.o.Now().Sub(c.stepped) < every {
 		return
 	}
 	if c.stepped = c.o.Now(); confirmed {
@@ -39,7 +42,7 @@ func (c *Core) Step(ctx context.Context, changed bool) {
 	}
 	view := c.View()
 	c.mu.Lock()
-	c.state.Ledger, c.state.Settings, c.state.Replies = committed, c.o.Settings, c.replies
+	c.state.Ledger, c.state.Settings, c.state.Replies, c.state.Probes = committed, c.o.Settings, c.replies, c.probes
 	c.mu.Unlock()
 	next, actions := c.o.Decide(c.o.Now(), c.state, view)
 	c.mu.Lock()
@@ -81,6 +84,8 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 			c.o.Go(ctx, func(ctx context.Context) { c.promote(ctx, *a.Promote) })
 		case a.Pause != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.pausePrimary(ctx, *a.Pause) })
+		case a.Probe != "":
+			c.o.Go(ctx, func(ctx context.Context) { c.probe(ctx, a.Probe) })
 		case a.Restore != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.restore(ctx, *a.Restore) })
 		}
@@ -104,13 +109,27 @@ func (c *Core) commit(ctx context.Context, e ledger.Entry) bool {
 	return true
 }
 
+// probe finds out whether a host's kernel answers, for the next step.
+func (c *Core) probe(ctx context.Context, h ft.HostID) {
+	at := c.o.Now()
+	silent, err := c.o.Silent(ctx, h)
+	if err != nil {
+		c.log.Debug().Err(err).Str("host", string(h)).Msg("host not probed")
+		return
+	}
+	defer c.o.Wake()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.probes, c.urgent = c.probes.With(h, at, silent), c.urgent || silent
+}
+
 // finalRefusals are the codes with which a host says that it will never promote this secondary.
 var finalRefusals = []string{ft.RefusedOutdated, ft.RefusedNotHere, ft.RefusedNotSecondary, ft.RefusedPromotion}
 
 // promote tells the host of a secondary to promote it. Its report shows whether it serves. Refusals and errors are
 // kept for the next step.
 func (c *Core) promote(ctx context.Context, h leader.HalfRequest) {
-	ctx, cancel := clock.WithTimeout(ctx, promoteTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, promoteTimeout+h.Request.Quiet)
 	defer cancel()
 	defer c.o.Wake()
 	err := c.o.Agents.Promote(ctx, h.At, h.Request)

@@ -42,6 +42,9 @@ type GuestNote struct {
 	Ended int `json:"ended,omitempty"`
 	// Its metadata were written again, and it has had no secondary since. The leader makes one in any mode.
 	Restored bool `json:"restored,omitempty"`
+	// The generation of a replica that heard nothing from the guest while its host was up without its agent. The guest may have been
+	// restarted without it, so it takes over only with --force.
+	Unwatched int `json:"unwatched,omitempty"`
 }
 
 // Protected reports whether the guest is to be protected.
@@ -56,13 +59,15 @@ type PairSettings struct {
 	Migration  *MigrationOptions `json:"migration,omitempty"`   // the pair's own migration options
 	Strict     bool              `json:"strict,omitempty"`      // it is paused while memory is copied to a new secondary
 	Autostart  bool              `json:"autostart,omitempty"`   // it starts with its host
+	// It is failed over automatically only after a watchdog or a fence device has stopped its host.
+	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 }
 
 // Settings returns the settings in the metadata of a half.
 func (m PairMark) Settings() PairSettings {
 	s := PairSettings{Mechanism: m.Mechanism, Separation: m.Separation, SeparateBy: m.SeparateBy, Pinned: m.Pinned, Migration: m.Migration}
 	if m.Replication != nil {
-		s.Strict, s.Autostart = m.Replication.Strict, m.Replication.Autostart
+		s.Strict, s.Autostart, s.RequireWatchdog = m.Replication.Strict, m.Replication.Autostart, m.Replication.RequireWatchdog
 	}
 	return s
 }
@@ -71,7 +76,7 @@ func (m PairMark) Settings() PairSettings {
 func (s PairSettings) Primary(pair string, generation int) PairMark {
 	return PairMark{
 		Name: pair, Role: RolePrimary, Mechanism: s.Mechanism, Separation: s.Separation, SeparateBy: s.SeparateBy, Pinned: s.Pinned, Migration: s.Migration,
-		Replication: &Replication{Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart},
+		Replication: &Replication{Generation: generation, State: ProtectionUnprotected, Strict: s.Strict, Autostart: s.Autostart, RequireWatchdog: s.RequireWatchdog},
 	}
 }
 

@@ -49,7 +49,7 @@ var layers = map[string]string{
 	"livemigrate":             "atomicfile wire",
 	"membership":              "atomicfile consensus gossip virt",
 	"metrics":                 "",
-	"nbd":                 "",
+	"nbd":                     "",
 	"notify":                  "",
 	"page":                    "connlimit wire",
 	"phrase":                  "",

@@ -88,6 +88,8 @@ type Replication struct {
 	// Latched says that the guest's writes go through the relay, which acknowledges none without this generation's replica
 	// until that is outdated. Left out for a mirrored guest: a released version has protected it, and it waits for the upgrade.
 	Latched bool `json:"latched,omitempty"`
+	// RequireWatchdog says that a mirrored guest is failed over automatically only after a watchdog or a fence device has stopped its host.
+	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// Outdated is set on a secondary that must never be promoted because it may lack writes.
 	Outdated bool `json:"fenced,omitempty"`
 	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a replica again.

@@ -50,6 +50,7 @@ type wireAvailability struct {
 	Huge []int64 `json:"p,omitempty"`
 	// ResetAfterMS is left out if no watchdog is armed. Older agents never have it.
 	ResetAfterMS int64 `json:"r,omitempty"`
+	Relay        bool  `json:"y,omitempty"`
 }
 
 type wireLeadership struct {
@@ -91,7 +92,7 @@ func encode(kind byte, v any) ([]byte, error) {
 }
 
 func toWire(a ft.Availability, age time.Duration) wireAvailability {
-	w := wireAvailability{Host: a.Host, Epoch: a.Stamp.Epoch, Seq: a.Stamp.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds()}
+	w := wireAvailability{Host: a.Host, Epoch: a.Stamp.Epoch, Seq: a.Stamp.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds(), Relay: a.Relay}
 	if a.Capacity.HugeMiB > 0 {
 		w.Huge = []int64{a.Capacity.HugeMiB, a.Free.HugeMiB}
 	}
@@ -210,7 +211,7 @@ func (w wireAvailability) check() (heard, error) {
 	return heard{
 		Availability: ft.Availability{
 			Host: w.Host, Stamp: ft.Stamp{Epoch: w.Epoch, Seq: w.Seq},
-			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS),
+			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS), Relay: w.Relay,
 		},
 		age: duration(w.AgeMS),
 	}, nil

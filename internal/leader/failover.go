@@ -20,6 +20,10 @@ type FailoverSettings struct {
 	// ResetAfter is the usual ft.Report.ResetAfter of a host whose watchdog is armed. It is used for hosts that this
 	// leader has never heard, because these may have one.
 	ResetAfter time.Duration
+	// RequireWatchdog is ft.Replication.RequireWatchdog for all guests. Quiet is how long after a latched guest's last beat a
+	// watchdog has reset its host.
+	RequireWatchdog bool
+	Quiet           time.Duration
 }
 
 // FailoverMode is who decides about a failover. The zero value is FailoverConfirm.
@@ -52,7 +56,8 @@ func (s FailoverSettings) promoteAfter() time.Duration {
 func (d *decision) failovers() {
 	d.countSilence()
 	d.switchOffs()
-	d.state.Offers = nil
+	asked := d.state.Probing
+	d.state.Offers, d.state.Probing = nil, map[ft.HostID]time.Time{}
 	d.continueAttempts()
 	if !d.view.Quorum {
 		d.state.Gone = nil
@@ -61,8 +66,10 @@ func (d *decision) failovers() {
 	lost := d.lostPrimaries()
 	d.noteGone(lost)
 	for _, c := range d.view.Protected {
-		if record := d.state.Ledger.ServeRecord(c.Pair); !record.Failing() {
-			d.offer(d.judge(c.Pair), record)
+		if j := d.evidence(c.Pair); !j.record.Failing() {
+			d.probe(j, asked)
+			d.noteUnwatched(j)
+			d.offer(j.judge(), j.record)
 		}
 	}
 	for _, record := range d.state.Ledger.Records {
@@ -114,7 +121,7 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	}
 	p.Failover.Detail = p.Insist
 	cause := fmt.Sprintf("%s is lost", p.Failover.From)
-	if hv := d.view.Host(p.Failover.From); hv != nil && hv.State != ft.StateDead {
+	if hv := d.view.Host(p.Failover.From); hv != nil && hv.State != ft.StateDead && !p.Lost {
 		p.Ended, cause = true, fmt.Sprintf("its primary has ended on %s", p.Failover.From)
 	}
 	d.state.Offers = append(d.state.Offers, p)

@@ -81,11 +81,9 @@ func (j *evidence) loses(since time.Time) string {
 }
 
 // mayRunStandalone returns why a guest without a current replica may still run on its lost host, or "". Neither its agent nor a
-// watchdog stops such a guest, so no waiting helps.
+// watchdog stops such a guest, nor a latched one whose replica was lost with it, so no waiting helps.
 func (j *evidence) mayRunStandalone() string {
-	controls, hv := &j.s.Ledger.Controls, j.v.Host(j.primaryHost)
-	off := hv != nil && hv.Off || hv == nil && controls.Fence(j.primaryHost) != nil
-	if !j.lost() || off || controls.Forgot(j.primaryHost) {
+	if !j.lost() || j.off() || j.s.Ledger.Controls.Forgot(j.primaryHost) {
 		return ""
 	}
 	return fmt.Sprintf("nobody knows that %s is off, and nothing pauses a guest that has no current replica: use ftctl fence %s, or check the machine's power", j.primaryHost, j.primaryHost)

@@ -116,6 +116,7 @@ func (d *decision) askToPromote(f ft.Failover, a *Attempt) {
 	if f.Kind() == ft.FailoverByProgram {
 		r.Request.Promotion = f.Promotion()
 	}
+	r.Request.Quiet = d.quiet(f)
 	d.actions = append(d.actions, Action{Promote: r})
 }
 

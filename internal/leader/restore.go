@@ -170,7 +170,8 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
-// protected guest has stopped, runs again, has a new secondary, or has lost its metadata.
+// protected guest has stopped, runs again, has a new secondary, or has lost its metadata. A replica that misses
+// its beats cannot wait either.
 func Urgent(before, now ft.Report) bool {
 	type news struct {
 		stop       ft.Stop
@@ -185,5 +186,5 @@ func Urgent(before, now ft.Report) bool {
 		}
 		return all
 	}
-	return !maps.Equal(primaries(before), primaries(now))
+	return MissesBeats(now) || !maps.Equal(primaries(before), primaries(now))
 }

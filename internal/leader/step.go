@@ -63,6 +63,10 @@ type State struct {
 	Attempts map[string]Attempt
 	// Replies are the hosts' refusals and errors. The agent fills them in.
 	Replies Replies
+	// Probes say which hosts' kernels answer. The agent fills them in. Probing is when this leader last asked for a probe of
+	// each host that it watches now.
+	Probes  Probes
+	Probing map[ft.HostID]time.Time
 	// Offers are the pairs that can be failed over now.
 	Offers []Verdict
 	// SwitchingOff are the current attempts to switch hosts off. TriedOff are the failed ones.
@@ -102,7 +106,7 @@ func (s State) in(term ft.Term) State {
 	if s.Term == term {
 		return s
 	}
-	return State{Term: term, Ledger: s.Ledger, Settings: s.Settings, Replies: s.Replies}
+	return State{Term: term, Ledger: s.Ledger, Settings: s.Settings, Replies: s.Replies, Probes: s.Probes}
 }
 
 // Action is something that the agent must do for the leader, in order. If an entry cannot be
@@ -115,6 +119,7 @@ type Action struct {
 	Promote *HalfRequest  // ask a host to promote its secondary; the failover is committed
 	Pause   *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
+	Probe   ft.HostID     // find out whether the kernel of this host answers
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
 }
@@ -218,9 +223,11 @@ func (d *decision) remember(s State) {
 }
 
 // busy reports whether there is something that cannot wait for a new plan, which may take seconds to
-// make: actions from this call, or a failover that is under way. One that waits for a dead host may do so for days.
+// make: actions from this call, or a failover that is under way. One that waits for a dead host may do so for days, and so may
+// the probes of that host.
 func (d *decision) busy() bool {
-	return len(d.actions) > 0 || slices.ContainsFunc(d.state.Ledger.Records, func(w ft.ServeRecord) bool {
+	acts := slices.ContainsFunc(d.actions, func(a Action) bool { return a.Probe == "" || stateOf(d.view, a.Probe) != ft.StateDead })
+	return acts || slices.ContainsFunc(d.state.Ledger.Records, func(w ft.ServeRecord) bool {
 		return w.Failing() && stateOf(d.view, w.Failover.To) != ft.StateDead
 	})
 }

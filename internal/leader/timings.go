@@ -24,6 +24,8 @@ const (
 	ReportGap = 250 * time.Millisecond
 	// ReportTimeout is the time limit for sending a report.
 	ReportTimeout = 3 * time.Second
+	// ReportMissing is the time between two reports while a replica has just begun to miss its beats.
+	ReportMissing = 400 * time.Millisecond
 	// ReportAgain is the delay before a report that did not arrive is repeated.
 	ReportAgain = time.Second
 )

@@ -28,6 +28,8 @@ type Verdict struct {
 	Changes string
 	// Alive says that the primary is serving, as far as is known, so nobody needs to be told.
 	Alive bool
+	// Lost says that the primary's host does not answer, although membership may not know that yet.
+	Lost bool
 	// Ended says that the primary has ended on a host that is alive. It is set in State.Offers.
 	Ended bool
 	// Deleted says that the guest was deleted on its host, perhaps on purpose. So nobody is told, either.
@@ -35,6 +37,8 @@ type Verdict struct {
 }
 
 // Judge says whether a pair can be failed over. Two halves must never serve at the same time.
+//
+// A latched guest writes nothing without its replica: see latched.go.
 //
 // If the primary is bound to the secondary (ServeRecord.Bound), the ledger ensures that: the primary
 // leaves the secondary only after a ledger entry, which either stops this failover or comes too late.
@@ -58,6 +62,9 @@ func (j *evidence) judge() (p Verdict) {
 		return p
 	}
 	p.Failover, p.Changes = j.failover(), j.stopped()
+	if j.latched() && (j.lost() || j.kernelSilent()) {
+		return j.judgeLatched(p)
+	}
 	p.Unsafe = cmp.Or(j.notNow(), j.serving())
 	byClock := !j.bound() && j.lost() // only the time that has passed says that the primary is paused
 	if p.Unsafe == "" && byClock {
@@ -67,7 +74,7 @@ func (j *evidence) judge() (p Verdict) {
 		p.Insist, p.Look = "it "+j.deletedText(), j.pair+" "+j.deletedText()
 	}
 	if wait := j.s.switchingOff(j.now, j.primaryHost); p.Unsafe == "" && p.Insist == "" && !j.bound() && wait > 0 {
-		p.Wait, p.Insist = wait, string(j.primaryHost)+" is being switched off, and the guest with it: wait for that"
+		p.Wait, p.Insist = wait, beingSwitchedOff(j.primaryHost)
 	}
 	if byClock {
 		p.Look = j.uncertain()
@@ -78,6 +85,10 @@ func (j *evidence) judge() (p Verdict) {
 	}
 	p.Insist = joined(joined(p.Changes, p.Insist), j.unknown())
 	return p
+}
+
+func beingSwitchedOff(h ft.HostID) string {
+	return string(h) + " is being switched off, and the guest with it: wait for that"
 }
 
 // noTarget says why no half can take over.
@@ -136,12 +147,19 @@ func (j *evidence) failover() ft.Failover {
 	}
 }
 
-// unknown returns why the guest may still run although its host is dead, or unknown to the membership. An agent that was
-// stopped lets its guests run, and is forgotten after a day. But a host also stops its agent when it is shut down, and may
-// never come back: a person can look.
-func (j *evidence) unknown() string {
+// left returns why the guest may still run, or was meant to stop, although its host is lost. An agent that was stopped lets its
+// guests run. But a host also stops its agent when it is shut down, and may never come back: a person can look.
+func (j *evidence) left() string {
 	if hv := j.v.Host(j.primaryHost); hv != nil && hv.Left && !hv.Off {
 		return fmt.Sprintf("the agent of %s was stopped before it was lost: the host may have been shut down, or the guest still runs there", j.primaryHost)
+	}
+	return ""
+}
+
+// unknown is left, also for a host that membership does not know. It forgets one whose agent was stopped after a day.
+func (j *evidence) unknown() string {
+	if why := j.left(); why != "" {
+		return why
 	}
 	known := &j.s.Ledger.Controls
 	if j.primaryHost == "" || j.v.Host(j.primaryHost) != nil || known.Forgot(j.primaryHost) || known.Fence(j.primaryHost) != nil {
@@ -156,6 +174,9 @@ func (j *evidence) unknown() string {
 func (j *evidence) behind() string {
 	if !j.fromDisks() {
 		return j.newer()
+	}
+	if j.latched() && j.lost() {
+		return j.bypassed()
 	}
 	if !j.secondary.guest.State.Active() {
 		return j.unwatched()
@@ -182,12 +203,16 @@ func (j *evidence) unwatched() string {
 	sec, hv := j.secondary, j.v.Host(j.primaryHost)
 	at := sec.host.Host
 	if j.record.Count == 0 {
-		return fmt.Sprintf("the process of the replica on %s has ended, and the ledger has no record of the pair: the replica may be old", at)
+		return noRecord(at)
 	}
 	if j.primary != nil && j.primary.generation() == sec.generation() && hv.ResetAfter > 0 && j.primary.inSyncWith(at) {
 		return ""
 	}
 	return fmt.Sprintf("the process of the replica on %s has ended, as in a reboot: the replica has all that the guest has flushed, unless the guest ran on while the agent of %s did not", at, j.primaryHost)
+}
+
+func noRecord(at ft.HostID) string {
+	return fmt.Sprintf("the process of the replica on %s has ended, and the ledger has no record of the pair: the replica may be old", at)
 }
 
 // notNow returns what prevents a failover on the side of the leader or the secondary.
@@ -237,7 +262,7 @@ func (j *evidence) stillConnected() string {
 // elsewhere returns a host that is not dead and reports the guest as active, although not as the pair's primary, or "". A
 // primary that is paused and was replaced by a failover never continues.
 func (j *evidence) elsewhere() ft.HostID {
-	if j.primaryActive() && j.primary.alive() {
+	if j.primaryActive() && j.primary.alive() && !j.kernelSilent() {
 		return "" // no need to search the cluster: see serving
 	}
 	return activeOn(j.v, j.secondary.guest.UUID, func(s reportedHalf) bool {

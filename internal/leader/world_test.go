@@ -26,6 +26,8 @@ type world struct {
 	detail   string     // of the last failed failover
 	policy   ft.Policy
 	restored []ft.PairMark // as they were sent
+	probes   int           // how many were asked for
+	quiet    time.Duration // of the last promotion
 }
 
 type worldHost struct {
@@ -35,6 +37,8 @@ type worldHost struct {
 	guests []ft.Guest
 	orders []ft.OrderStatus
 	silent bool // it has sent no reports since the last one
+	dark   bool // its kernel does not answer the leader
+	older  bool // its agent has no relay
 	left   bool
 	mute   bool // it has never reported to this leader
 	fence  ft.Term
@@ -115,13 +119,13 @@ func (w *world) view() ft.View {
 		labels := ft.Labels{Rack: h.rack}
 		in.Members = append(in.Members, ft.Member{Host: n, Labels: labels, State: h.state, Left: h.left})
 		if h.mute {
-			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, ResetAfter: h.reset})
+			in.Availabilities = append(in.Availabilities, ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, ResetAfter: h.reset, Relay: !h.older})
 			continue
 		}
 		if !h.silent {
 			h.heard = w.now
 		}
-		a := ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken}
+		a := ft.Availability{Host: n, Stamp: ft.Stamp{Epoch: 1, Seq: 1}, Capacity: ft.Resources{CPU: 16, MemoryMiB: 16384}, Free: h.free, Hypervisor: h.broken, Relay: !h.older}
 		in.Reports = append(in.Reports, Received{At: h.heard, Report: ft.Report{Availability: a, Guests: slices.Clone(h.guests), Orders: slices.Clone(h.orders), GuestsKnown: !h.anew, HighestTerm: h.fence, ResetAfter: h.reset}})
 	}
 	return BuildView(in)
@@ -173,7 +177,13 @@ func (w *world) step() []string {
 			continue
 		}
 		if a.Promote != nil {
+			w.quiet = a.Promote.Request.Quiet
 			said = append(said, fmt.Sprintf("promote %s at %s", a.Promote.Request.Pair, a.Promote.At))
+			continue
+		}
+		if a.Probe != "" {
+			w.probes++
+			w.state.Probes = w.state.Probes.With(a.Probe, w.now, w.hosts[a.Probe] == nil || w.hosts[a.Probe].dark)
 			continue
 		}
 		if a.SwitchOff != nil {

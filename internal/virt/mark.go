@@ -209,6 +209,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		State      string     `xml:"state,attr,omitempty"`
 		Next       ft.HostID  `xml:"next,attr,omitempty"`
 		Strict     bool       `xml:"strict,attr,omitempty"`
+		Watchdog   bool       `xml:"require-watchdog,attr,omitempty"`
 		Fenced     bool       `xml:"fenced,attr,omitempty"`
 		Latched    int        `xml:"latched,attr,omitempty"`
 		VHost      bool       `xml:"vhost,attr,omitempty"`
@@ -229,7 +230,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 	if c := p.Replication; c != nil {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
-		x.Order, x.Machine, x.TPM = strings.Join(c.Order, " "), c.Machine, c.TPM
+		x.Order, x.Machine, x.TPM, x.Watchdog = strings.Join(c.Order, " "), c.Machine, c.TPM, c.RequireWatchdog
 		if c.Latched {
 			x.Latched = c.Generation
 		}

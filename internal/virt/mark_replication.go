@@ -31,6 +31,8 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		c.mark.Next = ft.HostID(value)
 	case "strict":
 		c.mark.Strict, err = strconv.ParseBool(value)
+	case "require-watchdog":
+		c.mark.RequireWatchdog, err = strconv.ParseBool(value)
 	case "vhost":
 		c.mark.VHost, err = strconv.ParseBool(value)
 	case "autostart":

@@ -1,0 +1,57 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"syscall"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// silentWithin limits how long to wait for a host's kernel to answer.
+const silentWithin = 700 * time.Millisecond
+
+// kernelSilent reports whether a connection to a host's API gets no answer. If only the agent is gone or hangs, the guests
+// still run, and the kernel refuses or accepts the connection. An error means that nothing was found out.
+func (a *Agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
+	addr, known := a.resolve(at)
+	if !known {
+		return false, fmt.Errorf("the address of %s is not known", at)
+	}
+	dial := a.dialer()
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	limited, cancel := context.WithTimeout(ctx, silentWithin)
+	defer cancel()
+	conn, err := dial(limited, "tcp", addr)
+	switch {
+	case err == nil:
+		_ = conn.Close() // only the connection itself was of interest
+		return false, nil
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return false, nil
+	case ctx.Err() == nil && noAnswer(err):
+		return true, nil
+	}
+	return false, err
+}
+
+// noAnswer reports whether a connection has failed on its way, and not on this host, such as for lack of descriptors.
+func noAnswer(err error) bool {
+	timeout, is := errors.AsType[net.Error](err)
+	return is && timeout.Timeout() || errors.Is(err, syscall.EHOSTUNREACH) || errors.Is(err, syscall.ENETUNREACH)
+}
+
+// silent reports whether a host is unreachable: membership does not see it, and its kernel does not answer either.
+func (a *Agent) silent(ctx context.Context, at ft.HostID) bool {
+	m, known := a.Gossip.Member(at)
+	if !known || m.State == ft.StateAlive || m.Left {
+		return false
+	}
+	silent, _ := a.kernelSilent(ctx, at) // false after an error
+	return silent
+}

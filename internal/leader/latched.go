@@ -1,0 +1,197 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+)
+
+// A latched guest acknowledges no write without its replica, and the replica's host closes the exports and waits for the guest's
+// lease before it starts it. So the rules here need not prove that the guest has stopped. They only keep a guest that may be
+// well from being restarted, and find the one way around the latch: a new process that no agent has seen. DESIGN.md has them as a
+// table.
+
+const (
+	// NoBeatFor is how long a latched replica must have had no beat, and the leader no report from its guest's host, before a failover.
+	NoBeatFor = 3 * time.Second
+	// outlivedMax is how long a host may be up without beats or reports. No guest is restarted and serves in that time.
+	outlivedMax = 5 * time.Second
+)
+
+// latched reports whether the half that would take over is a latched replica.
+func (j *evidence) latched() bool { return j.secondary != nil && j.secondary.metadata().Latched }
+
+// off reports whether the primary's host was switched off, and not seen since.
+func (j *evidence) off() bool {
+	if hv := j.v.Host(j.primaryHost); hv != nil {
+		return hv.Off
+	}
+	return j.s.Ledger.Controls.Fence(j.primaryHost) != nil
+}
+
+// judgeLatched completes the verdict on a latched guest whose host does not answer membership, or this leader's probe.
+func (j *evidence) judgeLatched(p Verdict) Verdict {
+	p.Alive, p.Lost = false, true
+	p.Unsafe = cmp.Or(j.notNow(), j.tooSoon())
+	switch why := j.notSilent(); {
+	case j.s.Ledger.Controls.Forgot(j.primaryHost), j.v.Host(j.primaryHost) == nil && !j.kernelAnswers():
+		p.Insist = why // its address may be unknown, or another machine's by now
+	default:
+		p.Unsafe = cmp.Or(p.Unsafe, why)
+	}
+	if j.requiresWatchdog() {
+		p.Look = j.uncertain()
+		p.Confirm = p.Look != ""
+	}
+	for _, why := range []string{p.Changes, j.bypassed(), j.onShared(), j.left()} {
+		p.Insist = joined(p.Insist, why)
+	}
+	if wait := j.s.switchingOff(j.now, j.primaryHost); wait > 0 && (p.Confirm || j.onShared() != "") {
+		p.Wait, p.Insist = wait, beingSwitchedOff(j.primaryHost)
+	}
+	return p
+}
+
+// tooSoon returns why the guest has not been missed for long enough, or "".
+func (j *evidence) tooSoon() string {
+	sec, hv := j.secondary, j.v.Host(j.primaryHost)
+	stopped, grace := !sec.guest.State.Active(), j.s.Settings.Failover.promoteAfter()
+	switch {
+	case j.off():
+	case j.primaryHost == "":
+		return "it is not known on which host its primary runs"
+	case (stopped || onSharedStorage(&sec.guest)) && hv != nil && hv.State != ft.StateDead:
+		return fmt.Sprintf("%s does not answer, but is not dead yet", j.primaryHost)
+	case stopped && j.silence() < grace: // after a power cut of all hosts, some boot later than others
+		return fmt.Sprintf("the process of its replica on %s has ended, and %s may be booting: it has failover.promote_after (%v) to come back", sec.host.Host, j.primaryHost, grace)
+	case !stopped && sec.apart() < NoBeatFor:
+		return fmt.Sprintf("its replica on %s has heard from it less than %v ago", sec.host.Host, NoBeatFor)
+	case j.now.Sub(j.lastReport()) < NoBeatFor:
+		return fmt.Sprintf("%s has reported less than %v ago", j.primaryHost, NoBeatFor)
+	}
+	return ""
+}
+
+// notSilent returns why the kernel of the guest's host may still run, or "".
+func (j *evidence) notSilent() string {
+	const answers = "the kernel of %[1]s still answers %[2]s, so the guest may only be slow: repair %[1]s, or switch it off (ftctl fence %[1]s)"
+	switch sec := j.secondary; {
+	case j.off():
+	case j.kernelAnswers():
+		return fmt.Sprintf(answers, j.primaryHost, "the leader")
+	case !j.kernelSilent():
+		return fmt.Sprintf("the leader has not found out whether the kernel of %s answers", j.primaryHost)
+	case sec.guest.State.Active() && !sec.guest.Health.PeerSilent:
+		return fmt.Sprintf(answers, j.primaryHost, sec.host.Host)
+	}
+	return ""
+}
+
+// requiresWatchdog reports whether the guest may start elsewhere by itself only after a watchdog or a fence device has stopped its host.
+func (j *evidence) requiresWatchdog() bool {
+	return j.s.Settings.Failover.RequireWatchdog || j.secondary.metadata().RequireWatchdog
+}
+
+// quiet returns how long after the last beat the target of a failover must wait for the watchdog of the guest's host; 0: it need not.
+func (d *decision) quiet(f ft.Failover) time.Duration {
+	j := d.evidence(f.Pair)
+	j.primaryHost = f.From
+	if f.Kind() != ft.FailoverAfterLoss || !j.latched() || !j.requiresWatchdog() || j.off() {
+		return 0
+	}
+	return d.state.Settings.Failover.Quiet
+}
+
+// bypassed returns why the guest may have been restarted without its replica, or "". A new process has no latch, and only its host's
+// agent would have told the ledger.
+func (j *evidence) bypassed() string {
+	sec := j.secondary
+	switch {
+	case sec.metadata().Copied() == 0:
+		return ""
+	case j.record.Count == 0 && !sec.guest.State.Active():
+		return noRecord(sec.host.Host)
+	case j.record.Guest.Unwatched == sec.generation() || j.outlived():
+		return fmt.Sprintf("%s was up for a while without its agent, and its replica on %s heard nothing: if the guest was restarted then, what it has written since would be lost",
+			j.primaryHost, sec.host.Host)
+	}
+	return ""
+}
+
+// outlived reports whether the guest's host was up for more than outlivedMax after the last sign that the guest had no new process:
+// a beat, or a report. Of the time before it led, this leader knows only what the replica's host and the ledger say.
+func (j *evidence) outlived() bool {
+	sec, watched, up := j.secondary, j.lastReport(), j.s.Probes[j.primaryHost].answered
+	var beat time.Time
+	if sec.guest.State.Active() {
+		beat = j.now.Add(-sec.host.Age - sec.apart())
+		up = later(up, beat.Add(sec.guest.Health.Outlived))
+	} else if watched.IsZero() {
+		watched = j.s.Leads
+	}
+	if watched.After(beat) && j.reportedAlone() {
+		return true
+	}
+	return up.Sub(later(beat, watched)) > outlivedMax
+}
+
+// reportedAlone reports whether the guest ran without a replica when its host last reported.
+func (j *evidence) reportedAlone() bool {
+	if !j.primaryActive() {
+		return false
+	}
+	h := j.primary.guest.Health
+	return h != nil && h.Mode == "none"
+}
+
+// noteUnwatched records in the ledger that a guest's host has outlived its beats, because neither this leader nor the replica's host
+// remembers that after a restart. A beat shows that the guest still has its latch.
+func (d *decision) noteUnwatched(j *evidence) {
+	if !j.latched() || j.record.UUID != j.secondary.guest.UUID {
+		return
+	}
+	sec, note := j.secondary, j.record.Guest
+	switch {
+	case sec.getsBeats():
+		note.Unwatched = 0
+	case j.lost() && j.outlived():
+		note.Unwatched = sec.generation()
+	}
+	if note.Unwatched != j.record.Guest.Unwatched {
+		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: j.pair, UUID: j.record.UUID, Note: note}}})
+	}
+}
+
+// getsBeats reports whether a half is a latched replica whose host is heard, and says that the guest's beats arrive.
+func (s reportedHalf) getsBeats() bool {
+	h := s.guest.Health
+	if h == nil || !s.metadata().Latched || !hasTold(s.host) {
+		return false
+	}
+	return s.guest.Pair.Role == ft.RoleSecondary && h.Protection == ft.ProtectionProtected
+}
+
+// BeatsFrom returns a guest on a host whose replica still gets its beats, or "". Such a host is up, whatever membership says.
+func BeatsFrom(v *ft.View, h ft.HostID) (pair string) {
+	for i := range v.Hosts {
+		for _, g := range v.Hosts[i].Guests {
+			if s := (reportedHalf{&v.Hosts[i], g}); ofOneGuest(g) && s.getsBeats() && s.metadata().Peer.Host == h {
+				return g.Pair.Name
+			}
+		}
+	}
+	return ""
+}
+
+// MissesBeats reports whether a latched replica in a report has just begun to miss its beats. Its host then reports every
+// ReportMissing, and the leader looks at each of these reports.
+func MissesBeats(r ft.Report) bool {
+	return slices.ContainsFunc(r.Guests, func(g ft.Guest) bool {
+		s := reportedHalf{guest: g}
+		return g.IsReplica() && s.metadata().Latched && s.apart() > 0 && s.apart() < probeEarly
+	})
+}
