@@ -76,8 +76,9 @@ func (a *Agent) buildSecondaries(p *protection) (err error) {
 	p.secondaries, err = protect.NewSecondaries(protect.SecondariesOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Record: a.guests.record, Log: log,
 		Address: p.address, Bridge: c.Bridge, PortFree: p.portFree, PortFirst: c.Ports.First, PortLast: c.Ports.Last,
-		Kept: func(image string) { p.kept.set(image, true) },
-		Room: func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) },
+		Fates: fates{a.cfg.Cluster.DataDir},
+		Kept:  func(image string) { p.kept.set(image, true) },
+		Room:  func(ctx context.Context, o ft.Order) error { return a.destination.Keep(ctx, o) },
 	})
 	return err
 }

@@ -38,13 +38,46 @@ func (b *guestAPI) DropSecondary(ctx context.Context, peer ft.HostID, r wire.Sec
 	return b.protection.secondaries.Drop(ctx, r)
 }
 
-// OutdateSecondary outdates a secondary of this host, so that it is never promoted.
+// OutdateSecondary outdates a secondary of this host, so that it is never promoted. Its primary's host needs no term for that: it
+// asks when it reaches no leader.
 func (b *guestAPI) OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
-	if err := b.authorize(ctx, peer, r); err != nil {
-		return err
+	if !b.protection.hasSecondaries() {
+		return b.noSecondaries()
+	}
+	if b.checkPrimaryOn(ctx, peer, r.UUID) != nil {
+		if err := b.authorize(ctx, peer, r); err != nil {
+			return err
+		}
 	}
 	defer b.reportSoon.kick()
 	return b.protection.secondaries.Outdate(ctx, r)
+}
+
+// Beat grants a lease to the guest of a replica on this host.
+func (b *guestAPI) Beat(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) error {
+	d, err := b.replicator(r.UUID)
+	if err != nil {
+		return err
+	}
+	return d.ReceiveBeat(ctx, r)
+}
+
+// ReopenReplica prepares a replica on this host for a new connection of its guest's relay.
+func (b *guestAPI) ReopenReplica(ctx context.Context, _ ft.HostID, r wire.ReopenRequest) error {
+	d, err := b.replicator(r.UUID)
+	if err != nil {
+		return err
+	}
+	defer b.reportSoon.kick()
+	return d.ReopenReplica(ctx, r)
+}
+
+// replicator returns the driver for a request that needs no leader, and therefore no term.
+func (b *guestAPI) replicator(uuid string) (protect.Replicator, error) {
+	if !b.protection.hasSecondaries() {
+		return nil, b.noSecondaries()
+	}
+	return able[protect.Replicator](b.protection, uuid)
 }
 
 // authorize checks a peer's request about a secondary of this host. It allows only the leader and the primary's host, as
@@ -56,7 +89,12 @@ func (b *guestAPI) authorize(ctx context.Context, peer ft.HostID, r wire.Seconda
 	if b.Leadership().Leader == peer {
 		return nil
 	}
-	g, err := b.hypervisor.Guest(ctx, r.UUID)
+	return b.checkPrimaryOn(ctx, peer, r.UUID)
+}
+
+// checkPrimaryOn refuses a host that is not named in the metadata of a half here.
+func (b *guestAPI) checkPrimaryOn(ctx context.Context, peer ft.HostID, uuid string) error {
+	g, err := b.hypervisor.Guest(ctx, uuid)
 	if err != nil && b.hypervisor.IsNoGuest(err) {
 		return nil // there is nothing to protect
 	}

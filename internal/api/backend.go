@@ -134,6 +134,8 @@ type FromHost interface {
 	BuildSecondary(ctx context.Context, peer ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error)
 	DropSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	Beat(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
+	ReopenReplica(ctx context.Context, peer ft.HostID, r wire.ReopenRequest) error
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)

@@ -368,6 +368,14 @@ func (b *backend) ReceiveGuest(_ context.Context, peer ft.HostID, r wire.Switcho
 	return wire.SwitchoverTarget{Peer: "CN=host-c"}, b.got("receive", peer, r)
 }
 
+func (b *backend) Beat(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	return b.got("beat", peer, r)
+}
+
+func (b *backend) ReopenReplica(_ context.Context, peer ft.HostID, r wire.ReopenRequest) error {
+	return b.got("reopen", peer, r)
+}
+
 func (b *backend) StoreTPM(_ context.Context, peer ft.HostID, s wire.TPMState) error {
 	return b.got("tpm", peer, s)
 }

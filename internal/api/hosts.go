@@ -64,6 +64,8 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/colo/build":          sentBy(b.BuildSecondary, func(q wire.CreateSecondary) ft.HostID { return q.Order.Carrier() }),
 		"POST /v1/colo/drop":           sentBy(noAnswer(b.DropSecondary), refBy),
 		"POST /v1/colo/fence":          sentBy(noAnswer(b.OutdateSecondary), refBy),
+		"POST /v1/colo/beat":           sentBy(noAnswer(b.Beat), refBy),
+		"POST /v1/colo/reopen":         sentBy(noAnswer(b.ReopenReplica), func(q wire.ReopenRequest) ft.HostID { return q.By }),
 		"POST " + receivePath:          receive,
 		"POST " + receiveAttachingPath: receive,
 		"POST /v1/colo/tpm":            sentBy(noAnswer(b.StoreTPM), func(q wire.TPMState) ft.HostID { return q.By }),

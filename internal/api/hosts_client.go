@@ -106,6 +106,16 @@ func (c *Client) OutdateSecondary(ctx context.Context, r wire.SecondaryRef) erro
 	return c.call(ctx, http.MethodPost, "/v1/colo/fence", r, nil)
 }
 
+// Beat asks the host of a replica for the lease that a beat of the relay grants. ft.RefusedOutdated means that the replica has resigned.
+func (c *Client) Beat(ctx context.Context, r wire.SecondaryRef) error {
+	return c.call(ctx, http.MethodPost, "/v1/colo/beat", r, nil)
+}
+
+// ReopenReplica prepares a replica for a new connection of the relay. ft.RefusedOutdated means that it has resigned.
+func (c *Client) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error {
+	return c.call(ctx, http.MethodPost, "/v1/colo/reopen", r, nil)
+}
+
 // ReceiveGuest asks the host of a mirrored guest's replica to take over the running guest.
 func (c *Client) ReceiveGuest(ctx context.Context, a wire.SwitchoverRequest) (l wire.SwitchoverTarget, err error) {
 	if len(a.Attach) == 0 {

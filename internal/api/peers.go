@@ -115,6 +115,16 @@ func (p *Peers) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.Secon
 	return p.To(at).OutdateSecondary(ctx, r)
 }
 
+// Beat asks the host of a replica for the lease that a beat of the relay grants.
+func (p *Peers) Beat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.To(at).Beat(ctx, r)
+}
+
+// ReopenReplica prepares a replica for a new connection of the relay.
+func (p *Peers) ReopenReplica(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
+	return p.To(at).ReopenReplica(ctx, r)
+}
+
 // PromoteSecondary makes a secondary of a host the serving guest.
 func (p *Peers) PromoteSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
 	return p.To(at).PromoteSecondary(ctx, r)

@@ -314,6 +314,16 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "beat", hosts: true, want: call{"beat", "host-b", secondaryRef},
+			do: func(ctx context.Context, c *api.Client) (any, error) { return none{}, c.Beat(ctx, secondaryRef) },
+		},
+		{
+			name: "reopen", hosts: true, want: call{"reopen", "host-b", wire.ReopenRequest{SecondaryRef: secondaryRef, Peer: "CN=host-b"}},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return none{}, c.ReopenReplica(ctx, wire.ReopenRequest{SecondaryRef: secondaryRef, Peer: "CN=host-b"})
+			},
+		},
+		{
 			name: "tpm", hosts: true, want: call{"tpm", "host-b", wire.TPMState{SecondaryRef: secondaryRef, State: []byte("keys")}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.StoreTPM(ctx, wire.TPMState{SecondaryRef: secondaryRef, State: []byte("keys")})

@@ -35,6 +35,10 @@ type Replicator interface {
 
 	// On the replica's host.
 
+	// ReceiveBeat grants the guest a lease, and ReopenReplica prepares the replica for a new connection. Both refuse any host but
+	// that of the primary.
+	ReceiveBeat(ctx context.Context, r wire.SecondaryRef) error
+	ReopenReplica(ctx context.Context, r wire.ReopenRequest) error
 	// ReceiveTPM stores the state of the guest's TPM.
 	ReceiveTPM(ctx context.Context, s wire.TPMState) error
 	// ImageSums returns digests of an old image, for a resync.

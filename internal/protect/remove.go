@@ -8,14 +8,9 @@ import (
 	"ftagent/internal/wire"
 )
 
-// Outdate makes sure that a secondary is never promoted. A missing secondary is not an error.
+// Outdate makes sure that a secondary is never promoted. A missing secondary is not an error, unless it was promoted here.
 func (h *Secondaries) Outdate(ctx context.Context, r wire.SecondaryRef) error {
-	return h.ifOutdated(ctx, r, func(ctx context.Context, g ft.Guest) error {
-		if g.Pair.State().Outdated() {
-			return nil
-		}
-		return h.Apply(ctx, g, ft.Outdate{})
-	})
+	return h.ifOutdated(ctx, r, h.Resign)
 }
 
 // Drop ends a secondary of this generation or an earlier one, and deletes what belongs to it. A missing secondary is
@@ -25,8 +20,12 @@ func (h *Secondaries) Drop(ctx context.Context, r wire.SecondaryRef) error {
 }
 
 // ifOutdated locks a secondary of the requested generation or an earlier one, and does work on it. A missing secondary is not an error.
+// It refuses if this host has begun to take the guest over from the host that asks, whatever has become of the guest since.
 func (h *Secondaries) ifOutdated(ctx context.Context, r wire.SecondaryRef, work func(context.Context, ft.Guest) error) error {
 	return h.Locked(ctx, r.UUID, func(ctx context.Context) error {
+		if err := h.checkNotSealed(ctx, ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: r.By, Generation: r.Generation}); err != nil {
+			return err
+		}
 		g, err := h.Hypervisor.Guest(ctx, r.UUID)
 		if err != nil {
 			if h.Hypervisor.IsNoGuest(err) {

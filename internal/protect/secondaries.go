@@ -29,6 +29,8 @@ type SecondariesOptions struct {
 	Room func(ctx context.Context, o ft.Order) error
 	// Record asks the leader what the ledger says about the pair of a secondary here. Nil: nothing.
 	Record func(ctx context.Context, s ft.LeaseHolder) (ft.ServeRecord, error)
+	// Fates keeps what has become of replicas. Nil: in memory.
+	Fates Fates
 	// Kept is told of each image that is not deleted with its secondary, because it has snapshots or was not mirrored. It may be nil.
 	Kept func(image string)
 	Log  zerolog.Logger
@@ -60,6 +62,9 @@ func NewSecondaries(o SecondariesOptions) (*Secondaries, error) {
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("secondaries options: %w", err)
+	}
+	if o.Fates == nil {
+		o.Fates = new(MemoryFates)
 	}
 	o.Hypervisor = withLease(o.Hypervisor, Lease{})
 	return &Secondaries{SecondariesOptions: o}, nil

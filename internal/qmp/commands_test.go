@@ -187,6 +187,10 @@ var commands = []struct {
 	},
 	{method: "QueryBlock", want: `query-block`, answer: `[{"qdev":"d"}]`, result: `[{QDev:d Inserted:<nil>}]`},
 	{
+		method: "QueryHighestWrite", args: []any{"n"}, want: `query-blockstats {"query-nodes":true}`,
+		answer: `[{"node-name":"m","stats":{"wr_highest_offset":1}},{"node-name":"n","stats":{"wr_highest_offset":512}}]`, result: `512`,
+	},
+	{
 		method: "QueryBlockstats", want: `query-blockstats`,
 		answer: `[{"qdev":"d","stats":{"wr_operations":1,"failed_wr_operations":2,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 FailedWrites:2 Discards:3}}]`,
 	},

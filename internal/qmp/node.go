@@ -214,6 +214,22 @@ type BlockStats struct {
 	} `json:"stats"`
 }
 
+// QueryHighestWrite returns where the highest write to a node has ended, and whether there is such a node.
+func (c Client) QueryHighestWrite(ctx context.Context, node string) (offset int64, exists bool, err error) {
+	all, err := query[[]struct {
+		Node  string `json:"node-name"`
+		Stats struct {
+			Highest int64 `json:"wr_highest_offset"`
+		} `json:"stats"`
+	}](ctx, c, "query-blockstats", object{"query-nodes": true})
+	for _, n := range all {
+		if n.Node == node {
+			return n.Stats.Highest, true, err
+		}
+	}
+	return 0, false, err
+}
+
 // QueryBlockstats returns the counters of the drives.
 func (c Client) QueryBlockstats(ctx context.Context) ([]BlockStats, error) {
 	return query[[]BlockStats](ctx, c, "query-blockstats", nil)

@@ -76,7 +76,10 @@ func IsUnknownCommand(err error) bool {
 }
 
 // IsRepeat reports whether QEMU has refused a command because it has carried it out before.
-func IsRepeat(err error) bool { return RefusedWith(err, "already") }
+func IsRepeat(err error) bool { return RefusedWith(err, "already") && !IsPortTaken(err) }
+
+// IsPortTaken reports whether QEMU cannot listen because another socket has the port.
+func IsPortTaken(err error) bool { return RefusedWith(err, "Address already in use") }
 
 // IgnoreRefusal drops a refusal, such as that of removing something that does not exist.
 func IgnoreRefusal(err error) error {

@@ -35,8 +35,13 @@ type CreateSecondary struct {
 // Relay describes the relay of a host to the host of a replica, which lets it connect and offers it an export for beats.
 type Relay struct {
 	Name string `json:"name,omitempty"` // in its certificate; empty: it does not encrypt
-	// Reopen asks that the exports be closed and opened again, so that no request of an earlier connection is left.
-	Reopen bool `json:"reopen,omitempty"`
+}
+
+// ReopenRequest asks the host of a replica to close its exports and open them again, so that no request of an earlier connection is left.
+type ReopenRequest struct {
+	SecondaryRef
+	Peer  string `json:"peer,omitempty"` // as CreateSecondary.Peer
+	Relay Relay  `json:"relay"`
 }
 
 // OriginalDomain is the guest as its user defined it, which a secondary becomes when it is promoted.

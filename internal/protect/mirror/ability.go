@@ -14,6 +14,16 @@ func (e *Driver) ReceiveGuest(ctx context.Context, r wire.SwitchoverRequest) (wi
 	return e.Replicas.Receive(ctx, r)
 }
 
+// ReceiveBeat is Replicas.Beat.
+func (e *Driver) ReceiveBeat(ctx context.Context, r wire.SecondaryRef) error {
+	return e.Replicas.Beat(ctx, r)
+}
+
+// ReopenReplica is Replicas.Reopen.
+func (e *Driver) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error {
+	return e.Replicas.Reopen(ctx, r)
+}
+
 // ReceiveTPM is Replicas.StoreTPM.
 func (e *Driver) ReceiveTPM(ctx context.Context, s wire.TPMState) error {
 	return e.Replicas.StoreTPM(ctx, s)

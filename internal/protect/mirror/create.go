@@ -14,6 +14,11 @@ import (
 func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.Endpoint, err error) {
 	uuid, g := c.Definition.Guest().UUID, c.Existing
 	defer h.ready.again(uuid)
+	if c.Found == protect.FindSame {
+		if err := h.checkOpen(ctx, g); err != nil {
+			return place, err
+		}
+	}
 	if c.Found != protect.FindNothing {
 		err = h.invalidateIfLost(ctx, g)
 	}
@@ -28,11 +33,14 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 	}
 	b := c.Request
 	if c.Found == protect.FindSame && inSync(g) && b.Home != nil {
-		return h.update(ctx, b, c.Definition, g)
+		if place, err = h.update(ctx, b, c.Definition, g); err == nil {
+			err = h.markInSync(ctx, b, uuid)
+		}
+		return place, err
 	}
 	if c.Found == protect.FindSame && g.State.Active() {
 		if place, err = h.reopen(ctx, b, g, c.State); err == nil {
-			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.markInSync(ctx, b.Mark, g)
+			return h.began(uuid, g.Pair.Replication.Generation).in(place), h.markInSync(ctx, b, uuid)
 		}
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("replica does not listen: it is made again")
 	}
@@ -75,6 +83,9 @@ func (h *Replicas) make(ctx context.Context, c protect.Creation, kept reusedImag
 		ours, images = images, nil
 	}
 	m := *b.Mark.Replication
+	if err := h.begin(g.UUID, m.Peer.Host); err != nil {
+		return place, err
+	}
 	h.postponed.Delete(g.UUID)
 	made, defined, err := h.Claim(ctx, images, func(ctx context.Context) error {
 		was, _ := hv.DomainXML(ctx, g.UUID) // without a definition there are no old media
@@ -144,7 +155,7 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 				return err
 			}
 		}
-		return NewSecondary(q).Offer(ctx, h.offering(uuid, m.Ports, clientOf(b), others...), g.Disks)
+		return h.offer(ctx, q, h.offering(uuid, m.Ports, clientOf(b), others...), g.Disks)
 	})
 }
 
@@ -222,12 +233,23 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 	return reusedImages{old: true}, hv.Destroy(ctx, g.UUID)
 }
 
-// markInSync records that a replica is in sync, when its primary says so: from then on it receives each write.
-func (h *Replicas) markInSync(ctx context.Context, want ft.PairMark, g ft.Guest) error {
-	if !want.State().Synced() || g.Pair.State().Synced() {
+// markInSync records that a replica is in sync, when its primary says so: from then on it receives each write. It also records that the
+// primary's relay has latched it, which is never undone.
+func (h *Replicas) markInSync(ctx context.Context, b wire.CreateSecondary, uuid string) error {
+	want := b.Mark.Replication
+	if want.State != ft.ProtectionProtected {
 		return nil
 	}
-	return h.Apply(ctx, g, ft.MarkInSync{})
+	g, err := h.Hypervisor.Guest(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	have := g.Pair.Replication
+	latched := have.Latched || want.Latched && b.Relay != nil
+	if have.State == ft.ProtectionProtected && have.Latched == latched {
+		return nil
+	}
+	return h.Apply(ctx, g, ft.MarkInSync{}, ft.Reconfigure(func(m *ft.Replication) { m.Latched = latched }))
 }
 
 // postpone ends an attempt to make a replica from old images, and leaves it outdated, with the images, for the next attempt.

@@ -50,10 +50,18 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 }
 
 // takeOver boots the guest from a replica's disks, with its owner's definition. It can be called again if it is interrupted.
+// All that takes time is done before the wait for the end of the lease, which counts from the last beat.
 func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) (err error) {
 	began := clock.Now(ctx)
 	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
+	leased := true // if an earlier attempt was interrupted after the seal
 	if !g.Pair.WasPrimary() {
+		if err := h.invalidateIfLost(ctx, g); err != nil { // it needs the exports
+			return err
+		}
+		if leased, err = h.seal(ctx, r, g); err != nil {
+			return err
+		}
 		if home, images, err = h.restoreDefinition(ctx, g); err != nil {
 			return err
 		}
@@ -63,6 +71,9 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		promote = ft.PromoteOutdated{Generation: r.Generation}
 	}
 	err = h.Apply(ctx, g, promote, ft.Reconfigure(func(m *ft.Replication) { m.Autostart, m.Images = home.Autostart, images }))
+	if err == nil && leased {
+		err = h.awaitLeaseEnd(ctx, r)
+	}
 	if err == nil {
 		err = h.Leased(lease).Start(ctx, g.UUID)
 	}
@@ -87,9 +98,6 @@ func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest) (home wire
 	def, err := hv.ReadSpec(doc)
 	if err == nil {
 		home, err = h.storedHome(ctx, g, def)
-	}
-	if err == nil {
-		err = h.invalidateIfLost(ctx, g)
 	}
 	if err != nil {
 		return home, nil, err

@@ -118,7 +118,7 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 	if err != nil {
 		return err
 	}
-	by := client{a.Peer, a.Named}
+	by := client{a.Peer, a.Named, a.Relay}
 	if fresh {
 		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
 			return err
@@ -255,7 +255,7 @@ func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.
 		err = h.redefineAsReplica(ctx, g)
 	}
 	if err == nil {
-		_, err = h.restart(ctx, g, client{a.Peer, a.Named})
+		_, err = h.restart(ctx, g, client{a.Peer, a.Named, a.Relay})
 	}
 	if err != nil {
 		return err

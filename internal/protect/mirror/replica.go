@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"slices"
 	"sync"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -28,6 +31,9 @@ type ReplicaOptions struct {
 	// HoldWrites and Identity are the same as for the Driver.
 	HoldWrites time.Duration
 	Identity   func() (string, error)
+	// Relay and RelayName are the same as for the Driver.
+	Relay     relay.Control
+	RelayName func() (string, error)
 	// Agent is this agent's side of TLS connections, with which it reads old images. Nil: they are not used.
 	Agent *tls.Config
 }
@@ -36,7 +42,10 @@ type ReplicaOptions struct {
 type Replicas struct {
 	*protect.Secondaries
 	ReplicaOptions
-	ready readiness
+	ready  readiness
+	pulses pulses
+	// ended has the guests whose process this agent has ended in order, until their images are exported again.
+	ended sync.Map
 	// begun has, for each guest, what its newest replica began with: a primary that missed the answer asks again.
 	begun sync.Map
 	// postponed has, for each guest, the generation that was not made from old images only because libvirt did not answer.
@@ -62,9 +71,10 @@ type Offering struct {
 	protect.Names
 	Address string
 	Port    int
-	// Peers are the names in the certificates of those that may connect: the primary, and perhaps this host's agent. None:
-	// the connection is not encrypted.
+	// Peers are the names in the certificates of those that may connect: the primary's QEMU, its relay, and perhaps this host's agent.
+	// None: the connection is not encrypted.
 	Peers []string
+	Beats bool // a relay writes to the replica
 }
 
 // Offer exports the images of a replica, so that the primary can write to them. The replica's QEMU does not touch them: it waits
@@ -85,33 +95,53 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	if err != nil {
 		return err
 	}
-	return s.exports(ctx, o.Names, images, variablesNode(g))
+	return s.exports(ctx, o, images, variablesNode(g))
 }
 
-// exports exports each image as writable, and the variables of the firmware if there are any.
-func (s *Secondary) exports(ctx context.Context, names protect.Names, images []string, variables string) error {
+// exports exports each image as writable, the variables of the firmware if there are any, and last the node for the beats.
+func (s *Secondary) exports(ctx context.Context, o Offering, images []string, variables string) error {
 	for n, image := range images {
-		if err := protect.Export(ctx, s.q, names, protect.ExportOf(n), image); err != nil {
+		if err := protect.Export(ctx, s.q, o.Names, protect.ExportOf(n), image); err != nil {
 			return err
 		}
 	}
-	if len(images) == 0 {
-		if err := s.exportLobby(ctx, names); err != nil {
+	if variables != "" {
+		if err := protect.Export(ctx, s.q, o.Names, protect.VariablesExport, variables); err != nil {
 			return err
 		}
 	}
-	if variables == "" {
-		return nil
+	switch {
+	case o.Beats:
+		return s.exportBeats(ctx, o.UUID)
+	case len(images) == 0:
+		return s.exportLobby(ctx, o.Names)
 	}
-	return protect.Export(ctx, s.q, names, protect.VariablesExport, variables)
+	return nil
 }
 
-// listen starts the NBD server, unless an agent that was then stopped has started it.
-func (s *Secondary) listen(ctx context.Context, o Offering) error {
-	if offered, err := s.q.QueryBlockExports(ctx); err != nil || len(offered) > 0 {
+// lobby is the node that a primary without a relay connects to if all its disks are on shared storage. It stores nothing.
+const lobby = "ftagent-lobby"
+
+func (s *Secondary) exportLobby(ctx context.Context, names protect.Names) error {
+	if err := qmp.IgnoreRefusal(s.q.BlockdevAdd(ctx, qmp.Null{Name: lobby, Bytes: 1 << 20, ReadZeroes: true})); err != nil {
 		return err
 	}
-	return s.serve(ctx, o)
+	return protect.Export(ctx, s.q, names, protect.ExportOf(0), lobby)
+}
+
+// listen starts the NBD server, unless it runs. A server that was started for a primary without a relay keeps its connections, and
+// admits the relay as well.
+func (s *Secondary) listen(ctx context.Context, o Offering) error {
+	offered, err := s.q.QueryBlockExports(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(offered) == 0:
+		return s.serve(ctx, o)
+	case o.Beats && !slices.ContainsFunc(offered, func(e qmp.Export) bool { return e.Node == beatsNode }):
+		return admit(ctx, s.q, o.Peers)
+	}
+	return nil
 }
 
 // serve starts the NBD server for a primary.
@@ -122,20 +152,50 @@ func (s *Secondary) serve(ctx context.Context, o Offering) error {
 	return startNBDServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...)
 }
 
-// client is the primary's QEMU, as its agent describes it.
+// client is the primary, as its agent describes it.
 type client struct {
-	peer  string // the name in its certificate; empty: it does not encrypt
-	knows bool   // it asks for the exports by the guest's own names
+	peer  string      // the name in the certificate of its QEMU; empty: it does not encrypt
+	knows bool        // it asks for the exports by the guest's own names
+	relay *wire.Relay // nil: its agent is older, and its QEMU writes to the replica itself
 }
 
-func clientOf(b wire.CreateSecondary) client { return client{b.Peer, b.Named} }
+func clientOf(b wire.CreateSecondary) client {
+	return client{b.Peer, b.Named || b.Relay != nil, b.Relay}
+}
 
 func (h *Replicas) offering(uuid string, p ft.Ports, by client, others ...string) Offering {
-	o := Offering{Names: protect.Names{UUID: uuid, Known: by.knows}, Address: h.Address, Port: p.NBD}
-	if by.peer != "" {
-		o.Peers = append([]string{by.peer}, others...)
+	o := Offering{Names: protect.Names{UUID: uuid, Known: by.knows}, Address: h.Address, Port: p.NBD, Beats: by.relay != nil}
+	if by.peer == "" {
+		return o
+	}
+	o.Peers = append([]string{by.peer}, others...)
+	if by.relay != nil && by.relay.Name != "" && by.relay.Name != by.peer {
+		o.Peers = append(o.Peers, by.relay.Name)
 	}
 	return o
+}
+
+// offer exports the images of a replica's process.
+func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, disks []ft.DiskSpec) error {
+	h.ended.Delete(o.UUID)
+	return NewSecondary(m).Offer(ctx, o, disks)
+}
+
+// begin forgets what is known of earlier replicas, before a locked half becomes the replica of a primary on that host.
+func (h *Replicas) begin(uuid string, primary ft.HostID) error {
+	h.ended.Delete(uuid)
+	h.pulses.forget(uuid)
+	return h.ForgetFate(uuid, primary)
+}
+
+// quit ends the process of a replica in order, so that its images have all that it has confirmed.
+func (h *Replicas) quit(ctx context.Context, uuid string) error {
+	err := h.Hypervisor.Quit(ctx, uuid)
+	h.pulses.missed(clock.Now(ctx), uuid)
+	if err == nil {
+		h.ended.Store(uuid, true)
+	}
+	return err
 }
 
 // restart restarts the process of a replica. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
@@ -146,7 +206,7 @@ func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ..
 	}
 	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a replica is restarted")
 	if g.State.Active() {
-		if err := h.Hypervisor.Quit(ctx, g.UUID); err != nil {
+		if err := h.quit(ctx, g.UUID); err != nil {
 			return wire.Endpoint{}, err
 		}
 	}
@@ -164,8 +224,8 @@ func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ..
 }
 
 // outdateIfUntrusted outdates and refuses a replica whose process has ended by itself, or that somebody has started or resumed. Its
-// images may lack acknowledged writes: see DESIGN.md. The process is then started again, because QEMU cannot detach a replica while
-// writes wait for it.
+// images may lack acknowledged writes: see DESIGN.md. For a primary without a relay the process is then started again, because its
+// QEMU cannot detach a replica while writes wait for it.
 func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client) error {
 	if g.Pair.Replication.Copied() == 0 {
 		return nil
@@ -177,7 +237,9 @@ func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client
 	if err := h.endAndOutdate(ctx, g.UUID, h.Hypervisor.Quit); err != nil {
 		return err
 	}
-	_, err = h.startAndExport(ctx, g, by)
+	if by.relay == nil && !g.Pair.Replication.Latched {
+		_, err = h.startAndExport(ctx, g, by)
+	}
 	h.Log.Warn().Err(err).Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Str("its_qemu", why).Msg("the replica is outdated, and needs a resync")
 	return protect.Refuse(ft.RefusedOutdated, "the replica's QEMU on %s %s, so the replica may lack the last writes", h.Host, why)
 }
@@ -192,7 +254,7 @@ func (h *Replicas) endAndOutdate(ctx context.Context, uuid string, end func(ctx 
 	if err != nil || !isReplica(g) {
 		return err
 	}
-	return h.Apply(ctx, g, ft.Outdate{})
+	return h.Resign(ctx, g)
 }
 
 // startAndExport starts the process of a replica that is in sync, unless it runs, and exports its images.
@@ -210,7 +272,7 @@ func (h *Replicas) startAndExport(ctx context.Context, g ft.Guest, by client) (w
 		return place, err
 	}
 	return place, h.WithMonitor(ctx, g.UUID, func(q protect.Monitor) error {
-		return NewSecondary(q).Offer(ctx, h.offering(g.UUID, m.Ports, by), def.Guest().Disks)
+		return h.offer(ctx, q, h.offering(g.UUID, m.Ports, by), def.Guest().Disks)
 	})
 }
 

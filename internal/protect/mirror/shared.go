@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -18,17 +17,6 @@ import (
 
 // Which disks are shared is decided once and recorded in the metadata, because images are deleted by the same list. A failover waits
 // until the guest's host is off: a paused QEMU still has the images open.
-
-// lobby names the node behind that export.
-const lobby = "ftagent-lobby"
-
-// exportLobby exports it. If an earlier agent did so, it changes nothing.
-func (s *Secondary) exportLobby(ctx context.Context, names protect.Names) error {
-	if err := qmp.IgnoreRefusal(s.q.BlockdevAdd(ctx, qmp.Null{Name: lobby, Bytes: 1 << 20, ReadZeroes: true})); err != nil {
-		return err
-	}
-	return protect.Export(ctx, s.q, names, protect.ExportOf(0), lobby)
-}
 
 // connectLobby connects to it, also if an earlier connection was closed: QEMU would only open it again for a write.
 func (p *Primary) connectLobby(ctx context.Context, l protect.Link) error {

@@ -105,7 +105,7 @@ func (t *switchover) targetLink() protect.Link {
 
 // offering is how this host exports the disks that the guest leaves.
 func (t *switchover) offering() Offering {
-	return t.d.Replicas.offering(t.request.UUID, t.back.Ports, client{t.target.Peer, t.target.Named})
+	return t.d.Replicas.offering(t.request.UUID, t.back.Ports, client{t.target.Peer, t.target.Named, t.target.Relay})
 }
 
 // announce tells the target that the guest is coming. An error means that the target was not asked. If it restarts the replica's
@@ -332,7 +332,7 @@ func (t *switchover) exportDisks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.exports(ctx, offer.Names, images, variables)
+	return s.exports(ctx, offer, images, variables)
 }
 
 // resumeOnTarget asks the target to resume the guest, until it answers or is lost. After a refusal the guest does not run there.

@@ -37,11 +37,22 @@ func startNBDServer(ctx context.Context, q protect.QEMU, at qmp.Address, peers .
 	if err := q.Credentials(ctx, serverCredentials, "server"); err != nil {
 		return err
 	}
+	if err := admit(ctx, q, peers); err != nil {
+		return err
+	}
+	return q.NBDServerStart(ctx, qmp.NBDServer{Address: at, TLSCreds: serverCredentials, TLSAuthz: serverPeer})
+}
+
+// admit sets who may connect. QEMU looks the list up for each new connection, and refuses everybody while there is none.
+func admit(ctx context.Context, q protect.QEMU, peers []string) error {
+	if len(peers) == 0 {
+		return nil
+	}
 	if err := qmp.IgnoreRefusal(q.ObjectDel(ctx, serverPeer)); err != nil {
 		return err
 	}
 	if err := q.ObjectAdd(ctx, qmp.Authz{ID: serverPeer, Subjects: peers}); err != nil {
 		return fmt.Errorf("who may connect: %w", err)
 	}
-	return q.NBDServerStart(ctx, qmp.NBDServer{Address: at, TLSCreds: serverCredentials, TLSAuthz: serverPeer})
+	return nil
 }

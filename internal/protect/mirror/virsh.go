@@ -75,6 +75,9 @@ func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 
 // whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.
 func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, err error) {
+	if _, inOrder := h.ended.Load(g.UUID); inOrder && !g.State.Active() {
+		return "", nil
+	}
 	if !g.State.Active() {
 		return "has ended unexpectedly", nil
 	}
@@ -86,6 +89,9 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 		q := protect.On(m)
 		if st.Run == qmp.RunInMigrate {
 			offers, err := isExporting(ctx, q)
+			if err == nil && !offers { // an agent was stopped while it reopened them
+				offers, err = takesBeats(ctx, q)
+			}
 			if !offers {
 				why = "was started again after it had ended" // and the agent does not know how
 			}

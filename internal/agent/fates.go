@@ -1,0 +1,44 @@
+package agent
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"ftagent/internal/atomicfile"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+)
+
+// fates implements protect.Fates with a file for each in a directory.
+type fates struct{ dir string }
+
+func (d fates) file(uuid string, primary ft.HostID) string {
+	return filepath.Join(d.dir, "fate-"+url.PathEscape(uuid+"."+string(primary))+".json")
+}
+
+func (d fates) Load(uuid string, primary ft.HostID) (f protect.Fate, err error) {
+	file := d.file(uuid, primary)
+	text, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return f, nil
+	}
+	if err != nil {
+		return f, err
+	}
+	if err := json.Unmarshal(text, &f); err != nil {
+		return f, fmt.Errorf("%s: %w", file, err)
+	}
+	return f, nil
+}
+
+func (d fates) Store(uuid string, primary ft.HostID, f protect.Fate) error {
+	text, err := json.Marshal(f)
+	if err != nil {
+		return err
+	}
+	return atomicfile.Write(d.file(uuid, primary), text, 0o600)
+}

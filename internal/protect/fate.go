@@ -1,0 +1,119 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"ftagent/internal/ft"
+)
+
+// Fate is what has become of a replica. It is either promoted, or its primary writes without it, and never both.
+//
+// The metadata say the same, but cannot be relied on for that: libvirt does not sync the directory of a definition, so a power cut may
+// bring back the previous one, and a promoted guest that is transient or undefined leaves none at all.
+type Fate struct {
+	Generation int  `json:"generation"` // 0: nothing is decided
+	Sealed     bool `json:"sealed"`     // its promotion has begun; otherwise it has resigned
+}
+
+// Fates stores the newest Fate for each guest and each host that its primary was on. Store returns when a power cut cannot undo it.
+type Fates interface {
+	Load(uuid string, primary ft.HostID) (Fate, error)
+	Store(uuid string, primary ft.HostID, f Fate) error
+}
+
+// MemoryFates are Fates that last as long as the value. The zero value is empty.
+type MemoryFates struct{ all sync.Map }
+
+type fateKey struct {
+	uuid    string
+	primary ft.HostID
+}
+
+// Load implements Fates.
+func (m *MemoryFates) Load(uuid string, primary ft.HostID) (Fate, error) {
+	stored, _ := m.all.Load(fateKey{uuid, primary})
+	f, _ := stored.(Fate)
+	return f, nil
+}
+
+// Store implements Fates.
+func (m *MemoryFates) Store(uuid string, primary ft.HostID, f Fate) error {
+	m.all.Store(fateKey{uuid, primary}, f)
+	return nil
+}
+
+// FateOf returns the fate of a replica; it is zero while that is open.
+func (h *Secondaries) FateOf(g ft.Guest) (Fate, error) {
+	m := g.Pair.Replication
+	f, err := h.Fates.Load(g.UUID, m.Peer.Host)
+	if err != nil || f.Generation != m.Generation {
+		return Fate{}, err
+	}
+	return f, nil
+}
+
+// Seal records that a locked replica is promoted, so that it can no longer resign. It refuses one that has resigned.
+func (h *Secondaries) Seal(ctx context.Context, g ft.Guest) error {
+	f, err := h.FateOf(g)
+	if err != nil {
+		return err
+	}
+	if f != (Fate{}) && !f.Sealed {
+		if err := h.Apply(ctx, g, ft.Outdate{}); err != nil { // the metadata have missed it
+			return err
+		}
+		return Refuse(ft.RefusedOutdated, "the replica of %s on %s is outdated: its guest has continued without it", g.Name, h.Host)
+	}
+	return h.decide(g, true)
+}
+
+// Resign outdates a locked secondary, so that its primary may write without it. It refuses one that is sealed.
+func (h *Secondaries) Resign(ctx context.Context, g ft.Guest) error {
+	m := g.Pair.Replication
+	if g.Pair.Mechanism.Has(ft.DiskReplica) { // any other secondary ends with a power cut
+		if err := h.checkNotSealed(ctx, ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: m.Peer.Host, Generation: m.Generation}); err != nil {
+			return err
+		}
+		if err := h.decide(g, false); err != nil {
+			return err
+		}
+	}
+	if m.Outdated {
+		return nil
+	}
+	return h.Apply(ctx, g, ft.Outdate{})
+}
+
+// ForgetFate is called before a locked half becomes the replica of a primary on that host. Generations begin again with each pair.
+func (h *Secondaries) ForgetFate(uuid string, primary ft.HostID) error {
+	if f, err := h.Fates.Load(uuid, primary); err == nil && f == (Fate{}) {
+		return nil
+	}
+	return h.Fates.Store(uuid, primary, Fate{})
+}
+
+func (h *Secondaries) decide(g ft.Guest, sealed bool) error {
+	m := g.Pair.Replication
+	if err := h.Fates.Store(g.UUID, m.Peer.Host, Fate{Generation: m.Generation, Sealed: sealed}); err != nil {
+		return fmt.Errorf("record what becomes of the replica of %s: %w", g.Name, err)
+	}
+	return nil
+}
+
+// checkNotSealed refuses if this host has begun to take a locked guest over from a primary, with a replica up to its generation. Only
+// the ledger can say that such a failover was given up.
+func (h *Secondaries) checkNotSealed(ctx context.Context, primary ft.LeaseHolder) error {
+	f, err := h.Fates.Load(primary.UUID, primary.Host)
+	if err != nil || !f.Sealed || f.Generation > primary.Generation {
+		return err
+	}
+	if h.Record != nil {
+		w, err := h.Record(ctx, ft.LeaseHolder{Pair: primary.Pair, UUID: primary.UUID, Host: h.Host, Generation: f.Generation})
+		if err == nil && w.UUID == primary.UUID && w.Host == primary.Host && !w.Failing() {
+			return nil
+		}
+	}
+	return Refuse(ft.RefusedNotSecondary, "%s has begun to take %s over from %s", h.Host, primary.Pair, primary.Host)
+}
