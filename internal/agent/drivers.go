@@ -21,14 +21,20 @@ func (a *Agent) buildDrivers(p *protection, bootID string) {
 
 func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 	identity, clientTLS := a.replicationTLS(p)
+	var relayName func() (string, error) // it has the agent's certificate
+	if clientTLS != nil {
+		relayName = func() (string, error) { return mirror.NameIn(clientTLS) }
+	}
 	var replicas *mirror.Replicas
 	if p.hasSecondaries() {
 		replicas = mirror.NewReplicas(p.secondaries, mirror.ReplicaOptions{
+			Relay: p.relay, RelayName: relayName,
 			HoldWrites: a.protectSettings().HoldWrites, Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote,
 		})
 		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
 	}
 	d := mirror.New(p.engine, mirror.Options{
+		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded,
 		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave, Lease: p.leaseOf,
 		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
 		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},

@@ -5,13 +5,15 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/protect"
+	"ftagent/internal/relay"
 	"ftagent/internal/sockdiag"
 	"ftagent/internal/virt"
 )
 
-// machine is what protected guests need of their host: its libvirt, and its kernel's sockets and bridges.
+// machine is what protected guests need of their host: its libvirt, its relay, and its kernel's sockets and bridges.
 type machine struct {
 	libvirt     protect.Hypervisor
+	relay       relay.Control
 	sever       func(address string, ports ...int) error
 	connections func(address string, port int) ([]uint64, error)
 	unanswered  func(address string, port int) (bool, error)
@@ -24,6 +26,7 @@ type machine struct {
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
 type simulatedHost interface {
 	Libvirt() protect.Hypervisor
+	Relay() relay.Control
 	KillConnections(address string, ports ...int) error
 	Connections(address string, port int) ([]uint64, error)
 	Unanswered(address string, port int) (bool, error)
@@ -34,12 +37,13 @@ func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, bridges: true, tls: a.cfg.Protect.TLS}
+		m.relay = relay.NewClient(relay.Dir(a.cfg.API.Socket))
 		if a.cfg.Failover.Watchdog != "" {
 			m.contactDir = filepath.Dir(a.cfg.API.Socket)
 		}
 		return m
 	case simulatedHost:
-		return &machine{libvirt: h.Libvirt(), sever: h.KillConnections, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
+		return &machine{libvirt: h.Libvirt(), relay: h.Relay(), sever: h.KillConnections, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 var layers = map[string]string{
 	"cmd/ftagent":             "agent build config virt",
 	"cmd/ftctl":               "build ctl ctl/setup",
-	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror sockdiag virt watchdog wire",
+	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",
 	"api/apitest":             "",
 	"atomicfile":              "",

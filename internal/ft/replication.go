@@ -248,6 +248,8 @@ type ReplicationHealth struct {
 	// may have been restarted without its replica in that time. PeerSilent says that this kernel does not answer now.
 	Outlived   time.Duration `json:"outlived,omitempty"`
 	PeerSilent bool          `json:"peer_silent,omitempty"`
+	// NoBeatSeen says that no beat has come since this agent's start, from which Apart and Outlived count then.
+	NoBeatSeen bool `json:"no_beat_seen,omitempty"`
 	// Paused says that the guest is paused, and not for a checkpoint. libvirt cannot tell: it takes a guest that was
 	// paused through QEMU's monitor for one at a checkpoint.
 	Paused bool `json:"stands,omitempty"`

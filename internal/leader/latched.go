@@ -128,9 +128,15 @@ func (j *evidence) outlived() bool {
 	sec, watched, up := j.secondary, j.lastReport(), j.s.Probes[j.primaryHost].answered
 	var beat time.Time
 	if sec.guest.State.Active() {
-		beat = j.now.Add(-sec.host.Age - sec.apart())
-		up = later(up, beat.Add(sec.guest.Health.Outlived))
-	} else if watched.IsZero() {
+		h, missed := sec.guest.Health, j.now.Add(-sec.host.Age-sec.apart())
+		if !h.NoBeatSeen {
+			beat = missed
+		}
+		if h.Outlived > 0 {
+			up = later(up, missed.Add(h.Outlived))
+		}
+	}
+	if beat.IsZero() && watched.IsZero() {
 		watched = j.s.Leads
 	}
 	if watched.After(beat) && j.reportedAlone() {

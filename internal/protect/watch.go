@@ -273,8 +273,8 @@ func (w *Watch) session(ctx context.Context, uuid string, p Probe, log zerolog.L
 		case err != nil:
 			return err
 		case e.Event == "":
-			next = clock.Now(ctx).Add(WatchEvery)
 			w.note(ctx, uuid, p) // QEMU may take long to answer, or hang
+			next = clock.Now(ctx).Add(w.pollEvery(uuid))
 		case !p.Event(ctx, s, e):
 			continue
 		}
@@ -294,6 +294,16 @@ func (w *Watch) session(ctx context.Context, uuid string, p Probe, log zerolog.L
 			w.goStandalone(ctx, uuid, s, p, why, log)
 		}
 	}
+}
+
+// pollEvery returns how often a half is queried. A takeover waits from when the last beat was seen, so that is more often for a replica
+// that gets beats, or has just begun to miss them.
+func (w *Watch) pollEvery(uuid string) time.Duration {
+	m := w.Metadata(uuid)
+	if h, _ := w.Health(uuid); m != nil && m.Role == ft.RoleSecondary && m.Replication.Latched && h.Apart < time.Minute {
+		return WatchEvery / 2
+	}
+	return WatchEvery
 }
 
 // note stores the verdict, and calls OnChange if it has changed.

@@ -60,7 +60,7 @@ func (t *job) differ(ctx context.Context, next, old *protect.Target) (int64, err
 	if err := t.p.CheckNoJob(ctx); err != nil {
 		return 0, err
 	}
-	me, err := nameIn(e.Agent)
+	me, err := NameIn(e.Agent)
 	if err != nil {
 		return 0, err
 	}

@@ -140,7 +140,7 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 	g := def.Guest()
 	var others []string
 	if kept.old {
-		me, err := nameIn(h.Agent)
+		me, err := NameIn(h.Agent)
 		if err != nil {
 			return place, err
 		}

@@ -40,6 +40,15 @@ type Options struct {
 	Agent *tls.Config
 	Sums  func(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
 
+	// KernelSilent asks the kernel of another host, and reports that it does not answer. Nil: that is never known.
+	KernelSilent func(ctx context.Context, at ft.HostID) (bool, error)
+	// WhyReleased returns why a guest has last lost a replica, if that is known. It may be nil.
+	WhyReleased func(uuid string) string
+	// Upgraded reports whether this host, the host of a replica and all voters know the relay. Nil: no guest is converted to it.
+	Upgraded func(peer ft.HostID) bool
+
+	// The rest is only for guests that await their relay.
+
 	// Connections returns this host's TCP connections to a port of an address or, without an address, those of anybody to a
 	// port of this host. Nil: there always is one.
 	Connections func(address string, port int) ([]uint64, error)
@@ -65,6 +74,9 @@ type Driver struct {
 func New(e *protect.Engine, o Options) *Driver {
 	if o.Lease == nil {
 		o.Lease = func(string) protect.Lease { return protect.Lease{} }
+	}
+	if o.WhyReleased == nil {
+		o.WhyReleased = func(string) string { return "" }
 	}
 	if o.Connections == nil {
 		o.Connections = func(string, int) ([]uint64, error) { return []uint64{1}, nil }

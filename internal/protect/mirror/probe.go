@@ -1,8 +1,134 @@
 package mirror
 
-import "ftagent/internal/protect"
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
+)
+
+// probe watches one half of a mirrored guest. No write depends on it: the relay holds them, and package latch releases a lost
+// replica. The probe says how the half stands, and makes the metadata follow.
+type probe struct {
+	*upkeep
+	v health
+}
 
 // NewProbe returns the probe of a guest or a replica.
 func (e *Driver) NewProbe(h protect.Half) protect.Probe {
-	return &releasedProbe{upkeep: &upkeep{Half: h, d: e}, v: releasedHealth{Health: protect.Health{Begun: h.Begun}}}
+	u, begun := &upkeep{Half: h, d: e}, protect.Health{Begun: h.Begun}
+	if h.Found.AwaitsRelay() {
+		return &releasedProbe{upkeep: u, v: releasedHealth{Health: begun}}
+	}
+	return &probe{upkeep: u, v: health{Health: begun}}
+}
+
+func (w *probe) Run(ctx context.Context) { w.run(ctx, w.update) }
+
+// Forget, Opened, Replaced and Tend have nothing to do: the relay remembers what a missed event could have said.
+func (*probe) Forget()                               {}
+func (*probe) Opened(time.Time)                      {}
+func (*probe) Replaced(time.Time)                    {}
+func (*probe) Tend(context.Context, protect.Session) {}
+
+func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
+	w.v.Event(clock.Now(ctx), e)
+	return false
+}
+
+func (w *probe) Poll(ctx context.Context, s protect.Session) error {
+	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	st, err := protect.Ask(ask, s)
+	if err != nil {
+		return err
+	}
+	w.v.QEMU, w.v.Answered = st, clock.Now(ctx)
+	if isReplica(ft.Guest{Pair: w.Metadata()}) && w.d.Replicas != nil {
+		beats, err := w.d.Replicas.Beats(ask, w.UUID, s)
+		if err != nil {
+			return err
+		}
+		w.v.beats.note(clock.Now(ctx), beats)
+		if st.Running {
+			w.calm(ctx)
+		}
+	}
+	w.Offline(ctx)
+	return nil
+}
+
+// Offline looks at the other half, which needs no answer from this one's QEMU.
+func (w *probe) Offline(ctx context.Context) {
+	switch meta := w.Metadata(); {
+	case meta == nil || w.d.Relay == nil && meta.Role == ft.RolePrimary:
+	case meta.Role == ft.RolePrimary:
+		w.v.beats = beatsHeard{}
+		w.askRelay(ctx, *meta)
+	case meta.State().CanTakeOver():
+		w.askKernel(ctx, meta.Replication.Peer.Host)
+	}
+}
+
+// askRelay finds out what the relay knows of a guest.
+func (w *probe) askRelay(ctx context.Context, meta ft.PairMark) {
+	ask, cancel := clock.WithTimeout(ctx, protect.VouchWithin)
+	defer cancel()
+	all, err := w.d.Relay.Guests(ask)
+	if protect.Since(&w.v.relayDown, clock.Now(ctx), err != nil); err != nil {
+		return
+	}
+	var g relay.Guest
+	if i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == w.UUID && !g.Ended }); i >= 0 {
+		g = all[i]
+	}
+	named, _ := g.Replica(meta.Replication.Generation)
+	if named.Latched != meta.State().HasReplica() || newestLatched(g) > meta.Replication.Generation { // an order may just have written them
+		if _, _, err := w.Reload(ctx); err != nil {
+			return
+		}
+	}
+	w.v.relayed = &g
+}
+
+// askKernel finds out whether the host of a guest whose beats are missing is still there.
+func (w *probe) askKernel(ctx context.Context, at ft.HostID) {
+	if w.d.KernelSilent == nil || !w.v.beats.mustAsk(clock.Now(ctx)) {
+		return
+	}
+	if silent, err := w.d.KernelSilent(ctx, at); err == nil {
+		w.v.beats.asked(clock.Now(ctx), silent)
+	}
+}
+
+func (w *probe) Described(g ft.Guest) {
+	w.v.SetMetadata(*g.Pair)
+	w.v.shortfall = w.shortfallOf(g)
+	if why := w.d.WhyReleased(w.UUID); why != "" && w.v.outdated < w.v.Generation {
+		w.v.LeftBecause = why
+	}
+}
+
+func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
+
+func (w *probe) Verdict(now time.Time) ft.ReplicationHealth { return w.v.Judge(now) }
+
+func (w *probe) MustLeave(time.Time) (why string, certain bool) { return w.v.MustLeave(), true }
+
+func (w *probe) Leave(ctx context.Context, _ protect.Session, l protect.Link, why string) (protect.Departure, error) {
+	for _, r := range w.v.relayed.Replicas {
+		if r.Generation > l.Generation { // the ledger has not outdated it
+			break
+		}
+		if err := w.d.Relay.Release(ctx, w.UUID, r.Generation); err != nil {
+			return protect.Departure{}, err
+		}
+	}
+	w.v.LeftBecause = why
+	return protect.Departure{Newest: l.Generation, Resync: w.v.useless != ""}, nil
 }

@@ -46,9 +46,6 @@ type releasedObservation struct {
 	Generation, Joined int
 }
 
-// noReplica is the generation of a guest that never had a replica.
-const noReplica = -1
-
 const missedEarly = "a write to the replica has failed at the end of its resync"
 
 // cutAfter is how long it takes until Options.Unanswered says so.

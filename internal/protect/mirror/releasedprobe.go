@@ -24,6 +24,8 @@ type releasedProbe struct {
 // late returns how long the guest's writes may wait for its replica.
 func (w *releasedProbe) late() time.Duration { return w.Settings.LeaveAfter() }
 
+func (w *releasedProbe) Run(ctx context.Context) { w.run(ctx, w.update) }
+
 // Forget deletes what is stored about the guest's connections.
 func (w *releasedProbe) Forget() {
 	if w.d.Links != nil {

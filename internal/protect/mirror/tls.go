@@ -16,8 +16,8 @@ const (
 	serverPeer        = "ftagent-peer"
 )
 
-// nameIn returns the name in an agent's own certificate.
-func nameIn(agent *tls.Config) (string, error) {
+// NameIn returns the name in an agent's own certificate.
+func NameIn(agent *tls.Config) (string, error) {
 	c, err := agent.GetClientCertificate(&tls.CertificateRequestInfo{})
 	if err != nil {
 		return "", err

@@ -17,7 +17,7 @@ type upkeep struct {
 	protect.Half
 	d *Driver
 
-	mu     sync.Mutex // for what Run finds out
+	mu     sync.Mutex // for what run finds out
 	behind string     // why the replica could not be brought up to date
 	// refusal is why the replica's host has outdated the replica of generation refusalOf, which the guest must leave.
 	refusal   string
@@ -34,8 +34,11 @@ type shortfall struct {
 // before, there is less time.
 const restartWithin = 8 * time.Second
 
-// Run keeps the replica up to date with the guest's definition, until ctx ends.
-func (w *upkeep) Run(ctx context.Context) {
+// update tells the replica's host what has changed in the guest's definition.
+func (w *upkeep) update(ctx context.Context) error { return w.d.Update(ctx, w.d.Lease(w.UUID), w.UUID) }
+
+// run keeps the replica up to date by calls of update, until ctx ends.
+func (w *upkeep) run(ctx context.Context, update func(context.Context) error) {
 	for failed := 0; w.d.Engine != nil && clock.Sleep(ctx, updateEvery) == nil; {
 		meta := w.Metadata()
 		if isReplica(ft.Guest{Pair: meta}) {
@@ -44,7 +47,7 @@ func (w *upkeep) Run(ctx context.Context) {
 		if !hasReplica(meta) {
 			continue
 		}
-		err := w.d.Update(ctx, w.d.Lease(w.UUID), w.UUID)
+		err := update(ctx)
 		if failed++; err == nil {
 			failed = 0
 		} else {
