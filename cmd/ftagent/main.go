@@ -108,7 +108,7 @@ func command(stdout, stderr io.Writer) *cobra.Command {
 	for _, c := range []*cobra.Command{runCmd, validate} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(runCmd, validate, recoverCommand(stdout), &cobra.Command{
+	root.AddCommand(runCmd, validate, relayCommand(stderr), recoverCommand(stdout), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)
@@ -127,8 +127,8 @@ func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 	}
 }
 
-// load reads a configuration and checks it, including the files that it names.
-func load(path string) (*config.Config, error) {
+// parse reads a configuration.
+func parse(path string) (*config.Config, error) {
 	if path == "" {
 		return nil, usageError{fmt.Errorf("config path: missing")}
 	}
@@ -146,6 +146,15 @@ func load(path string) (*config.Config, error) {
 	}
 	if err := c.NameHost(name); err != nil {
 		return nil, usageError{fmt.Errorf("%s: %w", path, err)}
+	}
+	return c, nil
+}
+
+// load reads a configuration and checks it, including the files that it names.
+func load(path string) (*config.Config, error) {
+	c, err := parse(path)
+	if err != nil {
+		return nil, err
 	}
 	if err := virt.CheckDriver(c.Libvirt.Driver); err != nil {
 		return nil, usageError{fmt.Errorf("%s: libvirt.driver: %w", path, err)}
@@ -201,7 +210,7 @@ func runAgent(ctx context.Context, path string, stderr io.Writer) error {
 	go func() { ended <- a.Run(ctx) }()
 	told := make(chan struct{})
 	telling, stop := context.WithCancel(ctx)
-	go func() { defer close(told); notify(telling, a, log) }()
+	go func() { defer close(told); notify(telling, a, "guests and running migrations continue", log) }()
 	defer func() { stop(); <-told }()
 	for {
 		select {

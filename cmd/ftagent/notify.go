@@ -18,10 +18,10 @@ type serving interface {
 // statusEvery is how often the line in `systemctl status` is updated.
 const statusEvery = 10 * time.Second
 
-// notify tells systemd (sd_notify(3)) that the agent is ready, its status and, as long as it makes progress, that it is
+// notify tells systemd (sd_notify(3)) that the service is ready, its status and, as long as it makes progress, that it is
 // alive. If that depended only on a timer, systemd's watchdog would never fire. Without systemd it does nothing. It
-// returns when ctx ends.
-func notify(ctx context.Context, a serving, log zerolog.Logger) {
+// returns when ctx ends, and says what happens afterwards.
+func notify(ctx context.Context, a serving, afterwards string, log zerolog.Logger) {
 	tell := func(state string) {
 		if _, err := daemon.SdNotify(false, state); err != nil {
 			log.Debug().Err(err).Msg("systemd not notified")
@@ -46,7 +46,7 @@ func notify(ctx context.Context, a serving, log zerolog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():
-			tell(daemon.SdNotifyStopping + "\nSTATUS=stopping; guests and running migrations continue")
+			tell(daemon.SdNotifyStopping + "\nSTATUS=stopping; " + afterwards)
 			return
 		case <-tick.C:
 		}

@@ -55,7 +55,7 @@ func TestNotify(t *testing.T) {
 	a.alive.Store(true)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); notify(ctx, a, zerolog.Nop()) }()
+	go func() { defer close(done); notify(ctx, a, "guests and running migrations continue", zerolog.Nop()) }()
 	close(a.ready)
 	if s := heard(t, c); s != "READY=1\nSTATUS=leader host-a (term 4)" {
 		t.Errorf("first %q: want ready and the summary", s)
@@ -86,7 +86,7 @@ func TestNotifyNothingBeforeReady(t *testing.T) {
 	c := systemd(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	notify(ctx, &fakeAgent{ready: make(chan struct{})}, zerolog.Nop())
+	notify(ctx, &fakeAgent{ready: make(chan struct{})}, "", zerolog.Nop())
 	if err := c.SetReadDeadline(time.Now()); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 // layers lists, for each of our packages, which of our other packages it may import outside of its tests, beside those of
 // base. Those under internal are named without it. For a new package or import, add it here.
 var layers = map[string]string{
-	"cmd/ftagent":             "agent build config virt",
+	"cmd/ftagent":             "agent api atomicfile build config pki relay relay/server virt",
 	"cmd/ftctl":               "build ctl ctl/setup",
 	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",
@@ -50,6 +50,7 @@ var layers = map[string]string{
 	"membership":              "atomicfile consensus gossip virt",
 	"metrics":                 "",
 	"nbd":                     "",
+	"nbd/nbdtest":             "nbd",
 	"notify":                  "",
 	"page":                    "connlimit wire",
 	"phrase":                  "",
@@ -63,6 +64,8 @@ var layers = map[string]string{
 	"protect/protecttest":     "lease protect protect/colo protect/mirror qmp relay sim/qemusim wire",
 	"qmp":                     "",
 	"relay":                   "",
+	"relay/relaytest":         "relay relay/server",
+	"relay/server":            "atomicfile nbd relay",
 	"sim/cluster":             "control leader lease ledger livemigrate planner protect protect/colo protect/mirror qmp sim/netsim sim/qemusim sim/raftsim sim/vtime wire",
 	"sim/memnet":              "",
 	"sim/netsim":              "sim/vtime",

@@ -1,0 +1,93 @@
+// Package relaytest runs a real relay inside a test.
+package relaytest
+
+import (
+	"context"
+	"crypto/tls"
+	"net"
+	"os"
+	"testing"
+
+	"github.com/rs/zerolog"
+
+	"ftagent/internal/relay"
+	"ftagent/internal/relay/server"
+)
+
+// Relay is a relay, with the client of its control socket. Its port and its state outlast a restart, as they do under systemd.
+type Relay struct {
+	relay.Control
+	Dir string
+	// TLS is its side of the connections to replicas, from the next Start on.
+	TLS *tls.Config
+
+	t      testing.TB
+	socket *os.File
+	stop   func(cause error) // nil: it does not run
+}
+
+// Start runs a relay until the test ends.
+func Start(t testing.TB) *Relay {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "relay") // that of the test may be too long for a socket
+	must(t, err)
+	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	socket, err := ln.File()
+	must(t, err)
+	must(t, ln.Close())
+	r := &Relay{Control: relay.NewClient(dir), Dir: dir, t: t, socket: socket}
+	t.Cleanup(func() {
+		r.Kill()
+		must(t, socket.Close())
+		must(t, os.RemoveAll(dir))
+	})
+	r.Start()
+	return r
+}
+
+// Start starts the next relay, after Stop or Kill.
+func (r *Relay) Start() {
+	r.t.Helper()
+	ln, err := net.FileListener(r.socket)
+	must(r.t, err)
+	o := server.Options{Dir: r.Dir, QEMU: ln, Log: zerolog.New(r.t.Output()).Level(zerolog.WarnLevel)}
+	if config := r.TLS; config != nil {
+		o.TLS = func() (*tls.Config, error) { return config, nil }
+	}
+	s, err := server.New(o)
+	must(r.t, err)
+	ctx, cancel := context.WithCancelCause(context.Background())
+	ended := make(chan error, 1)
+	go func() { ended <- s.Run(ctx) }()
+	select {
+	case err := <-ended:
+		cancel(nil)
+		r.t.Fatalf("relay: %v", err)
+	case <-s.Ready():
+	}
+	r.stop = func(cause error) {
+		cancel(cause)
+		must(r.t, <-ended)
+	}
+}
+
+// Stop stops the relay in order, as for an upgrade.
+func (r *Relay) Stop() { r.end(nil) }
+
+// Kill stops the relay as a crash does.
+func (r *Relay) Kill() { r.end(server.ErrAbort) }
+
+func (r *Relay) end(cause error) {
+	if r.stop != nil {
+		r.stop(cause)
+		r.stop = nil
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatalf("relay: %v", err)
+	}
+}

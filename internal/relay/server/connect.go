@@ -1,0 +1,114 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"strconv"
+	"time"
+
+	"ftagent/internal/nbd"
+	"ftagent/internal/relay"
+)
+
+// connectWithin limits the handshakes with all exports of a replica.
+const connectWithin = 5 * time.Second
+
+// wish is an export of a replica that needs a connection.
+type wish struct {
+	export string
+	bytes  uint64 // at least
+}
+
+// connect makes a change for which a replica needs new connections. It has them all, or nothing changes. next says what the replica
+// becomes; it is asked again after dialling, because the lock is not held meanwhile.
+func (g *guest) connect(ctx context.Context, next func() (relay.Replica, error)) error {
+	g.mu.Lock()
+	r, wishes, err := g.wishes(next)
+	losses := g.losses[r.Generation]
+	g.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	conns := map[string]*nbd.Conn{}
+	defer func() {
+		for _, unused := range conns {
+			unused.Close()
+		}
+	}()
+	if err := g.server.dial(ctx, r.Target, wishes, conns); err != nil {
+		return err
+	}
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	r, still, err := g.wishes(next)
+	if err != nil || len(still) == 0 && len(wishes) > 0 { // another call was faster
+		return err
+	}
+	// The caller of Reconnect knows nothing of a connection that was made and lost since.
+	if !maps.Equal(still, wishes) || g.losses[r.Generation] != losses {
+		return errors.New("it has changed meanwhile")
+	}
+	if err := g.commit(g.with(r)); err != nil {
+		return err
+	}
+	for disk, conn := range conns {
+		g.link(r.Generation, disk).connect(conn)
+	}
+	clear(conns)
+	return nil
+}
+
+// wishes returns what the replica becomes, and the connections that it lacks then, by disk.
+func (g *guest) wishes(next func() (relay.Replica, error)) (relay.Replica, map[string]wish, error) {
+	r, err := next()
+	if err != nil {
+		return r, nil, err
+	}
+	wishes := map[string]wish{relay.BeatsDisk: {export: r.Target.Beats, bytes: relay.BeatsBytes}}
+	for disk, export := range r.Exports {
+		size, ok := g.Disks[disk]
+		if !ok {
+			return r, nil, fmt.Errorf("the guest has no disk %q", disk)
+		}
+		wishes[disk] = wish{export: export, bytes: size}
+	}
+	maps.DeleteFunc(wishes, func(disk string, _ wish) bool {
+		l := g.link(r.Generation, disk)
+		return !r.Sends(disk) || l != nil && l.conn != nil
+	})
+	return r, wishes, nil
+}
+
+// dial adds a connection to conns for each wish.
+func (s *Server) dial(ctx context.Context, t relay.Target, wishes map[string]wish, conns map[string]*nbd.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	var config *tls.Config
+	if t.TLS && len(wishes) > 0 {
+		own, err := s.o.TLS()
+		if err != nil {
+			return err
+		}
+		config = own.Clone()
+		config.ServerName, config.NextProtos, config.DynamicRecordSizingDisabled = t.Host, nil, true
+	}
+	for disk, w := range wishes {
+		conn, err := nbd.Dial(ctx, net.JoinHostPort(t.Address, strconv.Itoa(t.Port)), w.export, config)
+		if err != nil {
+			return err
+		}
+		conns[disk] = conn
+		if conn.Size < w.bytes {
+			return fmt.Errorf("export %s has %d bytes, not %d", w.export, conn.Size, w.bytes)
+		}
+		if !conn.Writable || conn.MaxLength < maxLength {
+			return fmt.Errorf("export %s does not take all kinds of writes", w.export)
+		}
+	}
+	return nil
+}

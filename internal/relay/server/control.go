@@ -1,0 +1,280 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"ftagent/internal/nbd"
+	"ftagent/internal/relay"
+)
+
+// Guests implements relay.Control.
+func (s *Server) Guests(context.Context) ([]relay.Guest, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.guests == nil { // an empty list would say that no guest has a replica
+		return nil, relay.ErrDown
+	}
+	var all []relay.Guest
+	for _, uuid := range slices.Sorted(maps.Keys(s.guests)) {
+		g := s.guests[uuid]
+		g.mu.Lock()
+		all = append(all, g.describe())
+		g.mu.Unlock()
+	}
+	return all, nil
+}
+
+// Attach implements relay.Control.
+func (s *Server) Attach(_ context.Context, a relay.Attachment) (relay.Guest, error) {
+	if err := check(a); err != nil {
+		return relay.Guest{}, fmt.Errorf("attach guest %q: %w", a.UUID, err)
+	}
+	born, alive := birthOf(a.Process)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.guests == nil {
+		return relay.Guest{}, relay.ErrDown
+	}
+	old := s.guests[a.UUID]
+	g := old
+	if old == nil || !old.runsIn(a.Process, born) {
+		g = newGuest(s, a.UUID)
+		g.Born = born
+	}
+	d, err := g.attach(a, alive)
+	if err != nil {
+		return d, fmt.Errorf("attach guest %s: %w", a.UUID, err)
+	}
+	if old != nil && old != g {
+		old.stop(false)
+	}
+	s.guests[a.UUID] = g
+	return d, nil
+}
+
+func check(a relay.Attachment) error {
+	if !isName(a.UUID) || a.Process <= 0 {
+		return errors.New("it needs a UUID and a process")
+	}
+	if a.Secret != "" && !isName(a.Secret) {
+		return errors.New("the secret cannot be part of an export's name")
+	}
+	for disk := range a.Disks {
+		if !isName(disk) {
+			return fmt.Errorf("%q cannot be the name of a disk", disk)
+		}
+	}
+	return nil
+}
+
+// isName reports whether a text can be one part of a path or of an export's name.
+func isName(s string) bool { return s != "" && !strings.Contains(s, "/") }
+
+func (g *guest) runsIn(process int, born uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.Process == process && (g.Born == born || g.Born == 0 || born == 0)
+}
+
+func (g *guest) attach(a relay.Attachment, alive bool) (relay.Guest, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	a.Secret = cmp.Or(a.Secret, g.Secret, rand.Text())
+	next := record{Attachment: a, Born: g.Born}
+	if a.Pair == g.Pair { // another pair counts its generations anew
+		next.Released = g.Released
+	}
+	for _, r := range g.Replicas {
+		next.Replicas = append(next.Replicas, r.Keep(a.Disks))
+	}
+	if err := g.commit(next); err != nil {
+		return relay.Guest{}, err
+	}
+	g.ended = g.ended || !alive
+	return g.describe(), nil
+}
+
+// Detach implements relay.Control.
+func (s *Server) Detach(_ context.Context, uuid string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.guests == nil {
+		return relay.ErrDown
+	}
+	g := s.guests[uuid]
+	if g == nil {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if err := removeRecord(s.o.Dir, uuid); err != nil {
+		return err
+	}
+	g.adopt(record{})
+	g.gone = true
+	delete(s.guests, uuid)
+	return nil
+}
+
+// Join implements relay.Control.
+func (s *Server) Join(ctx context.Context, uuid string, t relay.Target) error {
+	return s.onReplica(uuid, t.Generation, "join", func(g *guest) error {
+		err := g.connect(ctx, func() (relay.Replica, error) {
+			r, ok := g.replica(t.Generation)
+			switch {
+			case !ok:
+				return relay.Joined(t), nil
+			case r.Host != t.Host || r.Address != t.Address || r.Port != t.Port:
+				return r, errors.New("it has joined at another address")
+			case r.GivenUp != "":
+				return r, fmt.Errorf("it has joined, and was given up: %s", r.GivenUp)
+			}
+			return r, nil
+		})
+		if err != nil {
+			return err
+		}
+		return g.awaitBeat(ctx, t.Generation)
+	})
+}
+
+// Extend implements relay.Control.
+func (s *Server) Extend(ctx context.Context, uuid string, generation int, exports map[string]string) error {
+	return s.onReplica(uuid, generation, "extend", func(g *guest) error {
+		return g.connect(ctx, g.after(generation, func(r relay.Replica) (relay.Replica, error) { return r.Extend(exports) }))
+	})
+}
+
+// Reconnect implements relay.Control. It returns once the replica has answered a beat.
+func (s *Server) Reconnect(ctx context.Context, uuid string, generation int) error {
+	return s.onReplica(uuid, generation, "reconnect", func(g *guest) error {
+		if err := g.connect(ctx, g.after(generation, relay.Replica.Reconnect)); err != nil {
+			return err
+		}
+		return g.awaitBeat(ctx, generation)
+	})
+}
+
+// Latch implements relay.Control. Writes have waited for the disks since they joined, so only the record changes.
+func (s *Server) Latch(ctx context.Context, uuid string, generation int) error {
+	return s.onReplica(uuid, generation, "latch", func(g *guest) error {
+		latched := g.after(generation, relay.Replica.Latch)
+		flushed, err := g.flush(ctx, generation, latched)
+		if err == nil {
+			err = g.awaitBeat(ctx, generation)
+		}
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		r, refused := latched()
+		if err = cmp.Or(refused, err); err != nil {
+			return err
+		}
+		if !slices.Equal(flushed, g.disksLinks(generation)) {
+			return errors.New("its disks have changed meanwhile")
+		}
+		return g.commit(g.with(r))
+	})
+}
+
+// Release implements relay.Control.
+func (s *Server) Release(_ context.Context, uuid string, generation int) error {
+	return s.onReplica(uuid, generation, "release", func(g *guest) error {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		next := g.without(generation)
+		next.Released = max(next.Released, generation)
+		return g.commit(next)
+	})
+}
+
+// onReplica carries out a call about a replica.
+func (s *Server) onReplica(uuid string, generation int, call string, do func(*guest) error) error {
+	s.mu.Lock()
+	g := s.guests[uuid]
+	s.mu.Unlock()
+	err := relay.ErrNoGuest
+	if g != nil {
+		err = do(g)
+	}
+	if err != nil {
+		return fmt.Errorf("%s replica %d of guest %s: %w", call, generation, uuid, err)
+	}
+	g.log.Info().Str("call", call).Int("generation", generation).Msg("replica changed")
+	return nil
+}
+
+// after returns a function that says, under the lock, what a rule would make of a replica.
+func (g *guest) after(generation int, rule func(relay.Replica) (relay.Replica, error)) func() (relay.Replica, error) {
+	return func() (relay.Replica, error) {
+		r, ok := g.replica(generation)
+		if !ok {
+			return r, relay.ErrNoReplica
+		}
+		return rule(r)
+	}
+}
+
+func (g *guest) disksLinks(generation int) []*link {
+	return slices.DeleteFunc(slices.Clone(g.links), func(l *link) bool { return l.generation != generation || l.disk == relay.BeatsDisk })
+}
+
+// flush flushes all disks of a replica, if it is well, and returns their links.
+func (g *guest) flush(ctx context.Context, generation int, well func() (relay.Replica, error)) ([]*link, error) {
+	done := make(chan *request, 1)
+	q := &request{Request: nbd.Request{Command: nbd.Flush}, waits: 1, done: func(q *request) { done <- q }}
+	g.mu.Lock()
+	if _, err := well(); err != nil {
+		g.mu.Unlock()
+		return nil, err
+	}
+	links := g.disksLinks(generation)
+	for _, l := range links {
+		l.add(q, q.whole())
+	}
+	q.leave()
+	g.mu.Unlock()
+	return links, await(ctx, done)
+}
+
+// awaitBeat sends a beat, and waits for the answer.
+func (g *guest) awaitBeat(ctx context.Context, generation int) error {
+	g.checkProcess()
+	done := make(chan *request, 1)
+	g.mu.Lock()
+	l, ended := g.link(generation, relay.BeatsDisk), g.ended
+	if l != nil && !ended {
+		l.add(g.newBeat(generation, func(q *request) { done <- q }))
+	}
+	g.mu.Unlock()
+	if ended {
+		return errEnded
+	}
+	if l == nil {
+		return errLost
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, connectWithin, errors.New("the replica answers no beat"))
+	defer cancel()
+	return await(ctx, done)
+}
+
+var errLost = errors.New("the replica was lost")
+
+// await waits for a request of the relay's own.
+func await(ctx context.Context, done <-chan *request) error {
+	select {
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case q := <-done:
+		if q.errno != 0 {
+			return errLost
+		}
+		return nil
+	}
+}

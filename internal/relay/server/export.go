@@ -1,0 +1,183 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"ftagent/internal/nbd"
+)
+
+// export is what QEMU connects to: a disk of a guest, or the resync of a disk to one replica.
+type export struct {
+	guest *guest
+	disk  string
+	to    *link // nil, unless it is for a resync
+	// account outlasts a connection, as its requests do.
+	account account
+	session *session // nil: QEMU is not connected
+	closed  bool
+}
+
+// session is one connection of QEMU. It counts only while it is that of its export.
+type session struct {
+	conn *nbd.Conn
+	end  context.CancelFunc
+	// replies has room for all requests of the account. hangUp closes it.
+	replies chan *request
+}
+
+// serve reads requests until the connection ends, or another one replaces it.
+func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
+	ctx, end := context.WithCancel(ctx)
+	defer end()
+	g, s := e.guest, &session{conn: conn, end: end, replies: make(chan *request, maxRequests)}
+	g.mu.Lock()
+	if e.closed {
+		g.mu.Unlock()
+		return
+	}
+	e.hangUp()
+	e.session = s
+	g.mu.Unlock()
+	g.server.work.Go(func() { e.sendReplies(s) })
+
+	err := e.receive(ctx, s)
+	if ctx.Err() == nil && !errors.Is(err, io.EOF) {
+		g.log.Warn().Err(err).Str("disk", e.disk).Msg("connection of QEMU ended")
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if e.session == s {
+		e.hangUp()
+	}
+}
+
+func (e *export) receive(ctx context.Context, s *session) error {
+	g := e.guest
+	done := func(q *request) { e.answer(s, q) }
+	for {
+		q, err := e.next(ctx, s.conn)
+		if err != nil {
+			return err
+		}
+		q.done = done
+		g.mu.Lock()
+		// What is left in the buffer of an old connection must not follow what the new one has written.
+		if e.session == s {
+			e.submit(q)
+		} else {
+			q.refuse(nbd.ESHUTDOWN)
+		}
+		g.mu.Unlock()
+	}
+}
+
+// next reads a request, as soon as there is memory for it. A write that cannot be right ends the connection: none gets an error.
+func (e *export) next(ctx context.Context, conn *nbd.Conn) (*request, error) {
+	r, err := conn.ReadRequest()
+	switch {
+	case err != nil:
+		return nil, err
+	case r.Command == nbd.Disconnect:
+		return nil, io.EOF
+	case r.Command == nbd.Flush:
+		r.Offset, r.Length, r.Flags = 0, 0, 0
+	case !r.Within(conn.Size):
+		return nil, fmt.Errorf("%w: request beyond the end of the disk", nbd.ErrProtocol)
+	}
+	q, budget := &request{Request: r, began: time.Now()}, e.guest.server.budget
+	if err := budget.take(ctx, &e.account, q.bytes()); err != nil {
+		return nil, err
+	}
+	q.data = make([]byte, q.bytes())
+	if r.Command == nbd.Write {
+		err = conn.ReadData(q.data)
+	}
+	if err != nil {
+		budget.give(&e.account, q.bytes())
+		return nil, err
+	}
+	return q, nil
+}
+
+// bytes returns the size of the data.
+func (q *request) bytes() int {
+	if q.Command == nbd.Write || q.Command == nbd.Read {
+		return int(q.Length)
+	}
+	return 0
+}
+
+// changes reports whether a request is a write or a flush.
+func (q *request) changes() bool {
+	return q.Command == nbd.Write || q.Command == nbd.WriteZeroes || q.Command == nbd.Flush
+}
+
+func (e *export) submit(q *request) {
+	switch {
+	case e.to != nil:
+		e.to.copy(q)
+	case q.changes():
+		e.guest.write(e.disk, q)
+	case q.Command == nbd.Read:
+		e.guest.read(e.disk, q)
+	default:
+		q.refuse(nbd.EINVAL)
+	}
+}
+
+// answer replies to a request that is done, if its connection is still there.
+func (e *export) answer(s *session, q *request) {
+	if e.session != s {
+		e.guest.server.budget.give(&e.account, q.bytes())
+		return
+	}
+	c := &e.guest.counters
+	if e.to == nil && q.changes() {
+		q.errno = 0
+		c.Writes++
+		c.Bytes += uint64(q.bytes())
+		c.Latency += time.Since(q.began)
+	} else if e.to != nil && q.errno == 0 {
+		c.ResyncBytes += uint64(q.bytes())
+	}
+	s.replies <- q
+}
+
+// sendReplies ends when the session does.
+func (e *export) sendReplies(s *session) {
+	for q := range s.replies {
+		var data []byte
+		if q.Command == nbd.Read && q.errno == 0 {
+			data = q.data
+		}
+		err := s.conn.WriteReply(nbd.Reply{Handle: q.Handle, Error: q.errno}, data)
+		if err == nil && len(s.replies) == 0 {
+			err = s.conn.Send()
+		}
+		if err != nil {
+			s.end()
+			s.conn.Close()
+		}
+		e.guest.server.budget.give(&e.account, q.bytes())
+	}
+}
+
+// hangUp ends the session. Its requests stay on their way to the replicas, ahead of those that QEMU sends again.
+func (e *export) hangUp() {
+	if s := e.session; s != nil {
+		e.session = nil
+		s.end()
+		s.conn.Close()
+		close(s.replies)
+	}
+}
+
+// close ends the export for good.
+func (e *export) close() {
+	e.closed = true
+	e.hangUp()
+}
