@@ -36,7 +36,7 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 	d := mirror.New(p.engine, mirror.Options{
 		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded,
 		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave, Lease: p.leaseOf,
-		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
+		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, SendReopen: a.peers.ReopenReplica, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
 		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
 	})
 	p.background = append(p.background, part{"TPMs", d.KeepTPMs})

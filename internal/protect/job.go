@@ -118,3 +118,6 @@ func (t *Job) Link(generation int, place wire.Endpoint) Link {
 // NextHost returns the host of the secondary that is being made. It may be the old host: a standalone primary may get
 // its next secondary there.
 func (t *Job) NextHost() ft.HostID { return cmp.Or(t.Metadata.Replication.Next, t.Order.Move.To) }
+
+// SetTarget records the secondary that the order is making, so that a pause does not wait for it.
+func (t *Job) SetTarget(to Target) { t.setTarget(t.Order.GuestUUID(), &to) }

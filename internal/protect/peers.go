@@ -24,59 +24,33 @@ func (t *Job) Ref(generation int) wire.SecondaryRef {
 	}
 }
 
-// CreateSecondary asks a host to make a secondary. If the host does not answer in time it is asked again, and finds what it has
-// already made.
-//
-// Meanwhile it watches the old secondary; nil means that there is none.
-func (t *Job) CreateSecondary(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *Target) (Link, error) {
-	generation := b.Mark.Replication.Generation
-	began, hurry := clock.Now(ctx), !old.Protects() && t.Metadata.Replication.Generation > 0
+// CreateSecondary has a host make a secondary, with a request that send sends. If the host does not answer in time it is asked again,
+// and finds what it has already made. A guest that has lost its secondary waits less long than one that is protected.
+func (t *Job) CreateSecondary(ctx context.Context, at ft.HostID, protected bool, send func(context.Context) (wire.Endpoint, error)) (wire.Endpoint, error) {
+	began, hurry := clock.Now(ctx), !protected && t.Metadata.Replication.Generation > 0
 	ctx, cancel := clock.WithTimeout(ctx, BuildWithin)
 	defer cancel()
 	for {
-		place, err := t.SendCreate(ctx, at, b, old)
+		place, err := send(ctx)
 		if err == nil {
-			l := t.Link(generation, place)
-			t.setTarget(t.Order.GuestUUID(), &Target{Host: at, Generation: generation, Link: l})
-			return l, nil
+			return place, nil
 		}
 		if no := new(ft.Refusal); errors.As(err, &no) {
-			return Link{}, no
+			return place, no
 		}
 		if f := new(ft.Fault); errors.As(err, &f) && f.Code != ft.FaultUnavailable {
 			if ft.UnknownField(f) != "" {
-				return Link{}, Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, and cannot make this secondary: upgrade it", at, t.Host)
+				return place, Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, and cannot make this secondary: upgrade it", at, t.Host)
 			}
-			return Link{}, fmt.Errorf("secondary on %s: %w", at, err)
+			return place, fmt.Errorf("secondary on %s: %w", at, err)
 		}
 		if why := t.Cancelled(); why != nil {
-			return Link{}, why
+			return place, why
 		}
-		t.LeaveLostSecondary(ctx, at, old) // the guest must not wait for this
 		late := hurry && clock.Now(ctx).Sub(began) >= BuildSoon && !t.StillBusy(ctx, at, err)
 		if late || clock.Sleep(ctx, AskAgain) != nil {
-			return Link{}, Refuse(ft.RefusedUnreachable, "secondary on %s: %v", at, err)
+			return place, Refuse(ft.RefusedUnreachable, "secondary on %s: %v", at, err)
 		}
-	}
-}
-
-// SendCreate sends a request to the host of the new secondary, which may take long to answer. Meanwhile it watches the old
-// secondary.
-func (t *Job) SendCreate(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *Target) (place wire.Endpoint, err error) {
-	if !old.Protects() {
-		return t.Peers.BuildSecondary(ctx, at, b)
-	}
-	answered := make(chan struct{}) // only ever closed
-	stop := clock.Go(ctx, func(ctx context.Context) {
-		defer close(answered)
-		place, err = t.Peers.BuildSecondary(ctx, at, b)
-	})
-	for {
-		if _, ended := clock.Receive(ctx, LookAgain, answered); ended != nil {
-			stop()
-			return place, err
-		}
-		t.LeaveLostSecondary(ctx, at, old)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/wire"
@@ -77,5 +78,37 @@ func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int,
 	if err != nil {
 		return protect.Link{}, err
 	}
-	return t.CreateSecondary(ctx, at, b, old)
+	place, err := t.CreateSecondary(ctx, at, old.Protects(), func(ctx context.Context) (wire.Endpoint, error) {
+		place, err := t.sendCreate(ctx, at, b, old)
+		if err != nil {
+			t.LeaveLostSecondary(ctx, at, old) // the guest must not wait for the next try
+		}
+		return place, err
+	})
+	if err != nil {
+		return protect.Link{}, err
+	}
+	l := t.Link(generation, place)
+	t.SetTarget(protect.Target{Host: at, Generation: generation, Link: l})
+	return l, nil
+}
+
+// sendCreate sends a request to the host of the new secondary, which may take long to answer. Meanwhile it watches the old
+// secondary.
+func (t *job) sendCreate(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *protect.Target) (place wire.Endpoint, err error) {
+	if !old.Protects() {
+		return t.Peers.BuildSecondary(ctx, at, b)
+	}
+	answered := make(chan struct{}) // only ever closed
+	stop := clock.Go(ctx, func(ctx context.Context) {
+		defer close(answered)
+		place, err = t.Peers.BuildSecondary(ctx, at, b)
+	})
+	for {
+		if _, ended := clock.Receive(ctx, protect.LookAgain, answered); ended != nil {
+			stop()
+			return place, err
+		}
+		t.LeaveLostSecondary(ctx, at, old)
+	}
 }

@@ -83,9 +83,22 @@ func (t *job) becomePrimary(ctx context.Context) error {
 
 // rearrange moves the guest's disks onto quorums, or back to where libvirt expects them.
 func (t *job) rearrange(ctx context.Context, enclose bool) error {
-	return t.Rearrange(ctx, enclose, protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+	insert := func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
+		return p.InsertQuorums(ctx, disks)
+	}
+	remove := func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
 		return (&Primary{p}).RemoveQuorums(ctx, disks)
-	}})
+	}
+	if !enclose {
+		return t.Rearrange(ctx, remove, insert)
+	}
+	if err := t.p.CheckNoJob(ctx); err != nil {
+		return err
+	}
+	if err := t.p.PrepareQuorums(ctx, t.Definition.Guest().Disks); err != nil {
+		t.Log.Warn().Err(err).Msg("the guest will be paused for longer while its disks are rearranged")
+	}
+	return t.Rearrange(ctx, insert, remove)
 }
 
 // RemoveQuorums makes a paused guest an ordinary one again, with its disks where libvirt expects them and its chipset as it was.

@@ -1,10 +1,17 @@
 package mirror
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"maps"
+	"slices"
+	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
@@ -14,12 +21,9 @@ import (
 func targetOf(g relay.Guest, host ft.HostID, generation int, at wire.Endpoint, order []string, tls bool) relay.Target {
 	return relay.Target{
 		Generation: generation, Host: string(host), Address: at.Address, Port: at.Ports.NBD, TLS: tls,
-		Exports: exportsOf(g, order), Beats: protect.OwnName(g.UUID, beatsExport),
+		Exports: exportsOf(g, order), Beats: BeatsExport(g.UUID),
 	}
 }
-
-// beatsExport names the export of a replica to which the relay writes its beats.
-const beatsExport = "beats"
 
 // exportsOf names the export of each disk of a replica that the guest still has.
 func exportsOf(g relay.Guest, order []string) map[string]string {
@@ -37,4 +41,149 @@ func describeRelay(name func() (string, error)) (r *wire.Relay, err error) {
 		r.Name, err = name()
 	}
 	return r, err
+}
+
+// attach makes the relay offer all disks of a guest, and puts it under those that do not have it yet. A guest whose record the relay
+// has lost is refused: see job.record.
+func attach(ctx context.Context, r relay.Control, q protect.QEMU, pair string, guest ft.GuestSpec) (relay.Guest, error) {
+	disks, err := datapath.WithVariables(ctx, q, guest.Disks)
+	if err != nil {
+		return relay.Guest{}, err
+	}
+	g, err := offer(ctx, r, q, relay.Attachment{UUID: guest.UUID, Pair: pair}, disks)
+	if err != nil {
+		return g, err
+	}
+	return g, datapath.Insert(ctx, q, g, disks)
+}
+
+// offer makes the relay offer exactly these disks. who has the guest's UUID and pair.
+func offer(ctx context.Context, r relay.Control, q protect.QEMU, who relay.Attachment, disks []ft.DiskSpec) (g relay.Guest, err error) {
+	a, err := datapath.Describe(ctx, q, disks)
+	if err != nil {
+		return g, err
+	}
+	if a.Secret != "" {
+		if g, err = lookUp(ctx, r, who.UUID); err != nil || g.Secret != a.Secret {
+			return relay.Guest{}, cmp.Or(err, relay.ErrNoGuest)
+		}
+	}
+	a.UUID, a.Pair, a.Secret = who.UUID, who.Pair, "" // with it, a relay that has lost the replicas would go on without them
+	err = patiently(ctx, func() (err error) { g, err = r.Attach(ctx, a); return err })
+	return g, err
+}
+
+// lookUp returns the relay's record of a guest that runs; zero if it has none.
+func lookUp(ctx context.Context, r relay.Control, uuid string) (relay.Guest, error) {
+	var all []relay.Guest
+	err := patiently(ctx, func() (err error) { all, err = r.Guests(ctx); return err })
+	if i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid && !g.Ended }); i >= 0 {
+		return all[i], err
+	}
+	return relay.Guest{}, err
+}
+
+// relayBackWithin is how long the relay may take to restart.
+const relayBackWithin = 10 * time.Second
+
+// patiently repeats a call of the relay while that restarts.
+func patiently(ctx context.Context, call func() error) error {
+	for began := clock.Now(ctx); ; {
+		err := call()
+		if !errors.Is(err, relay.ErrDown) || clock.Now(ctx).Sub(began) >= relayBackWithin || clock.Sleep(ctx, protect.LookAgain) != nil {
+			return err
+		}
+	}
+}
+
+// checkCanConnect refuses a guest whose graph would have to change while libvirt works on its disks.
+func (t *job) checkCanConnect(ctx context.Context) error {
+	all, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
+	if err != nil || datapath.All(all, datapath.Relayed) {
+		return err
+	}
+	return t.p.CheckNoJob(ctx)
+}
+
+// connect puts the relay under all disks of the guest, from whatever graph it has, and returns them with the firmware's variables. It
+// ends all resyncs. What is known about the changes since the last replica stays known.
+func (t *job) connect(ctx context.Context) (g relay.Guest, disks []ft.DiskSpec, err error) {
+	if err := t.checkCanConnect(ctx); err != nil {
+		return g, nil, err
+	}
+	if err := t.removeQuorums(ctx); err != nil {
+		return g, nil, err
+	}
+	if !t.Metadata.Replication.Latched {
+		if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Latched = true })); err != nil {
+			return g, nil, err
+		}
+	}
+	err = t.Retry(ctx, func() (err error) {
+		if disks, err = t.dropDetached(ctx); err != nil {
+			return err
+		}
+		if g, err = attach(ctx, t.d.Relay, t.p.QEMU, t.Metadata.Name, t.Definition.Guest()); err != nil || t.Metadata.State().HasReplica() {
+			return err
+		}
+		return datapath.TrackAbove(ctx, t.p.QEMU, disks, t.Metadata.Replication.Generation)
+	})
+	return g, disks, err
+}
+
+// dropDetached ends all resyncs, and closes the disks that were detached, which libvirt could not do below our nodes. The relay forgets
+// them, also those whose names other disks have now. It returns the disks that the guest has, with the firmware's variables.
+func (t *job) dropDetached(ctx context.Context) ([]ft.DiskSpec, error) {
+	q := t.p.QEMU
+	disks, err := datapath.WithVariables(ctx, q, t.Definition.Guest().Disks)
+	if err == nil {
+		err = datapath.EndResync(ctx, q, 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	closed, err := datapath.CloseDetached(ctx, q)
+	if len(closed) > 0 {
+		t.Log.Info().Strs("disks", closed).Msg("disks that the guest does not use are closed")
+	}
+	all, err2 := datapath.Observe(ctx, q, disks)
+	g, err3 := t.record(ctx)
+	if err = errors.Join(err, err2, err3); err != nil {
+		return nil, err
+	}
+	var used []ft.DiskSpec
+	for i, d := range all {
+		if d.State != datapath.Plain && g.Disks[d.Name] > 0 {
+			used = append(used, disks[i])
+		}
+	}
+	if len(used) < len(g.Disks) {
+		_, err = offer(ctx, t.d.Relay, q, g.Attachment, used)
+	}
+	return disks, err
+}
+
+// disconnect puts the disks of a standalone guest back where libvirt expects them.
+func (t *job) disconnect(ctx context.Context) error {
+	if err := t.removeQuorums(ctx); err != nil {
+		return err
+	}
+	return t.Retry(ctx, func() error {
+		q := t.p.QEMU
+		disks, err := datapath.WithVariables(ctx, q, t.Definition.Guest().Disks)
+		if err != nil {
+			return err
+		}
+		all, err := datapath.Observe(ctx, q, disks)
+		if err == nil && !datapath.All(all, datapath.Plain) {
+			err = t.p.CheckNoJob(ctx)
+		}
+		if err == nil {
+			err = datapath.EndResync(ctx, q, 0)
+		}
+		if err != nil {
+			return err
+		}
+		return datapath.Remove(ctx, q, disks)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
@@ -18,7 +19,7 @@ import (
 // A host that was lost comes back with the disks that the guest had there. They differ from the guest's disks in what was
 // written since, and in what was being written when the host was lost, which nobody has recorded. So both hosts read their
 // disks, and exchange a digest of each block. The blocks that differ are recorded in a dirty bitmap, like the changes since a
-// replica was disconnected, and Resync sends them.
+// replica was disconnected, and the resync sends them.
 //
 // QEMU begins to record the guest's writes before the first block is read, so that a block which is written meanwhile is
 // sent, too, whatever its digest was.
@@ -39,17 +40,18 @@ func marksOf(disk int) string { return protect.Nth(marks, disk) }
 func comparedOf(disk int) string { return protect.Nth(compared, disk) }
 
 // compare prepares the old images to be brought up to date. If it cannot, they are written in full.
-func (t *job) compare(ctx context.Context, next, old *protect.Target) {
+func (t *replacement) compare(ctx context.Context) {
 	began := clock.Now(ctx)
-	different, err := t.differ(ctx, next, old)
+	different, err := t.differ(ctx)
 	if err != nil {
 		t.Log.Warn().Err(err).Msg("the disks cannot be compared with the old images, and are copied in full")
 		return
 	}
+	t.since = t.generation
 	t.Log.Info().Int64("different_bytes", different).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the disks were compared with the old images")
 }
 
-func (t *job) differ(ctx context.Context, next, old *protect.Target) (int64, error) {
+func (t *replacement) differ(ctx context.Context) (int64, error) {
 	e := t.d
 	if e.Agent == nil || e.Sums == nil || e.Replicas == nil {
 		return 0, errors.New("this host cannot read its disks")
@@ -68,18 +70,17 @@ func (t *job) differ(ctx context.Context, next, old *protect.Target) (int64, err
 	if err != nil {
 		return 0, err
 	}
-	return t.p.Compare(ctx, &next.Link, Comparison{
+	return t.p.Compare(ctx, t.Definition.Guest().Disks, t.generation, Comparison{
 		Here: Exports{Address: here.Address, TLS: e.Agent, Name: string(e.Host)}, Port: here.Ports.NBD, Peers: []string{me}, Part: comparePart,
 		There: func(ctx context.Context, disk int, offset, length int64) ([]byte, error) {
-			return e.Sums(ctx, next.Host, wire.DigestRequest{SecondaryRef: t.Ref(next.Generation), Disk: disk, Offset: offset, Length: length})
+			return e.Sums(ctx, t.host, wire.DigestRequest{SecondaryRef: t.Ref(t.generation), Disk: disk, Offset: offset, Length: length})
 		},
 		Tell: func(p ft.Progress) error {
-			t.ReportResync(p, "the disk is compared with that of "+string(next.Host))
-			t.LeaveLostSecondary(ctx, next.Host, old)
+			t.ReportResync(p, "the disk is compared with that of "+string(t.host))
 			if why := t.Cancelled(); why != nil {
 				return why
 			}
-			return t.CheckReachable(ctx, next.Host)
+			return t.CheckReachable(ctx, t.host)
 		},
 	})
 }
@@ -125,74 +126,50 @@ type Comparison struct {
 	Tell func(ft.Progress) error
 }
 
-// Compare makes QEMU record all changes from now on, and the blocks in which the old images differ. Afterwards the
-// link is ready for Resync. The guest continues to run.
-func (p *Primary) Compare(ctx context.Context, l *protect.Link, c Comparison) (different int64, err error) {
-	all, err := p.diskSizes(ctx, l.Disks)
+// Compare records the blocks in which the old images differ as the Changes of a generation, and makes QEMU add the guest's writes from
+// now on. The disks are Relayed, and the guest continues to run.
+func (p *Primary) Compare(ctx context.Context, disks []ft.DiskSpec, generation int, c Comparison) (different int64, err error) {
+	all, err := datapath.Observe(ctx, p.QEMU, disks)
 	if err != nil {
 		return 0, err
 	}
-	if err := p.exportForCompare(ctx, *l, c, all); err != nil {
+	if err := p.exportForCompare(ctx, all, generation, c); err != nil {
 		return 0, errors.Join(err, p.endCompare(context.WithoutCancel(ctx)))
 	}
 	total, done := uint64(0), uint64(0)
-	for _, bytes := range all {
-		total += bytes
+	for _, d := range all {
+		total += d.Bytes
 	}
-	for disk, bytes := range all {
-		for offset := int64(0); offset < int64(bytes) && err == nil; offset += c.Part {
+	for disk, d := range all {
+		for offset := int64(0); offset < int64(d.Bytes) && err == nil; offset += c.Part {
 			if err = c.Tell(ft.Progress{TotalBytes: total, RemainingBytes: total - done - uint64(offset), DoneBytes: done + uint64(offset)}); err == nil {
 				var n int64
 				n, err = c.part(ctx, disk, offset)
 				different += n
 			}
 		}
-		done += bytes
+		done += d.Bytes
 	}
 	for disk := 0; disk < len(all) && err == nil; disk++ {
-		err = p.QEMU.Do(ctx, changesOf(*l, disk).Merge(qmp.Bitmap{Node: marksOf(disk), Name: marks}))
+		err = p.QEMU.Do(ctx, datapath.Changes(all[disk].Name, generation).Merge(qmp.Bitmap{Node: marksOf(disk), Name: marks}))
 	}
-	if err = errors.Join(err, p.endCompare(context.WithoutCancel(ctx))); err == nil {
-		l.Since = l.Generation
-	}
-	return different, err
-}
-
-// diskSizes returns the sizes of the disks on the quorums.
-func (p *Primary) diskSizes(ctx context.Context, disks int) ([]uint64, error) {
-	found, err := p.QEMU.Devices(ctx)
-	if err != nil {
-		return nil, err
-	}
-	all := make([]uint64, disks)
-	for _, d := range found {
-		for disk := range all {
-			if d.Node == protect.QuorumOf(disk) {
-				all[disk] = d.Bytes
-			}
-		}
-	}
-	for disk, bytes := range all {
-		if bytes == 0 {
-			return nil, fmt.Errorf("no device uses %s", protect.QuorumOf(disk))
-		}
-	}
-	return all, nil
+	return different, errors.Join(err, p.endCompare(context.WithoutCancel(ctx)))
 }
 
 // exportForCompare tracks changes from now on, and exports the disks and the marks to this host's agent.
-func (p *Primary) exportForCompare(ctx context.Context, l protect.Link, c Comparison, sizes []uint64) error {
+func (p *Primary) exportForCompare(ctx context.Context, disks []datapath.Disk, generation int, c Comparison) error {
 	err := p.endCompare(ctx)
 	if err == nil {
 		err = startNBDServer(ctx, p.QEMU, qmp.TCP(c.Here.Address, c.Port), c.Peers...)
 	}
-	for disk := 0; err == nil && disk < len(sizes); disk++ {
-		err = p.exportDisk(ctx, changesOf(l, disk), disk, sizes[disk])
+	for disk := 0; err == nil && disk < len(disks); disk++ {
+		err = p.exportDisk(ctx, disks[disk], disk, generation)
 	}
 	return err
 }
 
-func (p *Primary) exportDisk(ctx context.Context, changes qmp.Bitmap, disk int, bytes uint64) error {
+func (p *Primary) exportDisk(ctx context.Context, d datapath.Disk, disk, generation int) error {
+	changes := datapath.Changes(d.Name, generation)
 	if err := qmp.IgnoreRefusal(p.QEMU.Do(ctx, changes.Remove())); err != nil {
 		return err
 	}
@@ -200,13 +177,13 @@ func (p *Primary) exportDisk(ctx context.Context, changes qmp.Bitmap, disk int, 
 		return err
 	}
 	node := marksOf(disk)
-	if err := p.QEMU.BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: bytes, ReadZeroes: true}); err != nil {
+	if err := p.QEMU.BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: d.Bytes, ReadZeroes: true}); err != nil {
 		return err
 	}
 	if err := p.QEMU.Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(compareBlock)); err != nil {
 		return err
 	}
-	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: changes.Node, Name: comparedOf(disk)}); err != nil {
+	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: datapath.Local(d.Name), Name: comparedOf(disk)}); err != nil {
 		return err
 	}
 	return p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: compared + node, Node: node, Name: node, Writable: true})
@@ -276,7 +253,7 @@ func (c Comparison) part(ctx context.Context, disk int, offset int64) (int64, er
 // sectorBytes is the least that a disk can write.
 const sectorBytes = 512
 
-// threadsClash reports whether QEMU can crash if a backup job or an export uses the guest's disks while the guest runs. QEMU 7.2
+// threadsClash reports whether QEMU can crash if an export uses the guest's disks while the guest runs. QEMU 7.2
 // does so with I/O threads. From 9.0 on, where one disk can have several I/O threads, a node may be used by any thread.
 func threadsClash(ctx context.Context, q protect.QEMU) (bool, error) {
 	if has, err := q.HasThreads(ctx); err != nil || !has {

@@ -23,6 +23,8 @@ type Options struct {
 	// they are nil, no guest can be switched over.
 	Replicas *Replicas
 	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	// SendReopen sends the request of Reopen to the host of a replica.
+	SendReopen func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error
 	// Lease returns the lease for the jobs that a probe starts by itself. Nil: there is none, so they do not begin.
 	Lease func(uuid string) protect.Lease
 	// Identity returns the name in the certificate of this host's QEMUs. Nil means that the replication is not

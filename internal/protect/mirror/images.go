@@ -49,9 +49,6 @@ func (t *job) listImages(ctx context.Context) error {
 	if len(t.detached) > 0 || slices.Equal(images, m.Images) {
 		return nil
 	}
-	if current, _, err := t.replicas(ctx); err != nil || !slices.Contains(current, m.Generation) {
-		return err // the guest was restarted, perhaps with other images
-	}
 	defer t.Hold(t.Order.GuestUUID())()
 	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
 	if err != nil || !hasReplica(g.Pair) { // it has left its replica meanwhile

@@ -1,14 +1,12 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"slices"
-	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
 
@@ -18,37 +16,42 @@ type job struct {
 	d *Driver
 	p *Primary
 
-	// detached are disks that the guest had when its replica was made. The numbers of the quorums still count them.
+	// detached are disks that the guest had when its replica was made. The replica still has them, and counts them in the numbers of
+	// its exports.
 	detached []string
-	// since is the generation of the existing replica on the new host that is brought up to date; 0: none.
-	since int
 	// missed is set if an event said that a write to a replica has failed.
 	missed string
-	// failed is the generation of a newer replica for which an event said so.
-	failed int
-	// sources is the Replication.Sources of the replica that this order has made; empty: an earlier agent made it.
-	sources string
 }
 
 // newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
 func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
 	t = &job{Job: j, d: e, p: NewPrimary(j.Session)}
 	j.OnEvent = t.notice
-	j.Detach = func(ctx context.Context, old *protect.Target) error { return t.p.DetachReplica(ctx, old.Link) }
 	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(func(m *ft.Replication) {
-		m.Order = nil
-		for _, k := range t.Definition.Guest().Disks {
-			m.Order = append(m.Order, k.Target)
-		}
+		m.Order = t.targets()
 		if c := j.Stored; c != nil && c.Generation > 0 {
 			m.SetCopied(c.Copied())
 			t.detached = slices.DeleteFunc(slices.Clone(c.Order), func(target string) bool { return slices.Contains(m.Order, target) })
 			if len(t.detached) > 0 {
-				m.Order = c.Order // which QEMU has until the disks are numbered anew
+				m.Order = c.Order
 			}
 		}
 	}))
 	return t, err
+}
+
+// targets names the guest's present disks, in the order that a new replica gives them.
+func (t *job) targets() (all []string) {
+	for _, k := range t.Definition.Guest().Disks {
+		all = append(all, k.Target)
+	}
+	return all
+}
+
+// withAllDisks makes metadata describe a new replica.
+func (t *job) withAllDisks(m *ft.Replication) {
+	m.Order, m.Latched = t.targets(), true
+	m.SetCopied(len(m.Order))
 }
 
 // open opens a mirrored guest of this host.
@@ -71,111 +74,39 @@ func (e *Driver) open(ctx context.Context, lease protect.Lease, r wire.Secondary
 	return t, nil
 }
 
-// notice notes that a write to a replica has failed.
-func (t *job) notice(e qmp.Event) {
-	if e.Event == qmp.EventQuorumBad {
-		v := releasedHealth{Health: protect.Health{Role: ft.RolePrimary, Generation: t.Metadata.Replication.Generation}}
-		v.Event(time.Time{}, e)
-		t.missed = cmp.Or(t.missed, v.bad)
-		t.failed = max(t.failed, v.early)
-	}
-}
-
 // describe describes the replica of a generation to the host that makes it or already has it.
 func (t *job) describe(ctx context.Context, generation int, state ft.Protection) (wire.CreateSecondary, error) {
 	b, err := t.DescribeSecondary(ctx, generation, state)
 	if err != nil {
 		return b, err
 	}
-	b.Since = t.since
 	b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		if m.Machine = t.Definition.Machine(); generation != t.Metadata.Replication.Generation {
-			m.SetCopied(len(t.Definition.Guest().Disks))
+			t.withAllDisks(m)
 		}
 	}))
+	if err == nil && b.Mark.Replication.Latched {
+		b.Relay, err = describeRelay(t.d.RelayName)
+	}
 	if err == nil && t.d.Identity != nil {
 		b.Peer, err = t.d.Identity()
 	}
 	return b, err
 }
 
-// createReplica asks a host to make a replica. Meanwhile it watches the old one; nil means that there is none.
-func (t *job) createReplica(ctx context.Context, at ft.HostID, generation int, old *protect.Target) (protect.Link, error) {
-	b, err := t.describe(ctx, generation, ft.ProtectionSeeding)
+// reconfigure changes settings in the metadata, for a job that does not keep the watch away. It changes nothing if the guest has left
+// its replica meanwhile.
+func (t *job) reconfigure(ctx context.Context, change ft.Reconfigure) error {
+	defer t.Hold(t.Order.GuestUUID())()
+	g, err := t.Hypervisor.Guest(ctx, t.Order.GuestUUID())
 	if err != nil {
-		return protect.Link{}, err
+		return err
 	}
-	if t.sources, err = t.sourcesDigest(ctx); err != nil {
-		return protect.Link{}, err
+	if !hasReplica(g.Pair) {
+		return errLeft
 	}
-	if b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
-		return protect.Link{}, err
-	}
-	return t.CreateSecondary(ctx, at, b, old)
+	return t.Apply(ctx, change)
 }
 
-// awaitResync waits until the disks are copied, unless the new replica's host falls silent.
-func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	return t.AwaitResync(ctx, next, old, func() error {
-		if t.Silent(ctx, next.Host) {
-			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
-		}
-		return nil
-	})
-}
-
-// rearrange moves the guest's disks onto quorums, or back to where libvirt expects them. If the mirroring is suspended, what has
-// changed since is known afterwards, too.
-func (t *job) rearrange(ctx context.Context, insert bool) error {
-	steps := protect.QuorumSteps{Insert: protect.InsertQuorums, Remove: removeQuorums}
-	steps.NoUndo = len(t.detached) > 0 // the quorums have other numbers than Insert would give them
-	if t.Metadata.Replication.Suspended == nil {
-		return t.Rearrange(ctx, insert, steps)
-	}
-	l := t.link(t.Metadata.Replication.Generation, wire.Endpoint{})
-	steps.Insert = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-		if err := p.InsertQuorums(ctx, disks); err != nil {
-			return err
-		}
-		return (&Primary{p}).TrackAbove(ctx, disks, l)
-	}
-	steps.Remove = func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-		if err := (&Primary{p}).TrackBelow(ctx, disks, l); err != nil {
-			return err
-		}
-		return p.RemoveQuorums(ctx, disks)
-	}
-	return t.Rearrange(ctx, insert, steps)
-}
-
-func removeQuorums(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-	return p.RemoveQuorums(ctx, disks)
-}
-
-// link describes the replica of a generation as the primary's QEMU knows it.
-func (t *job) link(generation int, place wire.Endpoint) protect.Link {
-	l := t.Link(generation, place)
-	if len(t.detached) > 0 {
-		l.Disks = max(l.Disks, len(t.Metadata.Replication.Order))
-	}
-	l.NICs, l.HoldWrites, l.TLS = nil, t.Settings.HoldWrites, t.d.Identity != nil
-	return l
-}
-
-// replicas is Primary.replicas for a guest that may have got disks since its present replica was made.
-func (t *job) replicas(ctx context.Context) (current, others []int, err error) {
-	m := t.Metadata.Replication
-	return t.p.replicasOf(ctx, func(generation int) int {
-		if generation == m.Generation {
-			return m.Copied()
-		}
-		return len(t.Definition.Guest().Disks)
-	})
-}
-
-// keepVariables resumes the copy of the firmware's variables, for a guest that already runs.
-func (t *job) keepVariables(ctx context.Context, l protect.Link) {
-	if err := t.p.KeepVariables(ctx, l); err != nil {
-		t.Log.Error().Err(err).Msg("the variables of the guest's firmware are not copied any more")
-	}
-}
+// errLeft says that a guest has left the replica that a job was looking after.
+var errLeft = errors.New("the guest has left its replica")

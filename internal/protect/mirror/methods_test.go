@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -18,8 +17,4 @@ func (h *Replicas) Restart(ctx context.Context, g ft.Guest, ownNames bool) (wire
 
 func (p *Primary) Replicas(ctx context.Context, disks int) (current, others []int, err error) {
 	return p.replicas(ctx, disks)
-}
-
-func (p *Primary) Changed(ctx context.Context, l protect.Link) (bytes int64, known bool, err error) {
-	return p.changed(ctx, l)
 }

@@ -2,43 +2,25 @@ package mirror
 
 import (
 	"context"
-	"errors"
-	"maps"
+	"fmt"
 	"slices"
 	"strings"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/qmp"
-	"ftagent/internal/wire"
+	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/relay"
 )
 
 // A disk that is attached to a mirrored guest is resynced under the same generation, while the others stay protected. The metadata have
-// the order of the disks, and how many of them are in sync. A disk that is detached leaves a gap in the numbers of the quorums, until
-// an order numbers them anew.
+// the order of the replica's disks, and how many of them are in sync.
 
-// syncNewDisks takes the next step in the resync of the new disks. QEMU's jobs say which one that is.
-func (t *job) syncNewDisks(ctx context.Context, l protect.Link) error {
-	switch _, ready, err := t.p.ResyncProgress(ctx, l); {
-	case protect.OutcomeUnknown(err):
-		return err
-	case err != nil:
-		return t.resyncNewDisks(ctx, l)
-	case ready:
-		return t.attachNewDisks(ctx, l)
-	}
-	return nil
-}
-
-// newDisks describes the replicas of the disks that were attached after the guest's replica was made.
-func (t *job) newDisks() protect.Link {
-	m := t.Metadata.Replication
-	l := t.link(m.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})
-	if l.First = l.Disks; t.Metadata.Mechanism == ft.MechanismMirror && m.Generation > 0 {
-		l.First = min(m.Copied(), l.Disks)
-	}
-	return l
+// newDisks returns the disks that were attached after the guest's replica was made, and that the metadata do not count yet.
+func (t *job) newDisks() []ft.DiskSpec {
+	all := t.Definition.Guest().Disks
+	missing := t.Metadata.Replication.NotCopied(t.targets())
+	return slices.DeleteFunc(slices.Clone(all), func(k ft.DiskSpec) bool { return !slices.Contains(missing, k.Target) })
 }
 
 // unsyncedDisks returns the disks of a guest that are not copied.
@@ -56,200 +38,141 @@ func notInSync(disks []string) string {
 	return "its disks " + strings.Join(disks, ", ") + " are not in sync yet"
 }
 
-// resyncNewDisks begins to copy the new disks.
-func (t *job) resyncNewDisks(ctx context.Context, l protect.Link) error {
-	if err := t.p.detachNewDisks(ctx, l); err != nil { // by an earlier agent, or because it failed
+// syncNewDisks takes the next step in the resync of the new disks. The relay and QEMU's jobs say which one that is.
+func (t *job) syncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+	r, err := t.replica(ctx)
+	if err != nil {
 		return err
 	}
-	if err := t.Apply(ctx); err != nil { // the order of the disks
+	all, err := datapath.Observe(ctx, t.p.QEMU, disks)
+	if err != nil {
+		return err
+	}
+	joined := !slices.ContainsFunc(disks, func(k ft.DiskSpec) bool { return !r.Awaits(k.Target) })
+	if !joined || !datapath.All(all, datapath.Relayed) {
+		return t.resyncNewDisks(ctx, disks)
+	}
+	switch _, complete, err := datapath.ResyncProgress(ctx, t.p.QEMU, notLatched(r, disks), r.Generation); {
+	case protect.OutcomeUnknown(err):
+		return err
+	case err != nil:
+		return t.resyncNewDisks(ctx, disks)
+	case complete:
+		return t.latchNewDisks(ctx, disks)
+	}
+	return nil
+}
+
+func notLatched(r relay.Replica, disks []ft.DiskSpec) []ft.DiskSpec {
+	return slices.DeleteFunc(slices.Clone(disks), func(k ft.DiskSpec) bool { return r.Holds(k.Target) })
+}
+
+// replica returns the replica that the metadata name, as the relay has it.
+func (t *job) replica(ctx context.Context) (relay.Replica, error) {
+	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
+	r, there := g.Replica(t.Metadata.Replication.Generation)
+	if err == nil && !there {
+		err = errLeft
+	}
+	return r, err
+}
+
+// resyncNewDisks gives the replica the new disks, and begins to copy them.
+func (t *job) resyncNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+	if err := t.reconfigure(ctx, func(*ft.Replication) {}); err != nil { // the order of the disks
 		return err
 	}
 	t.d.setLastSent(t.Order.GuestUUID(), "")
 	if err := t.sendDefinition(ctx); err != nil {
 		return err
 	}
-	defer t.Hold(t.Order.GuestUUID())()
-	err := t.insertNewQuorums(ctx)
-	for n := range l.EachDisk() {
-		if err == nil {
-			err = t.p.Connect(ctx, l, l.Node(n), protect.ExportOf(n))
-		}
+	r, err := t.replica(ctx)
+	if err == nil && r.GivenUp != "" { // a request of the last attempt must not arrive after those of this one
+		err = t.d.Reopen(ctx, t.Order.GuestUUID(), r.Generation)
 	}
 	if err == nil {
-		err = t.p.StartMirrorJobs(ctx, l, t.Settings.Bandwidth)
+		err = t.awaitReconnected(ctx)
 	}
 	if err != nil {
-		return errors.Join(err, t.p.detachNewDisks(context.WithoutCancel(ctx), l))
+		return err
 	}
-	t.Log.Info().Strs("disks", t.Metadata.Replication.Order[l.First:]).Msg("disks that were attached to the guest are copied")
-	return nil
+	g, _, err := t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.d.Relay.Extend(ctx, g.UUID, r.Generation, exportsOf(g, t.Metadata.Replication.Order)); err != nil {
+		return err
+	}
+	r, _ = g.Replica(r.Generation)
+	t.Log.Info().Strs("disks", t.Metadata.Replication.NotCopied(t.targets())).Msg("disks that were attached to the guest are copied")
+	return datapath.StartResync(ctx, t.p.QEMU, g, notLatched(r, disks), datapath.Resync{Generation: r.Generation, Bandwidth: t.Settings.Bandwidth})
 }
 
-// attachNewDisks attaches the replicas of the new disks, which are in sync. The guest's metadata count them before the replica's do: a
-// takeover must never start with a disk that is not written to.
-func (t *job) attachNewDisks(ctx context.Context, l protect.Link) error {
-	defer t.Hold(t.Order.GuestUUID())()
-	soon, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
-	defer cancel()
-	if err := t.p.AttachReplica(soon, l); err != nil {
-		return errors.Join(err, t.p.detachNewDisks(context.WithoutCancel(ctx), l))
+// awaitReconnected waits until the relay is connected to a replica whose exports may just have been closed. Package latch sees to that.
+func (t *job) awaitReconnected(ctx context.Context) error {
+	for began := clock.Now(ctx); ; {
+		if err := clock.Sleep(ctx, relay.BeatEvery); err != nil { // first, so that the relay has noticed
+			return err
+		}
+		r, err := t.replica(ctx)
+		switch {
+		case err != nil || !r.Disconnected:
+			return err
+		case clock.Now(ctx).Sub(began) >= relay.SlowAfter:
+			return fmt.Errorf("the relay is not connected to the replica on %s", r.Host)
+		}
 	}
-	if err := t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(l.Disks) })); err != nil {
+}
+
+// latchNewDisks latches the new disks, which are in sync. The guest's metadata count them before the replica's do: a takeover must
+// never start with a disk that is not written to.
+func (t *job) latchNewDisks(ctx context.Context, disks []ft.DiskSpec) error {
+	generation := t.Metadata.Replication.Generation
+	if err := datapath.Track(ctx, t.p.QEMU, disks, generation); err != nil {
+		return err
+	}
+	if err := t.d.Relay.Latch(ctx, t.Order.GuestUUID(), generation); err != nil {
+		return err
+	}
+	if err := datapath.EndResync(ctx, t.p.QEMU, generation); err != nil {
+		return err
+	}
+	if err := t.reconfigure(ctx, t.withAllDisks); err != nil {
 		return err
 	}
 	t.Log.Info().Msg("the guest's replica has all its disks again")
 	return t.sendDefinition(ctx)
 }
 
-// insertNewQuorums puts disks that were attached since onto quorums, while the others keep their replicas.
-func (t *job) insertNewQuorums(ctx context.Context) error {
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
-	defer cancel()
-	before, err := t.CheckRearrange(ctx)
-	if err != nil {
-		return err
+// bypassed names a disk that the replica counts, but whose writes do not reach it; empty: there is none. If the guest was not restarted,
+// that disk was detached, and another one attached under the same name.
+func (t *job) bypassed(disks []datapath.Disk) string {
+	for _, d := range disks {
+		counted := len(t.Metadata.Replication.NotCopied([]string{d.Name})) == 0
+		if counted && d.State != datapath.Relayed && d.State != datapath.Quorum {
+			return d.Name
+		}
 	}
-	err = t.WhilePaused(ctx, before.Running, protect.InsertQuorums)
-	if err == nil {
-		return nil
-	}
-	back := t.p.removeNewQuorums(ctx, t.Definition.Guest().Disks, t.newDisks().First)
-	if before.Running {
-		back = errors.Join(back, t.p.QEMU.Resume(ctx))
-	}
-	return errors.Join(err, back)
+	return ""
 }
 
-// removeNewQuorums puts the disks from a number on back where libvirt expects them. The guest must be paused.
-func (p *Primary) removeNewQuorums(ctx context.Context, disks []ft.DiskSpec, first int) error {
-	return p.QEMU.InMain(ctx, func() error {
-		all, err := p.QEMU.DisksOf(ctx, disks)
-		for n := first; err == nil && n < len(all); n++ {
-			err = p.QEMU.RemoveQuorum(ctx, n, all[n])
-		}
-		return err
-	})
-}
-
-// detachNewDisks removes replicas of new disks that are not in sync, or were not counted yet. The replicas of the other disks stay.
-func (p *Primary) detachNewDisks(ctx context.Context, l protect.Link) error {
-	if l.First >= l.Disks {
-		return nil
-	}
-	g, err := p.QEMU.Graph(ctx)
-	if err != nil {
-		return err
-	}
-	all, err := p.QEMU.QueryYank(ctx)
-	if err != nil {
-		return err
-	}
-	for n := range l.EachDisk() {
-		node := l.Node(n)
-		if !g.Has(node) {
-			continue
-		}
-		if i := slices.IndexFunc(all, func(c qmp.Connection) bool { return c.Node == node }); i >= 0 {
-			if err := qmp.IgnoreRefusal(p.QEMU.Yank(ctx, all[i])); err != nil {
-				return err
-			}
-		}
-		if err := p.CancelResync(ctx, l.Job(n)); err != nil {
-			return err
-		}
-		if g.HasChild(g.Replicas(n), node) {
-			if err := p.DropReplica(ctx, n, node); err != nil {
-				return err
-			}
-			continue
-		}
-		if err := qmp.IgnoreRefusal(p.QEMU.BlockdevDel(ctx, node)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// checkSameDisks refuses the replica if a disk that it counts was detached, and another one attached under the same name.
+// checkSameDisks refuses a replica that is bypassed.
 func (t *job) checkSameDisks(ctx context.Context) error {
+	disks, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
+	if disk := t.bypassed(disks); disk != "" {
+		return protect.Refuse(ft.RefusedOutdated, "its disk %s was detached and attached again, and its replica has the old one", disk)
+	}
+	return err
+}
+
+// writesToReplica reports whether the guest's process is the one whose replica the metadata name.
+func (t *job) writesToReplica(ctx context.Context) (bool, error) {
 	m := t.Metadata.Replication
-	g, err := t.p.QEMU.Graph(ctx)
-	if err != nil || !slices.ContainsFunc(g.Nodes, func(n qmp.Vertex) bool { return protect.IsReplicaNode(n.Name) }) {
-		return err // the guest was restarted, and the watch says so
+	if !m.Latched {
+		current, _, err := t.p.replicas(ctx, m.Copied())
+		return slices.Contains(current, m.Generation), err
 	}
-	devices, err := t.p.QEMU.Devices(ctx)
-	if err != nil {
-		return err
-	}
-	for _, k := range t.Definition.Guest().Disks {
-		n := slices.Index(m.Order, k.Target)
-		if d, there := devices[k.Device]; there && n >= 0 && n < m.Copied() && protect.IsLibvirts(d.Node) {
-			return protect.Refuse(ft.RefusedOutdated, "its disk %s was detached and attached again, and its replica has the old one", k.Target)
-		}
-	}
-	return nil
-}
-
-// closeDetached closes the images of disks that were detached, which libvirt could not do below a quorum. Until then nobody
-// else can use them. The other disks keep the numbers of their quorums.
-func (t *job) closeDetached(ctx context.Context) error {
-	defer t.Hold(t.Order.GuestUUID())()
-	g, err := t.p.QEMU.Graph(ctx)
-	if err != nil {
-		return err
-	}
-	in, err := t.p.QEMU.Devices(ctx)
-	if err != nil {
-		return err
-	}
-	for n, target := range t.Metadata.Replication.Order {
-		quorum := protect.QuorumOf(n)
-		used := slices.ContainsFunc(slices.Collect(maps.Values(in)), func(d protect.Device) bool { return d.Node == quorum })
-		if !slices.Contains(t.detached, target) || !g.Has(quorum) || used {
-			continue
-		}
-		nodes := []string{quorum}
-		for _, e := range g.Children(g.Replicas(n)) {
-			nodes = append(nodes, e.Node)
-		}
-		nodes = slices.Insert(nodes, 1, protect.ReplicasOf(n))
-		for _, node := range g.Chain(g.Image(n)) {
-			nodes = append(nodes, node)
-			for _, e := range g.Children(node) {
-				if e.Role == "file" {
-					nodes = append(nodes, e.Node)
-				}
-			}
-		}
-		if err := t.p.QEMU.Sweep(ctx, slices.DeleteFunc(nodes, func(n string) bool { return n == "" || strings.HasPrefix(n, "#") })...); err != nil {
-			return err
-		}
-		t.Log.Info().Str("disk", target).Msg("a disk that was detached is closed")
-	}
-	return nil
-}
-
-// renumber gives the disks that are left the numbers that their definition gives them, which their replicas cannot keep.
-func (t *job) renumber(ctx context.Context, replicas []int) error {
-	if err := t.leaveReplicas(ctx, replicas); err != nil {
-		return err
-	}
-	if err := t.closeDetached(ctx); err != nil {
-		return err
-	}
-	if err := t.rearrange(ctx, false); err != nil {
-		return err
-	}
-	for n := range t.Metadata.Replication.Order { // what is left of them would be in the way of the new ones
-		if err := t.p.QEMU.Sweep(ctx, protect.QuorumOf(n), protect.ReplicasOf(n)); err != nil {
-			return err
-		}
-	}
-	t.detached = nil
-	return t.Apply(ctx, ft.GoStandalone{}, ft.Reconfigure(func(m *ft.Replication) {
-		m.Order = nil
-		for _, k := range t.Definition.Guest().Disks {
-			m.Order = append(m.Order, k.Target)
-		}
-	}))
+	g, err := lookUp(ctx, t.d.Relay, t.Order.GuestUUID())
+	_, there := g.Replica(m.Generation)
+	return there, err
 }

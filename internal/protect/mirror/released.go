@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
+	"ftagent/internal/wire"
 )
 
 // A guest that a released version has protected has its replicas in quorums of its own QEMU, beside a child that accepts every write.
@@ -148,7 +149,9 @@ func (e *Driver) Renew(ctx context.Context, lease protect.Lease, uuid string) er
 	e.setLastSent(uuid, "") // so that Update asks again if the answer is lost
 	b, err := t.describe(ctx, m.Replication.Generation, ft.ProtectionSeeding)
 	if err == nil {
-		_, err = t.CreateSecondary(ctx, m.Replication.Peer.Host, b, nil)
+		_, err = t.CreateSecondary(ctx, m.Replication.Peer.Host, false, func(ctx context.Context) (wire.Endpoint, error) {
+			return t.Peers.BuildSecondary(ctx, m.Replication.Peer.Host, b)
+		})
 	}
 	if err == nil { // its host may have lost power before the last one was on disk
 		if err := t.sendTPM(ctx, m.Replication.Peer.Host, m.Replication.Generation); err != nil {

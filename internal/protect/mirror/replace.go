@@ -2,12 +2,15 @@ package mirror
 
 import (
 	"context"
+	"fmt"
+	"maps"
 	"slices"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/wire"
+	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/relay"
 )
 
 // replace carries out an order: it makes, moves or removes the replica, from whatever state the guest is in.
@@ -18,76 +21,63 @@ func (t *job) replace(ctx context.Context) error {
 	if err := reclaimDisks(ctx, t.p.QEMU); err != nil {
 		return err
 	}
-	if err := t.p.detachNewDisks(ctx, t.newDisks()); err != nil { // they are resynced with all others
-		return err
-	}
-	f := replaceFacts{To: t.Order.Move.To}
 	for {
-		if err := t.observe(ctx, &f); err != nil {
+		f, err := t.observe(ctx)
+		if err != nil {
 			return err
 		}
-		step := nextReplaceStep(f)
-		if done, err := t.take(ctx, step, &f); done || err != nil {
+		switch step := nextReplaceStep(f); step {
+		case stepOutdateUnseen:
+			err = t.outdateUnseen(ctx)
+		case stepDiscard:
+			err = t.discard(ctx, *f.find(f.unwanted))
+		case stepUnprotect:
+			return t.unprotect(ctx)
+		case stepRefuseSuspended:
+			return protect.Refuse(ft.RefusedBlocked, "%v", t.Metadata.Replication.Suspended)
+		case stepRefuseVersion:
+			return t.awaitsRelay("its replica cannot be moved")
+		case stepCleanUp, stepCommit, stepSync:
+			return t.protect(ctx, step, f)
+		}
+		if err != nil {
 			return err
 		}
-		f.Taken = append(f.Taken, step)
 	}
 }
 
-// observe brings the facts up to date.
-func (t *job) observe(ctx context.Context, f *replaceFacts) (err error) {
+// observe collects the facts.
+func (t *job) observe(ctx context.Context) (f replaceFacts, err error) {
+	g, err := t.record(ctx)
+	if err != nil {
+		return f, err
+	}
 	m := t.Metadata.Replication
-	f.Standalone, f.Generation, f.Peer, f.Next = t.Metadata.State().Standalone(), m.Generation, m.Peer.Host, m.Next
-	f.Suspended, f.Resumable = m.Suspended != nil, m.Suspended != nil && m.Suspended.Over(clock.Now(ctx))
-	f.DiskGone = len(t.detached) > 0
-	if f.Attached, f.Partial, err = t.replicas(ctx); err != nil {
-		return err
+	f = replaceFacts{
+		To: t.Order.Move.To, Generation: m.Generation, Next: m.Next, Attached: g.UUID != "",
+		Protected: t.Metadata.State().HasReplica() && m.Suspended == nil, // after a suspension, however short, there is a resync
+		Suspended: m.Suspended != nil && !m.Suspended.Over(clock.Now(ctx)),
 	}
-	f.Newest = slices.Max(slices.Concat(f.Attached, f.Partial, []int{f.Generation, f.Newest}))
-	if f.To != "" {
-		f.OnQuorums, err = t.p.HasQuorums(ctx, t.Definition.Guest().Disks)
+	if f.Protected && !m.Latched {
+		current, _, err := t.p.replicas(ctx, m.Copied())
+		if f.AwaitsRelay = len(current) > 0; err != nil {
+			return f, err
+		}
 	}
-	return err
+	disks, err := datapath.Observe(ctx, t.p.QEMU, t.Definition.Guest().Disks)
+	for _, r := range g.Replicas {
+		f.Replicas = append(f.Replicas, joined{r.Generation, ft.HostID(r.Host), r.Latched && t.isWhole(g, r, disks)})
+	}
+	return f, err
 }
 
-// take takes a step, and reports whether it was the last one.
-func (t *job) take(ctx context.Context, step replaceStep, f *replaceFacts) (done bool, err error) {
-	switch step {
-	case stepLeaveAll:
-		err = t.leaveReplicas(ctx, f.Attached)
-	case stepDetachLeftovers:
-		err = t.detachLeftovers(ctx, *f)
-	case stepUnsuspend:
-		if err = t.leaveReplicas(ctx, f.Attached); err == nil { // an earlier agent may have been stopped before it did so
-			err = t.rearrange(ctx, true)
-		}
-	case stepRenumber:
-		err = t.renumber(ctx, slices.Concat(f.Attached, f.Partial))
-	case stepAbortPartial:
-		err = t.abortPartial(ctx, f.Partial)
-	case stepRollBack:
-		next := t.uncommitted(*f)
-		if err = t.outdateNew(ctx, next); err == nil {
-			err = t.rollBack(ctx, next, t.present(*f), nil)
-		}
-	case stepInsertQuorums:
-		if len(f.Attached) > 0 {
-			return false, t.insertNewQuorums(ctx)
-		}
-		err = t.rearrange(ctx, true)
-	case stepOutdateUnseen:
-		f.Newest += ft.UnseenGenerations
-		err = t.outdateUnseen(ctx, f.Newest)
-	case stepOutdateLost:
-		err = t.outdateLost(ctx)
-	case stepRefuse:
-		return true, protect.Refuse(ft.RefusedBlocked, "%v", t.Metadata.Replication.Suspended)
-	case stepUnprotect:
-		return true, t.unprotect(ctx, f.Attached)
-	case stepCleanUp, stepCommit, stepSync:
-		return true, t.protect(ctx, step, *f)
+// isWhole reports whether a replica gets the writes to all disks that it must have. The one in the metadata may lack new disks, and a
+// newer one may not.
+func (t *job) isWhole(g relay.Guest, r relay.Replica, disks []datapath.Disk) bool {
+	if r.Generation == t.Metadata.Replication.Generation {
+		return t.bypassed(disks) == ""
 	}
-	return false, err
+	return datapath.All(disks, datapath.Relayed) && maps.Equal(r.Exports, exportsOf(g, t.targets()))
 }
 
 // protect takes one of the steps after which the guest has its replica where the order wants it.
@@ -95,53 +85,103 @@ func (t *job) protect(ctx context.Context, step replaceStep, f replaceFacts) err
 	if err := t.TakeAutostart(ctx); err != nil {
 		return err
 	}
-	switch step {
-	case stepCleanUp:
+	if step == stepCleanUp {
 		t.DropSecondary(ctx, t.Order.Move.From, f.Generation-1)
-		return nil
-	case stepCommit:
-		return t.commit(ctx, t.uncommitted(f), t.present(f))
-	default:
-		return t.sync(ctx, f.Newest+1, t.present(f))
+		return datapath.Forget(ctx, t.p.QEMU, f.Generation)
 	}
+	r := &replacement{job: t, host: f.To, old: f.find(f.protects)}
+	if r.old == nil {
+		if err := r.outdateLost(ctx); err != nil {
+			return err
+		}
+	}
+	if step == stepCommit {
+		r.generation, r.latched = f.find(f.uncommitted).Generation, true
+		return r.commit(ctx)
+	}
+	return r.sync(ctx)
 }
 
-// present returns the replica that protects the guest, or nil.
-func (t *job) present(f replaceFacts) *protect.Target {
-	if !f.protected() {
-		return nil
+// unseen returns the newest generation that a replica of the guest may have, if the relay does not say.
+func (t *job) unseen() int {
+	if m := t.Metadata.Replication; m.Next != "" {
+		return m.Generation + ft.UnseenGenerations
 	}
+	return t.Metadata.Replication.Generation
+}
+
+// outdateUnseen outdates the replica that an order was making when the guest's QEMU ended. It may have been declared in sync, and
+// lacks what the guest has written since.
+func (t *job) outdateUnseen(ctx context.Context) error {
+	at, generation := t.Metadata.Replication.Next, t.unseen()
+	if err := t.outdateUpTo(ctx, generation, ft.AbortSync{}); err != nil {
+		return err
+	}
+	t.DropSecondary(ctx, at, generation)
+	return nil
+}
+
+// outdateUpTo has the ledger outdate all replicas up to a generation, or up to that in the metadata. Then it records that the guest is
+// standalone, and the events. Afterwards these replicas may be released.
+func (t *job) outdateUpTo(ctx context.Context, generation int, events ...ft.ReplicationEvent) error {
+	events = slices.Insert(events, 0, ft.ReplicationEvent(ft.GoStandalone{Generation: generation}))
+	meta, err := t.Metadata.Apply(events...)
+	if err == nil && meta.Replication.Generation > 0 {
+		err = t.ReleaseSecondary(ctx, t.Order.GuestUUID(), meta, true)
+	}
+	if err != nil {
+		return err
+	}
+	return t.Apply(ctx, events...)
+}
+
+// discard ends a replica that the guest does not count on. On the host that the metadata name, a resync may begin with its images.
+func (t *job) discard(ctx context.Context, r joined) error {
+	if err := t.leave(ctx, r.Generation); err != nil {
+		return err
+	}
+	if r.Host != t.Metadata.Replication.Peer.Host {
+		t.DropSecondary(ctx, r.Host, r.Generation)
+	}
+	return datapath.EndResync(ctx, t.p.QEMU, r.Generation)
+}
+
+// leave takes a replica out of the relay, if it is there. One that is latched is outdated first.
+func (t *job) leave(ctx context.Context, generation int) error {
+	g, err := t.record(ctx)
+	r, there := g.Replica(generation)
+	if err == nil && r.Latched {
+		err = t.outdate(ctx, r)
+	}
+	if err != nil || !there {
+		return err
+	}
+	return t.release(ctx, generation)
+}
+
+// outdate makes sure that a latched replica is never promoted. The host of a newer one than in the metadata is asked to resign it. If
+// that host does not answer, the ledger outdates it, and with it all older ones.
+func (t *job) outdate(ctx context.Context, r relay.Replica) error {
 	m := t.Metadata.Replication
-	return &protect.Target{Host: f.Peer, Generation: f.Generation, Link: t.link(f.Generation, wire.Endpoint{Address: m.Peer.Address, Ports: m.Ports})}
-}
-
-// uncommitted returns the replica that an earlier order has attached. Only its host knows its address.
-func (t *job) uncommitted(f replaceFacts) protect.Target {
-	return protect.Target{Host: f.Next, Generation: f.uncommitted(), Link: t.link(f.uncommitted(), wire.Endpoint{})}
-}
-
-// detachLeftovers detaches the replicas that are outdated already, and removes those that were replaced.
-func (t *job) detachLeftovers(ctx context.Context, f replaceFacts) error {
-	for _, g := range f.leftovers() {
-		if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
-			return err
+	if r.Generation < m.Generation && t.Metadata.State().HasReplica() {
+		return nil // the ledger has outdated it before the metadata named the next one
+	}
+	if r.Generation > m.Generation {
+		soon, cancel := clock.WithTimeout(ctx, protect.DropWithin)
+		defer cancel()
+		if t.OutdateSecondary(soon, ft.HostID(r.Host), r.Generation) == nil {
+			return nil
 		}
-		if g < f.Generation {
-			t.DropSecondary(ctx, t.Order.Move.From, g)
-		}
+	}
+	if err := t.outdateUpTo(ctx, r.Generation); err != nil {
+		return fmt.Errorf("the guest keeps writing to the replica on %s, because that could not be outdated: %w", r.Host, err)
 	}
 	return nil
 }
 
-// abortPartial removes replicas whose resync was interrupted.
-func (t *job) abortPartial(ctx context.Context, generations []int) error {
-	for _, g := range generations {
-		if err := t.p.Abandon(ctx, t.link(g, wire.Endpoint{})); err != nil {
-			return err
-		}
-		t.DropSecondary(ctx, t.NextHost(), g)
-	}
-	return nil
+// release makes the relay forget a replica. One that is latched has been outdated.
+func (t *job) release(ctx context.Context, generation int) error {
+	return patiently(ctx, func() error { return t.d.Relay.Release(ctx, t.Order.GuestUUID(), generation) })
 }
 
 // tellOutdated tells the host of a replica what the ledger says already. So it does not matter if the host is lost.
@@ -149,78 +189,4 @@ func (t *job) tellOutdated(ctx context.Context, at ft.HostID, generation int) {
 	if err := t.OutdateSecondary(ctx, at, generation); err != nil {
 		t.Log.Warn().Err(err).Str("host", string(at)).Msg("the replica is outdated in the ledger, but its host could not be told")
 	}
-}
-
-// outdateUnseen outdates the replica that an order was making when the guest's QEMU ended. It may have been declared in sync, and
-// lacks what the guest has written since. Its generation is lost with QEMU, so all up to this one are outdated.
-func (t *job) outdateUnseen(ctx context.Context, generation int) error {
-	lost := protect.Target{Host: t.Metadata.Replication.Next, Generation: generation}
-	if err := t.outdateNew(ctx, lost); err != nil {
-		return err
-	}
-	t.DropSecondary(ctx, lost.Host, lost.Generation)
-	return nil
-}
-
-// outdateLost outdates the replica that the metadata name, and that the guest no longer writes to. Its images stay if the new replica
-// can begin with them.
-func (t *job) outdateLost(ctx context.Context) error {
-	m := t.Metadata.Replication
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
-		return err
-	}
-	t.tellOutdated(ctx, m.Peer.Host, m.Generation)
-	since, err := t.resyncBase(ctx)
-	if t.since = since; since == 0 && (t.d.Agent == nil || m.Peer.Host != t.Order.Move.To) { // there it is compared
-		t.DropSecondary(ctx, m.Peer.Host, m.Generation)
-	}
-	return err
-}
-
-// leaveReplicas makes the guest run standalone, after the leader has recorded that its replicas are outdated.
-func (t *job) leaveReplicas(ctx context.Context, current []int) (err error) {
-	if len(current) == 0 {
-		return nil
-	}
-	if t.Metadata, err = adopt(ctx, t.Hypervisor, t.Session, t.Order.GuestUUID(), t.Metadata); err != nil {
-		return err
-	}
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
-		return err
-	}
-	for _, g := range current {
-		if err := t.p.DetachReplica(ctx, t.link(g, wire.Endpoint{})); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// unprotect ends the pair. Its guest continues as an ordinary one.
-func (t *job) unprotect(ctx context.Context, current []int) error {
-	t.Stage(ft.StageCleaning, "the pair is ended")
-	if err := t.leaveReplicas(ctx, current); err != nil {
-		return err
-	}
-	if err := t.Apply(ctx, ft.GoStandalone{}); err != nil {
-		return err
-	}
-	m := t.Metadata.Replication
-	for _, at := range []ft.HostID{m.Peer.Host, m.Next} { // an order may have been stopped between two replicas
-		t.tellOutdated(ctx, at, m.Generation)
-		t.DropSecondary(ctx, at, m.Generation)
-	}
-	if is, err := t.p.onQuorum(ctx, t.Definition.Guest().Disks); err != nil { // perhaps not all of them
-		return err
-	} else if is {
-		if err := t.rearrange(ctx, false); err != nil {
-			return err
-		}
-	}
-	if m.Suspended != nil {
-		if err := t.p.forgetChanges(ctx, protect.Link{}); err != nil {
-			return err
-		}
-	}
-	return t.Unprotect(ctx, t.Order.GuestUUID(), t.Metadata)
 }

@@ -18,14 +18,6 @@ import (
 // Which disks are shared is decided once and recorded in the metadata, because images are deleted by the same list. A failover waits
 // until the guest's host is off: a paused QEMU still has the images open.
 
-// connectLobby connects to it, also if an earlier connection was closed: QEMU would only open it again for a write.
-func (p *Primary) connectLobby(ctx context.Context, l protect.Link) error {
-	if err := p.QEMU.Sweep(ctx, l.Node(0)); err != nil {
-		return err
-	}
-	return p.Connect(ctx, l, l.Node(0), protect.ExportOf(0))
-}
-
 // extraConnection names the node of connectAnew.
 const extraConnection = "hail"
 

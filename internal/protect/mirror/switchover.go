@@ -171,13 +171,13 @@ func (t *switchover) prepare(ctx context.Context) error {
 
 // checkDisks refuses a guest whose replica has other disks than it has.
 func (t *switchover) checkDisks() error {
-	switch l := t.newDisks(); {
+	switch missing := t.Metadata.Replication.NotCopied(t.targets()); {
 	case t.handedOver():
 	case len(t.detached) > 0:
 		return protect.Refuse(ft.RefusedDisk, "%s cannot be switched, because its disk %s was detached after its replica was made: "+
 			"make a new replica first, with ftctl unprotect and ftctl protect", t.Metadata.Name, strings.Join(t.detached, ", "))
-	case l.First < l.Disks:
-		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.Metadata.Name, notInSync(t.Metadata.Replication.Order[l.First:]))
+	case len(missing) > 0:
+		return protect.Refuse(ft.RefusedBusy, "%s cannot be switched yet: %s", t.Metadata.Name, notInSync(missing))
 	}
 	return nil
 }

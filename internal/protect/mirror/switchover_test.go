@@ -13,7 +13,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -60,8 +60,7 @@ func TestSwitchover(t *testing.T) {
 					t.Fatal(err)
 				}
 				wantSwapped(t, w, "x", "p", disks, "there")
-				l := protect.Link{Generation: w.Hosts["x"].Metadata().Replication.Generation, Disks: disks}
-				if _, known, err := mirror.NewPrimary(w.Hosts["x"].QEMU()).Changed(t.Context(), l); err != nil || !known {
+				if _, known, err := datapath.Changed(t.Context(), protect.On(w.Hosts["x"].QEMU()), d.Disks, 1); err != nil || !known {
 					t.Errorf("what changes there is not noted: %v", err)
 				}
 				def := *w.Hosts["x"].Dom().Config

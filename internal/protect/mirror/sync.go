@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,181 +9,293 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
-// A new replica is attached beside the old one, which is detached only when the ledger has outdated it. DESIGN.md has the order.
-
-// sync gives the guest a new replica of this generation. old is its present one, or nil.
-func (t *job) sync(ctx context.Context, generation int, old *protect.Target) error {
-	next := protect.Target{Host: t.Order.Move.To, Generation: generation}
-	if err := t.resync(ctx, &next, old); err != nil {
-		return t.rollBack(ctx, next, old, err)
-	}
-	return t.commit(ctx, next, old)
+// replacement gives a guest a new replica. That is latched beside the old one, which is released only when the ledger has outdated it.
+// DESIGN.md has the order.
+type replacement struct {
+	*job
+	host       ft.HostID
+	generation int
+	latched    bool    // it was, or may have been
+	old        *joined // the replica that protected the guest when the order began, or nil
+	// since is the generation of the outdated replica on the new host that is brought up to date; 0: none.
+	since int
+	// sources is the Replication.Sources of the new replica; empty: an earlier agent made it.
+	sources string
 }
 
-// resync makes the new replica, and attaches it once it is in sync.
-func (t *job) resync(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	t.Stage(ft.StageBuilding, fmt.Sprintf("a replica of generation %d is made on %s", next.Generation, next.Host))
-	if err := t.Apply(ctx, protect.Start(next.Host, old)); err != nil {
+// outdateLost outdates the replica that the metadata name, and that the guest no longer writes to. Its images stay if the new replica
+// can begin with them.
+func (t *replacement) outdateLost(ctx context.Context) error {
+	if err := t.leaveReleased(ctx); err != nil {
 		return err
 	}
-	link, err := t.createReplica(ctx, next.Host, next.Generation, old)
-	if err != nil {
+	m := t.Metadata.Replication
+	if m.Generation == 0 || m.Peer.Host == "" {
+		return nil
+	}
+	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true); err != nil {
 		return err
 	}
-	next.Link = t.link(next.Generation, wire.Endpoint{Address: link.Address, Ports: link.Ports, Since: link.Since})
-	if link.Old {
-		t.compare(ctx, next, old)
+	t.tellOutdated(ctx, m.Peer.Host, m.Generation)
+	_, known, err := datapath.Changed(ctx, t.p.QEMU, t.Definition.Guest().Disks, m.Generation)
+	switch back := m.Peer.Host == t.host; {
+	case back && known:
+		t.since = m.Generation
+	case err == nil && (!back || t.d.Agent == nil): // otherwise they are compared
+		t.DropSecondary(ctx, m.Peer.Host, m.Generation)
 	}
-	if why := t.Cancelled(); why != nil {
-		return why
-	}
-	if next.Link.Since > 0 {
-		t.Log.Info().Int("since", next.Link.Since).Msg("the old replica gets what has changed since")
-		err = t.p.Resync(ctx, &next.Link, t.Settings.Bandwidth, func() error { return t.awaitResync(ctx, next, nil) })
-	} else if err = t.p.StartResync(ctx, next.Link, t.Settings.Bandwidth); err == nil {
-		err = t.awaitResync(ctx, next, old)
-	}
-	if err != nil {
-		return err
-	}
-	if why := t.Cancelled(); why != nil {
-		return why
-	}
-	if err := t.p.KeepVariables(ctx, next.Link); err != nil {
-		return err
-	}
-	if err := t.sendTPM(ctx, next.Host, next.Generation); err != nil {
-		return err
-	}
-	soon, cancel := clock.WithTimeout(ctx, protect.HandOverWithin)
-	defer cancel()
-	began := clock.Now(ctx)
-	err = t.p.AttachReplica(soon, next.Link)
-	t.Log.Info().Err(err).Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the replica is attached")
 	return err
 }
 
-// commit makes an attached replica the one that protects, and removes the old one.
-func (t *job) commit(ctx context.Context, next protect.Target, old *protect.Target) error {
+// sync makes the replica, and commits it.
+func (t *replacement) sync(ctx context.Context) error {
+	if err := t.begin(ctx); err != nil {
+		return err
+	}
+	if err := t.resync(ctx); err != nil {
+		return t.rollBack(ctx, err)
+	}
+	return t.commit(ctx)
+}
+
+// begin chooses a generation that the relay has never had, and makes the metadata name the new host.
+func (t *replacement) begin(ctx context.Context) error {
+	g, err := t.record(ctx)
+	if err == nil {
+		err = t.checkCanConnect(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	m := t.Metadata.Replication
+	t.generation = max(m.Generation, g.Released) + 1
+	if m.Next != t.host { // an earlier order may have been stopped before its replica joined
+		t.DropSecondary(ctx, m.Next, t.generation)
+	}
+	// After a crash, only the generations up to UnseenGenerations beyond that in the metadata are outdated.
+	switch beyond := t.generation > m.Generation+ft.UnseenGenerations; {
+	case t.old != nil && beyond:
+		return protect.Refuse(ft.RefusedBlocked, "%d moves of the replica of %s have failed in a row: make a new one, with ftctl unprotect and ftctl protect",
+			ft.UnseenGenerations, t.Metadata.Name)
+	case t.old != nil:
+		return t.Apply(ctx, ft.StartReplacement{On: t.host})
+	case beyond:
+		return t.Apply(ctx, ft.SkipGenerations{UpTo: g.Released}, ft.StartSync{On: t.host})
+	}
+	return t.Apply(ctx, ft.StartSync{On: t.host})
+}
+
+// resync makes the new replica, and latches it once it is in sync. QEMU is not touched before its host has agreed.
+func (t *replacement) resync(ctx context.Context) error {
+	t.Stage(ft.StageBuilding, fmt.Sprintf("a replica of generation %d is made on %s", t.generation, t.host))
+	place, err := t.create(ctx)
+	if err != nil {
+		return err
+	}
+	g, disks, err := t.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if t.since = place.Since; place.Old {
+		t.compare(ctx)
+	}
+	if why := t.Cancelled(); why != nil {
+		return why
+	}
+	if err := t.d.Relay.Join(ctx, g.UUID, targetOf(g, t.host, t.generation, place, t.targets(), t.d.RelayName != nil)); err != nil {
+		return protect.Refuse(ft.RefusedUnreachable, "the relay on %s cannot use the replica on %s: %v", t.Host, t.host, err)
+	}
+	if t.since > 0 {
+		t.Log.Info().Int("since", t.since).Msg("the old replica gets what has changed since")
+	}
+	err = datapath.StartResync(ctx, t.p.QEMU, g, disks, datapath.Resync{Generation: t.generation, Since: t.since, Bandwidth: t.Settings.Bandwidth})
+	if err == nil {
+		err = t.awaitResync(ctx, disks)
+	}
+	if err == nil {
+		err = t.sendTPM(ctx, t.host, t.generation)
+	}
+	if err != nil {
+		return err
+	}
+	return t.latch(ctx, disks)
+}
+
+// create asks the new host for the replica.
+func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
+	b, err := t.describe(ctx, t.generation, ft.ProtectionSeeding)
+	if err != nil {
+		return wire.Endpoint{}, err
+	}
+	if t.sources, err = t.sourcesDigest(ctx); err != nil {
+		return wire.Endpoint{}, err
+	}
+	if b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
+		return wire.Endpoint{}, err
+	}
+	b.Since = t.since
+	return t.CreateSecondary(ctx, t.host, t.old != nil, func(ctx context.Context) (wire.Endpoint, error) {
+		return t.Peers.BuildSecondary(ctx, t.host, b)
+	})
+}
+
+// awaitResync waits until the disks are sent.
+func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) error {
+	for stall := (protect.Stall{After: protect.StallAfter}); ; {
+		var sent ft.Progress
+		complete := false
+		err := t.Retry(ctx, func() (err error) { // the resync continues without us
+			sent, complete, err = datapath.ResyncProgress(ctx, t.p.QEMU, disks, t.generation)
+			return err
+		})
+		if err = cmp.Or(t.checkReplicas(ctx), err); err != nil { // the relay knows why a job has failed
+			return err
+		}
+		t.ReportResync(sent, "the disk is copied to "+string(t.host))
+		switch why := t.Cancelled(); {
+		case why != nil:
+			return why
+		case complete:
+			return nil
+		case t.Silent(ctx, t.host):
+			return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", t.host)
+		case stall.Stalled(clock.Now(ctx), sent.Fraction()):
+			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
+		}
+		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
+			return err
+		}
+	}
+}
+
+// checkReplicas refuses a new replica that may lack a write. If the old one was lost and released meanwhile, it makes the metadata
+// follow, because the probe does not while an order works.
+func (t *replacement) checkReplicas(ctx context.Context) error {
+	g, err := t.record(ctx)
+	if err != nil {
+		return err
+	}
+	r, there := g.Replica(t.generation)
+	if !there {
+		return protect.Refuse(ft.RefusedUnreachable, "the new replica on %s was lost", t.host)
+	}
+	if why := cmp.Or(r.GivenUp, r.Failed); why != "" {
+		return protect.Refuse(ft.RefusedMigration, "the new replica on %s has missed a write: %s", t.host, why)
+	}
+	if t.Metadata.State().HasReplica() && !t.protectedIn(g) {
+		return t.Apply(ctx, ft.StartSync{On: t.host})
+	}
+	return nil
+}
+
+// protectedIn reports whether the old replica still protects the guest.
+func (t *replacement) protectedIn(g relay.Guest) bool {
+	_, there := g.Replica(t.Metadata.Replication.Generation)
+	return there && t.Metadata.State().HasReplica()
+}
+
+// latch ends a resync that is complete. Changes are recorded before the replica is flushed, so that no write falls between the two.
+func (t *replacement) latch(ctx context.Context, disks []ft.DiskSpec) error {
+	err := t.Retry(ctx, func() error {
+		if err := datapath.EndResync(ctx, t.p.QEMU, t.generation); err != nil {
+			return err
+		}
+		if err := datapath.Forget(ctx, t.p.QEMU, t.Metadata.Replication.Generation); err != nil { // what a comparison has found
+			return err
+		}
+		return datapath.Track(ctx, t.p.QEMU, disks, t.generation)
+	})
+	if err != nil {
+		return err
+	}
+	t.latched = true
+	return patiently(ctx, func() error { return t.d.Relay.Latch(ctx, t.Order.GuestUUID(), t.generation) })
+}
+
+// commit makes a latched replica the one that protects, and removes the old one.
+func (t *replacement) commit(ctx context.Context) error {
 	t.Stage(ft.StageCleaning, "")
-	b, err := t.describe(ctx, next.Generation, ft.ProtectionProtected)
-	place := wire.Endpoint{}
+	place, err := t.declareInSync(ctx)
 	if err == nil {
-		err = t.checkInSync(ctx, next)
+		err = t.checkReplicas(ctx)
 	}
-	if err == nil {
-		place, err = t.declareInSync(ctx, next.Host, b, old)
-	}
-	if next.Link.Address == "" {
-		next.Link.Address, next.Link.Ports = place.Address, place.Ports
-	}
-	if err == nil && old.Protects() {
+	if err == nil && t.Metadata.State().HasReplica() {
 		// Once the leader has confirmed this, nobody starts the old replica any more, wherever its host is.
 		err = t.ReleaseSecondary(ctx, t.Order.GuestUUID(), t.Metadata, true)
 	}
 	if err != nil {
-		if err := t.outdateNew(ctx, next); err != nil {
+		return t.rollBack(ctx, err)
+	}
+	complete := ft.CompleteSync{Generation: t.generation, Peer: ft.Peer{Host: t.host, Address: place.Address}, Ports: place.Ports}
+	if err := t.Apply(ctx, complete, ft.Reconfigure(t.withAllDisks), ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
+		return err
+	}
+	if t.old != nil {
+		if err := t.release(ctx, t.old.Generation); err != nil {
 			return err
 		}
-		return t.rollBack(ctx, next, old, err)
+		t.ReleaseWatch() // the old host may take long to answer, and the new replica may be lost meanwhile
+		t.tellOutdated(ctx, t.old.Host, t.old.Generation)
+		t.DropSecondary(ctx, t.old.Host, t.old.Generation)
 	}
-	err = t.Apply(ctx, protect.Complete(next), ft.Reconfigure(func(m *ft.Replication) {
-		m.Sources = t.sources
-		m.SetCopied(len(t.Definition.Guest().Disks))
-	}))
-	if err == nil {
-		err = t.p.forgetChanges(ctx, next.Link)
-	}
-	if err != nil || old == nil {
-		return err
-	}
-	if err := t.p.DetachReplica(ctx, old.Link); err != nil {
-		return err
-	}
-	t.ReleaseWatch() // the old host may take long to answer, and the new replica may be lost meanwhile
-	t.tellOutdated(ctx, old.Host, old.Generation)
-	t.DropSecondary(ctx, old.Host, old.Generation)
-	return nil
+	return t.Retry(ctx, func() error { return datapath.Forget(ctx, t.p.QEMU, t.generation) })
 }
 
-// checkInSync refuses a new replica that has missed a write since its resync. The probe notices later ones (health.early).
-func (t *job) checkInSync(ctx context.Context, next protect.Target) error {
-	if err := t.p.VariablesKept(ctx, next.Link); err != nil {
-		return err
+// declareInSync tells the host of the new replica that it is in sync. The host refuses if it no longer has it, or has resigned it.
+func (t *replacement) declareInSync(ctx context.Context) (wire.Endpoint, error) {
+	b, err := t.describe(ctx, t.generation, ft.ProtectionProtected)
+	if err != nil {
+		return wire.Endpoint{}, err
 	}
-	if t.DrainEvents(); t.failed == next.Generation {
-		return protect.Refuse(ft.RefusedMigration, "%s on %s", missedEarly, next.Host)
-	}
-	return nil
-}
-
-// declareInSync tells the host of a replica that it is in sync. The host refuses if it no longer has it. If the host is cut off, the guest's
-// writes are waiting for it already, and the replica must be outdated before they fail.
-func (t *job) declareInSync(ctx context.Context, at ft.HostID, b wire.CreateSecondary, old *protect.Target) (wire.Endpoint, error) {
-	limit := protect.BuildSoon
-	if after := t.Settings.LeaveAfter(); after > 0 {
-		limit = min(limit, after)
-	}
-	ctx, cancel := clock.WithTimeout(ctx, limit)
+	ctx, cancel := clock.WithTimeout(ctx, protect.BuildSoon)
 	defer cancel()
 	for {
-		place, err := t.SendCreate(ctx, at, b, old)
-		if no := new(ft.Refusal); err == nil || errors.As(err, &no) || clock.Sleep(ctx, protect.AskAgain) != nil {
+		if err := t.checkReplicas(ctx); err != nil {
+			return wire.Endpoint{}, err
+		}
+		place, err := t.Peers.BuildSecondary(ctx, t.host, b)
+		if err == nil || errors.As(err, new(*ft.Refusal)) || clock.Sleep(ctx, protect.AskAgain) != nil {
 			return place, err
 		}
 	}
 }
 
-// outdateNew outdates a new replica whose host may have been told that it is in sync. If that host does not answer, the ledger outdates
-// it, and with it the old replica.
-func (t *job) outdateNew(ctx context.Context, next protect.Target) error {
-	soon, cancel := clock.WithTimeout(ctx, protect.DropWithin)
-	defer cancel()
-	if ctx.Err() != nil || t.OutdateSecondary(soon, next.Host, next.Generation) == nil {
-		return ctx.Err()
-	}
-	events := []ft.ReplicationEvent{
-		ft.AbortSync{Generation: next.Generation},
-		ft.Reconfigure(func(m *ft.Replication) { m.SetCopied(len(t.Definition.Guest().Disks)) }),
-	}
-	meta, err := t.Metadata.Apply(events...)
-	if err != nil {
-		return err
-	}
-	if err := t.ReleaseSecondary(ctx, t.Order.GuestUUID(), meta, true); err != nil {
-		return fmt.Errorf("the replica on %s stays attached, because it could not be outdated: %w", next.Host, err)
-	}
-	return t.Apply(ctx, events...)
-}
-
-// rollBack removes a new replica that cannot be promoted, and returns why. The old replica has received all writes, and goes on
-// protecting the guest unless it was outdated, too.
-func (t *job) rollBack(ctx context.Context, next protect.Target, old *protect.Target, why error) error {
+// rollBack removes the new replica, and returns why. The old one has received all writes, and goes on protecting the guest unless it was
+// outdated, too. What it cannot do is left to the next order.
+func (t *replacement) rollBack(ctx context.Context, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	if s, err := protect.Ask(ctx, t.Session); err == nil && !s.Running { // whoever pauses the guest ends this order first
-		if err := t.p.QEMU.Resume(ctx); err != nil {
-			t.Log.Error().Err(err).Msg("the guest does not continue")
-		}
-	}
-	protected := old.Protects() && t.Metadata.Replication.Generation < next.Generation
-	err := t.p.DetachReplica(ctx, t.link(next.Generation, wire.Endpoint{}))
-	if !protected && old.Protects() { // the old replica was outdated, too
-		err = errors.Join(err, t.p.DetachReplica(ctx, old.Link))
-	}
-	err = errors.Join(err, t.Apply(ctx, protect.Abort(protected)))
-	if err != nil {
-		t.Log.Error().Err(err).Msg("the rollback of a new replica is incomplete")
-	}
-	t.DropSecondary(ctx, next.Host, next.Generation)
-	if protected {
-		t.keepVariables(ctx, old.Link)
+	if err := t.abort(ctx); err != nil {
+		return errors.Join(why, fmt.Errorf("roll back: %w", err))
 	}
 	return why
+}
+
+func (t *replacement) abort(ctx context.Context) error {
+	if err := t.leave(ctx, t.generation); err != nil {
+		return err
+	}
+	g, err := t.record(ctx)
+	protected := t.protectedIn(g)
+	if err == nil && t.old != nil && !protected {
+		err = t.leave(ctx, t.old.Generation)
+	}
+	if err != nil {
+		return err
+	}
+	event := protect.Abort(protected)
+	if t.latched && !protected { // the ledger may have outdated its generation
+		event = ft.AbortSync{Generation: t.generation}
+	}
+	err = t.Apply(ctx, event)
+	t.DropSecondary(ctx, t.host, t.generation)
+	return errors.Join(err, t.Retry(ctx, func() error { return datapath.EndResync(ctx, t.p.QEMU, t.generation) }))
 }

@@ -56,6 +56,9 @@ func (e *Driver) refOf(g ft.Guest) wire.SecondaryRef {
 }
 
 func (t *job) update(ctx context.Context, g ft.Guest) error {
+	if writes, err := t.writesToReplica(ctx); err != nil || !writes {
+		return err // the guest was restarted, or has just left it, and the probe says so
+	}
 	if err := t.checkSameDisks(ctx); err != nil {
 		return err
 	}
@@ -67,15 +70,19 @@ func (t *job) update(ctx context.Context, g ft.Guest) error {
 			t.d.setLastSent(g.UUID, "") // its host mends it with the guest's definition, or refuses that
 		}
 	}
-	if len(t.detached) > 0 {
-		if err := t.closeDetached(ctx); err != nil {
+	if len(t.detached) > 0 && t.Metadata.Replication.Latched {
+		if _, err := t.dropDetached(ctx); err != nil {
 			return err
 		}
-		if missing := t.Metadata.Replication.NotCopied(g.Disks); len(missing) > 0 {
-			return protect.Refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new replica, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
-		}
-	} else if l := t.newDisks(); l.First < l.Disks {
-		return t.syncNewDisks(ctx, l)
+	}
+	switch disks := t.newDisks(); {
+	case len(disks) == 0:
+	case len(t.detached) > 0:
+		return protect.Refuse(ft.RefusedDisk, "another disk (%s) was detached before: make a new replica, with ftctl unprotect and ftctl protect", strings.Join(t.detached, ", "))
+	case !t.Metadata.Replication.Latched:
+		return t.awaitsRelay("a new disk is not copied")
+	default:
+		return t.syncNewDisks(ctx, disks)
 	}
 	if err := t.sendDefinition(ctx); err != nil {
 		return err

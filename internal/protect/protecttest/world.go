@@ -265,6 +265,13 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			there.Named = there.Named && !w.Hosts[at].Older
 			return there, err
 		},
+		SendReopen: func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
+			h, err := w.reach(at, "reopen", r.Generation)
+			if err != nil {
+				return err
+			}
+			return h.Reopen(ctx, r)
+		},
 		StoreTPM: func(ctx context.Context, at ft.HostID, s wire.TPMState) error {
 			h, err := w.reach(at, "tpm", s.Generation)
 			if err != nil {
