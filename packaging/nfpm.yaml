@@ -32,6 +32,12 @@ contents:
   - {src: systemd/ftagent-install.service, dst: /usr/lib/systemd/system/ftagent-install.service, packager: rpm}
   - {src: systemd/ftagent-install.path, dst: /lib/systemd/system/ftagent-install.path, packager: deb}
   - {src: systemd/ftagent-install.path, dst: /usr/lib/systemd/system/ftagent-install.path, packager: rpm}
+  - {src: systemd/ftagent-relay.service, dst: /lib/systemd/system/ftagent-relay.service, packager: deb}
+  - {src: systemd/ftagent-relay.service, dst: /usr/lib/systemd/system/ftagent-relay.service, packager: rpm}
+  - {src: systemd/ftagent-relay.socket, dst: /lib/systemd/system/ftagent-relay.socket, packager: deb}
+  - {src: systemd/ftagent-relay.socket, dst: /usr/lib/systemd/system/ftagent-relay.socket, packager: rpm}
+  - {src: systemd/ftagent-shutdown.service, dst: /lib/systemd/system/ftagent-shutdown.service, packager: deb}
+  - {src: systemd/ftagent-shutdown.service, dst: /usr/lib/systemd/system/ftagent-shutdown.service, packager: rpm}
   - {src: systemd/ftagent.sysusers, dst: /usr/lib/sysusers.d/ftagent.conf}
   - {src: systemd/ftagent.tmpfiles, dst: /usr/lib/tmpfiles.d/ftagent.conf}
   - {dst: /etc/ftagent, type: dir, file_info: {mode: 0750}}

@@ -58,6 +58,10 @@ ftagent - the fault-tolerance agent of a KVM host
 
 **ftagent recover** [**--config** *FILE*] [**--yes**]
 
+**ftagent relay** [**guests**]
+
+**ftagent prepare-shutdown** [**--config** *FILE*]
+
 **ftagent version**
 
 # DESCRIPTION
@@ -72,7 +76,14 @@ no pair and no group.
 
 **validate** lists every mistake in the configuration and in the files that it names. It also shows the address at which other hosts reach this one.
 
-**recover** makes this voter the only one, when most of the voters are lost for good. It shows what it would do, and asks.
+**recover** makes this voter the only one, when most of the voters are lost for good. It shows what it would do, and asks. On the survivor of two
+hosts it also brings all guests back.
+
+**relay** runs the process through which the mirrored guests of this host write to their replicas. Their writes wait while it is down.
+*ftagent-relay.service* runs it: the agent's service starts that, and does not stop it. **relay guests** lists the guests that use it.
+
+**prepare-shutdown** lets the guests of other hosts continue without their replicas on this host. One of two voters also leaves its vote to the other.
+*ftagent-shutdown.service* runs it when the host shuts down.
 
 **ftctl**(1) is the command line.
 
@@ -107,6 +118,9 @@ no pair and no group.
 
 */run/ftagent/ftagent.sock*
 : The socket for **ftctl** on this host.
+
+*/run/ftagent-relay*
+: The relay's state and its socket for the agent. Never delete it while mirrored guests run. QEMU reaches the relay at 127.0.0.1:297.
 
 */etc/libvirt/hooks/qemu.d/50-ftagent*
 : A libvirt hook for COLO pairs.

@@ -26,10 +26,12 @@ if [ -e "$rules/$ours" ] && [ -e "$rules/local/abstractions/libvirt-qemu" ] &&
 	sed -i "\$a\\" "$rules/local/abstractions/libvirt-qemu" # ends its last line, if that has no end
 	echo "include if exists <$ours>" >>"$rules/local/abstractions/libvirt-qemu"
 fi
-if [ -d /run/systemd/system ]; then
+if [ -d "${DPKG_ROOT:-}/run/systemd/system" ]; then
 	systemctl daemon-reload || :
-	# An upgrade restarts a running agent. Running migrations continue, and the new agent finds them again. After a
-	# first installation nothing is started, because the host must be configured first (man ftagent).
+	# The relay finishes its requests first, and the guests' next writes wait at its socket, which stays open.
+	systemctl try-restart ftagent-relay.service || :
+	# An upgrade restarts a running agent, which starts the relay if there was none. Running migrations continue, and the new
+	# agent finds them again. After a first installation nothing is started, because the host must be configured first (man ftagent).
 	systemctl try-restart ftagent.service || :
 	# libvirt looks for its hooks only when it starts or reloads.
 	systemctl try-reload-or-restart libvirtd.service virtqemud.service >/dev/null 2>&1 || :

@@ -3,8 +3,20 @@
 set -e
 case "$1" in
 remove | deconfigure | 0)
-	if [ -d /run/systemd/system ]; then
+	if [ -d "${DPKG_ROOT:-}/run/ftagent-relay" ]; then
+		guests=$(ftagent relay guests)
+		if [ -n "$guests" ]; then
+			{
+				echo "ftagent: not removed: the disks of these guests would hang without its relay:"
+				echo "$guests" | sed 's/^/  /'
+				echo "ftagent: run 'ftctl unprotect GUEST' for each, or move them away: ftctl drain HOST --primaries"
+			} >&2
+			exit 1
+		fi
+	fi
+	if [ -d "${DPKG_ROOT:-}/run/systemd/system" ]; then
 		systemctl disable --now ftagent.service || :
+		systemctl stop ftagent-shutdown.service ftagent-relay.socket ftagent-relay.service || :
 	fi
 	;;
 esac

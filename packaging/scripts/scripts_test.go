@@ -1,4 +1,4 @@
-// Package scripts tests what the deb does when it is installed and purged.
+// Package scripts tests what the packages do when they are installed, upgraded and removed.
 package scripts
 
 import (
@@ -8,14 +8,30 @@ import (
 	"testing"
 )
 
-// run runs a script as dpkg does for another root. Of the programs that it calls, only those that edit text are real.
+// run runs a script that must succeed.
 func run(t *testing.T, root, script, arg string) string {
 	t.Helper()
+	out, err := try(t, root, script, arg, nil)
+	if err != nil {
+		t.Fatalf("%s %s: %v: %s", script, arg, err, out)
+	}
+	return out
+}
+
+func program(t *testing.T, path, script string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// try runs a script as dpkg does for another root. Of the programs that it calls, only those that edit text are real. The others
+// do nothing, or what fakes says.
+func try(t *testing.T, root, script, arg string, fakes map[string]string) (string, error) {
+	t.Helper()
 	bin := t.TempDir()
-	for _, name := range []string{"rm", "rmdir", "systemctl", "systemd-sysusers", "systemd-tmpfiles"} {
-		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+	for _, name := range []string{"ftagent", "rm", "rmdir", "systemctl", "systemd-sysusers", "systemd-tmpfiles"} {
+		program(t, filepath.Join(bin, name), fakes[name])
 	}
 	for _, name := range []string{"grep", "sed"} {
 		is, err := exec.LookPath(name)
@@ -29,10 +45,7 @@ func run(t *testing.T, root, script, arg string) string {
 	c := exec.Command("/bin/sh", script, arg)
 	c.Env = []string{"PATH=" + bin, "DPKG_ROOT=" + root}
 	out, err := c.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %s: %v: %s", script, arg, err, out)
-	}
-	return string(out)
+	return string(out), err
 }
 
 // On Debian 12, the package's AppArmor rule is in effect from its installation until it is purged.

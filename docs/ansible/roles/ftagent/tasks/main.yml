@@ -31,5 +31,5 @@
 - name: libvirt listens for the other hosts
   ansible.builtin.shell: systemctl stop 'libvirtd*' && systemctl enable --now libvirtd-tls.socket
   when: libvirt_pki.changed
-- name: the service
+- name: the service, which starts the relay, too
   ansible.builtin.systemd: {name: ftagent, enabled: true, state: started}
