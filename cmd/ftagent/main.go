@@ -108,7 +108,7 @@ func command(stdout, stderr io.Writer) *cobra.Command {
 	for _, c := range []*cobra.Command{runCmd, validate} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(runCmd, validate, relayCommand(stderr), recoverCommand(stdout), &cobra.Command{
+	root.AddCommand(runCmd, validate, relayCommand(stderr), recoverCommand(stdout), shutdownCommand(), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)

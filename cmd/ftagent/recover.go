@@ -7,13 +7,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"ftagent/internal/agent"
+	"ftagent/internal/api"
 	"ftagent/internal/config"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 func recoverCommand(stdout io.Writer) *cobra.Command {
@@ -23,7 +27,8 @@ func recoverCommand(stdout io.Writer) *cobra.Command {
 		Use: "recover", Short: "Make this host the only voter when most voters are lost for good", Args: usageArgs(cobra.NoArgs),
 		Long: "Makes this host, whose agent runs, the only voter of the cluster, with the ledger that it has. It shows what\n" +
 			"that means and asks first. It is refused while a majority of the voters is there, another one knows more, or another\n" +
-			"host is being recovered. Recover only one host.",
+			"host is being recovered. Recover only one host.\n" +
+			"On the survivor of two voters it also brings all guests back, and the other host votes again when it returns.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return recoverHere(cmd.Context(), path, yes, stdout) },
 	}
 	c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
@@ -36,7 +41,7 @@ func recoverHere(ctx context.Context, path string, yes bool, stdout io.Writer) e
 	if err != nil {
 		return err
 	}
-	ask, err := agent.Recovering(c)
+	ask, err := agent.Local(c)
 	if err != nil {
 		return err
 	}
@@ -47,6 +52,9 @@ func recoverHere(ctx context.Context, path string, yes bool, stdout io.Writer) e
 	}
 	if is.Refused != "" {
 		return fmt.Errorf("not recovered: %s", is.Refused)
+	}
+	if slices.Contains(is.Missing, is.Partner) {
+		return survive(ctx, ask, is, yes, stdout)
 	}
 	if is.Newest.IsZero() {
 		fmt.Fprintf(stdout, "%s has no ledger. It begins a new one, as the only voter: pauses, cordons and the history are lost.\n", is.Host)
@@ -67,6 +75,32 @@ func recoverHere(ctx context.Context, path string, yes bool, stdout io.Writer) e
 		return err
 	}
 	fmt.Fprintln(stdout, "Done. Have others vote again:  ftctl voters add HOST HOST")
+	return nil
+}
+
+// survive lets one of two voters continue without the other one, and starts the guests that ran there.
+func survive(ctx context.Context, ask *api.Client, is wire.Recovery, yes bool, stdout io.Writer) error {
+	fmt.Fprintf(stdout, "%s continues alone, and %s counts as off. The guests here continue without their replicas, and those of %[2]s start here.\n", is.Host, is.Partner)
+	fmt.Fprintf(stdout, "If %s is only cut off, guests may run twice and destroy disks on shared storage. If it is recovered too, the writes of one side are lost.\n", is.Partner)
+	if is.Unseen {
+		fmt.Fprintf(stdout, "%s may have continued alone while this host was away. Then guests start here without what they wrote there: if you can, start %[1]s instead.\n", is.Partner)
+	}
+	if !yes {
+		if err := confirm(fmt.Sprintf("Is %s off? [y/N] ", is.Partner), stdout); err != nil {
+			return err
+		}
+	}
+	if err := ask.Recover(ctx); err != nil {
+		return err
+	}
+	left, err := (&workflow.Runner{Cluster: ask}).Survive(ctx, is.Host, is.Partner)
+	for _, t := range left {
+		err = errors.Join(err, fmt.Errorf("%s is not started: %s; see ftctl failover %[1]s", t.Pair, t.Why))
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("%s is the only voter now, but", is.Host), err)
+	}
+	fmt.Fprintf(stdout, "Done. %s joins and votes again when it is back.\n", is.Partner)
 	return nil
 }
 

@@ -26,6 +26,10 @@ type voter struct {
 func (v *voter) Recovery(context.Context) (wire.Recovery, error) { return v.is, nil }
 func (v *voter) Recover(context.Context) error                   { v.recovered.Add(1); return nil }
 
+func (v *voter) Status(context.Context) (ft.Status, error) {
+	return ft.Status{Level: ft.LevelRack, Settled: true}, nil
+}
+
 type voterKey struct{}
 
 // startVoter serves a voter in the background, and writes its configuration to voter.toml: voter FILE.
@@ -38,7 +42,7 @@ func startVoter(ts *testscript.TestScript, neg bool, args []string) {
 	*ts.Value(voterKey{}).(**voter) = v
 	s, err := api.NewServer(api.ServerOptions{
 		Host: v.is.Host, Backend: v, Log: zerolog.Nop(),
-		Leader: func(context.Context) (string, ft.HostID, bool, error) { return "", "", false, nil },
+		Leader: func(context.Context) (string, ft.HostID, bool, error) { return "", v.is.Host, true, nil },
 	})
 	ts.Check(err)
 	socket := ts.MkAbs("agent.sock")

@@ -138,6 +138,7 @@ func New(o Options) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
+	a.place.shutsDown = a.ShutsDown
 	if a.keys, err = openKeys(a.Cluster, c, o.Keys, a.log); err != nil {
 		return nil, err
 	}
@@ -276,7 +277,7 @@ func (a *Agent) buildLead() (err error) {
 	}
 	a.lead = control.New(control.Options{
 		Cluster: a.Cluster, Config: a.cfg, Hosts: a.peers, Terms: a.terms, Keys: a.keys, Metrics: a.metrics,
-		Report: a.reportSoon.kick, DiskFull: a.full, Silent: a.kernelSilent, Log: a.log,
+		Guests: a.guests.allWithHealth, Report: a.reportSoon.kick, DiskFull: a.full, Silent: a.kernelSilent, Log: a.log,
 	})
 	a.reporter = newReporter(a)
 	a.keys.peers, a.keys.lead, a.keys.root = a.peers, a.lead, a.info.root

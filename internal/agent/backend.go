@@ -23,6 +23,7 @@ type backend struct {
 	moveAPI
 	*keysAPI
 	*hostAPI
+	shutdownAPI
 	*checkup.Collector
 }
 
@@ -33,7 +34,7 @@ func newBackend(a *Agent) *backend {
 		Promotions: a.promotions, Leave: a.leave(), Watchdog: a.watchdog, Ports: a.probePorts, Labels: func() ft.Labels { return a.place.get().labels },
 		Offer: a.info.Offer, Certificates: a.keys.shownNow, AskFences: a.lead.AskFences, LeaderStatus: a.lead.API().Status,
 	}
-	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, moveAPI{a.executor, a.destination, a.guests}, a.keys, host, collector}
+	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, moveAPI{a.executor, a.destination, a.guests}, a.keys, host, shutdownAPI{a.guests, a.peers}, collector}
 }
 
 // Version describes this agent.
@@ -98,9 +99,9 @@ func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.Reservati
 	return b.destination.Checks(ctx, r), nil
 }
 
-// Recovering returns a client of this host's own agent, for ftagent recover.
-func Recovering(c *config.Config) (*api.Client, error) {
-	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: control.VoterTimeout})
+// Local returns a client of this host's own agent, for the commands of ftagent.
+func Local(c *config.Config) (*api.Client, error) {
+	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout})
 }
 
 func input(format string, a ...any) error {

@@ -38,6 +38,12 @@ func (b *guestAPI) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	return b.withHealth([]ft.Guest{g})[0], err
 }
 
+// allWithHealth returns all guests of this host, with their health.
+func (b *guestAPI) allWithHealth(ctx context.Context) ([]ft.Guest, error) {
+	guests, err := b.hypervisor.Guests(ctx)
+	return b.withHealth(guests), err
+}
+
 // withHealth adds to protected guests what libvirt does not know, such as whether an agent has paused them.
 func (b *guestAPI) withHealth(guests []ft.Guest) []ft.Guest {
 	p := b.protection

@@ -23,6 +23,8 @@ func (a *Agent) labelsAndCordon(c *config.Config) place {
 }
 
 type placeNow struct {
+	shutsDown func() bool // then it takes no guests
+
 	mu sync.Mutex
 	p  place
 }
@@ -30,7 +32,7 @@ type placeNow struct {
 func (n *placeNow) get() place {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.p
+	return place{n.p.labels, n.p.cordoned || n.shutsDown()}
 }
 
 func (n *placeNow) set(p place) {

@@ -38,6 +38,8 @@ type Local interface {
 	// Recovery says what Recover would do. Recover makes this host the only voter.
 	Recovery(ctx context.Context) (wire.Recovery, error)
 	Recover(ctx context.Context) error
+	// PrepareShutdown makes the other hosts independent of this one.
+	PrepareShutdown(ctx context.Context) error
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)
 	// Hung returns the protected guests of this host whose QEMU does not answer.
 	Hung(ctx context.Context) ([]string, error)
@@ -136,6 +138,7 @@ type FromHost interface {
 	OutdateSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	Beat(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReopenReplica(ctx context.Context, peer ft.HostID, r wire.ReopenRequest) error
+	ReleaseReplica(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)

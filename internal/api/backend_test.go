@@ -340,6 +340,12 @@ func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
+func (b *backend) PrepareShutdown(context.Context) error { return b.got("shutdown", "", nil) }
+
+func (b *backend) ReleaseReplica(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	return b.got("release replica", peer, r)
+}
+
 func (b *backend) SetVoter(_ context.Context, peer ft.HostID, o wire.VoterOrder) (wire.VoterAnswer, error) {
 	return wire.VoterAnswer{ServerID: "host-a/1"}, b.got("seat", peer, o)
 }

@@ -71,6 +71,7 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/colo/tpm":            sentBy(noAnswer(b.StoreTPM), func(q wire.TPMState) ft.HostID { return q.By }),
 		"POST /v1/colo/medium":         sentBy(b.Medium, func(q wire.MediumRequest) ft.HostID { return q.By }),
 		"POST /v1/colo/sums":           sentBy(digests, func(q wire.DigestRequest) ft.HostID { return q.By }),
+		"POST /v1/replicas/release":    sentBy(noAnswer(b.ReleaseReplica), refBy),
 		"POST /v1/visits":              sentBy(b.TakeProbe, func(q wire.ProbeRequest) ft.HostID { return q.From }),
 
 		"DELETE /v1/reservations/{id...}": hostOnly(func(r *http.Request) (any, error) {

@@ -116,6 +116,11 @@ func (c *Client) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error 
 	return c.call(ctx, http.MethodPost, "/v1/colo/reopen", r, nil)
 }
 
+// ReleaseReplica makes the host of a mirrored guest continue without the replica on the asking host, and returns when it does.
+func (c *Client) ReleaseReplica(ctx context.Context, r wire.SecondaryRef) error {
+	return c.call(ctx, http.MethodPost, "/v1/replicas/release", r, nil)
+}
+
 // ReceiveGuest asks the host of a mirrored guest's replica to take over the running guest.
 func (c *Client) ReceiveGuest(ctx context.Context, a wire.SwitchoverRequest) (l wire.SwitchoverTarget, err error) {
 	if len(a.Attach) == 0 {

@@ -30,12 +30,18 @@ func (s *Server) localRoutes(b Local) map[string]route {
 
 		"PUT /v1/keys/certificate": admin("give a certificate", byBody(lenient, noResult(b.TakeCertificate))),
 		"PUT /v1/keys/trust":       admin("change whose certificates count", byBody(lenient, b.TakeTrust)),
-		"POST /v1/recovery": admin("recover: continue as the only voter", func(r *http.Request) (any, error) {
-			if !callerFrom(r.Context()).local {
-				return nil, forbidden("run this on the host that continues, through its own socket")
-			}
-			return nil, b.Recover(r.Context())
-		}),
+		"POST /v1/recovery":        admin("recover: continue as the only voter", socketOnly("continues", b.Recover)),
+		"POST /v1/shutdown":        admin("prepare the host's shutdown", socketOnly("shuts down", b.PrepareShutdown)),
+	}
+}
+
+// socketOnly refuses callers on other hosts. does is what the host does.
+func socketOnly(does string, do func(context.Context) error) action {
+	return func(r *http.Request) (any, error) {
+		if !callerFrom(r.Context()).local {
+			return nil, forbidden("run this on the host that " + does + ", through its own socket")
+		}
+		return nil, do(r.Context())
 	}
 }
 
@@ -143,6 +149,11 @@ func (c *Client) Recovery(ctx context.Context) (wire.Recovery, error) {
 // Recover makes the agent's host the only voter, after the majority was lost for good.
 func (c *Client) Recover(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/recovery", nil, nil)
+}
+
+// PrepareShutdown makes the other hosts independent of the agent's host.
+func (c *Client) PrepareShutdown(ctx context.Context) error {
+	return c.call(ctx, http.MethodPost, "/v1/shutdown", nil, nil)
 }
 
 // Guest asks a host for one of its guests.

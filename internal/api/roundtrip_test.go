@@ -366,6 +366,12 @@ func calls(by func(says string) string) []struct {
 			do: func(ctx context.Context, c *api.Client) (any, error) { return c.Recovery(ctx) },
 		},
 		{
+			name: "release replica", hosts: true, want: call{"release replica", "host-b", secondaryRef},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return none{}, c.ReleaseReplica(ctx, secondaryRef)
+			},
+		},
+		{
 			name: "seat", hosts: true, want: call{"seat", "host-b", wire.VoterOrder{Leader: "host-b"}}, gives: wire.VoterAnswer{ServerID: "host-a/1"},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return c.SetVoter(ctx, wire.VoterOrder{Leader: "host-b"})

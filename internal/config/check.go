@@ -63,9 +63,9 @@ func (c *Config) checkVoters(m *mistakes) {
 	n := len(c.Cluster.Voters)
 	switch {
 	case n == 0 && len(c.Cluster.Join) > 0:
-		m.add("cluster.join", "there are no voters: name 1, 3 or 5 of them in cluster.voters, the same on every host")
-	case n != 0 && n != 1 && n != 3 && n != 5:
-		m.add("cluster.voters", "%d voters: name 1, 3 or 5 hosts", n)
+		m.add("cluster.join", "there are no voters: name 1, 2, 3 or 5 of them in cluster.voters, the same on every host")
+	case n > 3 && n != 5:
+		m.add("cluster.voters", "%d voters: name 1, 2, 3 or 5 hosts", n)
 	case n > 1 && !c.TLS.On() && !m.has("tls.ca", "tls.cert", "tls.key"):
 		m.add("cluster.voters", "%d voters cannot trust each other without mutual TLS: set ca, cert and key in [tls]", n)
 	}

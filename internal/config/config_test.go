@@ -161,7 +161,7 @@ func TestNumberOfVoters(t *testing.T) {
 			file += "'h" + string(rune('0'+i)) + "',"
 		}
 		_, err := Parse("f", []byte(file+"]"))
-		if want := n == 0 || n == 1 || n == 3 || n == 5; (err == nil) != want {
+		if want := n <= 3 || n == 5; (err == nil) != want {
 			t.Errorf("%d voters: %v", n, err)
 		}
 	}

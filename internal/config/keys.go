@@ -52,7 +52,7 @@ func (c *Config) keys() []key {
 
 		{"cluster.join", "gossip addresses of some other hosts", texts(&c.Cluster.Join, "list of host:port", checkTarget)},
 		{"cluster.auto_voters", "for a new cluster: the leader chooses 3 or 5 voters in different fault domains, and replaces one that is lost for ten minutes; later, use ftctl voters", boolean(&c.Cluster.AutoVoters)},
-		{"cluster.voters", "for a new cluster: its first 1, 3 or 5 voters, the same on every host; later, use ftctl voters; empty: a single host", texts(&c.Cluster.Voters, "list of names", ft.CheckName)},
+		{"cluster.voters", "for a new cluster: its first 1, 2, 3 or 5 voters, the same on every host; later, use ftctl voters; empty: a single host", texts(&c.Cluster.Voters, "list of names", ft.CheckName)},
 		{"cluster.data_dir", "directory for the ledger and the agent's state", file(&c.Cluster.DataDir)},
 		{"cluster.interval", "time between reports if nothing changes", duration(&c.Cluster.Interval, 200*time.Millisecond, 5*time.Minute)},
 

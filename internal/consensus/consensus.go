@@ -42,7 +42,7 @@ type Timing struct {
 // Options say who begins the ledger and where it is stored.
 type Options struct {
 	Host ft.HostID
-	// Voters are the 1, 3 or 5 hosts that begin a ledger. The list must be the same on each of them; empty: only this
+	// Voters are the 1, 2, 3 or 5 hosts that begin a ledger. The list must be the same on each of them; empty: only this
 	// host. Later the ledger's own log says who votes.
 	Voters []ft.HostID
 	// MayBegin reports whether this host, one of Voters without a ledger, may begin one now. It must not if the others
@@ -164,8 +164,8 @@ func (o Options) check() error {
 			errs = append(errs, fmt.Errorf("voters: %q is named twice", v))
 		}
 	}
-	if n := len(o.Voters); n != 1 && n != 3 && n != 5 {
-		errs = append(errs, fmt.Errorf("voters: %d hosts: name 1, 3 or 5", n))
+	if n := len(o.Voters); n > 3 && n != 5 {
+		errs = append(errs, fmt.Errorf("voters: %d hosts: name 1, 2, 3 or 5", n))
 	}
 	if o.Stream == nil && len(o.Voters) > 1 {
 		errs = append(errs, errors.New("stream: missing, and there are other voters"))

@@ -15,16 +15,20 @@ import (
 // Recover makes this host the only voter of its ledger, after the majority was lost for good. The ledger continues as
 // that of another cluster, whose id is derived from the old one. If the old voters come back after all, hosts that have
 // followed this one do not follow them. It gets a new raft server, so that the old voters cannot make it follow them either.
-// Everything in this host's log counts as committed.
+// Everything in this host's log counts as committed. A Partner stays wanted, so that it votes again when it is back.
 func (c *Consensus) Recover(ctx context.Context, as ft.ClusterID) error {
 	id := c.ServerID()
 	if id == "" {
 		return errors.New("this host has no ledger")
 	}
+	next := &successor{fsm: fsm{log: c.o.Log, changed: func() {}}, as: as, wanted: []ft.HostID{c.o.Host}}
+	if partner, ok := c.Partner(); ok {
+		next.wanted = []ft.HostID{min(c.o.Host, partner.Host), max(c.o.Host, partner.Host)}
+	}
 	if err := c.pause(ctx, id); err != nil {
 		return err
 	}
-	id, err := c.rewrite(id, as)
+	id, err := c.rewrite(id, next)
 	c.resume(id)
 	return err
 }
@@ -105,7 +109,7 @@ func (c *Consensus) RaiseTerm(ctx context.Context, least ft.Term) error {
 }
 
 // rewrite returns the ID of this host's raft server in any case.
-func (c *Consensus) rewrite(was string, as ft.ClusterID) (id string, err error) {
+func (c *Consensus) rewrite(was string, next *successor) (id string, err error) {
 	log := bridgeLog(c.o.Log)
 	s, err := openStores(c.o.Dir, log)
 	if err != nil {
@@ -117,8 +121,7 @@ func (c *Consensus) rewrite(was string, as ft.ClusterID) (id string, err error) 
 		return was, err
 	}
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(id))
-	is := &successor{fsm: fsm{log: c.o.Log, changed: func() {}}, as: as, host: c.o.Host}
-	if err := raft.RecoverCluster(c.config(id, log), is, s.log, s.log, s.snapshots, trans, only(id)); err != nil {
+	if err := raft.RecoverCluster(c.config(id, log), next, s.log, s.log, s.snapshots, trans, only(id)); err != nil {
 		return id, fmt.Errorf("recover: %w", err)
 	}
 	if err := s.log.raiseTerm(c.o.TermAtLeast()); err != nil {
@@ -137,13 +140,13 @@ func (c *Consensus) rewrite(was string, as ft.ClusterID) (id string, err error) 
 // successor is a ledger that continues in another cluster.
 type successor struct {
 	fsm
-	as   ft.ClusterID
-	host ft.HostID
+	as     ft.ClusterID
+	wanted []ft.HostID // the voters
 }
 
 // Snapshot returns the ledger with which the new cluster begins.
 func (r *successor) Snapshot() (raft.FSMSnapshot, error) {
 	l := r.clone()
-	l.Cluster, l.Voters = r.as, []ft.HostID{r.host}
+	l.Cluster, l.Voters = r.as, r.wanted
 	return frozen{l}, nil
 }

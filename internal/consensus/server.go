@@ -346,6 +346,19 @@ func (c *Consensus) Voters() []ft.HostID {
 	return slices.Compact(out)
 }
 
+// Partner returns the other raft server, if this host is one of exactly two.
+func (c *Consensus) Partner() (ft.RaftServer, bool) {
+	all := c.Servers()
+	if len(all) != 2 || all[0].Host == all[1].Host {
+		return ft.RaftServer{}, false
+	}
+	own := slices.IndexFunc(all, func(s ft.RaftServer) bool { return s.Host == c.o.Host })
+	if own < 0 {
+		return ft.RaftServer{}, false
+	}
+	return all[1-own], true
+}
+
 // Applied returns the index up to which this host has applied the ledger, for comparison with the leader.
 func (c *Consensus) Applied() uint64 {
 	if r := c.running(); r != nil {
@@ -371,6 +384,7 @@ type ServerChange uint8
 const (
 	AddLearner ServerChange = iota // it receives the ledger, but has no vote
 	AddVoter
+	DemoteVoter // it becomes a learner
 	RemoveServer
 )
 
@@ -387,6 +401,8 @@ func (c *Consensus) Change(ctx context.Context, id string, change ServerChange) 
 		f = r.AddNonvoter(raft.ServerID(id), raft.ServerAddress(id), 0, acceptWithin)
 	case AddVoter:
 		f = r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, acceptWithin)
+	case DemoteVoter:
+		f = r.DemoteVoter(raft.ServerID(id), 0, acceptWithin)
 	case RemoveServer:
 		f = r.RemoveServer(raft.ServerID(id), 0, acceptWithin)
 	}

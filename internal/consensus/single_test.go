@@ -102,7 +102,7 @@ func TestNewSaysAllThatIsWrong(t *testing.T) {
 		want []string
 	}{
 		{"empty", consensus.Options{}, []string{"host: name is empty", "dir: missing"}},
-		{"two", consensus.Options{Host: "a", Voters: []ft.HostID{"a", "b"}, Dir: "x"}, []string{"2 hosts: name 1, 3 or 5", "stream: missing"}},
+		{"four", consensus.Options{Host: "a", Voters: []ft.HostID{"a", "b", "c", "d"}, Dir: "x"}, []string{"4 hosts: name 1, 2, 3 or 5", "stream: missing"}},
 		{"twice", consensus.Options{Host: "a", Voters: []ft.HostID{"b", "a", "b"}, Dir: "x"}, []string{`"b" is named twice`}},
 		{"bad name", consensus.Options{Host: "a", Voters: []ft.HostID{"a", "b", "c/d"}, Dir: "x"}, []string{`"c/d" is not a name`}},
 	}

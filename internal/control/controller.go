@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -53,6 +54,8 @@ type Options struct {
 	Terms   Terms
 	Keys    Keys
 	Metrics *metrics.Metrics
+	// Guests returns the guests of this host, with their health.
+	Guests func(context.Context) ([]ft.Guest, error)
 	// Report makes this host report soon. It does not block.
 	Report func()
 	// DiskFull returns why this host cannot write to its disk; empty: it can.
@@ -73,6 +76,7 @@ type Controller struct {
 	reportSoon func()
 	changer    *voterChanger
 	voter      VoterAPI
+	partner    *partnerWatch
 	notifier   *notifier
 	wake       signal
 	requests   sync.WaitGroup
@@ -109,8 +113,9 @@ func New(o Options) *Controller {
 	l.changer.doing <- ""
 	l.voter = VoterAPI{
 		Cluster: o.Cluster, FenceDevices: l.FenceDevices, terms: o.Terms, others: l.changer.others, help: newFenceHelp(l.FenceDevices),
-		peers: o.Hosts, reportSoon: o.Report, recovering: new(sync.Mutex), log: o.Log,
+		peers: o.Hosts, reportSoon: o.Report, recovering: new(sync.Mutex), core: l.Core, seen: new(atomic.Bool), log: o.Log,
 	}
+	l.partner = &partnerWatch{VoterAPI: l.voter, guests: o.Guests}
 	l.notifier = newNotifier(o.Config.Notify, l, o.Log)
 	return l
 }
@@ -124,7 +129,7 @@ func (l *Controller) VoterAPI() VoterAPI { return l.voter }
 // Run runs the controller until ctx ends.
 func (l *Controller) Run(ctx context.Context) error {
 	var all errgroup.Group
-	for _, run := range []func(context.Context) error{l.lead, l.changer.Run, l.voter.help.Run, l.notifier.Run} {
+	for _, run := range []func(context.Context) error{l.lead, l.changer.Run, l.voter.help.Run, l.partner.Run, l.notifier.Run} {
 		all.Go(func() error { return run(ctx) })
 	}
 	return all.Wait()

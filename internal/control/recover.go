@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
 	"ftagent/internal/membership"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
@@ -46,6 +49,10 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 	if events := b.Voter.Ledger().Events; len(events) > 0 {
 		is.Newest = events[len(events)-1].At
 	}
+	partner, two := b.Voter.Partner()
+	if two {
+		is.Partner, is.Unseen = partner.Host, !b.seen.Load()
+	}
 	for _, v := range voters {
 		if v == b.Host {
 			is.There, able = append(is.There, v), append(able, v)
@@ -73,7 +80,7 @@ func (b VoterAPI) recovery(ctx context.Context) (wire.Recovery, map[ft.HostID]st
 		}
 	}
 	switch l := b.Voter.Leadership(); {
-	case own.ServerID == "" || !slices.Contains(voters, b.Host):
+	case own.ServerID == "" || !two && !slices.Contains(voters, b.Host):
 		is.Refused = fmt.Sprintf("%s is not a voter: run this on a remaining voter", b.Host)
 	case l.Leader != "":
 		is.Refused = fmt.Sprintf("%s is the leader: nothing is lost", l.Leader)
@@ -92,7 +99,7 @@ type otherHost struct {
 
 // askOthers asks all hosts that are heard. Gossip alone would say too late that another one is recovered.
 func (b VoterAPI) askOthers(ctx context.Context) []otherHost {
-	ctx, cancel := context.WithTimeout(ctx, VoterTimeout/2) // the operator's program waits for VoterTimeout
+	ctx, cancel := context.WithTimeout(ctx, VoterTimeout/2) // an operator waits
 	defer cancel()
 	var all []otherHost
 	for _, m := range b.Gossip.Members() {
@@ -120,7 +127,13 @@ func (b VoterAPI) continues(others []otherHost, begins bool) string {
 }
 
 // Recover makes this host the only voter. Other voters that can be reached first delete their copies of the ledger.
+// The operator has confirmed that the other one of two voters is off.
 func (b VoterAPI) Recover(ctx context.Context) error {
+	return b.continueAlone(ctx, "an operator", ft.Stamped{By: "ftagent recover"})
+}
+
+// continueAlone makes this host the only voter. If it was one of two, offBy has switched the other one off.
+func (b VoterAPI) continueAlone(ctx context.Context, offBy string, why ft.Stamped) error {
 	b.recovering.Lock() // until then no other host can make this one delete its copy
 	defer b.recovering.Unlock()
 	b.Recovering.Store(true) // before the others are asked: of two hosts at least one hears of the other
@@ -148,12 +161,25 @@ func (b VoterAPI) Recover(ctx context.Context) error {
 			return fmt.Errorf("%s keeps its part of the old ledger: %w", h, err)
 		}
 	}
-	b.log.Warn().Interface("missing", is.Missing).Msg("an operator has made this host the only voter")
+	b.log.Warn().Interface("missing", is.Missing).Msg("this host is made the only voter")
 	if err := b.Voter.Recover(ctx, ft.NewClusterID(newest)); err != nil {
 		return err
 	}
 	b.reportSoon()
-	return nil
+	if !slices.Contains(is.Missing, is.Partner) {
+		return nil
+	}
+	return b.recordOff(ctx, is.Partner, offBy, why)
+}
+
+// recordOff waits until this host leads, and writes to the ledger that a host is off.
+func (b VoterAPI) recordOff(ctx context.Context, h ft.HostID, by string, why ft.Stamped) error {
+	for !b.core.Leading() {
+		if err := clock.Sleep(ctx, leader.ReportGap); err != nil {
+			return fmt.Errorf("%s is the only voter, but has not recorded that %s is off: %w", b.Host, h, err)
+		}
+	}
+	return b.core.Write(ctx, ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h), Detail: by, Seen: new(b.core.newestStamp(h)), Stamped: why})
 }
 
 // above makes sure that the others will follow this host: it returns the newest id of the cluster, which may have been

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rs/zerolog"
 
@@ -20,6 +21,8 @@ type VoterAPI struct {
 	others     bool // other hosts can vote: this one has a certificate
 	help       *fenceHelp
 	peers      Hosts
+	core       *Core
+	seen       *atomic.Bool // the other one of two voters has voted with this one since this agent started
 	reportSoon func()
 	recovering *sync.Mutex // held while this host becomes the only voter, or stops its raft server
 	log        zerolog.Logger

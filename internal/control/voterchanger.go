@@ -194,6 +194,8 @@ func (s *voterChanger) look(ctx context.Context) {
 		}
 	case step.Vote != "":
 		err = s.Voter.Change(ctx, step.Vote, consensus.AddVoter)
+	case step.Demote != "":
+		err = s.Voter.Change(ctx, step.Demote, consensus.DemoteVoter)
 	case step.Remove != "":
 		err = s.Voter.Change(ctx, step.Remove, consensus.RemoveServer)
 	case step.HandOver:
@@ -219,8 +221,12 @@ func (s *voterChanger) choose(ctx context.Context, committed ledger.Ledger, now 
 			members = append(members, ft.Member{Host: h, State: ft.StateDead})
 		}
 	}
+	relay := map[ft.HostID]bool{}
+	for _, h := range s.Gossip.Availabilities() {
+		relay[h.Availability.Host] = h.Availability.Relay
+	}
 	for _, m := range members {
-		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg.Policy.Separation)}
+		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg.Policy.Separation), Relay: relay[m.Host]}
 		alive := m.State == ft.StateAlive && !m.Left
 		if of, there := now.Hosts[m.Host]; !alive || !there || of.Hurt != "" || now.Cannot[m.Host] != "" {
 			c.Lost = time.Now()
@@ -340,6 +346,8 @@ func describe(s leader.VoterChange) string {
 		return fmt.Sprintf("%s is to learn the ledger", s.Invite)
 	case s.Vote != "":
 		return fmt.Sprintf("%s is to vote", consensus.HostOf(s.Vote))
+	case s.Demote != "":
+		return fmt.Sprintf("%s shuts down, and does not vote until it is back", consensus.HostOf(s.Demote))
 	case s.Remove != "":
 		return fmt.Sprintf("%s is to vote no more", consensus.HostOf(s.Remove))
 	case s.HandOver:
@@ -372,12 +380,7 @@ func (s *voterChanger) giveWay(ctx context.Context) error {
 			continue
 		}
 		s.log.Warn().Str("cluster", string(m.Cluster)).Str("heard_from", string(m.Host)).Msg("this host has begun a ledger alone, but belongs to a cluster: it joins that")
-		if err := s.Voter.Leave(ctx, server); err != nil {
-			return err
-		}
-		s.KeepID(m.Cluster)
-		s.Gossip.Join(m.Cluster, is.Leadership)
-		return nil
+		return s.Follow(ctx, server, m.Cluster, is.Leadership)
 	}
 	return nil
 }

@@ -53,6 +53,8 @@ func (l *Controller) voterList() wire.Voters {
 			one.Note = "its copy of the ledger cannot be used: " + of.Hurt
 		case one.Votes && !one.Wanted:
 			one.Note = "it is to vote no more"
+		case !one.Votes && one.Wanted && len(now.Want) == 2 && (!heard || of.Leaving):
+			one.Note = "it votes when it is back"
 		case !one.Votes && one.Wanted:
 			one.Note = "it does not vote yet"
 		}

@@ -84,7 +84,7 @@ place.
 
 The voters elect the leader. Without --voters, the leader chooses them as hosts join:
 three hosts in different fault domains, replaced if they are lost. With --voters you
-choose 1, 3 or 5 hosts, which may join later. "ftctl voters" changes them.`,
+choose 1, 2, 3 or 5 hosts, which may join later. "ftctl voters" changes them.`,
 		Example: `  ftctl cluster init --rack r1                                 a first host; the leader chooses who votes later
   ftctl cluster init --rack r1 --voters host-a,host-c,host-e   three voters; two of them join later`,
 		Args: noArgs,

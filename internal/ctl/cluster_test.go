@@ -185,7 +185,7 @@ func TestClusterRefusals(t *testing.T) {
 		want string
 	}{
 		{"no rack, no terminal", []string{"cluster", "init", "--name", "a"}, exit.Usage, "--rack"},
-		{"two voters", []string{"cluster", "init", "--name", "a", "--rack", "r", "--voters", "a,b"}, exit.Usage, "1, 3 or 5"},
+		{"four voters", []string{"cluster", "init", "--name", "a", "--rack", "r", "--voters", "a,b,c,d"}, exit.Usage, "1, 2, 3 or 5"},
 		{"an odd label", []string{"cluster", "init", "--name", "a", "--rack", "r 1"}, exit.Usage, "r 1"},
 		{"an odd address", []string{"cluster", "init", "--name", "a", "--rack", "r", "--address", "x"}, exit.Usage, "not an IP address"},
 		{"a damaged token", []string{"join", "ft1-xyz", "--rack", "r"}, exit.Usage, "token is incomplete"},

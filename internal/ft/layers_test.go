@@ -17,7 +17,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 // layers lists, for each of our packages, which of our other packages it may import outside of its tests, beside those of
 // base. Those under internal are named without it. For a new package or import, add it here.
 var layers = map[string]string{
-	"cmd/ftagent":             "agent api atomicfile build config pki relay relay/server virt",
+	"cmd/ftagent":             "agent api atomicfile build config pki relay relay/server virt wire workflow",
 	"cmd/ftctl":               "build ctl ctl/setup",
 	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",

@@ -26,6 +26,8 @@ type LedgerOf struct {
 	Hurt string `json:"hurt,omitempty"`
 	// Recovering says that an operator is just making it the only voter.
 	Recovering bool `json:"recovering,omitempty"`
+	// Leaving says that its host is shutting down, and leaves its vote to the only other voter.
+	Leaving bool `json:"leaving,omitempty"`
 }
 
 // KnowsMore reports whether a copy may have committed entries that another one lacks. As in an election,

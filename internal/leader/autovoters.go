@@ -24,11 +24,14 @@ type Candidate struct {
 	Domain ft.Domain
 	// Lost is the time when it was lost; zero: it is there.
 	Lost time.Time
+	// Relay is ft.Availability.Relay: its mirrored guests run without a leader.
+	Relay bool
 }
 
 // Choose returns the hosts that should vote if the leader chooses them, or nil for no change. There
 // are three voters, or five in a large cluster, in different fault domains if possible. A voter that
-// has been gone for voterLostFor is replaced. Four become three. Each call makes one change.
+// has been gone for voterLostFor is replaced. Four become three. In a cluster of two hosts both vote, so that
+// either has the whole ledger if the other is lost. Each call makes one change.
 func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	known := map[ft.HostID]Candidate{}
 	domains := map[ft.Domain]bool{}
@@ -66,7 +69,7 @@ func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	case missing >= 2 && len(free) >= 2: // an even number tolerates no more losses than one voter fewer
 		second := slices.IndexFunc(free, func(c Candidate) bool { return c.Domain != free[0].Domain })
 		return swapped(append(slices.Clone(s.Want), free[max(second, 1)].Host), "", free[0].Host)
-	case missing == 1 && len(free) >= 1:
+	case len(free) >= 1 && (missing == 1 || twoHosts(all)):
 		return swapped(s.Want, "", free[0].Host)
 	case len(s.Want) == votersUsual+1: // it tolerates no more losses than three do
 		return s.without(known, in)
@@ -78,6 +81,9 @@ func (s VoterSet) Choose(now time.Time, all []Candidate) []ft.HostID {
 	}
 	return nil
 }
+
+// twoHosts reports whether the cluster has two hosts, and neither pauses its guests when the other one's agent is stopped.
+func twoHosts(all []Candidate) bool { return len(all) == 2 && all[0].Relay && all[1].Relay }
 
 // without returns the voters except the one that is needed least: one that is lost, or in the same fault domain as
 // another.

@@ -18,7 +18,11 @@ func TestChoose(t *testing.T) {
 		get   string
 	}{
 		{"one host votes alone", "a", "a:1", ""},
-		{"two hosts cannot bear a loss either way", "a", "a:1 b:2", ""},
+		{"both of two hosts vote", "a", "a:1 b:2", "a b"},
+		{"but not with an older agent", "a", "a:1 older:2", ""},
+		{"nor two of three", "a", "a:1 b:2 c:3:1", ""},
+		{"two wait for each other", "a b", "a:1 b:2:99", ""},
+		{"and take a third", "a b", "a:1 b:2 c:3", "a b c"},
 		{"three vote as soon as there are three", "a", "a:1 b:2 c:3", "a b c"},
 		{"in different fault domains", "a", "a:1 b:1 c:2 d:2 e:3", "a c e"},
 		{"as far as there are any", "a", "a:1 b:1 c:1", "a b c"},
@@ -42,7 +46,7 @@ func TestChoose(t *testing.T) {
 			var all []Candidate
 			for _, text := range strings.Fields(tt.hosts) {
 				part := strings.Split(text, ":")
-				c := Candidate{Host: ft.HostID(part[0]), Domain: ft.Domain(part[1])}
+				c := Candidate{Host: ft.HostID(part[0]), Domain: ft.Domain(part[1]), Relay: part[0] != "older"}
 				if len(part) > 3 {
 					s.Cannot = map[ft.HostID]string{c.Host: part[3]}
 				}

@@ -27,6 +27,7 @@ type VoterSet struct {
 type VoterChange struct {
 	Invite   ft.HostID // this host becomes a raft server, and starts to learn the ledger
 	Vote     string    // this server has learned the ledger, and gets its vote
+	Demote   string    // this server keeps the ledger, but does not vote while its host is shut down
 	Remove   string    // this server is removed
 	HandOver bool      // this leader's own server must go, so another host must lead first
 	Wait     string
@@ -35,6 +36,9 @@ type VoterChange struct {
 // Next returns the next change towards the wanted voters. New hosts are added before others are
 // removed. A change is made only if the hosts that are there will still be a majority afterwards.
 func (s VoterSet) Next() VoterChange {
+	if change, ok := s.withdrawal(); ok {
+		return change
+	}
 	wait := ""
 	for _, h := range s.Want {
 		of, there := s.Hosts[h]
@@ -53,7 +57,7 @@ func (s VoterSet) Next() VoterChange {
 			wait = fmt.Sprintf("%s cannot vote yet: %s", h, s.Cannot[h])
 		case at < 0:
 			return VoterChange{Invite: h}
-		case servers[at].Votes:
+		case servers[at].Votes, of.Leaving:
 		case of.Index+learnt < s.Index:
 			wait = fmt.Sprintf("%s is getting the ledger", h)
 		case !s.keepsMajority(servers[at].ID, 1):
@@ -79,6 +83,24 @@ func (s VoterSet) Next() VoterChange {
 		return VoterChange{HandOver: true}
 	}
 	return VoterChange{Wait: wait}
+}
+
+// withdrawal returns the step by which one of two voters, whose host is shutting down, leaves the majority to the other one.
+func (s VoterSet) withdrawal() (VoterChange, bool) {
+	if len(s.Now) != 2 || s.votes() != 2 {
+		return VoterChange{}, false
+	}
+	for i, goes := range s.Now {
+		stays := s.Now[1-i]
+		switch {
+		case !s.Hosts[goes.Host].Leaving || s.Hosts[stays.Host].Leaving || !s.available(stays):
+		case goes.Host == s.Self:
+			return VoterChange{HandOver: true}, true
+		default:
+			return VoterChange{Demote: goes.ID}, true
+		}
+	}
+	return VoterChange{}, false
 }
 
 func (s VoterSet) votes() (n int) {

@@ -47,6 +47,9 @@ func (w *voterWorld) run() string {
 		case step.Vote != "":
 			w.Now[at(step.Vote)].Votes = true
 			w.story = append(w.story, "votes "+string(w.Now[at(step.Vote)].Host))
+		case step.Demote != "":
+			w.Now[at(step.Demote)].Votes = false
+			w.story = append(w.story, "rests "+step.Demote)
 		case step.Remove != "":
 			w.story = append(w.story, "-"+step.Remove)
 			w.Now = slices.Delete(w.Now, at(step.Remove), at(step.Remove)+1)
@@ -115,6 +118,36 @@ func TestVoterSet(t *testing.T) {
 			tt.do(w)
 			if got := w.run(); got != tt.want {
 				t.Errorf("got %q, want %q", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestAVoterShutsDown(t *testing.T) {
+	for _, tt := range []struct {
+		name            string
+		voters, leaving []ft.HostID
+		want, back      string
+	}{
+		{"one of two", []ft.HostID{"a", "b"}, []ft.HostID{"b"}, "rests b", "votes b"},
+		{"the leader", []ft.HostID{"a", "b"}, []ft.HostID{"a"}, "hands over, rests a", "votes a"},
+		{"both", []ft.HostID{"a", "b"}, []ft.HostID{"a", "b"}, "", ""},
+		{"one of three", []ft.HostID{"a", "b", "c"}, []ft.HostID{"b"}, "", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := withVoters(t, tt.voters...)
+			for _, step := range []struct {
+				leaving bool
+				want    string
+			}{{true, tt.want}, {false, tt.back}} {
+				for _, h := range tt.leaving {
+					of := w.Hosts[h]
+					of.Leaving = step.leaving
+					w.Hosts[h] = of
+				}
+				if w.story = nil; w.run() != step.want {
+					t.Errorf("leaving %v: got %q, want %q", step.leaving, w.story, step.want)
+				}
 			}
 		})
 	}

@@ -25,6 +25,7 @@ type Cluster struct {
 	Voter      *consensus.Consensus
 	sole       soleVoter
 	Recovering atomic.Bool // an operator is making this host the only voter
+	shutdown   atomic.Pointer[time.Time]
 }
 
 // Options are what a host knows before it has heard any other.
@@ -119,6 +120,9 @@ func (c *Cluster) SpeaksRaft(names []string) bool {
 // LedgerState returns what this host reports about its copy of the ledger.
 func (c *Cluster) LedgerState() ft.LedgerOf {
 	is := ft.LedgerOf{Applies: ft.LedgerNewest, ServerID: c.Voter.ServerID(), Recovering: c.Recovering.Load()}
+	if _, two := c.Voter.Partner(); two {
+		is.Leaving = c.ShutsDown()
+	}
 	if is.ServerID != "" {
 		ledger := c.Voter.Ledger()
 		is.Has, is.Unused, is.Index = ledger.Version, ledger.Unused(), c.Voter.Applied()

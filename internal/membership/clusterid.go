@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -79,6 +80,16 @@ func (i *identity) KeepID(id ft.ClusterID) {
 	}
 }
 
+// Follow gives up a raft server of this host with its ledger, and makes the host follow the leader of another ledger.
+func (c *Cluster) Follow(ctx context.Context, server string, id ft.ClusterID, l ft.Leadership) error {
+	if err := c.Voter.Leave(ctx, server); err != nil {
+		return err
+	}
+	c.KeepID(id)
+	c.Gossip.Join(id, l)
+	return nil
+}
+
 // NewID returns the id for a ledger that has none. The voters may have begun a new ledger while other hosts still know
 // the cluster's id.
 func (c *Cluster) NewID() ft.ClusterID {
@@ -122,6 +133,12 @@ func (c *Cluster) NoLeader() error {
 		return &ft.Fault{
 			Code: ft.FaultUnavailable, Text: why, NotApplied: true,
 			Hint: "it gets a new copy when a majority of the other voters is up; if it does not, ftctl voters replace on one of these; see \"Change the voters\" in man 7 ftagent",
+		}
+	}
+	if partner, two := c.Voter.Partner(); two && !c.IsAlive(partner.Host) && partner.Votes {
+		return &ft.Fault{
+			Code: ft.FaultUnavailable, Text: fmt.Sprintf("no leader is known: %s, the only other voter, is not heard", partner.Host), NotApplied: true,
+			Hint: fmt.Sprintf("start its agent; if that host is off, run ftagent recover on %s", c.Host),
 		}
 	}
 	for _, alarm := range c.Gossip.Conflicts() {

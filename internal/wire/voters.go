@@ -47,6 +47,10 @@ type Recovery struct {
 	Refused string      `json:"refused,omitempty"` // why that is not allowed; empty: it is allowed
 	There   []ft.HostID `json:"there"`             // voters that are reachable, including this host
 	Missing []ft.HostID `json:"missing"`           // voters that are not reachable
+	// Partner is the other one of two voters; left out: there are not two. If it is missing, it counts as off afterwards.
+	Partner ft.HostID `json:"partner,omitempty"`
+	// Unseen says that Partner has not voted with this host since this host's agent started, and may have continued alone.
+	Unseen bool `json:"unseen,omitempty"`
 	// Newest is when the newest entry of its ledger was written, by the leader's clock.
 	Newest time.Time `json:"newest,omitzero"`
 }

@@ -234,7 +234,7 @@ func (m *Round) againstStop(ctx context.Context, hosts []ft.HostID) (why []strin
 			return &ft.Fault{Cause: ft.CauseUnsettled, Text: "the view is not settled: " + s.Unsettled}
 		}
 		run, err := UnderWay(ctx, m.Cluster, s)
-		why = JudgeStop(s, hosts, run, m.State.Restart).Why
+		why, m.exposed = JudgeStop(s, hosts, run, m.State.Restart).Why, protectedFrom(s, m.State.Batch())
 		return err
 	})
 	return why, err
@@ -295,6 +295,9 @@ func (m *Round) reopen(ctx context.Context) error {
 		return err
 	}
 	m.log("%s: healthy, and open to guests again, after %v", phrase.SomeHosts(m.State.Batch()), since(began))
+	if err := m.protectAgain(ctx); err != nil {
+		return err
+	}
 	m.evenOut(ctx)
 	return m.write(ctx, func(n *ft.Maintenance) {
 		n.Phase, n.Worked = ft.MaintenanceEmptying, nil

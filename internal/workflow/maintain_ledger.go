@@ -29,6 +29,7 @@ type Round struct {
 	State *ft.Maintenance
 
 	fallbacks []string // the hosts that could replace Contact
+	exposed   []string // the protected guests whose secondaries have stayed on the hosts of the batch
 }
 
 var (

@@ -57,6 +57,9 @@ func JudgeStop(s *ft.Status, hosts []ft.HostID, run *ft.Run, restart bool) MaySt
 	if why := VotersLost(s, hosts); why != "" {
 		v.against("%s", why)
 	}
+	if other := VotesAlone(s, hosts); other != "" {
+		v.meanwhile("%s votes alone after an orderly shutdown; if the power is cut instead, it needs ftagent recover", other)
+	}
 	if n := migrationsOn(run, hosts); n > 0 {
 		v.against("%s under way from or to there", phrase.CountOf(n, "migration is", "migrations are"))
 	}
@@ -189,10 +192,23 @@ func migrationsOn(run *ft.Run, hosts []ft.HostID) (n int) {
 
 // VotersLost says that the cluster would have no leader without some hosts. Empty: it would have one.
 func VotersLost(s *ft.Status, hosts []ft.HostID) string {
-	if o := s.OutageOf(hosts); o.NoQuorum {
+	if o := s.OutageOf(hosts); o.NoQuorum && VotesAlone(s, hosts) == "" {
 		return fmt.Sprintf("%d of %d voters are there, and the others are not a majority: nothing would take over", o.VotersLost, len(s.Failover.Voters))
 	}
 	return ""
+}
+
+// VotesAlone returns the voter that is left the majority when some hosts are shut down, because they include the only other
+// one. Empty: there is none.
+func VotesAlone(s *ft.Status, hosts []ft.HostID) ft.HostID {
+	if s.Failover == nil || len(s.Failover.Voters) != 2 {
+		return ""
+	}
+	left := slices.DeleteFunc(slices.Clone(s.Failover.Voters), func(v ft.HostID) bool { return slices.Contains(hosts, v) })
+	if len(left) != 1 || !slices.ContainsFunc(s.Hosts, func(h ft.HostStatus) bool { return h.Name == left[0] && h.State == ft.StateAlive }) {
+		return ""
+	}
+	return left[0]
 }
 
 // UnderWay returns the plan of a status if it has moves that are running, or nil.

@@ -42,6 +42,13 @@ func TestOKToStop(t *testing.T) {
 		{name: "they are not known", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[1].Others = nil }, want: "it is not known whether other guests run on host-b"},
 		{name: "a member of a group is there, which spares one", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c", "host-d", "host-a")},
 		{name: "and one that does not", hosts: []ft.HostID{"host-b"}, change: group(&two, "host-b", "host-b", "host-c"), want: "group db: 1 of 3 members would run, and 2 must"},
+		{name: "one of two voters leaves its vote", hosts: []ft.HostID{"host-c"}, change: func(s *ft.Status) { s.Failover.Voters = []ft.HostID{"host-b", "host-c"} }},
+		{
+			name: "but not to a dead one", hosts: []ft.HostID{"host-b"}, want: "1 of 2 voters are there, and the others are not a majority: nothing would take over",
+			change: func(s *ft.Status) {
+				s.Failover.Voters, s.Hosts[2].State = []ft.HostID{"host-b", "host-c"}, ft.StateDead
+			},
+		},
 		{name: "too many voters are there", hosts: []ft.HostID{"host-b", "host-c"}, want: "2 of 3 voters are there, and the others are not a majority: nothing would take over"},
 		{
 			name: "another voter restarts", hosts: []ft.HostID{"host-b"}, change: func(s *ft.Status) { s.Hosts[2].State = ft.StateSuspect },

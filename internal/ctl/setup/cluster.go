@@ -46,8 +46,8 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	if auto {
 		voters = []string{h.Name}
 	}
-	if !slices.Contains([]int{1, 3, 5}, len(voters)) {
-		return exit.New(exit.Usage, fmt.Sprintf("--voters: %d hosts: want 1, 3 or 5", len(voters)), "")
+	if !slices.Contains([]int{1, 2, 3, 5}, len(voters)) {
+		return exit.New(exit.Usage, fmt.Sprintf("--voters: %d hosts: want 1, 2, 3 or 5", len(voters)), "")
 	}
 	address, err := ownAddress(h.Address)
 	if err != nil {

@@ -74,6 +74,9 @@ func (d drained) left(hosts []ft.HostStatus, target string) string {
 	if why := workflow.VotersLost(d.in, names); why != "" {
 		return "empty, but " + why
 	}
+	if workflow.VotesAlone(d.in, names) != "" {
+		return "empty: safe to shut down in order"
+	}
 	return "empty: safe to switch off"
 }
 

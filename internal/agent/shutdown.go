@@ -1,0 +1,86 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/membership"
+	"ftagent/internal/wire"
+)
+
+// shutdownStepWithin limits each of the two steps before a shutdown, which goes on in any case.
+const shutdownStepWithin = 10 * time.Second
+
+// shutdownAPI prepares an orderly shutdown of this host.
+type shutdownAPI struct {
+	guests *guestAPI
+	peers  *peers
+}
+
+// PrepareShutdown closes this host to guests, and makes the other hosts independent of its vote and its replicas.
+func (b shutdownAPI) PrepareShutdown(ctx context.Context) error {
+	b.guests.log.Info().Msg("this host shuts down")
+	b.guests.BeginShutdown()
+	b.guests.reportSoon.kick()
+	return errors.Join(b.withdrawVote(ctx), b.withdrawReplicas(ctx))
+}
+
+// withdrawVote waits until the leader has taken this host's vote away, if it is one of two.
+func (b shutdownAPI) withdrawVote(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, shutdownStepWithin)
+	defer cancel()
+	for c := b.guests.Cluster; ; {
+		partner, two := c.Voter.Partner()
+		if !two || len(c.Voter.Voters()) == 1 || !c.IsAlive(partner.Host) {
+			return nil
+		}
+		if clock.Sleep(ctx, leader.ReportGap) != nil {
+			return fmt.Errorf("%s still votes: %s has no leader until it is back", c.Host, partner.Host)
+		}
+	}
+}
+
+// withdrawReplicas asks the hosts of the guests that have replicas here to continue without them. A replica never resigns unasked:
+// if its guest's host is dead, it is the only copy.
+func (b shutdownAPI) withdrawReplicas(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, shutdownStepWithin)
+	defer cancel()
+	if b.guests.protection == nil {
+		return nil
+	}
+	guests, err := b.guests.hypervisor.Guests(ctx)
+	type replica struct {
+		ft.Guest
+		err error
+	}
+	var all []replica
+	for _, g := range slices.DeleteFunc(guests, func(g ft.Guest) bool { return !latchedReplica(g) }) {
+		all = append(all, replica{Guest: g})
+	}
+	membership.AskEach(all, func(r *replica) {
+		of := r.Pair.Replication
+		r.err = b.peers.To(of.Peer.Host).ReleaseReplica(ctx, wire.SecondaryRef{By: b.guests.Host, Pair: r.Pair.Name, UUID: r.UUID, Generation: of.Generation})
+	})
+	for _, r := range all {
+		if r.err != nil {
+			err = errors.Join(err, fmt.Errorf("%s on %s may still wait for its replica here: %w", r.Name, r.Pair.Replication.Peer.Host, r.err))
+		}
+	}
+	return err
+}
+
+// latchedReplica reports whether a relay may write to a guest of this host.
+func latchedReplica(g ft.Guest) bool {
+	return g.IsReplica() && g.State.Active() && g.Pair.Replication != nil && g.Pair.Replication.Latched
+}
+
+// ReleaseReplica lets a guest of this host continue without its replica on a host that shuts down.
+func (b shutdownAPI) ReleaseReplica(context.Context, ft.HostID, wire.SecondaryRef) error {
+	return b.guests.noProtection()
+}
