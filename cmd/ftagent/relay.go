@@ -36,6 +36,7 @@ func relayCommand(stderr io.Writer) *cobra.Command {
 	cmd.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the agent's configuration `file`")
 	cmd.Flags().StringVar(&o.Dir, "dir", "", "the `directory` for the state and the control socket (default: where the agent looks, "+relay.DefaultDir+")")
 	cmd.Flags().StringVar(&o.Listen, "listen", server.DefaultListen, "the `address` for QEMU, on loopback")
+	cmd.AddCommand(relayGuestsCommand())
 	return cmd
 }
 
