@@ -47,10 +47,8 @@ type Job struct {
 	// Stored is what the metadata said when they were read; nil: the guest had none.
 	Stored *ft.Replication
 
-	// The driver sets these. Detach makes QEMU leave a lost secondary that the ledger has outdated. OnEvent is given each event that
-	// the job receives, and may be nil.
-	Detach  func(ctx context.Context, old *Target) error
-	OnEvent func(qmp.Event)
+	// Detach makes QEMU leave a lost secondary that the ledger has outdated. The driver sets it.
+	Detach func(ctx context.Context, old *Target) error
 }
 
 // Stage reports how far the order is.

@@ -80,7 +80,6 @@ const ReconnectWithin = 30 * time.Second
 func (t *Job) AwaitEvent(ctx context.Context, d time.Duration, kind string) error {
 	for {
 		e, err := qmp.NextEvent(ctx, d, t.Events)
-		t.sees(e)
 		if err != nil || e.Event == "" || e.Event == kind {
 			return err
 		}
@@ -91,19 +90,12 @@ func (t *Job) AwaitEvent(ctx context.Context, d time.Duration, kind string) erro
 func (t *Job) DrainEvents() {
 	for {
 		select {
-		case e, ok := <-t.Events:
+		case _, ok := <-t.Events:
 			if !ok {
 				return
 			}
-			t.sees(e)
 		default:
 			return
 		}
-	}
-}
-
-func (t *Job) sees(e qmp.Event) {
-	if t.OnEvent != nil {
-		t.OnEvent(e)
 	}
 }

@@ -19,8 +19,11 @@ import (
 // beatsNode stores nothing, but QEMU reports the highest offset that was written to it.
 const beatsNode = "ftagent-beats"
 
+// beatsExport is the name of its export, without the guest's UUID.
+const beatsExport = "beats"
+
 // BeatsExport names the export of a guest's replica to which the relay writes its beats.
-func BeatsExport(uuid string) string { return protect.OwnName(uuid, "beats") }
+func BeatsExport(uuid string) string { return protect.OwnName(uuid, beatsExport) }
 
 // Beats is what this agent knows about the beats for a replica.
 type Beats struct {
@@ -157,7 +160,7 @@ func (s *Secondary) exportBeats(ctx context.Context, uuid string) error {
 			return err
 		}
 	}
-	return protect.Export(ctx, s.q, protect.Names{UUID: uuid, Known: true}, "beats", beatsNode)
+	return protect.Export(ctx, s.q, protect.Names{UUID: uuid, Known: true}, beatsExport, beatsNode)
 }
 
 // takesBeats reports whether an agent has prepared a process for a relay.

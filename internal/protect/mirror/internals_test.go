@@ -4,7 +4,7 @@ package mirror
 
 const (
 	TroubleAfter = troubleAfter
-	Bitmaps      = bitmaps
+	Bitmaps      = "since"
 	MediumPart   = mediumPart
 	TpmEvery     = tpmEvery
 	UpdateEvery  = updateEvery

@@ -19,14 +19,11 @@ type job struct {
 	// detached are disks that the guest had when its replica was made. The replica still has them, and counts them in the numbers of
 	// its exports.
 	detached []string
-	// missed is set if an event said that a write to a replica has failed.
-	missed string
 }
 
 // newJob adds the order of the disks to a job's metadata, and how many of them the replica has.
 func (e *Driver) newJob(j *protect.Job) (t *job, err error) {
 	t = &job{Job: j, d: e, p: NewPrimary(j.Session)}
-	j.OnEvent = t.notice
 	t.Metadata, err = t.Metadata.Apply(ft.Reconfigure(func(m *ft.Replication) {
 		m.Order = t.targets()
 		if c := j.Stored; c != nil && c.Generation > 0 {

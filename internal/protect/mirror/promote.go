@@ -107,7 +107,7 @@ func (h *Replicas) restoreDefinition(ctx context.Context, g ft.Guest) (home wire
 		runs = def
 	}
 	if g.State.Active() { // however long it takes: QEMU has acknowledged writes that its images lack until then
-		if err := hv.Quit(ctx, g.UUID); err != nil {
+		if err := h.end(ctx, g.UUID); err != nil {
 			return home, nil, fmt.Errorf("the replica's QEMU has not yet written everything to its images: %w", err)
 		}
 	}

@@ -22,6 +22,9 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 			return there, err
 		}
 	}
+	if there.Relay, err = describeRelay(h.RelayName); err != nil {
+		return there, err
+	}
 	err = h.Locked(ctx, a.UUID, func(ctx context.Context) error {
 		g, st, found, err := h.Inspect(ctx, a.UUID)
 		if err != nil {
@@ -30,7 +33,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		if !found {
 			return protect.Refuse(ft.RefusedNotHere, "%s has no guest %s", h.Host, a.UUID)
 		}
-		f, err := h.observeArrival(ctx, a, g, st)
+		f, err := h.observeArrival(a, g, st)
 		if err != nil {
 			return err
 		}
@@ -41,14 +44,16 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		}
 		switch step := nextReceiveStep(f); step {
 		case stepReportRuns, stepReportReady:
+		case stepRefuseOlder:
+			err = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, which takes over no running guest from it: upgrade it", a.By, h.Host)
 		case stepRefuseOutdated:
 			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", h.Host, a.Pair, a.Generation)
 		case stepRefuseNoMemory:
 			err = protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, h.Host, st.Run)
 		case stepListen, stepRestart:
-			err = h.awaitMemory(ctx, a, g, step == stepListen)
-		case stepTakeOver, stepPauseFirst, stepComplete:
-			there.Outdated, err = h.arrive(ctx, a, g, step)
+			there.Ports, err = h.awaitMemory(ctx, a, g, step == stepListen)
+		case stepTakeOver, stepAdopt:
+			there.Outdated, err = h.arrive(ctx, a, g, step == stepAdopt)
 		case stepResume:
 			err = h.resumeArrived(ctx, a)
 		}
@@ -58,8 +63,8 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 }
 
 // observeArrival gathers the facts about a request, and changes nothing. It refuses a guest that is not the pair's.
-func (h *Replicas) observeArrival(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, st protect.State) (receiveFacts, error) {
-	f := receiveFacts{Process: processOf(g, st)}
+func (h *Replicas) observeArrival(a wire.SwitchoverRequest, g ft.Guest, st protect.State) (receiveFacts, error) {
+	f := receiveFacts{Older: a.Relay == nil, Process: processOf(g, st)}
 	if a.Back != nil {
 		f.Asked = askedToTakeOver
 	} else if a.Sent {
@@ -70,26 +75,9 @@ func (h *Replicas) observeArrival(ctx context.Context, a wire.SwitchoverRequest,
 		return f, nil
 	}
 	have, err := protect.SecondaryMetadata(h.Host, a.Pair, g)
-	if err != nil || have.Generation != a.Generation || !inSync(g) {
-		return f, err
+	if err == nil && have.Generation == a.Generation && inSync(g) {
+		f.Half = halfInSync
 	}
-	if f.Half = halfInSync; f.Process != processRunning || f.Asked != askedToTakeOver {
-		return f, nil
-	}
-	def, err := h.RunningDefinition(ctx, a.UUID)
-	if err != nil {
-		return f, err
-	}
-	err = h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
-		onQuorums, err := NewPrimary(m).HasQuorums(ctx, def.Guest().Disks)
-		if err != nil {
-			return undecided(err) // it runs, so the old host must not take it back
-		}
-		if onQuorums {
-			f.Process = processOnQuorums
-		}
-		return nil
-	})
 	return f, err
 }
 
@@ -108,9 +96,35 @@ func processOf(g ft.Guest, st protect.State) receivingProcess {
 	return processUnusable
 }
 
-// awaitMemory makes the replica's process wait for the guest's memory. If the process is not fresh, or needs other disks on
-// shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
-func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, fresh bool) error {
+// senderOf describes the old host as the primary that it still is.
+func senderOf(a wire.SwitchoverRequest) client { return client{a.Peer, a.Named, a.Relay} }
+
+// awaitMemory makes the replica's process wait for the guest's memory, and returns its ports. If the process is not fresh, or needs other
+// disks on shared storage, it is restarted. A repeated request does not restart it again: that may take longer than the sender waits.
+func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, fresh bool) (ft.Ports, error) {
+	ports := g.Pair.Replication.Ports
+	if err := h.prepareProcess(ctx, a, g, fresh); err != nil {
+		return ports, err
+	}
+	err := h.listenForMemory(ctx, a, ports.Migrate)
+	if qmp.IsPortTaken(err) { // by an outgoing connection: nothing holds the port while a replica waits
+		if g, err = h.changeMemoryPort(ctx, a, g); err == nil {
+			ports = g.Pair.Replication.Ports
+			err = h.listenForMemory(ctx, a, ports.Migrate)
+		}
+	}
+	if err != nil && len(a.Attach) > 0 {
+		_, err2 := h.restart(ctx, g, senderOf(a)) // without the disks on shared storage
+		err = errors.Join(err, err2)
+	}
+	return ports, err
+}
+
+// prepareProcess gives a replica a process that can receive the guest's memory.
+func (h *Replicas) prepareProcess(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, fresh bool) error {
+	if err := h.checkOpen(ctx, g); err != nil {
+		return err
+	}
 	if err := h.settle(ctx, g); err != nil {
 		return err
 	}
@@ -118,9 +132,8 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 	if err != nil {
 		return err
 	}
-	by := client{a.Peer, a.Named, a.Relay}
 	if fresh {
-		if err := h.outdateIfUntrusted(ctx, g, by); err != nil {
+		if err := h.outdateIfUntrusted(ctx, g, senderOf(a)); err != nil {
 			return err
 		}
 		restart, err := h.needsRestart(ctx, def)
@@ -129,214 +142,45 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 		}
 	}
 	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
-		if _, err := h.restart(ctx, g, by, a.Attach...); err != nil {
+		if _, err := h.restart(ctx, g, senderOf(a), a.Attach...); err != nil {
 			return err
 		}
 	}
-	if err = h.listenForMemory(ctx, a, g, def); err != nil && len(a.Attach) > 0 {
-		_, err2 := h.restart(ctx, g, by) // without the disks on shared storage
-		err = errors.Join(err, err2)
+	if _, err := h.Relay.Guests(ctx); err != nil { // the guest would find that out while it is paused
+		return protect.Refuse(ft.RefusedUnreachable, "%s cannot mirror %s: %v", h.Host, a.Pair, err)
 	}
-	return err
+	return nil
 }
 
-// listenForMemory gives the replica's process what it needs for the guest's memory, and makes it listen.
-func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, def protect.Definition) error {
+// changeMemoryPort gives a replica a free port for the guest's memory, and a new process: newer QEMUs try to listen only once.
+func (h *Replicas) changeMemoryPort(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest) (ft.Guest, error) {
+	free, err := h.Place(ctx, 1)
+	if err != nil {
+		return g, err
+	}
+	meta, err := protect.Apply(ctx, h.Hypervisor, g.UUID, *g.Pair, ft.Reconfigure(func(m *ft.Replication) { m.Ports.Migrate = free.Ports.Migrate }))
+	if g.Pair = &meta; err == nil {
+		_, err = h.restart(ctx, g, senderOf(a), a.Attach...)
+	}
+	return g, err
+}
+
+// listenForMemory makes the replica's process listen for the guest's memory.
+func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest, port int) error {
 	creds, authz := "", ""
 	if a.Peer != "" {
 		creds, authz = serverCredentials, serverPeer
 	}
 	return h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
-		p := NewPrimary(m)
-		if err := p.PrepareQuorums(ctx, def.Guest().Disks); err != nil {
-			return err
-		}
-		if err := p.LoadCredentials(ctx, protect.Link{Generation: a.Generation, TLS: a.Peer != ""}); err != nil { // for Arrive
-			return err
-		}
 		q := qmp.On(m)
-		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here.
+		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here. libvirt cannot undo that
+		// for a guest that it shows as paused.
 		if err := q.Stop(ctx); err != nil {
 			return err
 		}
 		if err := q.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(creds), TLSAuthz: new(authz)}); err != nil {
 			return err
 		}
-		return qmp.IgnoreRepeat(q.MigrateIncoming(ctx, h.Address, g.Pair.Replication.Ports.Migrate))
+		return qmp.IgnoreRepeat(q.MigrateIncoming(ctx, h.Address, port))
 	})
-}
-
-// arrive resumes the guest here. The disks that it left on the other host become its replica, unless they are outdated.
-//
-// It becomes the primary before it runs. If this agent is stopped in between, the lease keeper pauses it like any other primary, and the
-// old host learns that its memory is of no use any more.
-func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, step receiveStep) (outdated bool, err error) {
-	lease, err := h.wanted(ctx, a)
-	if err != nil {
-		return false, err
-	}
-	def, err := h.RunningDefinition(ctx, a.UUID)
-	if err != nil {
-		return false, err
-	}
-	guest := def.Guest()
-	l := protect.Link{
-		UUID: a.UUID, Generation: a.Generation, Address: a.Back.Address, Ports: a.Back.Ports,
-		Disks: len(guest.Disks), HoldWrites: h.HoldWrites, TLS: a.Peer != "",
-	}
-	replicated, runs := false, step != stepTakeOver
-	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
-		p := NewPrimary(m)
-		if replicated, err = p.prepareArrived(ctx, guest.Disks, l, step, !a.Unlike); err == nil {
-			if err := h.makePrimary(ctx, a, g, replicated); err != nil {
-				return err
-			}
-			err = p.QEMU.Cont(ctx)
-		}
-		if no := new(ft.Refusal); err != nil && !runs && (qmp.Answered(err) || errors.As(err, &no)) {
-			if wrote, _ := guestWrote(ctx, p.QEMU); !wrote { // a QEMU that refuses to say so has just refused to run, too
-				return h.turnAway(ctx, a, g, err)
-			}
-		}
-		if err != nil {
-			return undecided(err)
-		}
-		if err := p.announce(ctx); err != nil {
-			return err
-		}
-		if replicated {
-			err = p.KeepVariables(ctx, l)
-		}
-		if err != nil { // the guest runs
-			h.Log.Error().Err(err).Str("guest", g.Name).Msg("the variables of the guest's firmware are not copied")
-		}
-		return nil
-	})
-	return err == nil && !replicated, err
-}
-
-// wanted asks the leader whether the switchover is still under way, and for the lease to resume the guest.
-func (h *Replicas) wanted(ctx context.Context, a wire.SwitchoverRequest) (protect.Lease, error) {
-	if h.Wanted == nil {
-		return protect.Lease{}, nil
-	}
-	return h.Wanted(ctx, a.SecondaryRef)
-}
-
-// makePrimary gives a guest that has arrived its own definition, and the metadata of a primary.
-func (h *Replicas) makePrimary(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, replicated bool) (err error) {
-	arrive := ft.Arrive{As: ft.Unprotected, Peer: ft.Peer{Host: a.By, Address: a.Back.Address}, Ports: a.Back.Ports}
-	if replicated {
-		arrive.As = ft.Protected
-	} else if !a.Unlike {
-		arrive.As = ft.NeedsResync
-	}
-	home, err := h.Bootable(ctx, a.UUID, *a.Home)
-	if err != nil {
-		return err
-	}
-	def, err := h.RunningDefinition(ctx, a.UUID)
-	if err != nil {
-		return err
-	}
-	home.Autostart = false // the agent starts it with its host: see ../autostart.go
-	if err := h.Hypervisor.GoHome(ctx, a.UUID, home); err != nil {
-		return err
-	}
-	return h.Apply(ctx, g, arrive, ft.Reconfigure(func(m *ft.Replication) {
-		m.Autostart, m.Images = a.Home.Autostart, protect.DigestsOf(def.Guest().Disks)
-	}))
-}
-
-// turnAway makes a guest that has not run here the replica g again. That discards its memory, so it may continue on its old host.
-func (h *Replicas) turnAway(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, why error) error {
-	err := h.Apply(ctx, g, ft.TurnAway{Was: *g.Pair.Replication})
-	if err == nil {
-		err = h.redefineAsReplica(ctx, g)
-	}
-	if err == nil {
-		_, err = h.restart(ctx, g, client{a.Peer, a.Named, a.Relay})
-	}
-	if err != nil {
-		return err
-	}
-	return protect.Refuse(ft.RefusedMigration, "%s cannot continue on %s: %v", g.Name, h.Host, why)
-}
-
-// resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way.
-func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest) error {
-	lease, err := h.wanted(ctx, a)
-	if err != nil {
-		if _, over := errors.AsType[*ft.Refusal](err); over {
-			return nil
-		}
-		return err
-	}
-	return h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) error {
-		p := NewPrimary(m)
-		if err := p.QEMU.Cont(ctx); err != nil {
-			return undecided(err) // the old host must not take the guest back
-		}
-		return p.announce(ctx)
-	})
-}
-
-// Arrive prepares a guest whose memory has arrived for running here. With replicated, the disks that it left become its replica.
-func (p *Primary) Arrive(ctx context.Context, disks []ft.DiskSpec, l protect.Link, replicated bool) error {
-	if err := qmp.IgnoreRefusal(p.QEMU.NBDServerStop(ctx)); err != nil {
-		return err
-	}
-	// Since QEMU 10.0, the disks of a guest that arrives paused are inactive until this command.
-	if err := qmp.IgnoreRefusal(p.QEMU.BlockdevSetActive(ctx)); err != nil {
-		return err
-	}
-	err := p.InsertQuorumsAnd(ctx, disks, func(g protect.Graph) error {
-		if !replicated {
-			return nil
-		}
-		return p.attach(ctx, l, g)
-	})
-	if err == nil && replicated {
-		err = p.trackChanges(ctx, l)
-	}
-	return err
-}
-
-// announce tells the network's switches where a guest is that has just continued here.
-func (p *Primary) announce(ctx context.Context) error {
-	if err := qmp.IgnoreRefusal(p.QEMU.AnnounceSelf(ctx)); err != nil {
-		return err
-	}
-	return qmp.IgnoreRefusal(p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new(""), TLSAuthz: new("")}))
-}
-
-// prepareArrived is Arrive for a guest that may run already: an earlier agent has resumed it, or somebody else has while its memory arrived.
-// It reports whether the disks that the guest has left are its replica. They are not if it has written without them.
-func (p *Primary) prepareArrived(ctx context.Context, disks []ft.DiskSpec, l protect.Link, step receiveStep, replicated bool) (bool, error) {
-	if step == stepComplete {
-		return p.writesTo(ctx, l)
-	}
-	runs := step == stepPauseFirst
-	if runs {
-		if err := p.QEMU.Stop(ctx); err != nil {
-			return false, err
-		}
-	}
-	wrote, err := guestWrote(ctx, p.QEMU)
-	if err == nil && wrote && replicated {
-		replicated, err = p.writesTo(ctx, l)
-	}
-	if err == nil {
-		err = p.Arrive(ctx, disks, l, replicated)
-	}
-	if err != nil && (runs || wrote) { // clients may have heard it, so it must not go back to its old host
-		return false, undecided(err, p.QEMU.Resume(ctx))
-	}
-	return replicated, err
-}
-
-// writesTo reports whether each write of the guest goes to the replica of a link.
-func (p *Primary) writesTo(ctx context.Context, l protect.Link) (bool, error) {
-	current, _, err := p.replicas(ctx, l.Disks)
-	return slices.Contains(current, l.Generation), err
 }

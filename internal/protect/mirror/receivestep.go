@@ -2,6 +2,7 @@ package mirror
 
 // receiveFacts are what decides the next step of a switchover on the host that the guest comes to, also after a restart of its agent.
 type receiveFacts struct {
+	Older   bool // the old host has no relay
 	Asked   receiveRequest
 	Half    receivingHalf
 	Process receivingProcess
@@ -29,12 +30,11 @@ const (
 type receivingProcess uint8
 
 const (
-	processUnusable  receivingProcess = iota // there is none, or it has only a part of the guest's memory
-	processWaiting                           // it has received no memory
-	processArrived                           // it has the memory, and libvirt has shown it as paused since its start
-	processPaused                            // it has the memory, but has run or has failed to write to its disk
-	processRunning                           // somebody has resumed it
-	processOnQuorums                         // it runs, and an earlier agent has prepared its disks
+	processUnusable receivingProcess = iota // there is none, or it has only a part of the guest's memory
+	processWaiting                          // it has received no memory
+	processArrived                          // it has the memory, and libvirt has shown it as paused since its start
+	processPaused                           // it has the memory, but has run or has failed to write to its disk
+	processRunning                          // somebody has resumed it
 )
 
 // receiveStep is a step of a switchover on its target. DESIGN.md describes them.
@@ -43,14 +43,14 @@ type receiveStep string
 const (
 	stepResume         receiveStep = "resume"
 	stepReportRuns     receiveStep = "report that it runs"
+	stepRefuseOlder    receiveStep = "refuse: older"
 	stepRefuseOutdated receiveStep = "refuse: outdated"
 	stepListen         receiveStep = "listen"
 	stepRestart        receiveStep = "restart and listen"
 	stepRefuseNoMemory receiveStep = "refuse: no memory"
 	stepReportReady    receiveStep = "report that it is ready"
 	stepTakeOver       receiveStep = "take over"
-	stepPauseFirst     receiveStep = "pause and take over"
-	stepComplete       receiveStep = "complete"
+	stepAdopt          receiveStep = "adopt"
 )
 
 // nextReceiveStep returns what to do about a request. A refusal lets the guest continue on its old host, so a primary never refuses.
@@ -60,6 +60,8 @@ func nextReceiveStep(f receiveFacts) receiveStep {
 		return stepResume
 	case f.Half == halfPrimary: // if it is paused, the lease keeper has done that, and resumes it
 		return stepReportRuns
+	case f.Older:
+		return stepRefuseOlder
 	case f.Half == halfOutdated:
 		return stepRefuseOutdated
 	case f.Asked == askedToListen && f.Process == processWaiting:
@@ -70,10 +72,8 @@ func nextReceiveStep(f receiveFacts) receiveStep {
 		return stepRefuseNoMemory
 	case f.Asked == askedIfArrived:
 		return stepReportReady
-	case f.Process == processOnQuorums:
-		return stepComplete
 	case f.Process == processRunning:
-		return stepPauseFirst
+		return stepAdopt
 	}
 	return stepTakeOver
 }

@@ -6,11 +6,11 @@ import (
 	"crypto/tls"
 	"slices"
 	"sync"
-	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/wire"
@@ -28,9 +28,8 @@ type ReplicaOptions struct {
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
 	// nothing.
 	Lacks func(ctx context.Context, replica ft.Guest, doc string) (string, error)
-	// HoldWrites and Identity are the same as for the Driver.
-	HoldWrites time.Duration
-	Identity   func() (string, error)
+	// Identity is the same as for the Driver.
+	Identity func() (string, error)
 	// Relay and RelayName are the same as for the Driver.
 	Relay     relay.Control
 	RelayName func() (string, error)
@@ -83,37 +82,36 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	if err := s.listen(ctx, o); err != nil {
 		return err
 	}
-	all, err := s.q.DisksOf(ctx, disks)
+	disks, err := datapath.WithVariables(ctx, s.q, disks)
+	if err != nil {
+		return err
+	}
+	all, err := datapath.Observe(ctx, s.q, disks)
 	if err != nil {
 		return err
 	}
 	images := make([]string, len(all))
 	for n, d := range all {
-		images[n] = protect.ImageBehind(d.Node)
+		images[n] = protect.ImageBehind(d.Image)
 	}
-	g, err := s.q.Graph(ctx)
-	if err != nil {
-		return err
-	}
-	return s.exports(ctx, o, images, variablesNode(g))
+	return s.exports(ctx, o, disks, images)
 }
 
-// exports exports each image as writable, the variables of the firmware if there are any, and last the node for the beats.
-func (s *Secondary) exports(ctx context.Context, o Offering, images []string, variables string) error {
-	for n, image := range images {
-		if err := protect.Export(ctx, s.q, o.Names, protect.ExportOf(n), image); err != nil {
-			return err
+// exports exports the image of each disk as writable, and last the node for the beats. The firmware's variables are the last disk.
+func (s *Secondary) exports(ctx context.Context, o Offering, disks []ft.DiskSpec, images []string) error {
+	for n, k := range disks {
+		name := protect.ExportOf(n)
+		if k.Target == datapath.Variables {
+			name = protect.VariablesExport
 		}
-	}
-	if variables != "" {
-		if err := protect.Export(ctx, s.q, o.Names, protect.VariablesExport, variables); err != nil {
+		if err := protect.Export(ctx, s.q, o.Names, name, images[n]); err != nil {
 			return err
 		}
 	}
 	switch {
 	case o.Beats:
 		return s.exportBeats(ctx, o.UUID)
-	case len(images) == 0:
+	case len(disks) == 0 || disks[0].Target == datapath.Variables:
 		return s.exportLobby(ctx, o.Names)
 	}
 	return nil
@@ -188,9 +186,23 @@ func (h *Replicas) begin(uuid string, primary ft.HostID) error {
 	return h.ForgetFate(uuid, primary)
 }
 
-// quit ends the process of a replica in order, so that its images have all that it has confirmed.
+// end ends the process of a replica in order. One that a guest has left, or that was turned away, may still use this host's relay, and
+// would wait for its last flush.
+func (h *Replicas) end(ctx context.Context, uuid string) error {
+	attached, err := h.releaseAll(ctx, uuid)
+	if err != nil {
+		h.Log.Warn().Err(err).Str("uuid", uuid).Msg("the relay could not be asked about a process that is ended")
+	}
+	err = h.Hypervisor.Quit(ctx, uuid)
+	if err == nil && attached {
+		_ = h.Relay.Detach(ctx, uuid) // otherwise Driver.KeepRelay does it
+	}
+	return err
+}
+
+// quit is end for a process whose images are exported again. They have all that it has confirmed.
 func (h *Replicas) quit(ctx context.Context, uuid string) error {
-	err := h.Hypervisor.Quit(ctx, uuid)
+	err := h.end(ctx, uuid)
 	h.pulses.missed(clock.Now(ctx), uuid)
 	if err == nil {
 		h.ended.Store(uuid, true)
@@ -234,7 +246,7 @@ func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client
 	if err != nil || why == "" {
 		return err
 	}
-	if err := h.endAndOutdate(ctx, g.UUID, h.Hypervisor.Quit); err != nil {
+	if err := h.endAndOutdate(ctx, g.UUID, h.end); err != nil {
 		return err
 	}
 	if by.relay == nil && !g.Pair.Replication.Latched {

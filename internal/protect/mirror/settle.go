@@ -2,11 +2,16 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 )
 
 // A guest that has moved to its replica leaves a process behind, which exports the new replica: see switchover.go. The leader asks nobody
@@ -33,7 +38,54 @@ func (h *Replicas) settle(ctx context.Context, g ft.Guest) error {
 	if err := h.unplug(ctx, g); err != nil {
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still has its network interfaces")
 	}
+	if err := h.leaveRelay(ctx, g); err != nil {
+		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still uses the relay")
+	}
 	return h.releaseShared(ctx, g)
+}
+
+// leaveRelay detaches a process that its guest has left from this host's relay.
+func (h *Replicas) leaveRelay(ctx context.Context, g ft.Guest) error {
+	if !g.State.Active() {
+		return nil
+	}
+	return h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error {
+		q := protect.On(m)
+		if left, err := disksDetached(ctx, q); err != nil || !left {
+			return err
+		}
+		if attached, err := h.releaseAll(ctx, g.UUID); err != nil || !attached {
+			return err
+		}
+		def, err := h.RunningDefinition(ctx, g.UUID)
+		if err != nil {
+			return err
+		}
+		disks, err := datapath.WithVariables(ctx, q, def.Guest().Disks)
+		if err == nil {
+			err = datapath.Abandon(ctx, q, disks)
+		}
+		if err != nil {
+			return err
+		}
+		return h.Relay.Detach(ctx, g.UUID)
+	})
+}
+
+// releaseAll opens the latch of a process in which the guest will never write again, and reports whether the relay knows that process.
+// It does not wait for a relay that is down, because a takeover may be waiting.
+func (h *Replicas) releaseAll(ctx context.Context, uuid string) (attached bool, err error) {
+	ctx, cancel := clock.WithTimeout(ctx, relay.SilentAfter)
+	defer cancel()
+	all, err := h.Relay.Guests(ctx)
+	i := slices.IndexFunc(all, func(g relay.Guest) bool { return g.UUID == uuid })
+	if i < 0 {
+		return false, err
+	}
+	for _, r := range all[i].Replicas {
+		err = errors.Join(err, h.Relay.Release(ctx, uuid, r.Generation))
+	}
+	return true, err
 }
 
 // unplug takes a process that its guest has left off the network: its interfaces have the guest's addresses.

@@ -1,17 +1,17 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -51,6 +51,7 @@ func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.Seconda
 type switchover struct {
 	*job
 	request wire.SwitchoverRequest
+	disks   []ft.DiskSpec // with the variables of the firmware
 	back    wire.Endpoint // where this host exports the disks that the guest leaves
 	// What the target has answered to the announcement.
 	target wire.SwitchoverTarget
@@ -85,9 +86,9 @@ func (t *switchover) run(ctx context.Context) (err error) {
 			return t.handOver(ctx)
 		case stepTakeBack:
 			if no, is := errors.AsType[*ft.Refusal](t.answer); is {
-				return t.takeBack(ctx, t.request, no)
+				return t.takeBack(ctx, no)
 			}
-			return t.takeBack(ctx, t.request, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.Metadata.Name, t.Host))
+			return t.takeBack(ctx, protect.Refuse(ft.RefusedBusy, "%s was resumed on %s during its switchover", t.Metadata.Name, t.Host))
 		case stepSettle:
 			return t.d.Replicas.Settle(ctx, t.Order.GuestUUID())
 		case stepReport:
@@ -97,11 +98,6 @@ func (t *switchover) run(ctx context.Context) (err error) {
 }
 
 func (t *job) handedOver() bool { return t.Metadata.Role == ft.RoleSecondary }
-
-// targetLink describes the replica on the target, whose process may listen elsewhere since the announcement.
-func (t *switchover) targetLink() protect.Link {
-	return t.link(t.request.Generation, t.target.Endpoint)
-}
 
 // offering is how this host exports the disks that the guest leaves.
 func (t *switchover) offering() Offering {
@@ -117,8 +113,8 @@ func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
 	if err := t.completeRequest(ctx); err != nil {
 		return targetNotAsked, err
 	}
-	if err := t.checkNoMissedWrite(); err != nil && !t.request.Sent { // the guest may not leave that replica before the switchover has ended
-		return targetNotAsked, t.abortSwitchover(ctx, t.request, err)
+	if err := t.checkLatched(ctx); err != nil {
+		return targetNotAsked, t.abort(ctx, err)
 	}
 	for began, to := clock.Now(ctx), t.Order.Move.To; ; {
 		t.target, t.answer = t.d.receive(ctx, to, t.request)
@@ -126,11 +122,14 @@ func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
 		switch {
 		case t.answer == nil && t.target.Runs:
 			return targetRuns, nil
+		case t.answer == nil && t.target.Relay == nil:
+			t.answer = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, and cannot take over %s while it runs: upgrade it", to, t.Host, t.Metadata.Name)
+			return targetRefused, nil
 		case t.answer == nil:
 			return targetReady, nil
 		case errors.As(t.answer, new(*ft.Refusal)):
 			return targetRefused, nil
-		case fault == nil || fault.Code != ft.FaultUnavailable || !t.StillBusy(ctx, to, t.answer) || clock.Now(ctx).Sub(began) >= t.Settings.HoldWrites:
+		case fault == nil || fault.Code != ft.FaultUnavailable || !t.StillBusy(ctx, to, t.answer) || clock.Now(ctx).Sub(began) >= relay.SlowAfter:
 			return targetUnknown, nil
 		}
 		if t.answer = clock.Sleep(ctx, protect.LookAgain); t.answer != nil {
@@ -157,6 +156,9 @@ func (t *switchover) prepare(ctx context.Context) error {
 	}
 	if err != nil || t.request.Sent || t.handedOver() {
 		return err
+	}
+	if err := t.checkLatched(ctx); err != nil && !interrupted { // before anybody waits for its host
+		return asRefusal(err)
 	}
 	for _, check := range []func(context.Context) error{t.checkNotPaused, t.checkIdle, t.checkNextStart} {
 		if err := check(ctx); err != nil && !interrupted { // otherwise a refusal would leave the target with a part of the memory
@@ -185,10 +187,8 @@ func (t *switchover) checkDisks() error {
 // completeRequest adds what the target needs to know about the guest and this host.
 func (t *switchover) completeRequest(ctx context.Context) (err error) {
 	a, m, guest := &t.request, t.Metadata.Replication, t.Definition.Guest()
-	if t.d.Identity != nil {
-		if a.Peer, err = t.d.Identity(); err != nil {
-			return err
-		}
+	if err := t.d.identify(a); err != nil {
+		return err
 	}
 	home, err := t.Hypervisor.Home(ctx, t.Order.GuestUUID())
 	if err != nil {
@@ -201,54 +201,45 @@ func (t *switchover) completeRequest(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if a.Unlike, err = t.p.writesFailed(ctx, guest.Disks); err != nil {
+	if t.disks, err = datapath.WithVariables(ctx, t.p.QEMU, guest.Disks); err != nil {
 		return err
 	}
-	a.Named, err = t.p.UsesOwnNames(ctx, t.link(m.Generation, wire.Endpoint{}))
+	a.Unlike, err = t.p.writesFailed(ctx, t.disks)
+	return err
+}
+
+// identify adds to a request who writes to the replica from this host.
+func (e *Driver) identify(a *wire.SwitchoverRequest) (err error) {
+	a.Named = true
+	if a.Relay, err = describeRelay(e.RelayName); err == nil && e.Identity != nil {
+		a.Peer, err = e.Identity()
+	}
 	return err
 }
 
 // sendMemory sends the guest's memory. At the end the guest is paused, and both hosts have all of it.
 func (t *switchover) sendMemory(ctx context.Context) error {
-	l := t.targetLink()
-	if err := t.reconnect(ctx, l); err != nil {
+	if err := t.awaitConnected(ctx); err != nil {
 		return err
-	}
-	current, others, err := t.p.replicas(ctx, len(t.Definition.Guest().Disks))
-	if err != nil {
-		return err
-	}
-	if !slices.Equal(current, []int{l.Generation}) || len(others) > 0 {
-		return protect.Refuse(ft.RefusedMechanism, "the replica of %s is being moved", t.Metadata.Name)
 	}
 	if err := t.checkIdle(ctx); err != nil { // the target may have taken seconds, and serve would end a pull backup
+		return err
+	}
+	if err := t.d.Replicas.begin(t.request.UUID, t.Order.Move.To); err != nil {
 		return err
 	}
 	if err := NewSecondary(t.Session).serve(ctx, t.offering()); err != nil {
 		return err
 	}
-	if err := t.p.LeaveVariables(ctx); err != nil { // they travel with the memory
+	if err := t.p.QEMU.Sweep(ctx, beatsNode); err != nil { // of its time as a replica: the next relay's beats may have lower offsets
 		return err
 	}
+	l := t.Link(t.request.Generation, t.target.Endpoint)
+	l.TLS = t.request.Peer != ""
 	if err := t.p.Send(ctx, l, t.Settings.Bandwidth); err != nil {
 		return err
 	}
 	return t.awaitMemorySent(ctx)
-}
-
-// reconnect connects the guest to a replica whose process may have been restarted, and gives the probe the time to notice that.
-func (t *job) reconnect(ctx context.Context, l protect.Link) error {
-	if err := t.p.connectAnew(ctx, l); err != nil {
-		return err
-	}
-	for began := clock.Now(ctx); ; {
-		if err := t.checkNoMissedWrite(); err == nil || clock.Now(ctx).Sub(began) >= 3*protect.WatchEvery {
-			return err
-		}
-		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
-			return err
-		}
-	}
 }
 
 func (t *switchover) awaitMemorySent(ctx context.Context) error {
@@ -261,7 +252,9 @@ func (t *switchover) awaitMemorySent(ctx context.Context) error {
 		if err := t.p.CheckNoJob(ctx); err != nil {
 			return err
 		}
-		switch {
+		switch err := t.checkLatched(ctx); {
+		case err != nil:
+			return err
 		case !qmp.Sending(m.Status):
 			return protect.Refuse(ft.RefusedMigration, "the copy of its memory has %s: %s", m.Status, m.Error)
 		case s.Stalled(clock.Now(ctx), float64(m.RAM.Transferred)):
@@ -276,13 +269,16 @@ func (t *switchover) awaitMemorySent(ctx context.Context) error {
 // confirm hands the guest over if its memory was sent without an error, and nothing has happened to it meanwhile.
 func (t *switchover) confirm(ctx context.Context, err error) error {
 	if err == nil {
-		err = t.checkNoMissedWrite() // the guest is paused, so no more writes can fail
+		err = t.checkLatched(ctx) // the guest is paused, so it will not write any more
 	}
 	if err == nil {
 		err = t.checkNotPaused(ctx)
 	}
-	if err = errors.Join(err, t.p.QEMU.Sweep(ctx, t.targetLink().ID(extraConnection))); err != nil {
-		return t.abortSwitchover(ctx, t.request, err)
+	if err == nil && !t.request.Unlike {
+		t.request.Unlike, err = t.p.writesFailed(ctx, t.disks) // while its memory was sent
+	}
+	if err != nil {
+		return t.abort(ctx, err)
 	}
 	return t.handOver(ctx)
 }
@@ -290,9 +286,9 @@ func (t *switchover) confirm(ctx context.Context, err error) error {
 // handOver makes the guest continue on the target, which has its memory. From the first step this half is a replica. Both halves are
 // in sync then, and only the ledger says which one may start.
 func (t *switchover) handOver(ctx context.Context) error {
-	began, l, disks := clock.Now(ctx), t.targetLink(), t.Definition.Guest().Disks
+	began, disks := clock.Now(ctx), t.Definition.Guest().Disks
 	if !t.handedOver() {
-		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: t.back.Ports, Outdated: t.request.Unlike}
+		handOver := ft.HandOver{Peer: ft.Peer{Host: t.Order.Move.To, Address: t.target.Address}, Ports: t.back.Ports, Outdated: t.request.Unlike}
 		meta, err := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, handOver, ft.Reconfigure(func(m *ft.Replication) {
 			m.Machine, m.Images = t.Definition.Machine(), protect.DigestsOf(disks)
 		}))
@@ -302,12 +298,12 @@ func (t *switchover) handOver(ctx context.Context) error {
 		t.Metadata = meta
 	}
 	if err := t.exportDisks(ctx); err != nil {
-		return t.takeBack(ctx, t.request, err)
+		return t.takeBack(ctx, err)
 	}
 	t.request.Sent, t.request.Back = true, &t.back
 	if err := t.resumeOnTarget(ctx); err != nil {
 		if no, is := errors.AsType[*ft.Refusal](err); is {
-			return t.takeBack(ctx, t.request, no)
+			return t.takeBack(ctx, no)
 		}
 		return err
 	}
@@ -315,24 +311,21 @@ func (t *switchover) handOver(ctx context.Context) error {
 	if err := t.d.Replicas.Settle(ctx, t.Order.GuestUUID()); err != nil {
 		return undecided(err)
 	}
-	// Without Cut, QEMU waits for the old replica, which does not listen any more, when it deletes the nodes.
-	if err := errors.Join(t.p.Cut(ctx, l), t.p.QEMU.Sweep(ctx, leftBehind(disks, l)...)); err != nil {
-		t.Log.Warn().Err(err).Msg("the guest's old connections to its replica are still open")
-	}
 	return nil
 }
 
-// exportDisks takes the disks from the paused guest, and exports them to the target.
+// exportDisks takes the disks from the paused guest, and exports them to the target. This host's relay keeps the replica latched, in case
+// the guest comes back.
 func (t *switchover) exportDisks(ctx context.Context) error {
 	offer, s := t.offering(), NewSecondary(t.Session)
-	images, variables, err := t.p.DetachDisks(ctx, t.Definition.Guest().Disks)
+	images, err := datapath.Vacate(ctx, t.p.QEMU, t.disks)
 	if err == nil && t.request.Sent { // by an earlier agent, whose NBD server may be gone
 		err = s.listen(ctx, offer)
 	}
 	if err != nil {
 		return err
 	}
-	return s.exports(ctx, offer, images, variables)
+	return s.exports(ctx, offer, t.disks, images)
 }
 
 // resumeOnTarget asks the target to resume the guest, until it answers or is lost. After a refusal the guest does not run there.
@@ -382,19 +375,6 @@ func (t *job) checkIdle(ctx context.Context) error {
 		return err
 	}
 	return ft.BusyWith(t.Metadata.Name, name)
-}
-
-// checkNoMissedWrite refuses if the replica may lack a write. QEMU reports such a write once, and the guest continues without the replica, such as when the
-// replica's process has taken longer to start again than writes wait for it.
-func (t *job) checkNoMissedWrite() error {
-	if t.Metadata.Role != ft.RolePrimary {
-		return nil // the disks here are the replica
-	}
-	t.DrainEvents()
-	if why := cmp.Or(t.missed, t.Lost(t.Order.GuestUUID())); why != "" {
-		return protect.Refuse(ft.RefusedMechanism, "the replica of %s may lack what the guest has written: %s", t.Metadata.Name, why)
-	}
-	return nil
 }
 
 // receive sends a request of a switchover to the other host, in the newest term: the switchover outlasts a change of the leader.

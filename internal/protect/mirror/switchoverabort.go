@@ -8,6 +8,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
@@ -15,45 +16,49 @@ import (
 // The ways in which a switchover ends with the guest on its old host. A refusal tells the leader that it serves there. After any other
 // error the leader asks again.
 
-// abortSwitchover keeps the guest and its replica here after its memory could not be sent. The QEMU at the other end has exited
-// because of that; if it has the memory nevertheless, it is restarted. This half must still be the primary.
-func (t *job) abortSwitchover(ctx context.Context, a wire.SwitchoverRequest, why error) error {
+// abort keeps the guest here after its memory could not be sent. The QEMU at the other end has exited because of that; if it has the
+// memory nevertheless, it is restarted. This half must still be the primary.
+func (t *switchover) abort(ctx context.Context, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
 	defer cancel()
+	a := t.request
 	a.Sent, a.Attach = false, nil
-	err := t.p.StopSending(ctx)
-	err = errors.Join(err, t.p.stopOurServer(ctx))
-	if err == nil {
+	err := errors.Join(t.p.StopSending(ctx), t.p.stopOurServer(ctx))
+	st, err2 := protect.Ask(ctx, t.Session)
+	if err2 != nil {
+		return undecided(why, err, err2)
+	}
+	sent, lost := st.Run == qmp.RunPostMigrate, errors.Is(why, errReplicaLost)
+	if err == nil && (sent || !lost) { // otherwise writes wait until the leader has the refusal
 		_, err = t.d.receive(ctx, t.Order.Move.To, a)
 	}
 	if err != nil {
 		t.Log.Error().Err(err).Msg("the guest stays, and its replica may be lost")
 	}
-	st, err2 := protect.Ask(ctx, t.Session)
-	if err2 == nil && st.Run == qmp.RunPostMigrate {
-		if err != nil {
-			return undecided(why, err) // it might continue there, too
-		}
-		err2 = t.resumeHere(ctx)
+	if !sent {
+		return asRefusal(why)
 	}
-	if err2 != nil {
-		return undecided(why, err2)
+	if err != nil && !lost && !refusedThere(err) {
+		return undecided(why, err) // it might continue there, too
 	}
-	t.keepVariables(ctx, t.link(a.Generation, wire.Endpoint{Address: t.Metadata.Replication.Peer.Address, Ports: t.Metadata.Replication.Ports}))
+	if err := t.resumeHere(ctx); err != nil {
+		return undecided(why, err)
+	}
 	return asRefusal(why)
 }
 
-// takeBack resumes the guest here after the other host refused it. Nothing was written since. If it cannot get its replica
-// back, it stays paused until the leader says that nobody starts that replica.
-func (t *job) takeBack(ctx context.Context, a wire.SwitchoverRequest, why error) error {
+// takeBack resumes the guest here after the other host refused it. Nothing was written since, and the relay still has the replica
+// latched. If it has not, the guest stays paused until the leader says that nobody starts that replica.
+func (t *switchover) takeBack(ctx context.Context, why error) error {
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent checks and continues
 	}
 	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
 	defer cancel()
+	a := t.request
 	mayRun := a.Sent && !refusedThere(why)
 	a.Sent, a.Back, a.Attach = false, nil, nil
 	there, err := t.d.receive(ctx, t.Order.Move.To, a) // this discards the memory there
@@ -63,26 +68,39 @@ func (t *job) takeBack(ctx context.Context, a wire.SwitchoverRequest, why error)
 	case mayRun && err != nil && !refusedThere(err): // what it writes there arrives on the disks here
 		return undecided(why, err)
 	}
-	l := t.link(a.Generation, there.Endpoint)
-	if err2 := t.p.ReattachDisks(ctx, t.Definition.Guest().Disks); err2 != nil {
+	latched, err2 := t.reoccupy(ctx)
+	if err2 != nil {
 		return undecided(why, err, err2)
 	}
-	if err == nil {
-		err = t.p.AttachInSync(ctx, l)
-	}
-	back := ft.TakeBack{Peer: ft.Peer{Host: t.Order.Move.To, Address: l.Address}, Ports: l.Ports, Standalone: err != nil}
+	back := ft.TakeBack{Peer: ft.Peer{Host: t.Order.Move.To, Address: there.Address}, Ports: there.Ports, Standalone: err != nil || !latched}
 	if _, err2 := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back); err2 != nil {
 		return undecided(why, err, err2)
 	}
-	if err != nil {
+	if back.Standalone {
 		t.Log.Error().Err(err).Msg("the guest comes back without its replica")
 		return asRefusal(why)
 	}
 	if err := t.resumeHere(ctx); err != nil {
 		return undecided(why, err)
 	}
-	t.keepVariables(ctx, l)
 	return asRefusal(why)
+}
+
+// reoccupy gives the guest its disks back, and reports whether its writes wait for the replica as before.
+func (t *switchover) reoccupy(ctx context.Context) (latched bool, err error) {
+	if t.handedOver() && !t.Metadata.Replication.Latched { // only the agent that has taken its disks could give them back
+		err := errors.New("an older ftagent has begun the switchover: the guest is stopped, and must be started again")
+		return false, errors.Join(err, t.d.Replicas.end(ctx, t.request.UUID))
+	}
+	if err := qmp.IgnoreRefusal(t.p.QEMU.NBDServerStop(ctx)); err != nil {
+		return false, err
+	}
+	if err := datapath.Reoccupy(ctx, t.p.QEMU, t.disks); err != nil {
+		return false, err
+	}
+	g, err := lookUp(ctx, t.d.Relay, t.request.UUID)
+	r, _ := g.Replica(t.request.Generation)
+	return r.Latched, err
 }
 
 // resumeHere makes a guest the one that serves again after its memory was sent. QEMU gives it its disks back only when it is
@@ -90,10 +108,7 @@ func (t *job) takeBack(ctx context.Context, a wire.SwitchoverRequest, why error)
 func (t *job) resumeHere(ctx context.Context) error {
 	suspended, err := t.Session.Suspended(ctx)
 	if err == nil {
-		err = t.p.QEMU.Refill(ctx)
-	}
-	if err == nil {
-		err = t.p.QEMU.Continue(ctx)
+		err = t.p.QEMU.Cont(ctx)
 	}
 	if err == nil && suspended {
 		err = t.Session.Suspend(ctx)
@@ -103,17 +118,15 @@ func (t *job) resumeHere(ctx context.Context) error {
 
 // abortStopped ends the switchover of a guest whose QEMU has ended here, such as with its host. Unless the guest has become the primary on
 // the other host, that host discards what it has of the guest's memory.
-func (e *Driver) abortStopped(ctx context.Context, r wire.SecondaryRef, g ft.Guest) (err error) {
+func (e *Driver) abortStopped(ctx context.Context, r wire.SecondaryRef, g ft.Guest) error {
 	if m := g.Pair; m != nil && m.Replication != nil && m.Role == ft.RoleSecondary {
 		if err := e.Replicas.Settle(ctx, r.UUID); err != nil {
 			return undecided(err)
 		}
 	}
-	a := wire.SwitchoverRequest{SecondaryRef: wire.SecondaryRef{By: e.Host, Order: "switch", Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}, Named: true}
-	if e.Identity != nil {
-		if a.Peer, err = e.Identity(); err != nil {
-			return err
-		}
+	a := wire.SwitchoverRequest{SecondaryRef: wire.SecondaryRef{By: e.Host, Order: "switch", Pair: r.Pair, UUID: r.UUID, Generation: r.Generation}}
+	if err := e.identify(&a); err != nil {
+		return err
 	}
 	switch there, err := e.receive(ctx, r.To, a); {
 	case there.Runs:

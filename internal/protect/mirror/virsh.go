@@ -16,8 +16,8 @@ import (
 //	virsh                            effect                                      remedy
 //	resume, while it waits           macvtap comes up; QEMU would start the      Calm takes macvtap down; a switchover begins
 //	                                 guest when its memory arrives               with stop
-//	resume, during a switchover      the guest runs before its disks are on      prepareArrived; if it has written, the disks
-//	                                 quorums                                     that it has left are outdated
+//	resume, during a switchover      the guest runs before its writes go         replicateBack; the disks that it has left
+//	                                 through the relay                           are outdated
 //	resume or reset, after it left   the old memory runs, without disks          Calm ends the process, and a resync follows
 //	destroy, start, snapshot-revert  nobody knows how the last process ended     whyUntrusted; a resync follows
 //	edit, define, attach-disk        the definition is not ours                  ready.go and images.go
@@ -59,14 +59,14 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 	if err := h.prepareEnd(ctx, g); err != nil {
 		return err
 	}
-	return hv.Quit(ctx, uuid) // it may have changed the variables of its firmware
+	return h.end(ctx, uuid) // it may have changed the variables of its firmware
 }
 
-// disksDetached reports whether DetachDisks has taken the disks from the devices.
+// disksDetached reports whether a switchover has put placeholders where the guest's images were.
 func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
-	all, err := q.Devices(ctx)
-	for _, d := range all {
-		if strings.HasPrefix(d.Node, protect.Placeholders) {
+	g, err := q.Graph(ctx)
+	for _, n := range g.Nodes {
+		if strings.HasPrefix(n.Name, protect.Placeholders) && (g.HasDrive(n.Name) || len(g.Parents(n.Name)) > 0) {
 			return true, err
 		}
 	}
@@ -116,7 +116,7 @@ func isExporting(ctx context.Context, q protect.QEMU) (bool, error) {
 }
 
 // reclaimDisks ends the exports of a guest that has started by itself when it arrived, under an agent that did not notice that.
-// Its disks cannot be put on quorums while they are exported.
+// The relay cannot be put under its disks while they are exported.
 func reclaimDisks(ctx context.Context, q protect.QEMU) error {
 	if offers, err := isExporting(ctx, q); err != nil || !offers {
 		return err

@@ -137,6 +137,7 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{
 			Wanted:   func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return Lease(), nil },
 			Identity: func() (string, error) { return "CN=" + string(name), nil },
+			Relay:    h.Relay(), RelayName: h.relayName,
 		})
 		h.COLO = colo.New(secondaries, nil)
 		drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries}), h.COLO
