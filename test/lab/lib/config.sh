@@ -83,7 +83,7 @@ E2
 }
 
 agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
-  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' replication='' driver=${FTLAB_DRIVER:-rpc} mode=${FTLAB_FENCE:-} other cpu memory disk nic
+  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' replication='' driver=${FTLAB_DRIVER:-rpc} mode=${FTLAB_FENCE:-${FTLAB_FAILOVER:-}} other cpu memory disk nic
   for other in $HOSTS; do
     [ "$other" = "$host" ] || join+="${join:+, }\"${ADDRESS[$other]}:7946\""
   done
