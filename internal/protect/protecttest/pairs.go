@@ -226,6 +226,6 @@ func (e Expires) State(string) lease.State {
 func MirroredByReleased(t *testing.T, d qemusim.Definition) *World {
 	t.Helper()
 	w := NewWorld(t, d)
-	w.Hosts["p"].MirrorAsReleased(GuestUUID, w.Hosts["x"].Host, 49300)
+	w.Hosts["p"].MirrorAsReleased(GuestUUID, w.Hosts["x"].Host, 49300, 15*time.Second)
 	return w
 }

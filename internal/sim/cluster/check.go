@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -44,8 +45,13 @@ const (
 	checkRaft     Check = "the model of raft"
 )
 
+// ofData reports whether a check must hold whatever the clocks say.
+func (c Check) ofData() bool {
+	return slices.Contains([]Check{checkLacks, checkWriters, checkLeft, checkData, checkMemory, checkTransition, checkLedger, checkRaft}, c)
+}
+
 func (s *Sim) fail(c Check, format string, args ...any) {
-	if s.bad == nil {
+	if s.bad == nil && (!s.shape.wrongClocks || c.ofData()) {
 		s.bad = &Violation{Seed: s.o.Seed, At: s.now, Check: c, Text: fmt.Sprintf(format, args...)}
 		s.trace.add("VIOLATION %s: %s", c, s.bad.Text)
 	}

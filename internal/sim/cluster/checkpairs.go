@@ -63,13 +63,20 @@ func (h *host) couldPause() bool {
 
 // mustBeStopped reports whether a guest that may have been started elsewhere cannot run here any more: its agent has paused it, the
 // watchdog has reset the host, or the ledger says that the host was switched off.
-func (h *host) mustBeStopped() bool {
-	return h.couldPause() || h.dog.promised || h.s.truth.ledger.Controls.Fence(h.name) != nil
+func (x *half) mustBeStopped() bool {
+	h := x.at
+	return h.couldPause() || h.dog.promised && (!x.mirrored() || x.mustAwaitReset()) || h.s.truth.ledger.Controls.Fence(h.name) != nil
+}
+
+// mustAwaitReset reports whether no leader may start this mirrored guest elsewhere before a watchdog or a fence device has stopped it.
+func (x *half) mustAwaitReset() bool {
+	return x.mirrored() && (x.s.shape.settings.Failover.RequireWatchdog || x.d.g.protected.shared)
 }
 
 // checkPause is called when a primary is about to be paused because no leader hears its host.
 func (s *Sim) checkPause(a *agent, x *half) {
 	a.noteAble()
+	s.checkNeeded(x)
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
 	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.Switch &&
 		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && vtime.At(s.now).Sub(f.Ended) < 3*lease.CheckEvery) {
@@ -110,11 +117,11 @@ func (s *Sim) checkServing(g *guest) {
 		may = f.To
 	}
 	for _, x := range all {
-		if x.at.name != may && x.at.mustBeStopped() {
+		if x.at.name != may && x.mustBeStopped() {
 			s.fail(checkServe, "%s serves on %s and on %s: the ledger names %s", g.name, all[0].at.name, all[1].at.name, may)
 			return
 		}
-		if f := record.Failover; x.mirrored() && f != nil && x.at.name == f.From && f.By == "" && !x.at.fled {
+		if f := record.Failover; f != nil && x.at.name == f.From && f.By == "" && x.mustAwaitReset() && !x.at.fled {
 			s.fail(checkServe, "%s still serves on %s, and nobody has told the leader to start it on %s", g.name, f.From, f.To)
 			return
 		}
@@ -165,7 +172,7 @@ func (s *Sim) checkEnd(x *half) {
 		}
 	default:
 		for _, o := range s.halves(x.d.g) {
-			if o != x && (o.d.state.Active() || x.mirrored() && !o.data.lacks) && o.mode() != "secondary" && o.metadata().Role == ft.RolePrimary {
+			if o != x && (o.d.state.Active() || x.mirrored() && !o.lacks()) && o.mode() != "secondary" && o.metadata().Role == ft.RolePrimary {
 				return
 			}
 		}
@@ -224,7 +231,7 @@ func (s *Sim) hopeless(g *guest) bool {
 		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return false // somebody can start it
 		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():
-		case x.mirrored() && x.data.lacks:
+		case x.mirrored() && x.lacks():
 		case x.mode() == "secondary" && !c.Outdated && c.Generation > w.Generation && (x.mirrored() || x.life == g.protected.life):
 			return false
 		case x.metadata().Role == ft.RolePrimary && x.d.state != ft.GuestIncoming && !w.Stale(x.at.name, c.Generation):
@@ -263,7 +270,7 @@ func (s *Sim) checkPromise(l *lead) {
 		}
 		if !slices.ContainsFunc(s.halves(g), func(x *half) bool {
 			m := x.metadata()
-			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.Replication.Outdated && m.Replication.Generation > w.Generation && !(x.mirrored() && x.data.lacks)
+			return m.Role == ft.RoleSecondary && x.mode() == "secondary" && !m.Replication.Outdated && m.Replication.Generation > w.Generation && !(x.mirrored() && x.lacks())
 		}) {
 			s.fail(checkPromised, "%s counts as protected, and nothing could take over after generation %d: %s", g.name, w.Generation, s.whereHalves(g))
 		}

@@ -8,13 +8,29 @@ func cutLinks(s *Sim, cut func(a, b *host) bool) bool {
 }
 
 func cutLinksFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
+	if s.shape.twoNetworks && s.chance(0.4) {
+		s.trace.add("the replication network is spared")
+		return cutNetworks(s, d, onlyAgents, cut)
+	}
+	return cutNetworks(s, d, onlyAgents|onlyReplication, cut)
+}
+
+// networks is a set of the networks between the hosts.
+type networks int
+
+const (
+	onlyAgents      networks = 1 << iota // and migrations of guests that are not protected
+	onlyReplication                      // between relays and QEMUs
+)
+
+func cutNetworks(s *Sim, d time.Duration, which networks, cut func(a, b *host) bool) bool {
 	type pair struct{ a, b *host }
 	var cuts []pair
 	for _, a := range s.hosts {
 		for _, b := range s.hosts {
 			if a != b && cut(a, b) {
 				cuts = append(cuts, pair{a, b})
-				s.net.Block(a, b, 1)
+				s.block(a, b, which, 1)
 			}
 		}
 	}
@@ -23,12 +39,35 @@ func cutLinksFor(s *Sim, d time.Duration, cut func(a, b *host) bool) bool {
 		if s.calm {
 			return // everything has been repaired already
 		}
+		s.trace.add("a cut ends")
 		for _, c := range cuts {
-			s.net.Block(c.a, c.b, -1)
+			s.block(c.a, c.b, which, -1)
 		}
 		s.net.Changed()
 	})
 	return len(cuts) > 0
+}
+
+// block cuts the way from a to b, or removes one cut if by is -1.
+func (s *Sim) block(a, b *host, which networks, by int) {
+	if which&onlyAgents != 0 {
+		s.net.Block(a, b, by)
+	}
+	if which&onlyReplication != 0 {
+		s.replCuts[a.index*len(s.hosts)+b.index] += by
+	}
+}
+
+// heal removes all cuts.
+func (s *Sim) heal() {
+	s.net.Heal()
+	clear(s.replCuts)
+}
+
+// replicates reports whether the replication network works between two hosts.
+func (s *Sim) replicates(a, b *host) bool {
+	n := len(s.hosts)
+	return a.up && b.up && s.replCuts[a.index*n+b.index] == 0 && s.replCuts[b.index*n+a.index] == 0
 }
 
 func partition(s *Sim) bool {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"time"
 
 	"ftagent/internal/ft"
@@ -36,6 +37,7 @@ func allFaults() []faultKind {
 		{"agent restarts", restartSome},
 		{"leader's agent restarts", restartLeader},
 		{"leader's host crashes", crashLeader},
+		{"majority lost", loseMajority},
 		{"agent stalls", stallSome},
 		{"leader stalls", stallLeader},
 		{"partition", partition},
@@ -65,7 +67,7 @@ func (f *injector) draw(s *Sim) {
 	share := 0.15 + 0.85*s.rng.Float64()
 	kinds := allFaults()
 	if s.shape.protects {
-		kinds = append(kinds, pairFaults()...)
+		kinds = slices.Concat(kinds, pairFaults(), mirrorFaults())
 	}
 	if s.shape.changesVoters || s.shape.mixed {
 		kinds = append(kinds, voterFaults()...)
@@ -156,10 +158,11 @@ func (f *injector) fate(s *Sim) fate {
 func (s *Sim) calmDown() {
 	s.calm = true
 	s.net.Loss, s.net.Late, s.net.Duplicate = 0, 0, 0
-	s.net.Heal()
+	s.heal()
 	s.trace.add("faults end")
 	for _, h := range s.hosts {
 		h.frozen, h.starting, h.noStart, h.eaten = false, false, 0, ft.Resources{}
+		h.kvm.Relay().Start()
 		if h.old {
 			h.stopAgent(false)
 			h.old = false
@@ -188,4 +191,7 @@ func (s *Sim) calmDown() {
 		}
 	}
 	s.after(5*time.Second, "operator", s.op.finish)
+	if s.shape.wrongClocks { // such a cluster need not come to rest
+		s.after(time.Minute, "end", func() { s.op.finished = true })
+	}
 }

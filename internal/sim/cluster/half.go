@@ -29,12 +29,14 @@ type half struct {
 	lost    time.Duration // since when that is no longer true; 0: it is
 	late    bool          // its monitor answers late, although the guest runs
 	waiting []func()      // commands that its monitor has not read yet
-	data    data          // for a mirrored half
-	// For a mirrored half: why its owner has stopped it, when he last started it, and the role in its last metadata.
-	stopped   ft.Stop
-	startedAt time.Duration
-	role      ft.Role
-	procs     processes
+	runs    bool          // its mirrored guest ran at the last look
+	linked  time.Duration // since when it reaches its secondary, or all of its latched replicas; 0: it does not
+	// For a mirrored half: why its owner has stopped it, when he last started it and with which generation, and the role in its last metadata.
+	stopped     ft.Stop
+	startedAt   time.Duration
+	startedWith int
+	role        ft.Role
+	procs       processes
 }
 
 // protectedGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
@@ -45,6 +47,7 @@ type protectedGuest struct {
 	excused    bool // it was excused that two halves served
 	byOwner    bool // the same, because of its owner
 
+	written     history
 	plain       string // its definition from before it was protected
 	shared      bool   // it has disks on shared storage
 	wish        wish
@@ -151,7 +154,6 @@ func (s *Sim) kvmChanged(k *qemusim.Host) {
 		if d == nil {
 			d = h.define(g, st)
 			d.half = &half{s: s, at: h, d: d, dom: dom}
-			d.half.data.lacks = dom.Metadata() != nil && dom.Metadata().Role == ft.RoleSecondary
 		}
 		if m := dom.Metadata(); m != nil {
 			d.half.role = m.Role
@@ -174,6 +176,7 @@ func (s *Sim) lockSteps() {
 	if !s.shape.protects {
 		return
 	}
+	s.kvm.Settle()
 	for _, h := range s.hosts {
 		for _, d := range h.domains {
 			if d.half != nil {
@@ -183,11 +186,18 @@ func (s *Sim) lockSteps() {
 	}
 }
 
+// keepLooking lets the guests write also while no agent looks at them.
+func (s *Sim) keepLooking() {
+	s.lockSteps()
+	s.after(time.Second, "guests write", s.keepLooking)
+}
+
 func (x *half) look() {
 	s, q := x.s, x.qemu()
 	if x.mirrored() {
-		x.write()
+		x.follow()
 	}
+	x.noteLinked()
 	if q == nil {
 		x.with, x.lost, x.late, x.waiting = nil, 0, false, nil
 		return
@@ -283,7 +293,7 @@ func (s *Sim) protect(g *guest, at, peer *host, strict bool, kind ft.Mechanism) 
 		Term: func() ft.Term { return 0 }, Drivers: protect.Drivers{},
 	})
 	if err == nil {
-		e.Drivers[ft.MechanismMirror], e.Drivers[ft.MechanismCOLO] = mirror.New(e, mirror.Options{}), colo.New(nil, nil)
+		e.Drivers[ft.MechanismMirror], e.Drivers[ft.MechanismCOLO] = mirror.New(e, mirror.Options{Relay: at.kvm.Relay()}), colo.New(nil, nil)
 		err = e.Execute(ctx, protect.AlreadyServing(ctx), ft.Order{
 			ID: firstOrder, Strict: strict, Move: ft.Move{Pair: g.protected.pair, Domain: g.name, To: peer.name},
 			Pair: ft.Pair{Name: g.protected.pair, Mechanism: kind, Primary: &ft.Half{Domain: g.name, Host: at.name, UUID: g.uuid}},

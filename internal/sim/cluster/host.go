@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/livemigrate"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/raftsim"
 	"ftagent/internal/sim/vtime"
@@ -30,6 +31,7 @@ type host struct {
 	cordoned   bool
 	cordonedAt time.Duration
 	skew       time.Duration // of its clock
+	rate       vtime.Rate    // of its clock
 
 	avail    []publishing  // newest last
 	domains  []*domain     // by UUID
@@ -48,6 +50,7 @@ type host struct {
 	voter   *raftsim.Server // nil: it has never voted
 	old     bool            // its agent is of the released version
 	links   links
+	fates   *protect.MemoryFates
 	disk    files
 
 	dog   watchdog
@@ -58,6 +61,7 @@ type host struct {
 	// no leader last heard it.
 	ableAt, ableSince, unheard time.Duration
 	renewed                    time.Duration // when the last report was sent that a leader has accepted
+	whole                      time.Duration // since when it is up, and none of its links is cut; 0: that is not so
 	lostLedger                 time.Duration // when its copy of the ledger was damaged
 	seen                       ft.Term       // the highest term in any message to its agent, counted by the checks themselves
 }
@@ -194,7 +198,12 @@ func (h *host) Process() *vtime.Process {
 }
 
 // clock returns the host's own time.
-func (h *host) clock() time.Time { return vtime.At(h.s.now + h.skew) }
+func (h *host) clock() time.Time { return vtime.At(h.rate.Own(h.s.now) + h.skew) }
+
+// drawRate returns the rate of a wrong clock: from a twentieth of the true one to six times that.
+func (s *Sim) drawRate() vtime.Rate {
+	return []vtime.Rate{5, 10, 25, 50, 100, 200, 400, 600}[s.rng.IntN(8)]
+}
 
 // agent is the process on a host. Its state is lost when it stops.
 type agent struct {
@@ -238,7 +247,7 @@ func (h *host) startAgent() {
 	h.s.boots++
 	h.epoch++
 	a := &agent{host: h, proc: h.s.loop.Start()}
-	h.agent, h.left = a, false
+	h.agent, h.left, a.proc.Rate = a, false, h.rate
 	a.terms = h.s.o.Mutants.termGate(h)
 	h.s.net.Forget(h)
 	a.orders = livemigrate.Reopen(h.kept)

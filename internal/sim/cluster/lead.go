@@ -47,7 +47,7 @@ func newLead(a *agent) *lead {
 	l.Core = control.NewCore(control.CoreOptions{
 		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: settings, FailoverMode: modeNames[settings.Failover.Mode],
 		Inputs: a.gossiped, Decide: l.decide, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
-		Silent:    func(_ context.Context, h ft.HostID) (bool, error) { return !a.s.net.Link(a.host, a.s.host(h)), nil },
+		Silent:    a.kernelSilent,
 		Committed: func(ledger.Entry, *ft.Run) {}, DiskFull: func() string { return "" },
 		Go: func(ctx context.Context, request func(context.Context)) { a.run(ctx, "request", request) },
 	})
@@ -112,6 +112,11 @@ func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.S
 	for _, w := range state.Ledger.Records {
 		if w.Failing() && l.Newest().Attempt(w).Abandoned.IsZero() && !next.Attempt(w).Abandoned.IsZero() {
 			s.ambushGivingUp(s.guest(w.UUID), s.host(w.Failover.To))
+		}
+	}
+	for _, a := range actions {
+		if a.Propose != nil && a.Propose.Kind == ledger.EntryFailover {
+			s.checkFailover(l, a.Propose.Failover)
 		}
 	}
 	s.fig.Steps++

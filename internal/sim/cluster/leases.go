@@ -25,7 +25,7 @@ func (a *agent) newKeeper() *lease.Keeper {
 		Ask: a.ask, Report: a.kick, Boot: boot, Peer: a.guestOn, Log: a.log(),
 	}
 	if !s.o.Mutants.Crashes {
-		o.LastContact = lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return s.now }}
+		o.LastContact = lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(s.now) }}
 	}
 	return lease.NewKeeper(o)
 }

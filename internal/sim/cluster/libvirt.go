@@ -224,6 +224,7 @@ func (h *host) crash() {
 	h.stopAgent(false)
 	h.up, h.frozen, h.starting, h.dog = false, false, false, watchdog{}
 	clear(h.links)
+	defer h.kvm.Crash()
 	for _, j := range append([]*job(nil), s.jobs...) {
 		switch {
 		case j.src == h && j.phase == jobCopying:
@@ -258,7 +259,7 @@ func (h *host) crash() {
 
 // hang freezes a machine in its current state; wake lets it continue.
 func (h *host) hang() {
-	h.up = false
+	h.up, h.kvm.Halted = false, true
 	if h.agent != nil {
 		h.agent.proc.FrozenUntil = 1 << 62
 	}
@@ -266,7 +267,7 @@ func (h *host) hang() {
 }
 
 func (h *host) wake() {
-	h.up = true
+	h.up, h.kvm.Halted = true, false
 	if h.agent != nil {
 		h.agent.proc.FrozenUntil = h.s.now
 		h.agent.thaw()

@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/ledger"
 	"ftagent/internal/livemigrate"
-	"ftagent/internal/protect/mirror"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
@@ -346,11 +345,4 @@ func (b Mutants) watchdogTimeout() time.Duration {
 		return 4 * lease.WatchdogTimeout
 	}
 	return lease.WatchdogTimeout
-}
-
-func (b Mutants) links(h *host) mirror.Links {
-	if b.Links {
-		return nil
-	}
-	return h.links
 }

@@ -18,6 +18,9 @@ func (s *Sim) newNetwork() *netsim.Network {
 		for _, j := range s.jobs {
 			s.jobLink(j)
 		}
+		if s.shape.protects {
+			s.noteReach()
+		}
 		s.lockSteps()
 	}})
 }

@@ -102,10 +102,14 @@ func (x *half) startByHand() {
 	if x.at.kvm.Start(context.Background(), x.d.g.uuid) != nil || x.dom.Config.Waits {
 		return
 	}
-	x.procs.byHand, x.procs.started, x.startedAt = x.qemu(), x.qemu(), x.s.now
-	if !is {
+	x.noteStartByHand()
+	if x.procs.byHand = x.qemu(); !is {
 		x.life = -1
 	}
+}
+
+func (x *half) noteStartByHand() {
+	x.procs.started, x.startedAt, x.startedWith = x.qemu(), x.s.now, x.metadata().Replication.Generation
 }
 
 // defineByHand gives a domain the definition that the guest had before it was protected.
@@ -157,7 +161,7 @@ func (s *Sim) checkWish(x *half) {
 // run that guest, whoever has started it there, and with or without metadata.
 func (s *Sim) checkRivals(x *half) {
 	for _, o := range s.halves(x.d.g) {
-		if o != x && o.data.runs && o.at.heardSince(o.d.since, knownAfter+s.shape.settings.Failover.FenceAfter) {
+		if o != x && o.runs && o.at.heardSince(o.d.since, knownAfter+s.shape.settings.Failover.FenceAfter) {
 			s.fail(checkRival, "%s is started on %s: it has been running on %s for %v", x.d.g.name, x.at.name, o.at.name, s.now-o.d.since)
 		}
 	}

@@ -3,11 +3,11 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
@@ -39,7 +39,7 @@ type protection struct {
 func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	h, err := protect.NewSecondaries(protect.SecondariesOptions{
 		Drivers: protect.Drivers{}, Host: a.name, Hypervisor: hv, Address: a.kvm.Address, Bridge: ft.COLOBridge, PortFirst: 49300, PortLast: 49399,
-		PortFree: func(int) bool { return true }, Log: a.log(), Room: a.keepRoom,
+		PortFree: func(int) bool { return true }, Log: a.log(), Room: a.keepRoom, Fates: a.fates,
 		Record: func(ctx context.Context, h ft.LeaseHolder) (ft.ServeRecord, error) {
 			r, err := a.ask(ctx, wire.LeaseRequest{Half: h, Down: true})
 			return r.Record, err
@@ -113,18 +113,13 @@ func (a *agent) startProtection() {
 	if err != nil {
 		panic("simulator: " + err.Error())
 	}
-	a.mirrors = mirror.New(a.engine, mirror.Options{
-		Lease: a.leaseOf, Replicas: a.halves, Connections: a.kvm.Connections, Unanswered: a.unanswered, Links: a.s.o.Mutants.links(a.host), Receive: a.receive, Replica: a.guestOn,
-		Hangs: func(ctx context.Context, at ft.HostID, uuid string) (bool, error) {
-			return request(ctx, a, at, "hangs", 2*time.Second, func(b *agent, reply func(bool, error)) {
-				all, err := b.watch.Hung()
-				reply(slices.Contains(all, uuid), err)
-			})
-		},
-	})
+	a.mirrors = mirror.New(a.engine, a.withOldRules(mirror.Options{
+		Relay: a.kvm.Relay(), Lease: a.leaseOf, Replicas: a.halves, Receive: a.receive, Replica: a.guestOn, SendReopen: a.reopen, KernelSilent: a.kernelSilent,
+	}))
 	a.halves.Drivers[ft.MechanismMirror] = a.mirrors
 	a.start(a.s.between(0, lease.CheckEvery), "watch", a.watch.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "lease", a.leases.Run)
+	a.start(a.s.between(0, lease.CheckEvery), "relay's records", a.mirrors.KeepRelay)
 	if a.s.shape.watchdogs {
 		a.watchdog = lease.NewWatchdog(a.leases, a.armWatchdog, a.log())
 		a.start(0, "watchdog", a.watchdog.Run)
@@ -165,6 +160,18 @@ func (a *agent) silent(at ft.HostID) bool {
 	h := a.s.host(at)
 	m, known := a.member(h)
 	return known && m.State != ft.StateAlive && !m.Left && !a.s.net.Link(a.host, h)
+}
+
+// probeWithin is how long an agent waits for the kernel of another host.
+const probeWithin = 700 * time.Millisecond
+
+// kernelSilent reports whether a connection to another host gets no answer.
+func (a *agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
+	if a.s.net.Link(a.host, a.s.host(at)) {
+		return false, clock.Sleep(ctx, time.Millisecond)
+	}
+	err := clock.Sleep(ctx, probeWithin)
+	return err == nil, err
 }
 
 func (a *agent) killConnections(address string, ports ...int) error {

@@ -201,9 +201,11 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if m.cut {
 		return qmp.ErrSessionEnded
 	}
-	done := false
+	done, held := false, false
 	do := func() {
+		before := q.Blocked()
 		err, done = m.Session.QMP(context.Background(), command, args, reply), true
+		held = !before && q.Blocked()
 		s.stepped = s.stepped || qemusim.Changes(command)
 	}
 	x := m.h.half(q.UUID())
@@ -225,6 +227,9 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 			return qmp.ErrSessionEnded
 		}
 		t.Sleep(ctx, min(until, s.now+250*time.Millisecond))
+	}
+	if held && !q.Ended() {
+		return q.Outcome
 	}
 	return err
 }

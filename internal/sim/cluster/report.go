@@ -42,6 +42,9 @@ func (a *agent) report() {
 		r.Orders, r.HighestTerm = orders, term
 		a.published(r.Availability)
 		next := s.shape.interval
+		if leader.MissesBeats(r) {
+			next = leader.ReportMissing
+		}
 		l := a.told
 		if l.Leader == "" {
 			a.reportAt(s.now + min(next, leader.ReportAgain))
@@ -60,7 +63,7 @@ func (a *agent) report() {
 			}
 			if a.leases != nil {
 				a.renewed = max(a.renewed, sent)
-				a.leases.Renew(vtime.At(sent))
+				a.leases.Renew(vtime.At(a.rate.Own(sent)))
 			}
 		})
 	})
@@ -70,7 +73,7 @@ func (a *agent) observe() ft.Report {
 	h := a.host
 	a.seq++
 	r := ft.Report{
-		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, ResetAfter: a.watchdog.ResetAfter()},
+		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, Relay: !h.old && a.s.upgraded(), ResetAfter: a.watchdog.ResetAfter()},
 		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
 	if h.frozen {

@@ -18,9 +18,14 @@ import (
 //	hosts 6 racks=3 voters=3          h000, h001, … in racks r00, r01, …, in turn
 //	failover auto fence=8s promote=14s
 //	watchdogs                         all hosts have one
+//	require-watchdog                  failover.require_watchdog
+//	upgrade 20s                       until then, mirrored guests have the graph of the released version
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
 //	at 20s cut h000                   from all others; cut h000 h001: that link; heal: all links
+//	at 20s cut-replication h000       only that network; or: cut-agents, only the other one
+//	at 20s disk-fails web h001        of a replica, for 20 s; or: disk-hangs
+//	at 20s kill-relay h000            or: start-relay
 //	at 30s crash h001                 or: boot, hang, wake, stop and restart (its agent), freeze and thaw (its libvirt)
 //	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
@@ -83,9 +88,14 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if set.FenceAfter, err = time.ParseDuration(strings.TrimPrefix(f[2], "fence=")); err == nil {
 			set.PromoteAfter, err = time.ParseDuration(strings.TrimPrefix(f[3], "promote="))
 		}
+	case f[0] == "upgrade" && len(f) == 2:
+		sc.shape.upgradeAt, err = time.ParseDuration(f[1])
+	case f[0] == "require-watchdog" && len(f) == 1:
+		sc.shape.settings.Failover.RequireWatchdog = true
 	case f[0] == "watchdogs" && len(f) == 1:
 		sc.shape.watchdogs = true
 		sc.shape.settings.Failover.ResetAfter = lease.ResetsAfter(sc.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
+		sc.shape.settings.Failover.Quiet = sc.shape.settings.Failover.ResetAfter
 	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
 		p := scriptedPair{name: f[1], primary: ft.HostID(f[2]), secondary: ft.HostID(f[3])}
 		err = p.kind.UnmarshalText([]byte(f[0]))
@@ -139,6 +149,8 @@ func (s *Sim) schedule(a sceneAct) {
 
 const checkScene Check = "the scenario goes as it says"
 
+var cuts = map[string]networks{"cut": onlyAgents | onlyReplication, "cut-agents": onlyAgents, "cut-replication": onlyReplication}
+
 // act carries out one line. It returns why that failed, or an empty string.
 func (s *Sim) act(f []string) string {
 	var at []*host
@@ -158,7 +170,7 @@ func (s *Sim) act(f []string) string {
 	}
 	switch {
 	case f[0] == "heal":
-		s.net.Heal()
+		s.heal()
 		s.net.Changed()
 	case f[0] == "settle":
 		s.calmDown()
@@ -200,19 +212,22 @@ func (s *Sim) act(f []string) string {
 		at[0].half(g.uuid).kill()
 	case f[0] == "late" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
 		s.delayFor(at[0].half(g.uuid), 9*time.Second)
+	case (f[0] == "disk-fails" || f[0] == "disk-hangs") && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		s.breakDiskFor(at[0].half(g.uuid), f[0] == "disk-hangs", 20*time.Second)
 	case len(at) == 0:
 		return "not understood"
-	case f[0] == "cut":
+	case cuts[f[0]] != 0:
 		for _, o := range s.hosts {
 			if o != at[0] && (len(at) == 1 || o == at[1]) {
-				s.net.Block(at[0], o, 1)
-				s.net.Block(o, at[0], 1)
+				s.block(at[0], o, cuts[f[0]], 1)
+				s.block(o, at[0], cuts[f[0]], 1)
 			}
 		}
 		s.net.Changed()
 	default:
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
+			"kill-relay": func(h *host) { h.kvm.Relay().Stop(false) }, "start-relay": (*host).startRelay,
 			"stop":   func(h *host) { h.stopAgent(false) },
 			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]

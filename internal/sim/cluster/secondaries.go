@@ -38,29 +38,52 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r wire.Cr
 
 // DropSecondary asks for a secondary to be ended.
 func (p secondaries) DropSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.ask(ctx, at, "drop", r, (*protect.Secondaries).Drop)
-}
-
-// OutdateSecondary asks for a secondary never to be promoted.
-func (p secondaries) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-	return p.ask(ctx, at, "fence", r, (*protect.Secondaries).Outdate)
-}
-
-func (p secondaries) ask(ctx context.Context, at ft.HostID, what string, r wire.SecondaryRef, do func(*protect.Secondaries, context.Context, wire.SecondaryRef) error) error {
-	_, err := request(ctx, p.a, at, what, peerTimeout, func(b *agent, reply func(struct{}, error)) {
+	_, err := request(ctx, p.a, at, "drop", peerTimeout, func(b *agent, reply func(struct{}, error)) {
 		b.sees(r.Term)
 		if err := b.terms.Admit(r.Term); err != nil {
 			reply(struct{}{}, err)
 			return
 		}
-		b.run(context.Background(), what, func(ctx context.Context) {
+		b.run(context.Background(), "drop", func(ctx context.Context) {
 			err := b.maySay(ctx, p.a.name, r)
 			if err == nil {
-				err = do(b.halves.Secondaries, ctx, r)
+				err = b.halves.Drop(ctx, r)
 				b.kick()
 			}
 			reply(struct{}{}, err)
 		})
+	})
+	return err
+}
+
+// OutdateSecondary asks for a secondary never to be promoted.
+func (p secondaries) OutdateSecondary(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return p.a.askReplica(ctx, at, "outdate", peerTimeout, func(ctx context.Context, b *agent) error {
+		if err := b.maySay(ctx, p.a.name, r); err != nil {
+			return err
+		}
+		defer b.kick()
+		return b.halves.Outdate(ctx, r)
+	})
+}
+
+// beat asks the agent of a replica's host for a lease.
+func (a *agent) beat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+	return a.askReplica(ctx, at, "beat", callTimeout, func(ctx context.Context, b *agent) error { return b.halves.Beat(ctx, r) })
+}
+
+// reopen asks it to export the replica again.
+func (a *agent) reopen(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
+	return a.askReplica(ctx, at, "reopen", peerTimeout, func(ctx context.Context, b *agent) error {
+		defer b.kick()
+		return b.halves.Reopen(ctx, r)
+	})
+}
+
+// askReplica sends a request that needs no leader, and therefore no term.
+func (a *agent) askReplica(ctx context.Context, at ft.HostID, what string, within time.Duration, do func(context.Context, *agent) error) error {
+	_, err := request(ctx, a, at, what, within, func(b *agent, reply func(struct{}, error)) {
+		b.run(context.Background(), what, func(ctx context.Context) { reply(struct{}{}, do(ctx, b)) })
 	})
 	return err
 }

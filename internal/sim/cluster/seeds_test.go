@@ -13,6 +13,7 @@ var (
 	seeds = flag.Int("seeds", 60, "how many seeds TestSeeds runs")
 	from  = flag.Uint64("from", 1, "the first of them")
 	hard  = flag.Bool("hard", false, "concentrate on the faults of COLO and mirrored pairs")
+	wrong = flag.Bool("wrong-clocks", false, "let all clocks run at wrong rates, and check only the data")
 	table = flag.Bool("table", false, "print the figures of TestSeeds")
 )
 
@@ -58,7 +59,7 @@ func TestSeeds(t *testing.T) {
 	if *seeds >= 60 && !*hard {
 		reaches(t, all, countSwitched, countBackup)
 	}
-	if *seeds >= 1000 && !*hard {
+	if *seeds >= 1000 && !*hard && !*wrong {
 		for _, verb := range virshVerbs {
 			reaches(t, all, countVirsh+verb)
 		}
@@ -83,7 +84,7 @@ func reaches(t *testing.T, all Figures, counts ...string) {
 
 // options returns the options that the flags ask for.
 func options() (o Options) {
-	o.Mutants.Nothing, o.Mutants.Mirrored = *hard, *hard
+	o.Mutants.Nothing, o.Mutants.Mirrored, o.WrongClocks = *hard, *hard, *wrong
 	return o
 }
 
@@ -92,7 +93,7 @@ func explain(v *Violation) string {
 	o := options()
 	o.Seed, o.Trace = v.Seed, true
 	r := Run(o)
-	return fmt.Sprintf("%v\nreplay: go test ./internal/sim/cluster -run TestSeeds -hard=%v -seeds 1 -from %d\n%s", v, *hard, v.Seed, strings.Join(r.Trace, "\n"))
+	return fmt.Sprintf("%v\nreplay: go test ./internal/sim/cluster -run TestSeeds -hard=%v -wrong-clocks=%v -seeds 1 -from %d\n%s", v, *hard, *wrong, v.Seed, strings.Join(r.Trace, "\n"))
 }
 
 // TestKept runs the seeds that once found a bug.

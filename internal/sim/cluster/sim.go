@@ -20,6 +20,8 @@ type Options struct {
 	Hosts int
 	// Mutants replaces real functions with broken ones, to test that the checks notice.
 	Mutants Mutants
+	// WrongClocks gives every seed mirrored guests, and hosts whose clocks run at wildly different rates. Otherwise only some have that.
+	WrongClocks bool
 	// Trace keeps the last events as text. This makes a run several times slower.
 	Trace bool
 }
@@ -31,15 +33,16 @@ type Sim struct {
 	rng  *rand.Rand    // the loop's
 	now  time.Duration // the loop's
 
-	shape  shape
-	policy ft.Policy
-	hosts  []*host  // by name
-	guests []*guest // by UUID
-	jobs   []*job   // running libvirt migrations
-	net    *netsim.Network
-	raft   *raftsim.Cluster
-	op     operator
-	faults injector
+	shape    shape
+	policy   ft.Policy
+	hosts    []*host  // by name
+	guests   []*guest // by UUID
+	jobs     []*job   // running libvirt migrations
+	net      *netsim.Network
+	replCuts []int // how many faults cut the replication network, for each two hosts
+	raft     *raftsim.Cluster
+	op       operator
+	faults   injector
 
 	truth oracle
 	fig   Figures

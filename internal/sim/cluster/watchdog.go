@@ -24,7 +24,7 @@ func (h *host) pet(timeout time.Duration) {
 	at := s.now
 	h.dog.armed, h.dog.open, h.dog.petted, h.dog.timeout = true, true, at, timeout
 	late := s.o.Mutants.watchdogTimeout() - lease.WatchdogTimeout
-	s.after(timeout+late, "watchdog", func() {
+	s.after(h.rate.True(timeout+late), "watchdog", func() {
 		if !h.dog.armed || h.dog.petted != at || h.dog.timeout != timeout {
 			return
 		}
@@ -41,12 +41,6 @@ func (h *host) releaseWatchdog() {
 		h.pet(h.dog.timeout)
 		h.dog.open = false
 	}
-}
-
-// resetsBefore reports whether the host's watchdog has promised to reset it before writes fail that wait for a replica since then. If a
-// leader has heard the host for long after that, writes may fail first. Then no leader starts the replica by itself.
-func (h *host) resetsBefore(parted time.Duration) bool {
-	return h.dog.promised && h.renewed-parted <= h.s.shape.settings.Failover.FenceAfter
 }
 
 // armWatchdog opens the host's watchdog for lease.Watchdog.

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
+	"ftagent/internal/protect"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/sim/vtime"
 )
@@ -19,13 +20,16 @@ type shape struct {
 	lease                time.Duration // how long a leader believes that it leads
 	copyPerGiB           time.Duration
 	settings             leader.Settings
-	protects             bool // it has COLO or mirrored pairs
-	operations           bool // its operator switches and backs up mirrored guests, and faults wait for such operations
-	owner                bool // the owners of its mirrored guests use virsh
-	watchdogs            bool // all hosts have one
-	fences               bool // all hosts have a fence device, and the leader uses it
-	changesVoters        bool // voters change
-	mixed                bool // some agents are of the released version
+	protects             bool          // it has COLO or mirrored pairs
+	operations           bool          // its operator switches and backs up mirrored guests, and faults wait for such operations
+	owner                bool          // the owners of its mirrored guests use virsh
+	watchdogs            bool          // all hosts have one
+	fences               bool          // all hosts have a fence device, and the leader uses it
+	wrongClocks          bool          // each host's clock runs at its own rate, and only the checks of the data count
+	twoNetworks          bool          // replication has a network of its own, which some cuts spare
+	upgradeAt            time.Duration // until when its mirrored guests keep the graph of the released version; 0: they never had it
+	changesVoters        bool          // voters change
+	mixed                bool          // some agents are of the released version
 }
 
 // settleWithin is how long the cluster may take to settle after the last fault.
@@ -87,6 +91,9 @@ func (s *Sim) drawShape() shape {
 			sh.hosts, sh.voters = max(sh.hosts, 5), 5
 		}
 	}
+	if s.o.WrongClocks {
+		sh.hosts, sh.mixed = min(sh.hosts, 12), false
+	}
 	s.drawProtection(&sh)
 	return sh
 }
@@ -114,26 +121,30 @@ func (s *Sim) build() {
 	s.truth.holds, s.truth.loaded = make([]map[string]promise, n), make([]time.Duration, n)
 	s.fig.HostsMost = n
 	s.kvm = &qemusim.World{
-		Shared:  map[string]bool{},
-		Reaches: func(a, b ft.HostID) bool { return s.net.Link(s.host(a), s.host(b)) },
-		Changed: s.kvmChanged,
-		Written: s.checkWrite,
-		Wrong:   func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
+		Shared:       map[string]bool{},
+		Reaches:      func(a, b ft.HostID) bool { return s.replicates(s.host(a), s.host(b)) },
+		Acknowledged: s.acknowledged,
+		Changed:      s.kvmChanged,
+		Written:      s.checkWrite,
+		Wrong:        func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
 	for i := range n {
 		h := &host{
-			links: links{}, disk: files{}, tmpfs: files{}, s: s, name: ft.HostID(fmt.Sprintf("h%03d", i)), index: i, up: true,
+			links: links{}, fates: new(protect.MemoryFates), disk: files{}, tmpfs: files{}, s: s, name: ft.HostID(fmt.Sprintf("h%03d", i)), index: i, up: true,
 			labels:   []labelling{{0, ft.Labels{Rack: fmt.Sprintf("r%02d", i%sh.racks)}}},
 			capacity: ft.Resources{CPU: 64, MemoryMiB: 32768, DiskGiB: 10000, NICMbps: 10000},
 		}
 		h.kvm = s.kvm.Host(h.name, fmt.Sprintf("10.0.%d.%d", i/250, 1+i%250))
-		h.kvm.Answers = h.answers
+		h.kvm.Answers, h.kvm.Clock = h.answers, func() time.Duration { return h.rate.Own(s.now) }
+		if sh.wrongClocks {
+			h.rate = s.drawRate()
+		}
 		if i >= sh.hosts {
 			h.absent, h.up = true, false
 		}
 		s.hosts = append(s.hosts, h)
 	}
-	s.net = s.newNetwork()
+	s.net, s.replCuts = s.newNetwork(), make([]int, n*n)
 	for i := range sh.voters {
 		s.first = append(s.first, s.hosts[i*sh.hosts/sh.voters])
 	}
@@ -144,7 +155,9 @@ func (s *Sim) build() {
 		s.faults.draw(s)
 		s.fill()
 	}
-	s.kvm.Begin(qemuTime{s})
+	if s.kvm.Begin(qemuTime{s}); sh.protects {
+		s.keepLooking()
+	}
 	for _, h := range s.hosts {
 		if !h.absent {
 			h.startAgent()

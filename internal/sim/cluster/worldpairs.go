@@ -12,7 +12,7 @@ import (
 // mirrors returns the share of pairs that are mirrored.
 func (s *Sim) mirrors() float64 {
 	switch {
-	case s.o.Mutants.Mirrored:
+	case s.o.Mutants.Mirrored, s.shape.wrongClocks:
 		return 1
 	case s.o.Mutants.protection() || s.shape.mixed: // the released version has none
 		return 0
@@ -22,12 +22,16 @@ func (s *Sim) mirrors() float64 {
 
 // drawProtection decides whether a cluster has COLO or mirrored pairs, and how its leaders handle failovers.
 func (s *Sim) drawProtection(sh *shape) {
-	sh.protects = s.chance(0.5) && sh.hosts <= 20 && !s.o.Mutants.voters() || s.o.Mutants.protection()
+	sh.protects = s.chance(0.5) && sh.hosts <= 20 && !s.o.Mutants.voters() || s.o.Mutants.protection() || s.o.WrongClocks
 	if !sh.protects {
 		return
 	}
 	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
-	sh.owner = sh.operations && s.chance(0.4)
+	sh.wrongClocks = sh.operations && s.chance(0.25) && !s.o.Mutants.Nothing || s.o.WrongClocks
+	sh.owner, sh.twoNetworks = sh.operations && s.chance(0.4) && !sh.wrongClocks, s.chance(0.3)
+	if sh.operations && !sh.wrongClocks && !sh.owner && s.chance(0.3) {
+		sh.upgradeAt = s.between(5*time.Second, sh.storm/2)
+	}
 	fence := s.between(4*time.Second, 15*time.Second)
 	if s.o.Mutants.Wait {
 		fence += 15 * time.Second // a host counts as dead long before it has paused its guests
@@ -37,12 +41,14 @@ func (s *Sim) drawProtection(sh *shape) {
 		FenceAfter:   fence,
 		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
 		ResetAfter:   lease.ResetsAfter(fence, lease.WatchdogTimeout),
+		Quiet:        lease.ResetsAfter(fence, lease.WatchdogTimeout),
 	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
 	}
 	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.watchdogs() // the released version knows none
+	sh.settings.Failover.RequireWatchdog = sh.watchdogs && s.chance(0.5)
 	if s.o.Mutants.Shared || s.o.Mutants.LostTarget && !s.o.Mutants.Permission {
 		sh.watchdogs = true // leaders start no mirrored guests by themselves without them
 	}
@@ -60,7 +66,7 @@ func (s *Sim) drawProtection(sh *shape) {
 // fillProtected places a COLO or mirrored pair, protected by its first secondary.
 func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, beside func(primary, h *host) bool) {
 	g := s.newGuest(name, nil)
-	g.protected = &protectedGuest{pair: name, generation: 1}
+	g.protected = &protectedGuest{pair: name, generation: 1, written: history{strays: map[*qemusim.QEMU]bool{}}}
 	strict := s.chance(0.3)
 	at := s.place(g, full, where)
 	if at == nil {
@@ -78,7 +84,7 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 		kind = s.script.kindOf(name)
 	}
 	switch {
-	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() || s.o.Mutants.Shared || s.o.Mutants.Fenced):
+	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() && !s.shape.wrongClocks || s.o.Mutants.Shared || s.o.Mutants.Fenced):
 		def = s.onShared(g)
 	case s.chance(0.15):
 		def = qemusim.Ordinary(g.uuid, name, 2, 2)
@@ -92,7 +98,11 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 		def.Pair = &ft.PairMark{Name: name, Role: ft.RolePrimary, Mechanism: kind, Replication: &m}
 	}
 	at.kvm.Run(def).Autostart = kind == ft.MechanismMirror
-	if peer != nil {
+	switch {
+	case peer == nil:
+	case kind == ft.MechanismMirror && s.shape.upgradeAt > 0:
+		at.kvm.MirrorAsReleased(g.uuid, peer.kvm, 49300+4*len(peer.domains), s.settings().HoldWrites)
+	default:
 		s.protect(g, at, peer, strict, kind)
 	}
 }

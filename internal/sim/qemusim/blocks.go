@@ -33,12 +33,13 @@ type node struct {
 	next         int    // of a quorum: number of its next child
 	needs        int    // of a quorum: minimum number of children
 	bytes        uint64
-	remote       *QEMU         // the QEMU that an nbd node is connected to
-	port         int           // port on remote
-	link         uint64        // number of its connection
-	export       string        // the name that it asks for
-	holds        time.Duration // how long writes wait if the connection is closed
-	thread       bool          // it is in the I/O thread: see threads.go
+	remote       *QEMU          // the QEMU that an nbd node is connected to
+	port         int            // port on remote
+	link         uint64         // number of its connection
+	export       string         // the name that it asks for
+	holds        time.Duration  // how long writes wait if the connection is closed
+	parted       *time.Duration // since when they do; nil: it is open
+	thread       bool           // it is in the I/O thread: see threads.go
 	// bitmaps holds, by name, how many bytes have changed since the bitmap was created.
 	bitmaps map[string]int64
 	origins map[string]int // of the bitmaps: see resync.origin

@@ -39,6 +39,8 @@ type Host struct {
 	// It may be nil.
 	Answers func(ctx context.Context) error
 
+	// Halted means that the host hangs: its guests do not write, and its relay sends nothing.
+	Halted bool
 	// Clock is the host's own clock, which its relay reads. Nil: it has the world's time.
 	Clock func() time.Duration
 
@@ -176,7 +178,7 @@ func (h *Host) Crash() {
 		}
 	}
 	h.relay.Wipe()
-	h.relay.down = false
+	h.relay.down, h.Halted = false, false
 }
 
 // Remove ends a guest, and deletes its definition and its images.

@@ -145,7 +145,11 @@ func (q *QEMU) QMP(ctx context.Context, command string, args, reply any) error {
 	switch {
 	case fails:
 	case q.pending && Drains(command) && command != "stop":
-		q.block(func() { q.answer(command, in) })
+		q.block(func() {
+			if _, no := q.answer(command, in); no != "" {
+				q.Outcome = &qmp.Error{Command: command, Class: "GenericError", Desc: no}
+			}
+		})
 	default:
 		out, no = q.answer(command, in)
 	}

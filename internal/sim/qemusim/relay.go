@@ -324,20 +324,19 @@ func (g *attached) drop(generation int) {
 	g.replicas = slices.DeleteFunc(g.replicas, func(l *link) bool { return l.Generation == generation })
 }
 
-// Latched returns the QEMUs of the replicas that the relay has latched for this process. A replica is not among reached if
-// it does not take a write now. The world must be locked.
-func (q *QEMU) Latched() (all, reached []*QEMU) {
-	if g := q.attached(); g != nil {
-		for _, l := range g.replicas {
-			if !l.Latched {
-				continue
-			}
-			if all = append(all, l.remote); q.host.relay.takes(l) {
-				reached = append(reached, l.remote)
-			}
+// Latches returns how many replicas the relay has latched for this process, and whether all of them would answer a beat now. The world
+// must be locked.
+func (q *QEMU) Latches() (n int, heard bool) {
+	g := q.attached()
+	if heard = q.host == nil || !q.host.relay.down; g == nil {
+		return 0, heard
+	}
+	for _, l := range g.replicas {
+		if l.Latched {
+			n, heard = n+1, heard && q.host.relay.hears(l)
 		}
 	}
-	return all, reached
+	return n, heard
 }
 
 // attached returns what the relay knows about this process, or nil.

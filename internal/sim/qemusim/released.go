@@ -3,14 +3,16 @@ package qemusim
 import (
 	"fmt"
 	"strconv"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
 )
 
 // MirrorAsReleased gives a running guest a replica of generation 1 on another host, as the versions without a relay did: two quorums
-// on each disk, a sink, a connection straight to the replica, and a bitmap. The replica listens on the four ports from port on.
-func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
+// on each disk, a sink, a connection straight to the replica, and a bitmap. The replica listens on the four ports from port on. Writes
+// wait for it as long as holds.
+func (h *Host) MirrorAsReleased(uuid string, to *Host, port int, holds time.Duration) {
 	h.w.mu.Lock()
 	defer h.w.mu.Unlock()
 	dom := h.domains[uuid]
@@ -32,17 +34,17 @@ func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
 	replica := to.Run(def)
 	replica.data = dom.Contents()
 	replica.QEMU.found = dom.Contents()
-	dom.QEMU.connectAsReleased(replica.QEMU, def, m.Ports.NBD)
+	dom.QEMU.connectAsReleased(replica.QEMU, def, m.Ports.NBD, holds)
 	dom.QEMU.Said, replica.QEMU.Said = nil, nil
 	h.changed()
 }
 
-func (q *QEMU) connectAsReleased(o *QEMU, def Definition, port int) {
+func (q *QEMU) connectAsReleased(o *QEMU, def Definition, port int, holds time.Duration) {
 	server := object0{"type": "inet", "host": o.host.Address, "port": strconv.Itoa(port)}
 	connect := func(name, export, image string) {
 		export = q.uuid + "." + export
 		o.must("block-export-add", object0{"id": "ftagent-" + export, "node-name": image, "name": export, "writable": true})
-		q.must("blockdev-add", object0{"driver": "nbd", "node-name": name, "export": export, "server": server, "reconnect-delay": 15.0})
+		q.must("blockdev-add", object0{"driver": "nbd", "node-name": name, "export": export, "server": server, "reconnect-delay": holds.Seconds()})
 		q.nodes[name].copied = true
 	}
 	o.must("nbd-server-start", object0{"addr": server})

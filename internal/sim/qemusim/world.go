@@ -11,8 +11,9 @@ import (
 type World struct {
 	// Reaches reports whether connections between two hosts work. Nil: all do. It is called while the world is locked.
 	Reaches func(a, b ft.HostID) bool
-	// Acknowledged is called when a guest is told that a write is complete, while the world is locked. It may be nil.
-	Acknowledged func(q *QEMU)
+	// Acknowledged is called when a guest is told that a write is complete, which has changed its disks from was to is. The world is
+	// locked. It may be nil.
+	Acknowledged func(q *QEMU, was, is Content)
 	// Time schedules what QEMU does by itself. Nil: everything happens at once.
 	Time Time
 	// Wrong is called for anything that would make a guest lose data. Nil: it is recorded in QEMU.Said only.

@@ -19,6 +19,9 @@ type Content struct {
 	write int
 }
 
+// By returns the process that has made the last of these writes.
+func (c Content) By() *QEMU { return c.by }
+
 // writes is what a guest writes, and what becomes of it.
 type writes struct {
 	// Idle means that the guest writes nothing.
@@ -28,8 +31,12 @@ type writes struct {
 	DiskError string
 	DiskHangs bool
 
+	// Outcome is the answer to the last command that has had to wait for a write.
+	Outcome error
+
 	acknowledged int                // counts the writes
 	found        map[string]Content // what the disks had when the process started
+	bad          []*node            // to which a write has failed
 	pending      bool               // a write is not acknowledged yet
 	blocked      bool               // the monitor waits for that
 	then         func()             // and carries out this command afterwards; may be nil
@@ -49,6 +56,9 @@ func (h *Host) settle() {
 }
 
 func (h *Host) settleGuest(uuid string) {
+	if h.Halted {
+		return
+	}
 	if g := h.relay.guests[uuid]; g != nil && !h.relay.down {
 		for _, l := range g.replicas {
 			h.relay.tend(g, l)
@@ -82,7 +92,7 @@ func (q *QEMU) write() {
 	if q.Hangs {
 		return
 	}
-	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked {
+	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked && !q.awaitsDirectly() {
 		q.pending = true
 	}
 	if !q.pending || q.UsesRelay() && q.relayHolds() {
@@ -122,6 +132,7 @@ func (q *QEMU) relayHolds() bool {
 func (q *QEMU) acknowledge() {
 	q.acknowledged++
 	own, now, some := q.host.domains[q.uuid], Content{q, q.acknowledged}, false
+	was := own.Content()
 	for _, d := range q.drives() {
 		if d.shared || !q.stored(d.node) {
 			continue
@@ -134,7 +145,7 @@ func (q *QEMU) acknowledge() {
 		own.data[d.target], some = now, true
 	}
 	if some && q.w.Acknowledged != nil {
-		q.w.Acknowledged(q)
+		q.w.Acknowledged(q, was, now)
 	}
 }
 
@@ -196,6 +207,17 @@ func (q *QEMU) equals(disk string, o *QEMU) bool {
 // Contents returns what the local disks of a guest have, by their targets.
 func (d *Domain) Contents() map[string]Content { return maps.Clone(d.data) }
 
+// Content returns what all local disks of a guest have; the zero value if they have different writes.
+func (d *Domain) Content() (all Content) {
+	for i, k := range d.Definition().Disks {
+		if i > 0 && d.data[k.Target] != all {
+			return Content{}
+		}
+		all = d.data[k.Target]
+	}
+	return all
+}
+
 // Has reports whether each local disk of a guest has this content.
 func (d *Domain) Has(all map[string]Content) bool {
 	return !slices.ContainsFunc(d.Definition().Disks, func(k ft.DiskSpec) bool { return d.data[k.Target] != all[k.Target] })
@@ -212,7 +234,7 @@ func Drains(command string) bool {
 
 // block makes the monitor wait for the write that is held, and then carry out a command, which may be nil.
 func (q *QEMU) block(then func()) {
-	q.blocked, q.since, q.then = true, q.w.now(), then
+	q.blocked, q.since, q.then, q.Outcome = true, q.w.now(), then, nil
 	q.host.changed()
 }
 

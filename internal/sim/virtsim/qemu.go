@@ -164,7 +164,10 @@ func (s session) QMP(ctx context.Context, command string, args, reply any) error
 	return s.Session.QMP(ctx, command, args, reply)
 }
 
+// releasedHolds is how long those versions let writes wait for a replica, by default.
+const releasedHolds = 15 * time.Second
+
 // MirrorAsReleased gives a guest a replica on another host, as the versions without a relay did.
 func (h *Host) MirrorAsReleased(uuid string, to *Host, port int) {
-	h.kvm.MirrorAsReleased(uuid, to.kvm, port)
+	h.kvm.MirrorAsReleased(uuid, to.kvm, port, releasedHolds)
 }

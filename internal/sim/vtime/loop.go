@@ -59,10 +59,31 @@ func (l *Loop) Between(least, most time.Duration) time.Duration {
 // Chance is true with probability p.
 func (l *Loop) Chance(p float64) bool { return p > 0 && l.Rand.Float64() < p }
 
+// Rate is how fast a clock runs, in percent of the true time. 0 stands for 100.
+type Rate int64
+
+// Own returns how long a true duration is by this clock.
+func (r Rate) Own(d time.Duration) time.Duration {
+	if r == 0 {
+		return d
+	}
+	return d * time.Duration(r) / 100
+}
+
+// True returns how long it takes until this clock has advanced by d.
+func (r Rate) True(d time.Duration) time.Duration {
+	if r == 0 {
+		return d
+	}
+	return d/time.Duration(r)*100 + (d%time.Duration(r)*100+time.Duration(r)-1)/time.Duration(r)
+}
+
 // Process is a program that can be frozen or killed between any two events.
 type Process struct {
 	// FrozenUntil is until when its events wait. They run when Thaw is called after that.
 	FrozenUntil time.Duration
+	// Rate is that of the clock which its threads read and wait by. Its events have the true time.
+	Rate Rate
 
 	loop    *Loop
 	dead    bool
@@ -77,6 +98,8 @@ func (l *Loop) Start() *Process { return &Process{loop: l} }
 func (p *Process) After(d time.Duration, what string, do func()) {
 	p.loop.q.push(event{at: p.loop.now + d, what: what, in: p, do: do})
 }
+
+func (p *Process) now() time.Time { return epoch.Add(p.Rate.Own(p.loop.now)) }
 
 // Frozen reports whether its events wait.
 func (p *Process) Frozen() bool { return p.loop.now < p.FrozenUntil }

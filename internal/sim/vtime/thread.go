@@ -92,12 +92,12 @@ func (t *Thread) stepAt(at time.Duration) {
 	})
 }
 
-// Now returns the date of the loop's time.
-func (t *Thread) Now() time.Time { return epoch.Add(t.p.loop.now) }
+// Now returns the date by the clock of its process.
+func (t *Thread) Now() time.Time { return t.p.now() }
 
 // WithTimeout is context.WithTimeout.
 func (t *Thread) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
-	c := &limited{Context: ctx, loop: t.p.loop, until: t.Now().Add(d)}
+	c := &limited{Context: ctx, p: t.p, until: t.Now().Add(d)}
 	return c, func() {
 		if !c.over {
 			c.over = true
@@ -108,7 +108,7 @@ func (t *Thread) WithTimeout(ctx context.Context, d time.Duration) (context.Cont
 
 // Wait sleeps until ready reports true, as clock.Clock requires.
 func (t *Thread) Wait(ctx context.Context, d time.Duration, ready func() bool) error {
-	for until := t.p.loop.now + d; ; {
+	for until := t.p.loop.now + t.p.Rate.True(d); ; {
 		if err := ctx.Err(); err != nil || ready() || t.p.loop.now >= until {
 			return err
 		}
@@ -116,17 +116,17 @@ func (t *Thread) Wait(ctx context.Context, d time.Duration, ready func() bool) e
 	}
 }
 
-// Sleep waits until the thread is woken or ctx ends, and at most until a point in time unless that is 0.
+// Sleep waits until the thread is woken or ctx ends, and at most until a point in true time unless that is 0.
 func (t *Thread) Sleep(ctx context.Context, until time.Duration) {
-	if end, ok := ctx.Deadline(); ok && (until == 0 || end.Sub(epoch) < until) {
-		until = end.Sub(epoch)
+	if end, ok := ctx.Deadline(); ok && (until == 0 || t.p.Rate.True(end.Sub(epoch)) < until) {
+		until = t.p.Rate.True(end.Sub(epoch))
 	}
 	t.sleep(until)
 }
 
 // Go runs work in a thread of its own.
 func (t *Thread) Go(ctx context.Context, work func(context.Context)) (stop func()) {
-	c := &limited{Context: ctx, loop: t.p.loop}
+	c := &limited{Context: ctx, p: t.p}
 	beside := t.p.Run(c, t.what, work)
 	return func() {
 		c.over = true
@@ -139,7 +139,7 @@ func (t *Thread) Go(ctx context.Context, work func(context.Context)) (stop func(
 // limited is a context that ends in virtual time.
 type limited struct {
 	context.Context
-	loop  *Loop
+	p     *Process
 	until time.Time // zero: it does not end by itself
 	over  bool
 }
@@ -160,7 +160,7 @@ func (c *limited) Err() error {
 	switch {
 	case c.over:
 		return context.Canceled
-	case !c.until.IsZero() && !epoch.Add(c.loop.now).Before(c.until):
+	case !c.until.IsZero() && !c.p.now().Before(c.until):
 		return context.DeadlineExceeded
 	}
 	return nil

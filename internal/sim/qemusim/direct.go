@@ -1,0 +1,52 @@
+package qemusim
+
+import (
+	"fmt"
+	"slices"
+)
+
+// awaitsDirectly reports whether a write waits for a replica that QEMU itself is connected to. It waits for a closed connection as long
+// as QEMU was told. Then it fails, and the sink acknowledges it. Without a Time that happens at once.
+func (q *QEMU) awaitsDirectly() (waits bool) {
+	if q.w.Time == nil {
+		return false
+	}
+	for _, d := range q.devices {
+		for _, name := range q.takers(d.node) {
+			if n := q.nodes[name]; n.remote != nil {
+				waits = q.awaitsNode(n) || waits
+			}
+		}
+	}
+	return waits
+}
+
+func (q *QEMU) awaitsNode(n *node) bool {
+	o := q.reached(n)
+	if o != nil && o.exported(n.export) && q.w.reaches(q, o) {
+		if n.parted != nil {
+			n.link = q.w.connects()
+		}
+		if n.remote, n.parted = o, nil; o.DiskError != "" {
+			q.reportBad(n)
+		}
+		return o.Deaf() || o.DiskHangs
+	}
+	if n.parted == nil {
+		n.parted = new(q.w.now())
+	}
+	if q.w.now()-*n.parted < n.holds {
+		return true
+	}
+	q.reportBad(n)
+	return false
+}
+
+// reportBad says once that a write to a child of a quorum has failed.
+func (q *QEMU) reportBad(n *node) {
+	if slices.Contains(q.bad, n) {
+		return
+	}
+	q.bad, n.link = append(q.bad, n), q.w.connects()
+	q.Emit("QUORUM_REPORT_BAD", fmt.Sprintf(`{"node-name":%q,"error":"Input/output error"}`, n.name))
+}
