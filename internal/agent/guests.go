@@ -52,9 +52,7 @@ func (b *guestAPI) withHealth(guests []ft.Guest) []ft.Guest {
 	}
 	guests = slices.Clone(guests)
 	for i, g := range guests {
-		if h, ok := p.watch.Health(g.UUID); ok {
-			g = h.Shown(g)
-		}
+		g = p.leases.Shown(g)
 		g.NoLink = b.info.noLink(g)
 		if g.Pair != nil && g.Pair.Role == ft.RoleSecondary {
 			if d, ok := p.drivers[g.Pair.Mechanism].(protect.Replicator); ok {

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/virt"
@@ -21,7 +23,12 @@ func (a *Agent) buildLeases(p *protection, bootID string) error {
 	if err != nil {
 		return err
 	}
+	p.latches = latch.New(latch.Options{
+		Host: a.Host, Relay: p.relay, Ask: a.askLeader, Resign: a.peers.OutdateSecondary, Beat: a.peers.Beat, Reopen: p.reopen,
+		Term: a.terms.Highest, Store: lease.Dir(a.cfg.Cluster.DataDir), OnChange: a.reportSoon.kick, Log: a.component("latch"),
+	})
 	o := lease.Options{
+		Latches: p.latches, Notes: lease.Dir(cmp.Or(p.runDir, a.cfg.Cluster.DataDir)),
 		Name: a.Host, Host: leaseHost{p}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
 		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("lease"),
 	}
@@ -40,6 +47,15 @@ func (a *Agent) buildLeases(p *protection, bootID string) error {
 		return watchdog.Open(path, timeout)
 	}, a.component("watchdog"))
 	return nil
+}
+
+// reopen prepares a latched replica for a new connection of the relay.
+func (p *protection) reopen(ctx context.Context, uuid string, generation int) error {
+	d, err := able[protect.Replicator](p, uuid)
+	if err != nil {
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: err.Error()} // not final: the watch may have yet to find the guest
+	}
+	return d.Reopen(ctx, uuid, generation)
 }
 
 // askLeader sends a request for a lease to the leader.
@@ -67,6 +83,12 @@ func (h leaseHost) Pause(ctx context.Context, uuid string) error {
 func (h leaseHost) Resume(ctx context.Context, uuid string) error {
 	return h.engine.ResumePrimary(ctx, uuid)
 }
+
+func (h leaseHost) Restore(ctx context.Context, uuid string) error {
+	return h.engine.RestorePrimary(ctx, uuid)
+}
+
+func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.engine.Answers(ctx, uuid) }
 
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, h.libvirt, uuid)

@@ -20,6 +20,7 @@ type machine struct {
 	portFree    func(port int) bool // nil: found out by listening on it
 	bridges     bool                // the agent may make bridges
 	tls         bool                // QEMUs encrypt replication, and the agent reads their exports
+	runDir      string              // outlives the agent, but not a boot; empty: there is none
 	contactDir  string              // keeps the last contact with a leader across a crash; empty: nothing does
 }
 
@@ -37,6 +38,7 @@ func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, bridges: true, tls: a.cfg.Protect.TLS}
+		m.runDir = filepath.Dir(a.cfg.API.Socket)
 		m.relay = relay.NewClient(relay.Dir(a.cfg.API.Socket))
 		if a.cfg.Failover.Watchdog != "" {
 			m.contactDir = filepath.Dir(a.cfg.API.Socket)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 )
@@ -17,6 +18,7 @@ type protection struct {
 	background  []part // of the drivers
 	engine      *protect.Engine
 	watch       *protect.Watch
+	latches     *latch.Latches
 	leases      *lease.Keeper
 	switchovers *switchovers
 
@@ -104,7 +106,7 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 
 // parts returns what must run.
 func (p *protection) parts() []part {
-	parts := []part{{"protect", p.watch.Run}, {"lease", p.leases.Run}, {"switchovers", p.switchovers.Run}}
+	parts := []part{{"protect", p.watch.Run}, {"latch", p.latches.Run}, {"lease", p.leases.Run}, {"switchovers", p.switchovers.Run}}
 	if p.hasSecondaries() {
 		parts = append(parts, part{"kept images", p.kept.Run})
 	}

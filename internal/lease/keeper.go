@@ -13,6 +13,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/wire"
 )
 
@@ -25,7 +26,11 @@ type Host interface {
 	// Pause takes a primary out of lock-step and pauses it. It is paused when Pause returns nil, even if its QEMU does
 	// not answer meanwhile.
 	Pause(ctx context.Context, uuid string) error
+	// Resume undoes Pause. Restore does the same for a guest that its owner has paused, which stays so.
 	Resume(ctx context.Context, uuid string) error
+	Restore(ctx context.Context, uuid string) error
+	// Answers reports whether the guest has a process that answers its monitor now.
+	Answers(ctx context.Context, uuid string) bool
 	Destroy(ctx context.Context, uuid string) error
 
 	// The following do not block.
@@ -37,6 +42,17 @@ type Host interface {
 	Outdated(uuid string, generation int)
 }
 
+// Latches is the part of a latch.Latches that a Keeper uses.
+type Latches interface {
+	Look(ctx context.Context)
+	Guests() []string
+	Status(uuid string) latch.Status
+	Renew(ctx context.Context, uuid string)
+	Lose(uuid string, generation int, why string)
+	Outdate(ctx context.Context, all []latch.Replica) error
+	Override(ctx context.Context, all []latch.Replica) (forced bool, err error)
+}
+
 // Options configure a Keeper.
 type Options struct {
 	Name       ft.HostID
@@ -44,6 +60,10 @@ type Options struct {
 	FenceAfter time.Duration
 	// Ask sends a request to the leader.
 	Ask func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
+	// Latches is needed for guests whose metadata say Latched.
+	Latches Latches
+	// Notes keeps what the next agent must know about the guests' processes. A boot may empty it. Nil: nothing is kept.
+	Notes Store
 	// Report makes this host report to the leader soon. It does not block.
 	Report func()
 	// NoLibvirt is the error with which Host.Guests says that this host has no libvirt.
@@ -130,6 +150,14 @@ func (k *Keeper) State(uuid string) State {
 
 // Paused reports whether a guest must not run.
 func (k *Keeper) Paused(uuid string) bool { return k.State(uuid).Paused() }
+
+// Shown returns a guest, with its health, as the cluster is to see it.
+func (k *Keeper) Shown(g ft.Guest) ft.Guest {
+	if h, known := k.o.Host.Health(g.UUID); known {
+		return h.Shown(g)
+	}
+	return g
+}
 
 // Run checks the guests until ctx ends. It pauses no guest when it ends.
 func (k *Keeper) Run(ctx context.Context) error {

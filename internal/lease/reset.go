@@ -14,6 +14,10 @@ const (
 	pauseMargin = 5 * time.Second
 )
 
+// QuietAfter is the longest time from the last beat that a latched guest's replica has answered until the watchdog resets the guest's
+// host, unless the guest is paused. It is at least ResetsAfter(relay.LeaseFor, WatchdogTimeout), and covers a pet just before the latch.
+const QuietAfter = 2 * WatchdogTimeout
+
 // ResetsAfter is the longest time from the last report that a leader has accepted until the watchdog resets the host.
 func ResetsAfter(fenceAfter, timeout time.Duration) time.Duration {
 	return fenceAfter + pauseMargin + timeout

@@ -32,6 +32,8 @@ type Suspender interface {
 type Replicator interface {
 	// Medium answers the replica's host about one of the guest's read-only images.
 	Medium(ctx context.Context, r wire.MediumRequest) (wire.MediumPart, error)
+	// Reopen has the host of a latched replica prepare it for a new connection of the relay.
+	Reopen(ctx context.Context, uuid string, generation int) error
 
 	// On the replica's host.
 

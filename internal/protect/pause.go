@@ -120,8 +120,33 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	return false
 }
 
+// Answers reports whether a guest has a process that answers its monitor.
+func (e *Engine) Answers(ctx context.Context, uuid string) bool {
+	s, err := e.Hypervisor.OpenSession(ctx, uuid)
+	if err != nil {
+		return false
+	}
+	defer s.Close()
+	_, err = qmp.On(s).QueryStatus(ctx)
+	return err == nil
+}
+
 // ResumePrimary resumes a primary that PausePrimary has paused. It does nothing to a guest that runs.
 func (e *Engine) ResumePrimary(ctx context.Context, uuid string) error {
+	return e.resume(ctx, uuid, func(s Session) Session { return ownPause{s} })
+}
+
+// RestorePrimary is ResumePrimary for a guest that its owner has paused. It stays paused, and its owner can resume it.
+func (e *Engine) RestorePrimary(ctx context.Context, uuid string) error {
+	return e.resume(ctx, uuid, func(s Session) Session { return s })
+}
+
+// ownPause is a session with a guest that libvirt has paused for the agent, and not for its owner.
+type ownPause struct{ Session }
+
+func (ownPause) Suspended(context.Context) (bool, error) { return false, nil }
+
+func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Session) error {
 	g, s, err := e.openUnblocked(ctx, uuid)
 	if err != nil {
 		return err
@@ -131,7 +156,7 @@ func (e *Engine) ResumePrimary(ctx context.Context, uuid string) error {
 	if d == nil {
 		return errors.New("the guest is not a half of a pair")
 	}
-	newest, err := d.Resume(ctx, g, s)
+	newest, err := d.Resume(ctx, g, as(s))
 	if err == nil && newest > g.Pair.Replication.Generation {
 		// It was paused in the middle of a move. The new secondary may have protected the guest, and is outdated now.
 		_, err = Apply(ctx, e.Hypervisor, uuid, *g.Pair, ft.SkipGenerations{UpTo: newest})

@@ -70,6 +70,12 @@ func (h leaseHost) Pause(ctx context.Context, uuid string) error {
 	return h.a.engine.PausePrimary(ctx, uuid)
 }
 
+func (h leaseHost) Restore(ctx context.Context, uuid string) error {
+	return h.a.engine.RestorePrimary(ctx, uuid)
+}
+
+func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.a.engine.Answers(ctx, uuid) }
+
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, libvirt{h.a.kvm, h.a}, uuid)
 }

@@ -1,0 +1,61 @@
+package latch
+
+import (
+	"cmp"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Status is what the relay has last said about the present process of a guest.
+type Status struct {
+	// Seen is when the relay was asked; zero: it has never answered this agent. Fresh says that it has not failed to answer since.
+	Seen  time.Time
+	Fresh bool
+	// Latched are the replicas without which no write is acknowledged, sorted by generation.
+	Latched []Replica
+	// Until is when the lease from their beats ends. Presumed says that one of them has answered none since the relay and this agent
+	// started, so that it may have ended earlier.
+	Until    time.Time
+	Presumed bool
+	// Released is the newest generation that the relay was told to release.
+	Released int
+	// Waiting is why the guest's writes wait for a replica that is lost; empty: none is.
+	Waiting string
+}
+
+// Replica names a replica of a guest of this host.
+type Replica struct {
+	Pair, UUID string
+	Generation int
+	Host       ft.HostID
+}
+
+func (g *guest) name(r *replica) Replica {
+	return Replica{Pair: g.Pair, UUID: g.UUID, Generation: r.Generation, Host: ft.HostID(r.Host)}
+}
+
+// Status does not block.
+func (l *Latches) Status(uuid string) Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, g := Status{Seen: l.seen, Fresh: !l.seen.IsZero() && !l.down}, l.guests[uuid]
+	if g == nil || g.Ended {
+		return s
+	}
+	s.Released = g.Released
+	for i, r := range g.latched {
+		if s.Latched = append(s.Latched, g.name(r)); i == 0 || r.until().Before(s.Until) {
+			s.Until = r.until()
+		}
+		s.Presumed, s.Waiting = s.Presumed || r.leased.IsZero(), cmp.Or(s.Waiting, r.lost)
+	}
+	return s
+}
+
+// Guests returns the UUIDs of the guests that the relay knows.
+func (l *Latches) Guests() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return sortedKeys(l.guests)
+}

@@ -1,0 +1,24 @@
+package latch
+
+import (
+	"time"
+
+	"ftagent/internal/relay"
+)
+
+const (
+	// lookEvery is how often the relay is asked.
+	lookEvery = relay.BeatEvery
+	// relayTimeout limits a call to the relay.
+	relayTimeout = time.Second
+	// renewAfter is the age of a lease from which this agent sends beats itself.
+	renewAfter = 3 * relay.BeatEvery
+	// firstTimeout limits the first request to the leader, which may have died with the replica's host. callTimeout limits the
+	// later ones, and those to a replica's host.
+	firstTimeout = time.Second
+	callTimeout  = 3 * time.Second
+	// reopenTimeout limits connecting to a replica again. Then it is lost anyway.
+	reopenTimeout = relay.SlowAfter
+	// retryEvery is the time between two requests on which no write waits, or that a leader has refused.
+	retryEvery = time.Second
+)
