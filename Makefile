@@ -131,6 +131,7 @@ lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, s
 
 kills: ## kill the QEMU that serves a mirrored disk 200 times under load, and check that the copy has every acknowledged write
 	@test/lab/setup
+	$(GO) test -tags lab -count=1 -run 'QEMUIO|Libnbd' ./internal/relay/server
 	$(GO) test -tags lab -v -count=1 ./test/mirror
 
 ROWS ?= .

@@ -64,7 +64,7 @@ func metricsAddress(bind, api string) string {
 }
 
 // sample returns this agent's metrics.
-func (a *Agent) sample(context.Context) metrics.Sample {
+func (a *Agent) sample(ctx context.Context) metrics.Sample {
 	s := metrics.Sample{Version: a.o.Version, Term: a.Leadership().Term, Certificates: a.keys.certificateEnds()}
 	if last := a.health.last.Load(); last != nil {
 		s.LibvirtUp = last.Availability.Hypervisor == ""
@@ -74,6 +74,10 @@ func (a *Agent) sample(context.Context) metrics.Sample {
 	}
 	if a.Voter.ServerID() != "" {
 		s.Voter = &metrics.Voter{Quorum: a.Voter.HasQuorum(), LedgerVersion: max(a.Voter.Ledger().Version, ft.LedgerReleased)}
+	}
+	if p := a.guests.protection; p != nil {
+		guests, err := p.relay.Guests(ctx)
+		s.Relay = &metrics.Relay{Up: err == nil, Guests: guests}
 	}
 	if a.lead.Leading() {
 		s.Leads, s.Cluster = true, a.lead.Sample()

@@ -49,7 +49,7 @@ var layers = map[string]string{
 	"ledger":                  "",
 	"livemigrate":             "atomicfile wire",
 	"membership":              "atomicfile consensus gossip virt",
-	"metrics":                 "",
+	"metrics":                 "relay",
 	"nbd":                     "",
 	"nbd/nbdtest":             "nbd",
 	"notify":                  "",

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 // full returns a sample for which every metric has a value.
@@ -19,6 +20,10 @@ func full(context.Context) Sample {
 	return Sample{
 		Version: "1.2", Leads: true, Term: 3, Voter: &Voter{true, 2}, LibvirtUp: true, Guests: map[ft.Role]int{},
 		Certificates: map[string]time.Time{"host": time.Unix(1e9, 0)},
+		Relay: &Relay{Up: true, Guests: []relay.Guest{
+			{Attachment: relay.Attachment{Pair: "p"}, Counters: relay.Counters{Writes: 4, Bytes: 512, Latency: time.Millisecond, Held: 3 * time.Second}},
+			{Attachment: relay.Attachment{Pair: "p"}, Replicas: []relay.Replica{{Waiting: 2 * time.Second}, {Waiting: time.Second}}},
+		}},
 		Cluster: &Cluster{
 			Status: ft.Status{
 				Level: ft.LevelRack, Matrix: ft.StatusMatrix{Cells: [][]int{{1}}}, Keys: []ft.KeyStatus{{Key: "power", Shared: 1}},
@@ -75,6 +80,10 @@ func TestUnits(t *testing.T) {
 		`ftagent_pair_suspended{pair="gone"} 0`,
 		`ftagent_group_status{group="db",status="non-compliant"} 1`,
 		`ftagent_group_members{group="db"} 2`,
+		`ftagent_relay_write_seconds_total{pair="p"} 0.001`,
+		`ftagent_relay_written_bytes_total{pair="p"} 512`,
+		`ftagent_relay_held_seconds_total{pair="p"} 3`,
+		`ftagent_relay_waiting_seconds{pair="p"} 2`,
 		`ftagent_moves_total{outcome="done"} 1`,
 		`ftagent_moves_total{outcome="skipped"} 1`,
 		`ftagent_move_duration_seconds_sum 3`,

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 // Sample is what an agent knows at one moment.
@@ -17,7 +18,14 @@ type Sample struct {
 	Guests map[ft.Role]int
 	// Certificates are the expiry times of the certificates that it presents and trusts.
 	Certificates map[string]time.Time
+	Relay        *Relay   // nil: this host can have no protected guests
 	Cluster      *Cluster // nil: another host leads
+}
+
+// Relay is what this host's relay says.
+type Relay struct {
+	Up     bool
+	Guests []relay.Guest
 }
 
 // Voter is what only a voter knows.

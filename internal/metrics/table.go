@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 // metric is one entry in the table: its name with the unit, its help text, and the source of its
@@ -93,6 +95,25 @@ var table = []metric{
 			}
 		},
 	},
+	{
+		name: "ftagent_relay_up", help: "1 while this host's relay answers. While it is down, the writes of mirrored guests wait.",
+		ofAgent: func(s *Sample, put put) {
+			if s.Relay != nil {
+				put(one(s.Relay.Up))
+			}
+		},
+	},
+	ofRelay("writes_total", "Writes and flushes of a mirrored guest that this host's relay has acknowledged.",
+		func(g relay.Guest) float64 { return float64(g.Counters.Writes) }),
+	ofRelay("write_seconds_total", "Time that these writes and flushes have spent in the relay and its replicas; divided by their number, the latency.",
+		func(g relay.Guest) float64 { return g.Counters.Latency.Seconds() }),
+	ofRelay("written_bytes_total", "Data in these writes.",
+		func(g relay.Guest) float64 { return float64(g.Counters.Bytes) }),
+	ofRelay("resync_bytes_total", "Data that resyncs of the guest have passed to the relay.",
+		func(g relay.Guest) float64 { return float64(g.Counters.ResyncBytes) }),
+	ofRelay("held_seconds_total", "Time for which the relay has held writes of the guest because a replica was lost.",
+		func(g relay.Guest) float64 { return g.Counters.Held.Seconds() }),
+	ofRelay("waiting_seconds", "Age of the oldest request that a replica of the guest has not confirmed.", waiting),
 
 	{
 		name: "ftagent_pairs", labels: []string{"mechanism", "status"}, help: "Number of pairs by kind and status.",
@@ -245,6 +266,31 @@ var table = []metric{
 		name: "ftagent_evaluation_duration_seconds", help: "Time that the leader needed to compute these metrics of the cluster.",
 		ofCluster: func(c *Cluster, put put) { put(c.Took.Seconds()) },
 	},
+}
+
+// ofRelay has a value for each pair whose guest uses this host's relay. Its counters begin with the relay, not with the agent.
+func ofRelay(name, help string, of func(relay.Guest) float64) metric {
+	m := metric{name: "ftagent_relay_" + name, labels: []string{"pair"}, help: help, counts: strings.HasSuffix(name, "_total")}
+	m.ofAgent = func(s *Sample, put put) {
+		if s.Relay == nil {
+			return
+		}
+		sum := map[string]float64{} // two guests of one pair are a conflict, but must not make a series twice
+		for _, g := range s.Relay.Guests {
+			sum[g.Pair] += of(g)
+		}
+		for pair, v := range sum {
+			put(v, pair)
+		}
+	}
+	return m
+}
+
+func waiting(g relay.Guest) (seconds float64) {
+	for _, r := range g.Replicas {
+		seconds = max(seconds, r.Waiting.Seconds())
+	}
+	return seconds
 }
 
 // pairs provides a value for each combination of mechanism and status, including zeros.
