@@ -197,12 +197,12 @@ func TestAnImageSwappedIntoAReplica(t *testing.T) {
 		},
 		"asked to listen again": func(r replicated) {
 			r.x.End(protecttest.GuestUUID)
-			_ = r.e.Renew(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID) // refused
+			_ = r.e.Reopen(r.t.Context(), protecttest.GuestUUID, 1) // refused
 		},
 		"started by hand, and asked to listen": func(r replicated) {
 			r.x.End(protecttest.GuestUUID)
 			_ = r.x.Start(r.t.Context(), protecttest.GuestUUID)
-			_ = r.e.Renew(r.t.Context(), protecttest.Lease(), protecttest.GuestUUID)
+			_ = r.e.Reopen(r.t.Context(), protecttest.GuestUUID, 1)
 			if offers, _ := mirror.IsExporting(r.t.Context(), protect.On(r.x.QEMU())); offers {
 				r.t.Error("the image is exported")
 			}

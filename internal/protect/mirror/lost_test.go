@@ -2,7 +2,7 @@ package mirror_test
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,61 +12,47 @@ import (
 	"ftagent/internal/protect/protecttest"
 )
 
-// The new replica's host may take long to hear that the replica is complete. If the old replica is lost meanwhile, the guest
-// leaves it, and does not wait.
-func TestOldReplicaLostWhileTheNewHostIsTold(t *testing.T) {
+// The old replica is lost and released during a move. The metadata say so at once, and the move goes on without asking the leader.
+func TestTheOldReplicaIsLostDuringAMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
-		q, began := w.Primary(), time.Time{}
-		w.Told = func() error {
-			w.Mu.Lock()
-			first := began.IsZero()
-			if first {
-				began, w.Cut["x"], w.Lost = time.Now(), true, "the host of its replica answers to nobody"
-			}
-			w.Mu.Unlock()
-			if first {
-				time.Sleep(15 * time.Second) // its agent hangs
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		p := w.Hosts["p"]
+		p.Relay().Answers = func(context.Context) error {
+			if len(w.Primary().Jobs) > 0 {
+				p.Relay().Answers, w.Cut["x"], w.Freed = nil, true, errors.New("no leader")
+				releaseLost(t, w, 1)
 			}
 			return nil
 		}
-		go func() {
-			time.Sleep(5 * time.Second)
-			w.Lock()
-			defer w.Unlock()
-			w.Mu.Lock()
-			defer w.Mu.Unlock()
-			if all := written(q, 1); began.IsZero() || !slices.Equal(all, []int{2}) {
-				t.Errorf("after 5 s writes go to generations %v, want the new replica alone", all)
+		w.Told = func() error {
+			if s := p.Metadata().State(); s != ft.Syncing {
+				t.Errorf("the metadata say %v, want Syncing", s)
 			}
-		}()
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
-			t.Fatal(err)
+			return nil
 		}
+		mustOrder(t, w, "x", "y")
 		wantMirror(t, w, "y", 1, "moved")
 	})
 }
 
-// An order that failed may leave its replica in QEMU, while the replica's host has removed it. The next order must not take it
+// An order that failed may leave its replica in the relay, while the replica's host has removed it. The next order must not take it
 // for its own replica on another host, which would be empty.
 func TestAReplicaThatIsLeftIsNotAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		q := w.Primary()
 		w.Told = func() error {
-			q.Fail["query-yank"] = "no, for once"
+			w.Hosts["p"].Relay().Fail["Release"] = errors.New("no, for once")
 			return &ft.Fault{Code: ft.FaultUnavailable, Text: "no route to x"}
 		}
 		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
 			t.Fatal("want the order to fail")
 		}
-		if all := written(q, 1); len(all) != 1 || w.Hosts["p"].Metadata().Replication.Next != "" {
+		if all := written(q, 1); len(all) != 1 {
 			t.Fatalf("writes go to generations %v, %+v: want one left", all, w.Hosts["p"].Metadata().Replication)
 		}
-		w.Told, q.Fail = nil, map[string]string{}
+		w.Told = nil
+		clear(w.Hosts["p"].Relay().Fail)
 		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "y"), false); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +61,7 @@ func TestAReplicaThatIsLeftIsNotAnother(t *testing.T) {
 	})
 }
 
-// If the agent is stopped after a replica has joined, and the replica's process dies before its host is told that it is
+// If the agent is stopped after a replica was latched, and the replica's process dies before its host is told that it is
 // complete, the replica is made again. An empty one is never declared complete.
 func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -83,18 +69,17 @@ func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 		ctx, kill := context.WithCancel(t.Context())
 		defer kill()
 		q := w.Primary()
-		q.Before = func(string) {
-			if len(written(q, 1)) > 0 && q.Run == "running" {
+		w.Hosts["p"].Relay().Before = func(method string) {
+			if method == "Latch" {
 				kill()
 			}
 		}
 		_, err := w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
-		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
-			t.Fatalf("%v; writes go to %v: want it stopped after the replica joined", err, written(q, 1))
+		if err == nil || len(written(q, 1)) != 1 {
+			t.Fatalf("%v; writes go to %v: want it stopped after the replica was latched", err, written(q, 1))
 		}
 		w.Hosts["x"].End(protecttest.GuestUUID)
-		copied := false
-		q.Before = func(command string) { copied = copied || command == "blockdev-mirror" }
+		q.Said = nil
 		for range 2 {
 			if _, err = w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err == nil {
 				break
@@ -106,7 +91,7 @@ func TestAReplicaThatDiesBeforeItIsInSync(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if wantMirror(t, w, "x", 1, "made again"); !copied {
+		if wantMirror(t, w, "x", 1, "made again"); !sentInFull(w) {
 			t.Error("the new replica is empty, and counts as complete")
 		}
 	})
@@ -157,21 +142,21 @@ func TestASlowHostIsNotALostOne(t *testing.T) {
 	}
 }
 
-// An order is interrupted after it has attached the replica, and the guest gets another disk before the next one.
+// An order is interrupted after it has latched the replica, and the guest gets another disk before the next one.
 func TestAnUncommittedReplicaThatLacksADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		ctx, kill := context.WithCancel(t.Context())
 		defer kill()
 		q := w.Primary()
-		q.Before = func(string) {
-			if len(written(q, 1)) > 0 && q.Run == "running" {
+		w.Hosts["p"].Relay().Before = func(method string) {
+			if method == "Latch" {
 				kill()
 			}
 		}
 		_, err := w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
-		if q.Before = nil; err == nil || len(written(q, 1)) != 1 {
-			t.Fatalf("%v; writes go to %v: want it stopped after the replica was attached", err, written(q, 1))
+		if err == nil || len(written(q, 1)) != 1 {
+			t.Fatalf("%v; writes go to %v: want it stopped after the replica was latched", err, written(q, 1))
 		}
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
 		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {

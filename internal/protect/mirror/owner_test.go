@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
-	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
@@ -38,15 +36,15 @@ func TestAPausedGuestStaysPaused(t *testing.T) {
 		do      func(*testing.T, *protecttest.World) error
 	}{
 		{name: "the replica moves", do: order("x", "y")},
-		{name: "a move is rolled back", refuses: "blockdev-mirror", do: order("x", "y")},
+		{name: "a move is rolled back", refuses: "transaction", do: order("x", "y")},
 		{name: "unprotect", do: order("x", "")},
 		{name: "unprotect is rolled back", refuses: "qom-set", do: order("x", "")},
 		{name: "backup, then a resync", do: func(t *testing.T, w *protecttest.World) error {
 			return errors.Join(suspendFor(t.Context(), t, w, time.Hour), suspendFor(t.Context(), t, w, 0), order("", "x")(t, w))
 		}},
-		{name: "the replica is lost", do: func(t *testing.T, w *protecttest.World) error {
-			_, err := mirror.NewPrimary(w.Primary()).Standalone(t.Context(), protect.LinkOf(protecttest.GuestUUID, *w.Hosts["p"].Metadata().Replication))
-			return err
+		{name: "the replica is lost, then a resync", do: func(t *testing.T, w *protecttest.World) error {
+			loseCopy(t, w)
+			return order("", "x")(t, w)
 		}},
 		{name: "its host loses the leader for a while", do: func(t *testing.T, w *protecttest.World) error {
 			e := w.Engine(t, "p")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -17,75 +16,8 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
-	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
-
-// written returns the generations of the replicas that receive each write of the guest.
-func written(q *qemusim.QEMU, disks int) (all []int) {
-	made := map[int]bool{}
-	for _, node := range q.Nodes() {
-		made[protect.GenerationOf(node, "nbd")] = true
-	}
-	delete(made, 0)
-	for _, g := range slices.Sorted(maps.Keys(made)) {
-		every, any := true, false
-		for n := range disks {
-			if all := protecttest.WritesTo(q, n); len(all) > 0 { // else the disk was detached
-				every, any = every && slices.Contains(all, protect.Link{Generation: g}.Node(n)), true
-			}
-		}
-		if every && any {
-			all = append(all, g)
-		}
-	}
-	return all
-}
-
-// staleReplica returns the name of a replica that could be started although the running guest writes without it, or an empty
-// string. The world must be locked.
-func staleReplica(w *protecttest.World, disks int) string {
-	q := w.Primary()
-	if q == nil || q.Run != "running" {
-		return ""
-	}
-	for _, at := range []ft.HostID{"x", "y"} {
-		d := w.Hosts[at].Dom()
-		if d == nil || d.QEMU == nil || d.Metadata() == nil || d.Metadata().Role != ft.RoleSecondary {
-			continue
-		}
-		m := d.Metadata().Replication
-		if m.State == ft.ProtectionProtected && !m.Outdated && m.Generation > w.Over && !slices.Contains(written(q, disks), m.Generation) {
-			return fmt.Sprintf("that of generation %d on %s", m.Generation, at)
-		}
-	}
-	return ""
-}
-
-// wantMirror checks that the guest runs, and that each write goes to the replica on this host and to no other.
-func wantMirror(t *testing.T, w *protecttest.World, at ft.HostID, disks int, what string) {
-	t.Helper()
-	q, d := w.Primary(), w.Hosts[at].Dom()
-	if d == nil || d.QEMU == nil {
-		t.Fatalf("%s: %s has no replica", what, at)
-	}
-	m, o := w.Hosts["p"].Metadata().Replication, d.Metadata().Replication
-	if q.Run != "running" || d.QEMU.Run != "inmigrate" || m.State != ft.ProtectionProtected || o.State != ft.ProtectionProtected || o.Outdated || m.Peer.Host != at || m.Generation != o.Generation {
-		t.Errorf("%s: guest %s, %+v; replica %s, %+v: want a pair", what, q.Run, m, d.QEMU.Run, o)
-	}
-	if all := written(q, disks); !slices.Equal(all, []int{m.Generation}) {
-		t.Errorf("%s: writes go to generations %v, want %d alone", what, all, m.Generation)
-	}
-	for id := range q.Jobs {
-		// If job-dismiss failed, the next move removes the job.
-		if id != mirror.VariablesOf(protect.Link{Generation: m.Generation}) && !strings.Contains(what, "job-dismiss") {
-			t.Errorf("%s: the job %s is left", what, id)
-		}
-	}
-	if _, copied := q.Jobs[mirror.VariablesOf(protect.Link{Generation: m.Generation})]; copied != w.Hosts["p"].Dom().Definition().UEFI {
-		t.Errorf("%s: the firmware's variables are copied: %v", what, copied)
-	}
-}
 
 // A running guest gets a replica, the replica moves while there is always one, and finally the guest becomes an ordinary one
 // again.
@@ -100,7 +32,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				}
 				wantMirror(t, w, "x", disks, "protected")
 				q.Before = func(command string) {
-					if q.Run == "running" && len(written(q, disks)) == 0 {
+					if len(written(q, disks)) == 0 {
 						t.Errorf("before %s: no replica", command)
 					}
 				}
@@ -109,8 +41,8 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				}
 				q.Before = nil
 				wantMirror(t, w, "y", disks, "moved")
-				if o := w.Hosts["y"].QEMU().Objects(); len(o) != 2 || len(q.Objects()) != 1 {
-					t.Errorf("the replica has %v, the guest %v: want certificates on both sides, and who may connect", o, q.Objects())
+				if o := w.Hosts["y"].QEMU().Objects(); len(o) != 2 || len(q.Objects()) != 0 {
+					t.Errorf("the replica has %v, the guest %v: want certificates, and who may connect, only on the replica's side", o, q.Objects())
 				}
 				if w.Hosts["x"].Dom() != nil || len(w.Hosts["x"].Images) > 0 {
 					t.Errorf("the old host keeps %+v, %v", w.Hosts["x"].Dom(), w.Hosts["x"].Images)
@@ -118,6 +50,7 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("y", ""), false); err != nil {
 					t.Fatal(err)
 				}
+				wantOrdinary(t, w, "ended")
 				p := w.Hosts["p"].Dom()
 				if w.Primary() != q || q.Run != "running" || p.Metadata() != nil || p.Config.Doc() != doc || !slices.Equal(q.Drives(), drives) || w.Hosts["y"].Dom() != nil {
 					t.Errorf("after the end: %s, on %v, %s: want the guest as it was", q.Run, q.Drives(), p.Config.Doc())
@@ -127,70 +60,101 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 	}
 }
 
-// Whichever QEMU command fails, or is the last before the agent is stopped: a replica that misses writes of the guest can
-// never be started.
+// Whichever command to QEMU or call of the relay fails, is the last before the agent is stopped, or follows a crash of the relay: the
+// guest runs, and a replica that misses its writes can never be started.
 //
 //test:long
 func TestNoStaleReplicaCanBeStarted(t *testing.T) {
-	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
-		t.Run(name, func(t *testing.T) { noStaleCopyCanBeStarted(t, protecttest.MirrorShapes[name]) })
+	for _, shape := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
+		for name, tt := range map[string]struct {
+			from, to ft.HostID
+			away     bool // the replica on x was lost, and is brought up to date
+		}{"protect": {to: "x"}, "move": {from: "x", to: "y"}, "unprotect": {from: "x"}, "resync": {to: "x", away: true}} {
+			t.Run(shape+", "+name, func(t *testing.T) {
+				d := protecttest.MirrorShapes[shape]
+				withEachFault(t, func(t *testing.T, f *fault) {
+					w := protecttest.NewWorld(t, d)
+					if tt.from != "" || tt.away {
+						mustOrder(t, w, "", "x")
+					}
+					if tt.away {
+						loseCopy(t, w)
+					}
+					keepConnected(t, w)
+					ctx := f.arm(t, w, func() string { return staleReplica(w, len(d.Disks)) })
+					_, err := w.Execute(ctx, t, protecttest.MirrorOrder(tt.from, tt.to), false)
+					if f.disarm(); tt.from != "" && tt.to != "" && len(written(w.Primary(), len(d.Disks))) == 0 {
+						t.Errorf("%v: %v: a move has left the guest without a replica", f, err)
+					}
+					finish(t, w, f, err, tt.from, tt.to, len(d.Disks))
+				})
+			})
+		}
 	}
 }
 
-func noStaleCopyCanBeStarted(t *testing.T, d qemusim.Definition) {
+// finish gives an order again if it has failed, and checks the result.
+func finish(t *testing.T, w *protecttest.World, f *fault, err error, from, to ft.HostID, disks int) {
 	t.Helper()
-	disks := len(d.Disks)
-	for i, o := range []ft.Order{protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), protecttest.MirrorOrder("x", ""), protecttest.MirrorOrder("", "x")} {
-		away := i == 3 // the replica on x was disconnected, and is brought up to date
-		for _, stopped := range []bool{false, true} {
-			for n, more := 0, true; more; n++ {
-				synctest.Test(t, func(t *testing.T) {
-					w := protecttest.NewWorld(t, d)
-					if o.Move.From != "" || away {
-						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-							t.Fatal(err)
-						}
-					}
-					if away {
-						loseCopy(t, w)
-					}
-					q := w.Primary()
-					ctx, kill := context.WithCancel(t.Context())
-					defer kill()
-					i, name := 0, ""
-					what := func() string {
-						return fmt.Sprintf("%s -> %s, stopped %v, command %d (%s)", o.Move.From, o.Move.To, stopped, n, name)
-					}
-					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
-					q.Before = func(command string) {
-						if s := staleReplica(w, disks); s != "" {
-							t.Errorf("%s: before %s a stale replica could be started: %s", what(), command, s)
-						}
-						if qemusim.Changes(command) {
-							breaks(command)
-						}
-					}
-					_, err := w.Execute(ctx, t, o, false)
-					more = i > n
-					q.Fail = map[string]string{}
-					if s := staleReplica(w, disks); s != "" || q.Run != "running" {
-						t.Errorf("%s: %v: the guest is %s; a stale replica could be started: %q", what(), err, q.Run, s)
-					}
-					again := o
-					if m := w.Hosts["p"].Metadata(); m != nil && m.Replication.State == ft.ProtectionUnprotected && o.Move.To != "" {
-						again = protecttest.MirrorOrder("", o.Move.To)
-					}
-					if m := w.Hosts["p"].Metadata(); err != nil && (m != nil || o.Move.To != "") {
-						if _, err := w.Execute(t.Context(), t, again, true); err != nil {
-							t.Errorf("%s: %v; given again: %v", what(), name, err)
-						}
-					}
-					if o.Move.To != "" {
-						wantMirror(t, w, o.Move.To, disks, what())
-					}
-				})
-			}
+	if s := staleReplica(w, disks); s != "" || w.Primary().Run != "running" {
+		t.Errorf("%v: %v: the guest is %s; a stale replica could be started: %q", f, err, w.Primary().Run, s)
+	}
+	if err != nil && (to != "" || w.Hosts["p"].Metadata() != nil) {
+		if _, err2 := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), true); err2 != nil {
+			t.Errorf("%v: %v; given again: %v", f, err, err2)
 		}
+	}
+	if to == "" {
+		wantOrdinary(t, w, f.String())
+		return
+	}
+	wantMirror(t, w, to, disks, f.String())
+}
+
+// The host of a replica hears that it is in sync only after the relay has latched it, and the old replica is released only after the
+// ledger has outdated it.
+func TestTheOrderOfACommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		var seen []string
+		w.Hosts["p"].Relay().Before = func(method string) { seen = append(seen, fmt.Sprint(method, " with ", w.Over, " outdated")) }
+		w.Told = func() error {
+			seen = append(seen, fmt.Sprint("in sync, with ", written(w.Primary(), 1), " latched"))
+			return nil
+		}
+		mustOrder(t, w, "x", "y")
+		want := []string{"Attach with 0 outdated", "Join with 0 outdated", "Latch with 0 outdated", "in sync, with [1 2] latched", "Release with 1 outdated"}
+		if !slices.Equal(seen, want) {
+			t.Errorf("got %q, want %q", seen, want)
+		}
+	})
+}
+
+// The host of a new replica is cut off just when it is told that the replica is in sync. The guest's writes wait until the replica is
+// released, and that must not be before the ledger has outdated it. Its generation is never used again.
+func TestANewReplicaIsLostWhileItsHostIsTold(t *testing.T) {
+	for name, byLatch := range map[string]bool{"the latch releases it": true, "the order does": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+				p := w.Hosts["p"]
+				p.Relay().Before = func(method string) {
+					if method == "Release" && w.Over != 1 {
+						t.Error("it is released, and may be promoted")
+					}
+				}
+				w.Told = func() error {
+					if w.Cut["x"] = true; byLatch {
+						releaseLost(t, w, 1)
+					}
+					return &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}
+				}
+				_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+				if m := p.Metadata(); err == nil || len(written(w.Primary(), 1)) > 0 || m.State() != ft.Unprotected || m.Replication.Generation != 1 {
+					t.Errorf("%v, writes go to %v, %+v: want the guest standalone after generation 1", err, written(w.Primary(), 1), m.Replication)
+				}
+			})
+		})
 	}
 }
 
@@ -207,29 +171,6 @@ func TestNoReplicaIsLeftWithoutARecord(t *testing.T) {
 				t.Errorf("to %q: %v, want the leader's silence", to, err)
 			}
 			wantMirror(t, w, "x", 1, "without a word")
-		}
-	})
-}
-
-// The host of a new replica is cut off just when it has been told that the replica is complete. The guest's writes wait for the replica then, and
-// the leader must rule it out before they fail.
-func TestANewReplicaIsOutdatedBeforeWritesFail(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		e := w.Engine(t, "p")
-		e.Settings.FenceAfter = 10 * time.Second
-		began := time.Time{}
-		w.Told = func() error {
-			w.Mu.Lock()
-			defer w.Mu.Unlock()
-			if w.Cut["x"] = true; began.IsZero() {
-				began = time.Now()
-			}
-			return &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer"}
-		}
-		err := e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, func() *ft.Refusal { return nil })
-		if took := time.Since(began); err == nil || w.Over != 1 || took > e.Settings.FenceAfter {
-			t.Errorf("%v; after %v replicas up to generation %d are ruled out: want 1, within %v", err, took, w.Over, e.Settings.FenceAfter)
 		}
 	})
 }

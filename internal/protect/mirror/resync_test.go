@@ -1,54 +1,58 @@
 package mirror_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
-	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 )
 
-// loseCopy ends the replica on x, and makes the guest run standalone, as its watch would.
-func loseCopy(t *testing.T, w *protecttest.World) {
-	t.Helper()
-	w.Hosts["x"].End(protecttest.GuestUUID)
-	mark := *w.Hosts["p"].Metadata()
-	m := *mark.Replication
-	if _, err := mirror.NewPrimary(w.Primary()).Standalone(t.Context(), protect.LinkOf(protecttest.GuestUUID, m)); err != nil {
-		t.Fatal(err)
+// A new replica that misses a write before it is latched is removed, and the old one goes on.
+func TestANewReplicaMissesAWrite(t *testing.T) {
+	for _, at := range []string{"transaction", "job-dismiss", "Latch"} {
+		t.Run("before "+at, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := withReplica(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
+				full := func(step string) {
+					if y := w.Hosts["y"].Dom(); step == at && y != nil {
+						y.QEMU.DiskError = "No space left on device"
+					}
+				}
+				w.Primary().Before, w.Hosts["p"].Relay().Before = full, full
+				_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false)
+				if err == nil || !strings.Contains(err.Error(), "No space left") || w.Hosts["y"].Dom() != nil {
+					t.Errorf("%v, and y has %+v: want the reason, and nothing left", err, w.Hosts["y"].Dom())
+				}
+				wantMirror(t, w, "x", 1, "rolled back")
+			})
+		})
 	}
-	m.State, mark.Replication = ft.ProtectionUnprotected, &m
-	if err := w.Hosts["p"].SetPair(t.Context(), protecttest.GuestUUID, &mark); err != nil {
-		t.Fatal(err)
-	}
-	w.Over = max(w.Over, m.Generation)
-	w.Primary().Said = nil
 }
 
-func hasSent(w *protecttest.World, command string) bool {
-	return slices.ContainsFunc(w.Primary().Said, func(s string) bool { return strings.HasPrefix(s, command+" nbd") })
-}
-
-// A new replica that misses a write before the metadata name it is not in sync, whether the order sees that or only the watch.
-func TestAWriteIsLostAtTheEndOfAResync(t *testing.T) {
-	const lost = `{"node-name":"nbd2","type":"write","error":"No space left on device"}`
+// After a crash only a limited number of generations is outdated, so no replica gets one beyond these, however many orders fail.
+func TestGenerationsStayWithinReach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := withReplica(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 1, 1))
-		q := w.Primary()
-		q.Before = func(command string) {
-			if command == "cont" && slices.Contains(written(q, 1), 2) {
-				q.Emit("QUORUM_REPORT_BAD", lost)
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		p := w.Hosts["p"]
+		if err := p.Relay().Release(t.Context(), protecttest.GuestUUID, 1+ft.UnseenGenerations); err != nil { // the last that was rolled back
+			t.Fatal(err)
+		}
+		_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false)
+		protecttest.WantCode(t, err, ft.RefusedBlocked)
+		wantMirror(t, w, "x", 1, "refused")
+		loseCopy(t, w)
+		w.Told = func() error {
+			booted, err := p.Metadata().Apply(ft.Reboot{})
+			if made := w.Hosts["y"].Metadata().Replication.Generation; booted.Replication.Generation < made {
+				t.Errorf("the replica is of generation %d, and the guest counts %d", made, booted.Replication.Generation)
 			}
+			return err
 		}
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err == nil {
-			t.Error("the order has succeeded")
-		}
-		wantMirror(t, w, "x", 1, "rolled back")
+		mustOrder(t, w, "", "y")
+		wantMirror(t, w, "y", 1, "standalone")
 	})
 }
 
@@ -68,7 +72,7 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 					if _, copied := w.Primary().WritesTo(w.Hosts[at].Host, w.Hosts["p"].Metadata().Replication.Generation); !copied {
 						t.Errorf("%s: the replica lacks something", what)
 					}
-					if hasSent(w, "blockdev-mirror") != whole || hasSent(w, "blockdev-backup") == whole {
+					if sentInFull(w) != whole {
 						t.Errorf("%s: all of it is copied: %v, want %v", what, !whole, whole)
 					}
 				}
@@ -79,7 +83,7 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 					protect("x", false, "away and back")
 				}
 				loseCopy(t, w)
-				w.Primary().Fail["blockdev-backup"] = "no"
+				w.Primary().Fail["transaction"] = "no"
 				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err == nil {
 					t.Error("what has changed is not sent, and nobody says so")
 				}

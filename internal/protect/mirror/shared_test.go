@@ -67,7 +67,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				if local == 0 { // else it may lack writes
 					y.End(protecttest.GuestUUID)
 				}
-				if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
+				if err := errors.Join(w.Engine(t, "p").Reopen(t.Context(), protecttest.GuestUUID, 2), p.Relay().Reconnect(t.Context(), protecttest.GuestUUID, 2)); err != nil {
 					t.Fatal(err)
 				}
 				wantShared(t, w, "y", local)
@@ -146,11 +146,11 @@ func wantShared(t *testing.T, w *protecttest.World, at ft.HostID, local int) {
 	if !slices.Equal(m.Shared, []string{"vdz", "vdy"}) || !slices.Equal(o.Shared, m.Shared) || m.Copied() != local {
 		t.Errorf("metadata: %v and %v are shared, %d copied; want vdz and vdy, and %d", m.Shared, o.Shared, m.Copied(), local)
 	}
-	if all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Replicas(t.Context(), local); err != nil || !slices.Equal(all, []int{m.Generation}) {
-		t.Errorf("connected to generations %v, %v; want %d alone", all, err, m.Generation)
+	if all := written(q, local); !slices.Equal(all, []int{m.Generation}) {
+		t.Errorf("connected to generations %v; want %d alone", all, m.Generation)
 	}
-	if all, err := w.Hosts["p"].Connections(w.Hosts[at].Address, m.Ports.NBD); err != nil || len(all) == 0 {
-		t.Errorf("connected: %v, %v", all, err)
+	if r, _ := recordsOf(t, w)[0].Replica(m.Generation); r.Disconnected {
+		t.Error("the relay does not reach the replica")
 	}
 }
 
@@ -213,8 +213,8 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 				putShared(p, night)
 				watchAWhile(t, w)
 				m := p.Metadata().Replication
-				if all, _, err := mirror.NewPrimary(mustSession(t, p)).Replicas(t.Context(), local); err != nil || len(all) > 0 || m.State != ft.ProtectionUnprotected {
-					t.Fatalf("%v, connected to %v, %+v: want the secondary left", err, all, m)
+				if all := written(w.Primary(), local); len(all) > 0 || m.State != ft.ProtectionUnprotected {
+					t.Fatalf("connected to %v, %+v: want the secondary left", all, m)
 				}
 				if m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.Primary().Run != "running" {
 					t.Errorf("%+v, the guest is %s: want the leader to make another secondary of a running guest", m.Suspended, w.Primary().Run)
@@ -224,7 +224,7 @@ func TestSnapshotOnSharedStorage(t *testing.T) {
 				order("", "x")
 				watchAWhile(t, w)
 				wantShared(t, w, "x", local)
-				if hasSent(w, "blockdev-mirror") {
+				if sentInFull(w) {
 					t.Error("its other disks are copied in full, not what has changed")
 				}
 				p.End(protecttest.GuestUUID)

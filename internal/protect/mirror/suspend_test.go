@@ -3,7 +3,6 @@ package mirror_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -85,9 +83,8 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 					if w.Hosts["p"].Metadata().Replication.Suspended != nil {
 						t.Error("the metadata still say that the mirroring is suspended")
 					}
-					// QEMU 7.2 sends the changes of a guest with an I/O thread only while that is paused, and these are too many.
-					if whole := tt.whole || (d.Threads || d.Pinned) && !newer; hasSent(w, "blockdev-mirror") != whole {
-						t.Errorf("all of the disks is copied: %v, want %v", !whole, whole)
+					if sentInFull(w) != tt.whole {
+						t.Errorf("all of the disks is copied: %v, want %v", !tt.whole, tt.whole)
 					}
 				})
 			})
@@ -102,70 +99,35 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 func TestSuspendMayFailAnywhere(t *testing.T) {
 	d := protecttest.MirrorShapes["by vhost, several disks"]
 	disks := len(d.Disks)
-	for _, back := range []bool{false, true} { // what fails is the suspension, or the way back
-		for _, stopped := range []bool{false, true} {
-			for n, more := 0, true; more; n++ {
-				synctest.Test(t, func(t *testing.T) {
-					w := protecttest.NewWorld(t, d)
-					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+	for name, back := range map[string]bool{"the suspension": false, "the way back": true} {
+		t.Run(name, func(t *testing.T) {
+			withEachFault(t, func(t *testing.T, f *fault) {
+				w := withReplica(t, d)
+				if back {
+					if err := errors.Join(suspendFor(t.Context(), t, w, time.Hour), suspendFor(t.Context(), t, w, 0)); err != nil {
 						t.Fatal(err)
 					}
-					if back {
-						if err := errors.Join(suspendFor(t.Context(), t, w, time.Hour), suspendFor(t.Context(), t, w, 0)); err != nil {
-							t.Fatal(err)
-						}
-					}
-					q := w.Primary()
-					q.Said = nil
-					ctx, kill := context.WithCancel(t.Context())
-					defer kill()
-					i, name, missed := 0, "", false
-					what := func() string { return fmt.Sprintf("back %v, stopped %v, command %d (%s)", back, stopped, n, name) }
-					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
-					look := func() {
-						if s := staleReplica(w, disks); s != "" {
-							t.Errorf("%s: a stale replica could be started: %s", what(), s)
-						}
-						missed = missed || q.Run == "running" && !q.Noted(mirror.Bitmaps)
-					}
-					q.Before = func(command string) {
-						look()
-						if qemusim.Changes(command) {
-							breaks(command)
-						}
-					}
-					var err error
-					if back {
-						_, err = w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
-					} else {
-						err = suspendFor(ctx, t, w, time.Hour)
-					}
-					more = i > n
-					q.Before, q.Fail = func(string) { look() }, map[string]string{}
-					if q.Run != "running" {
-						t.Fatalf("%s: %v: the guest is %s", what(), err, q.Run)
-					}
-					if back && err == nil {
-						wantMirror(t, w, "x", disks, what())
-						return
-					}
-					if err := suspendFor(t.Context(), t, w, time.Hour); err != nil && !back {
-						t.Errorf("%s: %v; asked again: %v", what(), name, err)
-					}
-					if err := suspendFor(t.Context(), t, w, 0); err != nil {
-						t.Errorf("%s: ended: %v", what(), err)
-					}
-					if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), true); err != nil {
-						t.Errorf("%s: a new replica: %v", what(), err)
-					}
-					q.Before = nil
-					wantMirror(t, w, "x", disks, what())
-					if missed && !hasSent(w, "blockdev-mirror") {
-						t.Errorf("%s: the replica lacks what was written in between", what())
-					}
-				})
-			}
-		}
+				}
+				keepConnected(t, w)
+				ctx := f.arm(t, w, func() string { return staleReplica(w, disks) })
+				if back {
+					_, err := w.Execute(ctx, t, protecttest.MirrorOrder("", "x"), false)
+					f.disarm()
+					finish(t, w, f, err, "", "x", disks)
+					return
+				}
+				err := suspendFor(ctx, t, w, time.Hour)
+				f.disarm()
+				if err2 := suspendFor(t.Context(), t, w, time.Hour); err2 != nil || w.Primary().UsesRelay() {
+					t.Errorf("%v: %v; asked again: %v, on %v", f, err, err2, w.Primary().Drives())
+				}
+				if err := suspendFor(t.Context(), t, w, 0); err != nil {
+					t.Errorf("%v: ended: %v", f, err)
+				}
+				mustOrder(t, w, "", "x")
+				wantMirror(t, w, "x", disks, f.String())
+			})
+		})
 	}
 }
 

@@ -285,7 +285,7 @@ func TestAReplicaWhoseProcessHasEnded(t *testing.T) {
 				}
 				watchAWhile(t, w)
 				wantMirror(t, w, "x", len(d.Disks), "brought up to date")
-				if hasSent(w, "blockdev-mirror") {
+				if sentInFull(w) {
 					t.Error("the disks are copied in full, not what has changed")
 				}
 			})

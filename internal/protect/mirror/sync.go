@@ -187,7 +187,7 @@ func (t *replacement) checkReplicas(ctx context.Context) error {
 	if why := cmp.Or(r.GivenUp, r.Failed); why != "" {
 		return protect.Refuse(ft.RefusedMigration, "the new replica on %s has missed a write: %s", t.host, why)
 	}
-	if t.Metadata.State().HasReplica() && !t.protectedIn(g) {
+	if t.Metadata.State() != ft.Syncing && !t.protectedIn(g) {
 		return t.Apply(ctx, ft.StartSync{On: t.host})
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -23,15 +24,22 @@ import (
 // added is a disk that is attached to a running guest.
 var added = ft.DiskSpec{Target: "vdb", Device: "virtio-disk7", Image: "/images/web-new.qcow2", Format: "qcow2"}
 
-// withCopy returns a mirrored guest with a replica on x.
+// withCopy returns a mirrored guest with a replica on x, whose process may be restarted.
 func withCopy(t *testing.T, d qemusim.Definition) *protecttest.World {
 	t.Helper()
-	w := protecttest.NewWorld(t, d)
-	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-		t.Fatal(err)
-	}
+	w := withReplica(t, d)
 	w.Asked = nil
+	keepConnected(t, w)
 	return w
+}
+
+// update runs the periodic update, each time with a new agent, and returns the last error.
+func update(ctx context.Context, t *testing.T, w *protecttest.World, times int) (err error) {
+	t.Helper()
+	for range times {
+		err = w.Engine(t, "p").Update(ctx, protecttest.Lease(), protecttest.GuestUUID)
+	}
+	return err
 }
 
 // healthAfterUpdates lets the guest's host keep its replica up to date for a while, and returns the last health.
@@ -39,7 +47,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft
 	t.Helper()
 	p := w.Hosts["p"]
 	o := protect.WatchOptions{
-		Drivers:    protecttest.Bare(mirror.Options{Connections: p.Connections}),
+		Drivers:    protecttest.Bare(mirror.Options{Relay: p.Relay()}),
 		Hypervisor: p, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
 		Vouches: func(context.Context, ft.HostID, string) bool { return false },
 		ReleaseSecondary: func(context.Context, string, ft.PairMark) error {
@@ -47,7 +55,7 @@ func healthAfterUpdates(t *testing.T, w *protecttest.World, e *mirror.Driver) ft
 		}, Log: zerolog.Nop(),
 	}
 	if e != nil {
-		e.Connections, o.Drivers = p.Connections, e.Drivers
+		o.Drivers = e.Drivers
 	}
 	watch, err := protect.NewWatch(o)
 	if err != nil {
@@ -138,63 +146,52 @@ func TestADiskIsAttachedAndSomethingFails(t *testing.T) {
 	for _, tt := range []struct {
 		to      ft.HostID // x: the new disk joins the replica there
 		updates int       // how far that gets before
-	}{{"x", 4}, {"y", 0}, {"y", 1}, {"", 1}} {
-		to := tt.to
-		for _, stopped := range []bool{false, true} {
-			for n, more := 0, true; more; n++ {
-				synctest.Test(t, func(t *testing.T) {
-					w := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", disks, 1))
-					w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
-					q := w.Primary()
-					ctx, kill := context.WithCancel(t.Context())
-					defer kill()
-					i, name := 0, ""
-					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
-					what := func() string {
-						return fmt.Sprintf("to %q after %d updates, stopped %v, command %d (%s)", to, tt.updates, stopped, n, name)
-					}
-					q.Before = func(command string) {
-						if s := misleadingReplica(w, disks); s != "" {
-							t.Errorf("%s: before %s: %s", what(), command, s)
-						}
-						if qemusim.Changes(command) {
-							breaks(command)
-						}
-					}
-					update := func(ctx context.Context, times int) (err error) {
-						for range times {
-							err = w.Engine(t, "p").Update(ctx, protecttest.Lease(), protecttest.GuestUUID)
-						}
-						return err
-					}
-					var err error
-					if err = update(ctx, tt.updates); to != "x" {
-						_, err = w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
-					}
-					more = i > n
-					clear(q.Fail)
-					if s := misleadingReplica(w, disks); s != "" || q.Run != "running" {
-						t.Errorf("%s: %v: the guest is %s; %s", what(), err, q.Run, s)
-					}
-					if m := w.Hosts["p"].Metadata(); to == "" && m != nil || to == "y" && err != nil {
-						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", to), true); err != nil {
-							t.Errorf("%s: given again: %v", what(), err)
-						}
-					}
-					if to == "" {
-						if q.Run != "running" || slices.ContainsFunc(q.Drives(), func(d string) bool { return !protect.IsLibvirts(d) }) {
-							t.Errorf("%s: the guest is %s on %v: want an ordinary one", what(), q.Run, q.Drives())
-						}
-						return
-					}
-					if err := update(t.Context(), 4); err != nil {
-						t.Errorf("%s: then: %v", what(), err)
-					}
-					wantMirror(t, w, to, disks+1, what())
-				})
-			}
-		}
+	}{{"x", 2}, {"y", 0}, {"y", 1}, {"", 1}} {
+		t.Run(fmt.Sprintf("to %q after %d updates", tt.to, tt.updates), func(t *testing.T) {
+			withEachFault(t, func(t *testing.T, f *fault) {
+				w := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", disks, 1))
+				w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
+				ctx := f.arm(t, w, func() string { return misleadingReplica(w, disks) })
+				err := update(ctx, t, w, tt.updates)
+				if tt.to != "x" {
+					_, err = w.Execute(ctx, t, protecttest.MirrorOrder("x", tt.to), false)
+					f.disarm()
+					finish(t, w, f, err, "x", tt.to, disks+1)
+					return
+				}
+				f.disarm()
+				if err2 := update(t.Context(), t, w, 3); err2 != nil {
+					t.Errorf("%v: %v; then: %v", f, err, err2)
+				}
+				wantMirror(t, w, "x", disks+1, f.String())
+				if m := w.Hosts["x"].Metadata().Replication; m.Generation != 1 || m.Copied() != disks+1 {
+					t.Errorf("%v: %+v: want the same replica, with one disk more", f, m)
+				}
+			})
+		})
 	}
+}
+
+// A new disk is exchanged for another of the same name while it is copied. The replica gets all of the second one.
+func TestANewDiskIsExchanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withCopy(t, protecttest.MirrorShapes["one disk"])
+		p := w.Hosts["p"]
+		p.Attach(protecttest.GuestUUID, added, 1)
+		if err := update(t.Context(), t, w, 1); err != nil {
+			t.Fatal(err)
+		}
+		p.Detach(protecttest.GuestUUID, added.Target)
+		p.Attach(protecttest.GuestUUID, added, 1)
+		w.Primary().Said, p.Relay().Calls = nil, nil
+		if err := update(t.Context(), t, w, 2); err != nil || !sentInFull(w) {
+			t.Fatalf("%v, copied again: %v", err, sentInFull(w))
+		}
+		if want := []string{"Attach", "Attach", "Extend 1", "Latch 1"}; !slices.Equal(p.Relay().Calls, want) {
+			t.Errorf("the relay got %q, want %q: it must forget what the guest has written to the first disk", p.Relay().Calls, want)
+		}
+		wantMirror(t, w, "x", 2, "with the second disk")
+	})
 }
 
 // What a user changes in a guest's definition reaches its replica. The process of the replica is restarted only for other
@@ -327,7 +324,7 @@ func TestADiskIsDetached(t *testing.T) {
 						t.Errorf("%v, %q: want it protected", h.Protection, h.Reason)
 					}
 					for _, node := range q.Nodes() {
-						if node == protect.QuorumOf(gone) || node == fmt.Sprintf("libvirt-%d-storage", 3-gone) {
+						if node == datapath.Top(target) || node == fmt.Sprintf("libvirt-%d-storage", 3-gone) {
 							t.Errorf("%s is still open", node)
 						}
 					}
@@ -342,11 +339,10 @@ func TestADiskIsDetached(t *testing.T) {
 						}
 						return
 					case "its process is restarted":
-						x.QEMU().Fail["block-export-add"] = "no"
-						if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
+						if _, err := x.Secondaries.Restart(t.Context(), x.Described(t), true); err != nil {
 							t.Fatal(err)
 						}
-						if len(x.Dom().Live.Disks) != 3 {
+						if time.Sleep(time.Second); len(x.Dom().Live.Disks) != 3 {
 							t.Errorf("%+v: want the process as it was", x.Dom().Live.Disks)
 						}
 					case "it is suspended":
@@ -392,52 +388,16 @@ func TestADiskIsDetached(t *testing.T) {
 //test:long
 func TestADiskIsDetachedAndSomethingFails(t *testing.T) {
 	for updates, to := range []ft.HostID{"y", ""} {
-		for _, stopped := range []bool{false, true} {
-			for n, more := 0, true; more; n++ {
-				synctest.Test(t, func(t *testing.T) {
-					w := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 3, 1))
-					w.Hosts["p"].Detach(protecttest.GuestUUID, "sdb")
-					q := w.Primary()
-					ctx, kill := context.WithCancel(t.Context())
-					defer kill()
-					i, name := 0, ""
-					breaks := protecttest.Breaking(q, n, stopped, kill, &i, &name)
-					what := func() string {
-						return fmt.Sprintf("to %q after %d updates, stopped %v, command %d (%s)", to, updates, stopped, n, name)
-					}
-					q.Before = func(command string) {
-						if s := staleReplica(w, 3); s != "" {
-							t.Errorf("%s: before %s a stale replica could be started: %s", what(), command, s)
-						}
-						if qemusim.Changes(command) {
-							breaks(command)
-						}
-					}
-					for range updates {
-						_ = w.Engine(t, "p").Update(ctx, protecttest.Lease(), protecttest.GuestUUID) // it is tried again
-					}
-					_, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
-					more = i > n
-					clear(q.Fail)
-					if s := staleReplica(w, 3); s != "" || q.Run != "running" {
-						t.Errorf("%s: %v: the guest is %s; a stale replica could be started: %q", what(), err, q.Run, s)
-					}
-					if err != nil && w.Hosts["p"].Metadata() != nil {
-						from := ft.HostID("x")
-						if w.Hosts["p"].Metadata().Replication.State == ft.ProtectionUnprotected && to != "" {
-							from = ""
-						}
-						if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), true); err != nil {
-							t.Errorf("%s: given again: %v", what(), err)
-						}
-					}
-					if to != "" {
-						wantMirror(t, w, to, 2, what())
-					} else if slices.ContainsFunc(q.Drives(), func(d string) bool { return !protect.IsLibvirts(d) }) {
-						t.Errorf("%s: the guest is on %v: want an ordinary one", what(), q.Drives())
-					}
-				})
-			}
-		}
+		t.Run(fmt.Sprintf("to %q after %d updates", to, updates), func(t *testing.T) {
+			withEachFault(t, func(t *testing.T, f *fault) {
+				w := withCopy(t, qemusim.Ordinary(protecttest.GuestUUID, "web", 3, 1))
+				w.Hosts["p"].Detach(protecttest.GuestUUID, "sdb")
+				ctx := f.arm(t, w, func() string { return staleReplica(w, 2) })
+				_ = update(ctx, t, w, updates) // it is tried again
+				_, err := w.Execute(ctx, t, protecttest.MirrorOrder("x", to), false)
+				f.disarm()
+				finish(t, w, f, err, "x", to, 2)
+			})
+		})
 	}
 }

@@ -72,6 +72,9 @@ func (q *QEMU) beginResync(j *Job) {
 	if q.w.Time != nil && j.resync.disk != variables {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
+	if j.bitmap == "" && j.resync.disk != variables {
+		q.note("full resync of %s", j.resync.disk)
+	}
 	if j.bitmap != "" {
 		j.resync.origin, j.takes = q.nodes[j.of].origins[j.bitmap], j.takes/4
 	}

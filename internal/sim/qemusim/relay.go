@@ -22,6 +22,8 @@ const (
 type Relay struct {
 	// Answers is called before each call, while the world is unlocked. It may be nil.
 	Answers func(ctx context.Context) error
+	// Before is called before each call that may change something, with the name of its method. The world is locked. It may be nil.
+	Before func(method string)
 	// Fail makes calls fail, by the name of their method. Calls records those that may change something, such as "Join 2".
 	Fail  map[string]error
 	Calls []string
@@ -119,6 +121,9 @@ func (r *Relay) call(ctx context.Context, method string, generation int, do func
 	w := r.h.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if r.Before != nil && method != "Guests" {
+		r.Before(method)
+	}
 	switch {
 	case r.down:
 		return relay.ErrDown
@@ -348,4 +353,22 @@ func (q *QEMU) attached() *attached {
 		return g
 	}
 	return nil
+}
+
+// Holding returns the local disks whose writes wait for each latched replica, by its generation. The world must be locked.
+func (q *QEMU) Holding() map[int][]string {
+	all := map[int][]string{}
+	if g := q.attached(); g != nil {
+		for _, l := range g.replicas {
+			if l.Latched {
+				all[l.Generation] = nil
+			}
+			for _, d := range q.devices {
+				if l.Holds(d.target) && q.toRelay(d) != nil {
+					all[l.Generation] = append(all[l.Generation], d.target)
+				}
+			}
+		}
+	}
+	return all
 }
