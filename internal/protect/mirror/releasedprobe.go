@@ -19,12 +19,36 @@ type releasedProbe struct {
 	*upkeep
 	v      releasedHealth
 	paused bool // by this probe, until nobody can start a replica that lacks a write
+
+	// For the conversion, under upkeep.mu.
+	sound time.Time // when a poll has last found that the replica gets each write
+	away  bool      // the graph is being changed, and shows neither the old replica nor the new
+}
+
+// soundSince reports whether the replica was found to have all writes at a later time.
+func (w *releasedProbe) soundSince(t time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.sound.After(t)
+}
+
+// lookAway makes the probe keep its verdict, or judge again.
+func (w *releasedProbe) lookAway(away bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.away = away
+}
+
+func (w *releasedProbe) looksAway() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.away
 }
 
 // late returns how long the guest's writes may wait for its replica.
 func (w *releasedProbe) late() time.Duration { return w.Settings.LeaveAfter() }
 
-func (w *releasedProbe) Run(ctx context.Context) { w.run(ctx, w.update) }
+func (w *releasedProbe) Run(ctx context.Context) { w.run(ctx, w.convertOrUpdate) }
 
 // Forget deletes what is stored about the guest's connections.
 func (w *releasedProbe) Forget() {
@@ -56,7 +80,7 @@ func (w *releasedProbe) Poll(ctx context.Context, s protect.Session) error {
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	o, err := w.observe(ask, s)
 	cancel()
-	if err != nil {
+	if err != nil || w.looksAway() {
 		return err
 	}
 	w.v.Poll(clock.Now(ctx), o)
@@ -88,7 +112,13 @@ func (w *releasedProbe) Verdict(now time.Time) ft.ReplicationHealth { return w.v
 
 // MustLeave is always certain: the replica's host cannot know whether a write has missed it.
 func (w *releasedProbe) MustLeave(now time.Time) (why string, certain bool) {
-	return w.v.Lost(now, w.late()), true
+	why = w.v.Lost(now, w.late())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.sound = (time.Time{}); why == "" && w.v.writesToReplica() && w.v.waits.IsZero() {
+		w.sound = w.v.Answered
+	}
+	return why, true
 }
 
 // Tend resumes a guest that Event has paused.
