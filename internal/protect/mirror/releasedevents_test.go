@@ -44,10 +44,7 @@ func watched(t *testing.T, hv protect.Hypervisor, silent func() bool, free func(
 func TestWritesThatFailUnheard(t *testing.T) {
 	for cut, want := range map[time.Duration]ft.Protection{3 * time.Second: ft.ProtectionProtected, 12 * time.Second: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-				t.Fatal(err)
-			}
+			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 			var silent atomic.Bool
 			p := &protecttest.Restarting{Host: w.Hosts["p"]}
 			stop := watched(t, p, silent.Load, func() error {
@@ -82,10 +79,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 		{&ft.Refusal{Code: ft.RefusedOutdated}, ft.ProtectionProtected},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-				t.Fatal(err)
-			}
+			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 			begin := time.Now()
 			silent := func() bool { return time.Since(begin) < mirror.TroubleAfter+2*protect.WatchEvery }
 			stop := watched(t, w.Hosts["p"], silent, func() error {
@@ -107,10 +101,7 @@ func TestAnAnswerThatIsLost(t *testing.T) {
 // that moment, the guest leaves the replica afterwards, even if it is well again: nobody could start it.
 func TestAReplicaThatIsOutdatedIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 		begin := time.Now()
 		silent := func() bool { return time.Since(begin) < mirror.TroubleAfter+2*protect.WatchEvery }
 		q := w.Hosts["p"].QEMU()
@@ -138,10 +129,7 @@ func TestAReplicaThatIsOutdatedIsLeftLater(t *testing.T) {
 // must not count as protected, because then nobody would make another replica.
 func TestAReplicaThatWasGivenUpIsLeftLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 		p := w.Hosts["p"]
 		mark, m := *p.Metadata(), *p.Metadata().Replication
 		m.State, mark.Replication = ft.ProtectionUnprotected, &m

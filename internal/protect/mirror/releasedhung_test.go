@@ -45,10 +45,7 @@ func (s hangingSession) QMP(ctx context.Context, command string, in, out any) er
 // answer. So it comes soon, and an agent that has just started does not call a QEMU well that it has not heard.
 func TestAReplicaThatHangsIsReportedSoon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 		x := &hanging{Host: w.Hosts["x"]}
 		run := func() (watch *protect.Watch, stop func()) {
 			watch, err := protect.NewWatch(protect.WatchOptions{

@@ -39,10 +39,7 @@ func runWatch(t *testing.T, h *protecttest.Host, links mirror.Links) {
 func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	for closed, want := range map[bool]ft.Protection{false: ft.ProtectionProtected, true: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-				t.Fatal(err)
-			}
+			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["by vhost, several disks"])
 			p, links := w.Hosts["p"], mirror.StoredLinks{}
 			runWatch(t, p, links)
 			if got := p.Metadata().Replication.State; got != ft.ProtectionProtected {
@@ -63,10 +60,7 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 // nothing about its replica now.
 func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 		links := mirror.StoredLinks{}
 		runWatch(t, w.Hosts["p"], links)
 		for _, way := range [][2]ft.HostID{{"p", "x"}, {"x", "p"}} {
@@ -97,10 +91,7 @@ func (r *speechless) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 // A write to a replica fails while libvirt restarts. Afterwards the agent still knows that the replica lacks it.
 func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["by vhost, several disks"])
 		p := w.Hosts["p"]
 		libvirt := &speechless{Hypervisor: p}
 		watch, err := protect.NewWatch(protect.WatchOptions{
@@ -136,10 +127,7 @@ func TestAFailedWriteIsRememberedWhileLibvirtRestarts(t *testing.T) {
 func TestWhatAGuestWritesDoesNotArrive(t *testing.T) {
 	for lasts, want := range map[time.Duration]ft.Protection{mirror.TroubleAfter - protect.WatchEvery: ft.ProtectionProtected, time.Hour: ft.ProtectionUnprotected} {
 		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-				t.Fatal(err)
-			}
+			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 			p, begin := w.Hosts["p"], time.Now()
 			watch, err := protect.NewWatch(protect.WatchOptions{
 				Drivers: protecttest.Bare(mirror.Options{Unanswered: func(address string, port int) (bool, error) {

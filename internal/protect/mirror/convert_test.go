@@ -1,0 +1,144 @@
+package mirror_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/qmp"
+)
+
+// upgrading runs the watch of a new agent on p for some time, and calls each with its verdict twice a second.
+func upgrading(t *testing.T, w *protecttest.World, upgraded bool, d time.Duration, each func(ft.ReplicationHealth)) {
+	t.Helper()
+	driver := w.Engine(t, "p")
+	driver.Upgraded = func(ft.HostID) bool { return upgraded }
+	watch, err := protect.NewWatch(protect.WatchOptions{
+		Drivers: driver.Drivers, Hypervisor: w.Hosts["p"], Settings: driver.Settings,
+		Vouches: func(context.Context, ft.HostID, string) bool { return true },
+		ReleaseSecondary: func(ctx context.Context, uuid string, m ft.PairMark) error {
+			return driver.ReleaseSecondary(ctx, uuid, m, true)
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	driver.Hold = watch.Hold
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- watch.Run(ctx) }()
+	for ; ctx.Err() == nil; time.Sleep(time.Second / 2) {
+		if h, known := watch.Health(protecttest.GuestUUID); known && each != nil {
+			each(h)
+		}
+	}
+	<-done
+}
+
+// latched reports whether the relay of p holds the guest's writes for the replica of the first generation.
+func latched(t *testing.T, w *protecttest.World) bool {
+	t.Helper()
+	all, err := w.Hosts["p"].Relay().Guests(t.Context())
+	if err != nil || len(all) == 0 {
+		return false
+	}
+	r, _ := all[0].Replica(1)
+	return r.Latched
+}
+
+func TestAReleasedGuestGetsItsRelayAndKeepsItsReplica(t *testing.T) {
+	for name, d := range protecttest.MirrorShapes {
+		synctest.Test(t, func(t *testing.T) {
+			w := protecttest.MirroredByReleased(t, d)
+			p, x := w.Hosts["p"], w.Hosts["x"]
+			stays := func(h ft.ReplicationHealth) {
+				if h.Protection != ft.ProtectionProtected && h.Protection != ft.ProtectionUnknown {
+					t.Errorf("%s: it is %v: %s", name, h.Protection, h.Reason)
+				}
+			}
+			upgrading(t, w, false, 3*mirror.UpdateEvery, stays)
+			if latched(t, w) || !p.Metadata().AwaitsRelay() {
+				t.Fatalf("%s: it has got its relay before the hosts were upgraded", name)
+			}
+
+			var last ft.ReplicationHealth
+			upgrading(t, w, true, 3*mirror.UpdateEvery, func(h ft.ReplicationHealth) { stays(h); last = h })
+			if !latched(t, w) || p.Metadata().AwaitsRelay() || x.Metadata().AwaitsRelay() || last.Protection != ft.ProtectionProtected {
+				t.Fatalf("%s: latched: %v, %v, metadata %+v and %+v", name, latched(t, w), last.Protection, p.Metadata().Replication, x.Metadata().Replication)
+			}
+			if w.Settle(); w.Over != 0 || p.QEMU().Run != "running" || !x.Dom().Has(p.Dom().Contents()) {
+				t.Errorf("%s: outdated up to %d, the guest is %s: want it running with the same replica", name, w.Over, p.QEMU().Run)
+			}
+			for _, n := range p.QEMU().Nodes() {
+				if strings.HasPrefix(n, "colo-") || protect.IsReplicaNode(n) {
+					t.Errorf("%s: the node %s is left", name, n)
+				}
+			}
+		})
+	}
+}
+
+// Whichever command QEMU refuses, the guest runs afterwards, and its replica has each write or is outdated.
+func TestAConversionMayFailAnywhere(t *testing.T) {
+	for n, more := 0, true; more; n++ {
+		synctest.Test(t, func(t *testing.T) {
+			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["by vhost, several disks"])
+			p, x := w.Hosts["p"], w.Hosts["x"]
+			count, command := 0, ""
+			breaking := protecttest.Breaking(p.QEMU(), n, false, nil, &count, &command)
+			p.QEMU().Before = func(c string) {
+				if !strings.Contains(c, "query") && c != "qom-get" {
+					breaking(c)
+				}
+			}
+			upgrading(t, w, true, 4*mirror.UpdateEvery, nil)
+			more = count > n
+			w.Settle()
+			protected := latched(t, w) && !p.Metadata().AwaitsRelay() && x.Dom().Has(p.Dom().Contents())
+			resyncs := w.Over == 1 && p.Metadata().State() == ft.NeedsResync
+			if p.QEMU().Run != "running" || protected == resyncs {
+				t.Errorf("command %d, %s: the guest is %s and %v, outdated up to %d", n, command, p.QEMU().Run, p.Metadata().State(), w.Over)
+			}
+		})
+	}
+}
+
+func TestAReplicaThatMissesAWriteInThePauseIsNotLatched(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
+		q := w.Primary()
+		q.Before = func(command string) {
+			if command == "stop" {
+				q.Before = nil
+				q.Emit(qmp.EventQuorumBad, `{"node-name": "nbd1", "type": "flush", "error": "No space left on device"}`)
+			}
+		}
+		upgrading(t, w, true, 3*mirror.UpdateEvery, nil)
+		if latched(t, w) || w.Over != 1 || q.Run != "running" {
+			t.Errorf("latched: %v, outdated up to %d, the guest is %s: want it running, and the replica outdated", latched(t, w), w.Over, q.Run)
+		}
+	})
+}
+
+func TestAGuestKeepsItsOldProtectionWhileTheRelayFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
+		w.Hosts["p"].Relay().Fail["Join"] = errors.New("unknown certificate authority")
+		upgrading(t, w, true, 5*mirror.UpdateEvery, func(h ft.ReplicationHealth) {
+			if h.Protection != ft.ProtectionProtected && h.Protection != ft.ProtectionUnknown || h.Paused {
+				t.Errorf("it is %v, paused: %v", h.Protection, h.Paused)
+			}
+		})
+		if !w.Primary().Replicated(w.Hosts["x"].QEMU()) || !w.Hosts["p"].Metadata().AwaitsRelay() {
+			t.Error("it does not write to its replica as before")
+		}
+	})
+}
