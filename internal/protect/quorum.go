@@ -127,9 +127,11 @@ func (q QEMU) Refill(ctx context.Context) error {
 	})
 }
 
-// unused reports whether a quorum with a placeholder has no device, because that is on its own disk: not yet, or not any more.
+// unused reports whether a quorum with a placeholder has no device, because that writes to its disk without it: not yet, or not any more.
 func (g Graph) unused(quorum string) bool {
-	return g.HasDrive(ImageBehind(g.held(quorum))) && !g.HasDrive(quorum) && !g.HasDrive(PlaceholderOf(quorum))
+	image := ImageBehind(g.held(quorum))
+	written := g.HasDrive(image) || len(g.Parents(image)) > 0 && g.HasDrive(g.top(image))
+	return written && !g.HasDrive(quorum) && !g.HasDrive(PlaceholderOf(quorum))
 }
 
 // HasQuorums reports whether each disk of a guest is on its own quorum.

@@ -28,7 +28,6 @@ type conversion struct {
 	*job
 	probe  *releasedProbe
 	opened time.Time // from when the job receives QEMU's events
-	failed bool      // one of them has said that a write has failed
 }
 
 // errUnsound says that the replica cannot be taken over as it is. The probe decides whether the guest leaves it.
@@ -73,7 +72,6 @@ func (w *releasedProbe) convert(ctx context.Context) error {
 		return err
 	}
 	c := &conversion{job: t, probe: w, opened: clock.Now(ctx)}
-	t.OnEvent = func(e qmp.Event) { c.failed = c.failed || e.Event == qmp.EventQuorumBad }
 	if err := c.join(ctx); err != nil {
 		return errors.Join(err, e.Relay.Detach(ctx, w.UUID))
 	}
@@ -179,9 +177,18 @@ func (t *conversion) swap(ctx context.Context) error {
 	return t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Latched = true }))
 }
 
+// missedWrite reports whether QEMU has said that a write has failed, or may have said so unheard.
 func (t *conversion) missedWrite() bool {
-	t.DrainEvents()
-	return t.failed
+	for {
+		select {
+		case e, open := <-t.Events:
+			if !open || e.Event == qmp.EventQuorumBad {
+				return true
+			}
+		default:
+			return false
+		}
+	}
 }
 
 // latch takes the replica out of the paused guest's QEMU, and makes the relay write to it.

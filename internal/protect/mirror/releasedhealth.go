@@ -32,7 +32,6 @@ type releasedHealth struct {
 
 	links     string // the connections to the replica, as stored
 	linksSeen string // and as they were seen last
-	unlinked  bool   // nothing is stored about them
 }
 
 // releasedObservation is what QEMU and the metadata show of one half.

@@ -50,13 +50,6 @@ func (w *releasedProbe) checkConnections(v *releasedHealth, connections []uint64
 			w.Log.Debug().Err(err).Msg("the connections of a guest to its replica are not stored: after a restart, it gets another replica")
 			return
 		}
-		v.links, v.unlinked = now, false
-	}
-}
-
-// forgetConnections forgets the connections of a guest that has moved to its replica. When it comes back, it has others.
-func (w *releasedProbe) forgetConnections(v *releasedHealth) {
-	if w.d.Links != nil && !v.unlinked && w.d.Links.Keep(w.UUID, "") == nil {
-		v.links, v.unlinked = "", true
+		v.links = now
 	}
 }

@@ -56,25 +56,6 @@ func TestWritesThatFailWithoutAnAgent(t *testing.T) {
 	}
 }
 
-// A guest moves to its replica and comes back, and its agent restarts meanwhile. The connections that it had before its journey say
-// nothing about its replica now.
-func TestConnectionsAreForgottenWithTheGuest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
-		links := mirror.StoredLinks{}
-		runWatch(t, w.Hosts["p"], links)
-		for _, way := range [][2]ft.HostID{{"p", "x"}, {"x", "p"}} {
-			if err := switchOver(t.Context(), t, w, way[0], way[1]); err != nil {
-				t.Fatal(err)
-			}
-			runWatch(t, w.Hosts["p"], links)
-		}
-		if got := w.Hosts["p"].Metadata().Replication.State; got != ft.ProtectionProtected {
-			t.Errorf("back on its host, it is %v", got)
-		}
-	})
-}
-
 // speechless is a libvirt that does not answer questions about a guest while it restarts.
 type speechless struct {
 	protect.Hypervisor

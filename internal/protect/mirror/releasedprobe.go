@@ -214,10 +214,7 @@ func (w *releasedProbe) listen(ctx context.Context) {
 		v.Cut(clock.Now(ctx), err == nil && cut)
 	}
 	v.Waits(clock.Now(ctx), known && err == nil)
-	switch {
-	case meta.Role == ft.RoleSecondary:
-		w.forgetConnections(v)
-	case meta.State() == ft.Protected:
+	if meta.State() == ft.Protected {
 		w.checkConnections(v, all)
 	}
 }
