@@ -36,15 +36,14 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 
 // insert builds the nodes of a Plain disk beside it, and then turns the hinges.
 func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
-	for _, n := range []qmp.Node{
+	err := addNodes(ctx, q,
 		qmp.NBD{Name: toRelay + d.Name, Host: to.Address, Port: to.Port, Export: to.Export(d.Name), ReconnectDelay: forEver, Unmap: true},
 		qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name},
 		qmp.Quorum{Name: both + d.Name, Threshold: 2, Children: []qmp.Child{qmp.Named(foot + d.Name), qmp.Named(toRelay + d.Name)}, Unmap: true},
 		qmp.Raw{Name: top + d.Name, Of: toRelay + d.Name}, // above the quorum, QEMU 7.2 would abort at its first turn
-	} {
-		if err := q.BlockdevAdd(ctx, n); err != nil {
-			return err
-		}
+	)
+	if err != nil {
+		return err
 	}
 	if err := follow(ctx, q, top+d.Name, d.Image); err != nil {
 		return err
@@ -118,6 +117,15 @@ func closeUnused(ctx context.Context, q protect.QEMU, g protect.Graph, disk stri
 	}
 	below := g.Tree(childOf(g, foot+disk))
 	return q.Sweep(ctx, slices.DeleteFunc(below, func(n string) bool { return !protect.IsLibvirts(n) })...)
+}
+
+func addNodes(ctx context.Context, q protect.QEMU, nodes ...qmp.Node) error {
+	for _, n := range nodes {
+		if err := q.BlockdevAdd(ctx, n); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // deleteNodes deletes those of the nodes that the graph has.

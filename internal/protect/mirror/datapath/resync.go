@@ -16,6 +16,7 @@ import (
 const (
 	job    = "resync"
 	view   = "view"   // the job's source. The guest does not write through it, so the job cannot delay or fail a write.
+	lens   = "lens"   // the hinge below the view, which cannot be turned itself
 	target = "target" // the job's connection to the relay
 )
 
@@ -74,17 +75,18 @@ func (r Resync) connect(ctx context.Context, q protect.QEMU, to relay.Guest, d D
 	if d.State != Relayed {
 		return fmt.Errorf("it cannot be resynced in the state %q", d.State)
 	}
-	err := q.BlockdevAdd(ctx, qmp.NBD{Name: r.id(target, d), Host: to.Address, Port: to.Port, Export: to.ResyncExport(d.Name, r.Generation), Unmap: true})
+	err := addNodes(ctx, q,
+		qmp.NBD{Name: r.id(target, d), Host: to.Address, Port: to.Port, Export: to.ResyncExport(d.Name, r.Generation), Unmap: true},
+		qmp.Raw{Name: r.id(lens, d), Of: r.id(target, d)},
+		qmp.View{Name: r.id(view, d), Of: r.id(lens, d)},
+	)
 	if err != nil {
 		return err
 	}
-	if err := q.BlockdevAdd(ctx, qmp.View{Name: r.id(view, d), Of: r.id(target, d)}); err != nil {
+	if err := follow(ctx, q, r.id(lens, d), top+d.Name); err != nil {
 		return err
 	}
-	if err := follow(ctx, q, r.id(view, d), top+d.Name); err != nil {
-		return err
-	}
-	return q.BlockdevReopen(ctx, qmp.View{Name: r.id(view, d), Of: foot + d.Name})
+	return q.BlockdevReopen(ctx, qmp.Raw{Name: r.id(lens, d), Of: foot + d.Name})
 }
 
 // share divides the bandwidth among the disks by their sizes: then they are complete at about the same time.
@@ -146,7 +148,7 @@ func EndResync(ctx context.Context, q protect.QEMU, generation int) error {
 		if err := endJob(ctx, q, resyncID(job, of, disk)); err != nil {
 			return err
 		}
-		if err := deleteNodes(ctx, q, g, resyncID(view, of, disk), n.Name); err != nil {
+		if err := deleteNodes(ctx, q, g, resyncID(view, of, disk), resyncID(lens, of, disk), n.Name); err != nil {
 			return err
 		}
 	}
