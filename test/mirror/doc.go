@@ -1,3 +1,3 @@
-// Package mirror tests with real QEMU processes, but without a guest and without the lab, that both disks of a mirrored
-// guest have the same content. Its tests have the build tag lab: make kills.
+// Package mirror tests with real QEMU processes and the real relay, but without libvirt and without the lab, that a replica has
+// every write that its guest was told is done. Its tests have the build tag lab: make kills.
 package mirror

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/qmp"
@@ -24,25 +25,31 @@ import (
 // disk is the disk of each QEMU, named as in a guest's definition.
 var disk = ft.DiskSpec{Target: "vda", Device: "virtio-disk0"}
 
-// qemu is a QEMU process that has a disk but no guest, and its monitor.
+// libvirts is the node of its image.
+const libvirts = "libvirt-1-format"
+
+// object is a JSON object.
+type object = map[string]any
+
+// qemu is a QEMU process that has a disk, and its monitor. It begins paused.
 type qemu struct {
 	image   string
 	process *exec.Cmd
 	conn    net.Conn
 	in      *json.Decoder
+	pauses  int             // the STOP events that have come
 	said    strings.Builder // on its standard error; complete once it has ended
 }
 
-// start starts a QEMU with an image, which is raw unless its name ends in ".qcow2". more has the arguments of its disk device, without its drive and id; nil: on
-// virtio.
+// start starts a QEMU with an image, which is raw unless its name ends in ".qcow2". more ends with the arguments of its disk device,
+// without its drive and id; nil: on virtio, and the test may write to the same node.
 func start(ctx context.Context, t testing.TB, image string, more ...string) (*qemu, error) {
 	if more == nil {
-		more = []string{"-device", "virtio-blk-pci"}
+		more = []string{"-device", "virtio-blk-pci,share-rw=on"}
 	}
 	more = slices.Clone(more)
-	format := cmp.Or(strings.TrimPrefix(filepath.Ext(image), "."), "raw")
-	// The test writes to the same node as the device.
-	more[len(more)-1] += ",share-rw=on,drive=libvirt-1-format,id=" + disk.Device
+
+	more[len(more)-1] += ",drive=" + libvirts + ",id=" + disk.Device
 	pair, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -53,7 +60,7 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 		"-machine", "pc", "-m", "16", "-nodefaults", "-display", "none", "-S",
 		"-chardev", "socket,id=monitor,fd=3", "-mon", "chardev=monitor,mode=control",
 		"-blockdev", "driver=file,node-name=libvirt-1-storage,discard=unmap,filename=" + image,
-		"-blockdev", "driver=" + format + ",node-name=libvirt-1-format,discard=unmap,file=libvirt-1-storage",
+		"-blockdev", "driver=" + formatOf(image) + ",node-name=libvirt-1-format,discard=unmap,file=libvirt-1-storage",
 	}, more...)...)}
 	q.process.Stderr, q.process.ExtraFiles = &q.said, []*os.File{theirs}
 	if q.conn, err = net.FileConn(ours); err == nil {
@@ -64,7 +71,7 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 		return nil, err
 	}
 	t.Cleanup(func() {
-		if q.kill(); t.Failed() {
+		if q.kill(); t.Failed() && q.said.Len() > 0 {
 			t.Logf("the QEMU of %s: %v: %s", filepath.Base(image), q.process.ProcessState, q.said.String())
 		}
 	})
@@ -83,12 +90,10 @@ func (q *qemu) kill() {
 	_ = q.conn.Close()
 }
 
-// QMP implements colo.Monitor.
-func (q *qemu) QMP(ctx context.Context, command string, args, reply any) error {
-	if end, ok := ctx.Deadline(); ok {
-		if err := q.conn.SetDeadline(end); err != nil {
-			return err
-		}
+// QMP implements qmp.Monitor.
+func (q *qemu) QMP(_ context.Context, command string, args, reply any) error {
+	if err := q.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+		return err
 	}
 	ask := map[string]any{"execute": command}
 	if args != nil {
@@ -100,6 +105,7 @@ func (q *qemu) QMP(ctx context.Context, command string, args, reply any) error {
 	for {
 		var answer struct {
 			Return json.RawMessage
+			Event  string
 			Error  *struct{ Class, Desc string }
 		}
 		err := q.in.Decode(&answer)
@@ -112,14 +118,16 @@ func (q *qemu) QMP(ctx context.Context, command string, args, reply any) error {
 			return json.Unmarshal(answer.Return, reply)
 		case answer.Return != nil:
 			return nil
-		} // otherwise it is an event
+		case answer.Event == "STOP":
+			q.pauses++
+		}
 	}
 }
 
 // lost returns how QEMU has ended, if it has.
 func (q *qemu) lost(command string, err error) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return err
+		return fmt.Errorf("%s: %w", command, err)
 	}
 	_ = q.process.Wait()
 	return fmt.Errorf("QEMU ended at %s: %w: %v: %s", command, err, q.process.ProcessState, q.said.String())
@@ -142,3 +150,7 @@ func (q *qemu) export(ctx context.Context, node string) error {
 func (q *qemu) socket() string { return q.image + ".nbd" }
 
 func (q *qemu) uri() string { return "nbd+unix:///load?socket=" + q.socket() }
+
+func formatOf(image string) string {
+	return cmp.Or(strings.TrimPrefix(filepath.Ext(image), "."), "raw")
+}

@@ -4,165 +4,145 @@ package mirror
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
-	"os"
+	"sync"
+	"sync/atomic"
+
+	"ftagent/internal/nbd"
 )
 
 const (
 	blockBytes = 4096
-	blocks     = 5120 // more than the 16 MiB that QEMU copies at once
+	blocks     = 5120
+	diskBytes  = blocks * blockBytes
 	underWay   = 16
+	flushEvery = 64
 )
 
-// writer writes numbered blocks all over a disk, and knows what the disk must contain.
+// writer stands in for a guest. It writes numbered blocks all over a disk, through an export of the guest's QEMU, and knows
+// what the disk must contain.
 type writer struct {
-	rnd          *rand.Rand
-	number       uint64
-	want, got    [blocks * blockBytes]byte
-	pending      map[uint64]int // the block of each write in flight
-	acknowledged int
-	span         int // only this many of the first blocks are written; 0: all
-	mayFail      bool
-	failed       map[int][][]byte // what failed writes may have left in a block
+	span    atomic.Int64 // only this many of the first blocks are written; 0: all
+	mayFail bool
+	rnd     *rand.Rand
+	number  uint64 // of the last request
+
+	acknowledged, failed atomic.Int64
+	mu                   sync.Mutex
+	last                 [blocks]uint64 // the last write to each block that was acknowledged
+
+	stopping atomic.Bool
+	ended    chan error // of the goroutine that writes; nil: there is none
 }
 
-// content returns what a write puts into its block: its number, repeated.
-func content(number uint64) []byte {
-	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, number), blockBytes/8)
+// content returns what a write puts into its block: both their numbers, repeated.
+func content(block int, number uint64) []byte {
+	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, number*blocks+uint64(block)), blockBytes/8)
 }
 
-func block(disk []byte, n int) []byte { return disk[n*blockBytes:][:blockBytes] }
-
-// fill numbers the blocks of a disk before the first write.
-func (w *writer) fill() {
-	for n := range blocks {
-		w.number++
-		copy(block(w.want[:], n), content(w.number))
-	}
-}
-
-// connect opens an NBD export.
-func connect(ctx context.Context, socket, export string) (net.Conn, error) {
-	return connectTo(ctx, "unix", socket, export)
-}
-
-func connectTo(ctx context.Context, network, address, export string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+// start begins to write, until stop or until the connection ends.
+func (w *writer) start(ctx context.Context, socket string) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if end, ok := ctx.Deadline(); ok {
-		err = conn.SetDeadline(end)
+	if _, err := nbd.Open(conn, "load", nil); err != nil {
+		return err
 	}
-	const fixedNewstyle, noZeroes, exportName = 1, 2, 1
-	hello := binary.BigEndian.AppendUint32(nil, fixedNewstyle|noZeroes)
-	hello = binary.BigEndian.AppendUint32(append(hello, "IHAVEOPT"...), exportName)
-	hello = append(binary.BigEndian.AppendUint32(hello, uint32(len(export))), export...)
-	greeting, size := make([]byte, 18), make([]byte, 10)
-	if err == nil {
-		_, err = io.ReadFull(conn, greeting)
-	}
-	if err == nil {
-		_, err = conn.Write(hello)
-	}
-	if err == nil {
-		_, err = io.ReadFull(conn, size)
-	}
-	if err == nil && binary.BigEndian.Uint64(size) != blocks*blockBytes {
-		err = fmt.Errorf("%s has %x bytes", export, size)
-	}
-	return conn, err
-}
-
-// write keeps writes in flight until more, which it calls after each acknowledgement, returns false. Then it waits
-// until all are acknowledged. After an error, the pending writes may have been made or not.
-func (w *writer) write(conn net.Conn, more func() (bool, error)) error {
-	w.pending = map[uint64]int{}
-	for on := true; on || len(w.pending) > 0; {
-		for on && len(w.pending) < underWay {
-			if err := w.send(conn); err != nil {
-				return err
-			}
-		}
-		reply := make([]byte, 16)
-		if _, err := io.ReadFull(conn, reply); err != nil {
-			return err
-		}
-		number := binary.BigEndian.Uint64(reply[8:])
-		if code := binary.BigEndian.Uint32(reply[4:]); code == 0 {
-			copy(block(w.want[:], w.pending[number]), content(number))
-			delete(w.failed, w.pending[number])
-			w.acknowledged++
-		} else if w.mayFail {
-			w.failed[w.pending[number]] = append(w.failed[w.pending[number]], content(number))
-		} else {
-			return fmt.Errorf("a write fails: error %d", code)
-		}
-		delete(w.pending, number)
-		if on {
-			var err error
-			if on, err = more(); err != nil {
-				return err
-			}
-		}
-	}
+	w.stopping.Store(false)
+	w.ended = make(chan error, 1)
+	go func(ended chan<- error) {
+		defer conn.Close()
+		ended <- w.write(conn)
+	}(w.ended)
 	return nil
 }
 
-// send sends one write to a random block, unless another write to that block is in flight.
-func (w *writer) send(conn net.Conn) error {
-	to := w.rnd.IntN(cmp.Or(w.span, blocks))
-	for _, b := range w.pending {
+// stop waits for the requests in flight. It returns why the writer has ended before, if it has.
+func (w *writer) stop() error {
+	w.stopping.Store(true)
+	ended := w.ended
+	w.ended = nil
+	return <-ended
+}
+
+// write keeps requests in flight.
+func (w *writer) write(conn net.Conn) error {
+	pending := map[uint64]int{} // the block of each request; -1 for a flush
+	reply := make([]byte, 16)
+	for {
+		for !w.stopping.Load() && len(pending) < underWay {
+			if err := w.send(conn, pending); err != nil {
+				return err
+			}
+		}
+		if len(pending) == 0 {
+			return nil
+		}
+		if _, err := io.ReadFull(conn, reply); err != nil {
+			return err
+		}
+		code, number := binary.BigEndian.Uint32(reply[4:]), binary.BigEndian.Uint64(reply[8:])
+		switch block := pending[number]; {
+		case code != 0:
+			if w.failed.Add(1); !w.mayFail {
+				return fmt.Errorf("a request of the guest fails: error %d", code)
+			}
+		case block >= 0:
+			w.mu.Lock()
+			w.last[block] = number
+			w.mu.Unlock()
+			w.acknowledged.Add(1)
+		}
+		delete(pending, number)
+	}
+}
+
+// send sends a flush now and then, and otherwise a write to a random block, unless another write to that block is in flight.
+func (w *writer) send(conn net.Conn, pending map[uint64]int) error {
+	const magic, write, flush = 0x25609513, 1, 3
+	to := w.rnd.IntN(blocks)
+	if span := int(w.span.Load()); span > 0 {
+		to %= span
+	}
+	for _, b := range pending {
 		if b == to {
 			return nil
 		}
 	}
 	w.number++
-	w.pending[w.number] = to
-	const request, write = 0x25609513, 1
-	b := binary.BigEndian.AppendUint32(nil, request)
-	b = binary.BigEndian.AppendUint32(b, write)
+	command, offset, data := uint32(write), to*blockBytes, content(to, w.number)
+	if w.number%flushEvery == 0 {
+		command, offset, data, to = flush, 0, nil, -1
+	}
+	pending[w.number] = to
+	b := binary.BigEndian.AppendUint32(nil, magic)
+	b = binary.BigEndian.AppendUint32(b, command)
 	b = binary.BigEndian.AppendUint64(b, w.number)
-	b = binary.BigEndian.AppendUint64(b, uint64(to)*blockBytes)
-	b = binary.BigEndian.AppendUint32(b, blockBytes)
-	_, err := conn.Write(append(b, content(w.number)...))
+	b = binary.BigEndian.AppendUint64(b, uint64(offset))
+	b = binary.BigEndian.AppendUint32(b, uint32(len(data)))
+	_, err := conn.Write(append(b, data...))
 	return err
 }
 
-// check checks that an image has the last acknowledged content of each block. A write that was in flight may be there
-// or not; if it is, it must stay.
-func (w *writer) check(image string) error {
-	f, err := os.Open(image)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	if _, err := io.ReadFull(f, w.got[:]); err != nil {
-		return err
-	}
-	return w.compare(image)
-}
-
-// compare is check for what was read from an image.
-func (w *writer) compare(image string) (err error) {
-	got := w.got[:]
-	for number, n := range w.pending {
-		if c := content(number); bytes.Equal(block(got, n), c) {
-			copy(block(w.want[:], n), c)
+// check checks that each block of a disk has the last write that was acknowledged, or a later one. Nothing writes to the disk.
+func (w *writer) check(disk []byte) (err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	wrong, zeroes := 0, make([]byte, blockBytes)
+	for n, want := range w.last {
+		block := disk[n*blockBytes:][:blockBytes]
+		got := binary.BigEndian.Uint64(block) / blocks
+		if got >= want && bytes.Equal(block, content(n, got)) || want == 0 && bytes.Equal(block, zeroes) {
+			continue
 		}
-	}
-	wrong := 0
-	for n := range blocks {
-		if got, want := block(got, n), block(w.want[:], n); !bytes.Equal(got, want) {
-			wrong++
-			err = fmt.Errorf("%s: %d blocks are wrong: block %d has write %d, want %d", image, wrong, n, binary.BigEndian.Uint64(got), binary.BigEndian.Uint64(want))
-		}
+		wrong++
+		err = fmt.Errorf("%d blocks are wrong: block %d has write %d, want %d", wrong, n, got, want)
 	}
 	return err
 }

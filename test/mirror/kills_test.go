@@ -1,0 +1,78 @@
+//go:build lab
+
+package mirror
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"ftagent/internal/relay"
+)
+
+// The guest's QEMU is killed 200 times under load. Mostly the relay or the replica has failed just before, and no agent has released
+// the replica. Each time that has every acknowledged write. It serves next, and gets a replica of its own while it is written to.
+func TestKills(t *testing.T) {
+	const kills = 200
+	before := append([]fault{
+		{name: "nothing else", cause: func(*pair) {}},
+		{name: "relay killed", cause: func(p *pair) { p.relay.Kill() }},
+		{name: "relay killed and started", cause: func(p *pair) { p.relay.Kill(); p.relay.Start() }},
+		{name: "relay killed and reconnected", cause: (*pair).survivesItsRelay},
+		{name: "relay restarted", cause: func(p *pair) { p.relay.Stop(); p.relay.Start(); p.writes(100) }},
+	}, faults...)
+	for n, f := range before {
+		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
+			p, rnd := newPair(t), rand.New(rand.NewPCG(2, uint64(n)))
+			image, other := p.create("a", diskBytes), "b"
+			for range kills / len(before) {
+				p.boot(image)
+				p.load()
+				p.protect(p.create(other, diskBytes), 0)
+				p.writes(rnd.Int64N(300))
+				f.cause(p)
+				time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
+				p.here.kill()
+				_ = p.writer.stop() // its connection has ended
+				p.away.kill()
+				if n := p.writer.failed.Load(); n > 0 {
+					t.Fatalf("%d requests of the guest have failed", n)
+				}
+				p.has(p.away.image)
+				p.relay.Kill()
+				p.relay.Start()
+				image, other = p.away.image, map[string]string{"a": "b", "b": "a"}[other]
+			}
+			t.Logf("%d acknowledged writes", p.writer.acknowledged.Load())
+		})
+	}
+}
+
+// survivesItsRelay kills the relay, and does what the agent does then.
+func (p *pair) survivesItsRelay() {
+	p.relay.Kill()
+	p.relay.Start()
+	p.reconnect()
+	p.writes(100)
+}
+
+func (p *pair) reconnect() {
+	p.Helper()
+	p.until("the replica is disconnected", func() bool { return p.seen().Disconnected })
+	p.reopen()
+	p.must(p.relay.Reconnect(p.Context(), uuid, p.away.Generation))
+}
+
+// The relay stays away for longer than QEMU's first tries to connect take. The guest's writes only wait.
+func TestTheRelayIsAwayForAWhile(t *testing.T) {
+	t.Parallel()
+	p := loaded(t)
+	p.protect(p.create("b", diskBytes), 0)
+	p.relay.Kill()
+	time.Sleep(relay.TakeOverAfter)
+	p.has(p.away.image)
+	p.relay.Start()
+	p.reconnect()
+	p.inSync()
+}
