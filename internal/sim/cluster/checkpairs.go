@@ -76,7 +76,9 @@ func (x *half) mustAwaitReset() bool {
 // checkPause is called when a primary is about to be paused because no leader hears its host.
 func (s *Sim) checkPause(a *agent, x *half) {
 	a.noteAble()
-	s.checkNeeded(x)
+	if s.checkNeeded(x); x.mirrored() && !x.metadata().AwaitsRelay() { // its lease is from its replica
+		return
+	}
 	h, least := a.host, s.shape.settings.Failover.FenceAfter+3*time.Second
 	if f := s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failover; f != nil && f.Switch &&
 		(f.Phase == ft.FailoverIntent || f.Phase == ft.FailoverFailed && vtime.At(s.now).Sub(f.Ended) < 3*lease.CheckEvery) {
@@ -289,7 +291,7 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
 func (b Mutants) promoter(a *agent, r wire.SecondaryRef) *mirror.Replicas {
-	if !b.Generation {
+	if !b.Generation && b.Without != TakeoverNeedsInSync {
 		return a.halves
 	}
 	return a.newHalves(forgetful{libvirt{a.kvm, a}, r.Generation})

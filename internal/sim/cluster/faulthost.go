@@ -9,6 +9,7 @@ func (h *host) boot() {
 	}
 	h.up = true
 	h.kvm.Boot()
+	h.s.o.Mutants.Without.afterBoot(h)
 	h.startAgent()
 	h.s.net.Changed()
 }

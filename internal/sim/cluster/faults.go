@@ -96,8 +96,11 @@ func (f *injector) draw(s *Sim) {
 	f.bad = 0.6 * s.rng.Float64()
 	if s.o.Mutants.protection() {
 		f.kinds, f.every, f.bad = pairFaults(), s.between(1500*time.Millisecond, 5*time.Second), 0.8
-		if !s.o.Mutants.watchdogs() && !s.o.Mutants.Blind && !s.o.Mutants.Fenced {
+		if !s.o.Mutants.watchdogs() && !s.o.Mutants.Fenced && s.o.Mutants.Without == "" {
 			f.kinds = f.kinds[:len(f.kinds)-1] // the last one stops the agent, which excuses too much
+		}
+		if s.o.Mutants.Without != "" || s.o.Mutants.Nothing {
+			f.kinds = slices.Concat(f.kinds, mirrorFaults(), []faultKind{{"majority lost", loseMajority}})
 		}
 	}
 	if s.o.Mutants.voters() {
@@ -118,7 +121,7 @@ func (f *injector) draw(s *Sim) {
 			f.midMove = 0.5
 		}
 		f.midPromotion = f.midMove
-		if s.o.Mutants.protection() && !s.o.Mutants.Permission && !s.o.Mutants.LostTarget {
+		if s.o.Mutants.protection() && !s.o.Mutants.Permission && s.o.Mutants.Without != NoAbortOnSilence {
 			f.midPromotion = 0 // too few halves would be left
 		}
 	}

@@ -171,6 +171,9 @@ func (d *domain) guest() ft.Guest {
 		if g.Pair != nil && g.Pair.Role == ft.RolePrimary && (g.State == ft.GuestPaused) == (d.half.stopped == ft.StopPaused) {
 			g.Stopped = d.half.stopped
 		}
+		if q := d.half.qemu(); q != nil && q.ByOwner && g.Pair != nil && g.Pair.Role == ft.RolePrimary { // or by its agent, through libvirt
+			g.Stopped = ft.StopPaused
+		}
 	}
 	return g
 }

@@ -2,11 +2,13 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"strconv"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/sim/raftsim"
@@ -22,13 +24,26 @@ func (a *agent) newKeeper() *lease.Keeper {
 	}
 	o := lease.Options{
 		Name: a.name, Host: leaseHost{a}, FenceAfter: s.o.Mutants.fenceAfter(s.shape.settings.Failover.FenceAfter),
-		Ask: a.ask, Report: a.kick, Boot: boot, Peer: a.guestOn, Log: a.log(),
-	}
-	if !s.o.Mutants.Crashes {
-		o.LastContact = lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(s.now) }}
+		Latches: a.latches, Notes: a.tmpfs, Ask: a.ask, Report: a.kick, Boot: boot, Peer: a.guestOn, Log: a.log(),
+		LastContact: lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(s.now) }},
 	}
 	return lease.NewKeeper(o)
 }
+
+// newLatches returns the product's latches for an agent that starts.
+func (a *agent) newLatches() *latch.Latches {
+	without := a.s.o.Mutants.Without
+	return latch.New(without.latchOptions(latch.Options{
+		Host: a.name, Relay: without.relayOf(a.host), Ask: a.ask, Resign: secondaries{a}.OutdateSecondary, Beat: a.beat,
+		Reopen: func(ctx context.Context, uuid string, generation int) error {
+			return a.mirrors.Reopen(ctx, uuid, generation)
+		},
+		Term: a.terms.Highest, Store: a.disk, OnChange: a.kick, Log: a.log(),
+	}))
+}
+
+// refused reports whether an error is a host's refusal.
+func refused(err error) bool { return errors.As(err, new(*ft.Refusal)) }
 
 // ask sends a request for a lease to the leader, which answers from the ledger.
 func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
@@ -74,7 +89,9 @@ func (h leaseHost) Restore(ctx context.Context, uuid string) error {
 	return h.a.engine.RestorePrimary(ctx, uuid)
 }
 
-func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.a.engine.Answers(ctx, uuid) }
+func (h leaseHost) Answers(ctx context.Context, uuid string) bool {
+	return h.a.engine.Answers(ctx, uuid)
+}
 
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, libvirt{h.a.kvm, h.a}, uuid)

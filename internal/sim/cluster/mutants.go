@@ -33,16 +33,9 @@ type Mutants struct {
 	Heard       bool // a primary pauses too early
 	Unconfirmed bool // a primary leaves its secondary without the leader's permission
 	Permission  bool // a host may promote a secondary however long ago the leader allowed it
-	Watchdog    bool // a leader does not wait for a host's watchdog
-	Blind       bool // a leader starts mirrored guests itself although nothing has stopped them on their lost host
 	Late        bool // a watchdog resets its host later than the host says
-	Crashes     bool // an agent that has crashed counts the silence anew
-	Brief       bool // writes to a replica do not wait until the watchdog has reset the host
-	Unheld      bool // the guest is told at once that a write is complete, although its replica is silent
 	Fenced      bool // a host counts as off although its fence device has failed
 	Shared      bool // a guest is started although its disks on shared storage may be in use
-	LostTarget  bool // a guest continues on its old host although its new one is lost, with what it wrote there
-	Links       bool // an agent that starts trusts each replica that is connected
 	Drill       bool // a new leader ends a drill as if nobody had asked for the promotion
 	Stay        bool // a switchover that is asked again and fails resumes the guest on its old host
 	Undone      bool // a new leader that misses its first commit forgets that a promotion may have been requested
@@ -52,18 +45,20 @@ type Mutants struct {
 	Newer    bool // entries are written that an older voter does not know
 	Ahead    bool // a leader gives others its ledger although one of them has more
 
+	Without Safeguard // of mirrored guests
+
 	Mirrored bool // all pairs are mirrored, to test the above on them
 	Nothing  bool // nothing is broken: seeds with as many faults as the mutants for COLO have
 }
 
 // protection reports whether the mutant concerns COLO or mirrored pairs. Then the seeds concentrate on these.
 func (b Mutants) protection() bool {
-	return b.Generation || b.Lease || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Unheld || b.Fenced || b.Shared || b.Blind || b.LostTarget || b.watchdogs()
+	return b.Generation || b.Lease || b.Wait || b.Promotion || b.Heard || b.Unconfirmed || b.Drill || b.Stay || b.Undone || b.Permission || b.Fenced || b.Shared || b.Without != "" || b.watchdogs()
 }
 
 // watchdogs reports whether the mutant concerns watchdogs.
 func (b Mutants) watchdogs() bool {
-	return b.Nothing || b.Watchdog || b.Late || b.Crashes || b.Links || b.Brief
+	return b.Nothing || b.Late || b.Without == WaitForWatchdog
 }
 
 // voters reports whether the mutant concerns changes of the voters, or voters of different versions.
@@ -208,27 +203,8 @@ func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader
 		v = ungenerated(v, st.Ledger)
 	case b.Shared:
 		v = unshared(v)
-	case b.Watchdog:
-		st.Settings.Failover.ResetAfter, v.Hosts = 0, slices.Clone(v.Hosts)
-		for i := range v.Hosts {
-			v.Hosts[i].ResetAfter = min(1, v.Hosts[i].ResetAfter) // armed, and waited for by nobody
-		}
-	case b.Blind:
-		v.Hosts = slices.Clone(v.Hosts)
-		for i := range v.Hosts {
-			v.Hosts[i].ResetAfter = max(1, v.Hosts[i].ResetAfter)
-		}
 	}
-	if b.LostTarget {
-		st.Ledger.Records = slices.Clone(st.Ledger.Records)
-		for i, w := range st.Ledger.Records {
-			if f := w.Failover; f != nil {
-				st.Ledger.Records[i].Failover = new(*f)
-				st.Ledger.Records[i].Failover.Copied = false
-			}
-		}
-	}
-	next, acts := leader.Step(now, st, v)
+	next, acts := b.Without.step(now, st, v)
 	for _, a := range acts {
 		if b.Drill && a.Propose != nil && a.Propose.Kind == ledger.EntryFailoverResult && a.Propose.Failover.Phase == ft.FailoverFailed {
 			a.Propose.Failover.Void = a.Propose.Failover.Planned

@@ -27,20 +27,10 @@ func TestMutants(t *testing.T) {
 		{name: "a promotion leaves before its failover is committed", broken: Mutants{Promotion: true}, want: []Check{checkWritten}},
 		{name: "a primary leaves its secondary without the leader's permission", broken: Mutants{Unconfirmed: true}, want: []Check{checkServe}},
 		{name: "a primary pauses before its time", broken: Mutants{Heard: true}, want: []Check{checkPaused}},
-		{name: "a leader does not wait for the watchdog", broken: Mutants{Watchdog: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
-		{name: "a replica is started although nothing has stopped its guest", broken: Mutants{Blind: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
-		{name: "a guest continues without what it wrote on a host that is lost", broken: Mutants{LostTarget: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}, from: 60},
 		{name: "a watchdog is late", broken: Mutants{Late: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}},
-		{name: "an agent that crashes again and again counts anew", broken: Mutants{Crashes: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}, from: 240},
-		{name: "writes do not wait for the watchdog", broken: Mutants{Brief: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}, from: 175},
-		{name: "writes do not wait for a silent replica", broken: Mutants{Unheld: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
 		{name: "a fence that has failed counts", broken: Mutants{Fenced: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft, checkData}},
 		{name: "disks on shared storage are used while their host may be on", broken: Mutants{Shared: true, Mirrored: true}, want: []Check{checkData}},
 		{name: "a permission to promote never ends", broken: Mutants{Permission: true}, want: []Check{checkStale}},
-		{name: "a permission to start a replica never ends", broken: Mutants{Permission: true, LostTarget: true, Mirrored: true}, want: []Check{checkStale}, from: 78}, // otherwise only an operator gives the failover up
-		{name: "a mirrored guest without a leader does not pause", broken: Mutants{Lease: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft}, from: 90},
-		{name: "a mirrored guest leaves its replica without the leader's permission", broken: Mutants{Unconfirmed: true, Mirrored: true}, want: []Check{checkLacks, checkLeft}},
-		{name: "a replica is started, whatever the clocks say", broken: Mutants{Wait: true, Mirrored: true}, want: []Check{checkServe, checkLacks, checkLeft, checkPromised}},
 		{name: "a voter whose ledger is damaged votes on", broken: Mutants{Damaged: true}, want: []Check{checkRaft, checkLedger, checkLive, checkIntent}},
 		{name: "voters change, whoever is alive", broken: Mutants{Majority: true}, want: []Check{checkVoters}},
 		{name: "an older voter does not know an entry", broken: Mutants{Newer: true}, want: []Check{checkLedger}},
@@ -58,6 +48,57 @@ func TestMutants(t *testing.T) {
 				t.Logf("noticed at seed %d: %v", seed, r.Violation)
 				if slices.Contains(tt.want, r.Violation.Check) {
 					return
+				}
+			}
+			t.Errorf("not noticed as one of %q within %d seeds", tt.want, within)
+		})
+	}
+}
+
+// Each safeguard of mirrored guests is needed. Random seeds notice that, or the seeds of a scenario if they reach it too rarely.
+func TestSafeguards(t *testing.T) {
+	const within = 100
+	lost := []Check{checkLacks, checkWriters, checkLeft}
+	tests := []struct {
+		without  Safeguard
+		scenario string
+		want     []Check // any of these
+		from     uint64
+	}{
+		{without: Latch, want: lost},
+		{without: AloneBeforeOpen, want: lost},
+		{without: AnswerNamesGeneration, want: lost},
+		{without: NoAloneAfterTakeover, want: lost},
+		{without: TakeoverNeedsInSync, want: lost},
+		{without: NoResignAfterSeal, want: lost},
+		{without: NoSealAfterResign, want: lost},
+		{without: NoSecondExport, want: []Check{checkData}},
+		{without: ShutBeforeInSync, want: lost},
+		{without: BootNeedsLedger, want: lost},
+		{without: NoAbortOnSilence, want: lost},
+		{without: AbortOnRefusal, want: []Check{checkLive}},
+		{without: WaitForLease, want: []Check{checkServe}},
+		{without: LeaseFromCopy, want: []Check{checkLinked}},
+		{without: WaitForWatchdog, want: []Check{checkServe}},
+		{without: BeatBeforeShut, want: []Check{checkServe}},
+		{without: ShutBeforeLatched, want: lost},
+		{without: WriteToEveryCopy, want: lost},
+		{without: LeaseFromEveryCopy, want: []Check{checkServe}},
+		{without: KernelIsSilent, want: []Check{checkKernel}},
+	}
+	for _, tt := range tests {
+		t.Run(string(tt.without), func(t *testing.T) {
+			t.Parallel()
+			run := Run
+			if tt.scenario != "" {
+				sc := readScene(t, "testdata/scenarios/"+tt.scenario+".txt")
+				run = func(o Options) Result { return runScene(sc, o) }
+			}
+			for seed := max(1, tt.from); seed < max(1, tt.from)+within; seed++ {
+				if v := run(Options{Seed: seed, Mutants: Mutants{Without: tt.without}}).Violation; v != nil {
+					if t.Logf("noticed at seed %d: %v", seed, v); slices.Contains(tt.want, v.Check) {
+						return
+					}
 				}
 			}
 			t.Errorf("not noticed as one of %q within %d seeds", tt.want, within)

@@ -201,6 +201,7 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			}
 			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
 			wait = true
+		case q != nil && q.ByOwner && x.stopped != ft.StopPaused: // its agent has paused it, and must resume it
 		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
 			if !q.ByOwner {
 				s.fig.count("(guests that a switchover has left paused)")

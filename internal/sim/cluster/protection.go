@@ -9,10 +9,12 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -22,6 +24,7 @@ type protection struct {
 	watch    *protect.Watch
 	engine   *protect.Engine
 	mirrors  *mirror.Driver
+	latches  *latch.Latches
 	leases   *lease.Keeper
 	watchdog *lease.Watchdog // nil: the host has none
 
@@ -94,6 +97,7 @@ func (a *agent) startProtection() {
 		return
 	}
 	hv := libvirt{a.kvm, a}
+	a.latches = a.newLatches()
 	a.leases = a.newKeeper()
 	a.halves = a.newHalves(hv)
 	silent := func(_ context.Context, at ft.HostID) bool { return a.silent(at) }
@@ -114,10 +118,11 @@ func (a *agent) startProtection() {
 		panic("simulator: " + err.Error())
 	}
 	a.mirrors = mirror.New(a.engine, a.withOldRules(mirror.Options{
-		Relay: a.kvm.Relay(), Lease: a.leaseOf, Replicas: a.halves, Receive: a.receive, Replica: a.guestOn, SendReopen: a.reopen, KernelSilent: a.kernelSilent,
+		Relay: a.s.o.Mutants.Without.relayOf(a.host), Lease: a.leaseOf, Replicas: a.halves, Receive: a.receive, Replica: a.guestOn, SendReopen: a.reopen, KernelSilent: a.kernelSilent,
 	}))
 	a.halves.Drivers[ft.MechanismMirror] = a.mirrors
 	a.start(a.s.between(0, lease.CheckEvery), "watch", a.watch.Run)
+	a.start(a.s.between(0, relay.BeatEvery), "latch", a.latches.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "lease", a.leases.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "relay's records", a.mirrors.KeepRelay)
 	if a.s.shape.watchdogs {
@@ -167,7 +172,7 @@ const probeWithin = 700 * time.Millisecond
 
 // kernelSilent reports whether a connection to another host gets no answer.
 func (a *agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
-	if a.s.net.Link(a.host, a.s.host(at)) {
+	if h := a.s.host(at); a.s.net.Link(a.host, h) && (h.Talks() || a.s.o.Mutants.Without != KernelIsSilent) {
 		return false, clock.Sleep(ctx, time.Millisecond)
 	}
 	err := clock.Sleep(ctx, probeWithin)
@@ -184,11 +189,8 @@ func (a *agent) killConnections(address string, ports ...int) error {
 // withHealth adds the health of their halves to guests.
 func (a *agent) withHealth(guests []ft.Guest) []ft.Guest {
 	for i := range guests {
-		if a.watch == nil {
-			break
-		}
-		if h, ok := a.watch.Health(guests[i].UUID); ok {
-			guests[i] = h.Shown(guests[i])
+		if a.leases != nil {
+			guests[i] = a.leases.Shown(guests[i])
 		}
 	}
 	return guests

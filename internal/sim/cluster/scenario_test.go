@@ -31,7 +31,6 @@ func TestScenarioOfAMutant(t *testing.T) {
 	}{
 		{name: "a new leader assumes that nobody has requested the promotion", scenario: "drill-lost-with-its-leader", broken: Mutants{Drill: true}, want: checkVoid},
 		{name: "a new leader forgets that after an interrupted batch", scenario: "drill-and-an-unheard-commit", broken: Mutants{Undone: true}, want: checkVoid},
-		{name: "an agent that starts trusts every replica", scenario: "writes-fail-without-an-agent", broken: Mutants{Links: true}, want: checkLeft},
 		{name: "a switchover that is asked again resumes the old QEMU", scenario: "switch-asked-again", broken: Mutants{Stay: true}, want: checkData}, // which is the replica by then
 	}
 	for _, tt := range tests {

@@ -95,7 +95,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 	case f[0] == "watchdogs" && len(f) == 1:
 		sc.shape.watchdogs = true
 		sc.shape.settings.Failover.ResetAfter = lease.ResetsAfter(sc.shape.settings.Failover.FenceAfter, lease.WatchdogTimeout)
-		sc.shape.settings.Failover.Quiet = sc.shape.settings.Failover.ResetAfter
+		sc.shape.settings.Failover.Quiet = lease.QuietAfter
 	case (f[0] == "colo" || f[0] == "mirror") && len(f) == 4:
 		p := scriptedPair{name: f[1], primary: ft.HostID(f[2]), secondary: ft.HostID(f[3])}
 		err = p.kind.UnmarshalText([]byte(f[0]))

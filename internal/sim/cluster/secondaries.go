@@ -7,6 +7,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
+	"ftagent/internal/sim/vtime"
 	"ftagent/internal/wire"
 )
 
@@ -76,6 +77,7 @@ func (a *agent) beat(ctx context.Context, at ft.HostID, r wire.SecondaryRef) err
 func (a *agent) reopen(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
 	return a.askReplica(ctx, at, "reopen", peerTimeout, func(ctx context.Context, b *agent) error {
 		defer b.kick()
+		b.s.o.Mutants.Without.beforeReopen(ctx, b, r.UUID)
 		return b.halves.Reopen(ctx, r)
 	})
 }
@@ -126,7 +128,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		granted, err := b.stillWanted(ctx, r)
 		if err == nil {
 			b.s.strikePromotion(b)
-			err = b.s.o.Mutants.promoter(b, r).Promote(ctx, r, granted)
+			err = b.s.o.Mutants.promoter(b, r).Promote(b.s.o.Mutants.Without.promoting(ctx, vtime.ThreadOf(ctx)), r, granted)
 		}
 		b.kick()
 		reply(struct{}{}, err)

@@ -136,6 +136,7 @@ func (s *Sim) build() {
 		}
 		h.kvm = s.kvm.Host(h.name, fmt.Sprintf("10.0.%d.%d", i/250, 1+i%250))
 		h.kvm.Answers, h.kvm.Clock = h.answers, func() time.Duration { return h.rate.Own(s.now) }
+		h.kvm.Relay().Flaws = s.o.Mutants.Without.flaws()
 		if sh.wrongClocks {
 			h.rate = s.drawRate()
 		}

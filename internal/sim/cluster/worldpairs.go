@@ -12,7 +12,7 @@ import (
 // mirrors returns the share of pairs that are mirrored.
 func (s *Sim) mirrors() float64 {
 	switch {
-	case s.o.Mutants.Mirrored, s.shape.wrongClocks:
+	case s.o.Mutants.Mirrored, s.o.Mutants.Without != "", s.shape.wrongClocks:
 		return 1
 	case s.o.Mutants.protection() || s.shape.mixed: // the released version has none
 		return 0
@@ -29,7 +29,7 @@ func (s *Sim) drawProtection(sh *shape) {
 	sh.operations = !sh.mixed && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing)
 	sh.wrongClocks = sh.operations && s.chance(0.25) && !s.o.Mutants.Nothing || s.o.WrongClocks
 	sh.owner, sh.twoNetworks = sh.operations && s.chance(0.4) && !sh.wrongClocks, s.chance(0.3)
-	if sh.operations && !sh.wrongClocks && !sh.owner && s.chance(0.3) {
+	if sh.operations && !sh.wrongClocks && !sh.owner && s.chance(0.3) || s.o.Mutants.Without == ShutBeforeLatched {
 		sh.upgradeAt = s.between(5*time.Second, sh.storm/2)
 	}
 	fence := s.between(4*time.Second, 15*time.Second)
@@ -41,17 +41,14 @@ func (s *Sim) drawProtection(sh *shape) {
 		FenceAfter:   fence,
 		PromoteAfter: fence + s.between(5*time.Second+time.Millisecond, 8*time.Second),
 		ResetAfter:   lease.ResetsAfter(fence, lease.WatchdogTimeout),
-		Quiet:        lease.ResetsAfter(fence, lease.WatchdogTimeout),
+		Quiet:        lease.QuietAfter,
 	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
 	}
 	sh.watchdogs = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.watchdogs() // the released version knows none
-	sh.settings.Failover.RequireWatchdog = sh.watchdogs && s.chance(0.5)
-	if s.o.Mutants.Shared || s.o.Mutants.LostTarget && !s.o.Mutants.Permission {
-		sh.watchdogs = true // leaders start no mirrored guests by themselves without them
-	}
+	sh.settings.Failover.RequireWatchdog = sh.watchdogs && s.chance(0.5) || s.o.Mutants.watchdogs() && !s.o.Mutants.Nothing
 	if s.o.Mutants.protection() {
 		sh.settings.Failover.Mode = leader.FailoverAuto
 		if !sh.watchdogs {

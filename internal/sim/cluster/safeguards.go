@@ -1,0 +1,202 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/latch"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+	"ftagent/internal/relay"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/wire"
+)
+
+// Safeguard is a rule of mirrored guests that a mutant lacks (Mutants.Without). DESIGN.md has them as a table.
+type Safeguard string
+
+// The safeguards.
+const (
+	Latch                 Safeguard = "latch"
+	AloneBeforeOpen       Safeguard = "alone-before-open"
+	AnswerNamesGeneration Safeguard = "answer-names-generation"
+	NoAloneAfterTakeover  Safeguard = "no-alone-after-takeover"
+	TakeoverNeedsInSync   Safeguard = "takeover-needs-in-sync"
+	NoResignAfterSeal     Safeguard = "no-resign-after-seal"
+	NoSealAfterResign     Safeguard = "no-seal-after-resign"
+	NoSecondExport        Safeguard = "no-second-export"
+	ShutBeforeInSync      Safeguard = "shut-before-in-sync"
+	BootNeedsLedger       Safeguard = "boot-needs-ledger"
+	NoAbortOnSilence      Safeguard = "no-abort-on-silence"
+	AbortOnRefusal        Safeguard = "abort-on-refusal"
+	WaitForLease          Safeguard = "wait-for-lease"
+	LeaseFromCopy         Safeguard = "lease-from-copy"
+	WaitForWatchdog       Safeguard = "wait-for-watchdog"
+	BeatBeforeShut        Safeguard = "beat-before-shut"
+	ShutBeforeLatched     Safeguard = "shut-before-latched"
+	WriteToEveryCopy      Safeguard = "write-to-every-copy"
+	LeaseFromEveryCopy    Safeguard = "lease-from-every-copy"
+	KernelIsSilent        Safeguard = "kernel-is-silent"
+)
+
+// flaws returns what the relays lack.
+func (g Safeguard) flaws() qemusim.Flaws {
+	return qemusim.Flaws{FailsOpen: g == Latch, AnyReplica: g == WriteToEveryCopy}
+}
+
+// relayOf returns a host's relay as its agent sees it.
+func (g Safeguard) relayOf(h *host) relay.Control {
+	if g == "" {
+		return h.kvm.Relay()
+	}
+	return lyingRelay{h.kvm.Relay(), h, g}
+}
+
+// lyingRelay hides from an agent what would make it keep a safeguard.
+type lyingRelay struct {
+	relay.Control
+	h       *host
+	without Safeguard
+}
+
+func (r lyingRelay) Latch(ctx context.Context, uuid string, generation int) error {
+	if r.without == ShutBeforeInSync && generation > 1 || r.without == ShutBeforeLatched {
+		return nil
+	}
+	return r.Control.Latch(ctx, uuid, generation)
+}
+
+func (r lyingRelay) Guests(ctx context.Context) ([]relay.Guest, error) {
+	all, err := r.Control.Guests(ctx)
+	for _, g := range all {
+		for i := range g.Replicas {
+			r.disguise(&g.Replicas[i], g.Replicas)
+		}
+	}
+	return all, err
+}
+
+func (r lyingRelay) disguise(is *relay.Replica, all []relay.Replica) {
+	switch r.without {
+	case ShutBeforeInSync, ShutBeforeLatched:
+		is.Latched = true
+	case LeaseFromCopy:
+		is.Answered = false
+	case BeatBeforeShut: // a relay that has just started counts that as a beat
+		is.Answered = true
+	case LeaseFromEveryCopy:
+		for _, o := range all {
+			if o.Latched && o.Answered {
+				is.Beat = min(is.Beat, o.Beat)
+			}
+		}
+	default:
+	}
+}
+
+// latchOptions breaks the requests by which a guest leaves its replica, or gets a lease.
+func (g Safeguard) latchOptions(o latch.Options) latch.Options {
+	ask, resign := o.Ask, o.Resign
+	switch g {
+	case AloneBeforeOpen:
+		o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
+		}
+	case AnswerNamesGeneration: // it takes the answer about the replica before
+		o.Ask = func(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			q.Half.Generation = max(1, q.Half.Generation-1)
+			return ask(ctx, q)
+		}
+	case NoAloneAfterTakeover:
+		o.Ask = func(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+			a, err := ask(ctx, wire.LeaseRequest{Half: q.Half, Down: true})
+			if err == nil && (a.Record.Failing() || a.Record.Host != o.Host) {
+				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
+			}
+			return ask(ctx, q)
+		}
+	case NoResignAfterSeal:
+		o.Resign = func(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
+			if err := resign(ctx, at, r); !refused(err) {
+				return err
+			}
+			return nil
+		}
+	case NoSealAfterResign: // the host answers, and remembers nothing
+		o.Resign = o.Beat
+	case LeaseFromCopy:
+		o.Beat = func(ctx context.Context, _ ft.HostID, r wire.SecondaryRef) error {
+			_, err := ask(ctx, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: r.Pair, UUID: r.UUID, Host: r.By, Generation: r.Generation}, Down: true})
+			return err
+		}
+	default:
+	}
+	return o
+}
+
+// beforeReopen makes a replica whose process has died look as if it had only closed its exports.
+func (g Safeguard) beforeReopen(ctx context.Context, b *agent, uuid string) {
+	if x := b.half(uuid); g == NoSecondExport && x != nil && x.qemu() == nil && b.kvm.Start(ctx, uuid) == nil {
+		_ = x.qemu().QMP(ctx, "blockdev-add", map[string]any{"driver": "null-co", "node-name": "ftagent-beats"}, nil) // the name is free
+	}
+}
+
+// afterBoot starts a host's mirrored guests as libvirt's own autostart would.
+func (g Safeguard) afterBoot(h *host) {
+	for _, d := range slices.Clone(h.domains) {
+		if x := d.half; g == BootNeedsLedger && x != nil && x.mirrored() && x.metadata().Role == ft.RolePrimary {
+			_ = h.kvm.Start(context.Background(), d.g.uuid) // no call fails here
+		}
+	}
+}
+
+// promoting returns the context of a promotion.
+func (g Safeguard) promoting(ctx context.Context, t clock.Clock) context.Context {
+	if g != WaitForLease {
+		return ctx
+	}
+	return clock.With(ctx, impatient{t})
+}
+
+// impatient is a clock by which no long wait takes time.
+type impatient struct{ clock.Clock }
+
+func (c impatient) Wait(ctx context.Context, d time.Duration, ready func() bool) error {
+	if d > 300*time.Millisecond {
+		d = 0
+	}
+	return c.Clock.Wait(ctx, d, ready)
+}
+
+// step breaks the leader's decisions.
+func (g Safeguard) step(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
+	switch g {
+	case TakeoverNeedsInSync:
+		v = ungenerated(v, st.Ledger)
+	case NoAbortOnSilence:
+		st.Ledger = uncopied(st.Ledger)
+	case WaitForWatchdog:
+		st.Settings.Failover.Quiet = 0
+	default:
+	}
+	next, acts := leader.Step(now, st, v)
+	return next, slices.DeleteFunc(acts, func(a leader.Action) bool {
+		e := a.Propose
+		return g == AbortOnRefusal && e != nil && e.Kind == ledger.EntryFailoverResult && e.Failover.Refused != ""
+	})
+}
+
+// uncopied makes all failovers look as if their targets could not have written.
+func uncopied(l ledger.Ledger) ledger.Ledger {
+	l.Records = slices.Clone(l.Records)
+	for i, w := range l.Records {
+		if f := w.Failover; f != nil {
+			l.Records[i].Failover = new(*f)
+			l.Records[i].Failover.Copied = false
+		}
+	}
+	return l
+}
