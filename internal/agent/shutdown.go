@@ -81,6 +81,16 @@ func latchedReplica(g ft.Guest) bool {
 }
 
 // ReleaseReplica lets a guest of this host continue without its replica on a host that shuts down.
-func (b shutdownAPI) ReleaseReplica(context.Context, ft.HostID, wire.SecondaryRef) error {
-	return b.guests.noProtection()
+func (b shutdownAPI) ReleaseReplica(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error {
+	p := b.guests.protection
+	if p == nil {
+		return b.guests.noProtection()
+	}
+	attached, err := p.relay.Guests(ctx)
+	for _, g := range attached {
+		if replica, ok := g.Replica(r.Generation); ok && g.UUID == r.UUID && replica.Host == string(peer) {
+			return p.latches.Release(ctx, r.UUID, r.Generation, fmt.Sprintf("%s shuts down", peer))
+		}
+	}
+	return err // no write waits for such a replica
 }

@@ -95,6 +95,8 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
   [ -z "${FTLAB_VOTERS:-}" ] || voters=\"${FTLAB_VOTERS//,/\", \"}\"
   [ "$host" != "${FTLAB_WITNESS:-}" ] || driver=none
   [ -z "${FTLAB_REPLICATION:-}" ] || replication="
+
+[replication]
 address = \"${REPLICATION[$host]}\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then
