@@ -19,6 +19,7 @@ import (
 	"ftagent/internal/lease"
 	"ftagent/internal/membership"
 	"ftagent/internal/metrics"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -200,7 +201,8 @@ func (l *Controller) settings() leader.Settings {
 		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
 		Failover: leader.FailoverSettings{
 			Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(),
-			ResetAfter: lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout), RequireWatchdog: f.RequireWatchdog, Quiet: lease.QuietAfter,
+			ResetAfter:      lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),
+			RequireWatchdog: f.RequireWatchdog, TakeOverAfter: relay.TakeOverAfter, Quiet: lease.QuietAfter,
 		},
 		Attempts: p.Attempts, Replan: p.Replan, Brake: leader.Brake{Share: a.BrakeShare, Within: a.BrakeWithin},
 		Auto: leader.Auto{On: p.Mode == "auto", After: a.After, MovesPerHour: a.MovesPerHour, Windows: a.Windows, Cooldown: a.Cooldown, Even: a.Even},

@@ -149,7 +149,7 @@ func (c *Core) Take(r ft.Report) error {
 // Inputs returns all that this leader knows now.
 func (c *Core) Inputs() leader.Inputs {
 	in, committed := c.o.Inputs(), c.o.Raft.Ledger()
-	in.Now, in.Settle, in.Quorum = c.o.Now(), leader.SettleFor, c.o.Raft.HasQuorum()
+	in.Now, in.Settle, in.Quorum, in.Voters = c.o.Now(), leader.SettleFor, c.o.Raft.HasQuorum(), c.o.Raft.Voters()
 	in.Run, in.Record, in.Records, in.Controls = committed.Run, committed.Record, committed.Records, committed.Controls
 	c.mu.Lock()
 	defer c.mu.Unlock()

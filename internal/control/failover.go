@@ -113,7 +113,11 @@ func (c *Core) BeginFailover(ctx context.Context, j Judgement, r wire.FailoverRe
 // plannedFailover returns a switchover, if that is wanted and the pair's kind has it, or else a drill.
 func (c *Core) plannedFailover(j Judgement, switchover bool) (ft.Failover, error) {
 	f, name := j.Verdict.Failover, j.Status.Pair
-	f.Switch = switchover && ft.PairByName(j.View.Snapshot.Pairs, name).Mechanism.Has(ft.Switchover)
+	pair := ft.PairByName(j.View.Snapshot.Pairs, name)
+	f.Switch = switchover && pair.Mechanism.Has(ft.Switchover)
+	if no := leader.CheckUpgraded(&j.View, pair, f.To); no != nil && f.Switch {
+		return f, no
+	}
 	f, err := drilled(&j.View, f, j.Verdict, j.Status)
 	if err == nil {
 		err = c.quiet(name)

@@ -13,11 +13,15 @@ func takeovers(pairs []ft.PairLine, v *ft.View, s leader.Settings) {
 	for i := range v.Hosts {
 		hosts[v.Hosts[i].Host] = &v.Hosts[i]
 	}
+	protected := make(map[string]*ft.PairView, len(v.Protected))
+	for i := range v.Protected {
+		protected[v.Protected[i].Pair] = &v.Protected[i]
+	}
 	for i := range pairs {
 		p := &pairs[i]
-		if p.Mechanism.Has(ft.DiskReplica) && p.Primary != nil {
+		if c := protected[p.Name]; c != nil && p.Mechanism.Has(ft.DiskReplica) && p.Primary != nil {
 			hv := hosts[p.Primary.Host]
-			p.Confirm = hv != nil && s.NeedsOperator(hv)
+			p.Confirm, p.StartsAfterS = hv != nil && s.NeedsOperator(hv, c), s.LatchedStartsAfter(c).Seconds()
 		}
 		if p.Mechanism.OneGuest() || p.Secondary == nil {
 			continue
@@ -34,6 +38,6 @@ func (l *Controller) failoverTerms(n int) *ft.FailoverTerms {
 	f := l.cfg.Failover
 	return &ft.FailoverTerms{
 		Mode: f.Mode, LostAfterS: gossip.LostAfter(n).Seconds(), PromoteAfterS: f.PromoteAfter.Seconds(), Voters: l.VoterHosts(),
-		Fence: f.Mode == "auto" && l.fencesItself() != nil,
+		Fence: f.Mode == "auto" && l.fencesItself() != nil, RequireWatchdog: f.RequireWatchdog,
 	}
 }

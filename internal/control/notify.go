@@ -58,7 +58,8 @@ func (n *notifier) conditions(ctx context.Context) ([]ft.Condition, error) {
 		if err == nil && !s.Settled {
 			err = errUnsettled
 		}
-		n.looked, n.wrong, n.err = now, s.Conditions(), err
+		wrong := slices.DeleteFunc(s.Conditions(), func(c ft.Condition) bool { return c.Kind == ft.ConditionUpgrade })
+		n.looked, n.wrong, n.err = now, wrong, err
 	}
 	return n.wrong, n.err
 }

@@ -41,6 +41,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if r.Kind, err = l.kind(r.Kind); err != nil {
 		return wire.Protecting{}, err
 	}
+	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
+		return wire.Protecting{}, input("--require-watchdog is for mirrored guests")
+	}
 	pair := asPair(host, g, r.Separation, r.SeparateBy)
 	pair.Mechanism = r.Kind
 	read, err := l.protectable(ctx, &v, pair, r.To)
@@ -58,7 +61,7 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if err != nil {
 		return is, unwritten(err, "the pair begins")
 	}
-	meta := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict}.Primary(name, before)
+	meta := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}.Primary(name, before)
 	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &meta); err != nil {
 		return is, err
 	}
@@ -164,6 +167,9 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.Protec
 		}
 		if r.Separation != ft.LevelUnset && r.Separation != p.Separation || len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy) {
 			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", p.Name, p.Name)
+		}
+		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
+			return is, input("%s is protected already, without --require-watchdog: to change that, end it first with ftctl unprotect %s", p.Name, p.Name)
 		}
 		if p.Secondary != nil {
 			return is, nil

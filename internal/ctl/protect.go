@@ -56,6 +56,7 @@ func (a *app) protectCommand() *cobra.Command {
 	a.dryFlag(c)
 	f.StringVar(&host, "to", "", "`HOST` for the secondary (default: the one that leaves the load most even)")
 	f.BoolVar(&request.Strict, "strict", false, "in later moves, pause the guest while memory is copied, so that it is never unprotected")
+	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
 	f.StringVar(&separation, "separation", "", "`LEVEL` at which the halves must differ, if wider than the policy's")
 	separateByFlag(c, &request.SeparateBy, "`LABELS` in which the halves must differ, in place of policy.separation: host, or rack,power")
 	a.runFlags(c)

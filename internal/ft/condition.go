@@ -37,9 +37,11 @@ const (
 	ConditionAlarm       = "alarm"
 	ConditionPlan        = "plan"
 	ConditionMaintenance = "maintenance"
+	// ConditionUpgrade is only shown. Nobody is notified of it.
+	ConditionUpgrade = "upgrade"
 )
 
-// ConditionKinds returns all kinds.
+// ConditionKinds returns the kinds that people are notified of.
 func ConditionKinds() []string {
 	return []string{ConditionPair, ConditionGroup, ConditionHost, ConditionAlarm, ConditionPlan, ConditionMaintenance}
 }
@@ -122,6 +124,9 @@ func (s *Status) Conditions() (all []Condition) {
 			c.Severity = SeverityCritical
 		}
 		add(c, a.Code)
+	}
+	if text := s.AwaitingRelay(); text != "" {
+		add(Condition{Kind: ConditionUpgrade, Text: text}, "relay")
 	}
 	if r := s.Run; r != nil && r.Outcome == RunPartly {
 		add(Condition{Kind: ConditionPlan, Text: fmt.Sprintf("plan %s: %d of %d moves failed", r.Plan, r.Failed, r.Moves)}, r.Plan)

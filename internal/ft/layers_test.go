@@ -30,7 +30,7 @@ var layers = map[string]string{
 	"config":                  "",
 	"connlimit":               "",
 	"consensus":               "atomicfile ledger",
-	"control":                 "api config consensus fdmatrix fence gossip leader lease ledger membership metrics notify planner wire",
+	"control":                 "api config consensus fdmatrix fence gossip leader lease ledger membership metrics notify planner relay wire",
 	"ctl":                     "api atomicfile config ctl/setup ctl/ui doctor exit fdmatrix ledger phrase pki planner snapshot wire workflow",
 	"ctl/setup":               "atomicfile config ctl/ui exit phrase pki wire",
 	"ctl/ui":                  "doctor exit phrase planner wire workflow",

@@ -21,11 +21,13 @@ type FailoverTerms struct {
 	Mode string `json:"mode"` // `off`, `confirm` or `auto` (failover.mode)
 	// Seconds of silence, roughly, after which the other hosts consider a host lost.
 	LostAfterS float64 `json:"lost_after_s"`
-	// Seconds for which a host must have been silent before a guest that may still run there is started
+	// Seconds for which a host must have been silent before a guest that is not latched, and may still run there, is started
 	// elsewhere (failover.promote_after). `starts_after_s` of the host may be longer.
 	PromoteAfterS float64 `json:"promote_after_s"`
 	// Fence says that the leader switches lost hosts off automatically (failover.fence).
 	Fence bool `json:"fence,omitempty"`
+	// Mirrored guests start elsewhere by themselves only after a watchdog or a fence device has stopped their host (failover.require_watchdog).
+	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// The hosts that elect the leader. A failover needs a majority of them.
 	Voters []HostID `json:"voters"`
 }
@@ -51,7 +53,8 @@ type Outage struct {
 	ContinueS  float64 `json:"go_on_s,omitempty"`
 	VotersLost int     `json:"voters_lost,omitempty"` // number of voters there
 	NoQuorum   bool    `json:"no_quorum,omitempty"`   // the remaining voters are not a majority: nothing takes over
-	// Number of mirrored guests on other hosts that are also paused while there is no majority.
+	// Number of mirrored guests on other hosts that also stand still while there is no majority: those whose replicas are lost, too, and
+	// those that still wait for their relay.
 	Paused int `json:"halted,omitempty"`
 	// Number of groups of which too few members would still run.
 	Groups int `json:"groups,omitempty"`
@@ -119,20 +122,19 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 		if p.Primary == nil || dead[p.Primary.Host] {
 			continue
 		}
-		pauses := p.Mechanism.Has(DiskReplica) && p.Secondary != nil && p.Protection.takesOver()
-		mirrored += btoi(pauses)
 		at, lost := in[p.Primary.Host]
-		if !lost {
-			continue
+		to, too := lossOf(p.Secondary, in)
+		together := lost && too && to == at
+		pauses := p.dependsOnReplica() && !p.latched()
+		mirrored += btoi(pauses)
+		if too && !together && p.dependsOnReplica() && p.latched() { // nobody can outdate its replica
+			out[to].Paused++
 		}
-		o := &out[at]
-		o.Paused -= btoi(pauses)
-		other := false // there is another half, on a host that is not lost
-		if p.Secondary != nil && !dead[p.Secondary.Host] {
-			to, too := in[p.Secondary.Host]
-			other = !too || to != at
+		if lost {
+			other := p.Secondary != nil && !dead[p.Secondary.Host] && !together // there is another half, on a host that is not lost
+			out[at].Paused -= btoi(pauses)
+			out[at].count(p, other, cmp.Or(p.StartsAfterS, s.Failover.byClock(waits[p.Primary.Host])))
 		}
-		o.count(p, other, waits[p.Primary.Host])
 	}
 	for i := range s.Groups {
 		s.Groups[i].outages(out, in)
@@ -146,10 +148,32 @@ func (s *Status) outages(n int, in map[HostID]int) []Outage {
 			o.Paused, o.StartAgainS = 0, 0
 			continue
 		}
-		o.ContinueS, o.StartAgainS = s.Failover.LostAfterS, max(s.Failover.LostAfterS, s.Failover.PromoteAfterS, o.StartAgainS)
+		o.ContinueS, o.StartAgainS = s.Failover.LostAfterS, cmp.Or(o.StartAgainS, s.Failover.byClock(0))
 		o.countVoters(s.Failover.Voters, dead, func(h HostID) bool { to, lost := in[h]; return lost && to == at })
 	}
 	return out
+}
+
+// lossOf returns the loss that takes a half, which may be nil, if there is one.
+func lossOf(h *HalfStatus, in map[HostID]int) (at int, lost bool) {
+	if h != nil {
+		at, lost = in[h.Host]
+	}
+	return at, lost
+}
+
+func (l *PairLine) dependsOnReplica() bool {
+	return l.Mechanism.Has(DiskReplica) && l.Secondary != nil && l.Protection.takesOver()
+}
+
+func (l *PairLine) latched() bool { return l.Protection != nil && l.Protection.Latched }
+
+// byClock returns when a guest can start elsewhere that only time shows to be stopped, given its host's own wait. f may be nil.
+func (f *FailoverTerms) byClock(host float64) float64 {
+	if f == nil {
+		return 0
+	}
+	return max(f.LostAfterS, f.PromoteAfterS, host)
 }
 
 // count counts a pair whose primary is lost. other says that its secondary is not, and wait is when a mirrored guest could start.

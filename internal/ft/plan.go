@@ -167,7 +167,7 @@ const (
 	ProblemUnlabelled
 	ProblemUnprotected
 	ProblemConflict
-	ProblemImmovable // the guest cannot be migrated live
+	ProblemImmovable // the guest cannot be migrated live, or waits for its relay
 )
 
 var problemNames = enum.Names{"", "no-capacity", "no-fault-domain", "pinned", "rule", "host-down", "unlabelled", "unprotected", "conflict", "immovable"}

@@ -189,6 +189,8 @@ type Pair struct {
 	Former HostID `json:"former,omitempty"`
 	// Suspended is why the pair must not get a secondary now: an operator has suspended its mirroring.
 	Suspended string `json:"suspended,omitempty"`
+	// Waits is why the replica of a mirrored guest can be neither made nor moved now: it waits for an upgrade.
+	Waits string `json:"waits,omitempty"`
 }
 
 // PairByName returns the pair with a name, or nil.

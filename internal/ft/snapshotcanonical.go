@@ -161,7 +161,10 @@ func appendHost(b []byte, h *Host) []byte {
 			b, comma = appendText(b, `"mirror": `, u.Mirror), ", "
 		}
 		if u.COLO != "" {
-			b = appendText(b, comma+`"colo": `, u.COLO)
+			b, comma = appendText(b, comma+`"colo": `, u.COLO), ", "
+		}
+		if u.Older {
+			b = append(b, comma+`"older": true`...)
 		}
 		b = append(b, '}')
 	}
@@ -199,6 +202,9 @@ func appendPair(b []byte, p *Pair) []byte {
 	}
 	if p.Suspended != "" {
 		b = appendText(b, `, "suspended": `, p.Suspended)
+	}
+	if p.Waits != "" {
+		b = appendText(b, `, "waits": `, p.Waits)
 	}
 	return append(b, '}')
 }

@@ -225,8 +225,10 @@ type PairLine struct {
 	// Promotes says that the host of a replicated pair's secondary has a program to promote it.
 	Promotes bool `json:"promotes,omitempty"`
 	// Confirm says that a mirrored guest does not start elsewhere on its own, although `mode` of `failover` is `auto`.
-	// Its host has neither an armed watchdog nor a fence device, so an operator must check whether it is off.
+	// It needs a watchdog or a fence device that its host lacks, so an operator must check whether that is off.
 	Confirm bool `json:"confirm,omitempty"`
+	// Seconds from the loss of its host until a latched guest on local disks can start elsewhere; left out: see the host.
+	StartsAfterS float64 `json:"starts_after_s,omitempty"`
 }
 
 // ShortReason is the reason of a pair for tables.
@@ -293,6 +295,12 @@ type PairProtection struct {
 	RestartAfter bool `json:"restart_after,omitempty"`
 	// All disks of the guest are on storage that both hosts see, so none is replicated.
 	Shared bool `json:"shared,omitempty"`
+	// The guest's writes go through the relay, so it needs no leader, and can be failed over without a watchdog or a fence device.
+	Latched bool `json:"latched,omitempty"`
+	// What a guest that a released version has protected waits for, before it gets its relay; left out: it does not wait.
+	AwaitsRelay *RelayWait `json:"awaits_relay,omitempty"`
+	// It was protected with --require-watchdog.
+	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// The CD and floppy drives, such as hdc, that would be empty on the replica's host, which lacks their media; left out: none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
 	// The snapshots and backup checkpoints on the guest's host, as last reported; left out: none.

@@ -5,18 +5,24 @@ import (
 	"fmt"
 )
 
-// Unable says why a host's QEMU or libvirt cannot run either half of some kinds of pairs. The zero value: it can run all, or
+// Unable says why a host's QEMU, libvirt or agent cannot run either half of some kinds of pairs. The zero value: it can run all, or
 // that is not known. Replicated pairs and groups need nothing special.
 type Unable struct {
 	Mirror string `json:"mirror,omitempty"` // why it can run neither mirrored guests nor COLO pairs
 	COLO   string `json:"colo,omitempty"`   // why it cannot run COLO pairs, although it can mirror
+	// Its ftagent has no relay, so it gets no new half of a mirrored guest. Those that it has go on.
+	Older bool `json:"older,omitempty"`
 }
+
+const olderText = "its ftagent is older, and must be upgraded first"
 
 // Why returns the reason for a kind of pair; empty: the host can run it.
 func (u Unable) Why(kind Mechanism) string {
 	switch {
 	case kind.Has(LockStep):
 		return cmp.Or(u.Mirror, u.COLO)
+	case kind.Has(DiskReplica) && u.Older:
+		return cmp.Or(u.Mirror, olderText)
 	case kind.Has(DiskReplica):
 		return u.Mirror
 	}
@@ -28,8 +34,12 @@ func (u Unable) Text() string {
 	switch {
 	case u.Mirror != "":
 		return "cannot run mirrored guests or COLO pairs: " + u.Mirror
+	case u.COLO != "" && u.Older:
+		return Unable{COLO: u.COLO}.Text() + "; it " + Unable{Older: true}.Text()
 	case u.COLO != "":
 		return "cannot run COLO pairs: " + u.COLO
+	case u.Older:
+		return "takes no new mirrored guests or replicas: " + olderText
 	}
 	return ""
 }

@@ -29,6 +29,8 @@ type PairView struct {
 	DeletedOn HostID
 	// LostMetadata says that the guest has lost the pair's metadata.
 	LostMetadata bool
+	// OnSharedStorage says that some disks of a mirrored guest are not copied.
+	OnSharedStorage bool
 }
 
 // ProtectedPair returns the view's information about a COLO pair or a mirrored guest, or nil.
@@ -56,6 +58,7 @@ type HostView struct {
 	Age         time.Duration
 	// ResetAfter is from its last report to this leader. If there is none, it is what the host has last told all hosts.
 	ResetAfter time.Duration
+	Older      bool // its agent has no relay
 	Guests     []Guest
 	Orders     []OrderStatus
 	Detail     string // the problem with its hypervisor

@@ -130,8 +130,10 @@ func checkDestination(v *ft.View, to *ft.Host, pair ft.Pair, m ft.Move) (code, w
 	if why := closed(to, m.To); why != "" {
 		return ft.RefusedDestination, why
 	}
-	switch {
-	case m.To == m.From || m.To == pair.Primary.Host:
+	if no := CheckUpgraded(v, &pair, m.To); no != nil {
+		return no.Code, no.Detail
+	}
+	if m.To == m.From || m.To == pair.Primary.Host {
 		return ft.RefusedFaultDomain, fmt.Sprintf("%s already has a half of %s", m.To, m.Pair)
 	}
 	return checkDomain(v, pair, m)

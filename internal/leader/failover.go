@@ -20,10 +20,11 @@ type FailoverSettings struct {
 	// ResetAfter is the usual ft.Report.ResetAfter of a host whose watchdog is armed. It is used for hosts that this
 	// leader has never heard, because these may have one.
 	ResetAfter time.Duration
-	// RequireWatchdog is ft.Replication.RequireWatchdog for all guests. Quiet is how long after a latched guest's last beat a
-	// watchdog has reset its host.
+	// RequireWatchdog is ft.Replication.RequireWatchdog for all guests.
 	RequireWatchdog bool
-	Quiet           time.Duration
+	// TakeOverAfter is how long after a latched guest's last beat its replica's host starts it, and Quiet how long after that beat
+	// a watchdog has reset the guest's host.
+	TakeOverAfter, Quiet time.Duration
 }
 
 // FailoverMode is who decides about a failover. The zero value is FailoverConfirm.
@@ -57,7 +58,7 @@ func (d *decision) failovers() {
 	d.countSilence()
 	d.switchOffs()
 	asked := d.state.Probing
-	d.state.Offers, d.state.Probing = nil, map[ft.HostID]time.Time{}
+	d.state.Offers, d.state.Waiting, d.state.Probing = nil, nil, map[ft.HostID]time.Time{}
 	d.continueAttempts()
 	if !d.view.Quorum {
 		d.state.Gone = nil
@@ -69,7 +70,9 @@ func (d *decision) failovers() {
 		if j := d.evidence(c.Pair); !j.record.Failing() {
 			d.probe(j, asked)
 			d.noteUnwatched(j)
-			d.offer(j.judge(), j.record)
+			p := j.judge()
+			d.noteWaiting(j, p)
+			d.offer(p, j.record)
 		}
 	}
 	for _, record := range d.state.Ledger.Records {

@@ -33,8 +33,8 @@ func (d *decision) lostFor(h ft.HostID) bool {
 	return d.state.SilenceOf(d.now, d.view, h) >= d.state.lostAfter(d.view, h)
 }
 
-// StartsAfter returns how long a host will have been silent when its mirrored guests can start elsewhere, if it is lost
-// now. If it leads, the next leader has never heard it.
+// StartsAfter returns how long a host will have been silent when its mirrored guests that are not latched can start elsewhere, if
+// it is lost now. If it leads, the next leader has never heard it.
 func (s Settings) StartsAfter(v *ft.View, h ft.HostID) time.Duration {
 	if h == v.Leadership.Leader {
 		v = &ft.View{}
@@ -42,12 +42,28 @@ func (s Settings) StartsAfter(v *ft.View, h ft.HostID) time.Duration {
 	return State{Settings: s}.lostAfter(v, h)
 }
 
-// NeedsOperator reports whether an operator must confirm the failover of a host's mirrored guests although failovers are
-// automatic, because nothing can make certain that the host is off.
-func (s Settings) NeedsOperator(hv *ft.HostView) bool {
+// NeedsOperator reports whether an operator must confirm the failover of a mirrored guest on a host although failovers are
+// automatic, because it must be certain that the guest has stopped, and nothing can make it so.
+func (s Settings) NeedsOperator(hv *ft.HostView, c *ft.PairView) bool {
 	f := s.Failover
-	certain := hv.ResetAfter != 0 || hv.Off || f.HasFence != nil && f.HasFence(hv.Host)
-	return f.Mode == FailoverAuto && !certain
+	switch {
+	case f.Mode != FailoverAuto, hv.Off, f.HasFence != nil && f.HasFence(hv.Host):
+		return false
+	case c.OnSharedStorage:
+		return true
+	}
+	return hv.ResetAfter == 0 && (!c.Protection.Latched || f.RequireWatchdog || c.Protection.RequireWatchdog)
+}
+
+// LatchedStartsAfter returns how long after the loss of its host a latched guest on local disks can start elsewhere; 0: it is none.
+func (s Settings) LatchedStartsAfter(c *ft.PairView) time.Duration {
+	switch {
+	case !c.Protection.Latched || c.OnSharedStorage:
+		return 0
+	case s.Failover.RequireWatchdog || c.Protection.RequireWatchdog:
+		return s.Failover.Quiet
+	}
+	return s.Failover.TakeOverAfter
 }
 
 // tooEarly returns why a lost host has not been silent for long enough, and how long that still applies.

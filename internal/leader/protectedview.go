@@ -44,6 +44,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	view.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
 	view.Protection.RestorePoints, view.Protection.Left = restorePoints(all, primary)
 	view.Protection.EmptyDrives = emptyDrives(primary, secondary)
+	c.noteRelay(&p, &view, primary)
 	var m ft.Replication
 	if primary != nil {
 		m = primary.metadata()

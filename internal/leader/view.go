@@ -26,6 +26,7 @@ type Inputs struct {
 	Availabilities []ft.Availability // received by gossip, in any order
 	Reports        []Received        // received directly from the hosts, in any order
 	Quorum         bool
+	Voters         []ft.HostID
 	Controls       ft.Controls // from the ledger
 	Rules          []ft.Rule   // from the configuration; members that are not pairs at present are left out
 	Run            *ft.Run     // from the ledger: its open moves explain guests in transit
@@ -233,6 +234,8 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		h.State = ft.StateSuspect // its agent is gone, but its guests may still be running
 	}
 	hv := ft.HostView{Host: m.Host, State: h.State, Left: m.Left, Detail: a.Hypervisor, ResetAfter: gossiped.ResetAfter}
+	hv.Older = isOlder(gossiped, r.Report.Availability)
+	h.Unable.Older = hv.Older
 	switch {
 	case a.Hypervisor != "" && h.State == ft.StateAlive:
 		h.State = ft.StateSuspect // its agent reports, but no guest can be moved to or from it

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"ftagent/internal/ft"
@@ -17,7 +18,6 @@ type Waiting struct {
 // waits records what the leader is waiting for. Failovers that an operator can already confirm are in
 // Offers instead.
 func (d *decision) waits() {
-	d.state.Waiting = nil
 	if !d.view.Quorum || d.state.Settings.Failover.Mode == FailoverOff {
 		return
 	}
@@ -26,6 +26,7 @@ func (d *decision) waits() {
 		auto := d.state.Settings.Failover.Mode == FailoverAuto
 		for _, pair := range h.guests {
 			switch p := d.judge(pair); {
+			case p.Lost && p.Unsafe != "": // see noteWaiting
 			case p.Unsafe == "" && p.Wait == 0:
 				if auto && p.Confirm {
 					h.standbys = append(h.standbys, pair)
@@ -51,6 +52,16 @@ func (d *decision) waits() {
 			ways = append(ways, few(h.standbys, switchOffNames)+" only when it is known to be off")
 		}
 		d.state.Waiting = append(d.state.Waiting, Waiting{h.host, fmt.Sprintf("%s is lost, and its guests wait: %s", h.host, strings.Join(ways, "; "))})
+	}
+}
+
+// noteWaiting records why a latched guest that may be down is not failed over, once for each dead host.
+func (d *decision) noteWaiting(j *evidence, p Verdict) {
+	h := j.primaryHost
+	down := p.Lost && p.Unsafe != "" && p.Changes == "" && stateOf(d.view, h) == ft.StateDead
+	told := slices.ContainsFunc(d.state.Waiting, func(w Waiting) bool { return w.Host == h })
+	if down && !told && j.notNow() == "" {
+		d.state.Waiting = append(d.state.Waiting, Waiting{h, fmt.Sprintf("%s is lost, and %s is not failed over: %s", h, j.pair, p.Unsafe)})
 	}
 }
 

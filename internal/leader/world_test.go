@@ -112,7 +112,7 @@ func (w *world) put(name string, to ft.HostID) {
 func (w *world) view() ft.View {
 	in := Inputs{
 		Now: w.now, Leadership: ft.Leadership{Leader: "host-a", Term: w.term}, Policy: w.policy,
-		MembersSince: w.since, Settle: time.Second, MaxAge: 15 * time.Second, Quorum: w.quorum,
+		MembersSince: w.since, Settle: time.Second, MaxAge: 15 * time.Second, Quorum: w.quorum, Voters: []ft.HostID{"host-a", "host-f"},
 		Run: w.ledger.Run, Record: w.ledger.Record, Controls: w.ledger.Controls, Rules: w.rules, Records: w.ledger.Records,
 	}
 	for n, h := range w.hosts {

@@ -100,6 +100,10 @@ func (x *protection) assign(p int, all []int) {
 		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl backup %s --end ends that", x.w.s.Pairs[p].Name)}
 		return
 	}
+	if why := x.w.s.Pairs[p].Waits; why != "" {
+		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: "it gets no replica now: " + why, Remedy: finishUpgrade}
+		return
+	}
 	h := x.heeded(p)
 	if x.o.Host != "" {
 		h = x.asked(p)

@@ -8,7 +8,10 @@ import (
 	"ftagent/internal/ft"
 )
 
-// unable reports whether a host's QEMU or libvirt cannot run a half of a pair.
+// finishUpgrade is the remedy for a pair that waits for its relay, or for a host that has none.
+const finishUpgrade = "finish the upgrade of ftagent on all hosts"
+
+// unable reports whether a host's QEMU, libvirt or agent cannot run a half of a pair.
 func unable(t *fdmatrix.Table, p, host int) bool {
 	return t.Snapshot.Hosts[host].Unable.Why(t.Snapshot.Pairs[p].Mechanism) != ""
 }
@@ -64,8 +67,11 @@ func onlyUnable(t *fdmatrix.Table, p, primary int) (reason, remedy string) {
 	for h := range t.Snapshot.Hosts {
 		if e, why := closedToPair(t, p, h, primary); e == ft.ExcludedUnable {
 			name, domain := t.Snapshot.Hosts[h].Name, t.Place(t.Rows[p].Need, primary)
-			return fmt.Sprintf("no open host outside %s can take it: %s %s", domain, name, why),
-				fmt.Sprintf("give %s another QEMU or libvirt, or add a host outside %s", name, domain)
+			reason = fmt.Sprintf("no open host outside %s can take it: %s %s", domain, name, why)
+			if u := t.Snapshot.Hosts[h].Unable; u.Older && u.Mirror == "" && t.Snapshot.Pairs[p].Mechanism.Has(ft.DiskReplica) {
+				return reason, finishUpgrade
+			}
+			return reason, fmt.Sprintf("give %s another QEMU or libvirt, or add a host outside %s", name, domain)
 		}
 	}
 	return "", ""

@@ -129,7 +129,9 @@ func (w *world) explainFixed(p int, code ft.ProblemCode, reason string, a ft.App
 		return ft.Problem{Code: code, Reason: reason, Remedy: setLabel(w.t, w.t.Rows[p].Need, w.t.Rows[p].Primary, w.t.Rows[p].Secondary)}
 	case ft.ProblemHostDown:
 		return w.explainDown(p, reason)
-	case ft.ProblemUnset, ft.ProblemNoCapacity, ft.ProblemNoFaultDomain, ft.ProblemPinned, ft.ProblemRule, ft.ProblemImmovable:
+	case ft.ProblemImmovable:
+		return ft.Problem{Code: code, Reason: reason + ", and " + w.s.Pairs[p].Waits, Remedy: finishUpgrade}
+	case ft.ProblemUnset, ft.ProblemNoCapacity, ft.ProblemNoFaultDomain, ft.ProblemPinned, ft.ProblemRule:
 	}
 	if w.s.Pairs[p].Pinned {
 		return ft.Problem{Code: ft.ProblemPinned, Reason: reason + ", and the secondary is pinned", Remedy: "unpin the pair, or move its primary"}

@@ -182,6 +182,9 @@ func (w *world) fixed(p int) ft.ProblemCode {
 	if w.s.Hosts[row.Secondary].State != ft.StateAlive || w.s.Hosts[row.Primary].State != ft.StateAlive {
 		return ft.ProblemHostDown
 	}
+	if w.s.Pairs[p].Waits != "" {
+		return ft.ProblemImmovable
+	}
 	return ft.ProblemUnset
 }
 

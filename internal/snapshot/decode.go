@@ -145,6 +145,7 @@ type pairWire struct {
 	Unseen     string         `json:"unseen"`
 	Former     ft.HostID      `json:"former"`
 	Suspended  string         `json:"suspended"`
+	Waits      string         `json:"waits"`
 }
 
 type halfWire struct {
@@ -255,7 +256,7 @@ func (w *pairWire) pair(p *ft.Pair) (err error) {
 	if !w.Primary.present {
 		return missing("primary")
 	}
-	*p = ft.Pair{Name: *w.Name, Mechanism: w.Mechanism, CacheMiB: w.CacheMiB, Separation: w.Separation, SeparateBy: w.SeparateBy, Pinned: w.Pinned, CopyGiB: w.CopyGiB, Strict: w.Strict, Conflict: w.Conflict, Unseen: w.Unseen, Former: w.Former, Suspended: w.Suspended}
+	*p = ft.Pair{Name: *w.Name, Mechanism: w.Mechanism, CacheMiB: w.CacheMiB, Separation: w.Separation, SeparateBy: w.SeparateBy, Pinned: w.Pinned, CopyGiB: w.CopyGiB, Strict: w.Strict, Conflict: w.Conflict, Unseen: w.Unseen, Former: w.Former, Suspended: w.Suspended, Waits: w.Waits}
 	if p.Primary, err = w.Primary.half.value("primary"); err != nil {
 		return err
 	}

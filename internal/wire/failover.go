@@ -73,6 +73,8 @@ type ProtectRequest struct {
 	Strict     bool          `json:"strict,omitempty"`
 	Separation ft.Level      `json:"separation,omitzero"`
 	SeparateBy ft.SeparateBy `json:"separate_by,omitempty"`
+	// RequireWatchdog fails a mirrored guest over automatically only after a watchdog or a fence device has stopped its host.
+	RequireWatchdog bool `json:"require_watchdog,omitempty"`
 	// To is the host that will be asked to take the secondary; empty: any. It is only checked.
 	To ft.HostID `json:"to,omitempty"`
 	// Check only checks, and changes nothing.

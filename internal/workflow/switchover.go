@@ -23,6 +23,8 @@ func MaySwitch(p ft.PairLine) error {
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", p.Name, p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
 	case p.Primary == nil || p.Secondary == nil:
 		return &ft.Fault{Code: ft.FaultRefused, Text: p.Name + " has no secondary", Hint: "ftctl protect " + p.Name}
+	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", p.Name, p.Protection.AwaitsRelay), Hint: "see ftctl status"}
 	}
 	return unready(p)
 }

@@ -37,7 +37,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	if err := r.dissolve(ctx, p.Name); err != nil {
 		return err
 	}
-	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
+	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
 	plan, failed := r.PlanMigration(ctx, move)
 	if failed == nil {
 		failed = r.Preview(ctx, plan)

@@ -74,14 +74,7 @@ func (p *Page) afterwards(o *ft.Outage, f *ft.FailoverTerms) {
 	if f != nil && !o.NoQuorum && o.StartAgain+o.Continue > 0 {
 		text := fmt.Sprintf("a silent host counts as lost after %s at most", seconds(math.Ceil(f.LostAfterS)))
 		if o.StartAgain > 0 {
-			after := fmt.Sprintf("failover.promote_after (%s) after its host was last heard", seconds(f.PromoteAfterS))
-			if o.StartAgainS > max(f.PromoteAfterS, f.LostAfterS) {
-				after = fmt.Sprintf("%s after its host was last heard, when its watchdog has reset it", seconds(o.StartAgainS))
-			}
-			text += "; a mirrored guest starts " + after + ", and has to boot"
-			if f.Fence {
-				text += "; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it"
-			}
+			text += "; a mirrored guest starts " + startsWhen(o, f)
 		}
 		if o.Confirm > 0 {
 			text += "; a host without a watchdog and a fence device may still run its guests: check it, then use ftctl failover --all"
@@ -94,4 +87,20 @@ func (p *Page) afterwards(o *ft.Outage, f *ft.FailoverTerms) {
 	if o.Unpaired != nil && *o.Unpaired > 0 {
 		p.Parf(8, "    ftctl protect --all protects the guests that are in no pair")
 	}
+}
+
+// startsWhen says when the first mirrored guest of a lost host starts elsewhere.
+func startsWhen(o *ft.Outage, f *ft.FailoverTerms) string {
+	byClock := max(f.PromoteAfterS, f.LostAfterS)
+	if o.StartAgainS < byClock {
+		return seconds(o.StartAgainS) + " after its replica last heard from it, and has to boot"
+	}
+	text := fmt.Sprintf("failover.promote_after (%s) after its host was last heard", seconds(f.PromoteAfterS))
+	if o.StartAgainS > byClock {
+		text = fmt.Sprintf("%s after its host was last heard, when its watchdog has reset it", seconds(o.StartAgainS))
+	}
+	if text += ", and has to boot"; f.Fence {
+		text += "; sooner if a fence device switches the host off; if none answers, up to 40s later, and without a watchdog only when you confirm it"
+	}
+	return text
 }

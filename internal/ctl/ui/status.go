@@ -14,6 +14,9 @@ import (
 func (p *Page) Status(s ft.Status, from string) {
 	p.parts(p.header(s, from))
 	p.notices(s)
+	if text := s.AwaitingRelay(); text != "" {
+		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), text)
+	}
 	p.worstLoss(&s)
 	p.Linef("")
 	domains, cells := s.Shown()

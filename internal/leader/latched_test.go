@@ -1,0 +1,177 @@
+package leader
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+)
+
+func latched(g *ft.Guest) { g.Pair.Mechanism, g.Pair.Replication.Latched = ft.MechanismMirror, true }
+
+// latchedWorld returns a world in mode auto in which the latched guest web serves on host-e, and has its replica on host-b. No host
+// has a watchdog or a fence device.
+func latchedWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.with.Failover = FailoverSettings{Mode: FailoverAuto, Quiet: 19 * time.Second}
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched)
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}})
+	w.want()
+	return w
+}
+
+// loss is what happens to host-e after web's last beat. Its zero value is a power cut. never is longer than any test.
+type loss struct {
+	reports         time.Duration // its agent goes on reporting for so long
+	replica, leader time.Duration // its kernel answers the replica's host, and the leader, for so long
+	beats           bool          // the beats go on after all
+	set             []func(*ft.Guest)
+}
+
+const never = time.Hour
+
+// live lets a minute pass after the last beat, and returns when the failover of web began; 0: it did not. Membership gives up on
+// host-e eight seconds after its last report.
+func (w *world) live(l loss) time.Duration {
+	w.t.Helper()
+	e := w.hosts["host-e"]
+	for apart := 500 * time.Millisecond; apart <= time.Minute; apart += 500 * time.Millisecond {
+		w.after(500 * time.Millisecond)
+		if e != nil {
+			e.silent, e.dark = apart > l.reports, apart > l.leader
+			if apart >= l.reports+8*time.Second {
+				e.state = ft.StateDead
+			}
+		}
+		missing := func(g *ft.Guest) {
+			if !l.beats && apart >= 2*time.Second {
+				g.Health.Protection, g.Health.Apart, g.Health.Outlived, g.Health.PeerSilent = ft.ProtectionDegraded, apart, min(apart, l.replica), apart > l.replica
+			}
+		}
+		w.putHalf("host-b", ft.RoleSecondary, 3, slices.Concat([]func(*ft.Guest){withPeer("host-e"), latched, missing}, l.set)...)
+		if slices.Contains(w.step(), begins) {
+			return apart
+		}
+	}
+	return 0
+}
+
+// The table of DESIGN.md, "A latched guest".
+func TestFailoverOfALatchedGuest(t *testing.T) {
+	const s = time.Second
+	with := func(set ...func(*ft.Guest)) loss { return loss{set: set} }
+	shared := func(g *ft.Guest) { g.Pair.Replication.Shared = []string{"vda"} }
+	required := func(g *ft.Guest) { g.Pair.Replication.RequireWatchdog = true }
+	primary := func(set ...func(*ft.Guest)) func(*world) {
+		return func(w *world) {
+			w.putHalf("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), latched}, set...)...)
+		}
+	}
+	fenced := func(w *world) { w.off(reported) }
+	newLeader := func(w *world) { w.term, w.state, w.hosts["host-e"].mute = 4, State{}, true }
+	powerCut := func(w *world) { w.term, w.state = 4, State{}; delete(w.hosts, "host-e") }
+	tests := []struct {
+		name   string
+		before func(*world)
+		loss   loss
+		begins time.Duration // by itself; 0: never
+		quiet  time.Duration
+		// What an operator is told if it does not begin.
+		unsafe, insist string
+		confirm        bool
+	}{
+		{name: "its host loses power", begins: 3 * s},
+		{name: "and had the leader", before: newLeader, begins: 3 * s},
+		{name: "with its whole rack", before: func(w *world) { w.hosts["host-f"].state, w.hosts["host-e"].state = ft.StateDead, ft.StateDead }, begins: 3 * s},
+		{name: "an armed watchdog is not waited for", before: watched, begins: 3 * s},
+		{name: "a late report counts", loss: loss{reports: 2 * s}, begins: 5 * s},
+		{name: "only the leader has lost the host", loss: loss{beats: true}, unsafe: "still connected"},
+		{name: "only the replica has lost it", loss: loss{reports: never, leader: never}, unsafe: "its primary runs on host-e"},
+		{name: "its kernel answers the leader", loss: loss{leader: never}, unsafe: "still answers the leader"},
+		{name: "its kernel answers the replica's host", loss: loss{replica: never}, unsafe: "still answers host-b"},
+		{name: "its kernel answers, and it is forgotten", loss: loss{replica: never}, insist: "still answers host-b", before: func(w *world) {
+			w.hosts["host-e"].state = ft.StateDead
+			w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
+		}},
+		{name: "it is fenced", before: fenced, loss: loss{replica: 0, leader: never}, begins: 8 * s},
+		{name: "it outlives the beats for a moment", loss: loss{replica: 4 * s, leader: 4 * s}, begins: 5 * s},
+		{name: "it outlives them, as the replica's host has seen", loss: loss{replica: 7 * s}, insist: "if the guest was restarted"},
+		{name: "it outlives them, as the leader has seen", loss: loss{leader: 7 * s}, insist: "if the guest was restarted"},
+		{name: "its reports cover that time", before: primary(stoppedAs(ft.StopCrashed)), loss: loss{reports: 20 * s, replica: 20 * s, leader: 20 * s}, begins: 23 * s},
+		{name: "its reports show a new process", before: primary(is(ft.ProtectionUnprotected, "none")), loss: loss{reports: 2 * s}, insist: "if the guest was restarted"},
+		{name: "its owner had shut it off", before: primary(stoppedAs(ft.StopShutOff)), insist: "the guest was shut off"},
+		{name: "its agent was stopped", before: func(w *world) { w.hosts["host-e"].left = true }, insist: "was stopped before it was lost"},
+		{name: "the ledger has outdated the replica", before: func(w *world) { w.alone(3) }, unsafe: "is outdated"},
+		{name: "the replica has resigned", loss: with(outdatedHalf), unsafe: "is outdated"},
+		{name: "the replica's process has ended", loss: with(stopped), begins: 20 * s},
+		{name: "and the host was up without its agent", loss: loss{leader: 15 * s, set: with(stopped).set}, insist: "if the guest was restarted"},
+		{name: "all hosts have lost power, and it stays away", before: powerCut, loss: with(stopped), begins: 20*s + s/2},
+		{name: "shared disks", loss: with(shared), insist: "nobody knows that it is off"},
+		{name: "shared disks, and it is fenced", before: fenced, loss: with(shared), begins: 8 * s},
+		{name: "the guest requires a watchdog", loss: with(required), confirm: true},
+		{name: "the cluster requires one", before: func(w *world) { w.with.Failover.RequireWatchdog = true }, confirm: true},
+		{name: "the required watchdog is armed", before: watched, loss: with(required), begins: 3 * s, quiet: 19 * s},
+		{name: "a fence replaces it", before: fenced, loss: with(required), begins: 8 * s},
+		{name: "mode confirm", before: func(w *world) { w.with.Failover.Mode = FailoverConfirm }},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			w := latchedWorld(t)
+			if tt.before != nil {
+				tt.before(w)
+			}
+			if got := w.live(tt.loss); got != tt.begins {
+				t.Fatalf("the failover begins after %v, want %v: %+v", got, tt.begins, w.verdict())
+			}
+			if tt.begins > 0 {
+				if said := w.step(); !slices.Contains(said, "promote web at host-b") || w.quiet != tt.quiet {
+					t.Errorf("got %q with a wait of %v, want a promotion with one of %v", said, w.quiet, tt.quiet)
+				}
+				return
+			}
+			says := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+			if p := w.verdict(); !says(p.Unsafe, tt.unsafe) || tt.unsafe == "" && (!says(p.Insist, tt.insist) || p.Confirm != tt.confirm) {
+				t.Errorf("got %+v, want unsafe %q, insist %q, confirm %v", p, tt.unsafe, tt.insist, tt.confirm)
+			}
+		})
+	}
+}
+
+// A guest was restarted while its agent was dead. Then all hosts lose power, and nobody remembers that but the ledger.
+func TestTheLedgerRemembersAnUnwatchedGuest(t *testing.T) {
+	w := latchedWorld(t)
+	w.live(loss{replica: never, leader: never})
+	if len(w.state.Waiting) != 1 || !strings.Contains(w.state.Waiting[0].Text, "still answers") {
+		t.Errorf("the operators are told %+v, want why web is not failed over", w.state.Waiting)
+	}
+	w.term, w.state = 4, State{}
+	delete(w.hosts, "host-e")
+	if got := w.live(loss{set: []func(*ft.Guest){stopped}}); got != 0 || !strings.Contains(w.verdict().Insist, "if the guest was restarted") {
+		t.Errorf("it begins after %v, and the verdict is %+v: want it to need --force", got, w.verdict())
+	}
+
+	w = latchedWorld(t) // it was only the relay that was down
+	w.live(loss{replica: never, leader: never})
+	w.live(loss{replica: never, leader: never, beats: true})
+	if v := w.view(); BeatsFrom(&v, "host-e") != "web" || BeatsFrom(&v, "host-b") != "" {
+		t.Error("want beats from host-e only")
+	}
+	if w.live(loss{}) == 0 {
+		t.Errorf("no failover after beats had come again: %+v", w.verdict())
+	}
+}
+
+// A guest that is shut off sends no beats, for weeks.
+func TestAHostThatReportsIsNotProbedForLong(t *testing.T) {
+	w := latchedWorld(t)
+	w.live(loss{reports: never, replica: never, leader: never})
+	if w.probes == 0 || w.probes > int(probeEarly/probeEvery) || len(w.state.Probing) > 0 {
+		t.Errorf("%d probes, and %v are still watched: want a few, and none", w.probes, w.state.Probing)
+	}
+}

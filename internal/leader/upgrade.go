@@ -1,0 +1,56 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+
+	"ftagent/internal/ft"
+)
+
+// isOlder reports whether a host is known to have an agent without the relay. An older agent that passes gossip on leaves the key
+// out, so a report from the same run of the agent counts, too.
+func isOlder(gossiped, reported ft.Availability) bool {
+	if gossiped.Stamp.Epoch > reported.Stamp.Epoch {
+		return !gossiped.Relay
+	}
+	return reported.Stamp != (ft.Stamp{}) && !reported.Relay
+}
+
+// older returns those of some hosts that have an older agent, sorted.
+func (c pairMaker) older(hosts ...ft.HostID) []ft.HostID {
+	all := []ft.HostID{}
+	for i := range c.hosts {
+		if h := &c.hosts[i]; h.Older && slices.Contains(hosts, h.Host) {
+			all = append(all, h.Host)
+		}
+	}
+	return all
+}
+
+// noteRelay says by which rules a mirrored guest is failed over, and what it waits for before its replica can be made or moved. This
+// version makes no replica without the relay.
+func (c pairMaker) noteRelay(p *ft.Pair, view *ft.PairView, primary *reportedHalf) {
+	if primary == nil || !primary.has(ft.DiskReplica) {
+		return
+	}
+	is, m, at := &view.Protection, primary.metadata(), primary.host.Host
+	is.Latched, is.RequireWatchdog, view.OnSharedStorage = m.Latched, m.RequireWatchdog, onSharedStorage(&primary.guest)
+	switch {
+	case p.Secondary != nil && primary.guest.Pair.AwaitsRelay() && primary.stored().HasReplica():
+		is.AwaitsRelay = &ft.RelayWait{Hosts: c.older(append([]ft.HostID{at, p.Secondary.Host}, c.in.Voters...)...)}
+		p.Waits = fmt.Sprintf("it waits %v", is.AwaitsRelay)
+	case primary.host.Older:
+		p.Waits = fmt.Sprintf("it waits until ftagent is upgraded on %s, which has no relay", at)
+	}
+}
+
+// CheckUpgraded returns a refusal if a pair cannot have a new replica on a host, or be switched to it, before an upgrade.
+func CheckUpgraded(v *ft.View, p *ft.Pair, to ft.HostID) *ft.Refusal {
+	if p.Waits != "" {
+		return &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("%s is neither moved, resynced nor switched now: %s", p.Name, p.Waits)}
+	}
+	if h := v.Host(to); h != nil {
+		return ft.Unable{Older: h.Older}.Refusal(to, p.Mechanism)
+	}
+	return nil
+}
