@@ -34,6 +34,9 @@ func newBackend(a *Agent) *backend {
 		Promotions: a.promotions, Leave: a.leave(), Watchdog: a.watchdog, Ports: a.probePorts, Labels: func() ft.Labels { return a.place.get().labels },
 		Offer: a.info.Offer, Certificates: a.keys.shownNow, AskFences: a.lead.AskFences, LeaderStatus: a.lead.API().Status,
 	}
+	if p := a.guests.protection; p != nil {
+		collector.Relay = p.relay
+	}
 	return &backend{a.lead.API(), a.lead.VoterAPI(), a.guests, moveAPI{a.executor, a.destination, a.guests}, a.keys, host, shutdownAPI{a.guests, a.peers}, collector}
 }
 

@@ -71,5 +71,5 @@ func (b *guestAPI) noProtection() error {
 
 // noSecondaries is the answer of a host that has no address for secondaries.
 func (b *guestAPI) noSecondaries() error {
-	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no secondary of a protected guest: see colo.address", b.Host)}
+	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can have no secondary of a protected guest: see replication.address", b.Host)}
 }

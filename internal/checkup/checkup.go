@@ -25,6 +25,7 @@ import (
 	"ftagent/internal/membership"
 	"ftagent/internal/promote"
 	"ftagent/internal/protect"
+	"ftagent/internal/relay"
 	"ftagent/internal/sockdiag"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
@@ -48,6 +49,7 @@ type Collector struct {
 	Promotions   *promote.Runner
 	Leave        *promote.Leave
 	Watchdog     *lease.Watchdog // nil: none is configured
+	Relay        relay.Control   // nil: this host can have no protected guests
 	Ports        *Ports          // nil: there is no real network to probe
 	Labels       func() ft.Labels
 	// Offer returns what this host has of the things that a guest needs.
@@ -73,6 +75,10 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 		Voters: b.VoterHosts(), Votes: len(b.Voter.Voters()) > 0, Leadership: b.Leadership(), Cluster: b.ID(), TLS: b.Config.TLS.On(), Level: b.Config.Policy.Separation, Settings: digest(b.Config),
 		SharedPaths: b.Config.Libvirt.SharedPaths, Files: b.ownFiles(),
 		Failover: b.Config.Failover.Mode, FencesItself: b.Config.Failover.Fence, Watchdog: b.Watchdog != nil, WatchdogError: b.Watchdog.Trouble(),
+		RelayError: b.relayError(ctx), ReplicationAddress: b.Config.Replication.OwnAddress(),
+	}
+	if own, err := b.Certificates(); err == nil && b.Config.Protect.TLS {
+		c.QEMUDistrust = distrust(b.Root, own["cert"])
 	}
 	for _, m := range b.Gossip.Members() {
 		if m.State == ft.StateAlive {
@@ -101,17 +107,7 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 			c.HypervisorError = err.Error()
 		}
 	}
-	for _, g := range guests {
-		if g.Pair != nil && g.Pair.Mechanism.OneGuest() {
-			c.ProtectedHalves++
-			if g.Pair.Mechanism.Has(ft.DiskReplica) {
-				c.Mirrors++
-				if g.Pair.Role == ft.RolePrimary && g.State.Active() {
-					c.Startable = append(c.Startable, g.Name)
-				}
-			}
-		}
-	}
+	b.countHalves(&c, guests)
 	if err := sockdiag.CanKill(ctx); err != nil {
 		c.Sever = err.Error()
 	}
@@ -127,11 +123,26 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 	return c, nil
 }
 
+// countHalves notes the mirrored guests, COLO pairs and their secondaries among the guests.
+func (b *Collector) countHalves(c *wire.Checkup, guests []ft.Guest) {
+	for _, g := range guests {
+		if g.Pair == nil || !g.Pair.Mechanism.OneGuest() {
+			continue
+		}
+		if c.ProtectedHalves++; !g.Pair.Mechanism.Has(ft.DiskReplica) {
+			continue
+		}
+		if c.Mirrors++; g.Pair.Role == ft.RolePrimary && g.State.Active() && b.needsStopping(g.Pair) {
+			c.Startable = append(c.Startable, g.Name)
+		}
+	}
+}
+
 // secondaryPorts reports whether QEMU needs the ports of secondaries. On a host that mirrors guests by default they are tried
 // before the first guest is protected.
 func secondaryPorts(c *config.Config, halves int) bool {
 	var kind ft.Mechanism
-	return halves > 0 || kind.UnmarshalText([]byte(c.Protect.Kind)) == nil && kind.Has(ft.DiskReplica)
+	return halves > 0 || c.Replication.OwnAddress() != "" || kind.UnmarshalText([]byte(c.Protect.Kind)) == nil && kind.Has(ft.DiskReplica)
 }
 
 // warnings returns the warnings about the configuration that still apply to a host that sees this many hosts, itself

@@ -95,6 +95,7 @@ func tryPort(ctx context.Context, d wire.ProbePort) *wire.Reach {
 	}
 	defer func() { _ = conn.Close() }() // only read from
 	_ = conn.SetDeadline(time.Now().Add(probeTimeout))
+	r.From, _, _ = net.SplitHostPort(conn.LocalAddr().String()) // that of a TCP connection has both
 	said, err := io.ReadAll(io.LimitReader(conn, int64(len(d.Token))))
 	switch {
 	case err != nil:

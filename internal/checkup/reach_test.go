@@ -169,7 +169,7 @@ func TestProbePortsOfSecondaries(t *testing.T) {
 	}{
 		{"one that is free", PortRange{"127.0.0.1", port - 9, port}, ""},
 		{"all are taken", PortRange{"127.0.0.1", port, port}, "can be opened"},
-		{"no address", PortRange{"", port - 9, port}, "colo.address"},
+		{"no address", PortRange{"", port - 9, port}, "replication.address"},
 	} {
 		is := d.open(tt.at)
 		if (is.Error == "") != (tt.err == "") || !strings.Contains(is.Error, tt.err) {

@@ -96,7 +96,7 @@ func TestPackagedExamples(t *testing.T) {
 	want.Libvirt.SharedPaths = []string{"/srv/shared"}
 	want.Migration.DowntimeMax = 300 * time.Millisecond
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
-	want.Replication.Address = "10.0.1.11"
+	want.Replication.Address, want.Replication.COLOAddress = "10.0.1.11", "10.0.1.11"
 	want.Promotion.InGuest = "/usr/local/sbin/promote"
 	want.Group.InGuest = "/usr/local/sbin/may-move"
 	want.Page = Page{Bind: "127.0.0.1:7949", TokenFile: "/etc/ftagent/page.token", Names: []string{"ftagent.example.org"}}

@@ -97,6 +97,8 @@ func (c *Config) keys() []key {
 		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a secondary in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 
+		{"replication.address", "this host's address in the network that carries writes to replicas, resyncs, the memory of switchovers, and COLO; default: that of libvirt.migrate_uri or of the API", str(&c.Replication.Address, "IP address", checkIP)},
+
 		{"colo.mode", "while a move copies memory, the guest runs unprotected (available) or is paused (strict)", choice(&c.Replication.Mode, "available", "strict")},
 		{"colo.checkpoint_delay", "maximum time between two checkpoints", duration(&c.Replication.CheckpointDelay, 100*time.Millisecond, time.Minute)},
 		{"colo.compare_timeout", "how long one half may wait for the other's packets before a checkpoint", duration(&c.Replication.CompareTimeout, 50*time.Millisecond, time.Minute)},
@@ -104,7 +106,7 @@ func (c *Config) keys() []key {
 		{"colo.bridge", "isolated bridge on this host for secondaries; ftagent makes br-colo itself when it is needed; make any other bridge first", str(&c.Replication.Bridge, "interface", checkInterface)},
 		{"colo.max_unprotected_pairs", "COLO pairs that moves may leave unprotected at the same time", integer(&c.Replication.MaxUnprotectedPairs, 1, inFlightMax)},
 		{"colo.ports", "TCP ports of the secondaries on this host; each needs four, and two more for each additional network interface", ports(&c.Replication.Ports, portsMin)},
-		{"colo.address", "address of this host's secondaries for their primaries; default: that of libvirt.migrate_uri or of the API", str(&c.Replication.Address, "IP address", checkIP)},
+		{"colo.address", "the earlier name of replication.address", str(&c.Replication.COLOAddress, "IP address", checkIP)},
 		{"colo.bandwidth", "speed limit for copying memory and disks to a secondary, such as 400MiB/s", amount(&c.Replication.Bandwidth, "400MiB/s", 0, 1<<20, ParseMiBps, MiBps.String)},
 
 		{"failover.mode", "what the leader does when the host of a primary is lost: fail over (auto), wait for ftctl failover (confirm), or nothing (off); ftctl cluster init writes auto", choice(&c.Failover.Mode, "off", "confirm", "auto")},

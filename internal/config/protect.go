@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -11,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Replication is [colo]: the connections to secondaries of either kind, and the timings of lock-step execution.
+// Replication is [replication] and [colo]: the connections to secondaries of either kind, and the timings of lock-step execution.
 type Replication struct {
 	Mode            string // available, strict
 	CheckpointDelay time.Duration
@@ -21,7 +22,8 @@ type Replication struct {
 	Bridge              string // the bridge to which secondaries are connected
 	MaxUnprotectedPairs int
 	Ports               Ports
-	Address             string // IP address; empty: see ReplicationAddress
+	Address             string // replication.address, an IP address; empty: see ReplicationAddress
+	COLOAddress         string // its earlier name
 	Bandwidth           MiBps  // 0: no limit
 }
 
@@ -112,11 +114,14 @@ func (c *Config) checkFailover(m *mistakes) {
 		formatDuration(f.PromoteAfter), formatDuration(f.FenceAfter), formatDuration(f.FenceAfter+ft.FenceMargin))
 }
 
-// ReplicationAddress returns the address on which the QEMUs of secondaries listen: colo.address, or else the
+// OwnAddress returns the address of this host in a network for replication; empty: none is set.
+func (r Replication) OwnAddress() string { return cmp.Or(r.Address, r.COLOAddress) }
+
+// ReplicationAddress returns the address on which the QEMUs of secondaries listen: replication.address, or else the
 // IP address in libvirt.migrate_uri; empty: the address of the API.
 func (c *Config) ReplicationAddress() string {
-	if c.Replication.Address != "" {
-		return c.Replication.Address
+	if own := c.Replication.OwnAddress(); own != "" {
+		return own
 	}
 	if u, err := parseURI(c.MigrateURI()); err == nil && isAddress(u.Hostname()) {
 		return u.Hostname()

@@ -66,18 +66,17 @@ type Core struct {
 	o   CoreOptions
 	log zerolog.Logger
 
-	mu           sync.Mutex
-	term         ft.Term // the term in which we lead and have settled; 0: we do not lead
-	reports      map[ft.HostID]leader.Received
-	alive        map[ft.HostID]bool
-	membersSince time.Time
-	urgent       bool         // a report has news that cannot wait for the next look
-	newest       leader.State // of the newest step, even if its entries were not committed
-	replies      leader.Replies
-	probes       leader.Probes
-	brake        string // the lost hosts that make the leader stop, while it is stopped
-	confirmed    bool   // an operator has confirmed that the hosts are lost
-	fences       map[ft.HostID]*fencing
+	mu        sync.Mutex
+	term      ft.Term // the term in which we lead and have settled; 0: we do not lead
+	reports   map[ft.HostID]leader.Received
+	members   settling
+	urgent    bool         // a report has news that cannot wait for the next look
+	newest    leader.State // of the newest step, even if its entries were not committed
+	replies   leader.Replies
+	probes    leader.Probes
+	brake     string // the lost hosts that make the leader stop, while it is stopped
+	confirmed bool   // an operator has confirmed that the hosts are lost
+	fences    map[ft.HostID]*fencing
 
 	// Only Begin, Resign and Step use these, and one goroutine calls them.
 	state   leader.State
@@ -95,7 +94,7 @@ func (c *Core) Begin(term ft.Term) {
 	c.Resign()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.term, c.reports, c.alive = term, map[ft.HostID]leader.Received{}, nil
+	c.term, c.reports, c.members = term, map[ft.HostID]leader.Received{}, settling{}
 	c.newest, c.replies, c.probes, c.brake, c.confirmed = leader.State{}, nil, nil, "", false
 }
 
@@ -154,7 +153,7 @@ func (c *Core) Inputs() leader.Inputs {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	in.Leadership = ft.Leadership{Leader: c.o.Host, Term: c.term}
-	in.MembersSince = c.noteMembers(in.Members, in.Now)
+	in.MembersSince = c.members.note(in.Members, in.Now)
 	in.Reports = slices.Collect(maps.Values(c.reports))
 	return in
 }
@@ -166,23 +165,7 @@ func (c *Core) View() ft.View { return leader.BuildView(c.Inputs()) }
 func (c *Core) NoteMembers(members []ft.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.noteMembers(members, c.o.Now())
-}
-
-// noteMembers returns since when the set of live hosts has not changed.
-func (c *Core) noteMembers(members []ft.Member, at time.Time) time.Time {
-	alive := map[ft.HostID]bool{}
-	same := true
-	for _, m := range members {
-		if m.State == ft.StateAlive && !m.Left {
-			alive[m.Host] = true
-			same = same && c.alive[m.Host]
-		}
-	}
-	if c.alive == nil || !same || len(alive) != len(c.alive) {
-		c.alive, c.membersSince = alive, at
-	}
-	return c.membersSince
+	c.members.note(members, c.o.Now())
 }
 
 // holds returns the reason why no further move starts. The view may be newer than the newest Step.

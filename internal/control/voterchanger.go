@@ -110,7 +110,7 @@ func (s *voterChanger) raise(ctx context.Context) error {
 	s.lead.mu.Lock()
 	term, highest, at := s.lead.term, ft.Term(0), ft.HostID("")
 	for h, r := range s.lead.reports {
-		if s.lead.alive[h] && r.Report.HighestTerm > highest && r.Report.HighestTerm <= termMax {
+		if s.lead.members.alive[h] && r.Report.HighestTerm > highest && r.Report.HighestTerm <= termMax {
 			highest, at = r.Report.HighestTerm, h
 		}
 	}
@@ -143,7 +143,7 @@ func (s *voterChanger) now() leader.VoterSet {
 	s.lead.mu.Lock()
 	defer s.lead.mu.Unlock()
 	for h, r := range s.lead.reports {
-		if !s.lead.alive[h] {
+		if !s.lead.members.alive[h] {
 			continue
 		}
 		of := r.Report.Ledger

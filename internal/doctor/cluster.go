@@ -91,7 +91,7 @@ func (r *round) spread(list []string) (all []Finding) {
 	if len(list) == 1 && !r.alone() {
 		all = append(all, Finding{
 			"voters-one", Warning, "", "only " + list[0] + " votes", "If it is lost, there is no leader, and no guest is moved or failed over.",
-			"use 3 or 5 voters in different fault domains: " + changed,
+			"use 3 or 5 voters in different fault domains; of two hosts let both vote, and add a witness if you can: " + changed,
 		})
 	}
 	domains := make([]ft.Domain, 0, len(in))

@@ -55,6 +55,26 @@ func one() wire.Round {
 	return r
 }
 
+// replicating puts the first n hosts into a replication network.
+func replicating(c func(int) *wire.Checkup, n int) {
+	for i := range n {
+		c(i).ReplicationAddress = fmt.Sprintf("10.9.0.%d", i)
+		for j := range c(i).Probes {
+			c(i).Probes[j].Secondary = &wire.Reach{Address: "there:49399", From: c(i).ReplicationAddress}
+		}
+	}
+}
+
+// mirroring adds the voters to the status, and web on host-a with its replica on host-c, and db the other way round.
+func mirroring(r *wire.Round, voters ...ft.HostID) {
+	for _, h := range r.Hosts {
+		r.Status.Hosts = append(r.Status.Hosts, ft.HostStatus{Host: ft.Host{Name: h.Host, Labels: h.Checkup.Labels}})
+	}
+	a, c := &ft.HalfStatus{Half: ft.Half{Host: "host-a"}}, &ft.HalfStatus{Half: ft.Half{Host: "host-c"}}
+	r.Status.Pairs = []ft.PairLine{{Name: "db", Mechanism: ft.MechanismMirror, Primary: c, Secondary: a}, {Name: "web", Mechanism: ft.MechanismMirror, Primary: a, Secondary: c}}
+	r.Status.Failover = &ft.FailoverTerms{Voters: voters}
+}
+
 // bad lists the findings that are not ok, as "severity code host".
 func bad(all []doctor.Finding) []string {
 	var got []string
@@ -456,6 +476,33 @@ func TestFindings(t *testing.T) {
 				c(4).Watchdog, c(4).WatchdogError = true, "it has another user"
 			},
 			want: []string{"warning unfenced host-b", "warning watchdog host-e"}, text: "stop its guests: a, b, c and 1 more",
+		},
+		{
+			name: "relays that do not run", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				c(1).RelayError, c(2).RelayError, c(2).Mirrors = "it does not answer", "it does not answer", 1
+			},
+			want: []string{"error relay host-c", "warning relay host-b"}, text: "ftagent-relay.socket",
+		},
+		{
+			name: "QEMU has another authority", do: func(_ *wire.Round, c func(int) *wire.Checkup) { c(1).QEMUDistrust = "unknown authority" },
+			want: []string{"error relay-trust host-b"},
+		},
+		{name: "a replication network", do: func(_ *wire.Round, c func(int) *wire.Checkup) { replicating(c, 6) }, text: "replication network, and use it"},
+		{
+			name: "a host outside of it", do: func(_ *wire.Round, c func(int) *wire.Checkup) { replicating(c, 5) },
+			want: []string{"warning replication-address"}, text: "but not on host-f",
+		},
+		{
+			name: "a route around it", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
+				replicating(c, 6)
+				c(1).Probes[2].Secondary.From = "10.0.0.2"
+			},
+			want: []string{"warning replication-route host-b"}, text: "from 10.0.0.2, not from its replication.address 10.9.0.1",
+		},
+		{name: "replicas and voters in all racks", do: func(r *wire.Round, _ func(int) *wire.Checkup) { mirroring(r, "host-a", "host-c", "host-e") }},
+		{
+			name: "a rack with a replica and most voters", do: func(r *wire.Round, _ func(int) *wire.Checkup) { mirroring(r, "host-a", "host-c", "host-d") },
+			want: []string{"warning voters-replicas"}, text: "rack fd2 would take the voters' majority and the replicas of web",
 		},
 		{
 			name: "devices that are for an operator alone", do: func(_ *wire.Round, c func(int) *wire.Checkup) {

@@ -7,8 +7,8 @@ import (
 	"ftagent/internal/ft"
 )
 
-// lostHosts checks hosts whose guests are started elsewhere automatically when the host is lost. A
-// fence device or watchdog must then make sure that the guests do not continue on the old host.
+// lostHosts checks hosts with guests that are started elsewhere automatically only if a fence device or a watchdog has
+// made sure that they do not continue on the old host.
 func lostHosts(r *round) (all []Finding) {
 	// auto: failovers are automatic. fences: hosts that the leader can switch off itself, according to the
 	// voters.
@@ -23,7 +23,7 @@ func lostHosts(r *round) (all []Finding) {
 		if c.WatchdogError != "" {
 			all = append(all, Finding{
 				"watchdog", Warning, c.Host, "its watchdog is not armed: " + c.WatchdogError,
-				"If this host is lost, its mirrored guests start elsewhere only when you confirm that it is off.", "see \"A watchdog\" in man 7 ftagent",
+				"If this host is lost, guests that require a watchdog start elsewhere only when you confirm that it is off.", "see \"A watchdog\" in man 7 ftagent",
 			})
 		}
 		if !auto || len(c.Startable) == 0 || c.Watchdog || fences[c.Host] {

@@ -70,7 +70,7 @@ func visit(from ft.HostID, v wire.Probe, now time.Time) (all []Finding) {
 		all = append(all, Finding{
 			"reach-colo", Error, from, fmt.Sprintf("it cannot reach the ports for secondaries on %s at %s: %s", v.To, c.Address, c.Error),
 			"No guest here can be mirrored or run in lock-step there: QEMU sends its writes directly, on the ports in colo.ports.",
-			"open colo.ports between the hosts (49300-49399: " + migrationPorts + "), and check colo.address on the secondary's host",
+			"open colo.ports between the hosts (49300-49399: " + migrationPorts + "), and check replication.address on the secondary's host",
 		})
 	}
 	return all

@@ -100,3 +100,22 @@ func TestOutage(t *testing.T) {
 		t.Errorf("%+v", o)
 	}
 }
+
+// A latched guest needs no leader as long as it has its replica.
+func TestOutageOfLatchedGuests(t *testing.T) {
+	s := burning()
+	s.Pairs = append(s.Pairs[:1], s.Pairs[6]) // a is on h1 with its replica on h3, and g the other way round
+	for i := range s.Pairs {
+		s.Pairs[i].Protection.Latched, s.Pairs[i].StartsAfterS = true, 5
+	}
+	if o := s.OutageOf([]HostID{"h1"}); o.StartAgain != 1 || o.StartAgainS != 5 || o.Paused != 0 {
+		t.Errorf("loss of h1: %+v, want one guest to start after 5 s", o)
+	}
+	s.Failover.Voters = []HostID{"h1", "h2", "h4"}
+	if o := s.OutageOf([]HostID{"h2", "h4"}); !o.NoQuorum || o.Paused != 0 {
+		t.Errorf("loss of two voters: %+v, want no guest paused", o)
+	}
+	if o := s.OutageOf([]HostID{"h1", "h2"}); !o.NoQuorum || o.Paused != 1 {
+		t.Errorf("loss of two voters and a replica: %+v, want its guest paused", o)
+	}
+}

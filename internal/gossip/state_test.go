@@ -132,3 +132,22 @@ func TestMembersTellLeftFromDead(t *testing.T) {
 		t.Error("a sign of life does not end the suspicion")
 	}
 }
+
+// An older agent passes an availability on without the keys that it does not know, and may be quicker than the original.
+func TestTheRelayIsKnownDespiteOlderHosts(t *testing.T) {
+	s := newState()
+	for i, tt := range []struct {
+		stamp      ft.Stamp
+		says, want bool
+	}{
+		{ft.Stamp{Epoch: 1, Seq: 1}, false, false},
+		{ft.Stamp{Epoch: 1, Seq: 1}, true, true},
+		{ft.Stamp{Epoch: 1, Seq: 2}, false, true},
+		{ft.Stamp{Epoch: 2, Seq: 1}, false, false}, // it was downgraded
+	} {
+		heard, err := toWire(ft.Availability{Host: "a", Stamp: tt.stamp, Relay: tt.says}, 0).check()
+		if s.mergeAvailability(heard.Availability, time.Now()); err != nil || s.availabilities["a"].Relay != tt.want {
+			t.Errorf("message %d: %v, relay %v: want %v", i, err, s.availabilities["a"].Relay, tt.want)
+		}
+	}
+}

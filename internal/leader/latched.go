@@ -172,6 +172,15 @@ func (d *decision) noteUnwatched(j *evidence) {
 	}
 }
 
+// behindLatch reports whether a domain is a primary that can write nothing once the target of a failover has closed its exports.
+func (s reportedHalf) behindLatch(f ft.Failover) bool {
+	h := s.guest.Health
+	if f.Kind() != ft.FailoverAfterLoss || !isPrimary(&s.guest) || !s.metadata().Latched {
+		return false
+	}
+	return h == nil || h.Mode != "none"
+}
+
 // getsBeats reports whether a half is a latched replica whose host is heard, and says that the guest's beats arrive.
 func (s reportedHalf) getsBeats() bool {
 	h := s.guest.Health

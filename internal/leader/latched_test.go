@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 func latched(g *ft.Guest) { g.Pair.Mechanism, g.Pair.Replication.Latched = ft.MechanismMirror, true }
@@ -99,8 +100,8 @@ func TestFailoverOfALatchedGuest(t *testing.T) {
 			w.hosts["host-e"].state = ft.StateDead
 			w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-e"})
 		}},
-		{name: "it is fenced", before: fenced, loss: loss{replica: 0, leader: never}, begins: 8 * s},
-		{name: "it outlives the beats for a moment", loss: loss{replica: 4 * s, leader: 4 * s}, begins: 5 * s},
+		{name: "it is fenced, and another machine answers", before: fenced, loss: with(func(g *ft.Guest) { g.Health.PeerSilent = false }), begins: 8 * s},
+		{name: "it outlives the beats for a moment", loss: loss{replica: 4 * s, leader: 4 * s}, begins: 5*s + s/2},
 		{name: "it outlives them, as the replica's host has seen", loss: loss{replica: 7 * s}, insist: "if the guest was restarted"},
 		{name: "it outlives them, as the leader has seen", loss: loss{leader: 7 * s}, insist: "if the guest was restarted"},
 		{name: "its reports cover that time", before: primary(stoppedAs(ft.StopCrashed)), loss: loss{reports: 20 * s, replica: 20 * s, leader: 20 * s}, begins: 23 * s},
@@ -164,6 +165,25 @@ func TestTheLedgerRemembersAnUnwatchedGuest(t *testing.T) {
 	}
 	if w.live(loss{}) == 0 {
 		t.Errorf("no failover after beats had come again: %+v", w.verdict())
+	}
+}
+
+// The guest serves again before membership has missed its host.
+func TestNoReplicaIsPlannedOnTheHostThatWasJustLost(t *testing.T) {
+	w := latchedWorld(t)
+	w.live(loss{})
+	w.want("promote web at host-b")
+	v, record := w.view(), w.ledger.ServeRecord("web")
+	ask := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}, Down: true}
+	if may, ok := Superseded(record, ask, &v); !ok || may != ft.LeaseGranted {
+		t.Errorf("the target is told %v, %v: want a lease", may, ok)
+	}
+	w.putHalf("host-b", ft.RolePrimary, 3, latched, is(ft.ProtectionUnprotected, "none"))
+	w.want("failover-result web host-e -> host-b done")
+	w.want()
+	w.hosts["host-e"].state = ft.StateDead
+	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by") {
+		t.Errorf("got %q, want a plan", said)
 	}
 }
 

@@ -69,6 +69,23 @@ func (j *evidence) wantsProbe() bool {
 	return sec.apart() > 0 && (sec.apart() < probeEarly || sec.guest.Health.PeerSilent || !told)
 }
 
+// missesHost reports whether a host that membership still takes for alive has not been heard since a probe without an answer. A plan
+// would give it the next replica of the guest that has just left it.
+func (d *decision) missesHost() bool {
+	for h := range d.state.Probes {
+		j := evidence{now: d.now, s: d.state, v: d.view, primaryHost: h}
+		if hasTold(d.view.Host(h)) && d.state.Probes[h].silent.After(j.lastHeard()) {
+			return true
+		}
+	}
+	return false
+}
+
+// lastHeard returns when the primary's host last reported, or answered a probe; zero: never.
+func (j *evidence) lastHeard() time.Time {
+	return later(j.s.Probes[j.primaryHost].answered, j.lastReport())
+}
+
 // lastReport returns when this leader last heard the primary's agent; zero: never.
 func (j *evidence) lastReport() time.Time {
 	if hv := j.v.Host(j.primaryHost); hv != nil && hv.Stamp != (ft.Stamp{}) {
@@ -80,7 +97,7 @@ func (j *evidence) lastReport() time.Time {
 // kernelSilent reports whether the newest that this leader knows of the primary's host is a recent probe without an answer.
 func (j *evidence) kernelSilent() bool {
 	p := j.s.Probes[j.primaryHost]
-	return p.silent.After(later(p.answered, j.lastReport())) && j.now.Sub(p.silent) <= probeCounts
+	return p.silent.After(j.lastHeard()) && j.now.Sub(p.silent) <= probeCounts
 }
 
 // kernelAnswers reports whether the newest probe of the primary's host was answered.

@@ -234,7 +234,7 @@ func (d *decision) busy() bool {
 
 // mayPlan reports whether the leader may start a plan of its own: none is running, and nothing holds moves back.
 func (d *decision) mayPlan() bool {
-	idle := d.run == nil && !d.begun && !d.busy()
+	idle := d.run == nil && !d.begun && !d.busy() && !d.missesHost()
 	return idle && d.state.Held == "" && d.state.Brake == nil
 }
 

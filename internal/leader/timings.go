@@ -7,6 +7,8 @@ import "time"
 const (
 	// SettleFor is how long the set of hosts must not have changed before a plan is made.
 	SettleFor = 2 * time.Second
+	// SettleWithin is how long hosts may keep coming and going before plans no longer wait for that.
+	SettleWithin = 30 * time.Second
 	// ProposeTimeout is the time limit for a commit to the ledger. After a timeout, the outcome is
 	// unknown, and the next Step starts from what was committed.
 	ProposeTimeout = 5 * time.Second

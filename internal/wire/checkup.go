@@ -50,7 +50,12 @@ type Checkup struct {
 	// Failover is failover.mode, and FencesItself is failover.fence.
 	Failover     string `json:"failover,omitempty"`
 	FencesItself bool   `json:"fences_itself,omitempty"`
-	// Startable are the mirrored guests that run here. Other hosts start them when this host is lost.
+	// RelayError is why its relay does not answer. QEMUDistrust is why its QEMU would refuse the certificate of a relay.
+	RelayError   string `json:"relay_error,omitempty"`
+	QEMUDistrust string `json:"qemu_distrust,omitempty"`
+	// ReplicationAddress is replication.address; left out: it is not set.
+	ReplicationAddress string `json:"replication_address,omitempty"`
+	// Startable are the mirrored guests that run here, and that other hosts start only after a watchdog or a fence device has stopped this one.
 	Startable []string `json:"startable,omitempty"`
 	// Watchdog says that failover.watchdog is set. WatchdogError says why it is not armed anyway.
 	Watchdog      bool   `json:"watchdog,omitempty"`
@@ -113,6 +118,7 @@ type Probe struct {
 // Reach is an attempt to connect to another host.
 type Reach struct {
 	Address string `json:"address"`
+	From    string `json:"from,omitempty"` // the IP address from which it was connected to
 	Error   string `json:"error,omitempty"`
 	// Proven says that each side accepted the other's certificate. If it is false, the port answered, and
 	// Note says why nothing more is known.

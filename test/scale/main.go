@@ -248,13 +248,18 @@ func idleFor(hosts int) time.Duration {
 func (c *cluster) settled(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
+	why := "no status has arrived"
 	for {
-		s, err := c.client.Status(ctx)
-		if err == nil && s.Settled {
+		switch s, err := c.client.Status(ctx); {
+		case err == nil && s.Settled:
 			return nil
+		case err == nil:
+			why = s.Unsettled
+		case ctx.Err() == nil: // otherwise the time has run out during the call, which says nothing
+			why = err.Error()
 		}
 		if wait(ctx, 100*time.Millisecond) != nil {
-			return fmt.Errorf("no plan could be made within %v: %s", settleWithin, s.Unsettled)
+			return fmt.Errorf("no plan could be made within %v: %s", settleWithin, why)
 		}
 	}
 }

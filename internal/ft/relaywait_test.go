@@ -1,0 +1,20 @@
+package ft
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestStatusSaysWhoAwaitsTheRelay(t *testing.T) {
+	s := burning()
+	if got := s.AwaitingRelay(); got != "" {
+		t.Errorf("got %q, want nothing", got)
+	}
+	s.Pairs[0].Protection.AwaitsRelay = &RelayWait{Hosts: []HostID{"h3", "h4"}}
+	s.Pairs[6].Protection.AwaitsRelay = &RelayWait{Hosts: []HostID{"h1", "h3"}}
+	const want = "a, g wait for the relay until ftagent is upgraded on h1, h3, h4;"
+	if !slices.ContainsFunc(s.Conditions(), func(c Condition) bool { return c.Kind == ConditionUpgrade && strings.HasPrefix(c.Text, want) }) {
+		t.Errorf("got %+v, want %q", s.Conditions(), want)
+	}
+}
