@@ -232,7 +232,7 @@ func (c Comparison) part(ctx context.Context, disk int, offset int64) (int64, er
 	if bytes.Equal(here, other.sums) {
 		return 0, nil
 	}
-	conn, _, err := c.Here.open(ctx, c.Port, marksOf(disk))
+	conn, err := c.Here.open(ctx, c.Port, marksOf(disk))
 	if err != nil {
 		return 0, err
 	}
@@ -242,8 +242,7 @@ func (c Comparison) part(ctx context.Context, disk int, offset int64) (int64, er
 			continue
 		}
 		different += compareBlock
-		write := append(asking(nbdWrite, offset+int64(i/sumBytes)*compareBlock, sectorBytes), make([]byte, sectorBytes)...)
-		if err := transfer(conn, write, nil); err != nil {
+		if _, err := conn.WriteAt(make([]byte, sectorBytes), offset+int64(i/sumBytes)*compareBlock); err != nil {
 			return 0, err
 		}
 	}
