@@ -7,67 +7,190 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
+	"syscall"
 	"testing"
-	"time"
 
 	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/relay"
 )
 
-// BenchmarkFio has fio read and write a plain disk, a mirrored one and one over the network, in turn, and prints the
-// table of docs/benchmarks.md: the median time of an operation.
+var rounds = flag.Int("rounds", 7, "how often BenchmarkFio measures each disk, in turn")
+
+// BenchmarkFio has fio read and write each kind of disk, in turn, and prints the tables of docs/benchmarks.md.
 func BenchmarkFio(b *testing.B) {
-	const rounds = 15
-	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
-	defer cancel()
-	plain := filepath.Join(b.TempDir(), "plain_reads.so")
-	if out, err := exec.CommandContext(ctx, "gcc", "-shared", "-fPIC", "-o", plain, "testdata/plain_reads.c", "-ldl").CombinedOutput(); err != nil {
-		b.Fatalf("gcc: %v: %s", err, out)
-	}
-	// The images are in memory: on one machine, both would wait for the same disk.
+	// The images are in memory: on one machine, all would wait for the same disk.
 	folder, err := os.MkdirTemp("/dev/shm", "ftagent-")
 	if err != nil {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = os.RemoveAll(folder) })
-	alone, remote, p := newPair(b), newPair(b), newPair(b)
-	image := func(name string) string {
-		p.must(os.WriteFile(filepath.Join(folder, name), bytes.Repeat([]byte{1}, diskBytes), 0o600))
-		return filepath.Join(folder, name)
+	library := filepath.Join(b.TempDir(), "plain_reads.so")
+	if out, err := exec.Command("gcc", "-shared", "-fPIC", "-o", library, "testdata/plain_reads.c", "-ldl").CombinedOutput(); err != nil {
+		b.Fatalf("gcc: %v: %s", err, out)
 	}
-	alone.boot(image("a"))
-	p.must(alone.here.serve(ctx, libvirts))
-	remote.startReplica(image("b"))
-	p.boot(image("c"))
-	p.must(p.insert(ctx))
-	p.protect(image("d"), 0)
-	p.must(p.here.serve(ctx, datapath.Top(disk.Target)))
-	disks := []string{alone.here.uri(), p.here.uri(), fmt.Sprintf("nbd://127.0.0.1:%d/image", remote.away.Port)}
-	table := "\n| 4 KiB, at random | queue depth | alone | mirrored | ratio | longer by | a round trip |\n| --- | --- | --- | --- | --- | --- | --- |\n"
-	for _, kind := range []struct {
-		name string
-		args []string
-	}{{"reads", []string{"--rw=randread"}}, {"writes", []string{"--rw=randwrite"}}, {"writes, each with fsync", []string{"--rw=randwrite", "--fsync=1"}}} {
-		for _, depth := range []int{1, 16} {
-			took := make([][]float64, len(disks))
-			for range rounds {
-				for n, uri := range disks {
-					iops, err := fio(ctx, plain, filepath.Join(folder, "result"), append(kind.args, "--uri="+uri, fmt.Sprintf("--iodepth=%d", depth)))
-					if err != nil {
-						b.Fatal(err)
-					}
-					took[n] = append(took[n], float64(depth)*1e6/iops)
-				}
+	on := func() *pair { p := newPair(b); p.folder = folder; return p }
+	loads := []load{
+		{"reads", 1, "--rw=randread"}, {"reads", 16, "--rw=randread"},
+		{"writes", 1, "--rw=randwrite"}, {"writes", 16, "--rw=randwrite"},
+		{"writes, each with fsync", 1, "--rw=randwrite --fsync=1"}, {"writes, each with fsync", 16, "--rw=randwrite --fsync=1"},
+	}
+
+	b.Run("disks", func(b *testing.B) {
+		disks := []string{on().plain(), on().mirrored(), on().blockCopied(true), on().blockCopied(false)}
+		table := "\n| 4 KiB, random | Queue depth | Plain, IOPS | Mirrored | Block copy with flushes | Block copy | Mirrored, to the copy with flushes |\n"
+		table += "| --- | --- | --- | --- | --- | --- | --- |\n"
+		for _, l := range loads {
+			all := l.measure(b, library, disks)
+			share := func(n, of int) float64 {
+				return medianOf(all, func(iops []float64) float64 { return iops[n] / iops[of] })
 			}
-			alone, mirrored, network := median(took[0]), median(took[1]), median(took[2])
-			table += fmt.Sprintf("| %s | %d | %.0f µs | %.0f µs | %.2f | %.0f µs | %.0f µs |\n", kind.name, depth, alone, mirrored, alone/mirrored, mirrored-alone, network)
+			plain := medianOf(all, func(iops []float64) float64 { return iops[0] })
+			table += fmt.Sprintf("| %s | %d | %.0f | %.2f | %.2f | %.2f | %.2f |\n", l.name, l.depth, plain, share(1, 0), share(2, 0), share(3, 0), share(1, 2))
 		}
+		b.Log(table)
+	})
+	b.Run("hop", func(b *testing.B) {
+		p := on()
+		direct, relayed := p.hop()
+		table := "\n| 4 KiB, random | Queue depth | To the replica | Through the relay | The hop | The relay's CPU |\n| --- | --- | --- | --- | --- | --- |\n"
+		for _, l := range loads[2:4] {
+			began, writes := p.cpu(), p.record().Counters.Writes
+			all := l.measure(b, library, []string{direct, relayed})
+			cpu := (p.cpu() - began) / float64(p.record().Counters.Writes-writes)
+			took := func(n int) float64 { return medianOf(all, func(iops []float64) float64 { return 1e6 / iops[n] }) }
+			hop := medianOf(all, func(iops []float64) float64 { return 1e6/iops[1] - 1e6/iops[0] })
+			table += fmt.Sprintf("| %s | %d | %.0f µs | %.0f µs | %.0f µs | %.0f µs |\n", l.name, l.depth, took(0), took(1), hop, cpu)
+		}
+		b.Log(table)
+	})
+}
+
+// load is a row of a table.
+type load struct {
+	name  string
+	depth int
+	args  string
+}
+
+// measure returns the operations per second, by round and disk.
+func (l load) measure(b *testing.B, library string, uris []string) (all [][]float64) {
+	for range *rounds {
+		var round []float64
+		for _, uri := range uris {
+			iops, err := fio(b.Context(), library, library+".result", append(strings.Fields(l.args), "--uri="+uri, fmt.Sprint("--iodepth=", l.depth)))
+			if err != nil {
+				b.Fatal(err)
+			}
+			round = append(round, iops)
+		}
+		all = append(all, round)
 	}
-	b.Log(table)
+	return all
+}
+
+// full makes an image without holes.
+func (p *pair) full() string {
+	f, err := os.CreateTemp(p.folder, "image")
+	p.must(err)
+	defer f.Close()
+	_, err = f.Write(bytes.Repeat([]byte{1}, diskBytes))
+	p.must(err)
+	return f.Name()
+}
+
+// plain, mirrored and blockCopied return the URI of a disk in a QEMU of its own.
+func (p *pair) plain() string {
+	p.boot(p.full())
+	p.must(p.here.serve(p.Context(), libvirts))
+	return p.here.uri()
+}
+
+func (p *pair) mirrored() string {
+	p.boot(p.full())
+	p.must(p.insert(p.Context()))
+	p.protect(p.full(), 0)
+	p.must(p.here.serve(p.Context(), datapath.Top(disk.Target)))
+	return p.here.uri()
+}
+
+// blockCopied has the job that libvirt starts for "blockcopy --synchronous-writes". That never flushes its target. With flushes, a
+// blklogwrites node above it sends each flush there, on a second connection.
+func (p *pair) blockCopied(flushes bool) string {
+	p.boot(p.full())
+	server := object{"type": "inet", "host": "127.0.0.1", "port": p.promptTarget()}
+	target := func(name string) object {
+		return object{"driver": "nbd", "node-name": name, "export": "load", "server": server}
+	}
+	p.do(p.here, "blockdev-add", target("copy"))
+	p.do(p.here, "blockdev-mirror", object{
+		"job-id": "copy", "device": libvirts, "target": "copy", "sync": "full", "copy-mode": "write-blocking", "filter-node-name": "split",
+	})
+	p.until("the job is ready", func() bool {
+		var jobs []struct{ Ready bool }
+		p.must(p.here.QMP(p.Context(), "query-block-jobs", nil, &jobs))
+		return len(jobs) == 1 && jobs[0].Ready
+	})
+	top := "split"
+	if flushes {
+		refuse := func(request string) object {
+			return object{"event": "none", "iotype": request, "errno": int(syscall.EIO)}
+		}
+		log := object{"driver": "quorum", "vote-threshold": 1, "read-pattern": "fifo", "children": []object{
+			{"driver": "null-co", "size": diskBytes, "read-zeroes": true},
+			{"driver": "blkdebug", "image": target("line"), "inject-error": []object{refuse("write"), refuse("write-zeroes")}},
+		}}
+		top = "tap"
+		p.do(p.here, "blockdev-add", object{
+			"driver": "blklogwrites", "node-name": top, "file": "split", "log": log, "log-super-update-interval": 1 << 62, "cache": object{"no-flush": true},
+		})
+	}
+	p.must(p.here.serve(p.Context(), top))
+	return p.here.uri()
+}
+
+// promptTarget starts a QEMU that exports an image without Nagle's algorithm, which would slow the block copy, and returns its port.
+func (p *pair) promptTarget() string {
+	q, err := start(p.Context(), p, p.full())
+	p.must(err)
+	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	p.must(err)
+	defer ln.Close()
+	raw, err := ln.SyscallConn()
+	p.must(err)
+	p.must(raw.Control(func(fd uintptr) {
+		p.must(syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1))
+		_, _, err = q.conn.(*net.UnixConn).WriteMsgUnix([]byte(" "), syscall.UnixRights(int(fd)), nil)
+	}))
+	p.must(err)
+	p.do(q, "getfd", object{"fdname": "prompt"})
+	p.do(q, "nbd-server-start", object{"addr": object{"type": "fd", "data": object{"str": "prompt"}}})
+	p.must(q.export(p.Context(), libvirts))
+	return fmt.Sprint(ln.Addr().(*net.TCPAddr).Port)
+}
+
+// hop returns the URIs of an image that is reached over TCP, and of one that is reached through the relay.
+func (p *pair) hop() (direct, relayed string) {
+	p.startReplica(p.full())
+	g, err := p.relay.Attach(p.Context(), relay.Attachment{UUID: uuid, Process: os.Getpid(), Disks: map[string]uint64{disk.Target: diskBytes}})
+	p.must(err)
+	p.must(p.relay.Join(p.Context(), uuid, p.away.Target))
+	p.must(p.relay.Latch(p.Context(), uuid, p.away.Generation))
+	return "nbd://127.0.0.1:" + p.promptTarget() + "/load", fmt.Sprintf("nbd://%s:%d/%s", g.Address, g.Port, g.Export(disk.Target))
+}
+
+// cpu returns the microseconds that this process has used. It runs the relay, and otherwise only waits for fio.
+func (p *pair) cpu() float64 {
+	var used syscall.Rusage
+	p.must(syscall.Getrusage(syscall.RUSAGE_SELF, &used))
+	return float64(used.Utime.Nano()+used.Stime.Nano()) / 1e3
 }
 
 // fio returns the operations per second of a short run.
@@ -96,7 +219,12 @@ func fio(ctx context.Context, plain, result string, args []string) (float64, err
 	return cmp.Or(said.Jobs[0].Read.IOPS, said.Jobs[0].Write.IOPS), nil
 }
 
-func median(all []float64) float64 {
+// medianOf returns the median of a figure over the rounds.
+func medianOf(rounds [][]float64, figure func([]float64) float64) float64 {
+	var all []float64
+	for _, round := range rounds {
+		all = append(all, figure(round))
+	}
 	slices.Sort(all)
 	return all[len(all)/2]
 }
