@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -63,13 +62,12 @@ func offer(ctx context.Context, r relay.Control, q protect.QEMU, who relay.Attac
 	if err != nil {
 		return g, err
 	}
-	if a.Secret != "" {
-		if g, err = lookUp(ctx, r, who.UUID); err != nil || g.Secret != a.Secret {
-			return relay.Guest{}, cmp.Or(err, relay.ErrNoGuest)
-		}
-	}
+	secret := a.Secret
 	a.UUID, a.Pair, a.Secret = who.UUID, who.Pair, "" // with it, a relay that has lost the replicas would go on without them
 	err = patiently(ctx, func() (err error) { g, err = r.Attach(ctx, a); return err })
+	if err == nil && secret != "" && g.Secret != secret { // the new record is of no use to QEMU
+		return relay.Guest{}, errors.Join(relay.ErrNoGuest, r.Detach(ctx, who.UUID))
+	}
 	return g, err
 }
 

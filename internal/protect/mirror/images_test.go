@@ -10,7 +10,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
-	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -203,10 +202,9 @@ func TestAnImageSwappedIntoAReplica(t *testing.T) {
 			r.x.End(protecttest.GuestUUID)
 			_ = r.x.Start(r.t.Context(), protecttest.GuestUUID)
 			_ = r.e.Reopen(r.t.Context(), protecttest.GuestUUID, 1)
-			if offers, _ := mirror.IsExporting(r.t.Context(), protect.On(r.x.QEMU())); offers {
-				r.t.Error("the image is exported")
+			if r.x.QEMU() != nil {
+				r.t.Error("the process that has the image still runs")
 			}
-			r.x.End(protecttest.GuestUUID)
 		},
 		"failed over after a reboot": func(r replicated) {
 			r.x.End(protecttest.GuestUUID)

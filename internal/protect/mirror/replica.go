@@ -239,7 +239,7 @@ func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ..
 // images may lack acknowledged writes: see DESIGN.md. For a primary without a relay the process is then started again, because its
 // QEMU cannot detach a replica while writes wait for it.
 func (h *Replicas) outdateIfUntrusted(ctx context.Context, g ft.Guest, by client) error {
-	if g.Pair.Replication.Copied() == 0 {
+	if m := g.Pair.Replication; m.Copied() == 0 && !m.Latched { // the relay writes the firmware's variables, too
 		return nil
 	}
 	why, err := h.whyUntrusted(ctx, g)

@@ -47,6 +47,7 @@ func onReplicated(t *testing.T, d qemusim.Definition, before func(p, x *protectt
 			before(r.p, r.x)
 		}
 		r.order("", "x")
+		keepConnected(t, w)
 		r.update()
 		test(r)
 	})

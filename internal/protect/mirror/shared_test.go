@@ -64,9 +64,6 @@ func TestDisksOnSharedStorage(t *testing.T) {
 				if x.Dom() != nil || len(x.Images) > 0 {
 					t.Errorf("the old host keeps %+v, %v", x.Dom(), x.Images)
 				}
-				if local == 0 { // else it may lack writes
-					y.End(protecttest.GuestUUID)
-				}
 				if err := errors.Join(w.Engine(t, "p").Reopen(t.Context(), protecttest.GuestUUID, 2), p.Relay().Reconnect(t.Context(), protecttest.GuestUUID, 2)); err != nil {
 					t.Fatal(err)
 				}

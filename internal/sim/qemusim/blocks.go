@@ -86,7 +86,7 @@ func (q *QEMU) drives() []*device {
 // writeBack is how long a promoted secondary takes to write its overlays back.
 const writeBack = time.Second
 
-// diskBytes is the size of each disk.
+// diskBytes is the size of a disk, unless it was resized or created with another.
 const diskBytes = 1 << 20
 
 // disks creates the block nodes and devices that QEMU has at its start.
@@ -135,6 +135,9 @@ func (q *QEMU) disk(n int, k ft.DiskSpec) {
 	add(format, k.Format, edge{"file", storage})
 	q.devices = append(q.devices, &device{id: k.Device, target: k.Target, node: format, virtio: strings.HasPrefix(k.Device, "virtio") && !q.pinned})
 	q.nodes[format].target = k.Target
+	if q.host != nil && q.host.Sizes[k.Image] > 0 {
+		q.nodes[format].bytes = q.host.Sizes[k.Image]
+	}
 	q.move(format, q.pinned)
 }
 

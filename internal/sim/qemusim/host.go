@@ -20,6 +20,8 @@ type Host struct {
 	Name    ft.HostID
 	Address string
 	Images  map[string]bool
+	// Sizes are those of the images that were created.
+	Sizes map[string]uint64
 	// Version2 are the images in version 2 of qcow2. Replaced are those that are not the files that QEMU has open.
 	Version2, Replaced map[string]bool
 	// Files has the content of read-only images. Those in Fetched were copied here.
@@ -67,6 +69,7 @@ type Domain struct {
 // Host adds a host to the world.
 func (w *World) Host(name ft.HostID, address string) *Host {
 	h := &Host{Name: name, Address: address, Images: map[string]bool{}, TPMs: map[string]string{}, KeptTPMs: map[string]string{}, Fail: map[string]error{}, w: w, domains: map[string]*Domain{}}
+	h.Sizes = map[string]uint64{}
 	h.Version2, h.Replaced, h.Files, h.Fetched = map[string]bool{}, map[string]bool{}, map[string]string{}, map[string]bool{}
 	h.born, h.relay = time.Now(), &Relay{Fail: map[string]error{}, h: h, guests: map[string]*attached{}}
 	w.hosts = append(w.hosts, h)

@@ -33,7 +33,7 @@ func (h *Host) CreateImage(ctx context.Context, image, _ string, bytes uint64) e
 	if err := h.call("create %s", image); err != nil {
 		return err
 	}
-	h.Images[image] = true
+	h.Images[image], h.Sizes[image] = true, bytes
 	delete(h.Version2, image)
 	h.empty(image)
 	return nil

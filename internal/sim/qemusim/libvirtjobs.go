@@ -24,6 +24,7 @@ func (q *QEMU) image(like string) *node {
 	q.nodes[storage] = &node{name: storage, driver: "file", bytes: q.nodes[like].bytes}
 	n := &node{name: format, driver: "qcow2", own: true, edges: []edge{{"file", storage}}, next: 1, needs: 1, bytes: q.nodes[like].bytes, target: q.nodes[like].target}
 	q.nodes[format] = n
+	q.move(format, q.nodes[like].thread)
 	return n
 }
 

@@ -221,7 +221,7 @@ func (r *Relay) Attach(ctx context.Context, a relay.Attachment) (out relay.Guest
 func (r *Relay) Detach(ctx context.Context, uuid string) error {
 	return r.call(ctx, "Detach", 0, func() error {
 		g := r.guests[uuid]
-		if g != nil && !g.ended() && g.q.Run != "postmigrate" && g.q.UsesRelay() {
+		if g != nil && !g.ended() && g.q.Run != "postmigrate" && g.q.asksFor(g.Secret) {
 			g.q.wrong("the relay forgets a guest that uses it: its writes wait for ever")
 		}
 		delete(r.guests, uuid)
@@ -371,4 +371,9 @@ func (q *QEMU) Holding() map[int][]string {
 		}
 	}
 	return all
+}
+
+// asksFor reports whether the writes to any disk go to the relay, under this secret.
+func (q *QEMU) asksFor(secret string) bool {
+	return slices.ContainsFunc(q.drives(), func(d *device) bool { n := q.toRelay(d); return n != nil && n.export == secret+"/"+d.target })
 }
