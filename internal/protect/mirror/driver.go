@@ -68,6 +68,8 @@ type Driver struct {
 	*protect.Engine
 	Options
 
+	resigned sync.Map // by UUID: a resignation that the probe has not taken yet
+
 	mu   sync.Mutex
 	sent map[string]string // by UUID: see lastSent
 }

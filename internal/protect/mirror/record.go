@@ -157,5 +157,15 @@ func (e *Driver) Reopen(ctx context.Context, uuid string, generation int) error 
 			return err
 		}
 	}
-	return e.SendReopen(ctx, ft.HostID(r.Host), q)
+	err = e.SendReopen(ctx, ft.HostID(r.Host), q)
+	if no, is := errors.AsType[*ft.Refusal](err); is && no.Code == ft.RefusedOutdated {
+		e.resigned.Store(uuid, resignation{generation, no.Detail})
+	}
+	return err
+}
+
+// resignation is why the host of a replica has outdated it. That host is there, so the probe asks for a resync.
+type resignation struct {
+	generation int
+	why        string
 }

@@ -246,7 +246,12 @@ func putShared(h *protecttest.Host, image string) {
 // watchAWhile lets the guest's host watch it for some seconds.
 func watchAWhile(t *testing.T, w *protecttest.World) {
 	t.Helper()
-	p, e := w.Hosts["p"], w.Engine(t, "p")
+	watchAWhileWith(t, w, w.Engine(t, "p"))
+}
+
+func watchAWhileWith(t *testing.T, w *protecttest.World, e *mirror.Driver) {
+	t.Helper()
+	p := w.Hosts["p"]
 	e.Connections = p.Connections
 	watch, err := protect.NewWatch(protect.WatchOptions{
 		Drivers:    e.Drivers,

@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
-	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -105,7 +104,7 @@ func (t *switchover) offering() Offering {
 }
 
 // announce tells the target that the guest is coming. An error means that the target was not asked. If it restarts the replica's
-// process, it may not answer in time: it is asked again for as long as the guest's writes wait.
+// process, it may not answer in time: it is asked again for as long as the replica is not lost.
 func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
 	if err := t.prepare(ctx); err != nil {
 		return targetNotAsked, err
@@ -129,8 +128,11 @@ func (t *switchover) announce(ctx context.Context) (targetAnswer, error) {
 			return targetReady, nil
 		case errors.As(t.answer, new(*ft.Refusal)):
 			return targetRefused, nil
-		case fault == nil || fault.Code != ft.FaultUnavailable || !t.StillBusy(ctx, to, t.answer) || clock.Now(ctx).Sub(began) >= relay.SlowAfter:
+		case fault == nil || fault.Code != ft.FaultUnavailable || !t.StillBusy(ctx, to, t.answer) || clock.Now(ctx).Sub(began) >= protect.SecondaryTimeout:
 			return targetUnknown, nil
+		}
+		if err := t.checkLatched(ctx); err != nil {
+			return targetNotAsked, t.abort(ctx, err)
 		}
 		if t.answer = clock.Sleep(ctx, protect.LookAgain); t.answer != nil {
 			return targetUnknown, nil //nolint:nilerr // stepReport returns it

@@ -13,7 +13,7 @@ import (
 	"ftagent/internal/wire"
 )
 
-// lateOnce is a hypervisor whose QEMU does not answer one blockdev-del in time.
+// lateOnce is a hypervisor whose QEMU does not answer one block-export-add in time.
 type lateOnce struct {
 	protect.Hypervisor
 	done *bool
@@ -30,7 +30,7 @@ func (h lateOnce) OpenSession(ctx context.Context, uuid string) (protect.Session
 }
 
 func (s lateSession) QMP(ctx context.Context, command string, in, out any) error {
-	if command == "blockdev-del" && !*s.done {
+	if command == "block-export-add" && !*s.done {
 		*s.done = true
 		return errors.New("no answer within 5s")
 	}

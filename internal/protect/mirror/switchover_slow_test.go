@@ -4,10 +4,8 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/protect"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/wire"
 )
@@ -33,17 +31,13 @@ func TestSwitchoverToAHostThatIsSlow(t *testing.T) {
 				last := x.QEMU()
 				w.Slow = func(wire.SwitchoverRequest) bool {
 					if x.QEMU() == last {
-						if w.Lost != "" { // the watch looks once a second
-							time.AfterFunc(protect.WatchEvery, func() { w.Mu.Lock(); defer w.Mu.Unlock(); w.Lost = "" })
-						}
 						return false
 					}
 					last, restarts = x.QEMU(), restarts+1
-					last.Migrate, w.Lost = listens, "the connection between the guest and its replica is closed"
+					last.Migrate = listens
 					return true
 				}
 				e := w.Engine(t, "p")
-				e.Settings.HoldWrites = time.Minute
 				if err := e.Switch(t.Context(), protecttest.Lease(), wire.SecondaryRef{Term: 3, By: "lead", Pair: "web", UUID: protecttest.GuestUUID, Generation: 1, To: "x"}); err != nil || restarts != 1 {
 					t.Fatalf("%v, after %d restarts: want one", err, restarts)
 				}
@@ -58,8 +52,7 @@ func TestSwitchoverToAHostThatIsSlow(t *testing.T) {
 func TestSwitchoverToAHostThatIsTooSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := mirroredOnShared(t)
-		w.Slow = func(wire.SwitchoverRequest) bool { w.Lost = "writes to the secondary's disk fail"; return true }
-		_ = switchOver(t.Context(), t, w, "p", "x") // how far it got is not known yet
+		w.Slow = func(wire.SwitchoverRequest) bool { w.Hosts["x"].QEMU().DiskError = "Input/output error"; return true }
 		err := switchOver(t.Context(), t, w, "p", "x")
 		if no := new(ft.Refusal); !errors.As(err, &no) || w.Primary().Run != "running" || w.Hosts["p"].Metadata().Role != ft.RolePrimary {
 			t.Errorf("%v, the guest is %s: want it refused", err, w.Primary().Run)

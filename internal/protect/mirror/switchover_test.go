@@ -41,6 +41,9 @@ func wantSwapped(t *testing.T, w *protecttest.World, at, copied ft.HostID, disks
 	if !q.Writes(lun) && len(w.Hosts[at].Dom().Live.Shared) > 0 || o.Run == "postmigrate" && o.Writes(lun) {
 		t.Errorf("%s: the disk on shared storage: written on %s: %v, on %s: %v", what, at, q.Writes(lun), copied, o.Writes(lun))
 	}
+	if o.UsesRelay() {
+		t.Errorf("%s: the replica's process still uses the relay of its host", what)
+	}
 	if all := written(q, disks); !slices.Equal(all, []int{m.Replication.Generation}) || !q.Replicated(o) {
 		t.Errorf("%s: writes go to generations %v, to the replica on %s: %v", what, all, copied, q.Replicated(o))
 	}
@@ -112,7 +115,7 @@ func TestSwitchoverFromADiskThatFails(t *testing.T) {
 	})
 }
 
-// Whichever command fails on either host, or is the last before the agent is stopped: the guest never runs twice, never
+// Whichever command of QEMU or call of the relay fails on either host, or is the last before the agent is stopped: the guest never runs twice, never
 // writes without a replica that could be started, and serves in the end.
 //
 //test:long
@@ -149,8 +152,18 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 							breaks(command)
 						}
 					}
+					r := w.Hosts[where].Relay()
+					r.Answers = func(context.Context) error {
+						if i++; i != n+1 {
+							return nil
+						}
+						if name = "a call of the relay"; stopped {
+							kill()
+						}
+						return errors.New("no, for once")
+					}
 					err := switchOver(ctx, t, w, "p", "x")
-					more, q.Before, q.Fail = i > n, nil, map[string]string{}
+					more, q.Before, q.Fail, r.Answers = i > n, nil, map[string]string{}, nil
 					if err == nil {
 						wantSwapped(t, w, "x", "p", disks, what())
 						return
@@ -229,21 +242,123 @@ func TestSwitchoverToAReplicaThatLacksAWrite(t *testing.T) {
 			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 				t.Fatal(err)
 			}
-			q := w.Primary()
+			q, fails := w.Primary(), func() { w.Hosts["x"].Dom().QEMU.DiskError = "Input/output error" }
 			if before {
-				w.Lost = "writes to the secondary's disk fail"
-			} else {
-				q.Before = func(command string) {
-					if command == "migrate" {
-						q.Before = nil
-						q.Emit("QUORUM_REPORT_BAD", `{"node-name":"nbd1","type":"write","error":"Input/output error"}`)
-					}
+				fails()
+			}
+			q.Before = func(command string) {
+				if command == "migrate" {
+					fails()
 				}
 			}
 			err := switchOver(t.Context(), t, w, "p", "x")
+			if !before { // QEMU waits for the write, until the replica has resigned
+				if refusalCode(err) != "" || !q.Blocked() {
+					t.Fatalf("%v: want the outcome unknown while QEMU does not answer", err)
+				}
+				if err := errors.Join(w.OutdateSecondary(t.Context(), "x", fromPrimary), w.Hosts["p"].Relay().Release(t.Context(), protecttest.GuestUUID, 1)); err != nil {
+					t.Fatal(err)
+				}
+				err = switchOver(t.Context(), t, w, "p", "x")
+			}
 			if no := new(ft.Refusal); !errors.As(err, &no) || q.Run != "running" || w.Hosts["p"].Metadata().Role != ft.RolePrimary {
 				t.Errorf("known before: %v: %v, and the guest is %s here", before, err, q.Run)
 			}
+		})
+	}
+}
+
+// The replica's host dies while the memory is sent. The guest's writes wait until the leader hears the refusal, so nobody waits for that host.
+func TestTheTargetDiesDuringASwitchover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, e, r := switching(t)
+		q := w.Primary()
+		q.Before = func(command string) {
+			if command == "migrate" {
+				w.Hosts["x"].Dom().QEMU.Hangs = true
+				e.Receive = func(context.Context, ft.HostID, wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+					t.Error("the host that is lost is asked")
+					return wire.SwitchoverTarget{}, errors.New("no answer in time")
+				}
+			}
+		}
+		q.Rest = time.Hour
+		if err := e.Switch(t.Context(), protecttest.Lease(), r); refusalCode(err) != ft.RefusedMechanism || q.Run != "running" {
+			t.Errorf("%v, and the guest is %s: want it to stay", err, q.Run)
+		}
+	})
+}
+
+// The guest's new host dies as it arrives. The process that it has left does not wait for that host when it ends.
+func TestAGuestIsStartedWhereItHasJustLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, e, r := switching(t)
+		p, receive := w.Hosts["p"], e.Receive
+		e.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+			if a.Back == nil {
+				return receive(ctx, at, a)
+			}
+			w.Hosts["x"].End(protecttest.GuestUUID)
+			w.Silent = map[ft.HostID]bool{"x": true}
+			return wire.SwitchoverTarget{}, errors.New("no answer in time")
+		}
+		if err := e.Switch(t.Context(), protecttest.Lease(), r); err == nil || refusalCode(err) != "" {
+			t.Fatalf("%v, want the outcome unknown", err)
+		}
+		p.Relay().Calls = nil
+		if err := p.Secondaries.Promote(t.Context(), fromLeader, protecttest.Lease()); err != nil || p.QEMU().Run != "running" {
+			t.Fatalf("%v: want it started", err)
+		}
+		if got, want := p.Relay().Calls, []string{"Release 1", "Detach"}; !slices.Equal(got, want) {
+			t.Errorf("the relay was told %v, want %v", got, want)
+		}
+	})
+}
+
+// An outgoing connection has taken the port for the guest's memory.
+func TestSwitchoverToAPortThatIsTaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, x := latchedOnX(t)
+		taken := x.Metadata().Replication.Ports.Migrate
+		x.QEMU().Fail["migrate-incoming"] = "Failed to bind socket: Address already in use"
+		q := w.Primary()
+		if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
+			t.Fatal(err)
+		}
+		wantSwapped(t, w, "x", "p", 1, "on another port")
+		if slices.ContainsFunc(q.Said, func(s string) bool {
+			return strings.HasSuffix(s, fmt.Sprint(":", taken)) && strings.HasPrefix(s, "migrate ")
+		}) {
+			t.Errorf("the memory was sent to the port %d: %v", taken, q.Said)
+		}
+	})
+}
+
+// Without a relay on both sides there is no switchover, and the guest keeps its replica.
+func TestSwitchoverWithAnOlderVersion(t *testing.T) {
+	for _, older := range []string{"the guest's graph", "the guest's host", "the replica's host"} {
+		t.Run(older, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, e, r := switching(t)
+				if older == "the guest's graph" {
+					w = protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
+					e = w.Engine(t, "p")
+				}
+				receive := e.Receive
+				e.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+					if older == "the guest's host" {
+						a.Relay = nil
+					}
+					there, err := receive(ctx, at, a)
+					if older == "the replica's host" {
+						there.Relay = nil
+					}
+					return there, err
+				}
+				if err := e.Switch(t.Context(), protecttest.Lease(), r); refusalCode(err) != ft.RefusedVersion || w.Primary().Run != "running" || !w.Primary().Replicated(w.Hosts["x"].QEMU()) {
+					t.Errorf("%v, and the guest is %s: want it refused for the version", err, w.Primary().Run)
+				}
+			})
 		})
 	}
 }
@@ -264,18 +379,16 @@ func TestAReplicaWhoseProcessHasEnded(t *testing.T) {
 	for name, switched := range map[string]bool{"the guest's host notices": false, "a switchover was tried": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := protecttest.MirrorShapes["by vhost, several disks"]
-				w := protecttest.NewWorld(t, d)
-				if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-					t.Fatal(err)
-				}
+				w, e, r := switching(t)
+				d := w.Hosts["p"].Dom().Live
 				w.Hosts["x"].End(protecttest.GuestUUID)
 				if switched {
-					if no := new(ft.Refusal); !errors.As(switchOver(t.Context(), t, w, "p", "x"), &no) || w.Primary().Run != "running" {
+					if no := new(ft.Refusal); !errors.As(e.Switch(t.Context(), protecttest.Lease(), r), &no) || w.Primary().Run != "running" {
 						t.Errorf("%+v, the guest is %s: want it refused to move to that replica", no, w.Primary().Run)
 					}
 				}
-				watchAWhile(t, w)
+				_ = protecttest.Reconnect(t.Context(), e) // the metadata show the answer
+				watchAWhileWith(t, w, e)
 				if m := w.Hosts["p"].Metadata().Replication; !w.Hosts["x"].Metadata().Replication.Outdated || m.State != ft.ProtectionUnprotected || m.Suspended == nil || !m.Suspended.Over(time.Now()) || w.Primary().Run != "running" {
 					t.Fatalf("%+v, the guest is %s: want it alone, and the leader to bring the replica up to date", m, w.Primary().Run)
 				}
@@ -304,7 +417,7 @@ func TestAReplicaIsStartedAnew(t *testing.T) {
 		x := w.Hosts["x"]
 		images, before := maps.Clone(x.Images), x.QEMU()
 		before.Fail["block-export-add"] = "no"
-		if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
+		if err := errors.Join(w.Engine(t, "p").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID), protecttest.Reconnect(t.Context(), w.Engine(t, "p"))); err != nil {
 			t.Fatal(err)
 		}
 		wantMirror(t, w, "x", len(d.Disks), "renewed")

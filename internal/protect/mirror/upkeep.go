@@ -68,6 +68,9 @@ func (w *upkeep) run(ctx context.Context, update func(context.Context) error) {
 func (w *upkeep) shortfallOf(g ft.Guest) shortfall {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if r, is := w.d.resigned.LoadAndDelete(w.UUID); is {
+		w.refusalOf, w.refusal = r.(resignation).generation, r.(resignation).why
+	}
 	s := shortfall{useless: staleSources(g), behind: lags(unsyncedDisks(g), w.behind)}
 	if w.refusalOf == g.Pair.Replication.Generation {
 		s.useless = cmp.Or(s.useless, w.refusal)

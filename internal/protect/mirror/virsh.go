@@ -75,7 +75,8 @@ func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 
 // whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.
 func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, err error) {
-	if _, inOrder := h.ended.Load(g.UUID); inOrder && !g.State.Active() {
+	_, inOrder := h.ended.Load(g.UUID)
+	if inOrder && !g.State.Active() {
 		return "", nil
 	}
 	if !g.State.Active() {
@@ -92,7 +93,7 @@ func (h *Replicas) whyUntrusted(ctx context.Context, g ft.Guest) (why string, er
 			if err == nil && !offers { // an agent was stopped while it reopened them
 				offers, err = takesBeats(ctx, q)
 			}
-			if !offers {
+			if !offers && !inOrder {
 				why = "was started again after it had ended" // and the agent does not know how
 			}
 			return err

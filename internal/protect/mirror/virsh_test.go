@@ -10,7 +10,7 @@ import (
 	"ftagent/internal/sim/qemusim"
 )
 
-// Somebody resumes the replica before or during a switchover. The guest arrives. It keeps its replica unless it has written
+// Somebody resumes the replica before or during a switchover. The guest arrives. It keeps its replica unless it has run
 // without it: then that is outdated, and the next order makes another.
 func TestAReplicaIsResumed(t *testing.T) {
 	for shape, d := range protecttest.MirrorShapes {
@@ -35,7 +35,7 @@ func TestAReplicaIsResumed(t *testing.T) {
 					if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
 						t.Fatal(err)
 					}
-					if !tt.during || tt.wrote == 0 {
+					if !tt.during {
 						wantSwapped(t, w, "x", "p", len(d.Disks), "switched")
 						return
 					}
@@ -77,7 +77,7 @@ func TestAReplicaIsCalmed(t *testing.T) {
 func TestAReplicaIsStartedByHand(t *testing.T) {
 	for name, ask := range map[string]func(*testing.T, *protecttest.World) error{
 		"the guest misses it": func(t *testing.T, w *protecttest.World) error {
-			return w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID)
+			return protecttest.Reconnect(t.Context(), w.Engine(t, "p"))
 		},
 		"a switchover": func(t *testing.T, w *protecttest.World) error { return switchOver(t.Context(), t, w, "p", "x") },
 	} {

@@ -244,7 +244,8 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := mirror.New(e, mirror.Options{
+	var d *mirror.Driver
+	d = mirror.New(e, mirror.Options{
 		Identity: func() (string, error) { return "CN=" + string(at), nil },
 		Replicas: w.Hosts[at].Secondaries,
 		Relay:    w.Hosts[at].Relay(), RelayName: w.Hosts[at].relayName,
@@ -259,6 +260,11 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			}
 			a.Named = a.Named && !w.Hosts[at].Older && !w.Hosts[a.By].Older
 			there, err := h.Receive(ctx, a)
+			if a.Back == nil || err != nil { // otherwise the switchover ends before the latch looks
+				if ctx := context.WithoutCancel(ctx); Reconnect(ctx, d) != nil {
+					_ = Reconnect(ctx, d) // a test may have failed one command
+				}
+			}
 			if w.Slow != nil && w.Slow(a) {
 				time.Sleep(10 * time.Second)
 				return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}

@@ -123,7 +123,7 @@ func (q *QEMU) queryMigrate() any {
 		if q.passes++; q.Rest <= q.downtime {
 			q.arrive()
 		}
-		sent += q.passes
+		sent = min(99, sent+q.passes)
 	}
 	return object0{"status": q.Migrate, "ram": object0{"total": 100, "remaining": 100 - sent, "transferred": sent, "dirty-sync-count": q.passes}}
 }
