@@ -52,6 +52,7 @@ type standing uint8
 const (
 	settled    standing = iota // there was none, or it was granted
 	unanswered                 // no leader has decided it, but it may have reached the ledger
+	switching                  // a switchover is under way: the ledger refuses, but the replica may still resign
 	refused                    // a failover is under way, or has taken place
 )
 
@@ -76,7 +77,7 @@ func decide(r *replica, leader standing, seen time.Time) (s step, lost string) {
 	switch lost = r.trouble(seen); {
 	case r.outdated:
 		return stepRelease, lost
-	case lost != "" && leader == unanswered:
+	case lost != "" && (leader == unanswered || leader == switching):
 		return stepResign, lost
 	case lost != "":
 		return stepLedger, lost

@@ -94,13 +94,16 @@ func (l *Latches) askLedger(ctx context.Context, h Replica, limit time.Duration)
 	a, err := l.o.Ask(quick, wire.LeaseRequest{Half: l.holder(h), Standalone: true})
 	if err != nil && quick.Err() == nil { // during a failover the leader answers with an error
 		if w, known := l.record(quick, h); known && l.takenOver(w, h) {
-			a.May, err = ft.LeaseWait, nil
+			a, err = wire.LeaseAnswer{May: ft.LeaseWait, Record: w}, nil
 		}
 	}
 	switch {
 	case err != nil:
 		l.with(h.UUID, func(g *guest) { g.leader = max(g.leader, unanswered) })
 		return err
+	case a.May != ft.LeaseGranted && a.Record.Failing() && a.Record.Failover.Kind() == ft.FailoverSwitchover:
+		l.with(h.UUID, func(g *guest) { g.leader = switching })
+		return ErrTakenOver
 	case a.May != ft.LeaseGranted:
 		l.with(h.UUID, func(g *guest) { g.leader = refused })
 		return ErrTakenOver

@@ -41,7 +41,7 @@ func (l *Latches) Override(ctx context.Context, all []Replica) (forced bool, err
 		return false, err
 	}
 	leader := settled
-	if l.with(all[0].UUID, func(g *guest) { leader = g.leader }); leader == refused {
+	if l.with(all[0].UUID, func(g *guest) { leader = g.leader }); leader >= switching {
 		return false, ErrTakenOver
 	}
 	for _, h := range all {

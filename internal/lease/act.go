@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/wire"
 )
 
@@ -20,20 +21,20 @@ const (
 )
 
 // keep does what the lease of a primary calls for.
-func (k *Keeper) keep(ctx context.Context, g ft.Guest) outcome {
-	// libvirt says that a guest runs if an agent has paused it through QEMU's monitor.
-	o := Observation{Silence: k.silence(ctx), FenceAfter: k.o.FenceAfter, Suspended: g.State == ft.GuestPaused}
+func (k *Keeper) keep(ctx context.Context, g ft.Guest, action Action) outcome {
 	if h, known := k.o.Host.Health(g.UUID); known {
-		g = h.Shown(g)
+		g = h.Shown(g) // libvirt says that a guest runs if an agent has paused it through QEMU's monitor
 	}
-	var action Action
-	k.with(g.UUID, func(p *primary) {
-		o.Guest, o.Busy = g, p.job != nil
-		p.asleep, action = g.Stopped == ft.StopSuspended, p.Next(o)
-	})
 	switch action {
-	case ActionRequest, ActionCheck, ActionBind, ActionRelease:
+	case ActionCheck:
+		if !g.State.Active() {
+			return k.follow(ctx, g, action)
+		}
+		k.destroyIfRevoked(ctx, g)
+	case ActionRequest, ActionBind, ActionRelease:
 		return k.follow(ctx, g, action)
+	case ActionOutdate:
+		k.outdate(ctx, g)
 	case ActionPause:
 		if !k.pause(ctx, g) {
 			return notPaused
@@ -57,15 +58,18 @@ func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 // follow sends the request for an action to the leader, and follows the answer.
 func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
 	var before, after int
-	var paused, pausing bool
+	var paused, pausing, beats bool
 	k.with(g.UUID, func(p *primary) { before, pausing = p.Drills(), p.pausing > 0 })
 	if pausing {
 		return kept
 	}
 	q := k.request(g.UUID, *g.Pair, action)
 	a, err := k.ask(ctx, q)
-	k.with(g.UUID, func(p *primary) { after, paused = p.Drills(), p.Paused() })
+	k.observed(ctx, g.UUID, func(p *primary, o Observation) {
+		after, paused, beats = p.Drills(), p.Paused(), o.Guest.State.Active() && p.state < Expired && p.basis(o) == onBeats
+	})
 	switch {
+	case beats && (paused || after != before || a.May == ft.LeaseWait): // its guard decides, and the replica's host waits for that
 	case err != nil || after != before:
 		k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("no valid answer from the leader about a lease: asking again")
 		if paused {
@@ -96,32 +100,66 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 // pause lets the lease of a primary expire, and reports whether the guest is paused. It is called again and again, in case
 // something has resumed the guest.
 func (k *Keeper) pause(ctx context.Context, g ft.Guest) bool {
-	var first, asleep bool
+	var first bool
 	var running *job
-	k.with(g.UUID, func(p *primary) {
-		first, asleep, running = p.Expire(), p.asleep, p.job
-		if p.unhold == nil {
-			p.unhold = k.o.Host.Hold(g.UUID)
-		}
-	})
+	k.with(g.UUID, func(p *primary) { first, running = p.Expire(), p.job })
 	if first {
 		k.o.Log.Warn().Str("guest", g.Name).Msg("no leader with a majority answers, or a failover is running: the guest is paused, because it may be started elsewhere")
 	}
+	k.hold(g.UUID)
 	if running != nil { // it would resume the guest
 		running.interrupt(ctx)
 	}
-	if asleep { // if it wakes up, the next check pauses it
-		return true
-	}
+	return k.stop(ctx, g.UUID, first)
+}
+
+// hold keeps the watch from resuming a guest.
+func (k *Keeper) hold(uuid string) {
+	k.with(uuid, func(p *primary) {
+		if p.unhold == nil {
+			p.unhold = k.o.Host.Hold(uuid)
+		}
+	})
+}
+
+// stop pauses a guest whose lease says so, and reports whether it is paused.
+func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 	quick, cancel := clock.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	err := k.o.Host.Pause(quick, g.UUID)
+	var asleep, owners bool
+	var name string
+	k.with(uuid, func(p *primary) { asleep, owners, name = p.asleep(), p.ownersPause(), p.listed.Name })
+	if owners && !asleep { // its owner may have resumed it since
+		guests, err := k.o.Host.Guests(quick)
+		owners = err == nil && slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.UUID == uuid && g.State == ft.GuestPaused })
+	}
+	k.with(uuid, func(p *primary) { p.own = p.own || !owners && !asleep }) // before the pause, for the next agent
+	var err error
+	if !asleep { // if it wakes up, it is paused the next time
+		err = k.o.Host.Pause(quick, uuid)
+	}
+	k.with(uuid, func(p *primary) { p.stands = err == nil || p.stands && p.listed.State == ft.GuestPaused })
 	if err != nil && ctx.Err() == nil {
-		k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest could not be paused: trying again")
+		k.o.Log.Error().Err(err).Str("guest", name).Msg("the guest could not be paused: trying again")
 	} else if first {
 		k.o.Report()
 	}
 	return err == nil
+}
+
+// unpause undoes stop.
+func (k *Keeper) unpause(ctx context.Context, uuid string) error {
+	ctx, cancel := clock.WithTimeout(ctx, resumeTimeout)
+	defer cancel()
+	var asleep, owners bool
+	k.with(uuid, func(p *primary) { asleep, owners, p.stands = p.asleep(), p.ownersPause(), false })
+	switch {
+	case asleep:
+		return nil
+	case owners:
+		return k.o.Host.Restore(ctx, uuid)
+	}
+	return k.o.Host.Resume(ctx, uuid)
 }
 
 // grant takes a lease that the leader has granted, unless a drill has begun since the request, at which there had been
@@ -130,18 +168,26 @@ func (k *Keeper) grant(g ft.Guest, q wire.LeaseRequest, record ft.ServeRecord, d
 	k.with(g.UUID, func(p *primary) {
 		if taken = p.Drills() == drills; taken {
 			p.Grant(q, record)
-			k.o.Host.Outdated(g.UUID, record.Generation)
+			k.ledgerSays(g.UUID, record)
 			p.endHold()
 		}
 	})
 	return taken
 }
 
+// ledgerSays has a guest leave the secondaries that the ledger has outdated.
+func (k *Keeper) ledgerSays(uuid string, record ft.ServeRecord) {
+	k.o.Host.Outdated(uuid, record.Generation)
+	if k.o.Latches != nil {
+		k.o.Latches.Lose(uuid, record.Generation, latch.OutdatedByLedger)
+	}
+}
+
 func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {
 	ctx, cancel := clock.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
-	var release, asleep bool
-	k.with(g.UUID, func(p *primary) { release, asleep = p.MustRelease(g), p.asleep })
+	var release bool
+	k.with(g.UUID, func(p *primary) { release = p.MustRelease(g) })
 	if release {
 		if err := k.outdateReplica(ctx, g); err != nil {
 			return fmt.Errorf("its replica could still be started: %w", err)
@@ -150,10 +196,7 @@ func (k *Keeper) resume(ctx context.Context, g ft.Guest) error {
 			k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the metadata still say that the pair is protected")
 		}
 	}
-	if asleep {
-		return nil
-	}
-	return k.o.Host.Resume(ctx, g.UUID)
+	return k.unpause(ctx, g.UUID)
 }
 
 // outdateReplica has the ledger say that the replica of a paused guest may not be started. A guest that has just been
@@ -195,8 +238,9 @@ func (k *Keeper) destroy(ctx context.Context, g ft.Guest) {
 	}
 	log.Warn().Int("generation", g.Pair.Replication.Generation).Msg("the pair was failed over: its old primary is stopped")
 	k.with(g.UUID, func(p *primary) {
+		p.Lease = Lease{}
 		p.endHold()
-		delete(k.primaries, g.UUID)
+		k.forget(g.UUID, p)
 	})
 	k.o.Report()
 }
@@ -209,8 +253,8 @@ func (k *Keeper) unchanged(ctx context.Context, listed ft.Guest) bool {
 	})
 }
 
-// destroyStray destroys a guest that somebody has started from its old disks, if it serves on another host.
-func (k *Keeper) destroyStray(ctx context.Context, g ft.Guest) {
+// destroyIfRevoked destroys a guest if it serves on another host. It changes nothing in the ledger.
+func (k *Keeper) destroyIfRevoked(ctx context.Context, g ft.Guest) {
 	if a, err := k.ask(ctx, k.request(g.UUID, *g.Pair, ActionCheck)); err == nil && a.May == ft.LeaseRevoked {
 		k.destroy(ctx, g)
 	}

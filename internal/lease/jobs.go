@@ -12,8 +12,9 @@ import (
 
 // job is an order or a switchover that works on a guest.
 type job struct {
-	cancel context.CancelFunc
-	done   chan struct{}
+	cancel     context.CancelFunc
+	done       chan struct{}
+	switchover bool
 }
 
 // interrupt cancels the job, and gives it some time to let go of the guest.
@@ -29,10 +30,10 @@ func (j *job) interrupt(ctx context.Context) {
 }
 
 // run runs work as the job of a guest, and reports whether it was interrupted.
-func (k *Keeper) run(ctx context.Context, uuid string, work func(context.Context) error) (interrupted bool, err error) {
+func (k *Keeper) run(ctx context.Context, uuid string, switchover bool, work func(context.Context) error) (interrupted bool, err error) {
 	inner, cancel := clock.WithCancel(ctx)
 	defer cancel()
-	j := &job{cancel: cancel, done: make(chan struct{})}
+	j := &job{cancel: cancel, done: make(chan struct{}), switchover: switchover}
 	k.with(uuid, func(p *primary) { p.job = j })
 	err = work(inner)
 	k.with(uuid, func(p *primary) { p.job = nil })
@@ -44,29 +45,36 @@ func (k *Keeper) run(ctx context.Context, uuid string, work func(context.Context
 // guest is resumed.
 func (k *Keeper) RunOrder(ctx context.Context, uuid string, order func(ctx context.Context, again bool) error) error {
 	for again := false; ; again = true {
-		for !k.mayRun(uuid) {
+		for !k.mayRun(clock.Now(ctx), uuid) {
 			if err := clock.Sleep(ctx, CheckEvery); err != nil {
 				return err
 			}
 		}
-		if interrupted, err := k.run(ctx, uuid, func(ctx context.Context) error { return order(ctx, again) }); !interrupted {
+		if interrupted, err := k.run(ctx, uuid, false, func(ctx context.Context) error { return order(ctx, again) }); !interrupted {
 			return err
 		}
 	}
 }
 
-// mayRun reports whether a guest is known not to be paused. That takes a check: an earlier agent may have paused it.
-func (k *Keeper) mayRun(uuid string) bool {
+// mayRun reports whether a guest is known not to be paused. That takes a check: an earlier agent may have paused it. A guest that was
+// restarted has its old replica outdated first.
+func (k *Keeper) mayRun(now time.Time, uuid string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	p := k.primaries[uuid]
-	return !k.newest.at.IsZero() && (p == nil || p.State() == Pending || p.State() == Held)
+	if p == nil || k.newest.at.IsZero() {
+		return !k.newest.at.IsZero()
+	}
+	if p.listed.State.Active() && p.basis(k.observation(now, uuid, p)) == onNothing {
+		return false
+	}
+	return p.State() == Pending || p.State() == Held
 }
 
 // RunSwitchover runs a switchover that the leader has ordered. It is interrupted if the lease expires.
 func (k *Keeper) RunSwitchover(ctx context.Context, uuid string, switchover func(context.Context) error) error {
 	k.Acquire(uuid) // an earlier agent may have left the guest paused in the middle of it
-	_, err := k.run(ctx, uuid, switchover)
+	_, err := k.run(ctx, uuid, true, switchover)
 	return err
 }
 
@@ -74,6 +82,7 @@ func (k *Keeper) RunSwitchover(ctx context.Context, uuid string, switchover func
 func (k *Keeper) Acquire(uuid string) {
 	k.with(uuid, func(p *primary) {
 		p.Switchover()
+		k.lent = k.contact
 		p.endHold()
 	})
 }
@@ -93,7 +102,7 @@ func (k *Keeper) ExpireIfPaused(ctx context.Context, uuid string) {
 
 // PauseForDrill pauses a primary until its failover has ended. It returns an error if the guest is not paused.
 func (k *Keeper) PauseForDrill(ctx context.Context, g ft.Guest) error {
-	k.with(g.UUID, func(p *primary) { p.Drill(); p.pausing++ })
+	k.with(g.UUID, func(p *primary) { p.Drill(); p.pausing++; p.listed = g })
 	defer k.with(g.UUID, func(p *primary) { p.pausing-- })
 	k.pause(ctx, g)
 	return k.o.Host.Pause(ctx, g.UUID)
@@ -117,7 +126,11 @@ func (k *Keeper) Confirm(ctx context.Context, uuid string, meta ft.PairMark, rel
 		switch granted := a.May == ft.LeaseGranted; {
 		case granted && !p.Paused():
 			p.Grant(q, a.Record)
-			k.o.Host.Outdated(uuid, a.Record.Generation)
+			k.ledgerSays(uuid, a.Record)
+			k.lent, p.tied = k.contact, 0
+			if k.storeNote(uuid, p, p.note()); p.noted.Tied != 0 {
+				err = fmt.Errorf("%s may leave its secondary, but the next agent would not know that", meta.Name)
+			}
 		case granted && release: // not a refusal: the ledger has outdated the secondary
 			err = fmt.Errorf("%s may leave its secondary, but was paused before the leader answered", meta.Name)
 		default:

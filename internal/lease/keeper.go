@@ -87,6 +87,8 @@ type Keeper struct {
 	// accepted is when this agent sent the last report that a leader has accepted. contact is the same, but until there
 	// is one, it is the agent's start, or the last contact of an agent that has crashed.
 	accepted, contact time.Time
+	began             time.Time   // when this agent started
+	lent              time.Time   // when a guest last got a lease from the leader that a check may not have seen
 	newest            checkResult // of the last check that could list the guests
 	noLibvirt         bool
 	primaries         map[string]*primary // by UUID
@@ -95,11 +97,23 @@ type Keeper struct {
 // primary is a guest that has a lease, or an order.
 type primary struct {
 	Lease
-	asleep  bool   // its own power management has suspended it: there is nothing to pause or to resume
-	unhold  func() // ends Host.Hold; nil: there is none
-	pausing int    // calls of PauseForDrill that have not returned: they would undo a resume, so no lease is requested
-	job     *job   // nil: no order or switchover works on it
+	listed  ft.Guest // as libvirt has last described it; zero: it needs no lease
+	noted   note     // what is stored for the next agent
+	unhold  func()   // ends Host.Hold; nil: there is none
+	unguard func()   // ends its guard, and waits for that; nil: it has none
+	pausing int      // calls of PauseForDrill that have not returned: they would undo a resume, so no lease is requested
+	job     *job     // nil: no order or switchover works on it
+
+	stands     bool      // the last pause has succeeded, and no resume has begun since
+	lapsedAt   time.Time // when its lease last lapsed
+	noteFailed bool
 }
+
+// asleep reports whether its own power management has suspended the guest: there is nothing to pause or to resume.
+func (p *primary) asleep() bool { return p.listed.Stopped == ft.StopSuspended }
+
+// ownersPause reports whether libvirt has paused the guest for somebody else than an agent.
+func (p *primary) ownersPause() bool { return p.listed.State == ft.GuestPaused && !p.own }
 
 func (p *primary) endHold() {
 	if p.unhold != nil {
@@ -111,14 +125,38 @@ func (p *primary) endHold() {
 // NewKeeper returns a keeper that knows no guest yet.
 func NewKeeper(o Options) *Keeper { return &Keeper{o: o, primaries: map[string]*primary{}} }
 
-// with calls f with the state of a guest, under the lock.
+// with calls f with the state of a guest, under the lock, and stores what the next agent must know.
 func (k *Keeper) with(uuid string, f func(*primary)) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.primaries[uuid] == nil {
-		k.primaries[uuid] = &primary{}
+	p := k.primaries[uuid]
+	if p == nil {
+		n := k.readNote(uuid)
+		p = &primary{Lease: leaseFrom(n), noted: n}
+		k.primaries[uuid] = p
 	}
-	f(k.primaries[uuid])
+	f(p)
+	k.storeNote(uuid, p, p.note())
+}
+
+// observed is with, and gives f what is known about the guest now.
+func (k *Keeper) observed(ctx context.Context, uuid string, f func(*primary, Observation)) {
+	k.with(uuid, func(p *primary) { f(p, k.observation(clock.Now(ctx), uuid, p)) })
+}
+
+// observation returns what is known about a guest; mu is held.
+func (k *Keeper) observation(now time.Time, uuid string, p *primary) Observation {
+	o := Observation{
+		Guest: p.listed, Silence: now.Sub(k.contact), FenceAfter: k.o.FenceAfter, Suspended: p.listed.State == ft.GuestPaused,
+		Busy: p.job != nil, Switching: p.job != nil && p.job.switchover, Now: now, Began: k.began,
+	}
+	if h, known := k.o.Host.Health(uuid); known {
+		o.Guest = h.Shown(p.listed)
+	}
+	if k.o.Latches != nil {
+		o.Latch = k.o.Latches.Status(uuid)
+	}
+	return o
 }
 
 // Renew notes that a leader with a majority has accepted a report that was sent at this time.
@@ -135,6 +173,7 @@ func (k *Keeper) Renew(sent time.Time) {
 func (k *Keeper) Until() time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	k.lent = k.contact
 	return k.accepted.Add(k.o.FenceAfter)
 }
 
@@ -151,14 +190,6 @@ func (k *Keeper) State(uuid string) State {
 // Paused reports whether a guest must not run.
 func (k *Keeper) Paused(uuid string) bool { return k.State(uuid).Paused() }
 
-// Shown returns a guest, with its health, as the cluster is to see it.
-func (k *Keeper) Shown(g ft.Guest) ft.Guest {
-	if h, known := k.o.Host.Health(g.UUID); known {
-		return h.Shown(g)
-	}
-	return g
-}
-
 // Run checks the guests until ctx ends. It pauses no guest when it ends.
 func (k *Keeper) Run(ctx context.Context) error {
 	k.begin(ctx)
@@ -167,6 +198,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.check(ctx)
 		_ = clock.Sleep(ctx, max(time.Millisecond, next.Sub(clock.Now(ctx)))) // fails only when ctx ends
 	}
+	k.endGuards(nil)
 	return nil
 }
 
@@ -174,6 +206,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 func (k *Keeper) begin(ctx context.Context) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if k.began.IsZero() {
+		k.began = clock.Now(ctx)
+	}
 	if k.contact.IsZero() {
 		k.contact = clock.Now(ctx).Add(-k.o.LastContact.read(ResetsAfter(k.o.FenceAfter, WatchdogTimeout)))
 	}
@@ -201,6 +236,7 @@ func (k *Keeper) check(ctx context.Context) {
 		k.mu.Unlock()
 		return
 	}
+	k.prepare(ctx, guests)
 	leased := map[string]bool{}
 	outcomes := make([]outcome, len(guests))
 	var work []func(context.Context)
@@ -208,14 +244,17 @@ func (k *Keeper) check(ctx context.Context) {
 		switch {
 		case Needed(g) || k.unnamedReplica(ctx, g):
 			leased[g.UUID] = true
+			action, needsLeader := k.next(ctx, g)
 			result.primaries = result.primaries || g.State.Active()
-			work = append(work, func(ctx context.Context) { outcomes[i] = k.keep(ctx, g) })
+			result.needLeader = result.needLeader || needsLeader
+			work = append(work, func(ctx context.Context) { outcomes[i] = k.keep(ctx, g, action) })
 		case stray(g):
-			work = append(work, func(ctx context.Context) { k.destroyStray(ctx, g) })
+			work = append(work, func(ctx context.Context) { k.destroyIfRevoked(ctx, g) })
 		default:
 			outcomes[i] = mayStart
 		}
 	}
+	k.endGuards(leased)
 	clock.All(ctx, work) // no guest waits for an answer about another one
 	result.notPaused = slices.Contains(outcomes, notPaused)
 	k.autostart(ctx, guests, outcomes)
@@ -225,9 +264,55 @@ func (k *Keeper) check(ctx context.Context) {
 	}
 }
 
+// prepare reads what else a check must know about the guests that libvirt has just listed.
+func (k *Keeper) prepare(ctx context.Context, guests []ft.Guest) {
+	if k.newest.at.IsZero() { // only this goroutine writes it
+		for _, g := range guests {
+			k.with(g.UUID, func(*primary) {}) // an earlier agent may have left a note
+		}
+	}
+	if slices.ContainsFunc(guests, latched) {
+		k.o.Latches.Look(ctx) // or a replica that was latched a moment ago would be missing
+	}
+}
+
+// next takes a new description of a primary, gives it a guard if it needs one, and returns what to do about it.
+func (k *Keeper) next(ctx context.Context, g ft.Guest) (action Action, needsLeader bool) {
+	guarded := false
+	k.with(g.UUID, func(p *primary) {
+		p.listed, guarded = g, p.unguard != nil
+		o := k.observation(clock.Now(ctx), g.UUID, p)
+		action = p.Next(o)
+		needsLeader = g.State.Active() && p.needsLeader(o)
+	})
+	if latched(g) && !guarded {
+		unguard := clock.Go(ctx, func(ctx context.Context) { k.guard(ctx, g.UUID) })
+		k.with(g.UUID, func(p *primary) { p.unguard = unguard })
+	}
+	return action, needsLeader
+}
+
+// endGuards ends the guards of all guests but these.
+func (k *Keeper) endGuards(leased map[string]bool) {
+	var guards []func()
+	k.mu.Lock()
+	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
+		if p := k.primaries[uuid]; !leased[uuid] && p.unguard != nil {
+			guards, p.unguard = append(guards, p.unguard), nil
+		}
+	}
+	k.mu.Unlock()
+	for _, stop := range guards {
+		stop()
+	}
+}
+
 // unnamedReplica reports whether a guest needs a lease although its metadata name no replica. Normally they are written
-// in a moment, so it is left alone while a leader hears this host.
+// in a moment, so one that is not latched is left alone while a leader hears this host.
 func (k *Keeper) unnamedReplica(ctx context.Context, g ft.Guest) bool {
+	if latched(g) {
+		return len(k.o.Latches.Status(g.UUID).Latched) > 0 || g.State.Active() && k.Paused(g.UUID)
+	}
 	h, known := k.o.Host.Health(g.UUID)
 	return known && joined(g, h) && (k.silence(ctx) >= k.o.FenceAfter || k.Paused(g.UUID))
 }
@@ -238,9 +323,17 @@ func (k *Keeper) finish(result checkResult, leased map[string]bool) {
 	defer k.mu.Unlock()
 	k.newest = result
 	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
-		if p := k.primaries[uuid]; !leased[uuid] && p.job == nil {
-			p.endHold()
-			delete(k.primaries, uuid)
+		if p := k.primaries[uuid]; !leased[uuid] {
+			k.forget(uuid, p)
 		}
+	}
+}
+
+// forget drops the lease of a guest; mu is held. A job that works on it keeps its state, but no more.
+func (k *Keeper) forget(uuid string, p *primary) {
+	p.listed, p.outdated, p.tied, p.own = ft.Guest{}, 0, 0, false
+	if k.storeNote(uuid, p, note{}); p.job == nil && p.unguard == nil {
+		p.endHold()
+		delete(k.primaries, uuid)
 	}
 }

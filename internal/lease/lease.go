@@ -12,12 +12,17 @@ type Lease struct {
 	state State
 
 	// What the ledger says about the secondaries.
-	outdated int    // no secondary up to this generation will ever be promoted
-	bound    int    // the ledger has bound the guest to this generation, or never will
-	count    uint64 // ft.ServeRecord.Count of the newest answer
+	outdated int // no secondary up to this generation will ever be promoted
+	bound    int // the ledger has bound the guest to this generation, or never will
+	// tied is the generation to which the ledger has bound the guest, until an order may leave that secondary. Unlike bound, it
+	// stays when the guest only asks for its lease.
+	tied  int
+	count uint64 // ft.ServeRecord.Count of the newest answer
 
 	// suspect means that the replica may lack writes, or that the ledger may have outdated it.
 	suspect bool
+	// own means that the guest is paused by an agent, although libvirt says that its owner has done that.
+	own bool
 
 	pausedChecks int // how often the guest was checked in state Unknown
 	sentChecks   int // in how many checks in a row an abandoned switchover has kept it paused
@@ -32,16 +37,17 @@ const (
 	Unknown State = iota // this agent has not judged the guest yet: an earlier one may have paused it
 	Pending              // the leader has yet to confirm that the guest may run; meanwhile it is not paused
 	Held                 // the leader has confirmed it
+	Lapsed               // the guest is paused until its replica answers beats again, or is outdated
 	Expired              // the guest is paused until the leader confirms it again
 	Revoked              // the guest was failed over, and is destroyed
 )
 
-var stateNames = enum.Names{"unknown", "pending", "held", "expired", "revoked"}
+var stateNames = enum.Names{"unknown", "pending", "held", "lapsed", "expired", "revoked"}
 
 func (s State) String() string { return stateNames.Text(int(s)) }
 
 // Paused reports whether a guest must not run in this state.
-func (s State) Paused() bool { return s == Expired || s == Revoked }
+func (s State) Paused() bool { return s == Lapsed || s == Expired || s == Revoked }
 
 // event is what changes the state of a lease.
 type event uint8
@@ -54,46 +60,53 @@ const (
 	expired                 // it is paused, or was found paused
 	switchover              // the leader has ordered a switchover from or to this host
 	revoked                 // the leader says that it serves elsewhere
+	lapsed                  // a replica may take over, and has answered no beat
+	renewed                 // that is over, and the guest is resumed
 )
 
 // transitions is the next state for each state and event.
-var transitions = [...][revoked + 1]State{
-	//        seen     stopped  granted  denied   expired  switchover  revoked
-	Unknown: {Pending, Pending, Unknown, Unknown, Expired, Held, Revoked},
-	Pending: {Pending, Pending, Held, Pending, Expired, Held, Revoked},
-	Held:    {Held, Pending, Held, Pending, Expired, Held, Revoked},
-	Expired: {Expired, Pending, Held, Expired, Expired, Held, Revoked},
-	Revoked: {Revoked, Pending, Held, Revoked, Revoked, Held, Revoked},
+var transitions = [...][renewed + 1]State{
+	//        seen     stopped  granted  denied   expired  switchover revoked  lapsed  renewed
+	Unknown: {Pending, Pending, Unknown, Unknown, Expired, Held, Revoked, Lapsed, Unknown},
+	Pending: {Pending, Pending, Held, Pending, Expired, Held, Revoked, Lapsed, Pending},
+	Held:    {Held, Pending, Held, Pending, Expired, Held, Revoked, Lapsed, Held},
+	Lapsed:  {Lapsed, Pending, Held, Lapsed, Expired, Held, Revoked, Lapsed, Pending},
+	Expired: {Expired, Pending, Held, Expired, Expired, Held, Revoked, Expired, Expired},
+	Revoked: {Revoked, Pending, Held, Revoked, Revoked, Held, Revoked, Revoked, Revoked},
 }
 
 // Action is what the keeper has to do about a primary now.
 type Action uint8
 
-// The actions. All but the first and the last are requests to the leader.
+// The actions. All but the first and the last two are requests to the leader.
 const (
 	ActionNone    Action = iota
 	ActionRequest        // ask whether the guest may run
-	ActionCheck          // ask whether the guest, which is stopped, was failed over
+	ActionCheck          // ask whether the guest, which does not run, was failed over
 	ActionBind           // say that it serves only together with its secondary
 	ActionRelease        // ask that its secondary be outdated
+	ActionOutdate        // have the replicas outdated that it was started without, by the ledger or by their hosts
 	ActionPause          // pause it
 )
 
-var actionNames = enum.Names{"none", "request", "check", "bind", "release", "pause"}
+var actionNames = enum.Names{"none", "request", "check", "bind", "release", "outdate", "pause"}
 
 func (a Action) String() string { return actionNames.Text(int(a)) }
 
-// actions is what to do in each condition and state. In state Unknown the condition is always unclear.
+// actions is what to do in each condition and state. A guest that is latched is paused and resumed by its guard, not by a check.
 var actions = [...][Revoked + 1]Action{
-	unclear:            {},
-	down:               {Pending: ActionCheck},
-	downIsolated:       {},
-	isolatedStandalone: {Pending: ActionNone, Held: ActionNone, Expired: ActionPause, Revoked: ActionPause},
-	isolated:           {Pending: ActionPause, Held: ActionPause, Expired: ActionPause, Revoked: ActionPause},
-	stalled:            {Pending: ActionPause, Held: ActionPause, Expired: ActionRequest, Revoked: ActionRequest},
-	secondaryLost:      {Pending: ActionRequest, Held: ActionRelease, Expired: ActionRequest, Revoked: ActionRequest},
-	unbound:            {Pending: ActionRequest, Held: ActionBind, Expired: ActionRequest, Revoked: ActionRequest},
-	steady:             {Pending: ActionRequest, Held: ActionNone, Expired: ActionRequest, Revoked: ActionRequest},
+	unclear:       {},
+	down:          {Pending: ActionCheck},
+	downIsolated:  {},
+	unlatched:     {Unknown: ActionOutdate, Pending: ActionOutdate, Held: ActionOutdate, Lapsed: ActionOutdate, Expired: ActionOutdate, Revoked: ActionCheck},
+	noBeats:       {Lapsed: ActionCheck, Expired: ActionCheck, Revoked: ActionCheck},
+	freeIsolated:  {Expired: ActionPause, Revoked: ActionPause},
+	free:          {Pending: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
+	isolated:      {Pending: ActionPause, Held: ActionPause, Lapsed: ActionPause, Expired: ActionPause, Revoked: ActionPause},
+	stalled:       {Pending: ActionPause, Held: ActionPause, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
+	secondaryLost: {Pending: ActionRequest, Held: ActionRelease, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
+	unbound:       {Pending: ActionRequest, Held: ActionBind, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
+	steady:        {Pending: ActionRequest, Lapsed: ActionRequest, Expired: ActionRequest, Revoked: ActionRequest},
 }
 
 func (l *Lease) apply(e event) { l.state = transitions[l.state][e] }
@@ -129,6 +142,9 @@ func (l *Lease) Grant(q wire.LeaseRequest, record ft.ServeRecord) {
 	if q.Half.Bound && record.Generation >= q.Half.Generation {
 		l.bound = q.Half.Generation // that secondary is outdated, so the guest can no longer be bound to it
 	}
+	if q.Half.Bound && l.bound == q.Half.Generation {
+		l.tied = l.bound
+	}
 	if q.Standalone {
 		l.outdated = max(l.outdated, q.Half.Generation)
 	}
@@ -141,6 +157,7 @@ func (l *Lease) Deny() { l.apply(denied) }
 func (l *Lease) Expire() (first bool) {
 	first = !l.Paused()
 	l.apply(expired)
+	l.tied = 0 // a pause ends lock-step
 	return first
 }
 
@@ -160,8 +177,11 @@ func (l *Lease) Drills() int { return l.drills }
 func (l *Lease) SuspectReplica() { l.suspect = true }
 
 // MustRelease reports whether a paused guest has to give up its secondary before it is resumed. A pause ends lock-step
-// execution. A replica is kept only if it certainly has all writes and can be started.
+// execution. A replica is kept only if it certainly has all writes, as a latched one does, and can be started.
 func (l *Lease) MustRelease(g ft.Guest) bool {
+	if g.Pair.Replication.Latched {
+		return false
+	}
 	if lockStep(g) || l.suspect || g.Health == nil {
 		return true
 	}

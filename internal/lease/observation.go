@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 )
 
 // Observation is the result of one check of a primary.
@@ -12,22 +13,30 @@ type Observation struct {
 	// Silence is the time since this host sent the last report that a leader with a majority has accepted.
 	Silence    time.Duration
 	FenceAfter time.Duration
-	Suspended  bool // a user or an I/O error has paused the guest, and not an agent
+	Suspended  bool // libvirt says that the guest is paused. It cannot tell of a pause through QEMU's monitor
 	Busy       bool // an order or a switchover works on the guest, which may already have a new secondary
+	Switching  bool // it is a switchover
+
+	Now   time.Time
+	Latch latch.Status // not older than Guest
+	Began time.Time    // when this agent started
 }
 
 // condition classifies an Observation. The first one that is true counts.
 type condition uint8
 
 const (
-	unclear            condition = iota // what QEMU has said so far is not enough
-	down                                // the guest has no process
-	downIsolated                        // the same, and no leader hears this host
-	isolatedStandalone                  // no leader hears this host, but all secondaries are outdated
-	isolated                            // no leader hears this host, and a secondary may be promoted
-	stalled                             // writes have waited so long for the replica that they are about to fail
-	secondaryLost                       // it runs without its secondary, which the ledger has not outdated yet
-	unbound                             // it runs in lock-step, and the ledger does not say so yet
+	unclear       condition = iota // what QEMU has said so far is not enough
+	down                           // the guest has no process
+	downIsolated                   // the same, and no leader hears this host
+	unlatched                      // it writes without a replica that may be promoted
+	noBeats                        // its lease from beats has ended
+	freeIsolated                   // no leader hears this host, but the guest needs none
+	free                           // it needs no leader
+	isolated                       // no leader hears this host, and a secondary may be promoted
+	stalled                        // writes have waited so long for the replica that they are about to fail
+	secondaryLost                  // it runs without its secondary, which the ledger has not outdated yet
+	unbound                        // it runs in lock-step, and the ledger does not say so yet
 	steady
 )
 
@@ -42,20 +51,40 @@ const (
 
 // observe applies the events that an observation implies, and classifies it.
 func (l *Lease) observe(o Observation) condition {
-	switch {
-	case !o.Guest.State.Active():
+	if !o.Guest.State.Active() {
 		l.apply(stopped)
+		l.own, l.tied = false, 0
 		if o.isolated() {
 			return downIsolated
 		}
 		return down
-	case o.healthStale() && !o.isolated():
+	}
+	l.followLatch(o)
+	l.followPause(o)
+	switch basis := l.basis(o); {
+	case basis == onNothing:
+		return unlatched
+	case basis == onBeats && l.beatsEnded(o) && !o.Switching:
+		l.countSent(o)
+		return noBeats
+	case basis == onLeader && o.healthStale() && !o.isolated():
 		return unclear
 	case l.state == Unknown && !l.judge(o):
 		return unclear
 	}
 	l.countSent(o)
 	return l.classify(o)
+}
+
+// followPause notices that the agent's own pause is over, or that libvirt has carried it out only after the guest was resumed.
+func (l *Lease) followPause(o Observation) {
+	switch {
+	case !l.own || l.Paused() || o.Switching:
+	case o.Suspended:
+		l.apply(lapsed)
+	default:
+		l.own = false
+	}
 }
 
 // judge finds out whether an earlier agent has paused the guest, and reports whether it could. An isolated host cannot wait.
@@ -77,7 +106,7 @@ func (l *Lease) judge(o Observation) bool {
 
 // countSent notices a guest that a switchover has left paused, with an unknown outcome.
 func (l *Lease) countSent(o Observation) {
-	if h := o.Guest.Health; h == nil || !h.Sent || o.Busy || l.Paused() {
+	if !o.sent() || o.Busy || l.state >= Expired {
 		l.sentChecks = 0
 	} else if l.sentChecks++; l.sentChecks >= longPause {
 		l.foundPaused()
@@ -87,17 +116,18 @@ func (l *Lease) countSent(o Observation) {
 // foundPaused notes a pause that this keeper did not see begin. Writes to the replica may have failed since.
 func (l *Lease) foundPaused() {
 	l.apply(expired)
-	l.suspect = true
+	l.suspect, l.tied = true, 0
 }
 
 // classify returns the condition of a guest that has a process.
 func (l *Lease) classify(o Observation) condition {
 	generation := o.Guest.Pair.Replication.Generation
-	standalone := l.outdated >= o.newestGeneration() && !o.Busy && o.independent()
 	promotable := l.outdated < generation
 	switch {
-	case o.isolated() && standalone:
-		return isolatedStandalone
+	case o.isolated() && !l.needsLeader(o):
+		return freeIsolated
+	case l.basis(o) != onLeader:
+		return free
 	case o.isolated():
 		return isolated
 	case promotable && o.writesStalled():
@@ -111,6 +141,8 @@ func (l *Lease) classify(o Observation) condition {
 }
 
 func (o Observation) isolated() bool { return o.Silence >= o.FenceAfter }
+
+func (o Observation) sent() bool { return o.Guest.Health != nil && o.Guest.Health.Sent }
 
 // healthStale reports whether the health is about an earlier replica. A newer one comes in a moment.
 func (o Observation) healthStale() bool {
@@ -178,10 +210,13 @@ func hasRole(g ft.Guest, r ft.Role) bool {
 // Needed reports whether a guest needs a lease: it is a primary for which a secondary was made, so it may be failed over.
 func Needed(g ft.Guest) bool { return hasRole(g, ft.RolePrimary) && g.Pair.Replication.Generation > 0 }
 
-// joined reports whether a primary writes to a replica that its metadata do not name, because they could not be written.
-// That replica's host may start it.
+// latched reports whether a guest is a primary whose replicas are fed through the relay.
+func latched(g ft.Guest) bool { return hasRole(g, ft.RolePrimary) && g.Pair.Replication.Latched }
+
+// joined reports whether a primary that is not latched writes to a replica that its metadata do not name, because they could not be
+// written. That replica's host may start it.
 func joined(g ft.Guest, h ft.ReplicationHealth) bool {
-	return hasRole(g, ft.RolePrimary) && !lockStep(g) && h.Joined > g.Pair.Replication.Generation
+	return hasRole(g, ft.RolePrimary) && !lockStep(g) && !g.Pair.Replication.Latched && h.Joined > g.Pair.Replication.Generation
 }
 
 // stray reports whether a guest runs from outdated disks. After a failover its old host keeps them, and somebody may

@@ -16,7 +16,7 @@ func TestThePromiseHoldsWithTheKernelsLastPet(t *testing.T) {
 			if do, _ := r.next(now, is); do == pet && silence+2*r.timeout(now, is) > r.promise() {
 				t.Fatalf("fence_after %v: a pet after %v for %v breaks the promise of %v", fenceAfter, silence, r.timeout(now, is), r.promise())
 			}
-			if r.armsAtOnce(silence) && silence+2*watchdogTimeoutMin > r.promise() {
+			if r.armsAtOnce(now, hostState{contact: contact}) && silence+2*watchdogTimeoutMin > r.promise() {
 				t.Fatalf("fence_after %v: an agent that starts after %v breaks the promise of %v", fenceAfter, silence, r.promise())
 			}
 		}

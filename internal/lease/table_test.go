@@ -80,13 +80,14 @@ func TestNext(t *testing.T) {
 	}
 }
 
-// Only the leader gives a lease. Only the leader, or the end of the guest's process, ends a pause.
+// Only the leader gives a lease. Only the leader, or the end of the guest's process, ends a pause that is not for lack of beats.
 func TestOnlyTheLeaderLetsAGuestRun(t *testing.T) {
 	for from, row := range transitions {
 		for e, to := range row {
 			was, is := Lease{state: State(from)}, Lease{state: to}
 			leader := event(e) == granted || event(e) == switchover
-			if !leader && (to == Held && was.state != Held || was.Paused() && !is.Paused() && event(e) != stopped) {
+			beats := event(e) == renewed && was.state == Lapsed && to == Pending
+			if !leader && !beats && (to == Held && was.state != Held || was.Paused() && !is.Paused() && event(e) != stopped) {
 				t.Errorf("event %d takes a lease from %v to %v", e, was.state, to)
 			}
 		}

@@ -1,11 +1,19 @@
 package lease
 
-import "time"
+import (
+	"time"
+
+	"ftagent/internal/relay"
+)
 
 const (
 	// CheckEvery is how often a host checks its primaries. Together with the time that a pause takes, it is well below
 	// the margin between failover.fence_after and failover.promote_after.
 	CheckEvery = time.Second
+	// guardEvery is how often the guard of a paused guest looks whether it may continue.
+	guardEvery = relay.BeatEvery
+	// lastTryTimeout limits the last beat before a guest is paused. The rest of the time until its replica may start is for the pause.
+	lastTryTimeout = (relay.TakeOverAfter - relay.LeaseFor) * 2 / 5
 	// CallTimeout limits a request to the leader, and a question to libvirt.
 	CallTimeout = 3 * time.Second
 	// renewEvery is the longest time between two reports of a host with primaries. Each accepted one renews all leases.

@@ -68,7 +68,10 @@ func (w *Watchdog) Trouble() string {
 // Run arms, pets and disarms the watchdog until ctx ends.
 func (w *Watchdog) Run(ctx context.Context) error {
 	w.keeper.begin(ctx)
-	if w.policy.armsAtOnce(w.keeper.silence(ctx)) {
+	if l := w.keeper.o.Latches; l != nil {
+		l.Look(ctx) // the relay knows how old the leases are, however often the agent has crashed
+	}
+	if w.policy.armsAtOnce(clock.Now(ctx), w.keeper.hostState(ctx)) {
 		w.arm()
 	}
 	for clock.Sleep(ctx, petEvery) == nil {
@@ -98,12 +101,18 @@ func (w *Watchdog) Shutdown(ctx context.Context) {
 	}
 }
 
+func (k *Keeper) hostState(ctx context.Context) hostState {
+	beats := k.beatsDue(ctx)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	seesAll := k.newest.at.After(k.lent.Add(k.o.FenceAfter)) // whatever has begun to serve under the leader's lease
+	return hostState{contact: k.contact, beats: beats, leaderless: seesAll && !k.newest.needLeader, newest: k.newest, noLibvirt: k.noLibvirt}
+}
+
 // tend does what the policy says now, and reports whether the watchdog was armed and stays so.
 func (w *Watchdog) tend(ctx context.Context) bool {
 	k := w.keeper
-	k.mu.Lock()
-	is := hostState{contact: k.contact, newest: k.newest, noLibvirt: k.noLibvirt}
-	k.mu.Unlock()
+	is := k.hostState(ctx)
 	w.mu.Lock()
 	is.armed, is.ends = w.dev != nil, w.ends
 	do, urgent := w.policy.next(clock.Now(ctx), is)

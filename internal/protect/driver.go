@@ -19,7 +19,7 @@ type Driver interface {
 	// Replace creates, moves or removes the secondary, as the job's order says.
 	Replace(ctx context.Context, j *Job) error
 	// Pause pauses the guest, so that nothing but Resume continues it.
-	Pause(ctx context.Context, uuid string, m Monitor) error
+	Pause(ctx context.Context, uuid string, s Session) error
 	// Resume continues a guest that Pause has paused. If the guest leaves its secondaries for that, Resume returns the newest
 	// generation that QEMU knew; otherwise 0.
 	Resume(ctx context.Context, g ft.Guest, m Monitor) (newest int, err error)

@@ -76,9 +76,9 @@ func NeedsResume(ctx context.Context, m Monitor) (bool, error) {
 // stopSoon is how long QEMU takes at most to answer if no write waits for a replica.
 const stopSoon = time.Second
 
-// Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have failed. pending means
-// that the guest is paused, and QEMU has not answered yet.
-func (e *Engine) Stop(ctx context.Context, uuid string, m Monitor) (pending bool, err error) {
+// Stop has libvirt pause a guest whose writes may be waiting for its secondary. QEMU then answers only when they have ended. pending
+// means that the guest is paused, and QEMU has not answered yet.
+func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool, err error) {
 	soon, cancel := clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
 	_, err = qmp.On(m).QueryStatus(soon)
@@ -86,7 +86,7 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Monitor) (pending bool
 	began := clock.Now(ctx)
 	soon, cancel = clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
-	err = qmp.On(m).Stop(soon)
+	err = m.Suspend(soon)
 	if idle && !qmp.Answered(err) {
 		e.mu.Lock()
 		e.stops[uuid] = began
@@ -175,23 +175,30 @@ func (e *Engine) openUnblocked(ctx context.Context, uuid string) (g ft.Guest, s 
 	if err != nil {
 		return g, nil, err
 	}
-	var all []Target
-	if g.Pair != nil && g.Pair.Replication != nil {
-		m := g.Pair.Replication
-		all = append(all, Target{Host: m.Peer.Host, Link: Link{Address: m.Peer.Address, Ports: m.Ports}})
-	}
-	e.mu.Lock()
-	if next, ok := e.targets[uuid]; ok {
-		all = append(all, next)
-	}
-	e.mu.Unlock()
-	for _, to := range all {
+	for _, to := range e.connectedTo(g) {
 		if to.Host != "" && e.Silent(ctx, to.Host) {
 			e.KillConnections(g.Name, to.Host, to.Link)
 		}
 	}
 	s, err = e.Hypervisor.OpenSession(ctx, uuid)
 	return g, s, err
+}
+
+// connectedTo returns the secondaries to which the QEMU of a primary has connections. A latched guest has none: the relay has them.
+func (e *Engine) connectedTo(g ft.Guest) (all []Target) {
+	if g.Pair != nil && g.Pair.Replication != nil {
+		m := g.Pair.Replication
+		if m.Latched {
+			return nil
+		}
+		all = append(all, Target{Host: m.Peer.Host, Link: Link{Address: m.Peer.Address, Ports: m.Ports}})
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if next, ok := e.targets[g.UUID]; ok {
+		all = append(all, next)
+	}
+	return all
 }
 
 // KillConnections ends the connections to a secondary without asking QEMU. If that is not possible, QEMU is asked to yank them

@@ -61,17 +61,15 @@ func TestAPausedPrimaryDoesNotWaitForItsNextSecondary(t *testing.T) {
 	}
 }
 
-// A guest must be paused at a moment when an order has paused it. The order ends, and does not resume the guest, which may
+// A COLO guest must be paused at a moment when an order has paused it. The order ends, and does not resume the guest, which may
 // be started elsewhere. If only the agent is told to stop, the guest continues.
 func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 	for name, tt := range map[string]struct {
 		first, next ft.Order
 		paused      bool
 	}{
-		"COLO, paused":       {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), true},
-		"COLO, agent ends":   {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), false},
-		"mirror, paused":     {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), true},
-		"mirror, agent ends": {protecttest.MirrorOrder("", "x"), protecttest.MirrorOrder("x", "y"), false},
+		"COLO, paused":     {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), true},
+		"COLO, agent ends": {protecttest.COLOOrder("", "x"), protecttest.COLOOrder("x", "y"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

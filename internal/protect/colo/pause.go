@@ -18,7 +18,7 @@ const pauseLeaveWithin = 2 * time.Second
 
 // Pause pauses a primary's guest and ends COLO, because the next checkpoint would resume the guest. The guest is paused
 // when Pause returns nil. Whoever resumes it must know that no other half serves. Calling Pause again is harmless.
-func (*Driver) Pause(ctx context.Context, _ string, m protect.Monitor) error {
+func (*Driver) Pause(ctx context.Context, _ string, m protect.Session) error {
 	if err := qmp.On(m).Stop(ctx); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/protect"
 	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/protecttest"
 )
@@ -17,7 +18,7 @@ func TestPauseAndResume(t *testing.T) {
 	seed(t, colo.NewPrimary(f), nil, link(1))
 	f.Said = nil
 	for range 2 { // the second call finds the guest paused
-		if err := colo.New(nil, nil).Pause(t.Context(), protecttest.GuestUUID, f); err != nil {
+		if err := colo.New(nil, nil).Pause(t.Context(), protecttest.GuestUUID, monitorOnly{monitor: f}); err != nil {
 			t.Fatal(err)
 		}
 		if f.Run != "paused" || f.Mode != "none" {
@@ -63,7 +64,17 @@ func pauseYanksConnections(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if err := colo.New(nil, nil).Pause(ctx, protecttest.GuestUUID, f); err != nil || f.Run != "paused" || f.Mode != "none" {
+	if err := colo.New(nil, nil).Pause(ctx, protecttest.GuestUUID, monitorOnly{monitor: f}); err != nil || f.Run != "paused" || f.Mode != "none" {
 		t.Errorf("%v: it is %s, in COLO as %s", err, f.Run, f.Mode)
 	}
+}
+
+// monitorOnly is a session without libvirt, which cannot pause a guest in lock-step.
+type monitorOnly struct {
+	protect.Session
+	monitor protect.Monitor
+}
+
+func (s monitorOnly) QMP(ctx context.Context, command string, args, reply any) error {
+	return s.monitor.QMP(ctx, command, args, reply)
 }

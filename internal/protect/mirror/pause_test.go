@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/protecttest"
 )
@@ -59,19 +60,24 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 	}
 }
 
-// The same while the replica of a mirrored guest gets a new disk, which no order does.
+// libvirt pauses the guest, so a new disk for its replica does not resume it. Only the agent's own pause is undone.
 func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withCopy(t, protecttest.MirrorShapes["one disk"])
 		w.Hosts["p"].Attach(protecttest.GuestUUID, added, 1)
-		q, e, paused := w.Primary(), w.Engine(t, "p"), false
-		lease := protect.LeaseOf(protecttest.Expires(func() bool { return paused }), protecttest.GuestUUID)
-		q.Before = func(command string) { paused = paused || command == "stop" }
-		if err := e.Update(t.Context(), lease, protecttest.GuestUUID); err != nil || !paused || q.Run != "paused" {
-			t.Errorf("%v: paused %v, it is %s", err, paused, q.Run)
+		q, e := w.Primary(), w.Engine(t, "p")
+		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil {
+			t.Fatal(err)
+		}
+		lease := protect.LeaseOf(protecttest.Expires(func() bool { return true }), protecttest.GuestUUID)
+		if err := e.Update(t.Context(), lease, protecttest.GuestUUID); err != nil || q.Run != "paused" {
+			t.Errorf("%v: it is %s", err, q.Run)
+		}
+		if g, err := e.Hypervisor.Guest(t.Context(), protecttest.GuestUUID); err != nil || g.State != ft.GuestPaused {
+			t.Errorf("%v: libvirt says that it is %v", err, g.State)
 		}
 		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || q.Run != "running" {
-			t.Errorf("the leader lets it continue: %v, it is %s", err, q.Run)
+			t.Errorf("its lease is back: %v, it is %s", err, q.Run)
 		}
 	})
 }
@@ -104,26 +110,36 @@ func (h *writing) Occupied(context.Context, string) (time.Duration, error) {
 	return time.Since(h.stopped), nil
 }
 
-func (s writingSession) QMP(ctx context.Context, command string, in, out any) error {
+func (s writingSession) Suspend(ctx context.Context) error {
 	h := s.h
-	if command == "stop" {
-		h.sent++
-	}
-	waits := h.hangs || !h.stopped.IsZero() || command == "stop"
-	if command == "stop" && h.stopped.IsZero() && !h.full && !h.hangs {
+	if h.sent++; h.stopped.IsZero() && !h.full && !h.hangs {
 		h.stopped = time.Now()
-		if err := s.Session.QMP(ctx, command, in, out); err != nil {
+		if err := s.Session.Suspend(ctx); err != nil {
 			return err
 		}
 	}
-	if !waits || !time.Now().Before(h.ends) {
-		return s.Session.QMP(ctx, command, in, out)
+	if err := h.wait(ctx); err != nil {
+		return err
 	}
+	return s.Session.Suspend(ctx)
+}
+
+func (s writingSession) QMP(ctx context.Context, command string, in, out any) error {
+	if h := s.h; h.hangs || !h.stopped.IsZero() {
+		if err := h.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return s.Session.QMP(ctx, command, in, out)
+}
+
+// wait returns when the write has ended.
+func (h *writing) wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-time.After(time.Until(h.ends)):
-		return s.Session.QMP(ctx, command, in, out)
+		return nil
 	}
 }
 

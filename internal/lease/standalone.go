@@ -1,0 +1,128 @@
+package lease
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/latch"
+)
+
+// outdate has the replicas outdated that a guest was started without, and pauses it if that is not possible.
+func (k *Keeper) outdate(ctx context.Context, g ft.Guest) {
+	// The relay notices the end of a process before libvirt does, and the replica of a guest that has crashed must stay.
+	quick, cancel := clock.WithTimeout(ctx, CallTimeout)
+	restarted := k.o.Host.Answers(quick, g.UUID)
+	cancel()
+	if !restarted {
+		return
+	}
+	g, err := k.skipUnseen(ctx, g)
+	if err == nil {
+		err = k.o.Latches.Outdate(ctx, replicasOf(g))
+	}
+	if err == nil {
+		k.o.Log.Warn().Str("guest", g.Name).Msg("the guest was started without its replica, which is outdated now")
+		k.outdated(g.UUID, g.Pair.Replication.Generation)
+		return
+	}
+	if ctx.Err() != nil {
+		return
+	}
+	k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica of a restarted guest could not be outdated: trying again")
+	k.lapse(ctx, g.UUID)
+	k.destroyIfRevoked(ctx, g)
+}
+
+// skipUnseen makes the metadata of a guest that was restarted during a sync cover each replica that this may have completed.
+func (k *Keeper) skipUnseen(ctx context.Context, g ft.Guest) (ft.Guest, error) {
+	if !(Observation{Guest: g}).syncing() {
+		return g, nil
+	}
+	meta, err := g.Pair.Apply(ft.Reboot{})
+	if err == nil {
+		err = k.o.Host.Write(ctx, g.UUID, *g.Pair, ft.Reboot{})
+	}
+	g.Pair = &meta
+	return g, err
+}
+
+// outdated notes that no replica up to a generation will be promoted. The leader is asked again whether the guest may serve.
+func (k *Keeper) outdated(uuid string, generation int) {
+	k.with(uuid, func(p *primary) {
+		p.outdated = max(p.outdated, generation)
+		p.Deny()
+		k.o.Host.Outdated(uuid, generation)
+	})
+	k.o.Report()
+}
+
+// Wait is what a mirrored guest waits for.
+type Wait struct {
+	Why      string // empty: it does not wait
+	Replicas []latch.Replica
+}
+
+// waitOf returns what a guest waits for; mu is held.
+func (k *Keeper) waitOf(uuid string) Wait {
+	p := k.primaries[uuid]
+	if p == nil || !p.listed.State.Active() {
+		return Wait{}
+	}
+	o := k.observation(time.Time{}, uuid, p) // the basis does not depend on the time
+	switch basis := p.basis(o); {
+	case basis == onBeats && o.Latch.Fresh && o.Latch.Waiting != "":
+		return Wait{o.Latch.Waiting, o.Latch.Latched}
+	case basis == onNothing && p.Paused():
+		return Wait{fmt.Sprintf("it was started without its replica on %s, which does not answer", o.Guest.Pair.Replication.Peer.Host), replicasOf(o.Guest)}
+	}
+	return Wait{}
+}
+
+// Waits returns what a guest waits for.
+func (k *Keeper) Waits(uuid string) Wait {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.waitOf(uuid)
+}
+
+// Standalone lets a guest that waits go on without its replicas, for an operator. forced says that neither a leader nor their hosts know
+// that yet. It refuses if one of them says that the guest is taken over.
+func (k *Keeper) Standalone(ctx context.Context, uuid string, w Wait) (forced bool, err error) {
+	forced, err = k.o.Latches.Override(ctx, w.Replicas)
+	if errors.Is(err, latch.ErrTakenOver) {
+		return false, &ft.Refusal{Code: ft.RefusedOutdated, Detail: fmt.Sprintf("%s has been failed over, or is about to be", w.Replicas[0].Pair)}
+	}
+	if err == nil {
+		k.outdated(uuid, w.Replicas[len(w.Replicas)-1].Generation)
+	}
+	return forced, err
+}
+
+// Shown returns a guest as the cluster is to see it: with its health, and with this agent's pause as such, not as its owner's.
+func (k *Keeper) Shown(g ft.Guest) ft.Guest {
+	h, known := k.o.Host.Health(g.UUID)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if g.Stopped == ft.StopPaused && k.pausedByAgent(g.UUID) {
+		g.State, g.Stopped, h.Paused, known = ft.GuestRunning, ft.StopNone, true, true
+	}
+	if !known {
+		return g
+	}
+	if w := k.waitOf(g.UUID); w.Why != "" && g.Pair != nil {
+		h.Reason = fmt.Sprintf("%s: it waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, g.Pair.Name, k.o.Name)
+	}
+	return h.Shown(g)
+}
+
+// pausedByAgent reports whether a pause through libvirt is the agent's, also before the first check; mu is held.
+func (k *Keeper) pausedByAgent(uuid string) bool {
+	if p := k.primaries[uuid]; p != nil {
+		return p.own
+	}
+	return k.newest.at.IsZero() && k.readNote(uuid).Paused
+}
