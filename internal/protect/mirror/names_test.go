@@ -1,7 +1,9 @@
 package mirror_test
 
 import (
-	"strings"
+	"context"
+	"errors"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -43,70 +45,58 @@ func TestNobodyWritesToAnotherGuestsReplica(t *testing.T) {
 	})
 }
 
-// Agents that name all exports alike work with those that do not, on either side, and also if one of them is upgraded while
-// the guest has its replica.
-func TestExportsOfOlderAgents(t *testing.T) {
-	for name, older := range map[string][]ft.HostID{"the replica's host": {"x"}, "the guest's host": {"p"}, "both": {"p", "x"}, "none": nil} {
-		for _, upgraded := range [][]ft.HostID{nil, {"x"}, {"p"}, {"p", "x"}} {
-			t.Run(name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { exportsOfOlderAgents(t, older, upgraded) })
+// A primary without a relay gets what it has always got: the names that it asks for, and no export for beats. If the replica's process
+// dies, the replica is outdated and started again, because that primary's writes wait for a connection.
+func TestAReplicaForAnOlderPrimary(t *testing.T) {
+	for _, tt := range []struct {
+		name  string
+		d     qemusim.Definition
+		named bool
+		want  []string
+	}{
+		{"the first release", protecttest.MirrorShapes["one disk"], false, []string{"parent0", "u-1.parent0"}},
+		{"the second", protecttest.MirrorShapes["one disk"], true, []string{"u-1.parent0"}},
+		{"all disks on shared storage", onShared(0), true, []string{"u-1.parent0", "u-1.vars"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := protecttest.NewWorld(t, tt.d)
+				w.Shared = map[string]bool{lunImage: true}
+				x, e := w.Hosts["x"], w.Engine(t, "p")
+				older := &olderPrimary{Peers: w, named: tt.named}
+				e.Peers = older
+				never := func() *ft.Refusal { return nil }
+				_ = e.Execute(t.Context(), protecttest.Lease(), protecttest.MirrorOrder("", "x"), false, func(ft.OrderStatus) {}, never) // for its request
+				b := older.request
+				for _, state := range []ft.Protection{ft.ProtectionSeeding, ft.ProtectionProtected} {
+					b.Mark.Replication.State = state
+					if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := slices.Sorted(slices.Values(x.QEMU().Exports())); !slices.Equal(got, tt.want) || x.Metadata().State() != ft.ReplicaInSync {
+					t.Errorf("it is %v with the exports %v, want it in sync with %v", x.Metadata().State(), got, tt.want)
+				}
+				x.End(protecttest.GuestUUID)
+				_, err := x.Secondaries.Build(t.Context(), b)
+				if outdated := refusalCode(err) == ft.RefusedOutdated; outdated != (len(tt.d.Disks) > 0) || x.QEMU() == nil || len(x.QEMU().Exports()) != len(tt.want) {
+					t.Errorf("after its process has died: %v: want it started again, and outdated if it has disks", err)
+				}
 			})
-		}
+		})
 	}
 }
 
-func exportsOfOlderAgents(t *testing.T, older, upgraded []ft.HostID) {
-	t.Helper()
-	d := protecttest.MirrorShapes["by vhost, several disks"]
-	w, disks := protecttest.NewWorld(t, d), len(d.Disks)
-	for _, h := range older {
-		w.Hosts[h].Older = true
-	}
-	goes := func(at ft.HostID, what string) {
-		t.Helper()
-		wantMirror(t, w, at, disks, what)
-		if !w.Primary().Replicated(w.Hosts[at].QEMU()) {
-			t.Errorf("%s: the writes do not reach the replica", what)
-		}
-	}
-	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-		t.Fatal(err)
-	}
-	goes("x", "protected")
-	for _, h := range upgraded {
-		w.Hosts[h].Older = false
-	}
-	x := w.Hosts["x"]
-	g, err := x.Guest(t.Context(), protecttest.GuestUUID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := x.Secondaries.Restart(t.Context(), g, !x.Older && !w.Hosts["p"].Older); err != nil { // as for a new device
-		t.Fatal(err)
-	}
-	if err := w.Engine(t, "p").Renew(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
-		t.Fatal(err)
-	}
-	goes("x", "its process was restarted")
-	if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
-		t.Fatal(err)
-	}
-	wantSwapped(t, w, "x", "p", disks, "there")
-	if err := switchOver(t.Context(), t, w, "x", "p"); err != nil {
-		t.Fatal(err)
-	}
-	wantSwapped(t, w, "p", "x", disks, "and back")
-	if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("x", "y"), false); err != nil {
-		t.Fatal(err)
-	}
-	goes("y", "moved")
-	names := 0
-	for _, n := range w.Hosts["y"].QEMU().Exports() {
-		if !strings.HasPrefix(n, protecttest.GuestUUID) {
-			names++
-		}
-	}
-	if alike := w.Hosts["p"].Older; alike != (names > 0) {
-		t.Errorf("the replica on y has %d exports with the names of all guests", names)
-	}
+// olderPrimary keeps the request for a replica as an agent without a relay would send it, and refuses it.
+type olderPrimary struct {
+	protect.Peers
+	named   bool
+	request wire.CreateSecondary
+}
+
+func (p *olderPrimary) BuildSecondary(_ context.Context, _ ft.HostID, b wire.CreateSecondary) (wire.Endpoint, error) {
+	mark, err := b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Latched = false }))
+	b.Mark, b.Relay, b.Named = mark, nil, p.named
+	p.request = b
+	return wire.Endpoint{}, errors.Join(err, protect.Refuse(ft.RefusedAborted, "only the request was wanted"))
 }

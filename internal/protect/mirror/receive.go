@@ -106,7 +106,12 @@ func (h *Replicas) awaitMemory(ctx context.Context, a wire.SwitchoverRequest, g 
 	if err := h.prepareProcess(ctx, a, g, fresh); err != nil {
 		return ports, err
 	}
-	err := h.listenForMemory(ctx, a, ports.Migrate)
+	_, err := h.Relay.Guests(ctx) // otherwise the guest would find out while it is paused
+	if err != nil {
+		err = protect.Refuse(ft.RefusedUnreachable, "%s cannot mirror %s: %v", h.Host, a.Pair, err)
+	} else {
+		err = h.listenForMemory(ctx, a, ports.Migrate)
+	}
 	if qmp.IsPortTaken(err) { // by an outgoing connection: nothing holds the port while a replica waits
 		if g, err = h.changeMemoryPort(ctx, a, g); err == nil {
 			ports = g.Pair.Replication.Ports
@@ -142,14 +147,9 @@ func (h *Replicas) prepareProcess(ctx context.Context, a wire.SwitchoverRequest,
 		}
 	}
 	if !fresh || len(def.Guest().Shared) > 0 != (len(a.Attach) > 0) {
-		if _, err := h.restart(ctx, g, senderOf(a), a.Attach...); err != nil {
-			return err
-		}
+		_, err = h.restart(ctx, g, senderOf(a), a.Attach...)
 	}
-	if _, err := h.Relay.Guests(ctx); err != nil { // the guest would find that out while it is paused
-		return protect.Refuse(ft.RefusedUnreachable, "%s cannot mirror %s: %v", h.Host, a.Pair, err)
-	}
-	return nil
+	return err
 }
 
 // changeMemoryPort gives a replica a free port for the guest's memory, and a new process: newer QEMUs try to listen only once.

@@ -27,7 +27,7 @@ const (
 // before. After any other error, call Switch again: it finds out how far it got.
 func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.SecondaryRef) error {
 	if e.Replicas == nil {
-		return protect.Refuse(ft.RefusedMechanism, "%s can have no replica of a guest's disks: see colo.address", e.Host)
+		return protect.Refuse(ft.RefusedMechanism, "%s can have no replica of a guest's disks: see replication.address", e.Host)
 	}
 	if err := e.Lock(ctx, r.UUID); err != nil {
 		return err

@@ -41,11 +41,16 @@ func wantSwapped(t *testing.T, w *protecttest.World, at, copied ft.HostID, disks
 	if !q.Writes(lun) && len(w.Hosts[at].Dom().Live.Shared) > 0 || o.Run == "postmigrate" && o.Writes(lun) {
 		t.Errorf("%s: the disk on shared storage: written on %s: %v, on %s: %v", what, at, q.Writes(lun), copied, o.Writes(lun))
 	}
-	if o.UsesRelay() {
-		t.Errorf("%s: the replica's process still uses the relay of its host", what)
-	}
 	if all := written(q, disks); !slices.Equal(all, []int{m.Replication.Generation}) || !q.Replicated(o) {
 		t.Errorf("%s: writes go to generations %v, to the replica on %s: %v", what, all, copied, q.Replicated(o))
+	}
+}
+
+// wantDetached checks that the process which the guest has left on p has nothing to do with the relay there any more.
+func wantDetached(t *testing.T, w *protecttest.World, what string) {
+	t.Helper()
+	if records, err := w.Hosts["p"].Relay().Guests(t.Context()); err != nil || len(records) > 0 || w.Primary().UsesRelay() {
+		t.Errorf("%s: the relay on p has %+v, %v; the process there uses it: %v", what, records, err, w.Primary().UsesRelay())
 	}
 }
 
@@ -63,6 +68,7 @@ func TestSwitchover(t *testing.T) {
 					t.Fatal(err)
 				}
 				wantSwapped(t, w, "x", "p", disks, "there")
+				wantDetached(t, w, "there")
 				if _, known, err := datapath.Changed(t.Context(), protect.On(w.Hosts["x"].QEMU()), d.Disks, 1); err != nil || !known {
 					t.Errorf("what changes there is not noted: %v", err)
 				}
@@ -159,6 +165,7 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 						}
 						if name = "a call of the relay"; stopped {
 							kill()
+							return nil
 						}
 						return errors.New("no, for once")
 					}
@@ -166,6 +173,10 @@ func aSwitchMayFailAnywhere(t *testing.T, d qemusim.Definition) {
 					more, q.Before, q.Fail, r.Answers = i > n, nil, map[string]string{}, nil
 					if err == nil {
 						wantSwapped(t, w, "x", "p", disks, what())
+						if err := w.Engine(t, "x").Update(t.Context(), protecttest.Lease(), protecttest.GuestUUID); err != nil {
+							t.Errorf("%s: the next update: %v", what(), err)
+						}
+						wantDetached(t, w, what())
 						return
 					}
 					if no := new(ft.Refusal); errors.As(err, &no) {

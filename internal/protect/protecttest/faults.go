@@ -3,7 +3,6 @@ package protecttest
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,17 +79,4 @@ func (r *Restarting) Restart(takes time.Duration) {
 	r.mu.Lock()
 	r.away = false
 	r.mu.Unlock()
-}
-
-// olderSession is that of an agent that exports the disks of all guests under the same names, and asks for these.
-type olderSession struct{ *qemusim.Session }
-
-func (s olderSession) QMP(ctx context.Context, command string, a, reply any) error {
-	in, _ := a.(map[string]any)
-	for _, key := range []string{"id", "name", "export"} {
-		if v, ok := in[key].(string); ok {
-			in[key] = strings.ReplaceAll(v, protect.OwnName(GuestUUID, ""), "")
-		}
-	}
-	return s.Session.QMP(ctx, command, a, reply)
 }

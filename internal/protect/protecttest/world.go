@@ -69,17 +69,13 @@ type Host struct {
 	World       *World
 	Secondaries *mirror.Replicas
 	COLO        *colo.Driver
-	Older       bool // its agent knows only exports with the same names for all guests
 }
 
-// OpenSession opens a session with a guest's QEMU, as this host's version of the agent would.
+// OpenSession opens a session with a guest's QEMU.
 func (h *Host) OpenSession(ctx context.Context, uuid string) (protect.Session, error) {
 	s, err := h.Session(ctx, uuid)
 	if err != nil {
 		return nil, err
-	}
-	if h.Older {
-		return olderSession{s}, nil
 	}
 	return s, nil
 }
@@ -177,7 +173,6 @@ func (w *World) BuildSecondary(ctx context.Context, at ft.HostID, b wire.CreateS
 	if w.First == at && b.Sizes != nil {
 		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultInput, Text: `request: unknown field "sizes"`, Field: "sizes"}
 	}
-	b.Named = b.Named && !w.Hosts[at].Older && !w.Hosts[b.Mark.Replication.Peer.Host].Older
 	place, err := h.Build(ctx, b)
 	if w.Late > 0 && err == nil {
 		w.Late--
@@ -258,7 +253,6 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			if a, err = sent(a); err != nil {
 				return wire.SwitchoverTarget{}, err
 			}
-			a.Named = a.Named && !w.Hosts[at].Older && !w.Hosts[a.By].Older
 			there, err := h.Receive(ctx, a)
 			if a.Back == nil || err != nil { // otherwise the switchover ends before the latch looks
 				if ctx := context.WithoutCancel(ctx); Reconnect(ctx, d) != nil {
@@ -269,7 +263,6 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 				time.Sleep(10 * time.Second)
 				return wire.SwitchoverTarget{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "no answer in time"}
 			}
-			there.Named = there.Named && !w.Hosts[at].Older
 			return there, err
 		},
 		SendReopen: func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {

@@ -1,0 +1,31 @@
+package agent
+
+import (
+	"os"
+	"testing"
+
+	"ftagent/internal/protect"
+)
+
+func TestFatesAreKeptByGuestAndHost(t *testing.T) {
+	dir, want := t.TempDir(), protect.Fate{Generation: 7, Sealed: true}
+	if err := (fates{dir}).Store("../u-1", "host-a", want); err != nil {
+		t.Fatal(err)
+	}
+	next := fates{dir}
+	if got, err := next.Load("../u-1", "host-a"); err != nil || got != want {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+	if got, err := next.Load("../u-1", "host-b"); err != nil || got != (protect.Fate{}) {
+		t.Errorf("for another host: got %+v, %v; want nothing", got, err)
+	}
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
+		t.Fatalf("%v, %v: want one file in the directory", files, err)
+	}
+	if err := os.WriteFile(next.file("../u-1", "host-a"), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := next.Load("../u-1", "host-a"); err == nil {
+		t.Errorf("a damaged file is read as %+v", got)
+	}
+}
