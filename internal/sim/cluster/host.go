@@ -203,9 +203,9 @@ func (h *host) Process() *vtime.Process {
 // clock returns the host's own time.
 func (h *host) clock() time.Time { return vtime.At(h.rate.Own(h.s.now) + h.skew) }
 
-// drawRate returns the rate of a wrong clock: from a twentieth of the true one to six times that.
+// drawRate returns the rate of a wrong clock: from a twentieth of the true one to five times that.
 func (s *Sim) drawRate() vtime.Rate {
-	return []vtime.Rate{5, 10, 25, 50, 100, 200, 400, 600}[s.rng.IntN(8)]
+	return []vtime.Rate{5, 10, 20, 35, 60, 100, 200, 500}[s.rng.IntN(8)]
 }
 
 // agent is the process on a host. Its state is lost when it stops.

@@ -25,7 +25,7 @@ func readScene(t *testing.T, file string) scene {
 }
 
 // TestOperations runs one operation in a quiet cluster, again and again. The seed chooses two faults, and the steps at which they
-// happen.
+// happen. With every fourth seed all clocks are wrong.
 func TestOperations(t *testing.T) {
 	files, err := filepath.Glob("testdata/operations/*.txt")
 	if err != nil || len(files) == 0 {
@@ -36,15 +36,17 @@ func TestOperations(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(f), ".txt"), func(t *testing.T) {
 			sc, bad := readScene(t, f), 0
 			for seed := *from; seed < *from+uint64(*rounds); seed++ {
-				r := runScene(sc, Options{Seed: seed})
+				o := Options{Seed: seed, WrongClocks: sc.needsNoClock() && (*wrong || seed%4 == 0)}
+				r := runScene(sc, o)
 				all.Add(r.Figures)
 				if r.Violation == nil {
 					continue
 				}
 				t.Errorf("%v", r.Violation)
 				if bad++; bad == 1 {
-					r = runScene(sc, Options{Seed: seed, Trace: true})
-					t.Logf("replay: go test ./internal/sim/cluster -run '%s$' -rounds 1 -from %d\n%s", t.Name(), seed, strings.Join(r.Trace, "\n"))
+					o.Trace = true
+					r = runScene(sc, o)
+					t.Logf("replay: go test ./internal/sim/cluster -run '%s$' -wrong-clocks=%v -rounds 1 -from %d\n%s", t.Name(), *wrong, seed, strings.Join(r.Trace, "\n"))
 				}
 			}
 		})

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,6 +32,9 @@ import (
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
 //	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
+//	at 45s..50s fault                 the seed chooses one of the faults of pairs, and the time
+//	at 45s strike                     from then on, faults hit half of the stages of moves, and of the promotions
+//	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there
 //	on promotion crash leader         when the first secondary is about to serve
@@ -49,9 +53,9 @@ type scene struct {
 }
 
 type sceneAct struct {
-	at   time.Duration
-	line int
-	say  []string
+	at, latest time.Duration // the seed chooses between them
+	line       int
+	say        []string
 }
 
 // parseScene reads a scenario.
@@ -102,9 +106,11 @@ func (sc *scene) take(n int, f []string) (err error) {
 		sc.pairs = append(sc.pairs, p)
 	case f[0] == "at" && len(f) > 2:
 		a := sceneAct{line: n, say: f[2:]}
-		if a.at, err = time.ParseDuration(f[1]); err == nil {
-			sc.acts = append(sc.acts, a)
+		first, last, _ := strings.Cut(f[1], "..")
+		if a.at, err = time.ParseDuration(first); err == nil {
+			a.latest, err = time.ParseDuration(cmp.Or(last, first))
 		}
+		sc.acts = append(sc.acts, a)
 	case f[0] == "on" && len(f) > 2 && f[1] == "promotion":
 		sc.onPromotion = append(sc.onPromotion, sceneAct{line: n, say: f[2:]})
 	default:
@@ -117,6 +123,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 func runScene(sc scene, o Options) Result {
 	s := emptySim(o, max(1, o.Seed))
 	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
+	s.shape.wrongClocks = o.WrongClocks
 	s.script = &script{pairs: sc.pairs, onPromotion: func() {
 		for _, a := range sc.onPromotion {
 			s.schedule(a)
@@ -126,7 +133,7 @@ func runScene(sc scene, o Options) Result {
 	s.op.s = s
 	end := time.Duration(0)
 	for _, a := range sc.acts {
-		end = max(end, a.at)
+		end = max(end, a.latest)
 		s.schedule(a)
 	}
 	if slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "settle" }) {
@@ -139,7 +146,7 @@ func runScene(sc scene, o Options) Result {
 // schedule makes a line of the scenario happen, at its time from now.
 func (s *Sim) schedule(a sceneAct) {
 	say := strings.Join(a.say, " ")
-	s.after(a.at, say, func() {
+	s.after(s.between(a.at, a.latest), say, func() {
 		s.trace.add("line %d: %s", a.line, say)
 		if why := s.act(a.say); why != "" {
 			s.fail(checkScene, "line %d: %s: %s", a.line, say, why)
@@ -174,6 +181,14 @@ func (s *Sim) act(f []string) string {
 		s.net.Changed()
 	case f[0] == "settle":
 		s.calmDown()
+	case f[0] == "fault":
+		k, _ := pick(s, slices.Concat(pairFaults(), mirrorFaults(), []faultKind{{"leader lost", crashLeader}, {"majority lost", loseMajority}}))
+		s.trace.add("FAULT %s", k.name)
+		k.do(s)
+	case f[0] == "strike":
+		s.faults.midMove, s.faults.midPromotion = 0.5, 0.5
+	case f[0] == "drain" && len(at) == 1 && leader != nil:
+		leader.write(ledger.Entry{Kind: ledger.EntryDrain, Target: f[1], Stamped: ft.Stamped{By: "sim"}}, nil)
 	case f[0] == "unheard":
 		missCommit(s)
 	case f[0] == "virsh" && g != nil && len(f) == 2:
@@ -290,4 +305,10 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return "not understood"
 	}
 	return ""
+}
+
+// needsNoClock reports whether the data of a scenario's guests must be safe whatever the clocks say.
+func (sc *scene) needsNoClock() bool {
+	return sc.shape.upgradeAt == 0 && !slices.ContainsFunc(sc.pairs, func(p scriptedPair) bool { return p.kind != ft.MechanismMirror }) &&
+		!slices.ContainsFunc(sc.acts, func(a sceneAct) bool { return a.say[0] == "virsh" })
 }

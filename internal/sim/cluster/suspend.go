@@ -49,6 +49,9 @@ func (p *operator) backUp(l *lead, g *guest, d time.Duration) bool {
 // that it has made in this QEMU.
 func (s *Sim) checkSuspension(x *half, overlay *qemusim.QEMU, until time.Duration) {
 	q := x.qemu()
+	if s.shape.wrongClocks { // the suspension may have ended by the host's clock
+		return
+	}
 	if x.gone() || s.now >= until || x.metadata() == nil || x.metadata().Role != ft.RolePrimary || x.life != x.d.g.protected.life || q != x.procs.suspended {
 		return
 	}

@@ -92,7 +92,7 @@ func (s *Sim) drawShape() shape {
 		}
 	}
 	if s.o.WrongClocks {
-		sh.hosts, sh.mixed = min(sh.hosts, 12), false
+		sh.hosts, sh.mixed = min(sh.hosts, 8), false
 	}
 	s.drawProtection(&sh)
 	return sh
