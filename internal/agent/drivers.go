@@ -34,12 +34,12 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
 	}
 	d := mirror.New(p.engine, mirror.Options{
-		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded,
+		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded, WhyReleased: p.latches.Why,
 		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave, Lease: p.leaseOf,
 		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, SendReopen: a.peers.ReopenReplica, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
 		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
 	})
-	p.background = append(p.background, part{"TPMs", d.KeepTPMs})
+	p.background = append(p.background, part{"TPMs", d.KeepTPMs}, part{"relay's records", d.KeepRelay})
 	return d
 }
 

@@ -44,8 +44,8 @@ type Options struct {
 
 	// KernelSilent asks the kernel of another host, and reports that it does not answer. Nil: that is never known.
 	KernelSilent func(ctx context.Context, at ft.HostID) (bool, error)
-	// WhyReleased returns why a guest has last lost a replica, if that is known. It may be nil.
-	WhyReleased func(uuid string) string
+	// WhyReleased returns why a guest has lost a replica, if that is known. It may be nil.
+	WhyReleased func(uuid string, generation int) string
 	// Upgraded reports whether this host, the host of a replica and all voters know the relay. Nil: no guest is converted to it.
 	Upgraded func(peer ft.HostID) bool
 
@@ -80,7 +80,7 @@ func New(e *protect.Engine, o Options) *Driver {
 		o.Lease = func(string) protect.Lease { return protect.Lease{} }
 	}
 	if o.WhyReleased == nil {
-		o.WhyReleased = func(string) string { return "" }
+		o.WhyReleased = func(string, int) string { return "" }
 	}
 	if o.Connections == nil {
 		o.Connections = func(string, int) ([]uint64, error) { return []uint64{1}, nil }

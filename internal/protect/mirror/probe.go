@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -109,9 +110,7 @@ func (w *probe) askKernel(ctx context.Context, at ft.HostID) {
 func (w *probe) Described(g ft.Guest) {
 	w.v.SetMetadata(*g.Pair)
 	w.v.shortfall = w.shortfallOf(g)
-	if why := w.d.WhyReleased(w.UUID); why != "" && w.v.outdated < w.v.Generation {
-		w.v.LeftBecause = why
-	}
+	w.v.LeftBecause = cmp.Or(w.v.LeftBecause, w.d.WhyReleased(w.UUID, w.v.Generation))
 }
 
 func (w *probe) Outdated() { w.v.outdated = w.v.Generation }
