@@ -168,12 +168,8 @@ func (t *job) disconnect(ctx context.Context) error {
 	}
 	return t.Retry(ctx, func() error {
 		q := t.p.QEMU
-		disks, err := datapath.WithVariables(ctx, q, t.Definition.Guest().Disks)
-		if err != nil {
-			return err
-		}
-		all, err := datapath.Observe(ctx, q, disks)
-		if err == nil && !datapath.All(all, datapath.Plain) {
+		disks, plain, err := t.plain(ctx)
+		if err == nil && !plain {
 			err = t.p.CheckNoJob(ctx)
 		}
 		if err == nil {
@@ -184,4 +180,14 @@ func (t *job) disconnect(ctx context.Context) error {
 		}
 		return datapath.Remove(ctx, q, disks)
 	})
+}
+
+// plain returns the guest's disks with the firmware's variables, and whether all are where libvirt expects them.
+func (t *job) plain(ctx context.Context) ([]ft.DiskSpec, bool, error) {
+	disks, err := datapath.WithVariables(ctx, t.p.QEMU, t.Definition.Guest().Disks)
+	if err != nil {
+		return nil, false, err
+	}
+	all, err := datapath.Observe(ctx, t.p.QEMU, disks)
+	return disks, datapath.All(all, datapath.Plain), err
 }

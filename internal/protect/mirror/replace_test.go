@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
+	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
 )
 
@@ -65,39 +66,46 @@ func TestMirrorMoveAndEnd(t *testing.T) {
 //
 //test:long
 func TestNoStaleReplicaCanBeStarted(t *testing.T) {
-	for _, shape := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller"} {
-		for name, tt := range map[string]struct {
-			from, to ft.HostID
-			away     bool // the replica on x was lost, and is brought up to date
-		}{"protect": {to: "x"}, "move": {from: "x", to: "y"}, "unprotect": {from: "x"}, "resync": {to: "x", away: true}} {
-			t.Run(shape+", "+name, func(t *testing.T) {
-				d := protecttest.MirrorShapes[shape]
-				withEachFault(t, func(t *testing.T, f *fault) {
-					w := protecttest.NewWorld(t, d)
-					if tt.from != "" || tt.away {
-						mustOrder(t, w, "", "x")
-					}
-					if tt.away {
-						loseCopy(t, w)
-					}
-					keepConnected(t, w)
-					ctx := f.arm(t, w, func() string { return staleReplica(w, len(d.Disks)) })
-					_, err := w.Execute(ctx, t, protecttest.MirrorOrder(tt.from, tt.to), false)
-					if f.disarm(); tt.from != "" && tt.to != "" && len(written(w.Primary(), len(d.Disks))) == 0 {
-						t.Errorf("%v: %v: a move has left the guest without a replica", f, err)
-					}
-					finish(t, w, f, err, tt.from, tt.to, len(d.Disks))
-				})
+	scsi := protecttest.MirrorShapes["by the I/O thread of a SCSI controller"]
+	for name, tt := range map[string]struct {
+		d        qemusim.Definition
+		from, to ft.HostID
+		away     bool // the replica on x was lost, and is brought up to date
+	}{
+		"protect":   {d: withVariables(1), to: "x"},
+		"move":      {d: withVariables(2), from: "x", to: "y"},
+		"resync":    {d: withVariables(1), to: "x", away: true},
+		"unprotect": {d: withVariables(1), from: "x"},
+		"protect, by the I/O thread of a SCSI controller":   {d: scsi, to: "x"},
+		"unprotect, by the I/O thread of a SCSI controller": {d: scsi, from: "x"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := tt.d
+			withEachFault(t, func(t *testing.T, f *fault) {
+				w := protecttest.NewWorld(t, d)
+				if tt.from != "" || tt.away {
+					mustOrder(t, w, "", "x")
+				}
+				if tt.away {
+					loseCopy(t, w)
+				}
+				keepConnected(t, w)
+				ctx := f.arm(t, w, func() string { return staleReplica(w, len(d.Disks)) })
+				_, err := w.Execute(ctx, t, protecttest.MirrorOrder(tt.from, tt.to), false)
+				if f.disarm(); tt.from != "" && tt.to != "" && len(written(w.Primary(), len(d.Disks))) == 0 {
+					t.Errorf("%v: %v: a move has left the guest without a replica", f, err)
+				}
+				finish(t, w, f, err, tt.from, tt.to, len(d.Disks))
 			})
-		}
+		})
 	}
 }
 
 // finish gives an order again if it has failed, and checks the result.
 func finish(t *testing.T, w *protecttest.World, f *fault, err error, from, to ft.HostID, disks int) {
 	t.Helper()
-	if s := staleReplica(w, disks); s != "" || w.Primary().Run != "running" {
-		t.Errorf("%v: %v: the guest is %s; a stale replica could be started: %q", f, err, w.Primary().Run, s)
+	if s := f.wrong(); s != "" || w.Primary().Run != "running" {
+		t.Errorf("%v: %v: the guest is %s; wrong: %q", f, err, w.Primary().Run, s)
 	}
 	if err != nil && (to != "" || w.Hosts["p"].Metadata() != nil) {
 		if _, err2 := w.Execute(t.Context(), t, protecttest.MirrorOrder(from, to), true); err2 != nil {

@@ -97,7 +97,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 //
 //test:long
 func TestSuspendMayFailAnywhere(t *testing.T) {
-	d := protecttest.MirrorShapes["by vhost, several disks"]
+	d := withVariables(2)
 	disks := len(d.Disks)
 	for name, back := range map[string]bool{"the suspension": false, "the way back": true} {
 		t.Run(name, func(t *testing.T) {

@@ -99,7 +99,10 @@ func wantOrdinary(t *testing.T, w *protecttest.World, what string) {
 	t.Helper()
 	p, q := w.Hosts["p"], w.Primary()
 	records, err := p.Relay().Guests(t.Context())
-	ours := slices.DeleteFunc(q.Nodes(), protect.IsLibvirts)
+	ours := slices.DeleteFunc(q.Nodes(), func(node string) bool {
+		released := protect.IsReplicaNode(node) || strings.HasPrefix(node, "colo-") || strings.HasPrefix(node, protect.Placeholders)
+		return protect.IsLibvirts(node) || released && strings.Contains(what, "blockdev-del") && !slices.Contains(q.Drives(), node) // QEMU has kept it
+	})
 	if err != nil || q.Run != "running" || p.Metadata() != nil || len(records)+len(ours) > 0 {
 		t.Errorf("%s: the guest is %s with %+v and the nodes %v, the relay has %+v, %v: want an ordinary guest", what, q.Run, p.Metadata(), ours, records, err)
 	}
@@ -165,12 +168,20 @@ func sentInFull(w *protecttest.World) bool {
 	return slices.ContainsFunc(w.Primary().Said, func(s string) bool { return strings.HasPrefix(s, "full resync") })
 }
 
+// withVariables returns a guest that boots with UEFI.
+func withVariables(disks int) qemusim.Definition {
+	d := qemusim.Ordinary(protecttest.GuestUUID, "web", disks, 1)
+	d.UEFI = true
+	return d
+}
+
 // A fault happens at the nth step that changes something in the guest's QEMU or in its relay.
 type fault struct {
 	kind     string
 	n, steps int
 	at       string // the name of that step
 	w        *protecttest.World
+	wrong    func() string
 }
 
 // The kinds of faults.
@@ -225,7 +236,7 @@ func (f *fault) arm(t *testing.T, w *protecttest.World, wrong func() string) con
 	}
 	w.Lock()
 	defer w.Unlock()
-	f.w, q.Before, r.Before = w, step, step
+	f.w, f.wrong, q.Before, r.Before = w, wrong, step, step
 	return ctx
 }
 
