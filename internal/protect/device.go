@@ -19,6 +19,9 @@ type Device struct {
 	aside  bool   // it uses a placeholder instead of Node: see threads.go
 }
 
+// Pinned reports whether the device keeps its nodes in an I/O thread, also while the guest is paused.
+func (d Device) Pinned() bool { return d.thread != "" }
+
 // Devices returns QEMU's disks by device ID.
 func (q QEMU) Devices(ctx context.Context) (map[string]Device, error) {
 	all, err := q.QueryBlock(ctx)

@@ -26,8 +26,8 @@ func (g Graph) Replicas(disk int) string {
 	return QuorumOf(disk)
 }
 
-// held returns the placeholder in a quorum, or an empty string.
-func (g Graph) held(quorum string) string {
+// Held returns the placeholder in a quorum, or an empty string.
+func (g Graph) Held(quorum string) string {
 	for _, e := range g.Children(quorum) {
 		if node := e.Node; strings.HasPrefix(node, Placeholders) {
 			return node
@@ -52,7 +52,7 @@ func (g Graph) Image(disk int) string {
 			return node
 		}
 	}
-	return strings.TrimPrefix(g.held(quorum), Placeholders)
+	return strings.TrimPrefix(g.Held(quorum), Placeholders)
 }
 
 // top returns the node through which a device must write to another one. It is that node itself, or the filter of a job that
@@ -101,12 +101,4 @@ func (q QEMU) Sweep(ctx context.Context, nodes ...string) error {
 		}
 	}
 	return nil
-}
-
-// SweepIn deletes a node if the graph has it, which spares QEMU a command while the guest is paused.
-func (q QEMU) SweepIn(ctx context.Context, g Graph, node string) error {
-	if !g.Has(node) {
-		return nil
-	}
-	return q.Sweep(ctx, node)
 }

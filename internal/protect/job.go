@@ -3,7 +3,6 @@ package protect
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"github.com/rs/zerolog"
 
@@ -17,11 +16,11 @@ type Target struct {
 	Host       ft.HostID
 	Generation int
 	Link       Link
-	left       bool // for an old one: it was lost, and the primary has left it
+	Left       bool // for an old one: it was lost, and the primary has left it
 }
 
 // Protects reports whether the primary is still protected by an old secondary.
-func (o *Target) Protects() bool { return o != nil && !o.left }
+func (o *Target) Protects() bool { return o != nil && !o.Left }
 
 // Job is one order in progress.
 type Job struct {
@@ -40,15 +39,10 @@ type Job struct {
 
 	Definition Definition
 	Metadata   ft.PairMark // as stored, with the devices that the guest has now
-	// StandaloneSince is when the primary left its old secondary; zero if it did not.
-	StandaloneSince time.Time
 	// Resumed says that an earlier agent has begun the order.
 	Resumed bool
 	// Stored is what the metadata said when they were read; nil: the guest had none.
 	Stored *ft.Replication
-
-	// Detach makes QEMU leave a lost secondary that the ledger has outdated. The driver sets it.
-	Detach func(ctx context.Context, old *Target) error
 }
 
 // Stage reports how far the order is.
@@ -109,7 +103,7 @@ func (t *Job) Link(generation int, place wire.Endpoint) Link {
 	g := t.Definition.Guest()
 	return Link{
 		UUID: t.Order.GuestUUID(), Generation: generation, Address: place.Address, Ports: place.Ports,
-		Disks: len(g.Disks), NICs: g.NICs, Since: place.Since, Old: place.Old,
+		Disks: len(g.Disks), NICs: g.NICs,
 	}
 }
 

@@ -1,11 +1,9 @@
 package protect
 
 import (
-	"iter"
 	"net"
 	"strconv"
 	"strings"
-	"time"
 
 	"ftagent/internal/ft"
 )
@@ -21,12 +19,7 @@ type Link struct {
 	// enough.
 	Disks int
 	NICs  []ft.NICSpec
-	// HoldWrites is how long writes wait for a connection that was closed; 0: they do not wait.
-	HoldWrites time.Duration
-	TLS        bool // whether the replication of the disks is encrypted
-	First      int  // number of the first disk that it is about; the earlier ones are in sync
-	Since      int  // generation of the earlier replica that gets an incremental resync; 0: a full one
-	Old        bool // the replica begins with old images, which may differ from the disks anywhere
+	TLS   bool // whether the connections are encrypted
 }
 
 // LinkOf returns the link in a guest's metadata. It is enough to remove the link.
@@ -52,14 +45,6 @@ func Nth(id string, n int) string {
 		return id
 	}
 	return id + "." + strconv.Itoa(n)
-}
-
-// EachDisk yields the numbers of the disks that the link is about.
-func (l Link) EachDisk() iter.Seq[int] {
-	return func(yield func(int) bool) {
-		for n := l.First; n < l.Disks && yield(n); n++ {
-		}
-	}
 }
 
 // ID returns the ID of one of the link's objects.
@@ -97,12 +82,6 @@ func GenerationOf(id, name string) int {
 		return 0
 	}
 	return g
-}
-
-// Earlier returns the link of the replica that gets an incremental resync.
-func (l Link) Earlier() Link {
-	l.Generation = l.Since
-	return l
 }
 
 // Nodes returns the block nodes that are connected to the secondary.

@@ -52,24 +52,3 @@ func (h *Secondaries) Apply(ctx context.Context, g ft.Guest, events ...ft.Replic
 func Store(ctx context.Context, to MetadataStore, uuid string, m *ft.PairMark) error {
 	return to.SetPair(ctx, uuid, m)
 }
-
-// Start returns the event with which a primary begins a secondary on a host. old is its present one, or nil.
-func Start(on ft.HostID, old *Target) ft.ReplicationEvent {
-	if old == nil {
-		return ft.StartSync{On: on}
-	}
-	return ft.StartReplacement{On: on}
-}
-
-// Abort returns the event with which a primary gives up the secondary that it was making.
-func Abort(stillProtected bool) ft.ReplicationEvent {
-	if stillProtected {
-		return ft.AbortReplacement{}
-	}
-	return ft.AbortSync{}
-}
-
-// Complete returns the event that makes a new secondary the one that protects.
-func Complete(next Target) ft.ReplicationEvent {
-	return ft.CompleteSync{Generation: next.Generation, Peer: ft.Peer{Host: next.Host, Address: next.Link.Address}, Ports: next.Link.Ports}
-}

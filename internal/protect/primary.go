@@ -19,16 +19,6 @@ func (p *Primary) Prefetched(ctx context.Context) *Primary {
 	return &Primary{QEMU{p.QEMU.Prefetched(ctx)}}
 }
 
-// ConnectDisk connects to the replica of a disk on the other host.
-func (p *Primary) ConnectDisk(ctx context.Context, l Link, disk int) error {
-	if disk == 0 {
-		if err := p.LoadCredentials(ctx, l); err != nil {
-			return err
-		}
-	}
-	return p.Connect(ctx, l, l.Node(disk), ExportOf(disk))
-}
-
 // LoadCredentials gives QEMU the certificates with which it connects to a link.
 func (p *Primary) LoadCredentials(ctx context.Context, l Link) error {
 	if !l.TLS {
@@ -39,7 +29,7 @@ func (p *Primary) LoadCredentials(ctx context.Context, l Link) error {
 
 // Connect adds a node for an NBD export of the other host.
 func (p *Primary) Connect(ctx context.Context, l Link, name, export string) error {
-	node := qmp.NBD{Name: name, Host: l.Address, Port: l.Ports.NBD, Export: OwnName(l.UUID, export), ReconnectDelay: l.HoldWrites}
+	node := qmp.NBD{Name: name, Host: l.Address, Port: l.Ports.NBD, Export: OwnName(l.UUID, export)}
 	if l.TLS {
 		node.TLSCreds = l.ID("tls")
 	}
@@ -63,50 +53,13 @@ func (p *Primary) UsesOwnNames(ctx context.Context, l Link) (bool, error) {
 	return err == nil, err
 }
 
-// AttachDisks adds the replicas of the disks to the quorums, and ends their mirror jobs. The guest is paused.
-func (p *Primary) AttachDisks(ctx context.Context, l Link) error {
-	return p.QEMU.InMain(ctx, func() error { return p.addReplicas(ctx, l) })
-}
-
-func (p *Primary) addReplicas(ctx context.Context, l Link) error {
-	g, err := p.QEMU.Graph(ctx)
-	if err != nil {
-		return err
-	}
-	if l.Since == 0 {
-		if err := p.endMirrors(ctx, l); err != nil {
-			return err
-		}
-	}
-	for n := range l.EachDisk() {
-		if err := p.QEMU.BlockdevAddChild(ctx, g.Replicas(n), l.Node(n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// DropReplica removes a replica from a disk's quorum and closes it.
-func (p *Primary) DropReplica(ctx context.Context, disk int, node string) error {
-	if err := p.DropReplicas(ctx, disk, func(child string) bool { return child == node }); err != nil {
-		return err
-	}
-	err := p.QEMU.BlockdevDel(ctx, node)
-	if qmp.Refused(err) {
-		if g, err := p.QEMU.Graph(ctx); err != nil || !g.Has(node) {
-			return err
-		}
-	}
-	return err
-}
-
 // DropReplicas removes replicas from a disk's quorum.
 func (p *Primary) DropReplicas(ctx context.Context, disk int, which func(node string) bool) error {
 	g, err := p.QEMU.Graph(ctx)
 	if err != nil {
 		return err
 	}
-	return p.pausedIfThreads(ctx, func() error { return p.QEMU.drop(ctx, g, g.Replicas(disk), which) })
+	return p.PausedIfThreads(ctx, func() error { return p.QEMU.drop(ctx, g, g.Replicas(disk), which) })
 }
 
 // YankConnections breaks the connections of these block nodes and chardevs and, with migration, that of a migration.

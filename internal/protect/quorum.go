@@ -3,7 +3,6 @@ package protect
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -29,35 +28,6 @@ func LayerOf(disk int) string { return Nth("childs0", disk) }
 // ReplicasOf names the inner quorum, below that of the disk, which holds the disk's replicas.
 func ReplicasOf(disk int) string { return "colo-copies" + strconv.Itoa(disk) }
 
-// InsertQuorum attaches a device to a new quorum.
-func (q QEMU) InsertQuorum(ctx context.Context, d Device, disk int) error {
-	if err := q.addQuorum(ctx, d, disk); err != nil {
-		return err
-	}
-	return q.Put(ctx, d, QuorumOf(disk))
-}
-
-// addQuorum makes the quorum for a device, which does not use it yet. Its children are the placeholder and the inner quorum
-// of the replicas. Both must accept each write. So if the guest's own disk fails to write, the guest gets an error, as it
-// would without a replica, and never reads old data.
-//
-// Of the inner quorum's children one is enough. The first is a sink that accepts every write and fails every read, so that a lost
-// replica causes no error in the guest.
-func (q QEMU) addQuorum(ctx context.Context, d Device, disk int) error {
-	quorum, replicas, holder := QuorumOf(disk), ReplicasOf(disk), PlaceholderOf(d.Node)
-	if err := q.Sweep(ctx, quorum, replicas, holder); err != nil {
-		return err
-	}
-	if err := q.AddPlaceholder(ctx, d.Node, d.Bytes); err != nil {
-		return err
-	}
-	err := q.BlockdevAdd(ctx, qmp.Quorum{Name: replicas, Threshold: 1, Children: []qmp.Child{qmp.Sink{Bytes: d.Bytes}}})
-	if err != nil {
-		return err
-	}
-	return q.BlockdevAdd(ctx, qmp.Quorum{Name: quorum, Threshold: 2, Children: []qmp.Child{qmp.Named(holder), qmp.Named(replicas)}})
-}
-
 // AddPlaceholder creates the placeholder of a node.
 func (q QEMU) AddPlaceholder(ctx context.Context, node string, bytes uint64) error {
 	return q.BlockdevAdd(ctx, qmp.Null{Name: PlaceholderOf(node), Bytes: bytes, ReadZeroes: true})
@@ -69,13 +39,13 @@ func (q QEMU) Fill(ctx context.Context, disk int) error {
 	if err != nil {
 		return err
 	}
-	return q.fillAs(ctx, g, disk)
+	return q.FillAs(ctx, g, disk)
 }
 
-// fillAs is Fill with a graph in which the disk's quorum is as it is now.
-func (q QEMU) fillAs(ctx context.Context, g Graph, disk int) error {
+// FillAs is Fill with a graph in which the disk's quorum is as it is now.
+func (q QEMU) FillAs(ctx context.Context, g Graph, disk int) error {
 	quorum := QuorumOf(disk)
-	holder := g.held(quorum)
+	holder := g.Held(quorum)
 	if holder == "" {
 		return nil
 	}
@@ -110,7 +80,7 @@ func (q QEMU) Refill(ctx context.Context) error {
 	}
 	var held []int
 	for disk := range g.Nodes { // some may already have been put back
-		if g.held(QuorumOf(disk)) != "" && !g.unused(QuorumOf(disk)) {
+		if g.Held(QuorumOf(disk)) != "" && !g.unused(QuorumOf(disk)) {
 			held = append(held, disk)
 		}
 	}
@@ -129,85 +99,9 @@ func (q QEMU) Refill(ctx context.Context) error {
 
 // unused reports whether a quorum with a placeholder has no device, because that writes to its disk without it: not yet, or not any more.
 func (g Graph) unused(quorum string) bool {
-	image := ImageBehind(g.held(quorum))
+	image := ImageBehind(g.Held(quorum))
 	written := g.HasDrive(image) || len(g.Parents(image)) > 0 && g.HasDrive(g.top(image))
 	return written && !g.HasDrive(quorum) && !g.HasDrive(PlaceholderOf(quorum))
-}
-
-// HasQuorums reports whether each disk of a guest is on its own quorum.
-func (p *Primary) HasQuorums(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
-	all, err := p.QEMU.DisksOf(ctx, disks)
-	if err != nil {
-		return false, err
-	}
-	g, err := p.QEMU.Graph(ctx)
-	for i, d := range all {
-		if d.Node != QuorumOf(i) || g.held(d.Node) != "" {
-			return false, err
-		}
-	}
-	return err == nil, err
-}
-
-// PrepareQuorums makes the quorums that InsertQuorums needs, which shortens the guest's pause. The guest may run.
-func (p *Primary) PrepareQuorums(ctx context.Context, disks []ft.DiskSpec) error {
-	all, err := p.QEMU.DisksOf(ctx, disks)
-	for i, d := range all {
-		if err == nil && d.Node != QuorumOf(i) {
-			err = p.QEMU.addQuorum(ctx, d, i)
-		}
-	}
-	return err
-}
-
-// InsertQuorums puts each disk of a guest on its own quorum. The guest must be paused.
-func (p *Primary) InsertQuorums(ctx context.Context, disks []ft.DiskSpec) error {
-	return p.InsertQuorumsAnd(ctx, disks, func(Graph) error { return nil })
-}
-
-// InsertQuorumsAnd is InsertQuorums, and then changes the quorums further while they are in the main thread.
-func (p *Primary) InsertQuorumsAnd(ctx context.Context, disks []ft.DiskSpec, do func(Graph) error) error {
-	all, err := p.QEMU.DisksOf(ctx, disks)
-	if err != nil {
-		return err
-	}
-	g, err := p.QEMU.Graph(ctx)
-	if err != nil {
-		return err
-	}
-	late := false
-	for i, d := range all {
-		if d.Node == QuorumOf(i) {
-			continue
-		}
-		if g.held(QuorumOf(i)) != PlaceholderOf(d.Node) {
-			late = true
-			err = p.QEMU.addQuorum(ctx, d, i)
-		}
-		if err == nil {
-			err = p.QEMU.Put(ctx, d, QuorumOf(i))
-		}
-		if err != nil {
-			return fmt.Errorf("disk %s: %w", disks[i].Target, err)
-		}
-	}
-	if late {
-		if g, err = p.QEMU.Graph(ctx); err != nil {
-			return err
-		}
-	}
-	fill := func() error {
-		for i := range all {
-			if err := p.QEMU.fillAs(ctx, g, i); err != nil {
-				return fmt.Errorf("disk %s: %w", disks[i].Target, err)
-			}
-		}
-		return do(g)
-	}
-	if !slices.ContainsFunc(all, func(d Device) bool { return d.thread != "" }) {
-		return fill()
-	}
-	return p.QEMU.InMain(ctx, fill)
 }
 
 // RemoveQuorums puts each disk back where libvirt expects it, which makes the guest an ordinary one again. The guest must be
@@ -245,7 +139,7 @@ func (q QEMU) RemoveQuorum(ctx context.Context, disk int, d Device) error {
 		return fmt.Errorf("%s has no child that is an image of libvirt's", quorum)
 	}
 	holder := PlaceholderOf(image)
-	if g.held(quorum) == "" {
+	if g.Held(quorum) == "" {
 		if err := q.Sweep(ctx, holder); err != nil {
 			return err
 		}

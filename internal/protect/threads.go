@@ -99,9 +99,9 @@ func (q QEMU) back(ctx context.Context) error {
 	return nil
 }
 
-// pausedIfThreads pauses the guest around an operation that would crash QEMU while the guest uses an I/O thread. Connections
+// PausedIfThreads pauses the guest around an operation that would crash QEMU while the guest uses an I/O thread. Connections
 // to silent hosts have been yanked before.
-func (p *Primary) pausedIfThreads(ctx context.Context, do func() error) error {
+func (p *Primary) PausedIfThreads(ctx context.Context, do func() error) error {
 	theirs, err := p.QEMU.HasThreads(ctx)
 	if err != nil {
 		return err

@@ -38,6 +38,8 @@ func NewPrimary(m protect.Monitor) *Primary { return &Primary{protect.NewPrimary
 type job struct {
 	*protect.Job
 	p *Primary
+	// standaloneSince is when the primary left its old secondary; zero if it did not.
+	standaloneSince time.Time
 	// copied is when the copy of memory was complete.
 	copied time.Time
 }
@@ -45,7 +47,6 @@ type job struct {
 // Replace creates, moves or removes the secondary of a pair.
 func (*Driver) Replace(ctx context.Context, j *protect.Job) error {
 	t := &job{Job: j, p: NewPrimary(j.Session)}
-	j.Detach = t.detach
 	if err := checkLockStep(t.Definition.Guest()); err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func (t *job) createSecondary(ctx context.Context, at ft.HostID, generation int,
 	place, err := t.CreateSecondary(ctx, at, old.Protects(), func(ctx context.Context) (wire.Endpoint, error) {
 		place, err := t.sendCreate(ctx, at, b, old)
 		if err != nil {
-			t.LeaveLostSecondary(ctx, at, old) // the guest must not wait for the next try
+			t.leaveLostSecondary(ctx, at, old) // the guest must not wait for the next try
 		}
 		return place, err
 	})
@@ -109,6 +110,6 @@ func (t *job) sendCreate(ctx context.Context, at ft.HostID, b wire.CreateSeconda
 			stop()
 			return place, err
 		}
-		t.LeaveLostSecondary(ctx, at, old)
+		t.leaveLostSecondary(ctx, at, old)
 	}
 }

@@ -105,7 +105,7 @@ func (t *job) continueSeeding(ctx context.Context, step Step, next protect.Targe
 	if step == StepProtect {
 		err = t.awaitCheckpoint(ctx, next)
 	} else {
-		t.StandaloneSince = clock.Now(ctx)
+		t.standaloneSince = clock.Now(ctx)
 		err = t.awaitSeeding(ctx, next)
 		old = t.previous(next)
 	}
@@ -118,7 +118,7 @@ func (t *job) continueSeeding(ctx context.Context, step Step, next protect.Targe
 // prepareNext creates the new secondary and gets its disks in sync, while the old one protects.
 func (t *job) prepareNext(ctx context.Context, next *protect.Target, old *protect.Target) (err error) {
 	t.Stage(ft.StageBuilding, fmt.Sprintf("a secondary of generation %d is made on %s", next.Generation, next.Host))
-	if err := t.Apply(ctx, protect.Start(next.Host, old)); err != nil {
+	if err := t.Apply(ctx, start(next.Host, old)); err != nil {
 		return err
 	}
 	if next.Link, err = t.createSecondary(ctx, next.Host, next.Generation, old); err != nil {
@@ -139,7 +139,7 @@ func (t *job) awaitDisks(ctx context.Context, next *protect.Target, old *protect
 	defer stop()
 	err := t.p.AddFilters(ctx, next.Link, t.Settings.CompareTimeout)
 	if err == nil {
-		err = t.AwaitResync(ctx, next, old, nil)
+		err = t.awaitResync(ctx, next, old)
 	}
 	if ctx.Err() == nil && (silent() || !qmp.Answered(err) && t.Silent(ctx, next.Host)) {
 		return protect.Refuse(ft.RefusedUnreachable, "%s has fallen silent while the disk was copied to it", next.Host)
@@ -157,8 +157,8 @@ func (t *job) replaceOld(ctx context.Context, next protect.Target, old *protect.
 	strict := t.Metadata.Replication.Strict || t.Settings.Strict
 	var from *protect.Link
 	began := clock.Now(ctx)
-	if t.StandaloneSince.IsZero() {
-		t.StandaloneSince = began
+	if t.standaloneSince.IsZero() {
+		t.standaloneSince = began
 	}
 	if protects {
 		from = &old.Link
@@ -213,8 +213,8 @@ func (t *job) finishMove(ctx context.Context, next protect.Target, old *protect.
 
 // cleanUp runs once the new secondary protects. It outdates the old one first, then removes it and its objects.
 func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Target) error {
-	if !t.StandaloneSince.IsZero() && old != nil {
-		t.Status.Unprotected = clock.Now(ctx).Sub(t.StandaloneSince)
+	if !t.standaloneSince.IsZero() && old != nil {
+		t.Status.Unprotected = clock.Now(ctx).Sub(t.standaloneSince)
 	}
 	t.Log.Info().Dur("unprotected_ms", t.Status.Unprotected).Str("host", string(next.Host)).Int("generation", next.Generation).Msg("the new secondary protects")
 	t.Status.Progress = ft.Progress{}
@@ -243,12 +243,12 @@ func (t *job) cleanUp(ctx context.Context, next protect.Target, old *protect.Tar
 
 // recordComplete names the new secondary in the metadata. It keeps trying, because libvirtd may be restarting.
 func (t *job) recordComplete(ctx context.Context, next protect.Target) error {
-	err := t.Apply(ctx, protect.Complete(next))
+	err := t.Apply(ctx, complete(next))
 	for began := clock.Now(ctx); err != nil && clock.Now(ctx).Sub(began) < protect.ReconnectWithin; {
 		if clock.Sleep(ctx, protect.AskAgain) != nil {
 			break
 		}
-		err = t.Apply(ctx, protect.Complete(next))
+		err = t.Apply(ctx, complete(next))
 	}
 	return err
 }

@@ -84,7 +84,7 @@ func (t *job) becomePrimary(ctx context.Context) error {
 // rearrange moves the guest's disks onto quorums, or back to where libvirt expects them.
 func (t *job) rearrange(ctx context.Context, enclose bool) error {
 	insert := func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
-		return p.InsertQuorums(ctx, disks)
+		return (&Primary{p}).InsertQuorums(ctx, disks)
 	}
 	remove := func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
 		return (&Primary{p}).RemoveQuorums(ctx, disks)

@@ -19,11 +19,11 @@ func (t *job) rollBackResync(ctx context.Context, next protect.Target, old *prot
 	if ctx.Err() != nil {
 		return ctx.Err() // the next agent continues the move
 	}
-	t.LeaveLostSecondary(ctx, next.Host, old) // the end of a mirror job also waits for writes to the old secondary
+	t.leaveLostSecondary(ctx, next.Host, old) // the end of a mirror job also waits for writes to the old secondary
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	err := t.abandon(ctx, next, old)
-	err = errors.Join(err, t.Apply(ctx, protect.Abort(old.Protects())))
+	err = errors.Join(err, t.Apply(ctx, abort(old.Protects())))
 	if err != nil {
 		t.Log.Error().Err(err).Msg("the rollback of a move is incomplete")
 	}
@@ -43,7 +43,7 @@ func (t *job) abandon(ctx context.Context, next protect.Target, old *protect.Tar
 		t.Log.Warn().Err(err).Int("try", try).Msg("QEMU does not answer during the rollback of a move")
 		t.KillConnections(t.Order.Move.Domain, next.Host, next.Link)
 		if try > 1 && old.Protects() {
-			t.GoStandalone(ctx, "", old, "QEMU's monitor does not answer")
+			t.goStandalone(ctx, "", old, "QEMU's monitor does not answer")
 		}
 		if clock.Sleep(ctx, protect.AskAgain) != nil {
 			return err

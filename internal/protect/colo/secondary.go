@@ -81,7 +81,7 @@ const localNode = "parent0"
 // replicate puts each disk on a quorum above a replication node for its image, and returns the nodes of the images.
 func (s *Secondary) replicate(ctx context.Context, disks []ft.DiskSpec, all []protect.Device) (nodes []string, err error) {
 	for n, d := range all {
-		if err := s.q.InsertQuorum(ctx, d, n); err != nil {
+		if err := insertQuorum(ctx, s.q, d, n); err != nil {
 			return nil, fmt.Errorf("disk %s: %w", disks[n].Target, err)
 		}
 		active, hidden := disks[n].Overlays()

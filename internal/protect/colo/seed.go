@@ -86,7 +86,7 @@ func (t *job) awaitMemory(ctx context.Context, next protect.Target) error {
 			}
 			reported = clock.Now(ctx)
 			t.Status.Progress = c.Progress
-			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.StandaloneSince)
+			t.Status.Progress.Elapsed = clock.Now(ctx).Sub(t.standaloneSince)
 			t.Report(t.Status)
 		}
 		if err := t.AwaitEvent(ctx, seedLook, qmp.EventMigration); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/protecttest"
 )
 
@@ -148,7 +149,7 @@ func TestAGuestIsResumedBesideUnusedQuorums(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
 		q := w.Primary()
-		p := protect.NewPrimary(q)
+		p := colo.NewPrimary(q)
 		err := errors.Join(p.PrepareQuorums(t.Context(), protecttest.MirrorShapes["one disk"].Disks), p.QEMU.Stop(t.Context()), p.QEMU.Resume(t.Context()))
 		if err != nil || q.Run != "running" {
 			t.Errorf("it is %s: %v", q.Run, err)

@@ -30,7 +30,9 @@ func (t *job) leaveReleased(ctx context.Context) error {
 	if err := t.outdateUpTo(ctx, slices.Max(append(current, 0))); err != nil {
 		return err
 	}
-	_, err = t.p.Standalone(ctx, protect.LinkOf(t.Order.GuestUUID(), m))
+	l := protect.LinkOf(t.Order.GuestUUID(), m)
+	l.TLS = t.d.Identity != nil
+	_, err = t.p.Standalone(ctx, l)
 	return err
 }
 

@@ -27,7 +27,6 @@ func (p *Primary) connectAnew(ctx context.Context, l protect.Link) error {
 	if err := p.QEMU.Sweep(ctx, l.ID(extraConnection)); err != nil {
 		return err
 	}
-	l.HoldWrites = 0 // it does not wait when it is closed
 	return p.Connect(ctx, l, l.ID(extraConnection), protect.ExportOf(0))
 }
 

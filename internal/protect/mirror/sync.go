@@ -291,11 +291,14 @@ func (t *replacement) abort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	event := protect.Abort(protected)
-	if t.latched && !protected { // the ledger may have outdated its generation
-		event = ft.AbortSync{Generation: t.generation}
+	switch {
+	case protected:
+		err = t.Apply(ctx, ft.AbortReplacement{})
+	case t.latched: // the ledger may have outdated its generation
+		err = t.Apply(ctx, ft.AbortSync{Generation: t.generation})
+	default:
+		err = t.Apply(ctx, ft.AbortSync{})
 	}
-	err = t.Apply(ctx, event)
 	t.DropSecondary(ctx, t.host, t.generation)
 	return errors.Join(err, t.Retry(ctx, func() error { return datapath.EndResync(ctx, t.p.QEMU, t.generation) }))
 }
