@@ -65,19 +65,22 @@ func (h *Replicas) replicateBack(ctx context.Context, q protect.QEMU, a wire.Swi
 		return false, err
 	}
 	known, err := lookUp(ctx, h.Relay, a.UUID)
-	if r, _ := known.Replica(a.Generation); err != nil || r.Latched { // by an agent that was then stopped
+	r, joined := known.Replica(a.Generation) // by an agent that was then stopped
+	if err != nil || r.Latched {
 		return r.Latched, err
 	}
+	equal := false
 	if !runs && known.Released < a.Generation {
-		if equal, err := h.joinBack(ctx, q, a, guest); err != nil {
-			return false, err
-		} else if equal {
-			return true, h.Relay.Latch(ctx, a.UUID, a.Generation)
-		}
-	} else if known.UUID == "" {
-		return false, nil
+		equal, err = h.joinBack(ctx, q, a, guest)
+		joined = true
 	}
-	return false, h.Relay.Release(ctx, a.UUID, a.Generation) // it was never latched
+	switch {
+	case err != nil || !joined:
+		return false, err
+	case equal:
+		return true, h.Relay.Latch(ctx, a.UUID, a.Generation)
+	}
+	return false, h.Relay.Release(ctx, a.UUID, a.Generation)
 }
 
 // joinBack makes the disks that a paused guest has left receive its writes, and reports whether it has made none before.

@@ -1,0 +1,52 @@
+package agent_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+)
+
+// On the way back the replica's process is restarted, and the latch connects the relay to the new one.
+func TestAMirroredGuestIsSwitchedThereAndBack(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		cl := c.nodes["a"].client
+		for _, to := range []string{"b", "f"} {
+			c.within(10*time.Second, "the leader has heard of the replica", func() error {
+				_, err := cl.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Switch: true, By: "ann"})
+				return err
+			})
+			c.within(30*time.Second, "web is protected on "+string(hostOf(to)), func() error {
+				v, err := cl.FailoverStatus(t.Context(), "web")
+				if f := v.Record.Failover; err == nil && (f == nil || f.Phase != ft.FailoverDone || f.To != hostOf(to) || v.Record.Generation >= f.Generation) {
+					err = fmt.Errorf("%+v, outdated up to %d", f, v.Record.Generation)
+				}
+				return errors.Join(err, c.serves(to), c.protection("a", ft.ProtectionProtected))
+			})
+		}
+	})
+}
+
+// A guest's host that has missed an election still gets its lease, and the replica's resignation. No other host does.
+func TestAReplicaAnswersItsPrimaryInAnyTerm(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		primary, other := c.pretend(c.nodes["f"], c.nodes["b"]), c.pretend(c.nodes["e"], c.nodes["b"])
+		r := wire.SecondaryRef{By: "host-e", Pair: "web", UUID: uuidOf("web"), Generation: 1}
+		if other.Beat(t.Context(), r) == nil || other.ReopenReplica(t.Context(), wire.ReopenRequest{SecondaryRef: r}) == nil || other.OutdateSecondary(t.Context(), r) == nil {
+			t.Error("another host is obeyed")
+		}
+		r.By = "host-f"
+		if no, _ := errors.AsType[*ft.Refusal](primary.DropSecondary(t.Context(), r)); no == nil || no.Code != ft.RefusedStaleTerm {
+			t.Fatalf("drop: %v, want term 0 to be over", no)
+		}
+		if err := errors.Join(primary.Beat(t.Context(), r), primary.OutdateSecondary(t.Context(), r)); err != nil {
+			t.Fatal(err)
+		}
+		if no, _ := errors.AsType[*ft.Refusal](primary.Beat(t.Context(), r)); no == nil || no.Code != ft.RefusedOutdated {
+			t.Errorf("a beat after the resignation: %v, want it outdated", no)
+		}
+	})
+}
