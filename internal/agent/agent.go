@@ -400,7 +400,7 @@ func (a *Agent) leaderless() error {
 	if why := a.full(); why != "" && slices.Contains(a.VoterHosts(), a.Host) {
 		return &ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known, and " + why, NotApplied: true}
 	}
-	return nil
+	return a.NoPartner()
 }
 
 // leaderAddress implements api.ServerOptions.Leader.
@@ -417,7 +417,7 @@ func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, sel
 	}
 	m, ok := a.Member(l.Leader)
 	if !ok || m.State == ft.StateDead {
-		return "", "", false, nil
+		return "", "", false, a.NoPartner()
 	}
 	return m.API, l.Leader, false, nil
 }

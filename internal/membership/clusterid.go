@@ -114,6 +114,18 @@ func (c *Cluster) LearnID() {
 	c.Gossip.SetCluster(c.ID(), false)
 }
 
+// NoPartner returns why there is no leader if the only other voter is missing, or nil.
+func (c *Cluster) NoPartner() error {
+	partner, two := c.Voter.Partner()
+	if !two || !partner.Votes || c.IsAlive(partner.Host) {
+		return nil
+	}
+	return &ft.Fault{
+		Code: ft.FaultUnavailable, Text: fmt.Sprintf("no leader is known: %s, the only other voter, is not heard", partner.Host), NotApplied: true,
+		Hint: fmt.Sprintf("start its agent; if that host is off, run ftagent recover on %s", c.Host),
+	}
+}
+
 // NoLeader returns the reason why no leader is known, or nil if this host cannot tell.
 func (c *Cluster) NoLeader() error {
 	if err := c.alone(); err != nil {
@@ -133,12 +145,6 @@ func (c *Cluster) NoLeader() error {
 		return &ft.Fault{
 			Code: ft.FaultUnavailable, Text: why, NotApplied: true,
 			Hint: "it gets a new copy when a majority of the other voters is up; if it does not, ftctl voters replace on one of these; see \"Change the voters\" in man 7 ftagent",
-		}
-	}
-	if partner, two := c.Voter.Partner(); two && !c.IsAlive(partner.Host) && partner.Votes {
-		return &ft.Fault{
-			Code: ft.FaultUnavailable, Text: fmt.Sprintf("no leader is known: %s, the only other voter, is not heard", partner.Host), NotApplied: true,
-			Hint: fmt.Sprintf("start its agent; if that host is off, run ftagent recover on %s", c.Host),
 		}
 	}
 	for _, alarm := range c.Gossip.Conflicts() {

@@ -29,7 +29,10 @@ fi
 if [ -d "${DPKG_ROOT:-}/run/systemd/system" ]; then
 	systemctl daemon-reload || :
 	# The relay finishes its requests first, and the guests' next writes wait at its socket, which stays open.
-	systemctl try-restart ftagent-relay.service || :
+	if ! systemctl try-restart ftagent-relay.service; then # systemd has closed that socket if a downgrade had removed its unit
+		systemctl stop ftagent-relay.service ftagent-relay.socket || :
+		systemctl start ftagent-relay.service || :
+	fi
 	# An upgrade restarts a running agent, which starts the relay if there was none. Running migrations continue, and the new
 	# agent finds them again. After a first installation nothing is started, because the host must be configured first (man ftagent).
 	systemctl try-restart ftagent.service || :

@@ -6,11 +6,9 @@ set -e
 # A downgrade to a version without the relay cannot be refused: dpkg then asks the script of that version, and rpm has installed it
 # already. So the relay's process goes on as long as guests need it.
 downgraded() {
+	! ftagent --help | grep -q '^  relay ' || return 0
 	pid=$(systemctl show -P MainPID ftagent-relay.service) || return 0
-	if [ "${pid:-0}" = 0 ] || ftagent --help | grep -q '^  relay '; then
-		return 0
-	fi
-	if guests=$("${DPKG_ROOT:-}/proc/$pid/exe" relay guests) && [ -z "$guests" ]; then
+	if [ "$pid" = 0 ] || { guests=$("${DPKG_ROOT:-}/proc/$pid/exe" relay guests) && [ -z "$guests" ]; }; then
 		systemctl stop ftagent-shutdown.service ftagent-relay.socket ftagent-relay.service || :
 		return 0
 	fi

@@ -12,6 +12,7 @@ import (
 type host struct {
 	guests     string // what ftagent relay guests does
 	downgraded bool   // the installed ftagent has no relay
+	noSocket   bool   // the relay cannot be restarted
 }
 
 // run runs a script there, and returns what it said, its calls of systemctl that change something, and whether it succeeded.
@@ -28,10 +29,11 @@ func (h host) run(t *testing.T, script, arg string) (said string, calls []string
 	if h.downgraded {
 		installed = `[ "$1" = --help ] && echo '  run   Run it'`
 	}
-	said, err := try(t, root, script, arg, map[string]string{
-		"ftagent":   installed,
-		"systemctl": `case $1 in show) echo 7 ;; daemon-reload | try-reload-or-restart) ;; *) echo "$*" >>"$DPKG_ROOT/calls" ;; esac`,
-	})
+	systemctl := `case $1 in show) echo 7 ;; daemon-reload | try-reload-or-restart) ;; *) echo "$*" >>"$DPKG_ROOT/calls" ;; esac`
+	if h.noSocket {
+		systemctl += `; [ "$*" != 'try-restart ftagent-relay.service' ]`
+	}
+	said, err := try(t, root, script, arg, map[string]string{"ftagent": installed, "systemctl": systemctl})
 	b, _ := os.ReadFile(filepath.Join(root, "calls")) // none: it was not called
 	return said, strings.FieldsFunc(string(b), func(r rune) bool { return r == '\n' }), err == nil
 }
@@ -55,9 +57,13 @@ func TestTheRelayOutlivesItsGuests(t *testing.T) {
 		{name: "before an upgrade", script: "preremove.sh", args: []string{"upgrade", "1"}, host: used},
 		{name: "in an upgrade", script: "postremove.sh", args: []string{"upgrade", "1"}, host: idle},
 		{name: "after an upgrade", script: "postinstall.sh", args: []string{"configure", "2"}, host: used, calls: []string{"try-restart ftagent-relay.service", "try-restart ftagent.service"}},
-		{name: "downgrade", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{idle.guests, true}, calls: []string{stop}},
-		{name: "downgrade with a guest", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{used.guests, true}, says: []string{"WARNING", "\n  web\n", "ftctl unprotect"}},
-		{name: "downgrade, and nobody knows", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{broken.guests, true}, says: []string{"WARNING"}},
+		{
+			name: "after a downgrade and an upgrade", script: "postinstall.sh", args: []string{"configure", "2"}, host: host{guests: used.guests, noSocket: true},
+			calls: []string{"try-restart ftagent-relay.service", "stop ftagent-relay.service ftagent-relay.socket", "start ftagent-relay.service", "try-restart ftagent.service"},
+		},
+		{name: "downgrade", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{guests: idle.guests, downgraded: true}, calls: []string{stop}},
+		{name: "downgrade with a guest", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{guests: used.guests, downgraded: true}, says: []string{"WARNING", "\n  web\n", "ftctl unprotect"}},
+		{name: "downgrade, and nobody knows", script: "postremove.sh", args: []string{"upgrade", "1"}, host: host{guests: broken.guests, downgraded: true}, says: []string{"WARNING"}},
 	}
 	for _, tt := range tests {
 		for _, arg := range tt.args {
