@@ -55,7 +55,7 @@ type Replication struct {
 	// Disks and NICs are the number of the guest's disks and network interfaces; 0: one.
 	Disks int `json:"disks,omitempty"`
 	NICs  int `json:"nics,omitempty"`
-	// Order names the disks of a mirrored guest in the order of their quorums in QEMU. The first ones are
+	// Order names the disks of a mirrored guest in the order of their replica's exports. The first ones are
 	// copied (Copied); those after them were attached later, and are not copied yet.
 	Order []string `json:"order,omitempty"`
 	// Images are digests of the paths of a secondary's images, or of those of a primary that are replicated. No

@@ -61,16 +61,16 @@ func (e GoStandalone) apply(_ *PairMark, r *Replication) {
 	}
 }
 
-// AdoptReplica names a replica that an interrupted order completed in QEMU, but did not record. The primary does not count
-// on it: it has the ledger outdate that generation, and then leaves all its replicas.
+// AdoptReplica names a replica that an interrupted order of a released version completed in QEMU, but did not record. The
+// primary does not count on it: it has the ledger outdate that generation, and then leaves all its replicas.
 type AdoptReplica struct{ Generation int }
 
 func (e AdoptReplica) apply(_ *PairMark, r *Replication) {
 	r.Generation, r.State, r.Peer.Host = e.Generation, ProtectionUnprotected, cmp.Or(r.Peer.Host, r.Next)
 }
 
-// UnseenGenerations is more than the generations that an order may use without recording them. It takes another one whenever
-// an agent was stopped during a sync.
+// UnseenGenerations is more than the generations that an order may use without recording them. It takes another one for each
+// replica that it had to give up.
 const UnseenGenerations = 100
 
 // Reboot prepares a primary for its start after its host has booted. A replica that was being made may have got in sync just

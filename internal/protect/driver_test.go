@@ -69,7 +69,7 @@ func TestARefusedTransitionWritesNothing(t *testing.T) {
 func TestAGuestThatChangesItsKindGetsAnotherProbe(t *testing.T) {
 	inEachKind(t, func(t *testing.T, w *protecttest.World, other ft.Mechanism) {
 		watch, err := protect.NewWatch(protect.WatchOptions{
-			Hypervisor: w.Hosts["p"], Drivers: protecttest.Bare(mirror.Options{}), Log: zerolog.Nop(),
+			Hypervisor: w.Hosts["p"], Drivers: protecttest.Bare(mirror.Options{Relay: w.Hosts["p"].Relay()}), Log: zerolog.Nop(),
 			Settings:         protect.Settings{CheckpointDelay: time.Hour, HangAfter: time.Hour},
 			Vouches:          func(context.Context, ft.HostID, string) bool { return true },
 			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return errors.New("no leader") },

@@ -77,7 +77,7 @@ func machineOf(doc string, shared []string) (string, error) {
 // Machine returns a digest that changes when a running guest gets or loses a device, CPUs or memory.
 func (g *Definition) Machine() string { return g.machine }
 
-// order puts the disks into the order of their quorums in QEMU. libvirt sorts a disk that was attached later among the
+// order puts the disks into the order of their replica's exports. libvirt sorts a disk that was attached later among the
 // others.
 func (g *Definition) order() {
 	if g.mark == nil || len(g.mark.Order) == 0 {

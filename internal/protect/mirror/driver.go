@@ -15,7 +15,7 @@ import (
 
 // Options configure a Driver. All may be nil, as described.
 type Options struct {
-	// Relay is that of this host. Without it no guest gets a replica. RelayName returns the name in its certificate; nil means that it
+	// Relay is that of this host. A driver with an engine needs it. RelayName returns the name in its certificate; nil means that it
 	// does not encrypt.
 	Relay     relay.Control
 	RelayName func() (string, error)
