@@ -108,6 +108,21 @@ groups:
           summary: "ftctl status has an alarm: {{ $labels.code }}"
           description: ftctl status says more. The section "Alarms" in troubleshooting.md says what to do.
 
+      - alert: FtagentRelayDown
+        expr: ftagent_relay_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The relay of {{ $labels.instance }} does not answer
+          description: The writes of its mirrored guests wait. Type systemctl status ftagent-relay there.
+
+      - alert: FtagentWritesHeld
+        expr: ftagent_relay_waiting_seconds > 30
+        labels: {severity: critical}
+        annotations:
+          summary: The writes of pair {{ $labels.pair }} wait for a lost replica
+          description: Nobody could outdate the replica, for example because no host leads. On the guest's host, ftctl standalone lets it go on, and says what that risks.
+
       - alert: FtagentCertificateEnds
         expr: ftagent_certificate_expiry_timestamp_seconds - time() < 30 * 86400
         for: 1h

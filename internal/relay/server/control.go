@@ -108,9 +108,12 @@ func (s *Server) Detach(_ context.Context, uuid string) error {
 	if s.guests == nil {
 		return relay.ErrDown
 	}
-	g := s.guests[uuid]
-	if g == nil {
+	if !isName(uuid) {
 		return nil
+	}
+	g := s.guests[uuid]
+	if g == nil { // its record may be damaged
+		return removeRecord(s.o.Dir, uuid)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

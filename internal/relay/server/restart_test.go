@@ -95,6 +95,10 @@ func TestAGuestWhoseRecordIsDamagedFindsNoExport(t *testing.T) {
 			t.Fatalf("record %q: the export is there", content)
 		}
 	}
+	r.must(r.relay.Detach(t.Context(), uuid))
+	if _, err := server.Users(r.relay.Dir); err != nil {
+		t.Errorf("after Detach: %v", err)
+	}
 	export := r.guest.Export("vda")
 	r.attach(r.guest.Attachment)
 	r.acknowledged(write(r.dial(export), 1))

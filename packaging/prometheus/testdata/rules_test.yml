@@ -150,6 +150,29 @@ tests:
       - {eval_time: 80m, alertname: FtagentAlarm}
       - {eval_time: 80m, alertname: FtagentCertificateEnds}
 
+  - name: the relay is down, and then holds writes
+    interval: 1m
+    input_series:
+      - {series: 'ftagent_relay_up{instance="a"}', values: 1 0 0 0 1 1 1}
+      - {series: 'ftagent_relay_waiting_seconds{instance="a",pair="db"}', values: 0 _ _ _ 9 69 0}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: FtagentRelayDown
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a}
+            exp_annotations:
+              summary: The relay of a does not answer
+              description: The writes of its mirrored guests wait. Type systemctl status ftagent-relay there.
+      - {eval_time: 4m, alertname: FtagentRelayDown}
+      - {eval_time: 4m, alertname: FtagentWritesHeld}
+      - eval_time: 5m
+        alertname: FtagentWritesHeld
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, pair: db}
+            exp_annotations:
+              summary: The writes of pair db wait for a lost replica
+              description: Nobody could outdate the replica, for example because no host leads. On the guest's host, ftctl standalone lets it go on, and says what that risks.
+
   - name: no agent answers at all
     interval: 1m
     alert_rule_test:
