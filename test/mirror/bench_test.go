@@ -38,9 +38,12 @@ func BenchmarkFio(b *testing.B) {
 	}
 	on := func() *pair { p := newPair(b); p.folder = folder; return p }
 	loads := []load{
-		{"reads", 1, "--rw=randread"}, {"reads", 16, "--rw=randread"},
-		{"writes", 1, "--rw=randwrite"}, {"writes", 16, "--rw=randwrite"},
-		{"writes, each with fsync", 1, "--rw=randwrite --fsync=1"}, {"writes, each with fsync", 16, "--rw=randwrite --fsync=1"},
+		{"reads", 1, "--rw=randread"},
+		{"reads", 16, "--rw=randread"},
+		{"writes", 1, "--rw=randwrite"},
+		{"writes", 16, "--rw=randwrite"},
+		{"writes, each with fsync", 1, "--rw=randwrite --fsync=1"},
+		{"writes, each with fsync", 16, "--rw=randwrite --fsync=1"},
 	}
 
 	b.Run("disks", func(b *testing.B) {
