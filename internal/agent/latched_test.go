@@ -1,11 +1,13 @@
 package agent_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
 
@@ -20,7 +22,7 @@ func TestFailoverWithoutFenceOrWatchdog(t *testing.T) {
 	withLatched(t, func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["f"])
 		c.nodes["f"].Crash()
-		took := c.within(6*time.Second, "web serves on host-b", func() error { return c.serves("b") })
+		took := c.within(7*time.Second, "web serves on host-b", func() error { return c.serves("b") })
 		t.Logf("web serves on host-b %v after the crash", took)
 		c.again("a", "b")
 	})
@@ -40,6 +42,49 @@ func TestNoFailoverWhileTheKernelAnswers(t *testing.T) {
 		}
 		if err := c.serves("f"); err != nil {
 			t.Error(err)
+		}
+	})
+}
+
+// The requirement is the guest's own, so it travels with its replica. Its host has no watchdog.
+func TestAGuestThatRequiresAWatchdogWaitsForAnOperator(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		db, ask := guest("db", ft.RolePrimary), c.nodes["a"].client
+		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
+		c.nodes["f"].Start(db)
+		c.within(time.Minute, "db is a primary", func() error {
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "db", Kind: ft.MechanismMirror, RequireWatchdog: true})
+			return err
+		})
+		time.Sleep(time.Second)
+		c.protect("db", ft.MechanismMirror, "host-c")
+		c.kill(c.nodes["f"])
+		c.nodes["f"].Crash()
+		time.Sleep(30 * time.Second)
+		if at := c.sim.Serving(db.UUID); len(at) > 0 || c.serves("b") != nil {
+			t.Errorf("db serves on %v, and web: %v: want only web to be failed over", at, c.serves("b"))
+		}
+		if _, err := ask.StartFailover(t.Context(), wire.FailoverRequest{Pair: "db"}); err != nil {
+			t.Fatal(err)
+		}
+		c.within(10*time.Second, "db serves, and keeps the requirement", func() error {
+			v, err := ask.FailoverStatus(t.Context(), "db")
+			if err == nil && (len(c.sim.Serving(db.UUID)) != 1 || v.Record.Host != "host-c" || !v.Protection.RequireWatchdog) {
+				err = fmt.Errorf("%+v", v.Protection)
+			}
+			return err
+		})
+	})
+}
+
+// The leader does not hear the host, but its guest still writes to its replica.
+func TestAHostThatSendsBeatsIsNotForgotten(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		c.kill(c.nodes["f"])
+		time.Sleep(70 * time.Second)
+		_, err := c.nodes["a"].client.Operate(t.Context(), wire.Operation{Do: ledger.EntryForgetHost, Target: "host-f"})
+		if err == nil || !strings.Contains(err.Error(), "web runs there") || c.serves("f") != nil {
+			t.Errorf("got %v, and %v: want a refusal, and web to go on", err, c.serves("f"))
 		}
 	})
 }

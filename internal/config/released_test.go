@@ -21,3 +21,12 @@ func TestReleasedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestTheReplicationAddressHasAnEarlierName(t *testing.T) {
+	const now, earlier = "[replication]\naddress = \"10.0.1.1\"\n", "[colo]\naddress = \"10.0.2.1\"\n"
+	for file, want := range map[string]string{now: "10.0.1.1", earlier: "10.0.2.1", earlier + now: "10.0.1.1"} {
+		if c, err := Parse("ftagent.toml", []byte(file)); err != nil || c.ReplicationAddress() != want {
+			t.Errorf("%q: got %+v, %v: want %s", file, c, err, want)
+		}
+	}
+}

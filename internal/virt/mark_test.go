@@ -39,13 +39,13 @@ func TestParseMark(t *testing.T) {
 			want: &ft.PairMark{Name: "vm-1", Role: ft.RolePrimary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{State: ft.ProtectionMoving}},
 		},
 		{
-			name: "colo, all", in: open + `name="web" role="secondary" mechanism="colo" generation="3" state="protected" next="host-c" strict="true" fenced="true">
+			name: "colo, all", in: open + `name="web" role="secondary" mechanism="colo" generation="3" state="protected" next="host-c" strict="true" fenced="true" require-watchdog="true">
 			<ft:peer host="h2" address="10.78.0.12"/> <ft:ports migrate="9000" mirror="9001" compare="9002" nbd="9003"/>
 			<ft:net netdev="hostnet0" bridge="br0"/><ft:disk top="colo-disk0" local="parent0" gib="3"/></ft:pair>`,
 			want: &ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismCOLO, Replication: &ft.Replication{
 				Generation: 3, State: ft.ProtectionProtected, Peer: ft.Peer{Host: "h2", Address: "10.78.0.12"},
 				Ports:  ft.Ports{Migrate: 9000, Mirror: 9001, Compare: 9002, NBD: 9003},
-				NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Outdated: true,
+				NetDev: "hostnet0", Bridge: "br0", Disk: "colo-disk0", Local: "parent0", DiskGiB: 3, Next: "host-c", Strict: true, Outdated: true, RequireWatchdog: true,
 			}},
 		},
 		{
