@@ -231,7 +231,7 @@ func TestPrimaryGoesOnWhenNothingWasPromoted(t *testing.T) {
 // Only the lost host has a watchdog, and the leader has never heard that host. It waits until the watchdog has reset it all
 // the same, and then starts the guest without an operator.
 func TestALeaderWithoutWatchdogWaitsForThatOfAHostItNeverHeard(t *testing.T) {
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\n", func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\nrequire_watchdog = true\n", func(t *testing.T, c *cluster) {
 		f := c.nodes["f"]
 		c.stop(f)
 		c.policy += "watchdog = \"/dev/watchdog0\"\n"

@@ -16,12 +16,12 @@ import (
 // byItself is what the leader logs before it switches a host off.
 const byItself = "the leader switches off a host automatically"
 
-// withMirror runs withWeb's machines with web as a mirrored guest, and a leader that switches lost hosts off. told
-// returns the commands that the device of host-f received.
+// withMirror runs withWeb's machines with web as a mirrored guest that needs its host stopped, and a leader that does so.
+// told returns the commands that the device of host-f received.
 func withMirror(t *testing.T, how string, f func(t *testing.T, c *cluster, told func() string)) {
 	t.Helper()
 	device, dir := fenceFile(t, how)
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\nfence = true\n"+device, func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\nfence = true\nrequire_watchdog = true\n"+device, func(t *testing.T, c *cluster) {
 		f(t, c, func() string {
 			b, _ := os.ReadFile(filepath.Join(dir, "host-f.calls")) // does not exist before the first call
 			return strings.ReplaceAll(strings.TrimSpace(string(b)), " host-f\n", ", ")

@@ -85,11 +85,11 @@ func (d *fakeWatchdog) is() (resets int, armed bool) {
 	return d.resets, d.timer != nil
 }
 
-// withWatchdogs runs a mirrored guest on host-f, whose replica is on host-b. All hosts have watchdogs. It checks all the time
-// that the guest never serves twice.
+// withWatchdogs runs a mirrored guest on host-f, whose replica is on host-b. All hosts have watchdogs, and failovers require them.
+// It checks all the time that the guest never serves twice.
 func withWatchdogs(t *testing.T, f func(t *testing.T, c *cluster, d *fakeWatchdog)) {
 	t.Helper()
-	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\nwatchdog = \"/dev/watchdog0\"\n", func(t *testing.T, c *cluster) {
+	withWebAs(t, ft.MechanismMirror, "[failover]\nmode = \"auto\"\nrequire_watchdog = true\nwatchdog = \"/dev/watchdog0\"\n", func(t *testing.T, c *cluster) {
 		c.within(10*time.Second, "the watchdog of host-f is armed, and of no host without a primary", func() error {
 			_, f := c.nodes["f"].device.is()
 			_, b := c.nodes["b"].device.is()
