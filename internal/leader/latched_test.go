@@ -187,6 +187,33 @@ func TestNoReplicaIsPlannedOnTheHostThatWasJustLost(t *testing.T) {
 	}
 }
 
+// Without an automatic mode the leader chooses no host, but it lets a guest have its replica again.
+func TestALatchedGuestGetsItsReplicaBackInAnyMode(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		become func(*world)
+		want   bool
+	}{
+		{"the link is back", func(*world) {}, true},
+		{"its host is dead", func(w *world) { w.hosts["host-b"].state = ft.StateDead }, false},
+		{"its host is cordoned", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryCordon, Target: "host-b"}) }, false},
+		{"it was deleted", func(w *world) { w.hosts["host-b"].drop(uuidOf("web")) }, false},
+		{"moves are paused", func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) }, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := latchedWorld(t)
+			w.with.Failover.Mode = FailoverConfirm
+			w.alone(3)
+			w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, is(ft.ProtectionUnprotected, "none"))
+			tt.become(w)
+			w.step()
+			if run := w.ledger.Run; (run != nil) != tt.want || run != nil && run.Plan.Moves[0].To != "host-b" {
+				t.Errorf("got %+v, want a replica on host-b: %v", run, tt.want)
+			}
+		})
+	}
+}
+
 // A guest that is shut off sends no beats, for weeks.
 func TestAHostThatReportsIsNotProbedForLong(t *testing.T) {
 	w := latchedWorld(t)

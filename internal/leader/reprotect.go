@@ -12,26 +12,30 @@ import (
 // that found no host is not repeated at once.
 const reprotectEvery = time.Minute
 
-// reprotect starts a plan for the COLO and mirrored pairs that have lost their secondary or were
-// failed over, if the automatic mode or automatic failover is on, and in any mode for those whose
-// mirroring was suspended or whose metadata were restored. It ignores maintenance windows and the limit on moves per hour, because
-// until then the next failure would take the guest. A pair that has never had a secondary is left to its
-// operator.
+// reprotect starts a plan for the COLO and mirrored pairs that have lost their secondary or were failed over, if the automatic mode
+// or automatic failover is on. In any mode it does so for those whose mirroring was suspended or whose metadata were restored, and
+// gives a latched guest the replica back that it has left: a cut of two seconds is enough for that. It ignores maintenance windows and
+// the limit on moves per hour, because until then the next failure would take the guest. A pair that has never had a secondary is
+// left to its operator.
 func (d *decision) reprotect() {
 	every := d.state.Settings.Auto.On || d.state.Settings.Failover.Mode == FailoverAuto
 	resyncs := d.resyncs()
-	if !every && len(resyncs) == 0 || !d.mayPlan() || d.now.Before(d.state.ReprotectNext) {
+	if !d.mayPlan() || d.now.Before(d.state.ReprotectNext) {
 		return
 	}
-	wanted := d.unprotected(nil)
+	var back []string
 	if !every {
-		wanted = slices.DeleteFunc(wanted, func(name string) bool { return !resyncs[name] })
+		back = slices.DeleteFunc(d.withReplicaLeft(), func(name string) bool { return resyncs[name] })
 	}
+	if !every && len(resyncs)+len(back) == 0 {
+		return
+	}
+	wanted := slices.DeleteFunc(d.unprotected(nil), func(name string) bool { return !every && !resyncs[name] && !slices.Contains(back, name) })
 	if len(wanted) == 0 {
 		return
 	}
 	d.state.ReprotectNext = d.now.Add(reprotectEvery)
-	o := planner.Options{Protect: planner.ProtectOptions{Only: true}}
+	o := planner.Options{Protect: planner.ProtectOptions{Only: true, OnlyFormer: back}}
 	names := map[string]bool{}
 	for _, n := range wanted {
 		o.Protect.Pairs, names[n] = append(o.Protect.Pairs, n), true
@@ -41,6 +45,20 @@ func (d *decision) reprotect() {
 		return // ftctl rebalance --dry-run shows why
 	}
 	d.begin(plan, names, ft.Run{By: AutoBy})
+}
+
+// withReplicaLeft returns the latched guests that run standalone, and whose last replica is on a host that is heard.
+func (d *decision) withReplicaLeft() (pairs []string) {
+	for _, c := range d.view.Protected {
+		if !c.Protection.Latched || c.Protection.State != ft.ProtectionUnprotected {
+			continue
+		}
+		former := d.pairNow(c.Pair).Former
+		if slices.ContainsFunc(d.halves(c.Pair), func(s reportedHalf) bool { return s.host.Host == former && tells(s.host) && s.guest.IsReplica() }) {
+			pairs = append(pairs, c.Pair)
+		}
+	}
+	return pairs
 }
 
 // resyncs returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
