@@ -39,8 +39,13 @@ func TestASwitchover(t *testing.T) {
 					p.must(p.q.NBDServerStop(ctx))
 					p.must(datapath.Reoccupy(ctx, p.q, p.disks))
 				} else {
+					p.must(protect.On(p.away.qemu).NBDServerStop(ctx))
+					p.must(p.relay.Release(ctx, uuid, 1))
+					p.must(datapath.Abandon(ctx, p.q, p.disks))
+					if is := p.state(); is.State != datapath.Plain || is.Image != protect.PlaceholderOf(libvirts) {
+						t.Fatalf("the old process has %+v: want only a placeholder", is)
+					}
 					p.here, p.away, p.q = p.away.qemu, back, protect.On(p.away.qemu)
-					p.must(p.q.NBDServerStop(ctx))
 					p.must(p.insert(ctx))
 					p.must(p.relay.Join(ctx, uuid, back.Target))
 					p.must(p.relay.Latch(ctx, uuid, back.Generation))
