@@ -61,7 +61,7 @@ var layers = map[string]string{
 	"protect":                 "lease qmp wire",
 	"protect/colo":            "protect qmp wire",
 	"protect/mirror/datapath": "protect qmp relay",
-	"protect/mirror":          "nbd protect protect/mirror/datapath qmp relay wire",
+	"protect/mirror":          "lease nbd protect protect/mirror/datapath qmp relay wire",
 	"protect/protecttest":     "lease protect protect/colo protect/mirror qmp relay sim/qemusim wire",
 	"qmp":                     "",
 	"relay":                   "",

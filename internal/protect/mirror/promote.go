@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
@@ -51,7 +52,7 @@ func judgeOutdated(host ft.HostID, r wire.SecondaryRef, g ft.Guest, st protect.S
 
 // takeOver boots the guest from a replica's disks, with its owner's definition. It can be called again if it is interrupted.
 // All that takes time is done before the wait for the end of the lease, which counts from the last beat.
-func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, lease protect.Lease) (err error) {
+func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest, granted protect.Lease) (err error) {
 	began := clock.Now(ctx)
 	home, images := wire.OriginalDomain{Autostart: g.Pair.Replication.Autostart}, g.Pair.Replication.Images
 	leased := true // if an earlier attempt was interrupted after the seal
@@ -75,13 +76,23 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 		err = h.awaitLeaseEnd(ctx, r)
 	}
 	if err == nil {
-		err = h.Leased(lease).Start(ctx, g.UUID)
+		err = h.boot(ctx, r, granted)
 	}
 	if err == nil && home.Transient {
 		err = h.Hypervisor.Undefine(ctx, g.UUID)
 	}
 	h.Log.Warn().Err(err).Str("guest", g.Name).Dur("took_ms", clock.Now(ctx).Sub(began)).Msg("the guest starts from its replica")
 	return err
+}
+
+// boot starts the guest. The wait may have outlasted the leader's confirmation, and then the leader is asked again.
+func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, granted protect.Lease) (err error) {
+	if granted.State(ctx) != lease.Held && h.Wanted != nil {
+		if granted, err = h.Wanted(ctx, r); err != nil {
+			return err
+		}
+	}
+	return h.Leased(granted).Start(ctx, r.UUID)
 }
 
 // restoreDefinition ends the process of a replica, and defines the guest in its place: persistent, and without libvirt's autostart. It

@@ -20,8 +20,8 @@ import (
 
 // ReplicaOptions configure Replicas. All may be zero.
 type ReplicaOptions struct {
-	// Wanted asks the leader whether a switchover to this host is still under way, and returns the lease to resume the guest. Nil:
-	// no guest is resumed here.
+	// Wanted asks the leader whether a switchover or failover to this host is still under way, and returns the lease to serve the guest.
+	// Nil: no guest is resumed here.
 	Wanted func(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error)
 	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
 	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
