@@ -45,7 +45,7 @@ func coloStory(t *testing.T, moves int) (*protectedGuest, *prober) {
 	p := newProtectedGuest(t, "host-b", false)
 	beside(t, "host-a", "host-c")
 	w := probe(t)
-	began, paused := time.Now(), pauses(t, "host-b")
+	began, paused := time.Now(), pausesOf(t, "host-b", "web")
 	p.protect(t, "host-c")
 	all := paused()
 	t.Logf("the guest becomes a pair as it runs: longest pause %v, longest silence %d ms; all pauses: %v",

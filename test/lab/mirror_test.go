@@ -17,7 +17,7 @@ import (
 )
 
 // A typical guest, with UEFI and an I/O thread, gets a replica of its disks on another host while it runs. A drain moves
-// the replica, which stays current while daemons are restarted and the network is cut for a moment. When the replica is lost,
+// the replica, which stays current while daemons are restarted, and is so again after the network was cut for a moment. When the replica is lost,
 // the guest keeps running and gets another. Then the guest's host loses power: the guest starts from the replica, with
 // every write that had been acknowledged. Nobody can start it from its old disks. Then the leader fails it over on its
 // own: its host's agent dies, and a watchdog resets the host; the next one is cut off for good, and a fence device
@@ -26,10 +26,13 @@ func TestMirrorStory(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false, "--uefi", "--threads", "1", "--memory", "192")
 	w := probe(t)
 	lab(t, "virsh", "host-b", "autostart", "web")
-	began, paused := time.Now(), pauses(t, "host-b")
+	began, paused := time.Now(), pausesOf(t, "host-b", "web")
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
-	t.Logf("mirrored after %v; paused for %v; longest silence %d ms", time.Since(began).Round(10*time.Millisecond), paused(), silence(w, began))
+	t.Logf("mirrored after %v; longest silence %d ms", time.Since(began).Round(10*time.Millisecond), silence(w, began))
+	if all := paused(); len(all) > 0 {
+		t.Errorf("protect has paused it: %v", all)
+	}
 	if now := ownXML(t, "host-b"); now != p.own {
 		t.Errorf("its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
 	}
@@ -51,14 +54,16 @@ func TestMirrorStory(t *testing.T) {
 	if now := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid"); now != process {
 		t.Errorf("while daemons were restarted, the process of the replica changed from %s to %s", process, now)
 	}
-	// Not right before the restart: the next agent would miss this client's connection, and take it for one of the guest's.
 	p.onlyForItsHost(t, "host-b", "host-c", "host-d")
 
-	began, paused = time.Now(), pauses(t, "host-b")
+	began, paused = time.Now(), pausesOf(t, "host-b", "web")
 	t.Cleanup(func() { _, _, _ = ftctl(t, p.at, "drain", "--abort", "host-c") }) // also if the test fails
 	p.ftctl(t, "drain", "host-c", "--yes")
 	at := p.mirrored(t, "")
-	t.Logf("the replica moves to %s: %v; paused for %v; longest silence %d ms", at, time.Since(began).Round(10*time.Millisecond), paused(), silence(w, began))
+	t.Logf("the replica moves to %s: %v; longest silence %d ms", at, time.Since(began).Round(10*time.Millisecond), silence(w, began))
+	if all := paused(); len(all) > 0 {
+		t.Errorf("the move of its replica has paused it: %v", all)
+	}
 	if at == "host-c" {
 		t.Errorf("the replica has not left host-c")
 	}
@@ -70,8 +75,9 @@ func TestMirrorStory(t *testing.T) {
 	time.Sleep(2 * time.Second) // the length of the cut under test
 	lab(t, "link", string(at), "up")
 	w.goesOn(t)
+	time.Sleep(3 * time.Second) // for the leader to hear of it, if the replica was outdated
 	p.mirrored(t, at)
-	t.Logf("after a cut of 2 s it is mirrored on %s still; longest silence %d ms", at, silence(w, began))
+	t.Logf("after a cut of 2 s it is mirrored on %s again; longest silence %d ms", at, silence(w, began))
 
 	p.switches(t, w, at)
 	p.switches(t, w, "host-b")
@@ -370,29 +376,4 @@ func gone(h ft.HostID) error {
 		return errors.New("it is there")
 	}
 	return nil
-}
-
-// A host that hears no leader for a while pauses its mirrored guest. When it learns that nobody has started the replica,
-// it resumes the guest, which is still mirrored.
-//
-//test:long
-func TestMirrorWithoutALeader(t *testing.T) {
-	p := newProtectedGuest(t, "host-b", false)
-	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-d", "--yes")
-	p.mirrored(t, "host-d")
-	w := probe(t)
-	for _, h := range []string{"host-a", "host-c", "host-e"} { // the voters
-		lab(t, "agent", h, "stop")
-	}
-	eventually(t, 2*time.Minute, "the guest paused", func() error {
-		if q := halves(t)["host-b"]; q.Running {
-			return fmt.Errorf("%+v", q)
-		}
-		return nil
-	})
-	lab(t, "agent", "all", "start")
-	p.settled(t)
-	w.goesOn(t)
-	p.mirrored(t, "host-d")
-	steady(t, w.stop())
 }

@@ -15,12 +15,12 @@ import (
 	"ftagent/internal/ft"
 )
 
-// pauses records when QEMU stops and resumes web on a host, by QEMU's own events. The returned function ends that, and
+// pausesOf records when QEMU stops and resumes a guest on a host, by QEMU's own events. The returned function ends that, and
 // returns how long each pause took.
-func pauses(t *testing.T, at ft.HostID) (end func() []time.Duration) {
+func pausesOf(t *testing.T, at ft.HostID, guest string) (end func() []time.Duration) {
 	t.Helper()
 	// virsh ends with the input of the shell. Without stdbuf, it would keep its last lines to itself.
-	cmd := exec.Command("./lab", "exec", string(at), "sh", "-c", "stdbuf -oL virsh qemu-monitor-event web --loop & cat; kill $!")
+	cmd := exec.Command("./lab", "exec", string(at), "sh", "-c", "stdbuf -oL virsh qemu-monitor-event "+guest+" --loop & cat; kill $!")
 	var out strings.Builder
 	cmd.Stdout = &out
 	in, err := cmd.StdinPipe()
@@ -36,11 +36,7 @@ func pauses(t *testing.T, at ft.HostID) (end func() []time.Duration) {
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("virsh qemu-monitor-event: %v", err)
 		}
-		all := pausesIn(out.String())
-		if len(all) == 0 {
-			t.Errorf("QEMU reported no pause:\n%s", out.String())
-		}
-		return all
+		return pausesIn(out.String())
 	}
 }
 
@@ -66,35 +62,17 @@ func pausesIn(events string) (all []time.Duration) {
 //test:long
 func TestCOLOPauses(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false)
-	p.pauses(t, "colo", func() { p.protected(t) })
-}
-
-// The same for a mirrored guest, whose replica then moves.
-//
-//test:long
-func TestMirrorPauses(t *testing.T) {
-	p := newProtectedGuest(t, "host-b", false)
-	p.pauses(t, "mirror", func() {
-		at := p.mirrored(t, "")
-		paused := pauses(t, "host-b")
-		p.ftctl(t, "drain", string(at), "--yes")
-		p.mirrored(t, "")
-		t.Logf("a move of its replica: %v", paused())
-		p.ftctl(t, "drain", "--abort", string(at))
-	})
-}
-
-// pauses protects a guest several times, and reports its longest pauses. done waits until it is protected.
-func (p *protectedGuest) pauses(t *testing.T, kind string, done func()) {
-	t.Helper()
 	var longest []time.Duration
 	for range 5 {
-		paused := pauses(t, "host-b")
-		p.ftctl(t, "protect", "web", "--kind", kind, "--to", "host-c", "--yes")
+		paused := pausesOf(t, "host-b", "web")
+		p.ftctl(t, "protect", "web", "--kind", "colo", "--to", "host-c", "--yes")
 		all := paused()
+		if len(all) == 0 {
+			fatalf(t, "QEMU reported no pause")
+		}
 		longest = append(longest, slices.Max(all))
 		t.Logf("load %s longest pause %v of %v", lab(t, "exec", "host-b", "cut", "-d ", "-f1", "/proc/loadavg"), longest[len(longest)-1], all)
-		done()
+		p.protected(t)
 		p.ftctl(t, "unprotect", "web", "--yes")
 		eventually(t, 2*time.Minute, "no pair", func() error {
 			s, err := status(t, p.at)

@@ -1,0 +1,340 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// The tests here show that protection costs neither a write nor availability.
+
+// latchedGuest is a mirrored guest without a system, whose disk the test writes to.
+type latchedGuest struct {
+	*protectedGuest
+	*upgradedGuest
+	host, replica ft.HostID
+}
+
+// newLatchedGuest starts and protects one on host-b, which does not vote.
+func newLatchedGuest(t *testing.T, replica ft.HostID) *latchedGuest {
+	t.Helper()
+	g := &latchedGuest{protectedGuest: &protectedGuest{at: "host-a"}, host: "host-b", replica: replica}
+	g.settled(t)
+	g.upgradedGuest = startUpgradedGuest(t, g.host)
+	g.write(t, g.host)
+	g.ftctl(t, "protect", upgradedName, "--kind", "mirror", "--to", string(replica), "--yes")
+	g.copied(t, upgradedName, replica)
+	g.write(t, g.host)
+	return g
+}
+
+// withSettings gives the test an empty lab whose agents have these settings: see "lab help".
+func withSettings(t *testing.T, settings ...string) {
+	t.Helper()
+	clearProtected()
+	lab(t, "mend")
+	lab(t, "guests", "clear")
+	t.Cleanup(func() { lab(t, "mend"); lab(t, "configure") })
+	t.Cleanup(clearProtected)
+	t.Cleanup(func() { tell(t) })
+	for _, s := range settings {
+		name, value, _ := strings.Cut(s, "=")
+		t.Setenv(name, value)
+	}
+	lab(t, "configure")
+}
+
+// begin begins a write and a flush, in a place that check does not read. The channel is closed when both are acknowledged.
+func (g *latchedGuest) begin(t *testing.T) <-chan struct{} {
+	t.Helper()
+	const device = "qemu-io -d /machine/peripheral/virtio-disk0/virtio-backend"
+	cmd := exec.Command("./lab", "virsh", string(g.host), "-q",
+		fmt.Sprintf(`qemu-monitor-command %s --hmp '%s "write -P 99 0 1M"'; qemu-monitor-command %[1]s --hmp '%[2]s flush'`, upgradedName, device))
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan struct{})
+	go func() {
+		if cmd.Wait() == nil { // it fails if the host loses power
+			close(done)
+		}
+	}()
+	return done
+}
+
+func wantHeld(t *testing.T, write <-chan struct{}, d time.Duration) {
+	t.Helper()
+	select {
+	case <-write:
+		fatalf(t, "a write was acknowledged that the replica does not have")
+	case <-time.After(d):
+	}
+}
+
+func wantAcknowledged(t *testing.T, write <-chan struct{}) {
+	t.Helper()
+	select {
+	case <-write:
+	case <-time.After(time.Minute):
+		fatalf(t, "the guest's write still waits")
+	}
+}
+
+// startsOnReplica waits until the guest runs on the host of its replica, and checks that it has every write.
+func (g *latchedGuest) startsOnReplica(t *testing.T, since time.Time) {
+	t.Helper()
+	eventually(t, 2*time.Minute, "the guest on "+string(g.replica), func() error {
+		if is := strings.TrimSpace(lab(t, "virsh", string(g.replica), "domstate", upgradedName)); is != "running" {
+			return errors.New(is)
+		}
+		return nil
+	})
+	t.Logf("the guest runs on %s after %v", g.replica, time.Since(since).Round(100*time.Millisecond))
+	g.check(t, g.replica)
+}
+
+// stays checks that the guest has never been paused or failed over.
+func (g *latchedGuest) stays(t *testing.T, paused []time.Duration) {
+	t.Helper()
+	if len(paused) > 0 || strings.TrimSpace(lab(t, "virsh", string(g.host), "domstate", upgradedName)) != "running" {
+		t.Errorf("the guest was paused: %v", paused)
+	}
+	if is := strings.TrimSpace(lab(t, "virsh", string(g.replica), "domstate", upgradedName)); is == "running" {
+		t.Errorf("the guest runs on %s", g.replica)
+	}
+}
+
+// The replica's disk is full for a moment while the guest's agent is away, and later the guest's host dies. The write that the
+// replica has refused is not acknowledged until that is outdated, so no failover can lose it.
+//
+//test:debian13
+func TestAReplicasDiskIsFullWithoutAnAgent(t *testing.T) {
+	const images = "/var/lib/libvirt/images"
+	withSettings(t, "FTLAB_FAILOVER=auto")
+	lab(t, "exec", "host-d", "sh", "-ec", "mount -t tmpfs -o size=32M tmpfs "+images+"; mountpoint -q "+images)
+	t.Cleanup(func() { clearProtected(); _ = labErr("exec", "host-d", "umount", images) })
+	g := newLatchedGuest(t, "host-d")
+
+	lab(t, "agent", string(g.host), "stop")
+	lab(t, "exec", "host-d", "sh", "-c", "cat /dev/zero >"+images+"/web-fill 2>/dev/null; true")
+	write := g.begin(t)
+	wantHeld(t, write, 2*time.Second)
+	lab(t, "exec", "host-d", "rm", images+"/web-fill")
+	wantHeld(t, write, 2*time.Second)
+	lab(t, "agent", string(g.host), "start")
+	wantAcknowledged(t, write)
+
+	eventually(t, 2*time.Minute, "a resync", func() error {
+		if l := g.line(t, upgradedName); l.Protection == nil || l.Protection.Generation < 2 {
+			return fmt.Errorf("%+v", l.Protection)
+		}
+		return nil
+	})
+	g.replica = g.copied(t, upgradedName, "")
+	g.write(t, g.host)
+	lab(t, "crash", string(g.host))
+	g.startsOnReplica(t, time.Now()) // without a fence device, a watchdog or an operator
+	g.io(t, g.replica, "read -P 99 0 1M")
+}
+
+// Two of three voters die. Nothing happens to a guest that reaches its replica. When that is lost, too, its writes wait until an
+// operator lets it go on.
+//
+//test:long
+func TestMirrorWithoutAMajority(t *testing.T) {
+	withSettings(t, "FTLAB_FAILOVER=auto")
+	g := newLatchedGuest(t, "host-d")
+	paused := pausesOf(t, g.host, upgradedName)
+	lab(t, "crash", "host-a")
+	lab(t, "crash", "host-e")
+	for i := range 25 { // longer than the lease from a leader
+		if i == 10 {
+			lab(t, "agent", string(g.host), "restart")
+		}
+		g.write(t, g.host)
+		time.Sleep(time.Second)
+	}
+	g.stays(t, paused())
+
+	lab(t, "crash", string(g.replica))
+	write := g.begin(t)
+	wantHeld(t, write, 8*time.Second)
+	if out, errs, code := ftctl(t, g.host, "standalone", upgradedName, "--yes"); code != 0 {
+		fatalf(t, "ftctl standalone: exit %d\n%s%s", code, out, errs)
+	}
+	wantAcknowledged(t, write)
+	eventually(t, time.Minute, "the guest resumed", func() error {
+		if is := strings.TrimSpace(lab(t, "virsh", string(g.host), "domstate", upgradedName)); is != "running" {
+			return errors.New(is)
+		}
+		return nil
+	})
+	g.check(t, g.host)
+}
+
+// The same for a COLO pair in lock-step.
+//
+//test:long
+func TestCOLOWithoutAMajority(t *testing.T) {
+	p := newProtectedGuest(t, "host-b", false)
+	p.ftctl(t, "protect", "web", "--kind", "colo", "--to", "host-d", "--yes")
+	p.protected(t)
+	w := probe(t)
+	time.Sleep(3 * time.Second) // for the ledger to bind it
+	lab(t, "crash", "host-a")
+	lab(t, "crash", "host-e")
+	for end := time.Now().Add(25 * time.Second); time.Now().Before(end); {
+		w.goesOn(t)
+	}
+	if all := halves(t); all["host-b"].Mode != "primary" || all["host-d"].Mode != "secondary" {
+		t.Errorf("the pair is not in lock-step any more: %+v", all)
+	}
+	steady(t, w.stop())
+}
+
+// The host of a replica loses power, and then the next replica's disk hangs while its QEMU answers. Each time the guest goes on
+// without it, and is not paused.
+//
+//test:long
+func TestAReplicaIsLost(t *testing.T) {
+	withSettings(t)
+	g := newLatchedGuest(t, "host-d")
+	paused := pausesOf(t, g.host, upgradedName)
+	lab(t, "crash", string(g.replica))
+	began := time.Now()
+	wantAcknowledged(t, g.begin(t))
+	t.Logf("its replica's host without power, a write has waited %v", time.Since(began).Round(100*time.Millisecond))
+
+	g.replica = "host-f"
+	eventually(t, time.Minute, "another replica", func() error {
+		if _, errs, code := ftctl(t, g.at, "protect", upgradedName, "--to", string(g.replica), "--yes"); code != 0 {
+			return errors.New(errs)
+		}
+		return nil
+	})
+	g.copied(t, upgradedName, g.replica)
+	for _, command := range []string{
+		`"object-add","arguments":{"qom-type":"throttle-group","id":"hang","limits":{"bps-write":1}}`,
+		`"blockdev-add","arguments":{"driver":"throttle","node-name":"hang","throttle-group":"hang","file":"libvirt-1-storage"}`,
+		`"blockdev-reopen","arguments":{"options":[{"driver":"qcow2","node-name":"libvirt-1-format","file":"hang","backing":null}]}`,
+	} {
+		if out := lab(t, "virsh", string(g.replica), "qemu-monitor-command", upgradedName, `{"execute":`+command+`}`); strings.Contains(out, `"error"`) {
+			fatalf(t, "%s: %s", command, out)
+		}
+	}
+	write := g.begin(t)
+	began = time.Now()
+	wantHeld(t, write, 3*time.Second)
+	wantAcknowledged(t, write)
+	t.Logf("its replica's disk hangs, a write has waited %v", time.Since(began).Round(100*time.Millisecond))
+	if log := lab(t, "exec", string(g.host), "cat", "/var/log/ftagent.log"); !strings.Contains(log, "has not confirmed a write") {
+		t.Error("the agent does not say that the replica's disk is too slow")
+	}
+	g.stays(t, paused())
+}
+
+// A guest with an I/O thread writes while it is protected, and loses its replica and its relay. It is never paused, and never hangs.
+//
+//test:long
+func TestMirrorWithAnIOThread(t *testing.T) {
+	p := newProtectedGuest(t, "host-b", true, "--threads", "1")
+	w, paused := probe(t), pausesOf(t, "host-b", "web")
+	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-d", "--yes")
+	for _, fault := range [][]string{
+		{"relay", "host-b", "restart"}, {"relay", "host-b", "kill"}, {"exec", "host-d", "sh", "-c", "kill -9 $(cat /run/libvirt/qemu/web.pid)"},
+	} {
+		p.mirrored(t, "host-d")
+		lab(t, fault...)
+		time.Sleep(5 * time.Second) // longer than a lease
+		w.goesOn(t)
+	}
+	p.mirrored(t, "host-d")
+	if got := p.line(t, "web").Protection.Generation; got != 2 {
+		t.Errorf("its replica is of generation %d, want 2: only the replica's own end costs a resync", got)
+	}
+	if all := paused(); len(all) > 0 {
+		t.Errorf("it was paused: %v", all)
+	}
+	p.alike(t, "host-b", "host-d", "64 MiB")
+	steady(t, w.stop())
+}
+
+// Replicas are written over a network of their own. If only the other one is cut, the guest stays protected. If only that one is,
+// it goes on without its replica. It is failed over in neither case.
+//
+//test:long
+func TestTheReplicationNetworkIsCut(t *testing.T) {
+	withSettings(t, "FTLAB_FAILOVER=auto", "FTLAB_REPLICATION=yes")
+	g := newLatchedGuest(t, "host-d")
+	paused := pausesOf(t, g.host, upgradedName)
+
+	lab(t, "link", string(g.host), "down", "mgmt")
+	for range 25 {
+		g.write(t, g.host)
+		time.Sleep(time.Second)
+	}
+	lab(t, "link", string(g.host), "up", "mgmt")
+	g.copied(t, upgradedName, g.replica)
+	if got := g.line(t, upgradedName).Protection.Generation; got != 1 {
+		t.Errorf("its replica is of generation %d, want the first", got)
+	}
+
+	lab(t, "link", string(g.host), "down", "replication")
+	wantAcknowledged(t, g.begin(t))
+	time.Sleep(10 * time.Second) // longer than a failover takes
+	g.write(t, g.host)
+	lab(t, "link", string(g.host), "up", "replication")
+	eventually(t, 3*time.Minute, "protected again", func() error {
+		if l := g.line(t, upgradedName); l.Protection == nil || l.Protection.State != ft.ProtectionProtected || l.Protection.Generation < 2 {
+			return fmt.Errorf("%+v", l.Protection)
+		}
+		return nil
+	})
+	g.replica = g.copied(t, upgradedName, "")
+	g.stays(t, paused())
+	lab(t, "crash", string(g.host))
+	g.startsOnReplica(t, time.Now())
+}
+
+// Ten minutes with the processors overloaded, and no fault: nothing is failed over, paused or outdated.
+//
+//test:long
+func TestMirrorUnderOverload(t *testing.T) {
+	withSettings(t, "FTLAB_FAILOVER=auto")
+	p := newProtectedGuest(t, "host-b", false)
+	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-d", "--yes")
+	p.mirrored(t, "host-d")
+	w, paused := probe(t), pausesOf(t, "host-b", "web")
+	var load []*exec.Cmd
+	stop := func() {
+		for _, cmd := range load {
+			_ = cmd.Process.Kill() // it never ends by itself
+			_ = cmd.Wait()
+		}
+		load = nil
+	}
+	defer stop()
+	for range 20 {
+		cmd := exec.Command("sh", "-c", "while :; do :; done")
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		load = append(load, cmd)
+	}
+	time.Sleep(10 * time.Minute)
+	t.Logf("load %s", lab(t, "exec", "host-b", "cat", "/proc/loadavg"))
+	stop()
+	p.mirrored(t, "host-d")
+	if l, all := p.line(t, "web"), paused(); l.Primary.Host != "host-b" || l.Protection.Generation != 1 || len(all) > 0 {
+		t.Errorf("it runs on %s with a replica of generation %d, and was paused for %v", l.Primary.Host, l.Protection.Generation, all)
+	}
+	w.goesOn(t)
+	steady(t, w.stop())
+}
