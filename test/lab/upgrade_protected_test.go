@@ -15,7 +15,7 @@ import (
 )
 
 // A cluster of the second release, with a COLO pair and a mirrored guest, is upgraded host by host. Both are protected
-// after each host, whichever half has the newer agent. Then their hosts crash: the COLO guest keeps its connections, and
+// after each host, whichever half has the newer agent. The mirrored guest gets its relay by itself. Then their hosts crash: the COLO guest keeps its connections, and
 // the mirrored one has every write from before, during and after the upgrade.
 //
 //test:long
@@ -61,6 +61,11 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 	w := probe(t)
 	secondary := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid")
 	for _, h := range hosts {
+		if h == from { // the last one
+			if l := p.line(t, upgradedName); l.Protection.AwaitsRelay == nil || l.Protection.Latched {
+				t.Errorf("status does not say that the guest waits for %s: %+v", from, l.Protection)
+			}
+		}
 		u.log(string(h) + " is upgraded")
 		u.replace("", h)
 		db.write(t, from)
@@ -72,6 +77,18 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 		t.Errorf("the process of the COLO secondary changed from %s to %s", secondary, now)
 	}
 	releasedCtl("status")
+	eventually(t, time.Minute, "the mirrored guest has its relay", func() error {
+		db.write(t, from)
+		l := p.line(t, upgradedName)
+		if l.Protection.Generation != 1 {
+			fatalf(t, "it has lost its replica: %+v", l.Protection)
+		}
+		if !l.Protection.Latched || l.Protection.AwaitsRelay != nil || l.Protection.State != ft.ProtectionProtected {
+			time.Sleep(2 * time.Second) // its disk has room for 63 writes
+			return fmt.Errorf("%+v", l.Protection)
+		}
+		return nil
+	})
 
 	u.log("the mirrored guest's host crashes; its replica has qcow2 compat " + db.compat(t, replica))
 	db.write(t, from)
