@@ -407,7 +407,7 @@ func (a *Agent) leaderless() error {
 func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, self bool, err error) {
 	l := a.Leadership()
 	if l.Leader == "" {
-		return "", "", false, cmp.Or(a.leaderless(), a.NoLeader())
+		return "", "", false, a.withWaiting(cmp.Or(a.leaderless(), a.NoLeader()))
 	}
 	if l.Leader == a.Host {
 		if !a.lead.Leading() {

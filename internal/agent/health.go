@@ -57,6 +57,9 @@ func (a *Agent) Summary() string {
 	if full := a.full(); full != "" {
 		parts = append(parts, full)
 	}
+	if waiting := a.waiting(); waiting != "" {
+		parts = append(parts, waiting)
+	}
 	return strings.Join(parts, "; ")
 }
 

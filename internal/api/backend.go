@@ -38,6 +38,9 @@ type Local interface {
 	// Recovery says what Recover would do. Recover makes this host the only voter.
 	Recovery(ctx context.Context) (wire.Recovery, error)
 	Recover(ctx context.Context) error
+	// StandaloneView says what a mirrored guest of this host waits for. Standalone lets it go on without that replica.
+	StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error)
+	Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error)
 	// PrepareShutdown makes the other hosts independent of this one.
 	PrepareShutdown(ctx context.Context) error
 	Guest(ctx context.Context, uuid string) (ft.Guest, error)

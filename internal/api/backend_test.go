@@ -340,6 +340,14 @@ func (b *backend) Recovery(context.Context) (wire.Recovery, error) {
 
 func (b *backend) Recover(context.Context) error { return b.got("recover", "", nil) }
 
+func (b *backend) StandaloneView(_ context.Context, guest string) (wire.StandaloneView, error) {
+	return wire.StandaloneView{Pair: guest}, b.got("standalone view", "", guest)
+}
+
+func (b *backend) Standalone(_ context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error) {
+	return wire.StandaloneView{Pair: r.Guest, Forced: true}, b.got("standalone", "", r)
+}
+
 func (b *backend) PrepareShutdown(context.Context) error { return b.got("shutdown", "", nil) }
 
 func (b *backend) ReleaseReplica(_ context.Context, peer ft.HostID, r wire.SecondaryRef) error {

@@ -16,21 +16,23 @@ func (s *Server) localRoutes(b Local) map[string]route {
 	view := func(do action) route { return route{wire.AccessViewer, "", s.here(do)} }
 	admin := func(does string, do action) route { return route{wire.AccessAdmin, does, s.here(do)} }
 	return map[string]route{
-		"GET /v1/version":       view(func(r *http.Request) (any, error) { return b.Version(r.Context()), nil }),
-		"GET /v1/clock":         view(func(*http.Request) (any, error) { return wire.Clock{Now: time.Now()}, nil }),
-		"GET /v1/checkup":       view(checkup(b)),
-		"GET /v1/checkups":      view(noArgs(b.Checkups)),
-		"GET /v1/audit":         view(since(b.Audit)),
-		"GET /v1/audit/hosts":   view(since(b.AuditRound)),
-		"GET /v1/keys":          view(noArgs(b.Keys)),
-		"GET /v1/keys/hosts":    view(noArgs(b.KeyRound)),
-		"GET /v1/recovery":      view(noArgs(b.Recovery)),
-		"GET /v1/guests/{uuid}": view(byPath("uuid", b.Guest)),
-		"GET /v1/colo/hung":     view(noArgs(b.Hung)),
+		"GET /v1/version":            view(func(r *http.Request) (any, error) { return b.Version(r.Context()), nil }),
+		"GET /v1/clock":              view(func(*http.Request) (any, error) { return wire.Clock{Now: time.Now()}, nil }),
+		"GET /v1/checkup":            view(checkup(b)),
+		"GET /v1/checkups":           view(noArgs(b.Checkups)),
+		"GET /v1/audit":              view(since(b.Audit)),
+		"GET /v1/audit/hosts":        view(since(b.AuditRound)),
+		"GET /v1/keys":               view(noArgs(b.Keys)),
+		"GET /v1/keys/hosts":         view(noArgs(b.KeyRound)),
+		"GET /v1/recovery":           view(noArgs(b.Recovery)),
+		"GET /v1/guests/{uuid}":      view(byPath("uuid", b.Guest)),
+		"GET /v1/colo/hung":          view(noArgs(b.Hung)),
+		"GET /v1/standalone/{guest}": view(byPath("guest", b.StandaloneView)),
 
 		"PUT /v1/keys/certificate": admin("give a certificate", byBody(lenient, noResult(b.TakeCertificate))),
 		"PUT /v1/keys/trust":       admin("change whose certificates count", byBody(lenient, b.TakeTrust)),
 		"POST /v1/recovery":        admin("recover: continue as the only voter", socketOnly("continues", b.Recover)),
+		"POST /v1/standalone":      admin("standalone", authored(b.Standalone, func(q *wire.StandaloneRequest) *string { return &q.By })),
 		"POST /v1/shutdown":        admin("prepare the host's shutdown", socketOnly("shuts down", b.PrepareShutdown)),
 	}
 }
@@ -149,6 +151,16 @@ func (c *Client) Recovery(ctx context.Context) (wire.Recovery, error) {
 // Recover makes the agent's host the only voter, after the majority was lost for good.
 func (c *Client) Recover(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/recovery", nil, nil)
+}
+
+// StandaloneView says what a mirrored guest of the agent's host waits for.
+func (c *Client) StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error) {
+	return get[wire.StandaloneView](ctx, c, "/v1/standalone/"+segment(guest))
+}
+
+// Standalone lets that guest go on without its replica.
+func (c *Client) Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error) {
+	return post[wire.StandaloneView](ctx, c, "/v1/standalone", r)
 }
 
 // PrepareShutdown makes the other hosts independent of the agent's host.

@@ -79,6 +79,8 @@ var callers = map[string]any{
 	"POST /v1/reservations":           (*Client).Reserve,
 	"POST /v1/seat":                   (*Client).SetVoter,
 	"POST /v1/shutdown":               (*Client).PrepareShutdown,
+	"POST /v1/standalone":             (*Client).Standalone,
+	"GET /v1/standalone/{guest}":      (*Client).StandaloneView,
 	"POST /v1/suspensions":            (*Client).Suspend,
 	"POST /v1/visits":                 (*Client).Probe,
 	"POST /v1/voters":                 (*Client).ChangeVoters,

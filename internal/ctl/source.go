@@ -38,6 +38,9 @@ type Cluster interface {
 	// Voters returns who votes; ChangeVoters begins to change that.
 	Voters(ctx context.Context) (wire.Voters, error)
 	ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error)
+	// StandaloneView says what a guest of the agent's host waits for; Standalone lets it go on. They need no leader.
+	StandaloneView(ctx context.Context, guest string) (wire.StandaloneView, error)
+	Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error)
 	// Checkups makes the agent ask every host for a checkup. It needs no leader.
 	Checkups(ctx context.Context) (wire.Round, error)
 	// Audit returns the changes that the agent was asked to make; AuditRound makes it ask every host.

@@ -58,6 +58,7 @@ func TestNewerVersionsAreRead(t *testing.T) {
 		wire.Operated{},
 		wire.FailoverView{},
 		wire.FenceView{},
+		wire.StandaloneView{},
 		wire.Protecting{},
 		wire.ProtectAll{},
 		wire.VersionInfo{},

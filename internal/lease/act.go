@@ -133,12 +133,12 @@ func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 		guests, err := k.o.Host.Guests(quick)
 		owners = err == nil && slices.ContainsFunc(guests, func(g ft.Guest) bool { return g.UUID == uuid && g.State == ft.GuestPaused })
 	}
-	k.with(uuid, func(p *primary) { p.own = p.own || !owners && !asleep }) // before the pause, for the next agent
+	k.with(uuid, func(p *primary) { p.own, p.stands = p.own || !owners && !asleep, p.stands && !first }) // before the pause, for the next agent
 	var err error
 	if !asleep { // if it wakes up, it is paused the next time
 		err = k.o.Host.Pause(quick, uuid)
 	}
-	k.with(uuid, func(p *primary) { p.stands = err == nil || p.stands && p.listed.State == ft.GuestPaused })
+	k.with(uuid, func(p *primary) { p.stands = p.stands || err == nil })
 	if err != nil && ctx.Err() == nil {
 		k.o.Log.Error().Err(err).Str("guest", name).Msg("the guest could not be paused: trying again")
 	} else if first {

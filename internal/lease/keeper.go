@@ -104,7 +104,6 @@ type primary struct {
 	pausing int      // calls of PauseForDrill that have not returned: they would undo a resume, so no lease is requested
 	job     *job     // nil: no order or switchover works on it
 
-	stands     bool      // the last pause has succeeded, and no resume has begun since
 	lapsedAt   time.Time // when its lease last lapsed
 	noteFailed bool
 }

@@ -23,6 +23,8 @@ type Lease struct {
 	suspect bool
 	// own means that the guest is paused by an agent, although libvirt says that its owner has done that.
 	own bool
+	// stands means that its pause has succeeded, and no resume has begun since. QEMU may answer no more while a write is held.
+	stands bool
 
 	pausedChecks int // how often the guest was checked in state Unknown
 	sentChecks   int // in how many checks in a row an abandoned switchover has kept it paused

@@ -11,16 +11,17 @@ type note struct {
 	Outdated int  `json:"outdated,omitempty"` // Lease.outdated
 	Tied     int  `json:"tied,omitempty"`     // Lease.tied
 	Paused   bool `json:"paused,omitempty"`   // Lease.own
+	Stands   bool `json:"stands,omitempty"`   // Lease.stands
 	Expired  bool `json:"expired,omitempty"`  // only the leader ends that pause
 }
 
 func (l *Lease) note() note {
-	return note{Outdated: l.outdated, Tied: l.tied, Paused: l.own, Expired: l.own && l.state >= Expired}
+	return note{Outdated: l.outdated, Tied: l.tied, Paused: l.own, Stands: l.own && l.stands, Expired: l.own && l.state >= Expired}
 }
 
 // leaseFrom returns the lease that an earlier agent has left.
 func leaseFrom(n note) Lease {
-	l := Lease{outdated: n.Outdated, tied: n.Tied, own: n.Paused, suspect: n.Paused}
+	l := Lease{outdated: n.Outdated, tied: n.Tied, own: n.Paused, stands: n.Stands, suspect: n.Paused}
 	switch {
 	case n.Expired:
 		l.apply(expired)

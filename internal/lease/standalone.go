@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"ftagent/internal/clock"
@@ -62,42 +64,49 @@ func (k *Keeper) outdated(uuid string, generation int) {
 
 // Wait is what a mirrored guest waits for.
 type Wait struct {
+	Guest    ft.Guest
 	Why      string // empty: it does not wait
 	Replicas []latch.Replica
 }
 
 // waitOf returns what a guest waits for; mu is held.
-func (k *Keeper) waitOf(uuid string) Wait {
+func (k *Keeper) waitOf(uuid string) (w Wait) {
 	p := k.primaries[uuid]
 	if p == nil || !p.listed.State.Active() {
-		return Wait{}
+		return w
 	}
 	o := k.observation(time.Time{}, uuid, p) // the basis does not depend on the time
 	switch basis := p.basis(o); {
 	case basis == onBeats && o.Latch.Fresh && o.Latch.Waiting != "":
-		return Wait{o.Latch.Waiting, o.Latch.Latched}
+		w.Why, w.Replicas = o.Latch.Waiting, o.Latch.Latched
 	case basis == onNothing && p.Paused():
-		return Wait{fmt.Sprintf("it was started without its replica on %s, which does not answer", o.Guest.Pair.Replication.Peer.Host), replicasOf(o.Guest)}
+		w.Why, w.Replicas = fmt.Sprintf("it was started without its replica on %s, which may take over", o.Guest.Pair.Replication.Peer.Host), replicasOf(o.Guest)
 	}
-	return Wait{}
+	w.Guest = p.listed
+	return w
 }
 
-// Waits returns what a guest waits for.
-func (k *Keeper) Waits(uuid string) Wait {
+// Waits returns what each latched guest waits for, if anything, sorted by UUID. It does not block.
+func (k *Keeper) Waits() (all []Wait) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.waitOf(uuid)
+	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
+		if w := k.waitOf(uuid); latched(w.Guest) {
+			all = append(all, w)
+		}
+	}
+	return all
 }
 
 // Standalone lets a guest that waits go on without its replicas, for an operator. forced says that neither a leader nor their hosts know
 // that yet. It refuses if one of them says that the guest is taken over.
-func (k *Keeper) Standalone(ctx context.Context, uuid string, w Wait) (forced bool, err error) {
+func (k *Keeper) Standalone(ctx context.Context, w Wait) (forced bool, err error) {
 	forced, err = k.o.Latches.Override(ctx, w.Replicas)
 	if errors.Is(err, latch.ErrTakenOver) {
 		return false, &ft.Refusal{Code: ft.RefusedOutdated, Detail: fmt.Sprintf("%s has been failed over, or is about to be", w.Replicas[0].Pair)}
 	}
 	if err == nil {
-		k.outdated(uuid, w.Replicas[len(w.Replicas)-1].Generation)
+		k.outdated(w.Guest.UUID, w.Replicas[len(w.Replicas)-1].Generation)
 	}
 	return forced, err
 }

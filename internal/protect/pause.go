@@ -111,13 +111,7 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	}
 	asked := clock.Now(ctx)
 	busy, err := e.Hypervisor.Occupied(ctx, uuid)
-	if err == nil && busy > 0 && !clock.Now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2)) {
-		return true
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	delete(e.stops, uuid)
-	return false
+	return err == nil && busy > 0 && !clock.Now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2))
 }
 
 // Answers reports whether a guest has a process that answers its monitor.
@@ -163,6 +157,9 @@ func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Sessi
 	}
 	if err == nil {
 		e.setTarget(uuid, nil)
+		e.mu.Lock()
+		delete(e.stops, uuid)
+		e.mu.Unlock()
 	}
 	return err
 }

@@ -54,6 +54,7 @@ var outputs = []output{
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
 	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
+	{"Standalone", "`ftctl standalone GUEST`", "wire.StandaloneView"},
 	{"Fence", "`ftctl fence HOST`", "wire.FenceView"},
 	{"Fences", "`ftctl fence --test`", "ctl.fencesAnswer"},
 	{"Protection", "`ftctl protect GUEST` of one that has its secondary", "wire.Protecting"},

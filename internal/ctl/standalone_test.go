@@ -1,0 +1,27 @@
+package ctl
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
+)
+
+func (f *fake) StandaloneView(_ context.Context, guest string) (wire.StandaloneView, error) {
+	return wire.StandaloneView{Pair: guest, Host: "host-a", Waits: "its replica on host-b does not answer", Replicas: []ft.HostID{"host-b"}}, nil
+}
+
+// Standalone finds that the replica's host is back, and resigns.
+func (f *fake) Standalone(ctx context.Context, r wire.StandaloneRequest) (wire.StandaloneView, error) {
+	return f.StandaloneView(ctx, r.Guest)
+}
+
+func TestStandaloneWithoutRisk(t *testing.T) {
+	is := ftctl(t.Context(), &fake{}, "standalone", "web\x1b[2J", "--yes")
+	if want := `web\x1b[2J goes on, unprotected; its replica is outdated`; !strings.Contains(is.stdout, want) || text.Visible(is.stdout) != is.stdout {
+		t.Errorf("got %q, want %q as text", is.stdout, want)
+	}
+}
