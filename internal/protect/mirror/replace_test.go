@@ -293,14 +293,11 @@ func TestAReplicaThatItsGuestDoesNotKnow(t *testing.T) {
 	}
 }
 
-// A write to the replica fails, because its pool is full. The guest believes that the write is done, so it is paused until the
-// leader has confirmed that nobody starts the replica.
+// A write to the replica of a released version fails, because its pool is full. The guest believes that the write is done, so it is
+// paused until the leader has confirmed that nobody starts the replica.
 func TestAGuestIsPausedWhileItsReplicaLacksAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
-		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
-			t.Fatal(err)
-		}
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
 		leaderless := time.Now().Add(8 * time.Second)
 		asked := 0
 		run := func() string {
