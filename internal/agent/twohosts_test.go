@@ -166,7 +166,7 @@ func TestTwoHostsMissNoAgent(t *testing.T) {
 		c.start("a")
 		c.whole("a", "c")
 		c.kill(c.nodes["c"])
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
 		c.powerOn("c")
 		c.whole("a", "c")
 		if calls := told("a") + told("c"); calls != "" {
@@ -237,6 +237,8 @@ func TestTwoHostsRecover(t *testing.T) {
 }
 
 // The operator was wrong: the other host was only cut off. Its guest stops before it starts here, and it rejoins all the same.
+//
+//test:long
 func TestTwoHostsRecoverAcrossACut(t *testing.T) {
 	withTwoHosts(t, autoFailover, func(_ *testing.T, c twoHosts) {
 		a := c.nodes["a"]
@@ -252,6 +254,8 @@ func TestTwoHostsRecoverAcrossACut(t *testing.T) {
 
 // The cable between the hosts is cut, and both could fence. Only one does. When the other one starts again, still cut off, it does
 // not shoot back.
+//
+//test:long
 func TestTwoHostsFenceOnlyOne(t *testing.T) {
 	config, told := withFence(t)
 	withTwoHosts(t, config, func(t *testing.T, c twoHosts) {

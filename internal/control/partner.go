@@ -121,9 +121,12 @@ func waitsFor(g ft.Guest, here, lost ft.HostID) bool {
 		return false
 	case !p.Mechanism.OneGuest():
 		return p.Role == ft.RoleSecondary
-	case p.Replication == nil || p.Replication.Peer.Host != lost || g.Health == nil || g.Health.Protection == ft.ProtectionProtected:
+	case p.Replication == nil || p.Replication.Peer.Host != lost || g.Health == nil:
 		return false
 	}
 	state := ft.StateOf(ft.ServeRecord{}, *g.Pair, g.Observed(here, time.Time{}))
-	return state.CanTakeOver() || state.HasReplica()
+	if g.Pair.Mechanism.Has(ft.DiskReplica) { // beats also end when a guest is shut down
+		return state.CanTakeOver() && g.Health.PeerSilent || state.HasReplica() && g.Health.Apart > 0
+	}
+	return g.Health.Protection != ft.ProtectionProtected && (state.CanTakeOver() || state.HasReplica())
 }

@@ -10,10 +10,11 @@ import (
 	"ftagent/internal/wire"
 )
 
-// protectedFrom returns the protected guests whose secondaries are on some hosts.
+// protectedFrom returns the mirrored and COLO guests whose secondaries are on some hosts. One that has just been switched over may
+// not count as protected yet.
 func protectedFrom(s *ft.Status, hosts []ft.HostID) (names []string) {
 	for i := range s.Pairs {
-		if p := &s.Pairs[i]; on(p.Secondary, hosts) && isProtected(p) {
+		if p := &s.Pairs[i]; on(p.Secondary, hosts) && p.Protection != nil && p.Protection.Unready == "" {
 			names = append(names, p.Name)
 		}
 	}
