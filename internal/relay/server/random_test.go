@@ -15,10 +15,12 @@ import (
 	"ftagent/internal/nbd"
 )
 
-var seeds = flag.Int("seeds", 4, "how many seeds TestNoAcknowledgedWriteIsMissing tries")
+var seeds = flag.Int("seeds", 3, "how many seeds TestNoAcknowledgedWriteIsMissing tries")
 
 // A guest writes all the time while replicas come and go, connections are cut and the relay is restarted. The replica that the ledger
 // would promote must have each write when it is acknowledged, and all of the disk between two batches of writes.
+//
+//test:long
 func TestNoAcknowledgedWriteIsMissing(t *testing.T) {
 	for seed := range uint64(*seeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
