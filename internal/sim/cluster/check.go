@@ -41,13 +41,14 @@ const (
 	checkDeath    Check = "8 an agent's end changes no guest"
 	checkPlan     Check = "10 same snapshot, same plan"
 	checkLive     Check = "the run ends"
+	checkSpins    Check = "nothing loops without waiting"
 	checkLedger   Check = "the ledger says the same everywhere"
 	checkRaft     Check = "the model of raft"
 )
 
 // ofData reports whether a check must hold whatever the clocks say.
 func (c Check) ofData() bool {
-	return slices.Contains([]Check{checkLacks, checkWriters, checkLeft, checkData, checkMemory, checkTransition, checkLedger, checkRaft}, c)
+	return slices.Contains([]Check{checkLacks, checkWriters, checkLeft, checkData, checkMemory, checkTransition, checkLedger, checkRaft, checkSpins}, c)
 }
 
 func (s *Sim) fail(c Check, format string, args ...any) {

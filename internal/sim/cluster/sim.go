@@ -88,10 +88,18 @@ func (s *Sim) result() Result {
 	return Result{Figures: s.fig, Violation: s.bad, Trace: s.trace.lines(), Digest: s.trace.digest}
 }
 
+// stillMax is more events than the largest cluster has at one moment.
+const stillMax = 20000
+
 // run handles events until virtual time reaches end, everything is done, or a check fails.
 func (s *Sim) run(end time.Duration) {
-	for s.bad == nil && !s.op.finished {
+	for still := 0; s.bad == nil && !s.op.finished; still++ {
 		what, do := s.loop.Next(end)
+		if s.loop.Now() > s.now {
+			still = 0
+		} else if still > stillMax {
+			s.fail(checkSpins, "%d events at one moment, the last one: %s", still, what)
+		}
 		if s.now = s.loop.Now(); do == nil {
 			if s.calm {
 				s.checkSettled()
