@@ -17,14 +17,16 @@ const (
 // linkedFor is how long a guest must have reached its secondary before its agent must know that.
 const linkedFor = relay.LeaseFor
 
-// noteLinked notes since when a primary needs no leader: it is in lock-step, or all replicas that its relay has latched answer.
+// noteLinked notes since when a primary needs no leader: it is in lock-step and bound, all replicas that its relay has latched answer,
+// or it has been allowed to run without one.
 func (x *half) noteLinked() {
 	q, m := x.qemu(), x.dom.Metadata()
 	linked := q != nil && x.at.up && m != nil && m.Role == ft.RolePrimary && !m.AwaitsRelay()
 	if linked && x.mirrored() {
-		_, linked = q.Latches()
+		replicas, heard := q.Latches()
+		linked = heard && (replicas > 0 || x.agreed == m.Replication.Generation)
 	} else if linked {
-		linked = q.InLockStep() && m.Replication.State == ft.ProtectionProtected
+		linked = q.InLockStep() && m.Replication.State == ft.ProtectionProtected && x.agreed == m.Replication.Generation
 	}
 	switch {
 	case !linked:

@@ -30,6 +30,7 @@ type half struct {
 	late    bool          // its monitor answers late, although the guest runs
 	waiting []func()      // commands that its monitor has not read yet
 	runs    bool          // its mirrored guest ran at the last look
+	agreed  int           // the generation to which a leader has bound it, or which one has let it leave, as far as its agent has heard
 	linked  time.Duration // since when it reaches its secondary, or all of its latched replicas; 0: it does not
 	// For a mirrored half: why its owner has stopped it, when he last started it and with which generation, and the role in its last metadata.
 	stopped     ft.Stop

@@ -55,6 +55,9 @@ func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer,
 	if err == nil && r.May == ft.LeaseWait {
 		a.mustPause[q.Half.UUID] = a.s.now
 	}
+	if x := a.half(q.Half.UUID); x != nil && err == nil && r.May == ft.LeaseGranted && (q.Standalone && x.mirrored() || q.Half.Bound && r.Record.Bound == q.Half.Generation) {
+		x.agreed = q.Half.Generation
+	}
 	return r, err
 }
 

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -230,6 +231,23 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	}
 	if held && !q.Ended() {
 		return q.Outcome
+	}
+	return err
+}
+
+// Suspend pauses the guest through libvirt, which answers when no write is held any more.
+func (m *monitor) Suspend(ctx context.Context) error {
+	if vtime.ThreadOf(ctx) == nil {
+		return m.Session.Suspend(ctx)
+	}
+	if err := m.h.answers(ctx); err != nil {
+		return err
+	}
+	err := m.Session.Suspend(ctx)
+	for until := m.h.s.now + libvirtWithin; m.Blocked() && !m.Ended(); err = m.Session.Suspend(ctx) {
+		if m.h.s.now >= until || clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			return cmp.Or(ctx.Err(), errMonitor)
+		}
 	}
 	return err
 }
