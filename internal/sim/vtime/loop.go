@@ -18,6 +18,8 @@ type Loop struct {
 	Rand *rand.Rand
 	now  time.Duration
 	q    queue
+	// current is the thread that runs; nil: none does.
+	current *Thread
 }
 
 // Now returns the time since the start.

@@ -55,7 +55,9 @@ func (p *Process) Run(ctx context.Context, what string, work func(context.Contex
 }
 
 func (t *Thread) step() {
-	t.asleep = false
+	l, caller := t.p.loop, t.p.loop.current
+	t.asleep, l.current = false, t
+	defer func() { l.current = caller }()
 	if _, more := t.next(); !more {
 		t.over = true
 		t.p.threads = slices.DeleteFunc(t.p.threads, func(o *Thread) bool { return o == t })
@@ -130,8 +132,11 @@ func (t *Thread) Go(ctx context.Context, work func(context.Context)) (stop func(
 	beside := t.p.Run(c, t.what, work)
 	return func() {
 		c.over = true
-		for !beside.over {
+		if !beside.over && !t.p.dead {
 			beside.step()
+		}
+		for l := t.p.loop; !beside.over && !t.p.dead; { // it finishes something without its context
+			l.current.sleep(l.now + 10*time.Millisecond)
 		}
 	}
 }
