@@ -12,8 +12,8 @@ import (
 
 const sectorBytes = 512
 
-// guestBytes is the size of the disk of a real guest, which takes it some minutes to fill.
-const guestBytes = 1 << 30
+// guestBytes is the size of the disk of a real guest, which takes it longer to fill than a test lasts.
+const guestBytes = 256 << 20
 
 // bootSector is a guest that needs no kernel. It writes itself to one sector after the other, through the BIOS, which has a driver
 // for each bus. It never returns to a sector, so a write that a replica has missed stays missed.

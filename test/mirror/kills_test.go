@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"math/rand/v2"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,10 +17,10 @@ func TestKills(t *testing.T) {
 	const kills = 200
 	before := append([]fault{
 		{name: "nothing else", cause: func(*pair) {}},
-		{name: "relay killed", cause: func(p *pair) { p.relay.Kill() }},
-		{name: "relay killed and started", cause: func(p *pair) { p.relay.Kill(); p.relay.Start() }},
+		{name: "relay killed", cause: func(p *pair) { p.endRelay(syscall.SIGKILL) }},
+		{name: "relay killed and started", cause: func(p *pair) { p.restartRelay(syscall.SIGKILL) }},
 		{name: "relay killed and reconnected", cause: (*pair).survivesItsRelay},
-		{name: "relay restarted", cause: func(p *pair) { p.relay.Stop(); p.relay.Start(); p.writes(100) }},
+		{name: "relay restarted", cause: func(p *pair) { p.restartRelay(syscall.SIGTERM); p.writes(100) }},
 	}, faults...)
 	for n, f := range before {
 		t.Run(f.name, func(t *testing.T) {
@@ -40,8 +41,7 @@ func TestKills(t *testing.T) {
 					t.Fatalf("%d requests of the guest have failed", n)
 				}
 				p.has(p.away.image)
-				p.relay.Kill()
-				p.relay.Start()
+				p.restartRelay(syscall.SIGKILL)
 				image, other = p.away.image, map[string]string{"a": "b", "b": "a"}[other]
 			}
 			t.Logf("%d acknowledged writes", p.writer.acknowledged.Load())
@@ -51,8 +51,7 @@ func TestKills(t *testing.T) {
 
 // survivesItsRelay kills the relay, and does what the agent does then.
 func (p *pair) survivesItsRelay() {
-	p.relay.Kill()
-	p.relay.Start()
+	p.restartRelay(syscall.SIGKILL)
 	p.reconnect()
 	p.writes(100)
 }
@@ -69,10 +68,10 @@ func TestTheRelayIsAwayForAWhile(t *testing.T) {
 	t.Parallel()
 	p := loaded(t)
 	p.protect(p.create("b", diskBytes), 0)
-	p.relay.Kill()
+	p.endRelay(syscall.SIGKILL)
 	time.Sleep(relay.TakeOverAfter)
 	p.has(p.away.image)
-	p.relay.Start()
+	p.startRelay()
 	p.reconnect()
 	p.inSync()
 }

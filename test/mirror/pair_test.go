@@ -20,7 +20,6 @@ import (
 	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
-	"ftagent/internal/relay/relaytest"
 )
 
 // patience is how long a test waits for what must happen.
@@ -32,7 +31,7 @@ const uuid = "00000000-0000-4000-8000-000000000001"
 type pair struct {
 	testing.TB
 	controller
-	relay  *relaytest.Relay
+	relay  relayProcess
 	here   *qemu
 	away   *replica
 	writer *writer
@@ -41,7 +40,12 @@ type pair struct {
 
 // newPair returns a pair that has only its relay so far.
 func newPair(t testing.TB) *pair {
-	p := &pair{TB: t, relay: relaytest.Start(t), folder: t.TempDir(), writer: &writer{rnd: rand.New(rand.NewPCG(1, 1))}}
+	p := &pair{TB: t, writer: &writer{rnd: rand.New(rand.NewPCG(1, 1))}}
+	var err error
+	p.folder, err = os.MkdirTemp("/dev/shm", "ftagent-") // processes are killed, not the machine: a flush to a disk would only take time
+	p.must(err)
+	t.Cleanup(func() { p.must(os.RemoveAll(p.folder)) })
+	p.firstRelay()
 	p.control, p.disks = p.relay, []ft.DiskSpec{disk}
 	return p
 }

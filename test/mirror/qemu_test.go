@@ -62,7 +62,7 @@ func start(ctx context.Context, t testing.TB, image string, more ...string) (*qe
 		"-blockdev", "driver=file,node-name=libvirt-1-storage,discard=unmap,filename=" + image,
 		"-blockdev", "driver=" + formatOf(image) + ",node-name=libvirt-1-format,discard=unmap,file=libvirt-1-storage",
 	}, more...)...)}
-	q.process.Stderr, q.process.ExtraFiles = &q.said, []*os.File{theirs}
+	q.process.Stderr, q.process.ExtraFiles, q.process.SysProcAttr = &q.said, []*os.File{theirs}, endsWithTheTest()
 	if q.conn, err = net.FileConn(ours); err == nil {
 		err = q.process.Start()
 	}

@@ -5,6 +5,7 @@ package mirror
 import (
 	"context"
 	"errors"
+	"syscall"
 	"testing"
 
 	"ftagent/internal/protect/mirror/datapath"
@@ -77,7 +78,7 @@ func (p *pair) catchesUp(since int) {
 func TestAResyncFails(t *testing.T) {
 	all := []fault{
 		faults[0], faults[1], faults[2], faults[3],
-		{name: "relay killed", cause: func(p *pair) { p.relay.Kill(); p.relay.Start() }},
+		{name: "relay killed", cause: func(p *pair) { p.restartRelay(syscall.SIGKILL) }},
 		{name: "cancelled", cause: func(p *pair) { p.must(datapath.EndResync(p.Context(), p.q, 0)) }},
 		{name: "released", cause: (*pair).release},
 	}
