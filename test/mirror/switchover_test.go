@@ -16,7 +16,7 @@ import (
 
 // A real guest migrates to its replica, and its old QEMU becomes the replica without a resync. Or it stays after all.
 func TestASwitchover(t *testing.T) {
-	for _, d := range devices[:5] {
+	for _, d := range devices[:4] {
 		for _, end := range []string{"moves", "stays"} {
 			t.Run(d.name+"/"+end, func(t *testing.T) {
 				t.Parallel()

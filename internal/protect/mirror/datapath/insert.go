@@ -157,19 +157,18 @@ func eachDisk(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, do func(
 
 // follow moves a node that nothing uses, with all that are connected to it, into the thread of one that a device uses. It comes
 // right before the two are connected: QEMU 7.2 aborts if they are in different threads then, and a virtio-blk disk changes its
-// thread whenever the guest is paused, resumed or reset.
+// thread whenever the guest is paused, resumed or reset. So its last command is the one that checks.
 func follow(ctx context.Context, q protect.QEMU, node, used string) error {
 	threads, err := q.QueryIOThreads(ctx)
 	if err != nil || len(threads) == 0 {
 		return err
 	}
 	for _, thread := range append(threads, "") {
-		there, err := q.BlockdevInIOThread(ctx, used, thread)
-		if err != nil {
+		if err := q.BlockdevSetIOThread(ctx, node, thread); err != nil {
 			return err
 		}
-		if there {
-			return q.BlockdevSetIOThread(ctx, node, thread)
+		if there, err := q.BlockdevInIOThread(ctx, used, thread); there || err != nil {
+			return err
 		}
 	}
 	return fmt.Errorf("the thread of %s is not known", used)
