@@ -23,9 +23,6 @@ func (b Bitmap) AddWithGranularity(bytes int) Action {
 	return a
 }
 
-// Clear clears all bits.
-func (b Bitmap) Clear() Action { return Action{"block-dirty-bitmap-clear", b.args()} }
-
 // Remove deletes the bitmap.
 func (b Bitmap) Remove() Action { return Action{"block-dirty-bitmap-remove", b.args()} }
 

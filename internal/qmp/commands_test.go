@@ -209,7 +209,7 @@ var commands = []struct {
 		want: `blockdev-mirror {"auto-dismiss":false,"copy-mode":"write-blocking","device":"s","job-id":"j","on-target-error":"stop","sync":"full","target":"t"}`,
 	},
 	{
-		method: "BlockdevBackup", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t", Speed: 1}, "b"},
+		method: "Do", args: list{qmp.Copy{Job: "j", Source: "s", Target: "t", Speed: 1}.Backup("b")},
 		want: `blockdev-backup {"auto-dismiss":false,"bitmap":"b","bitmap-mode":"never","device":"s","job-id":"j","on-target-error":"report","speed":1,"sync":"bitmap","target":"t"}`,
 	},
 	{
@@ -228,9 +228,9 @@ var commands = []struct {
 	{method: "Do", args: list{bitmap.AddWithGranularity(512)}, want: `block-dirty-bitmap-add {"granularity":512,"name":"b","node":"n"}`},
 	{method: "Do", args: list{bitmap.Merge(qmp.Bitmap{Node: "m", Name: "c"})}, want: `block-dirty-bitmap-merge {"bitmaps":[{"name":"c","node":"m"}],"node":"n","target":"b"}`},
 	{
-		method: "Transaction", args: list{bitmap.Add(), bitmap.Clear(), bitmap.Remove()},
+		method: "Transaction", args: list{bitmap.Add(), bitmap.Remove()},
 		want: `transaction {"actions":[{"data":{"name":"b","node":"n"},"type":"block-dirty-bitmap-add"},` +
-			`{"data":{"name":"b","node":"n"},"type":"block-dirty-bitmap-clear"},{"data":{"name":"b","node":"n"},"type":"block-dirty-bitmap-remove"}]}`,
+			`{"data":{"name":"b","node":"n"},"type":"block-dirty-bitmap-remove"}]}`,
 	},
 }
 

@@ -67,13 +67,6 @@ func (c Client) BlockdevMirror(ctx context.Context, j Copy) error {
 	return c.run(ctx, "blockdev-mirror", args)
 }
 
-// BlockdevBackup starts to copy the blocks that are dirty in a bitmap of the source. The bitmap stays as it is.
-func (c Client) BlockdevBackup(ctx context.Context, j Copy, bitmap string) error {
-	args := j.args()
-	args["sync"], args["bitmap"], args["bitmap-mode"] = "bitmap", bitmap, "never"
-	return c.run(ctx, "blockdev-backup", args)
-}
-
 // Backup is the action that starts to copy the blocks that are dirty in a bitmap of the source, which stays as it is. Without a
 // bitmap it copies the whole node.
 func (j Copy) Backup(bitmap string) Action {

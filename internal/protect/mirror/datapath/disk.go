@@ -160,7 +160,7 @@ func Describe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (relay.A
 	for _, d := range all {
 		a.Disks[d.Name] = d.Bytes
 	}
-	if a.Process, err = Process(ctx, q); err != nil {
+	if a.Process, err = process(ctx, q); err != nil {
 		return a, err
 	}
 	nodes, err := q.QueryNamedBlockNodes(ctx)
@@ -172,8 +172,8 @@ func Describe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (relay.A
 	return a, err
 }
 
-// Process returns the ID of a thread that lives as long as QEMU does: that of the first processor, which cannot be unplugged.
-func Process(ctx context.Context, q protect.QEMU) (int, error) {
+// process returns the ID of a thread that lives as long as QEMU does: that of the first processor, which cannot be unplugged.
+func process(ctx context.Context, q protect.QEMU) (int, error) {
 	all, err := q.QueryCPUsFast(ctx)
 	switch {
 	case err != nil:
