@@ -41,10 +41,10 @@ type pair struct {
 // newPair returns a pair that has only its relay so far.
 func newPair(t testing.TB) *pair {
 	p := &pair{TB: t, writer: &writer{rnd: rand.New(rand.NewPCG(1, 1))}}
-	var err error
-	p.folder, err = os.MkdirTemp("/dev/shm", "ftagent-") // processes are killed, not the machine: a flush to a disk would only take time
+	folder, err := os.MkdirTemp("/dev/shm", "ftagent-") // processes are killed, not the machine: a flush to a disk would only take time
 	p.must(err)
-	t.Cleanup(func() { p.must(os.RemoveAll(p.folder)) })
+	t.Cleanup(func() { p.must(os.RemoveAll(folder)) })
+	p.folder = folder
 	p.firstRelay()
 	p.control, p.disks = p.relay, []ft.DiskSpec{disk}
 	return p

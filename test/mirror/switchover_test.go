@@ -14,7 +14,8 @@ import (
 	"ftagent/internal/relay"
 )
 
-// A real guest migrates to its replica, and its old QEMU becomes the replica without a resync. Or it stays after all.
+// A real guest migrates to its replica, and its old QEMU becomes the replica without a resync. Or it stays after all. A replica's SCSI
+// controller has no I/O thread, in which QEMU 7.2 cannot end an export.
 func TestASwitchover(t *testing.T) {
 	for _, d := range devices[:4] {
 		for _, end := range []string{"moves", "stays"} {
