@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/latch"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/qemusim"
 	"ftagent/internal/wire"
@@ -140,7 +141,7 @@ func (g Safeguard) latchOptions(o latch.Options) latch.Options {
 // beforeReopen makes a replica whose process has died look as if it had only closed its exports.
 func (g Safeguard) beforeReopen(ctx context.Context, b *agent, uuid string) {
 	if x := b.half(uuid); g == NoSecondExport && x != nil && x.qemu() == nil && b.kvm.Start(ctx, uuid) == nil {
-		_ = x.qemu().QMP(ctx, "blockdev-add", map[string]any{"driver": "null-co", "node-name": "ftagent-beats"}, nil) // the name is free
+		_ = qmp.On(x.qemu()).BlockdevAdd(ctx, qmp.Null{Name: "ftagent-beats"}) // the name is free
 	}
 }
 
