@@ -19,14 +19,6 @@ func (p *Primary) Prefetched(ctx context.Context) *Primary {
 	return &Primary{QEMU{p.QEMU.Prefetched(ctx)}}
 }
 
-// LoadCredentials gives QEMU the certificates with which it connects to a link.
-func (p *Primary) LoadCredentials(ctx context.Context, l Link) error {
-	if !l.TLS {
-		return nil
-	}
-	return p.QEMU.Credentials(ctx, l.ID("tls"), "client")
-}
-
 // Connect adds a node for an NBD export of the other host.
 func (p *Primary) Connect(ctx context.Context, l Link, name, export string) error {
 	node := qmp.NBD{Name: name, Host: l.Address, Port: l.Ports.NBD, Export: OwnName(l.UUID, export)}

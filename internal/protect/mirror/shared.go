@@ -18,18 +18,6 @@ import (
 // Which disks are shared is decided once and recorded in the metadata, because images are deleted by the same list. A failover waits
 // until the guest's host is off: a paused QEMU still has the images open.
 
-// extraConnection names the node of connectAnew.
-const extraConnection = "hail"
-
-// connectAnew opens another connection to a replica whose process may have been restarted. QEMU opens the old ones only for a write. If the guest
-// writes to none of the copied disks, it would leave the replica meanwhile.
-func (p *Primary) connectAnew(ctx context.Context, l protect.Link) error {
-	if err := p.QEMU.Sweep(ctx, l.ID(extraConnection)); err != nil {
-		return err
-	}
-	return p.Connect(ctx, l, l.ID(extraConnection), protect.ExportOf(0))
-}
-
 // sourcesDigest returns the Replication.Sources of a replica whose definition was just taken from the running guest. It is
 // empty if they have changed since the order began: then the watch finds the replica outdated, and it is made again.
 func (t *job) sourcesDigest(ctx context.Context) (string, error) {
