@@ -118,15 +118,15 @@ func (g *latchedGuest) stays(t *testing.T, paused []time.Duration) {
 func TestAReplicasDiskIsFullWithoutAnAgent(t *testing.T) {
 	const images = "/var/lib/libvirt/images"
 	withSettings(t, "FTLAB_FAILOVER=auto")
-	lab(t, "exec", "host-d", "sh", "-ec", "mount -t tmpfs -o size=32M tmpfs "+images+"; mountpoint -q "+images)
+	lab(t, "exec", "host-d", "sh", "-ec", "mount -t tmpfs -o size=2G tmpfs "+images+"; mountpoint -q "+images)
 	t.Cleanup(func() { clearProtected(); _ = labErr("exec", "host-d", "umount", images) })
 	g := newLatchedGuest(t, "host-d")
 
 	lab(t, "agent", string(g.host), "stop")
-	lab(t, "exec", "host-d", "sh", "-c", "cat /dev/zero >"+images+"/web-fill 2>/dev/null; true")
+	lab(t, "exec", "host-d", "sh", "-c", "mount -o remount,size=32M "+images+"; cat /dev/zero >"+images+"/web-fill 2>/dev/null; true")
 	write := g.begin(t)
 	wantHeld(t, write, 2*time.Second)
-	lab(t, "exec", "host-d", "rm", images+"/web-fill")
+	lab(t, "exec", "host-d", "sh", "-ec", "rm "+images+"/web-fill; mount -o remount,size=2G "+images)
 	wantHeld(t, write, 2*time.Second)
 	lab(t, "agent", string(g.host), "start")
 	wantAcknowledged(t, write)
