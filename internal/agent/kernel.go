@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"syscall"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 )
 
@@ -25,6 +27,17 @@ func (a *Agent) kernelSilent(ctx context.Context, at ft.HostID) (bool, error) {
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
+	return getsNoAnswer(ctx, dial, addr)
+}
+
+// unreachable reports whether a connection to a port of an address gets no answer.
+func unreachable(ctx context.Context, address string, port int) bool {
+	silent, _ := getsNoAnswer(ctx, new(net.Dialer).DialContext, net.JoinHostPort(address, strconv.Itoa(port))) // false after an error
+	return silent
+}
+
+// getsNoAnswer reports whether a connection is neither accepted nor refused.
+func getsNoAnswer(ctx context.Context, dial api.Dialer, addr string) (bool, error) {
 	limited, cancel := context.WithTimeout(ctx, silentWithin)
 	defer cancel()
 	conn, err := dial(limited, "tcp", addr)

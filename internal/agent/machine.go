@@ -17,6 +17,7 @@ type machine struct {
 	sever       func(address string, ports ...int) error
 	connections func(address string, port int) ([]uint64, error)
 	unanswered  func(address string, port int) (bool, error)
+	unreachable func(ctx context.Context, address string, port int) bool
 	portFree    func(port int) bool // nil: found out by listening on it
 	bridges     bool                // the agent may make bridges
 	tls         bool                // QEMUs encrypt replication, and the agent reads their exports
@@ -31,6 +32,7 @@ type simulatedHost interface {
 	KillConnections(address string, ports ...int) error
 	Connections(address string, port int) ([]uint64, error)
 	Unanswered(address string, port int) (bool, error)
+	Unreachable(ctx context.Context, address string, port int) bool
 }
 
 // machine returns this host; nil if it can have no protected guests. The drivers of a simulated host touch no real socket or bridge.
@@ -38,6 +40,7 @@ func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, bridges: true, tls: a.cfg.Protect.TLS}
+		m.unreachable = unreachable
 		m.runDir = filepath.Dir(a.cfg.API.Socket)
 		m.relay = relay.NewClient(relay.Dir(a.cfg.API.Socket))
 		if a.cfg.Failover.Watchdog != "" {
@@ -45,7 +48,10 @@ func (a *Agent) machine() *machine {
 		}
 		return m
 	case simulatedHost:
-		return &machine{libvirt: h.Libvirt(), relay: h.Relay(), sever: h.KillConnections, connections: h.Connections, unanswered: h.Unanswered, portFree: func(int) bool { return true }}
+		return &machine{
+			libvirt: h.Libvirt(), relay: h.Relay(), sever: h.KillConnections, connections: h.Connections, unanswered: h.Unanswered,
+			unreachable: h.Unreachable, portFree: func(int) bool { return true },
+		}
 	}
 	return nil
 }

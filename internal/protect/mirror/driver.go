@@ -23,6 +23,8 @@ type Options struct {
 	// they are nil, no guest can be switched over.
 	Replicas *Replicas
 	Receive  func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error)
+	// Unreachable reports whether a connection to a port of an address gets no answer. Nil: it always gets one.
+	Unreachable func(ctx context.Context, address string, port int) bool
 	// SendReopen sends the request of Reopen to the host of a replica.
 	SendReopen func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error
 	// Lease returns the lease for the jobs that a probe starts by itself. Nil: there is none, so they do not begin.

@@ -98,3 +98,23 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 		})
 	}
 }
+
+// While only the replication network is cut, an order leaves the outdated replica as it is.
+func TestNoResyncOverACutNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withReplica(t, protecttest.MirrorShapes["one disk"])
+		loseCopy(t, w)
+		reaches := w.Reaches
+		w.Reaches = func(a, b ft.HostID) bool { return false }
+		_, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false)
+		protecttest.WantCode(t, err, ft.RefusedUnreachable)
+		if x := w.Hosts["x"].Dom(); x == nil || x.Metadata().State() != ft.ReplicaOutdated {
+			t.Fatalf("x has %+v, want the outdated replica", x)
+		}
+		w.Reaches = reaches
+		mustOrder(t, w, "", "x")
+		if wantMirror(t, w, "x", 1, "mended"); sentInFull(w) {
+			t.Error("all of the disk is copied")
+		}
+	})
+}

@@ -42,6 +42,9 @@ func (t *replacement) outdateLost(ctx context.Context) error {
 		return err
 	}
 	t.tellOutdated(ctx, m.Peer.Host, m.Generation)
+	if err := t.checkWayBack(ctx); err != nil {
+		return err
+	}
 	_, known, err := datapath.Changed(ctx, t.p.QEMU, t.Definition.Guest().Disks, m.Generation)
 	switch back := m.Peer.Host == t.host; {
 	case back && known:
@@ -50,6 +53,17 @@ func (t *replacement) outdateLost(ctx context.Context) error {
 		t.DropSecondary(ctx, m.Peer.Host, m.Generation)
 	}
 	return err
+}
+
+// checkWayBack refuses the host of an outdated replica while the replication network does not lead there. The resync would fail, and
+// that replica would be lost with it: it is the guest's last resort, and spares the next resync most of its work.
+func (t *replacement) checkWayBack(ctx context.Context) error {
+	m := t.Metadata.Replication
+	if m.Peer.Host != t.host || m.Peer.Address == "" || t.d.Unreachable == nil || !t.d.Unreachable(ctx, m.Peer.Address, m.Ports.NBD) {
+		return nil
+	}
+	return protect.Refuse(ft.RefusedUnreachable, "%s does not reach %s at %s: mend the replication network or, if that address is no longer its own, "+
+		"type ftctl unprotect and ftctl protect", t.Host, t.host, m.Peer.Address)
 }
 
 // sync makes the replica, and commits it.

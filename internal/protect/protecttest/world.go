@@ -265,6 +265,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			}
 			return there, err
 		},
+		Unreachable: w.Hosts[at].Unreachable,
 		SendReopen: func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error {
 			h, err := w.reach(at, "reopen", r.Generation)
 			if err != nil {

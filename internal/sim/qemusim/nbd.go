@@ -1,6 +1,7 @@
 package qemusim
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -153,6 +154,13 @@ func (h *Host) Unanswered(address string, port int) (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// Unreachable reports whether the replication network does not lead from this host to an address.
+func (h *Host) Unreachable(_ context.Context, address string, _ int) bool {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	return !slices.ContainsFunc(h.w.hosts, func(o *Host) bool { return o.Address == address && h.w.replicates(h, o) })
 }
 
 // connects returns the number of a new connection.

@@ -105,6 +105,11 @@ func (h *Host) Unanswered(address string, port int) (bool, error) {
 	return h.kvm.Unanswered(address, port)
 }
 
+// Unreachable reports whether the replication network does not lead to an address.
+func (h *Host) Unreachable(ctx context.Context, address string, port int) bool {
+	return h.kvm.Unreachable(ctx, address, port)
+}
+
 // Relay returns the host's relay.
 func (h *Host) Relay() relay.Control { return h.kvm.Relay() }
 
