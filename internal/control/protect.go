@@ -171,7 +171,10 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.Protec
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
 			return is, input("%s is protected already, without --require-watchdog: to change that, end it first with ftctl unprotect %s", p.Name, p.Name)
 		}
-		if p.Secondary != nil {
+		if c := v.ProtectedPair(p.Name); c != nil && c.Protection.State == ft.ProtectionUnprotected {
+			is.Secondary = nil // the ledger has outdated it, and the guest's host has yet to report that
+		}
+		if is.Secondary != nil {
 			return is, nil
 		}
 		g := ft.Guest{Name: p.Primary.Domain, UUID: p.Primary.UUID}

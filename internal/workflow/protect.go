@@ -83,7 +83,10 @@ func mayPlanSoon(err error) bool {
 func (r *Runner) hasSecondary(ctx context.Context, pair string) bool {
 	s, err := r.Cluster.Status(ctx)
 	p := PairOf(s, pair)
-	return err == nil && p != nil && p.Secondary != nil
+	if err != nil || p == nil || p.Secondary == nil {
+		return false
+	}
+	return p.Protection == nil || p.Protection.State != ft.ProtectionUnprotected // it names an outdated one for a moment
 }
 
 // WhyNewProcess returns why a guest needs a new QEMU process. An older agent does not say.
