@@ -405,9 +405,16 @@ func (a *Agent) leaderless() error {
 
 // leaderAddress implements api.ServerOptions.Leader.
 func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, self bool, err error) {
+	if addr, host, self, err = a.findLeader(); host == "" {
+		err = a.withWaiting(err)
+	}
+	return addr, host, self, err
+}
+
+func (a *Agent) findLeader() (addr string, host ft.HostID, self bool, err error) {
 	l := a.Leadership()
 	if l.Leader == "" {
-		return "", "", false, a.withWaiting(cmp.Or(a.leaderless(), a.NoLeader()))
+		return "", "", false, cmp.Or(a.leaderless(), a.NoLeader())
 	}
 	if l.Leader == a.Host {
 		if !a.lead.Leading() {

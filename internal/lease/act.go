@@ -58,7 +58,7 @@ func (k *Keeper) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 // follow sends the request for an action to the leader, and follows the answer.
 func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome {
 	var before, after int
-	var paused, pausing, beats bool
+	var paused, pausing, guarded bool
 	k.with(g.UUID, func(p *primary) { before, pausing = p.Drills(), p.pausing > 0 })
 	if pausing {
 		return kept
@@ -66,10 +66,11 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 	q := k.request(g.UUID, *g.Pair, action)
 	a, err := k.ask(ctx, q)
 	k.observed(ctx, g.UUID, func(p *primary, o Observation) {
-		after, paused, beats = p.Drills(), p.Paused(), o.Guest.State.Active() && p.state < Expired && p.basis(o) == onBeats
+		after, paused = p.Drills(), p.Paused()
+		guarded = p.leftToGuard(o, after != before, err == nil && a.May == ft.LeaseWait)
 	})
 	switch {
-	case beats && (paused || after != before || a.May == ft.LeaseWait): // its guard decides, and the replica's host waits for that
+	case guarded:
 	case err != nil || after != before:
 		k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("no valid answer from the leader about a lease: asking again")
 		if paused {

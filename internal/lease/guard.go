@@ -38,6 +38,16 @@ func (l *Lease) guard(o Observation) (d duty, wait time.Duration) {
 	return dutyResume, guardEvery
 }
 
+// leftToGuard reports whether the leader's answer is to be ignored: the lease has lapsed since the request, or the leader says "wait" to
+// a guest that has beats, whose end the replica's host waits for.
+func (l *Lease) leftToGuard(o Observation, pausedSince, wait bool) bool {
+	if !o.Guest.State.Active() || l.state >= Expired {
+		return false
+	}
+	basis := l.basis(o)
+	return basis != onLeader && (l.Paused() || pausedSince) || basis == onBeats && wait
+}
+
 // guard pauses and resumes a latched guest until ctx ends.
 func (k *Keeper) guard(ctx context.Context, uuid string) {
 	var pausedAt time.Time

@@ -169,7 +169,7 @@ func (l *Lease) Revoke() { l.apply(revoked) }
 // Switchover notes that the leader has ordered a switchover, which lets the guest run.
 func (l *Lease) Switchover() { l.apply(switchover) }
 
-// Drill notes that a drill is about to pause the guest.
+// Drill notes that a drill or a lapse is about to pause the guest.
 func (l *Lease) Drill() { l.drills++ }
 
 // Drills counts the drills. The answer to a request from before a drill must not resume the guest.

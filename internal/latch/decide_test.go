@@ -1,0 +1,63 @@
+package latch
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/relay"
+)
+
+func TestDecide(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	type change = func(*replica)
+	silent := func(d time.Duration) change {
+		return func(r *replica) { r.relayBeat, r.leased = now.Add(-d), now.Add(-d) }
+	}
+	disconnected := func(d time.Duration) change {
+		return func(r *replica) { silent(d)(r); r.Disconnected, r.disconnected = true, now.Add(-d) }
+	}
+	waiting := func(d time.Duration) change { return func(r *replica) { r.Waiting = d } }
+	vouched := func(r *replica) { r.leased = now }
+	excused := func(r *replica) { r.excused = now.Add(-time.Second) }
+	failed := func(r *replica) { r.Failed = "no space left" }
+	unwanted := func(r *replica) { r.unwanted = "its host shuts down" }
+	outdated := func(r *replica) { r.outdated = true }
+	const almost = time.Millisecond
+	for _, tt := range []struct {
+		name    string
+		changes []change
+		leader  standing
+		want    step
+		lost    bool
+	}{
+		{name: "well"},
+		{name: "some beats are missing", changes: []change{silent(relay.SilentAfter - almost)}},
+		{name: "slow", changes: []change{waiting(relay.SlowAfter - almost)}},
+		{name: "the relay was held up itself", changes: []change{silent(time.Minute), excused}},
+		{name: "silent", changes: []change{silent(relay.SilentAfter)}, want: stepLedger, lost: true},
+		{name: "silent, and only its agent answers", changes: []change{silent(relay.SilentAfter), vouched}, want: stepLedger, lost: true},
+		{name: "too slow", changes: []change{waiting(relay.SlowAfter)}, want: stepLedger, lost: true},
+		{name: "it has failed a write", changes: []change{failed}, want: stepLedger, lost: true},
+		{name: "failed and disconnected", changes: []change{failed, disconnected(0)}, want: stepLedger, lost: true},
+		{name: "well, but not wanted", changes: []change{unwanted}, want: stepLedger, lost: true},
+		{name: "disconnected", changes: []change{disconnected(time.Second)}, want: stepReopen},
+		{name: "disconnected, and its agent answers", changes: []change{disconnected(relay.SlowAfter - almost), vouched}, want: stepReopen},
+		{name: "disconnected, and its agent does not", changes: []change{disconnected(relay.SilentAfter)}, want: stepLedger, lost: true},
+		{name: "disconnected for too long", changes: []change{disconnected(relay.SlowAfter), vouched}, want: stepLedger, lost: true},
+		{name: "disconnected in a switchover", changes: []change{disconnected(0)}, leader: switching, want: stepReopen},
+		{name: "lost, and no leader answers", changes: []change{failed}, leader: unanswered, want: stepResign, lost: true},
+		{name: "lost in a switchover", changes: []change{failed}, leader: switching, want: stepResign, lost: true},
+		{name: "lost in a failover", changes: []change{failed}, leader: refused, want: stepLedger, lost: true},
+		{name: "back, and the ledger may have outdated it", leader: unanswered, want: stepInquire},
+		{name: "outdated and lost", changes: []change{outdated, failed}, want: stepRelease, lost: true},
+		{name: "outdated and well", changes: []change{outdated}, want: stepRelease},
+	} {
+		r := &replica{relayBeat: now, leased: now}
+		for _, change := range tt.changes {
+			change(r)
+		}
+		if got, why := decide(r, tt.leader, now); got != tt.want || (why != "") != tt.lost {
+			t.Errorf("%s: got %v, lost because %q; want %v, lost: %v", tt.name, got, why, tt.want, tt.lost)
+		}
+	}
+}

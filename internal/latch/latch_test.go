@@ -1,0 +1,222 @@
+package latch_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/latch"
+	"ftagent/internal/relay"
+)
+
+// goal is how long writes wait for a lost replica at most.
+const goal = 3 * time.Second
+
+var (
+	failingOver = ft.ServeRecord{Host: "host-a", Failover: &ft.Failover{From: "host-a", To: "host-b", Generation: 1}}
+	failedOver  = ft.ServeRecord{Host: "host-b", Served: 1}
+)
+
+func TestTheLedgerOutdatesALostReplica(t *testing.T) {
+	for name, tt := range map[string]struct {
+		lose func(*copyOf)
+		why  string
+	}{
+		"its host dies":    {(*copyOf).dies, "does not answer"},
+		"its disk is full": {func(r *copyOf) { r.Failed = "ENOSPC" }, "ENOSPC"},
+		"its QEMU dies":    {func(r *copyOf) { r.disconnects(); r.died = true }, "resigned"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+				w.do(func() { tt.lose(r) })
+				w.after(goal, 1)
+				if why := w.Why("web", 1); !strings.Contains(why, tt.why) {
+					t.Errorf("it was released because %q, want %q", why, tt.why)
+				}
+			})
+		})
+	}
+}
+
+// The leader died with the replica's host, and the request to it is not waited for long.
+func TestTheNextLeaderIsAsked(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+		w.do(func() { r.dies(); w.leader = hangs })
+		w.after(relay.SilentAfter+500*time.Millisecond, 0, r)
+		w.do(func() { w.leader = answers })
+		w.after(relay.LeaseFor-relay.SilentAfter-500*time.Millisecond, 1)
+	})
+}
+
+// The ledger learns of it from the next agent.
+func TestAReplicaResignsWithoutALeader(t *testing.T) {
+	for _, leader := range []mood{absent, hangs} {
+		inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+			w.do(func() { r.Failed, w.leader = "EIO", leader })
+			w.after(goal, 0)
+			w.stop()
+			w.do(func() { w.leader = answers })
+			w.start()
+			w.after(time.Second, 1)
+			w.do(func() { clear(w.records) })
+			w.after(time.Minute, 0) // only once
+		})
+	}
+}
+
+func TestWritesWaitWhileNobodyAgrees(t *testing.T) {
+	for name, become := range map[string]func(*world, *copyOf){
+		"nobody answers":          func(w *world, r *copyOf) { w.leader = absent; r.dies() },
+		"the replica is sealed":   func(w *world, r *copyOf) { w.leader, r.sealed = absent, true; r.disconnects() },
+		"a failover is under way": func(w *world, r *copyOf) { w.records["web"], r.Failed = failingOver, "EIO" },
+		"it was failed over":      func(w *world, r *copyOf) { w.records["web"], r.Failed = failedOver, "EIO" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+				w.do(func() { become(w, r) })
+				w.after(time.Minute, 0, r)
+				w.do(func() { w.leader = absent })
+				w.after(time.Minute, 0, r)
+				if s := w.Status("web"); s.Waiting == "" {
+					t.Errorf("%+v: want a reason why writes wait", s)
+				}
+			})
+		})
+	}
+}
+
+// A held write blocks the migration, so the switchover would never end.
+func TestAReplicaResignsInASwitchover(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+		w.do(func() {
+			w.records["web"], r.Failed = ft.ServeRecord{Host: "host-a", Failover: &ft.Failover{To: "host-b", Generation: 1, Switch: true}}, "EIO"
+		})
+		w.after(goal, 0)
+		w.do(func() { clear(w.records) })
+		w.after(goal, 1)
+	})
+}
+
+func TestTwoReplicas(t *testing.T) {
+	t.Run("the older one is lost", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+			next := w.add("web", 2, "host-c")
+			w.do(r.dies)
+			w.after(goal, 1, next)
+		})
+	})
+	t.Run("the ledger outdates the older one with the newer", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world, _ *copyOf) {
+			w.do(w.add("web", 2, "host-c").dies)
+			w.after(goal, 2)
+		})
+	})
+	t.Run("a resignation covers only its own", func(t *testing.T) {
+		inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+			next := w.add("web", 2, "host-c")
+			w.do(func() { next.Failed, w.leader = "EIO", absent })
+			w.after(goal, 0, r)
+		})
+	})
+	t.Run("the lease needs both", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+			next, died := w.add("web", 2, "host-c"), time.Now()
+			w.do(func() { next.dies(); w.leader = absent })
+			w.after(time.Minute, 0, r, next)
+			if got := w.Status("web").Until; !got.Equal(died.Add(relay.LeaseFor)) {
+				t.Errorf("the lease ends %v after the last beat", got.Sub(died))
+			}
+		})
+	})
+}
+
+func TestNoGuestWaitsForAnother(t *testing.T) {
+	inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+		other := w.add("db", 1, "host-c")
+		w.do(func() { other.dies(); w.leader = hangs })
+		w.after(10*time.Second, 0, r, other)
+		w.do(func() { r.Failed = "EIO" })
+		w.after(goal, 0, other)
+	})
+}
+
+func TestTheReplicaOfAGuestThatHasEndedStays(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.do(func() { w.ended = true; r.disconnects() })
+		w.after(time.Minute, 0, r)
+		if s := w.Status("web"); len(s.Latched) > 0 || r.reopened {
+			t.Errorf("%+v, reopened: %v; want nothing for the guest's next process", s, r.reopened)
+		}
+	})
+}
+
+// Meanwhile the replica's agent grants the lease.
+func TestARestartOfTheRelayCostsNothing(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.do(func() { w.down = true; r.disconnects() })
+		for range 30 {
+			w.after(time.Second, 0, r)
+			if s := w.Status("web"); s.Fresh || s.Presumed || !s.Until.After(time.Now()) {
+				t.Fatalf("%+v: want a lease, and no relay", s)
+			}
+		}
+		w.do(func() { w.down = false })
+		w.after(time.Minute, 0, r)
+		if r.Disconnected {
+			t.Error("the replica is not connected again")
+		}
+	})
+}
+
+func TestARequestWhoseAnswerWasLost(t *testing.T) {
+	for leader, outdated := range map[mood]int{forgets: 1, hangs: 0} {
+		inWorld(t, func(_ *testing.T, w *world, r *copyOf) {
+			w.do(func() { r.dies(); w.leader = leader })
+			w.after(10*time.Second, outdated, r)
+			w.do(func() { r.silent = time.Time{} })
+			w.after(10*time.Second, outdated, r)
+			w.do(func() { w.leader = answers })
+			w.after(10*time.Second, outdated, []*copyOf{r}[outdated:]...)
+		})
+	}
+}
+
+func TestReleaseWaitsUntilItIsDone(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, _ *copyOf) {
+		if err := w.Latches.Release(t.Context(), "web", 1, "host-b shuts down"); err != nil || w.Why("web", 1) != "host-b shuts down" {
+			t.Errorf("%v, because %q", err, w.Why("web", 1))
+		}
+		w.after(0, 1)
+	})
+}
+
+func TestOverride(t *testing.T) {
+	for name, tt := range map[string]struct {
+		become func(*world, *copyOf)
+		forced bool
+		want   error
+	}{
+		"nobody answers":          {become: func(w *world, r *copyOf) { w.leader, r.agent, w.overridden = absent, hangs, true }, forced: true},
+		"the replica resigns":     {become: func(w *world, _ *copyOf) { w.leader = absent }},
+		"the replica is sealed":   {become: func(w *world, r *copyOf) { w.leader, r.sealed = absent, true }, want: latch.ErrTakenOver},
+		"a failover is under way": {become: func(w *world, _ *copyOf) { w.records["web"] = failingOver }, want: latch.ErrTakenOver},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+				w.do(func() { tt.become(w, r) })
+				if forced, err := w.Override(t.Context(), w.Status("web").Latched); forced != tt.forced || !errors.Is(err, tt.want) {
+					t.Fatalf("got %v, %v; want %v, %v", forced, err, tt.forced, tt.want)
+				}
+				if tt.want != nil {
+					w.after(0, 0, r)
+					return
+				}
+				w.after(0, 0)
+				w.do(func() { w.leader = answers })
+				w.after(5*time.Second, 1)
+			})
+		})
+	}
+}
