@@ -136,7 +136,6 @@ func (h *Host) start(dom *Domain) {
 		h.TPMs[uuid] = "new on " + string(h.Name)
 	}
 	dom.Live, dom.QEMU = &live, begin(h.w, h, live)
-	dom.QEMU.found = dom.Contents()
 	if live.Files {
 		dom.owns = live.Shared
 	}

@@ -33,7 +33,6 @@ func (h *Host) MirrorAsReleased(uuid string, to *Host, port int, holds time.Dura
 	def.Waits, def.Shared, def.Pinned, def.Chain = true, nil, false, false
 	replica := to.Run(def)
 	replica.data = dom.Contents()
-	replica.QEMU.found = dom.Contents()
 	dom.QEMU.connectAsReleased(replica.QEMU, def, m.Ports.NBD, holds)
 	dom.QEMU.Said, replica.QEMU.Said = nil, nil
 	h.changed()

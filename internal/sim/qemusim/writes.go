@@ -35,7 +35,7 @@ type writes struct {
 	Outcome error
 
 	acknowledged int                // counts the writes
-	found        map[string]Content // what the disks had when the process started
+	found        map[string]Content // what the disks had before its first write
 	bad          []*node            // to which a write has failed
 	pending      bool               // a write is not acknowledged yet
 	blocked      bool               // the monitor waits for that
@@ -133,6 +133,9 @@ func (q *QEMU) acknowledge() {
 	q.acknowledged++
 	own, now, some := q.host.domains[q.uuid], Content{q, q.acknowledged}, false
 	was := own.Content()
+	if q.found == nil {
+		q.found = own.Contents()
+	}
 	for _, d := range q.drives() {
 		if d.shared || !q.stored(d.node) {
 			continue
@@ -285,7 +288,7 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	o := s.link.remote
 	theirs := o.host.domains[o.uuid].data
 	had := theirs[s.disk]
-	known := s.origin == anywhere || had.by == q && had.write >= s.origin || s.origin == 0 && had == q.found[s.disk]
+	known := s.origin == anywhere || had.by == q && had.write >= s.origin || s.origin == 0 && had == q.found[s.disk] && had != Content{}
 	i := slices.IndexFunc(q.drives(), func(d *device) bool { return d.target == s.disk })
 	if known && i >= 0 && o.imageOf(s.link.Exports[s.disk]) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
 		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
