@@ -158,7 +158,7 @@ func (s *Sim) checkPromoted(x *half) {
 		s.fail(checkStale, "%s promotes generation %d of %s, whose failover is %v; the ledger has generation %d as outdated", x.at.name, g, pair, f.Phase, w.Generation)
 	}
 	x.d.g.protected.generation = g // the next one may have the number of one that was left behind
-	s.script.promotes()
+	s.script.reaches(momentPromotion)
 	s.fig.count("(secondaries promoted)")
 	s.trace.add("%s: %s is promoted, generation %d", x.at.name, x.d.g.name, g)
 }

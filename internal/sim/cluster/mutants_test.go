@@ -55,53 +55,46 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// Each safeguard of mirrored guests is needed. Random seeds notice that, or the seeds of a scenario if they reach it too rarely.
+// Each safeguard of mirrored guests is needed: without it, a check fails in a scenario that passes otherwise (TestScenarios). The seed
+// chooses the moments.
 func TestSafeguards(t *testing.T) {
-	const within = 100
-	lost := []Check{checkLacks, checkWriters, checkLeft}
+	const within = 20
 	tests := []struct {
 		without  Safeguard
 		scenario string
-		want     []Check // any of these
-		from     uint64
+		want     Check
 	}{
-		{without: Latch, want: lost},
-		{without: AloneBeforeOpen, want: lost},
-		{without: AnswerNamesGeneration, want: lost},
-		{without: NoAloneAfterTakeover, want: lost},
-		{without: TakeoverNeedsInSync, want: lost},
-		{without: NoResignAfterSeal, want: lost},
-		{without: NoSealAfterResign, want: lost},
-		{without: NoSecondExport, want: []Check{checkData}},
-		{without: ShutBeforeInSync, want: lost},
-		{without: BootNeedsLedger, want: lost},
-		{without: NoAbortOnSilence, want: lost},
-		{without: AbortOnRefusal, want: []Check{checkLive}},
-		{without: WaitForLease, want: []Check{checkServe}},
-		{without: LeaseFromCopy, want: []Check{checkLinked}},
-		{without: WaitForWatchdog, want: []Check{checkServe}},
-		{without: BeatBeforeShut, want: []Check{checkServe}},
-		{without: ShutBeforeLatched, want: lost},
-		{without: WriteToEveryCopy, want: lost},
-		{without: LeaseFromEveryCopy, want: []Check{checkServe}},
-		{without: KernelIsSilent, want: []Check{checkKernel}},
+		{Latch, "scenarios/replication-network-cut", checkLeft},
+		{AloneBeforeOpen, "scenarios/replication-network-cut", checkLeft},
+		{AnswerNamesGeneration, "scenarios/replication-network-cut", checkLeft},
+		{NoAloneAfterTakeover, "scenarios/takeover", checkWriters},
+		{TakeoverNeedsInSync, "scenarios/outdated-replica", checkLacks},
+		{NoResignAfterSeal, "scenarios/sealed-replica", checkWriters},
+		{NoSealAfterResign, "scenarios/no-majority", checkLeft},
+		{NoSecondExport, "scenarios/replica-killed", checkData},
+		{ShutBeforeInSync, "scenarios/replication-network-cut", checkLeft},
+		{BootNeedsLedger, "scenarios/quick-reboot", checkLeft},
+		{NoAbortOnSilence, "scenarios/target-falls-silent", checkWriters},
+		{AbortOnRefusal, "operations/given-up", checkLive},
+		{WaitForLease, "scenarios/takeover", checkServe},
+		{LeaseFromCopy, "scenarios/no-majority", checkLinked},
+		{WaitForWatchdog, "scenarios/watchdog-required", checkServe},
+		{BeatBeforeShut, "scenarios/relay-restarts-in-a-cut", checkServe},
+		{ShutBeforeLatched, "scenarios/upgrade", checkLeft},
+		{WriteToEveryCopy, "scenarios/cut-in-a-move", checkLeft},
+		{LeaseFromEveryCopy, "scenarios/cut-in-a-move", checkServe},
+		{KernelIsSilent, "scenarios/no-agent-no-relay", checkKernel},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.without), func(t *testing.T) {
-			t.Parallel()
-			run := Run
-			if tt.scenario != "" {
-				sc := readScene(t, "testdata/scenarios/"+tt.scenario+".txt")
-				run = func(o Options) Result { return runScene(sc, o) }
-			}
-			for seed := max(1, tt.from); seed < max(1, tt.from)+within; seed++ {
-				if v := run(Options{Seed: seed, Mutants: Mutants{Without: tt.without}}).Violation; v != nil {
-					if t.Logf("noticed at seed %d: %v", seed, v); slices.Contains(tt.want, v.Check) {
-						return
-					}
+			sc := readScene(t, "testdata/"+tt.scenario+".txt")
+			var last *Violation
+			for seed := uint64(1); seed <= within; seed++ {
+				if last = runScene(sc, Options{Seed: seed, Mutants: Mutants{Without: tt.without}}).Violation; last != nil && last.Check == tt.want {
+					return
 				}
 			}
-			t.Errorf("not noticed as one of %q within %d seeds", tt.want, within)
+			t.Errorf("not noticed as %q within %d seeds; the last one: %v", tt.want, within, last)
 		})
 	}
 }

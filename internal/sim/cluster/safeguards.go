@@ -186,7 +186,7 @@ func (g Safeguard) step(now time.Time, st leader.State, v ft.View) (leader.State
 	next, acts := leader.Step(now, st, v)
 	return next, slices.DeleteFunc(acts, func(a leader.Action) bool {
 		e := a.Propose
-		return g == AbortOnRefusal && e != nil && e.Kind == ledger.EntryFailoverResult && e.Failover.Refused != ""
+		return g == AbortOnRefusal && e != nil && e.Kind == ledger.EntryFailoverResult && e.Failover.Phase == ft.FailoverFailed
 	})
 }
 

@@ -37,7 +37,7 @@ import (
 //	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there
-//	on promotion crash leader         when the first secondary is about to serve
+//	on promotion crash leader         when the first secondary is about to serve; on latch: when the first new one has all data
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
 //	at 60s expect voters h000 h002 h004
@@ -48,8 +48,7 @@ type scene struct {
 	shape shape
 	pairs []scriptedPair
 	acts  []sceneAct
-	// onPromotion happens when the first secondary is about to serve.
-	onPromotion []sceneAct
+	on    map[string][]sceneAct // by moment
 }
 
 type sceneAct struct {
@@ -60,7 +59,7 @@ type sceneAct struct {
 
 // parseScene reads a scenario.
 func parseScene(text string) (scene, error) {
-	sc := scene{shape: shape{
+	sc := scene{on: map[string][]sceneAct{}, shape: shape{
 		hosts: 6, racks: 3, voters: 3, interval: 5 * time.Second, lookGap: 20 * time.Millisecond, lease: 500 * time.Millisecond,
 		copyPerGiB: time.Second, protects: true,
 	}}
@@ -111,8 +110,8 @@ func (sc *scene) take(n int, f []string) (err error) {
 			a.latest, err = time.ParseDuration(cmp.Or(last, first))
 		}
 		sc.acts = append(sc.acts, a)
-	case f[0] == "on" && len(f) > 2 && f[1] == "promotion":
-		sc.onPromotion = append(sc.onPromotion, sceneAct{line: n, say: f[2:]})
+	case f[0] == "on" && len(f) > 2 && (f[1] == momentPromotion || f[1] == momentLatch):
+		sc.on[f[1]] = append(sc.on[f[1]], sceneAct{line: n, say: f[2:]})
 	default:
 		return fmt.Errorf("not understood")
 	}
@@ -124,11 +123,14 @@ func runScene(sc scene, o Options) Result {
 	s := emptySim(o, max(1, o.Seed))
 	s.shape, s.policy, s.calm = sc.shape, ft.DefaultPolicy(), false
 	s.shape.wrongClocks = o.WrongClocks
-	s.script = &script{pairs: sc.pairs, onPromotion: func() {
-		for _, a := range sc.onPromotion {
-			s.schedule(a)
+	s.script = &script{pairs: sc.pairs, on: map[string]func(){}}
+	for moment, acts := range sc.on {
+		s.script.on[moment] = func() {
+			for _, a := range acts {
+				s.schedule(a)
+			}
 		}
-	}}
+	}
 	s.build()
 	s.op.s = s
 	end := time.Duration(0)
@@ -148,7 +150,7 @@ func (s *Sim) schedule(a sceneAct) {
 	say := strings.Join(a.say, " ")
 	s.after(s.between(a.at, a.latest), say, func() {
 		s.trace.add("line %d: %s", a.line, say)
-		if why := s.act(a.say); why != "" {
+		if why := s.act(a.say); why != "" && s.o.Mutants.Without == "" { // such a mutant must fail another check
 			s.fail(checkScene, "line %d: %s: %s", a.line, say, why)
 		}
 	})

@@ -8,8 +8,8 @@ import (
 
 // script is what a scenario decides instead of the seed. Its faults are events that the test schedules.
 type script struct {
-	pairs       []scriptedPair
-	onPromotion func() // is called when the first secondary is about to serve
+	pairs []scriptedPair
+	on    map[string]func() // by moment; each is called only once
 }
 
 type scriptedPair struct {
@@ -29,10 +29,16 @@ func (sc *script) kindOf(pair string) ft.Mechanism {
 	return sc.pairs[slices.IndexFunc(sc.pairs, func(p scriptedPair) bool { return p.name == pair })].kind
 }
 
-// promotes is called when a secondary is about to serve. sc may be nil.
-func (sc *script) promotes() {
-	if sc != nil && sc.onPromotion != nil {
-		sc.onPromotion()
-		sc.onPromotion = nil
+// The moments for which a scenario can wait.
+const (
+	momentPromotion = "promotion" // a secondary is about to serve
+	momentLatch     = "latch"     // a new secondary has all data, and the old one is not outdated yet
+)
+
+// reaches is called at a moment. sc may be nil.
+func (sc *script) reaches(moment string) {
+	if sc != nil && sc.on[moment] != nil {
+		sc.on[moment]()
+		delete(sc.on, moment)
 	}
 }

@@ -108,7 +108,7 @@ func (s *Sim) checkContinues(x *half) {
 // the guest is the primary there before it runs.
 func (s *Sim) checkArrived(x *half) {
 	m, w := x.metadata(), s.truth.ledger.ServeRecord(x.d.g.protected.pair)
-	s.script.promotes()
+	s.script.reaches(momentPromotion)
 	switch {
 	case m.Role != ft.RolePrimary:
 		s.fail(checkServe, "%s runs on %s as a replica, which nobody would pause", x.d.g.name, x.at.name)

@@ -81,7 +81,7 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 		kind = s.script.kindOf(name)
 	}
 	switch {
-	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() && !s.shape.wrongClocks || s.o.Mutants.Shared || s.o.Mutants.Fenced):
+	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() && !s.shape.wrongClocks && (s.script == nil || s.o.Seed > 0) || s.o.Mutants.Shared || s.o.Mutants.Fenced):
 		def = s.onShared(g)
 	case s.chance(0.15):
 		def = qemusim.Ordinary(g.uuid, name, 2, 2)
