@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"strconv"
 	"time"
@@ -41,9 +40,6 @@ func (a *agent) newLatches() *latch.Latches {
 		Term: a.terms.Highest, Store: a.disk, OnChange: a.kick, Log: a.log(),
 	}))
 }
-
-// refused reports whether an error is a host's refusal.
-func refused(err error) bool { return errors.As(err, new(*ft.Refusal)) }
 
 // ask sends a request for a lease to the leader, which answers from the ledger.
 func (a *agent) ask(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {

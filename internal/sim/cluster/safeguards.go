@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -121,10 +122,11 @@ func (g Safeguard) latchOptions(o latch.Options) latch.Options {
 		}
 	case NoResignAfterSeal:
 		o.Resign = func(ctx context.Context, at ft.HostID, r wire.SecondaryRef) error {
-			if err := resign(ctx, at, r); !refused(err) {
-				return err
+			err := resign(ctx, at, r)
+			if no, is := errors.AsType[*ft.Fault](err); is && no.Code == ft.FaultForbidden || errors.As(err, new(*ft.Refusal)) {
+				return nil
 			}
-			return nil
+			return err
 		}
 	case NoSealAfterResign: // the host answers, and remembers nothing
 		o.Resign = o.Beat

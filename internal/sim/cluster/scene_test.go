@@ -295,7 +295,7 @@ func (s *Sim) expect(g *guest, want []string) string {
 	where, protected := "nowhere", false
 	for _, x := range s.halves(g) {
 		if x.serves() {
-			where, protected = string(x.at.name), x.inSync()
+			where, protected = string(x.at.name), x.inSync() && (!x.mirrored() || isReplica(x.replica().metadata()))
 		}
 	}
 	switch {
