@@ -93,16 +93,10 @@ func (x *half) insisted() bool {
 
 // unannounced reports whether a person has started this process with virsh, past the ledger, and no leader can have put that right.
 func (x *half) unannounced() bool {
-	if x.procs.started != x.qemu() {
+	if latched, _ := x.qemu().Latches(); x.procs.started != x.qemu() || latched > 0 {
 		return false
 	}
-	return x.ownersDoing() || !x.at.heardSince(x.startedAt, 2*knownAfter) && !x.startIsKnown()
-}
-
-// startIsKnown reports whether the ledger has outdated each replica that the guest had before this process.
-func (x *half) startIsKnown() bool {
-	w := x.s.truth.ledger.ServeRecord(x.d.g.protected.pair)
-	return w.Host == x.at.name && !w.Failing() && x.metadata().Replication.Generation > x.startedWith
+	return x.ownersDoing() || !x.at.heardSince(x.startedAt, 2*knownAfter)
 }
 
 // mayTakeOverFrom reports whether this half is a replica of another one that is not outdated: neither by the ledger nor by its own host.

@@ -32,12 +32,11 @@ type half struct {
 	runs    bool          // its mirrored guest ran at the last look
 	agreed  int           // the generation to which a leader has bound it, or which one has let it leave, as far as its agent has heard
 	linked  time.Duration // since when it reaches its secondary, or all of its latched replicas; 0: it does not
-	// For a mirrored half: why its owner has stopped it, when he last started it and with which generation, and the role in its last metadata.
-	stopped     ft.Stop
-	startedAt   time.Duration
-	startedWith int
-	role        ft.Role
-	procs       processes
+	// For a mirrored half: why its owner has stopped it, when he last started it, and the role in its last metadata.
+	stopped   ft.Stop
+	startedAt time.Duration
+	role      ft.Role
+	procs     processes
 }
 
 // protectedGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.

@@ -109,7 +109,7 @@ func (x *half) startByHand() {
 }
 
 func (x *half) noteStartByHand() {
-	x.procs.started, x.startedAt, x.startedWith = x.qemu(), x.s.now, x.metadata().Replication.Generation
+	x.procs.started, x.startedAt = x.qemu(), x.s.now
 }
 
 // defineByHand gives a domain the definition that the guest had before it was protected.
