@@ -71,6 +71,8 @@ func (k *Keeper) leaseToStart(ctx context.Context, g ft.Guest) error {
 		return err
 	case err == nil && a.May != ft.LeaseGranted:
 		return errors.New("it serves on another host, or will soon")
+	case err == nil: // or the guest would depend on the leader once more, when it runs
+		k.with(g.UUID, func(p *primary) { p.outdated = max(p.outdated, q.Half.Generation) })
 	}
 	return nil
 }
