@@ -32,8 +32,8 @@ func (r Replica) Resyncs(disk string) bool {
 	return r.GivenUp == "" && slices.Contains(r.Syncing, disk)
 }
 
-// Beats reports whether the replica is connected, and so gets beats.
-func (r Replica) Beats() bool {
+// GetsBeats reports whether the replica is connected, and so gets beats.
+func (r Replica) GetsBeats() bool {
 	if !r.Latched {
 		return r.GivenUp == ""
 	}
@@ -42,16 +42,16 @@ func (r Replica) Beats() bool {
 
 // Sends reports whether requests for a disk are sent to the replica. If it only Awaits them, they are held.
 func (r Replica) Sends(disk string) bool {
-	return r.Beats() && (disk == BeatsDisk || r.Awaits(disk))
+	return r.GetsBeats() && (disk == BeatsDisk || r.Awaits(disk))
 }
 
 // Reads reports whether the guest may read a disk from the replica.
-func (r Replica) Reads(disk string) bool { return r.Beats() && r.Holds(disk) }
+func (r Replica) Reads(disk string) bool { return r.GetsBeats() && r.Holds(disk) }
 
 // Extend adds syncing disks. It must name all that were given up, or the replica could be latched without one. A disk that has missed
 // nothing stays what it is; if it is latched, it takes the name of its export for the next connection.
 func (r Replica) Extend(exports map[string]string) (Replica, error) {
-	if r.Latched && !r.Beats() {
+	if r.Latched && !r.GetsBeats() {
 		return r, r.unwell()
 	}
 	for _, disk := range r.Syncing {

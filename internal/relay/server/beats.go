@@ -49,7 +49,7 @@ func (g *guest) tick(elapsed time.Duration) {
 	held := false
 	for _, r := range g.Replicas {
 		silent := g.waiting(r.Generation, func(disk string) bool { return disk == relay.BeatsDisk }) >= relay.SilentAfter
-		lost := silent || !r.Beats() || g.waiting(r.Generation, r.Holds) >= relay.SlowAfter
+		lost := silent || !r.GetsBeats() || g.waiting(r.Generation, r.Holds) >= relay.SlowAfter
 		held = held || lost && g.owes(r)
 		if syncing := r.GivenUp == "" && len(r.Syncing) > 0; syncing && silent {
 			g.giveUp(r.Generation, "the replica answers no beat")

@@ -59,7 +59,7 @@ func (g *guest) suffer(generation int, cause error, fault func(relay.Replica) re
 		return
 	}
 	r = fault(r)
-	g.log.Warn().Err(cause).Int("generation", generation).Bool("holding", r.Latched && !r.Beats()).Msg("fault of a replica")
+	g.log.Warn().Err(cause).Int("generation", generation).Bool("holding", r.Latched && !r.GetsBeats()).Msg("fault of a replica")
 	if err := g.commit(g.with(r)); err != nil {
 		g.log.Error().Err(err).Msg("state not stored")
 		g.adopt(g.with(r))
@@ -159,7 +159,7 @@ func (g *guest) read(disk string, q *request) {
 func (g *guest) busy() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.Beats() && g.owes(r) })
+	return slices.ContainsFunc(g.Replicas, func(r relay.Replica) bool { return r.GetsBeats() && g.owes(r) })
 }
 
 // owes reports whether a replica has yet to confirm a request for a latched disk.
@@ -173,7 +173,7 @@ func (g *guest) stop(orderly bool) {
 	defer g.mu.Unlock()
 	last := g.record
 	for _, r := range g.Replicas {
-		if orderly && r.Latched && r.Beats() && !g.owes(r) {
+		if orderly && r.Latched && r.GetsBeats() && !g.owes(r) {
 			last.Drained = append(last.Drained, r.Generation)
 		}
 	}

@@ -55,7 +55,7 @@ func TestAWriteIsHeldUntilALostReplicaIsReleased(t *testing.T) {
 		}, func(p relay.Replica) bool { return !p.Disconnected }},
 		"shutting down":  {func(_ *rig, p replica) { p.Hook(failing("a", nbd.ESHUTDOWN)) }, func(p relay.Replica) bool { return p.Disconnected && p.Failed == "" }},
 		"cut connection": {func(_ *rig, p replica) { p.Cut() }, func(p relay.Replica) bool { return p.Disconnected && p.Failed == "" }},
-		"hanging disk":   {func(r *rig, p replica) { r.stall(p, "a") }, func(p relay.Replica) bool { return p.Beats() && p.Beat < p.Waiting }},
+		"hanging disk":   {func(r *rig, p replica) { r.stall(p, "a") }, func(p relay.Replica) bool { return p.GetsBeats() && p.Beat < p.Waiting }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
@@ -162,7 +162,7 @@ func TestAWriteBeyondTheDiskEndsTheConnectionWithoutAnAnswer(t *testing.T) {
 	r := newRig(t)
 	r.latch(1)
 	_, err := r.open("vda").WriteAt(filled(1, page), diskBytes-1)
-	if _, answered := errors.AsType[nbd.Errno](err); err == nil || answered || !r.replica(1).Beats() {
+	if _, answered := errors.AsType[nbd.Errno](err); err == nil || answered || !r.replica(1).GetsBeats() {
 		t.Errorf("got %v and %+v, want a closed connection and a well replica", err, r.replica(1))
 	}
 }

@@ -72,7 +72,7 @@ func (l *link) open(disk string) bool {
 
 // hears reports whether the replica would answer a beat.
 func (r *Relay) hears(l *link) bool {
-	return !r.down && l.Beats() && l.open(relay.BeatsDisk) && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
+	return !r.down && l.GetsBeats() && l.open(relay.BeatsDisk) && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
 }
 
 // takes reports whether it would confirm a write.

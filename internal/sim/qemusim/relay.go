@@ -58,7 +58,7 @@ func (r *Relay) Stop(orderly bool) {
 	r.h.w.Settle()
 	for _, g := range r.guests {
 		for _, l := range g.replicas {
-			l.resumes = orderly && l.Beats() && l.waiting == nil
+			l.resumes = orderly && l.GetsBeats() && l.waiting == nil
 			l.Replica = l.Restart()
 			l.Answered = false
 		}
