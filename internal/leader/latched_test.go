@@ -180,6 +180,7 @@ func TestNoReplicaIsPlannedOnTheHostThatWasJustLost(t *testing.T) {
 	}
 	w.putHalf("host-b", ft.RolePrimary, 3, latched, is(ft.ProtectionUnprotected, "none"))
 	w.want("failover-result web host-e -> host-b done")
+	w.want() // it notes where the guest serves
 	w.want()
 	w.hosts["host-e"].state = ft.StateDead
 	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by") {

@@ -70,7 +70,7 @@ func (j *evidence) wantsProbe() bool {
 }
 
 // missesHost reports whether a host that membership still takes for alive has not been heard since a probe without an answer. A plan
-// would give it the next replica of the guest that has just left it.
+// could give it the next replica of the guest that has just left it.
 func (d *decision) missesHost() bool {
 	for h := range d.state.Probes {
 		j := evidence{now: d.now, s: d.state, v: d.view, primaryHost: h}
