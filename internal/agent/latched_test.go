@@ -88,3 +88,26 @@ func TestAHostThatSendsBeatsIsNotForgotten(t *testing.T) {
 		}
 	})
 }
+
+// The guest's host is lost with two of three voters, which may have outdated the replica without the third.
+func TestARecoveredLedgerStartsNoGuestByItself(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		ask := c.nodes["a"].client
+		for _, l := range "cef" {
+			c.kill(c.nodes[string(l)])
+		}
+		c.nodes["f"].Crash()
+		time.Sleep(20 * time.Second)
+		if err := ask.Recover(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		if v, err := ask.FailoverStatus(t.Context(), "web"); err != nil || v.Record.Failover != nil || !strings.Contains(v.Insist, "the ledger was recovered") {
+			t.Fatalf("got %+v, %v: want it to need --force", v, err)
+		}
+		if _, err := ask.StartFailover(t.Context(), wire.FailoverRequest{Pair: "web", Force: true}); err != nil {
+			t.Fatal(err)
+		}
+		c.within(10*time.Second, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}

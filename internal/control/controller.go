@@ -156,7 +156,7 @@ func (l *Controller) lead(ctx context.Context) error {
 		case <-l.Gossip.Changed():
 		case <-tick.C:
 		}
-		if l.followRaft(ctx) {
+		if l.followRaft(ctx) && !l.Recovering.Load() { // see recordRecovery
 			if !woken { // a report does not change the membership
 				l.NoteMembers(l.Gossip.Members())
 			}

@@ -166,20 +166,30 @@ func (b VoterAPI) continueAlone(ctx context.Context, offBy string, why ft.Stampe
 		return err
 	}
 	b.reportSoon()
-	if !slices.Contains(is.Missing, is.Partner) {
-		return nil
-	}
-	return b.recordOff(ctx, is.Partner, offBy, why)
+	return b.recordRecovery(ctx, is, offBy, why)
 }
 
-// recordOff waits until this host leads, and writes to the ledger that a host is off.
-func (b VoterAPI) recordOff(ctx context.Context, h ft.HostID, by string, why ft.Stamped) error {
+// recordRecovery waits until this host leads, and writes to the ledger what the recovery means for failovers. The leader takes no
+// Step until then. Only the ledger of one of two voters is complete, and only if its partner has not gone on alone before.
+func (b VoterAPI) recordRecovery(ctx context.Context, is wire.Recovery, offBy string, why ft.Stamped) error {
 	for !b.core.Leading() {
 		if err := clock.Sleep(ctx, leader.ReportGap); err != nil {
-			return fmt.Errorf("%s is the only voter, but has not recorded that %s is off: %w", b.Host, h, err)
+			return fmt.Errorf("%s is the only voter, but has not recorded what that means for its guests: %w", b.Host, err)
 		}
 	}
-	return b.core.Write(ctx, ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(h), Detail: by, Seen: new(b.core.newestStamp(h)), Stamped: why})
+	var entries []ledger.Entry
+	if is.Partner == "" || is.Unseen {
+		entries = leader.Distrust(b.Voter.Ledger().Records)
+	}
+	if slices.Contains(is.Missing, is.Partner) {
+		entries = append(entries, ledger.Entry{Kind: ledger.EntryFenceResult, Target: string(is.Partner), Detail: offBy, Seen: new(b.core.newestStamp(is.Partner)), Stamped: why})
+	}
+	for _, e := range entries {
+		if err := b.core.Write(ctx, e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // above makes sure that the others will follow this host: it returns the newest id of the cluster, which may have been

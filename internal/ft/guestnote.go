@@ -42,9 +42,9 @@ type GuestNote struct {
 	Ended int `json:"ended,omitempty"`
 	// Its metadata were written again, and it has had no secondary since. The leader makes one in any mode.
 	Restored bool `json:"restored,omitempty"`
-	// The generation of a replica that heard nothing from the guest while its host was up without its agent. The guest may have been
-	// restarted without it, so it takes over only with --force.
-	Unwatched int `json:"unwatched,omitempty"`
+	// The guest may have written without its replica, unknown to the ledger: its host was up without its agent and without beats, or the
+	// ledger was recovered from a copy that may be old. Until a beat comes, the replica takes over only with --force.
+	Unwatched bool `json:"unwatched,omitempty"`
 }
 
 // Protected reports whether the guest is to be protected.

@@ -115,9 +115,12 @@ func (j *evidence) bypassed() string {
 		return ""
 	case j.record.Count == 0 && !sec.guest.State.Active():
 		return noRecord(sec.host.Host)
-	case j.record.Guest.Unwatched == sec.generation() || j.outlived():
+	case j.outlived():
 		return fmt.Sprintf("%s was up for a while without its agent, and its replica on %s heard nothing: if the guest was restarted then, what it has written since would be lost",
 			j.primaryHost, sec.host.Host)
+	case j.record.Guest.Unwatched:
+		return fmt.Sprintf("since its replica on %s last heard from it, %s was up without its agent, or the ledger was recovered: what the guest may have written alone would be lost",
+			sec.host.Host, j.primaryHost)
 	}
 	return ""
 }
@@ -163,13 +166,28 @@ func (d *decision) noteUnwatched(j *evidence) {
 	sec, note := j.secondary, j.record.Guest
 	switch {
 	case sec.getsBeats():
-		note.Unwatched = 0
+		note.Unwatched = false
 	case j.lost() && j.outlived():
-		note.Unwatched = sec.generation()
+		note.Unwatched = true
 	}
 	if note.Unwatched != j.record.Guest.Unwatched {
 		d.propose(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: j.pair, UUID: j.record.UUID, Note: note}}})
 	}
+}
+
+// Distrust returns the entries for a ledger that may lack those by which replicas were outdated.
+func Distrust(records []ft.ServeRecord) (entries []ledger.Entry) {
+	var notes []ft.NoteChange
+	for _, w := range records {
+		if note := w.Guest; !w.Replicated && !note.Settings.Mechanism.Has(ft.LockStep) {
+			note.Unwatched = true
+			notes = append(notes, ft.NoteChange{Pair: w.Pair, UUID: w.UUID, Note: note})
+		}
+	}
+	for some := range slices.Chunk(notes, observeMax) {
+		entries = append(entries, ledger.Entry{Kind: ledger.EntryObserved, Notes: some})
+	}
+	return entries
 }
 
 // behindLatch reports whether a domain is a primary that can write nothing once the target of a failover has closed its exports.

@@ -153,7 +153,7 @@ func TestTheLedgerRemembersAnUnwatchedGuest(t *testing.T) {
 	}
 	w.term, w.state = 4, State{}
 	delete(w.hosts, "host-e")
-	if got := w.live(loss{set: []func(*ft.Guest){stopped}}); got != 0 || !strings.Contains(w.verdict().Insist, "if the guest was restarted") {
+	if got := w.live(loss{set: []func(*ft.Guest){stopped}}); got != 0 || !strings.Contains(w.verdict().Insist, "was up without its agent") {
 		t.Errorf("it begins after %v, and the verdict is %+v: want it to need --force", got, w.verdict())
 	}
 
