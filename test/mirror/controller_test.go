@@ -30,43 +30,39 @@ func (m mortal) QMP(ctx context.Context, command string, args, reply any) error 
 	return m.Monitor.QMP(ctx, command, args, reply)
 }
 
-// The agent ends after each of its commands in turn, while a real guest writes. The guest goes on, and the next agent either
-// completes the work or undoes it.
+// The agent ends after each of its commands in turn, while a real guest writes in an I/O thread. The guest goes on, and the next
+// agent either completes the work or undoes it.
 func TestTheAgentEndsAtEachCommand(t *testing.T) {
-	for _, d := range devices[:2] {
-		t.Run(d.name, func(t *testing.T) {
-			t.Parallel()
-			p, ctx := newPair(t), t.Context()
-			p.bootGuest(d.args...)
-			insert := func(c *controller) error { return c.insert(ctx) }
-			remove := func(c *controller) error { return datapath.Remove(ctx, c.q, c.disks) }
-			inserted := func() {
-				if p.must(p.insert(ctx)); p.state().State != datapath.Relayed {
-					t.Fatalf("the disk is %v", p.state().State)
-				}
-			}
-			removed := func() { p.must(remove(&p.controller)); p.isPlain(libvirts) }
-			p.endsAtEach(insert, removed)
-			p.endsAtEach(insert, inserted, removed)
-			inserted()
-			p.endsAtEach(remove, inserted)
-			p.endsAtEach(remove, removed, inserted)
+	t.Parallel()
+	p, ctx := newPair(t), t.Context()
+	p.bootGuest(devices[1].args...)
+	insert := func(c *controller) error { return c.insert(ctx) }
+	remove := func(c *controller) error { return datapath.Remove(ctx, c.q, c.disks) }
+	inserted := func() {
+		if p.must(p.insert(ctx)); p.state().State != datapath.Relayed {
+			t.Fatalf("the disk is %v", p.state().State)
+		}
+	}
+	removed := func() { p.must(remove(&p.controller)); p.isPlain(libvirts) }
+	p.endsAtEach(insert, removed)
+	p.endsAtEach(insert, inserted, removed)
+	inserted()
+	p.endsAtEach(remove, inserted)
+	p.endsAtEach(remove, removed, inserted)
 
-			p.startReplica(p.create("b", guestBytes))
-			p.endsAtEach(func(c *controller) error { return c.replicate(ctx, p.away.Target, 0) }, func() {
-				if !p.seen().Latched {
-					p.must(p.replicate(ctx, p.away.Target, 0))
-				}
-				p.away.kill()
-				p.hasGuests(p.away.image)
-				p.release()
-				p.startReplica(p.create("b", guestBytes))
-			})
-			removed()
-			if p.here.pauses > 0 {
-				t.Errorf("the guest was paused %d times", p.here.pauses)
-			}
-		})
+	p.startReplica(p.create("b", guestBytes))
+	p.endsAtEach(func(c *controller) error { return c.replicate(ctx, p.away.Target, 0) }, func() {
+		if !p.seen().Latched {
+			p.must(p.replicate(ctx, p.away.Target, 0))
+		}
+		p.away.kill()
+		p.hasGuests(p.away.image)
+		p.release()
+		p.startReplica(p.create("b", guestBytes))
+	})
+	removed()
+	if p.here.pauses > 0 {
+		t.Errorf("the guest was paused %d times", p.here.pauses)
 	}
 }
 

@@ -32,6 +32,7 @@ func withThreads(args ...string) []string {
 // A real guest writes while it gets a replica, loses it, gets it back, and becomes an ordinary guest again. It is never paused.
 // Then all that happens while it is paused, and while its owner pauses and resumes it between any two steps.
 func TestDevices(t *testing.T) {
+	t.Parallel()
 	for _, d := range devices {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()

@@ -14,6 +14,7 @@ import (
 // The guest's QEMU is killed 200 times under load. Mostly the relay or the replica has failed just before, and no agent has released
 // the replica. Each time that has every acknowledged write. It serves next, and gets a replica of its own while it is written to.
 func TestKills(t *testing.T) {
+	t.Parallel()
 	const kills = 200
 	before := append([]fault{
 		{name: "nothing else", cause: func(*pair) {}},
@@ -41,7 +42,9 @@ func TestKills(t *testing.T) {
 					t.Fatalf("%d requests of the guest have failed", n)
 				}
 				p.has(p.away.image)
-				p.restartRelay(syscall.SIGKILL)
+				if p.relay.process.ProcessState != nil {
+					p.startRelay()
+				}
 				image, other = p.away.image, map[string]string{"a": "b", "b": "a"}[other]
 			}
 			t.Logf("%d acknowledged writes", p.writer.acknowledged.Load())

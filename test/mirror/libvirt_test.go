@@ -53,6 +53,7 @@ func TestACommitWhileTheMirroringIsSuspended(t *testing.T) {
 
 // Backups and snapshots work while a real guest is mirrored, also during a resync. Its disk cannot be resized.
 func TestBackupsAndSnapshots(t *testing.T) {
+	t.Parallel()
 	for _, d := range devices[:2] {
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()

@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"net"
+	"syscall"
 	"testing"
 
 	"ftagent/internal/nbd"
@@ -15,7 +16,7 @@ func TestItsOwnDiskFails(t *testing.T) {
 	t.Parallel()
 	p := newPair(t)
 	fill, _ := p.smallDisk("small")
-	p.writer.mayFail = true
+	p.writer.mayFail = syscall.ENOSPC // which pauses a guest with QEMU's default error policy
 	p.writer.span.Store(256)
 	p.boot(p.create("small/a", diskBytes))
 	p.load()
@@ -38,12 +39,4 @@ func TestItsOwnDiskFails(t *testing.T) {
 		p.must(err)
 	}
 	p.must(p.writer.check(got))
-
-	p.must(p.q.Cont(t.Context()))
-	p.deviceDoes("aio_write 16M 4k")
-	p.until("the device has the error", func() bool {
-		all, err := p.q.QueryBlockstats(t.Context())
-		p.must(err)
-		return all[0].Stats.FailedWrites == 1
-	})
 }

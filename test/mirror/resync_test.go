@@ -15,6 +15,7 @@ import (
 // A replica is lost under load. Until it is released it has every acknowledged write. Then the guest goes on, and the replica comes
 // back with its old image, and gets only what has changed. No request of the guest fails.
 func TestALostReplica(t *testing.T) {
+	t.Parallel()
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
 			t.Parallel()
@@ -76,6 +77,7 @@ func (p *pair) catchesUp(since int) {
 // Something fails during a full or an incremental resync. No request of the guest fails, and the replica is not latched. It is in
 // sync after the next resync: nothing that was lost has left the bitmap.
 func TestAResyncFails(t *testing.T) {
+	t.Parallel()
 	all := []fault{
 		faults[0], faults[1], faults[2], faults[3],
 		{name: "relay killed", cause: func(p *pair) { p.restartRelay(syscall.SIGKILL) }},

@@ -11,6 +11,7 @@ import (
 
 // The replica of a disk that is mostly empty takes little more room than the disk, and has what is in the disk's backing file.
 func TestAReplicaStaysSparse(t *testing.T) {
+	t.Parallel()
 	for _, name := range []string{"b", "b.qcow2"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

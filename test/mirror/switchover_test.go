@@ -17,6 +17,7 @@ import (
 // A real guest migrates to its replica, and its old QEMU becomes the replica without a resync. Or it stays after all. A replica's SCSI
 // controller has no I/O thread, in which QEMU 7.2 cannot end an export.
 func TestASwitchover(t *testing.T) {
+	t.Parallel()
 	for _, d := range devices[:4] {
 		for _, end := range []string{"moves", "stays"} {
 			t.Run(d.name+"/"+end, func(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"ftagent/internal/nbd"
 )
@@ -27,8 +28,8 @@ const (
 // writer stands in for a guest. It writes numbered blocks all over a disk, through an export of the guest's QEMU, and knows
 // what the disk must contain.
 type writer struct {
-	span    atomic.Int64 // only this many of the first blocks are written; 0: all
-	mayFail bool
+	span    atomic.Int64  // only this many of the first blocks are written; 0: all
+	mayFail syscall.Errno // the only error that a request may get
 	rnd     *rand.Rand
 	number  uint64 // of the last request
 
@@ -90,7 +91,7 @@ func (w *writer) write(conn net.Conn) error {
 		code, number := binary.BigEndian.Uint32(reply[4:]), binary.BigEndian.Uint64(reply[8:])
 		switch block := pending[number]; {
 		case code != 0:
-			if w.failed.Add(1); !w.mayFail {
+			if w.failed.Add(1); code != uint32(w.mayFail) {
 				return fmt.Errorf("a request of the guest fails: error %d", code)
 			}
 		case block >= 0:
