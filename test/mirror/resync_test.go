@@ -141,6 +141,9 @@ func TestAWriteFromBeforeTheJoin(t *testing.T) {
 	p.must(p.writer.start(p.Context(), p.here.socket()))
 	p.until("the relay has confirmed the writes", func() bool { return p.record().Counters.Writes >= underWay })
 	p.writer.stopping.Store(true)
+	if n := p.writer.acknowledged.Load(); n > underWay/2 {
+		t.Fatalf("the disk is not slow: it has taken %d writes", n)
+	}
 	p.protect(p.create("b", diskBytes), 0)
 	p.unload()
 	p.has(p.away.image)
