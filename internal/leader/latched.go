@@ -205,7 +205,7 @@ func (s reportedHalf) getsBeats() bool {
 	if h == nil || !s.metadata().Latched || !hasTold(s.host) {
 		return false
 	}
-	return s.guest.Pair.Role == ft.RoleSecondary && h.Protection == ft.ProtectionProtected
+	return s.guest.Pair.Role == ft.RoleSecondary && h.Protection == ft.ProtectionProtected && !h.NoBeatSeen
 }
 
 // BeatsFrom returns a guest on a host whose replica still gets its beats, or "". Such a host is up, whatever membership says.

@@ -47,10 +47,10 @@ func (d *decision) reprotect() {
 	d.begin(plan, names, ft.Run{By: AutoBy})
 }
 
-// withReplicaLeft returns the latched guests that run standalone, and whose last replica is on a host that is heard.
+// withReplicaLeft returns the mirrored guests that run standalone, wait for no upgrade, and whose last replica is on a host that is heard.
 func (d *decision) withReplicaLeft() (pairs []string) {
 	for _, c := range d.view.Protected {
-		if !c.Protection.Latched || c.Protection.State != ft.ProtectionUnprotected {
+		if c.Protection.State != ft.ProtectionUnprotected || d.pairNow(c.Pair).Waits != "" {
 			continue
 		}
 		former := d.pairNow(c.Pair).Former

@@ -41,6 +41,7 @@ type pulses struct {
 type pulse struct {
 	last   time.Time // no beat that this agent has looked for is newer
 	offset int64     // of the beats' node at the last look
+	looked bool      // there was one: the offset that the first finds may be hours old
 	seen   bool
 }
 
@@ -82,8 +83,9 @@ func (h *Replicas) lookForBeats(ctx context.Context, uuid string, m protect.Moni
 	now := clock.Now(ctx)
 	p := h.pulses.change(now, uuid, func(is *pulse) {
 		if takes && offset != is.offset {
-			is.last, is.offset, is.seen = now, offset, is.seen || offset > 0
+			is.last, is.offset, is.seen = now, offset, is.seen || is.looked && offset > 0
 		}
+		is.looked = is.looked || err == nil
 	})
 	return Beats{Since: now.Sub(p.last), Seen: p.seen}, takes, err
 }

@@ -75,9 +75,6 @@ func (w *releasedProbe) convert(ctx context.Context) error {
 	if err := c.join(ctx); err != nil {
 		return errors.Join(err, e.Relay.Detach(ctx, w.UUID))
 	}
-	// From here on it must end, although the watch stops this probe when the metadata change.
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
-	defer cancel()
 	w.lookAway(true) // for good, if the next probe is that of a latched guest
 	if err := c.swap(ctx); err != nil {
 		w.lookAway(false)
@@ -85,6 +82,8 @@ func (w *releasedProbe) convert(ctx context.Context) error {
 	}
 	t.Log.Info().Msg("the guest has got its relay: no write is acknowledged without its replica any more")
 	e.setLastSent(w.UUID, "")
+	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin) // the watch is about to stop this probe
+	defer cancel()
 	return t.sendDefinition(ctx) // if this fails, the next probe does it
 }
 
@@ -152,29 +151,45 @@ func (t *conversion) link() protect.Link {
 	return l
 }
 
-// swap replaces the quorums by the relay, in one pause.
+// swap replaces the quorums by the relay, in one pause. It does not give up on a paused guest before the agent ends.
 func (t *conversion) swap(ctx context.Context) error {
 	defer t.Hold(t.Order.GuestUUID())()
-	before, err := protect.Ask(ctx, t.Session)
+	soon, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
+	defer cancel()
+	before, err := protect.Ask(soon, t.Session)
 	if err == nil {
-		err = t.p.QEMU.Stop(ctx) // which completes and flushes all writes, also those of a guest that is paused
+		err = t.p.QEMU.Stop(soon) // which completes and flushes all writes, also those of a guest that is paused
 	}
-	resume := func() error {
+	resume := func(ctx context.Context) error {
 		if !before.Running {
 			return nil
 		}
 		return t.Retry(ctx, func() error { return t.p.QEMU.Resume(ctx) })
 	}
 	if err != nil || t.missedWrite() {
-		return errors.Join(cmp.Or(err, errUnsound), resume(), t.d.Relay.Detach(ctx, t.Order.GuestUUID()))
+		return errors.Join(cmp.Or(err, errUnsound), persist(ctx, resume), t.d.Relay.Detach(ctx, t.Order.GuestUUID()))
 	}
-	if err := t.latch(ctx); err != nil {
-		return errors.Join(err, t.giveUp(ctx, resume))
+	if err := t.latch(soon); err != nil {
+		return errors.Join(err, persist(ctx, t.giveUp, resume))
 	}
-	if err := resume(); err != nil {
-		return err
+	return persist(ctx, resume, func(ctx context.Context) error {
+		return t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Latched = true }))
+	})
+}
+
+// persist takes each step, and repeats it until it succeeds. Once ctx has ended, the first failure is final.
+func persist(ctx context.Context, steps ...func(context.Context) error) error {
+	for len(steps) > 0 {
+		try, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.CleanupWithin)
+		err := steps[0](try)
+		cancel()
+		if err == nil {
+			steps = steps[1:]
+		} else if clock.Sleep(ctx, protect.AskAgain) != nil {
+			return err
+		}
 	}
-	return t.Apply(ctx, ft.Reconfigure(func(m *ft.Replication) { m.Latched = true }))
+	return nil
 }
 
 // missedWrite reports whether QEMU has said that a write has failed, or may have said so unheard.
@@ -223,17 +238,11 @@ func (t *conversion) latch(ctx context.Context) error {
 	return patiently(ctx, func() error { return t.d.Relay.Latch(ctx, l.UUID, l.Generation) })
 }
 
-// giveUp resumes a guest that has lost its replica half-way, once the ledger has outdated that. The leader then orders a resync. Until it
-// answers the guest stays paused, as it would under the lease of a released version.
-func (t *conversion) giveUp(ctx context.Context, resume func() error) error {
+// giveUp has the ledger outdate a replica that the guest has lost half-way. The leader then orders a resync.
+func (t *conversion) giveUp(ctx context.Context) error {
 	generation := t.Metadata.Replication.Generation
-	for {
-		err := t.outdateUpTo(ctx, generation, ft.GoStandalone{Resync: true})
-		if err == nil {
-			return errors.Join(t.release(ctx, generation), resume())
-		}
-		if clock.Sleep(ctx, protect.AskAgain) != nil {
-			return err
-		}
+	if err := t.outdateUpTo(ctx, generation, ft.GoStandalone{Resync: true}); err != nil {
+		return err
 	}
+	return t.release(ctx, generation)
 }

@@ -142,3 +142,62 @@ func TestAGuestKeepsItsOldProtectionWhileTheRelayFails(t *testing.T) {
 		}
 	})
 }
+
+func TestAConversionOutlastsLibvirt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
+		q := w.Primary()
+		q.Fail["cont"] = "not now"
+		time.AfterFunc(3*time.Minute, func() {
+			w.Lock()
+			defer w.Unlock()
+			delete(q.Fail, "cont")
+		})
+		upgrading(t, w, true, 4*time.Minute, nil)
+		if !latched(t, w) || w.Hosts["p"].Metadata().AwaitsRelay() || q.Run != "running" {
+			t.Errorf("latched: %v, the guest is %s: want it running with its relay", latched(t, w), q.Run)
+		}
+	})
+}
+
+// A process that is started while the relay is down does not use it, whatever the relay has last said.
+func TestAGuestThatIsRestartedWhileTheRelayIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		p := w.Hosts["p"]
+		w.Lock()
+		p.Relay().Stop(false)
+		w.Unlock()
+		var last ft.ReplicationHealth
+		if upgrading(t, w, true, 5*time.Second, func(h ft.ReplicationHealth) { last = h }); last.Mode != "primary" || last.Protection != ft.ProtectionDegraded {
+			t.Errorf("without its relay it is %+v, want a degraded primary", last)
+		}
+		if err := errors.Join(p.Destroy(t.Context(), protecttest.GuestUUID), p.Start(t.Context(), protecttest.GuestUUID)); err != nil {
+			t.Fatal(err)
+		}
+		if upgrading(t, w, true, 5*time.Second, func(h ft.ReplicationHealth) { last = h }); last.Mode != "none" || last.Protection != ft.ProtectionUnprotected {
+			t.Errorf("after its restart it is %+v, want it unprotected", last)
+		}
+	})
+}
+
+// The offset that a new agent finds may be that of a beat from hours ago.
+func TestANewAgentHasSeenNoBeat(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		x := w.Hosts["x"]
+		next := mirror.NewReplicas(x.Secondaries.Secondaries, x.Secondaries.ReplicaOptions)
+		for _, want := range []bool{false, true} {
+			time.Sleep(time.Second)
+			if b, err := next.Beats(t.Context(), protecttest.GuestUUID, x.QEMU()); err != nil || b.Seen != want {
+				t.Errorf("got %+v, %v; want that it has seen a beat: %v", b, err, want)
+			}
+		}
+	})
+}

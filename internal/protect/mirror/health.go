@@ -18,7 +18,7 @@ type health struct {
 
 	// Of a guest.
 	relayed   *relay.Guest // as the relay has last described it; zero: it does not know this process; nil: it has not answered yet
-	relayDown time.Time    // since when it does not answer
+	relayDown time.Time    // since when it does not answer, although QEMU may use it
 	outdated  int          // the generation that the ledger may have outdated
 
 	beats beatsHeard // by a replica
@@ -178,12 +178,12 @@ func (b *beatsHeard) judge(now time.Time, h *ft.ReplicationHealth) {
 	if b.last.IsZero() {
 		return
 	}
-	h.Mode, h.Protection = "secondary", ft.ProtectionProtected
+	h.Mode, h.Protection, h.NoBeatSeen = "secondary", ft.ProtectionProtected, !b.seen
 	missing := now.Sub(b.last)
 	if b.askedAt.IsZero() && missing < relay.SilentAfter {
 		return
 	}
-	h.Apart, h.PeerSilent, h.NoBeatSeen = missing, b.askedAt.After(b.answered), !b.seen
+	h.Apart, h.PeerSilent = missing, b.askedAt.After(b.answered)
 	if b.answered.After(b.last) {
 		h.Outlived = b.answered.Sub(b.last)
 	}

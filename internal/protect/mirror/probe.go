@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 )
@@ -60,8 +61,16 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 			w.calm(ctx)
 		}
 	}
-	w.Offline(ctx)
-	return nil
+	if w.Offline(ctx); w.v.relayDown.IsZero() {
+		return nil
+	}
+	again, cancel := clock.WithTimeout(ctx, protect.AskWithin) // the relay has taken its time
+	defer cancel()
+	a, err := datapath.Describe(again, protect.On(s), nil)
+	if err == nil && a.Secret == "" { // a process that was started while the relay is down
+		w.v.relayed, w.v.relayDown = &relay.Guest{}, time.Time{}
+	}
+	return err
 }
 
 // Offline looks at the other half, which needs no answer from this one's QEMU.
