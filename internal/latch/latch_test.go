@@ -146,8 +146,8 @@ func TestTheReplicaOfAGuestThatHasEndedStays(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
 		w.do(func() { w.ended = true; r.disconnects() })
 		w.after(time.Minute, 0, r)
-		if s := w.Status("web"); len(s.Latched) > 0 || r.reopened {
-			t.Errorf("%+v, reopened: %v; want nothing for the guest's next process", s, r.reopened)
+		if s := w.Status("web"); len(s.Latched) > 0 || !r.Disconnected {
+			t.Errorf("%+v, disconnected: %v; want nothing for the guest's next process", s, r.Disconnected)
 		}
 	})
 }
