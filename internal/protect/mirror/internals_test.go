@@ -4,7 +4,6 @@ package mirror
 
 const (
 	TroubleAfter = troubleAfter
-	Bitmaps      = "since"
 	MediumPart   = mediumPart
 	TpmEvery     = tpmEvery
 	UpdateEvery  = updateEvery
@@ -14,8 +13,6 @@ type StoredLinks = storedLinks
 
 var (
 	ErrNewerCopy = errNewerCopy
-	IsExporting  = isExporting
 	InSync       = inSync
 	MediaNotes   = mediaNotes
-	VariablesOf  = variablesOf
 )

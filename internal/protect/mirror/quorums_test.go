@@ -1,13 +1,20 @@
 package mirror_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
+	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 )
 
@@ -99,4 +106,72 @@ func TestLeavingTheQuorumsMayFailAnywhere(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An order of a released version was stopped when it had attached its replica, and the metadata still name the old one. Whoever makes
+// the guest continue without any replica must first have the leader rule out the new one, too.
+func TestAReplicaInTheQuorumsThatTheMetadataDoNotName(t *testing.T) {
+	between := func(t *testing.T) *protecttest.World {
+		w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["one disk"])
+		p, q := w.Hosts["p"], protect.NewPrimary(w.Primary())
+		m := p.Metadata().Replication
+		l := protect.Link{UUID: protecttest.GuestUUID, Generation: 2, Address: m.Peer.Address, Ports: m.Ports}
+		_, err := protect.Apply(t.Context(), p, l.UUID, *p.Metadata(), ft.StartReplacement{On: "y"})
+		err = errors.Join(err, q.Connect(t.Context(), l, l.Node(0), protect.ExportOf(0)), q.QEMU.Stop(t.Context()),
+			q.QEMU.BlockdevAddChild(t.Context(), protect.ReplicasOf(0), l.Node(0)), q.QEMU.Cont(t.Context()))
+		if all := written(w.Primary(), 1); err != nil || !slices.Equal(all, []int{1, 2}) {
+			t.Fatalf("%v, and it writes to %v", err, all)
+		}
+		return w
+	}
+	synctest.Test(t, func(t *testing.T) {
+		w := between(t)
+		mustOrder(t, w, "x", "")
+		if wantOrdinary(t, w, "unprotected"); w.Over != 2 {
+			t.Errorf("the leader knows that generation %d is over: want 2", w.Over)
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		w := between(t)
+		p, e := w.Hosts["p"], w.Engine(t, "p")
+		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil {
+			t.Fatal(err)
+		}
+		mark, m := *p.Metadata(), *p.Metadata().Replication
+		m.State, mark.Replication = ft.ProtectionUnprotected, &m // by whoever has the leader's permission to leave generation 1
+		if err := p.SetPair(t.Context(), protecttest.GuestUUID, &mark); err != nil {
+			t.Fatal(err)
+		}
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); !errors.Is(err, mirror.ErrNewerCopy) || w.Primary().Run != "paused" || p.Metadata().Replication.Generation != 2 {
+			t.Errorf("%v, it is %s, and its metadata say %+v: want it paused, and the new replica named", err, w.Primary().Run, p.Metadata().Replication)
+		}
+		if !new(lease.Lease).MustRelease(p.Described(t)) {
+			t.Error("the leader is not asked about the new replica")
+		}
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" || len(written(w.Primary(), 1)) > 0 {
+			t.Errorf("asked again: %v, it is %s, and writes to %v", err, w.Primary().Run, written(w.Primary(), 1))
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		w := between(t)
+		over := 0
+		watch, err := protect.NewWatch(protect.WatchOptions{
+			Drivers:    protecttest.Bare(mirror.Options{}),
+			Hypervisor: w.Hosts["p"], Settings: protect.Settings{CheckpointDelay: 5 * time.Second, HangAfter: 3 * time.Second, FenceAfter: 10 * time.Second},
+			Vouches: func(context.Context, ft.HostID, string) bool { return true },
+			ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark) error {
+				over = m.Replication.Generation
+				return nil
+			},
+			Log: zerolog.Nop(),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if err := watch.Run(ctx); err != nil || over != 2 || len(written(w.Primary(), 1)) > 0 {
+			t.Errorf("%v, it writes to %v, and the leader knows that generation %d is over: want 2", err, written(w.Primary(), 1), over)
+		}
+	})
 }

@@ -306,9 +306,9 @@ func TestSuspendWithAllDisksOnSharedStorage(t *testing.T) {
 			if err := suspendFor(t.Context(), t, w, time.Hour); err != nil {
 				t.Fatal(err)
 			}
-			all, _, err := mirror.NewPrimary(mustSession(t, w.Hosts["p"])).Replicas(t.Context(), 0)
-			if m := w.Hosts["p"].Metadata().Replication; err != nil || len(all) > 0 || w.Over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.Primary().Run != "running" {
-				t.Errorf("%v, connected to %v, over up to %d, %+v: want the secondary left", err, all, w.Over, m)
+			all := written(w.Primary(), 0)
+			if m := w.Hosts["p"].Metadata().Replication; len(all) > 0 || w.Over != 1 || m.State != ft.ProtectionUnprotected || m.Suspended == nil || w.Primary().Run != "running" {
+				t.Errorf("connected to %v, over up to %d, %+v: want the secondary left", all, w.Over, m)
 			}
 		}
 		if err := suspendFor(t.Context(), t, w, 0); err != nil {
