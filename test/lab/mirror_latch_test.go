@@ -223,6 +223,7 @@ func TestAReplicaIsLost(t *testing.T) {
 	for _, command := range []string{
 		`"object-add","arguments":{"qom-type":"throttle-group","id":"hang","limits":{"bps-write":1}}`,
 		`"blockdev-add","arguments":{"driver":"throttle","node-name":"hang","throttle-group":"hang","file":"libvirt-1-storage"}`,
+		`"block-export-add","arguments":{"type":"nbd","id":"hang","node-name":"hang"}`, // only this activates a node of a waiting QEMU
 		`"blockdev-reopen","arguments":{"options":[{"driver":"qcow2","node-name":"libvirt-1-format","file":"hang","backing":null}]}`,
 	} {
 		if out := lab(t, "virsh", string(g.replica), "qemu-monitor-command", upgradedName, `{"execute":`+command+`}`); strings.Contains(out, `"error"`) {
