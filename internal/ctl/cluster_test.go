@@ -266,8 +266,9 @@ func TestClusterBesideARelativeConfiguration(t *testing.T) {
 	}
 	if c := loaded(t, file); !filepath.IsAbs(c.TLS.Key) {
 		t.Errorf("tls.key = %q", c.TLS.Key)
-	} else if !c.Cluster.AutoVoters || c.Protect.Kind != "mirror" {
-		t.Errorf("auto_voters %v, protect.kind %q: want a new cluster to choose its voters, and to mirror guests", c.Cluster.AutoVoters, c.Protect.Kind)
+	} else if !c.Cluster.AutoVoters || c.Protect.Kind != "mirror" || c.Failover.Mode != "auto" {
+		t.Errorf("auto_voters %v, protect.kind %q, failover.mode %q: want a new cluster to choose its voters, to mirror guests, and to fail them over",
+			c.Cluster.AutoVoters, c.Protect.Kind, c.Failover.Mode)
 	}
 }
 

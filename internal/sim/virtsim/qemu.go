@@ -54,7 +54,7 @@ func (c *Cluster) Serving(uuid string) []ft.HostID {
 }
 
 // SetAddress sets the address at which other QEMUs reach those of this host. A host needs one to have secondaries: the one that
-// its agent names for them (colo.address).
+// its agent names for them (replication.address).
 func (h *Host) SetAddress(address string) {
 	h.c.world.Lock()
 	defer h.c.world.Unlock()
