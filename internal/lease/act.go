@@ -136,10 +136,17 @@ func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 	}
 	k.with(uuid, func(p *primary) { p.own, p.stands = p.own || !owners && !asleep, p.stands && !first }) // before the pause, for the next agent
 	var err error
+	began := clock.Now(ctx)
 	if !asleep { // if it wakes up, it is paused the next time
 		err = k.o.Host.Pause(quick, uuid)
 	}
-	k.with(uuid, func(p *primary) { p.stands = p.stands || err == nil })
+	k.with(uuid, func(p *primary) {
+		p.stands = p.stands || err == nil
+		throughLibvirt := hasRole(p.listed, ft.RolePrimary) && !lockStep(p.listed)
+		if now := clock.Now(ctx); throughLibvirt && (err != nil || now.Sub(began) > answeredWithin) {
+			p.lateUntil = now.Add(lateWithin)
+		}
+	})
 	if err != nil && ctx.Err() == nil {
 		k.o.Log.Error().Err(err).Str("guest", name).Msg("the guest could not be paused: trying again")
 	} else if first {

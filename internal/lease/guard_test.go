@@ -237,6 +237,27 @@ func TestAGuestThatItsOwnerHasPausedStaysSo(t *testing.T) {
 	})
 }
 
+// libvirt keeps a request that it has not answered, and may carry it out when the lease is back.
+func TestALatePauseIsUndone(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		withRelayed(t, func(t *testing.T, h *relayed) {
+			h.do(func() { h.silent, h.refuses = time.Now(), true })
+			time.Sleep(relay.TakeOverAfter)
+			h.do(func() { h.silent, h.refuses = time.Time{}, false })
+			h.after(5*time.Second, ft.GuestRunning)
+			if restart {
+				h.restart()
+			}
+			h.after(20*time.Second, ft.GuestRunning)
+			_ = h.Pause(t.Context(), "u-1")
+			h.after(5*time.Second, ft.GuestRunning)
+			h.after(lateWithin, ft.GuestRunning)
+			_ = h.Pause(t.Context(), "u-1") // by its owner
+			h.after(time.Minute, ft.GuestPaused)
+		})
+	}
+}
+
 func TestBeatsDoNotEndADrill(t *testing.T) {
 	withRelayed(t, func(t *testing.T, h *relayed) {
 		if err := h.k.PauseForDrill(t.Context(), h.guest); err != nil {

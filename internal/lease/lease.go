@@ -1,6 +1,8 @@
 package lease
 
 import (
+	"time"
+
 	"ftagent/internal/enum"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
@@ -23,6 +25,8 @@ type Lease struct {
 	suspect bool
 	// own means that the guest is paused by an agent, although libvirt says that its owner has done that.
 	own bool
+	// lateUntil is until when libvirt may carry out a pause that it has not answered. own stays set until then.
+	lateUntil time.Time
 	// stands means that its pause has succeeded, and no resume has begun since. QEMU may answer no more while a write is held.
 	stands bool
 

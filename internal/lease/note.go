@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"time"
 )
 
 // note is what the next agent must know about a primary, and cannot find out without a leader.
@@ -13,15 +14,21 @@ type note struct {
 	Paused   bool `json:"paused,omitempty"`   // Lease.own
 	Stands   bool `json:"stands,omitempty"`   // Lease.stands
 	Expired  bool `json:"expired,omitempty"`  // only the leader ends that pause
+
+	LateUntil time.Time `json:"late_until,omitzero"` // Lease.lateUntil
 }
 
 func (l *Lease) note() note {
-	return note{Outdated: l.outdated, Tied: l.tied, Paused: l.own, Stands: l.own && l.stands, Expired: l.own && l.state >= Expired}
+	n := note{Outdated: l.outdated, Tied: l.tied}
+	if l.own {
+		n.Paused, n.Stands, n.Expired, n.LateUntil = true, l.stands, l.state >= Expired, l.lateUntil
+	}
+	return n
 }
 
 // leaseFrom returns the lease that an earlier agent has left.
 func leaseFrom(n note) Lease {
-	l := Lease{outdated: n.Outdated, tied: n.Tied, own: n.Paused, stands: n.Stands, suspect: n.Paused}
+	l := Lease{outdated: n.Outdated, tied: n.Tied, own: n.Paused, stands: n.Stands, suspect: n.Paused, lateUntil: n.LateUntil}
 	switch {
 	case n.Expired:
 		l.apply(expired)

@@ -82,7 +82,7 @@ func (l *Lease) followPause(o Observation) {
 	case !l.own || l.Paused() || o.Switching:
 	case o.Suspended:
 		l.apply(lapsed)
-	default:
+	case !o.Now.Before(l.lateUntil):
 		l.own = false
 	}
 }

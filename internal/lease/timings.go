@@ -20,6 +20,10 @@ const (
 	renewEvery = 2 * time.Second
 	// stopTimeout limits pausing or destroying a guest.
 	stopTimeout = 2 * CallTimeout
+	// answeredWithin is how long a pause takes at most if libvirt has answered each call. It keeps one that it has not answered for 30 s,
+	// which lateWithin must exceed.
+	answeredWithin = 900 * time.Millisecond
+	lateWithin     = 35 * time.Second
 	// resumeTimeout limits releasing the secondary of a paused guest, and resuming it.
 	resumeTimeout = 10 * time.Second
 	// interruptTimeout is how long an order may take to let go of a guest that must be paused.

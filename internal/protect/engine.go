@@ -63,7 +63,7 @@ type Engine struct {
 
 	mu      sync.Mutex
 	targets map[string]Target    // by UUID: see setTarget
-	stops   map[string]time.Time // by UUID: see stopping
+	stops   map[string]stopsSent // by UUID
 }
 
 // NewEngine checks the options.
@@ -85,7 +85,7 @@ func NewEngine(o EngineOptions) (*Engine, error) {
 	if o.Kill == nil {
 		o.Kill = func(string, ...int) error { return nil }
 	}
-	return &Engine{EngineOptions: o, targets: map[string]Target{}, stops: map[string]time.Time{}}, nil
+	return &Engine{EngineOptions: o, targets: map[string]Target{}, stops: map[string]stopsSent{}}, nil
 }
 
 // required returns an error that names all options that are not set.

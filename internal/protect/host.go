@@ -18,6 +18,8 @@ type Session interface {
 	Suspend(ctx context.Context) error
 	// Park takes the interfaces of a paused guest down until it is resumed.
 	Park(ctx context.Context) error
+	// SetLinks takes the guest's devices on this host's networks down, or brings them up. It needs no answer from QEMU.
+	SetLinks(ctx context.Context, up bool) error
 	// Unplug takes a process that its guest has left off the network, for good.
 	Unplug(ctx context.Context) error
 }

@@ -73,29 +73,98 @@ func NeedsResume(ctx context.Context, m Monitor) (bool, error) {
 	return true, nil
 }
 
-// stopSoon is how long QEMU takes at most to answer if no write waits for a replica.
-const stopSoon = time.Second
+const (
+	// stopSoon is how long QEMU takes at most to answer if no write waits for a replica.
+	stopSoon = time.Second
+	// queuedFor is how long libvirt keeps a call that waits for a guest's monitor, also if its caller has given up. Meanwhile the call
+	// takes one of libvirt's few threads, and may still be carried out.
+	queuedFor = 30 * time.Second
+)
 
-// Stop has libvirt pause a guest whose writes may be waiting for its secondary. QEMU then answers only when they have ended. pending
-// means that the guest is paused, and QEMU has not answered yet.
+// errBlocked says that QEMU was not asked, because it has not answered an earlier command. Try again later.
+var errBlocked = errors.New("the guest's QEMU has not answered an earlier command")
+
+// CheckMonitor fails if a command would have to wait. Whoever asks QEMU again and again calls it first, because libvirt keeps a
+// thread for each command that waits.
+func CheckMonitor(ctx context.Context, hv Hypervisor, uuid string) error {
+	if busy, err := hv.Occupied(ctx, uuid); err == nil && busy > stopSoon { // after an error the command fails, too
+		return errBlocked
+	}
+	return nil
+}
+
+// stopsSent says when Stop has sent the commands that were not answered.
+type stopsSent struct {
+	suspend time.Time // the last Suspend
+	toIdle  time.Time // the last one of either kind to a QEMU that had just answered
+}
+
+// Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have ended. pending means that
+// the guest is paused, and QEMU has not answered yet. A guest that cannot be paused is taken off the network until it is resumed.
 func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool, err error) {
-	soon, cancel := clock.WithTimeout(ctx, stopSoon)
-	defer cancel()
-	_, err = qmp.On(m).QueryStatus(soon)
-	idle := err == nil
+	if err = CheckMonitor(ctx, e.Hypervisor, uuid); err == nil {
+		err = soon(ctx, func(ctx context.Context) error { _, err := qmp.On(m).QueryStatus(ctx); return err })
+	}
+	if err != nil {
+		err = errors.Join(err, m.SetLinks(ctx, false))
+		if e.suspend(ctx, uuid, m) == nil { // otherwise it is carried out when QEMU is free
+			return false, nil
+		}
+		return false, err
+	}
+	// A job of libvirt, such as a live dump, may exclude Suspend and admit QEMU's own command.
+	for _, send := range []func() error{
+		func() error { return e.suspend(ctx, uuid, m) },
+		func() error { return soon(ctx, qmp.On(m).Stop) },
+	} {
+		began := clock.Now(ctx)
+		if err = send(); err == nil {
+			return false, nil
+		}
+		if !qmp.Answered(err) && !errors.Is(err, errQueued) {
+			e.noteStop(uuid, func(s *stopsSent) { s.toIdle = began })
+		}
+		if e.stopping(ctx, uuid) {
+			return true, nil
+		}
+	}
+	return false, errors.Join(err, m.SetLinks(ctx, false))
+}
+
+var errQueued = errors.New("libvirt has not answered the last request to pause the guest")
+
+// suspend has libvirt pause a guest, unless libvirt may still have such a request.
+func (e *Engine) suspend(ctx context.Context, uuid string, m Session) error {
 	began := clock.Now(ctx)
-	soon, cancel = clock.WithTimeout(ctx, stopSoon)
+	if last := e.stopsOf(uuid).suspend; !last.IsZero() && began.Sub(last) < queuedFor {
+		return errQueued
+	}
+	err := soon(ctx, m.Suspend)
+	if !qmp.Answered(err) {
+		e.noteStop(uuid, func(s *stopsSent) { s.suspend = began })
+	}
+	return err
+}
+
+// soon gives a call stopSoon.
+func soon(ctx context.Context, call func(context.Context) error) error {
+	ctx, cancel := clock.WithTimeout(ctx, stopSoon)
 	defer cancel()
-	err = m.Suspend(soon)
-	if idle && !qmp.Answered(err) {
-		e.mu.Lock()
-		e.stops[uuid] = began
-		e.mu.Unlock()
-	}
-	if err != nil && e.stopping(ctx, uuid) {
-		return true, nil
-	}
-	return false, err
+	return call(ctx)
+}
+
+func (e *Engine) stopsOf(uuid string) stopsSent {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.stops[uuid]
+}
+
+func (e *Engine) noteStop(uuid string, change func(*stopsSent)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.stops[uuid]
+	change(&s)
+	e.stops[uuid] = s
 }
 
 // stopping reports whether QEMU is still carrying out the command that Stop sent. It pauses the guest's processors before it
@@ -103,10 +172,8 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool
 // it: QEMU had just answered, and has been busy since we sent the command. If libvirt could not pass the command on, QEMU
 // is not busy.
 func (e *Engine) stopping(ctx context.Context, uuid string) bool {
-	e.mu.Lock()
-	began, sent := e.stops[uuid]
-	e.mu.Unlock()
-	if !sent {
+	began := e.stopsOf(uuid).toIdle
+	if began.IsZero() {
 		return false
 	}
 	asked := clock.Now(ctx)
@@ -116,6 +183,9 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 
 // Answers reports whether a guest has a process that answers its monitor.
 func (e *Engine) Answers(ctx context.Context, uuid string) bool {
+	if CheckMonitor(ctx, e.Hypervisor, uuid) != nil {
+		return false
+	}
 	s, err := e.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
 		return false
@@ -149,6 +219,9 @@ func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Sessi
 	d := e.Drivers.of(g)
 	if d == nil {
 		return errors.New("the guest is not a half of a pair")
+	}
+	if err := s.SetLinks(ctx, true); err != nil { // an earlier agent may have taken them down
+		return err
 	}
 	newest, err := d.Resume(ctx, g, as(s))
 	if err == nil && newest > g.Pair.Replication.Generation {

@@ -255,6 +255,9 @@ func (w *Watch) watch(ctx context.Context, uuid string, p Probe, log zerolog.Log
 
 // session handles one connection to QEMU's monitor.
 func (w *Watch) session(ctx context.Context, uuid string, p Probe, log zerolog.Logger) error {
+	if err := CheckMonitor(ctx, w.o.Hypervisor, uuid); err != nil {
+		return err
+	}
 	s, err := w.o.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
 		return err

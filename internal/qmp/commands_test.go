@@ -159,6 +159,7 @@ var commands = []struct {
 		method: "BlockdevAdd", args: list{qmp.NBD{Name: "n", Host: "h", Port: 9, Export: "e", ReconnectDelay: time.Minute, TLSCreds: "t"}},
 		want: `blockdev-add {"detect-zeroes":"on","driver":"nbd","export":"e","node-name":"n","reconnect-delay":60,"server":{"host":"h","port":"9","type":"inet"},"tls-creds":"t"}`,
 	},
+	{method: "BlockdevAdd", args: list{qmp.Writer{Name: "w", Of: "n"}}, want: `blockdev-add {"driver":"blkdebug","image":"n","node-name":"w","take-child-perms":["write"]}`},
 	{method: "BlockdevAdd", args: list{qmp.View{Name: "v", Of: "n"}}, want: `blockdev-add {"driver":"raw","file":"n","force-share":true,"node-name":"v","read-only":true}`},
 	{
 		method: "BlockdevAdd", args: list{qmp.Replication{Name: "r", Top: "q", Active: qmp.Overlay{Name: "a", File: "/a"}, Hidden: qmp.Overlay{Name: "h", File: "/h"}, Image: "i"}},
@@ -192,7 +193,7 @@ var commands = []struct {
 	},
 	{
 		method: "QueryBlockstats", want: `query-blockstats`,
-		answer: `[{"qdev":"d","stats":{"wr_operations":1,"failed_wr_operations":2,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 FailedWrites:2 Discards:3}}]`,
+		answer: `[{"qdev":"d","stats":{"wr_operations":1,"failed_wr_operations":2,"failed_flush_operations":4,"unmap_operations":3}}]`, result: `[{QDev:d Stats:{Writes:1 FailedWrites:2 FailedFlushes:4 Discards:3}}]`,
 	},
 	{
 		method: "QueryBlockGraph", want: `x-debug-query-block-graph`,

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Node is a block node that BlockdevAdd creates: a Null, Quorum, NBD, Raw, View or Replication.
+// Node is a block node that BlockdevAdd creates: a Null, Quorum, NBD, Raw, View, Writer or Replication.
 type Node interface{ options() object }
 
 // BlockdevAdd creates a block node.
@@ -121,6 +121,14 @@ func (n View) options() object {
 	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "read-only": true, "force-share": true}
 }
 
+// Writer is a node that may write to another one although nothing uses it. So BlockdevReopen of a Writer flushes that node, which it
+// does not for an unused Raw.
+type Writer struct{ Name, Of string }
+
+func (n Writer) options() object {
+	return object{"driver": "blkdebug", "node-name": n.Name, "image": n.Of, "take-child-perms": []string{"write"}}
+}
+
 // Replication is the node through which a COLO secondary uses a disk. From top to bottom: Top, this node, Active,
 // Hidden, Image.
 type Replication struct {
@@ -208,9 +216,10 @@ func (c Client) QueryBlock(ctx context.Context) ([]BlockDevice, error) {
 type BlockStats struct {
 	QDev  string `json:"qdev"` // as in BlockDevice
 	Stats struct {
-		Writes       int64 `json:"wr_operations"`
-		FailedWrites int64 `json:"failed_wr_operations"`
-		Discards     int64 `json:"unmap_operations"`
+		Writes        int64 `json:"wr_operations"`
+		FailedWrites  int64 `json:"failed_wr_operations"`
+		FailedFlushes int64 `json:"failed_flush_operations"`
+		Discards      int64 `json:"unmap_operations"`
 	} `json:"stats"`
 }
 

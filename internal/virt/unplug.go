@@ -16,6 +16,7 @@ type hostInterface struct {
 	alias  string // of the device in QEMU
 	device string // the tap or macvtap that libvirt has made; empty: there is none
 	direct bool   // device is a macvtap
+	routed bool   // the host has addresses or routes on device
 	mac    net.HardwareAddr
 }
 
@@ -34,6 +35,20 @@ func (m *Monitor) Park(ctx context.Context) error {
 			return i.down()
 		}
 		return i.leaveTable()
+	})
+}
+
+// SetLinks takes the guest's tap and macvtap devices down, or brings them up. It needs CAP_NET_ADMIN, but neither QEMU nor a job of
+// libvirt. It leaves interfaces of type ethernet alone, because their routes would not come back.
+func (m *Monitor) SetLinks(ctx context.Context, up bool) error {
+	return m.eachInterface(ctx, func(i hostInterface) error {
+		switch {
+		case i.routed:
+			return nil
+		case up:
+			return i.up()
+		}
+		return i.down()
 	})
 }
 
@@ -69,7 +84,7 @@ func hostInterfaces(doc string) (all []hostInterface, err error) {
 		}
 		// The next process needs a device that libvirt does not manage as it is.
 		if s := x.Source; x.Target != nil && x.Target.Managed != "no" && s != nil && (s.Bridge != nil || s.Network != nil || s.Direct != nil || s.Ethernet != nil) {
-			i.device, i.direct = x.Target.Dev, s.Direct != nil
+			i.device, i.direct, i.routed = x.Target.Dev, s.Direct != nil, s.Ethernet != nil
 		}
 		all = append(all, i)
 	}
@@ -86,6 +101,21 @@ func (i hostInterface) down() error {
 		return err
 	}
 	return netlink.LinkSetDown(l)
+}
+
+// up undoes down. There is nothing to undo if the device is gone, or this process may not change it.
+func (i hostInterface) up() error {
+	if i.device == "" {
+		return nil
+	}
+	l, err := netlink.LinkByName(i.device)
+	if err == nil {
+		err = netlink.LinkSetUp(l)
+	}
+	if errors.As(err, new(netlink.LinkNotFoundError)) || errors.Is(err, syscall.EPERM) {
+		return nil
+	}
+	return err
 }
 
 // leaveTable removes the guest's address from the table of the device's bridge, if it is there.

@@ -17,11 +17,12 @@ import (
 // watchdog, if it is certain that QEMU is at it.
 func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 	for name, tt := range map[string]struct {
-		full, hangs bool
-		paused      bool
+		full, dumps, hangs bool
+		paused             bool
 	}{
 		"it writes to a silent replica":        {paused: true},
 		"libvirt does not pass the command on": {full: true},
+		"a job of libvirt admits only QMP":     {dumps: true, paused: true},
 		"QEMU hangs for another reason":        {hangs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -31,7 +32,7 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 					t.Fatal(err)
 				}
 				began := time.Now()
-				h := &writing{Host: w.Hosts["p"], ends: began.Add(20 * time.Second), full: tt.full, hangs: tt.hangs}
+				h := &writing{Host: w.Hosts["p"], ends: began.Add(20 * time.Second), full: tt.full, dumps: tt.dumps, hangs: tt.hangs}
 				if tt.hangs {
 					h.stopped = began // with another command
 				}
@@ -48,13 +49,19 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 					}
 					time.Sleep(time.Second)
 				}
-				if tt.paused && h.sent != 1 {
-					t.Errorf("stop was sent %d times: each one occupies a thread of libvirt", h.sent)
+				if h.sent != 1 {
+					t.Errorf("Suspend was sent %d times: each one occupies a thread of libvirt", h.sent)
+				}
+				if q := w.Primary(); q.LinksDown == tt.paused || tt.paused && q.Run != "paused" {
+					t.Errorf("it is %s, off the network: %v", q.Run, q.LinksDown)
 				}
 				time.Sleep(time.Until(h.ends))
 				h.full, h.hangs = false, false
 				if err := pause(); err != nil || w.Primary().Run != "paused" {
 					t.Errorf("after the write has failed: %v, it is %s", err, w.Primary().Run)
+				}
+				if err := w.Engine(t, "p").ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().LinksDown {
+					t.Errorf("its lease is back: %v, it is off the network: %v", err, w.Primary().LinksDown)
 				}
 			})
 		})
@@ -83,6 +90,32 @@ func TestAPausedGuestStaysPausedWhileItsReplicaGetsADisk(t *testing.T) {
 	})
 }
 
+// libvirt keeps a thread for each command that waits, also if the agent has given up.
+func TestNobodyKeepsAskingABlockedMonitor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := withCopy(t, protecttest.MirrorShapes["one disk"])
+		h := &writing{Host: w.Hosts["p"], stopped: time.Now().Add(-2 * time.Second), ends: time.Now().Add(time.Hour), hangs: true}
+		e := w.Engine(t, "p")
+		e.Hypervisor = h
+		watch, err := protect.NewWatch(protect.WatchOptions{
+			Hypervisor: h, Drivers: e.Drivers, Settings: protect.Settings{CheckpointDelay: time.Second, HangAfter: time.Second},
+			Vouches:          func(context.Context, ft.HostID, string) bool { return true },
+			ReleaseSecondary: func(context.Context, string, ft.PairMark) error { return nil },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		_ = e.PausePrimary(ctx, protecttest.GuestUUID) // it cannot succeed
+		_ = e.Answers(ctx, protecttest.GuestUUID)
+		_ = watch.Run(ctx)
+		if hung, _ := watch.Hung(); h.asked > 0 || len(hung) != 1 {
+			t.Errorf("%d commands wait, and the watch says that %v hang", h.asked, hung)
+		}
+	})
+}
+
 // writing is a host whose guest has a write under way to a silent replica. After a `stop`, QEMU answers nothing until that
 // write has failed.
 type writing struct {
@@ -90,8 +123,10 @@ type writing struct {
 	ends    time.Time // when the write fails
 	stopped time.Time // when QEMU began to carry out `stop`
 	full    bool      // libvirt has no thread left that could pass a command on
+	dumps   bool      // a job of libvirt excludes Suspend
+	asked   int       // number of commands that had to wait
 	hangs   bool      // QEMU is busy with something else
-	sent    int       // number of `stop`s
+	sent    int       // number of calls of Suspend
 }
 
 type writingSession struct {
@@ -113,7 +148,7 @@ func (h *writing) Occupied(context.Context, string) (time.Duration, error) {
 
 func (s writingSession) Suspend(ctx context.Context) error {
 	h := s.h
-	if h.sent++; h.stopped.IsZero() && !h.full && !h.hangs {
+	if h.sent++; h.stopped.IsZero() && !h.full && !h.dumps && !h.hangs {
 		h.stopped = time.Now()
 		if err := s.Session.Suspend(ctx); err != nil {
 			return err
@@ -126,7 +161,8 @@ func (s writingSession) Suspend(ctx context.Context) error {
 }
 
 func (s writingSession) QMP(ctx context.Context, command string, in, out any) error {
-	if h := s.h; h.hangs || !h.stopped.IsZero() {
+	if h := s.h; h.hangs || !h.stopped.IsZero() || h.full && command == "stop" {
+		h.asked++
 		if err := h.wait(ctx); err != nil {
 			return err
 		}

@@ -130,6 +130,9 @@ func (e *Driver) repair(ctx context.Context, g ft.Guest) error {
 
 // usesRelay reports whether a guest's QEMU has a connection to the relay.
 func (e *Driver) usesRelay(ctx context.Context, uuid string) (bool, error) {
+	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
+		return false, err
+	}
 	s, err := e.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
 		return false, err

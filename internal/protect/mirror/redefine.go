@@ -119,7 +119,7 @@ func (h *Replicas) changeDevices(ctx context.Context, b wire.CreateSecondary, g 
 		return place, err
 	}
 	if err == nil {
-		err = h.quit(ctx, g.UUID)
+		err = h.quit(ctx, g)
 	}
 	ended := err == nil
 	if ended {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"slices"
 	"sync"
 
@@ -43,7 +44,7 @@ type Replicas struct {
 	ReplicaOptions
 	ready  readiness
 	pulses pulses
-	// ended has the guests whose process this agent has ended in order, until their images are exported again.
+	// ended has the guests whose process this agent has flushed and ended in order, until their images are exported again.
 	ended sync.Map
 	// begun has, for each guest, what its newest replica began with: a primary that missed the answer asks again.
 	begun sync.Map
@@ -82,19 +83,57 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	if err := s.listen(ctx, o); err != nil {
 		return err
 	}
-	disks, err := datapath.WithVariables(ctx, s.q, disks)
+	disks, images, err := s.images(ctx, disks)
 	if err != nil {
 		return err
-	}
-	all, err := datapath.Observe(ctx, s.q, disks)
-	if err != nil {
-		return err
-	}
-	images := make([]string, len(all))
-	for n, d := range all {
-		images[n] = protect.ImageBehind(d.Image)
 	}
 	return s.exports(ctx, o, disks, images)
+}
+
+// images returns the disks with the firmware's variables, and the node of each one's image.
+func (s *Secondary) images(ctx context.Context, disks []ft.DiskSpec) (_ []ft.DiskSpec, images []string, err error) {
+	if disks, err = datapath.WithVariables(ctx, s.q, disks); err != nil {
+		return nil, nil, err
+	}
+	all, err := datapath.Observe(ctx, s.q, disks)
+	for _, d := range all {
+		images = append(images, protect.ImageBehind(d.Image))
+	}
+	return disks, images, err
+}
+
+// flusher is the node through which an image is flushed.
+const flusher = "ftagent-flush"
+
+// flush ends the exports of a replica that a relay writes to. If it succeeds, the images have all writes that QEMU has confirmed. QEMU
+// flushes when it ends, too, but tells nobody whether that has failed.
+func (s *Secondary) flush(ctx context.Context, disks []ft.DiskSpec) error {
+	if relayed, err := takesBeats(ctx, s.q); err != nil || !relayed {
+		return err
+	}
+	if err := qmp.IgnoreRefusal(s.q.NBDServerStop(ctx)); err != nil {
+		return err
+	}
+	if open, err := isExporting(ctx, s.q); err != nil || open {
+		return cmp.Or(err, errors.New("QEMU has not closed the exports"))
+	}
+	_, images, err := s.images(ctx, disks)
+	if err != nil {
+		return err
+	}
+	for _, image := range images {
+		if err := qmp.IgnoreRefusal(s.q.BlockdevDel(ctx, flusher)); err != nil { // that of the last image, or of an earlier agent
+			return err
+		}
+		w := qmp.Writer{Name: flusher, Of: image}
+		if err := s.q.BlockdevAdd(ctx, w); err != nil {
+			return err
+		}
+		if err := s.q.BlockdevReopen(ctx, w); err != nil {
+			return err
+		}
+	}
+	return qmp.IgnoreRefusal(s.q.BlockdevDel(ctx, flusher))
 }
 
 // exports exports the image of each disk as writable, and last the node for the beats. The firmware's variables are the last disk.
@@ -200,14 +239,28 @@ func (h *Replicas) end(ctx context.Context, uuid string) error {
 	return err
 }
 
-// quit is end for a process whose images are exported again. They have all that it has confirmed.
-func (h *Replicas) quit(ctx context.Context, uuid string) error {
-	err := h.end(ctx, uuid)
-	h.pulses.missed(clock.Now(ctx), uuid)
-	if err == nil {
-		h.ended.Store(uuid, true)
+// quit is end for a process whose images are exported again. They have all that it has confirmed, or else the replica resigns.
+func (h *Replicas) quit(ctx context.Context, g ft.Guest) error {
+	def, err := h.RunningDefinition(ctx, g.UUID)
+	if err != nil {
+		return err
 	}
-	return err
+	flush := func(m protect.Monitor) error { return NewSecondary(m).flush(ctx, def.Guest().Disks) }
+	unflushed := h.WithMonitor(ctx, g.UUID, flush)
+	if unflushed != nil { // a resync is expensive, and once the kernel has dropped a write, QEMU fails every flush
+		unflushed = h.WithMonitor(ctx, g.UUID, flush)
+	}
+	err = h.end(ctx, g.UUID)
+	h.pulses.missed(clock.Now(ctx), g.UUID)
+	switch {
+	case err != nil:
+		return err
+	case unflushed != nil:
+		h.Log.Warn().Err(unflushed).Str("guest", g.Name).Msg("the replica's images could not be flushed: it is outdated, and needs a resync")
+		return h.resign(ctx, g, "its QEMU could not flush its images")
+	}
+	h.ended.Store(g.UUID, true)
+	return nil
 }
 
 // restart restarts the process of a replica. Its disks stay as they are, and the primary's writes wait meanwhile. The new process
@@ -218,7 +271,7 @@ func (h *Replicas) restart(ctx context.Context, g ft.Guest, by client, shared ..
 	}
 	h.Log.Info().Str("guest", g.Name).Int("generation", g.Pair.Replication.Generation).Msg("the process of a replica is restarted")
 	if g.State.Active() {
-		if err := h.quit(ctx, g.UUID); err != nil {
+		if err := h.quit(ctx, g); err != nil {
 			return wire.Endpoint{}, err
 		}
 	}

@@ -367,3 +367,24 @@ func TestReplicasAreCheckedTwiceAMinute(t *testing.T) {
 		}
 	})
 }
+
+// QEMU ends in order also if its last flush fails, and the next process knows nothing of the writes that are lost.
+func TestAReplicaIsRestartedOnlyAfterAFlush(t *testing.T) {
+	for _, refused := range []string{"", "nbd-server-stop", "blockdev-add", "blockdev-reopen"} {
+		onReplicated(t, protecttest.MirrorShapes["by vhost, several disks"], nil, func(r replicated) {
+			q := r.x.QEMU()
+			q.Said, q.Fail[refused] = nil, "Input/output error"
+			_, err := r.x.Secondaries.Restart(r.t.Context(), r.x.Described(r.t), true)
+			no, _ := errors.AsType[*ft.Refusal](err)
+			said, trusted := strings.Join(q.Said, "; "), r.x.Metadata().State().CanTakeOver()
+			switch {
+			case refused != "" && (trusted || no == nil || no.Code != ft.RefusedOutdated):
+				r.t.Errorf("%s fails: %v, it can take over: %v", refused, err, trusted)
+			case refused == "" && (err != nil || !trusted):
+				r.t.Errorf("%v, it can take over: %v", err, trusted)
+			case refused == "" && (!strings.HasPrefix(said, "nbd-server-stop") || strings.Count(said, "blockdev-reopen") < 2):
+				r.t.Errorf("want the exports closed, and then each image flushed: %s", said)
+			}
+		})
+	}
+}

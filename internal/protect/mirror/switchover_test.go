@@ -98,15 +98,20 @@ func TestSwitchover(t *testing.T) {
 	}
 }
 
-// The disks that a guest leaves are not used as a replica if one of its writes has failed there.
+// The disks that a guest leaves are not used as a replica if one of its writes or flushes has failed there.
 func TestSwitchoverFromADiskThatFails(t *testing.T) {
+	t.Run("a write", func(t *testing.T) { switchOverAfterFailures(t, 1, 0) })
+	t.Run("a flush", func(t *testing.T) { switchOverAfterFailures(t, 0, 1) })
+}
+
+func switchOverAfterFailures(t *testing.T, writes, flushes int64) {
 	synctest.Test(t, func(t *testing.T) {
 		d := protecttest.MirrorShapes["by vhost, several disks"]
 		w := protecttest.NewWorld(t, d)
 		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
 			t.Fatal(err)
 		}
-		w.Primary().WritesFailed = 1
+		w.Primary().WritesFailed, w.Primary().FlushesFailed = writes, flushes
 		if err := switchOver(t.Context(), t, w, "p", "x"); err != nil {
 			t.Fatal(err)
 		}

@@ -38,11 +38,11 @@ func (p *Primary) StopSending(ctx context.Context) error {
 	return qmp.IgnoreRefusal(p.QEMU.MigrateSetParameters(ctx, qmp.Parameters{TLSCreds: new("")}))
 }
 
-// writesFailed reports whether the guest has seen a failed write. Its disks and their replicas may then differ.
+// writesFailed reports whether the guest has seen a failed write or flush. Its disks and their replicas may then differ.
 func (p *Primary) writesFailed(ctx context.Context, disks []ft.DiskSpec) (bool, error) {
 	all, err := p.QEMU.QueryBlockstats(ctx)
 	for _, b := range all {
-		if b.Stats.FailedWrites > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
+		if b.Stats.FailedWrites+b.Stats.FailedFlushes > 0 && slices.ContainsFunc(disks, func(d ft.DiskSpec) bool { return d.Device == protect.DeviceOf(b.QDev) }) {
 			return true, err
 		}
 	}

@@ -41,6 +41,9 @@ func (e *Driver) Update(ctx context.Context, lease protect.Lease, uuid string) e
 	if err != nil || !hasReplica(g.Pair) {
 		return err
 	}
+	if err := protect.CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
+		return err
+	}
 	t, err := e.open(ctx, lease, e.refOf(g))
 	if err != nil {
 		return err

@@ -19,10 +19,10 @@ type blocks struct {
 	nbd     int               // port of the NBD server; 0: it does not run
 	exports map[string]export // by ID
 	made    int               // counts the nodes without a name of their own
-	// WritesFailed counts the guest's failed writes.
-	WritesFailed int64
-	drains       bool          // it waits for a write to a silent host
-	since        time.Duration // when drains began
+	// WritesFailed counts the guest's failed writes, and FlushesFailed its failed flushes.
+	WritesFailed, FlushesFailed int64
+	drains                      bool          // it waits for a write to a silent host
+	since                       time.Duration // when drains began
 }
 
 type node struct {
@@ -364,7 +364,7 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 		return all
 	}
 	for _, d := range q.devices {
-		all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "wr_operations": q.Wrote}})
+		all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote}})
 	}
 	return all
 }

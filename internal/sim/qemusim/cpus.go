@@ -4,6 +4,8 @@ import "context"
 
 // cpus is what libvirt and QEMU know about who has paused a guest.
 type cpus struct {
+	// LinksDown means that an agent has taken its devices on the host down.
+	LinksDown bool
 	// ByOwner means that libvirt has paused the guest, as for virsh suspend.
 	ByOwner bool
 	// Unplugged means that nothing that the process sends reaches the network.
@@ -40,6 +42,14 @@ func (q *QEMU) Resume() {
 
 // Park takes the interfaces down until the next Resume (protect.Session).
 func (q *QEMU) Park(ctx context.Context) error { return q.through(ctx, func() { q.Plugged = false }) }
+
+// SetLinks takes the guest off the network, or undoes that, also while its monitor is blocked (protect.Session).
+func (q *QEMU) SetLinks(ctx context.Context, up bool) error {
+	q.w.mu.Lock()
+	defer q.w.mu.Unlock()
+	q.LinksDown = !up
+	return ctx.Err()
+}
 
 // Suspend is Pause for an agent (protect.Session).
 func (q *QEMU) Suspend(ctx context.Context) error { return q.through(ctx, q.Pause) }

@@ -321,6 +321,8 @@ func (q *QEMU) reopen(in map[string]any) (names, no string) {
 		switch {
 		case n == nil:
 			return "", "Failed to find node with node-name='" + str(options, "node-name") + "'"
+		case n.driver == "blkdebug": // it is only flushed
+			continue
 		case child == nil:
 			return "", missing(str(options, "file"))
 		case n.driver != "raw":
