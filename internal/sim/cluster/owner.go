@@ -187,12 +187,12 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 	for _, x := range all {
 		q, m := x.qemu(), x.dom.Metadata()
 		switch other := w.Host != "" && w.Host != x.at.name || x.life < 0 && w.Host == ""; {
-		case w.Failing():
 		case runs > 1 && other && x.serves():
 			if wait = true; l.alarmsSplitBrain() {
 				s.fig.count(countSplitBrain)
 				_ = x.at.kvm.Destroy(ctx, g.uuid) // no call fails here
 			}
+		case w.Failing():
 		case other && (m == nil || m.Role == ft.RolePrimary && m.Replication.Generation == 0):
 			s.trace.add("%s: operator removes %s", x.at.name, g.name)
 			s.fig.count("operator: virsh undefine")
