@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/latch"
 	"ftagent/internal/leader"
 	"ftagent/internal/membership"
 	"ftagent/internal/wire"
@@ -86,11 +87,6 @@ func (b shutdownAPI) ReleaseReplica(ctx context.Context, peer ft.HostID, r wire.
 	if p == nil {
 		return b.guests.noProtection()
 	}
-	attached, err := p.relay.Guests(ctx)
-	for _, g := range attached {
-		if replica, ok := g.Replica(r.Generation); ok && g.UUID == r.UUID && replica.Host == string(peer) {
-			return p.latches.Release(ctx, r.UUID, r.Generation, fmt.Sprintf("%s shuts down", peer))
-		}
-	}
-	return err // no write waits for such a replica
+	replica := latch.Replica{Pair: r.Pair, UUID: r.UUID, Generation: r.Generation, Host: peer}
+	return p.latches.Dismiss(ctx, replica, fmt.Sprintf("%s shuts down", peer))
 }

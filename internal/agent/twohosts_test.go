@@ -199,6 +199,19 @@ func TestTwoHostsShutOneDown(t *testing.T) {
 	}
 }
 
+// A host that shuts down may be recovered alone later, with a ledger that has missed the last entries. Its replicas know by themselves.
+func TestTwoHostsLeaveNoStaleReplica(t *testing.T) {
+	withTwoHosts(t, autoFailover, func(t *testing.T, c twoHosts) {
+		n := c.nodes["c"]
+		if err := n.client.PrepareShutdown(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if g, err := n.Guest(t.Context(), uuidOf("web")); err != nil || g.Pair.State() != ft.ReplicaOutdated {
+			t.Errorf("%v: the released replica is %v by its metadata", err, g.Pair.State())
+		}
+	})
+}
+
 // The replicas on a host that shuts down are the only copies if their guests' host is dead. They stay in sync.
 func TestTwoHostsKeepTheLastCopy(t *testing.T) {
 	withTwoHosts(t, autoFailover, func(t *testing.T, c twoHosts) {

@@ -166,17 +166,4 @@ func (g *guest) lose(generation int, why string) {
 	}
 }
 
-// Release is Lose, and waits until no write waits for these replicas any more. They stay lost if ctx ends before.
-func (l *Latches) Release(ctx context.Context, uuid string, generation int, why string) error {
-	for l.Look(ctx); ; {
-		l.Lose(uuid, generation, why)
-		if s := l.Status(uuid); s.Fresh && (len(s.Latched) == 0 || s.Latched[0].Generation > generation) {
-			return nil
-		}
-		if err := clock.Sleep(ctx, lookEvery/5); err != nil {
-			return err
-		}
-	}
-}
-
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -183,12 +183,48 @@ func TestARequestWhoseAnswerWasLost(t *testing.T) {
 	}
 }
 
-func TestReleaseWaitsUntilItIsDone(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world, _ *copyOf) {
-		if err := w.Latches.Release(t.Context(), "web", 1, "host-b shuts down"); err != nil || w.Why("web", 1) != "host-b shuts down" {
-			t.Errorf("%v, because %q", err, w.Why("web", 1))
+func TestDismiss(t *testing.T) {
+	const why = "its host shuts down"
+	dismiss := func(w *world, generation int, at ft.HostID) error {
+		return w.Dismiss(w.t.Context(), latch.Replica{Pair: "web", UUID: "web", Generation: generation, Host: at}, why)
+	}
+	t.Run("it resigns, although a leader answers", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+			if err := dismiss(w, 1, "host-b"); err != nil || w.Why("web", 1) != why || !r.resigned || len(w.Status("web").Latched) > 0 {
+				t.Errorf("%v, because %q: %+v", err, w.Why("web", 1), r)
+			}
+			w.after(time.Second, 1)
+		})
+	})
+	t.Run("it stays if it cannot resign", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+			if w.do(func() { r.agent = absent }); dismiss(w, 1, "host-b") == nil {
+				t.Error("no error")
+			}
+			w.after(time.Minute, 0, r)
+		})
+	})
+	t.Run("the old replica outlasts the target of a move", func(t *testing.T) {
+		for _, latched := range []bool{false, true} {
+			inWorld(t, func(t *testing.T, w *world, old *copyOf) {
+				next := w.add("web", 2, "host-c")
+				w.do(func() { next.Latched = latched })
+				if err := dismiss(w, 2, "host-c"); err != nil || next.resigned != latched {
+					t.Errorf("%v: %+v", err, next)
+				}
+				w.after(time.Minute, 0, map[bool][]*copyOf{false: {old, next}, true: {old}}[latched]...)
+			})
 		}
-		w.after(0, 1)
+	})
+	t.Run("its guest is shut off, or it is another host's", func(t *testing.T) {
+		inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+			err := dismiss(w, 1, "host-c")
+			w.do(func() { w.ended = true })
+			if err = errors.Join(err, dismiss(w, 1, "host-b")); err != nil || r.resigned {
+				t.Errorf("%v: %+v", err, r)
+			}
+			w.after(time.Minute, 0, r)
+		})
 	})
 }
 

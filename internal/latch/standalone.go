@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
@@ -48,4 +49,31 @@ func (l *Latches) Override(ctx context.Context, all []Replica) (forced bool, err
 		l.without(ctx, h)
 	}
 	return true, nil
+}
+
+// Dismiss releases one replica that is well, and waits until no write waits for it. It does nothing unless that replica is latched. Its
+// host resigns first, because it may never see the ledger's entry.
+func (l *Latches) Dismiss(ctx context.Context, h Replica, why string) error {
+	l.Look(ctx)
+	s := l.Status(h.UUID)
+	at := slices.Index(s.Latched, h)
+	switch {
+	case !s.Fresh:
+		return errors.New("the relay does not answer")
+	case at < 0:
+		return nil
+	}
+	if err := l.askHost(ctx, h); err != nil {
+		return fmt.Errorf("the replica has not resigned: %w", err)
+	}
+	if at == 0 { // otherwise the ledger would outdate the older replica, too
+		l.owe(h)
+	}
+	l.withReplica(h, func(r *replica) { r.unwanted, r.outdated = why, true })
+	for l.release(ctx, h.UUID); slices.Contains(l.Status(h.UUID).Latched, h); { // Run tries again
+		if err := clock.Sleep(ctx, lookEvery); err != nil {
+			return err
+		}
+	}
+	return nil
 }
