@@ -17,6 +17,14 @@ func (l *Latches) Outdate(ctx context.Context, all []Replica) error {
 	if err == nil || errors.Is(err, ErrTakenOver) {
 		return err
 	}
+	if err := l.Resign(ctx, all); err != nil {
+		return fmt.Errorf("no leader answers, and the replica has not resigned: %w", err)
+	}
+	return nil
+}
+
+// Resign is Outdate without the ledger.
+func (l *Latches) Resign(ctx context.Context, all []Replica) error {
 	errs := make([]error, len(all))
 	work := make([]func(context.Context), len(all))
 	for i, h := range all {
@@ -28,7 +36,7 @@ func (l *Latches) Outdate(ctx context.Context, all []Replica) error {
 	}
 	clock.All(ctx, work)
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("no leader answers, and the replica has not resigned: %w", err)
+		return err
 	}
 	for _, h := range all {
 		l.without(ctx, h)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/latch"
 	"ftagent/internal/relay"
@@ -30,6 +31,7 @@ type relayed struct {
 	unlatched bool      // the relay does not know the guest's process
 	exiting   bool      // that has ended, and libvirt has not noticed
 	resigns   bool
+	delay     time.Duration // of that answer
 	outdated  int
 	refuses   bool // QEMU cannot be paused
 	hung      bool // libvirt
@@ -177,7 +179,16 @@ func (l latchesOf) Renew(ctx context.Context, _ string) {
 	}
 }
 
-func (l latchesOf) Outdate(_ context.Context, all []latch.Replica) (err error) {
+func (l latchesOf) Resign(ctx context.Context, all []latch.Replica) error { return l.Outdate(ctx, all) }
+
+func (l latchesOf) Outdate(ctx context.Context, all []latch.Replica) (err error) {
+	var delay time.Duration
+	l.h.do(func() { delay = l.h.delay })
+	if delay > 0 {
+		if err := clock.Sleep(ctx, delay); err != nil {
+			return err
+		}
+	}
 	l.h.do(func() {
 		if err = errors.New("nobody answers"); l.h.resigns {
 			l.h.outdated, err = all[0].Generation, nil
@@ -300,6 +311,16 @@ func TestAGuestWithoutItsLatch(t *testing.T) {
 			}
 			h.after(time.Second, ft.GuestRunning)
 		})
+	})
+	t.Run("it is restarted on a host that is cut off", func(t *testing.T) {
+		for resigns, then := range map[bool]ft.GuestState{false: ft.GuestPaused, true: ft.GuestRunning} {
+			withRelayed(t, func(_ *testing.T, h *relayed) {
+				h.after(relay.TakeOverAfter, ft.GuestRunning)
+				h.do(func() { h.unlatched, h.resigns, h.delay = true, resigns, 2*CallTimeout })
+				h.after(CallTimeout+CheckEvery+resignTimeout, ft.GuestPaused) // a check may be waiting for the leader
+				h.after(time.Minute, then)
+			})
+		}
 	})
 	t.Run("it has crashed", func(t *testing.T) {
 		withRelayed(t, func(t *testing.T, h *relayed) {

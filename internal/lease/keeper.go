@@ -50,6 +50,8 @@ type Latches interface {
 	Renew(ctx context.Context, uuid string)
 	Lose(uuid string, generation int, why string)
 	Outdate(ctx context.Context, all []latch.Replica) error
+	// Resign is Outdate without the ledger.
+	Resign(ctx context.Context, all []latch.Replica) error
 	Override(ctx context.Context, all []latch.Replica) (forced bool, err error)
 }
 

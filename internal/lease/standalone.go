@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/latch"
+	"ftagent/internal/relay"
 )
 
 // outdate has the replicas outdated that a guest was started without, and pauses it if that is not possible.
@@ -24,7 +25,7 @@ func (k *Keeper) outdate(ctx context.Context, g ft.Guest) {
 	}
 	g, err := k.skipUnseen(ctx, g)
 	if err == nil {
-		err = k.o.Latches.Outdate(ctx, replicasOf(g))
+		err = k.outdateOrLapse(ctx, g)
 	}
 	if err == nil {
 		k.o.Log.Warn().Str("guest", g.Name).Msg("the guest was started without its replica, which is outdated now")
@@ -37,6 +38,23 @@ func (k *Keeper) outdate(ctx context.Context, g ft.Guest) {
 	k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica of a restarted guest could not be outdated: trying again")
 	k.lapse(ctx, g.UUID)
 	k.destroyIfRevoked(ctx, g)
+}
+
+// outdateOrLapse does not let a guest run while it waits for hosts that may be cut off: it may run elsewhere already. The mere lack of a
+// leader pauses nothing.
+func (k *Keeper) outdateOrLapse(ctx context.Context, g ft.Guest) error {
+	switch {
+	case k.Paused(g.UUID): // its previous process was
+		k.lapse(ctx, g.UUID)
+	case k.silence(ctx) >= relay.LeaseFor:
+		quick, cancel := clock.WithTimeout(ctx, resignTimeout)
+		defer cancel()
+		if k.o.Latches.Resign(quick, replicasOf(g)) == nil {
+			return nil
+		}
+		k.lapse(ctx, g.UUID)
+	}
+	return k.o.Latches.Outdate(ctx, replicasOf(g))
 }
 
 // skipUnseen makes the metadata of a guest that was restarted during a sync cover each replica that this may have completed.

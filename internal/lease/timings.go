@@ -16,6 +16,8 @@ const (
 	lastTryTimeout = (relay.TakeOverAfter - relay.LeaseFor) * 2 / 5
 	// CallTimeout limits a request to the leader, and a question to libvirt.
 	CallTimeout = 3 * time.Second
+	// resignTimeout is how long a restarted guest runs on a host that no leader hears, unless its replica resigns.
+	resignTimeout = time.Second
 	// renewEvery is the longest time between two reports of a host with primaries. Each accepted one renews all leases.
 	renewEvery = 2 * time.Second
 	// stopTimeout limits pausing or destroying a guest.
