@@ -27,16 +27,18 @@ func gather(now time.Time, s State, v *ft.View, pair string, halves []reportedHa
 	j := &evidence{now: now, s: s, v: v, record: s.Ledger.ServeRecord(pair), pair: pair}
 	for i := range halves {
 		h := &halves[i]
-		switch state := h.state(j.record); {
+		switch {
 		case h.guest.Pair.Role == ft.RoleSecondary:
 			j.secondaries = append(j.secondaries, *h)
-			if state.CanTakeOver() && (j.secondary == nil || j.betterTarget(*h, *j.secondary)) {
-				j.secondary = h
-			}
-		case h.guest.Pair.Role == ft.RolePrimary && state != ft.Superseded:
+		case h.guest.Pair.Role == ft.RolePrimary && h.state(j.record) != ft.Superseded:
 			if j.primary == nil || likelierPrimary(*h, *j.primary) {
 				j.primary = h
 			}
+		}
+	}
+	for i, h := range j.secondaries {
+		if h.state(j.record).CanTakeOver() && !j.leftOver(h) && (j.secondary == nil || j.betterTarget(h, *j.secondary)) {
+			j.secondary = &j.secondaries[i]
 		}
 	}
 	switch {
@@ -48,6 +50,19 @@ func gather(now time.Time, s State, v *ft.View, pair string, halves []reportedHa
 		j.primaryHost = j.record.Host
 	}
 	return j
+}
+
+// leftOver reports whether a replica belongs to a host that the guest has left, as after a failover in the middle of a move. Its
+// generation may be above the ledger's, but it gets no writes. The ledger lags behind a switchover, and behind a primary that has yet to ask.
+func (j *evidence) leftOver(s reportedHalf) bool {
+	of := s.metadata().Peer.Host
+	switch {
+	case !s.has(ft.DiskReplica), j.record.Host == "", j.record.Host == of:
+		return false
+	case j.record.Failing(), j.record.Host == s.host.Host:
+		return false
+	}
+	return j.primary == nil || j.primary.host.Host != of
 }
 
 // likelierPrimary prefers a primary that is active, and then the report of a host that is alive to the last one of a lost host.

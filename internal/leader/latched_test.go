@@ -109,6 +109,13 @@ func TestFailoverOfALatchedGuest(t *testing.T) {
 		{name: "its owner had shut it off", before: primary(stoppedAs(ft.StopShutOff)), insist: "the guest was shut off"},
 		{name: "its agent was stopped", before: func(w *world) { w.hosts["host-e"].left = true }, insist: "was stopped before it was lost"},
 		{name: "the ledger has outdated the replica", before: func(w *world) { w.alone(3) }, unsafe: "is outdated"},
+		{name: "the other replica of a move has taken over, and died as the leader", unsafe: "left from before the guest ran on host-f", before: func(w *world) {
+			f := ft.Failover{Pair: "web", UUID: uuidOf("web"), From: "host-e", To: "host-f", Generation: 2, Count: w.ledger.ServeRecord("web").Count}
+			w.commit(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f})
+			w.commit(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: new(f.WithEnd(ft.EndPromoted, ""))})
+			newLeader(w)
+			delete(w.hosts, "host-f")
+		}},
 		{name: "the replica has resigned", loss: with(outdatedHalf), unsafe: "is outdated"},
 		{name: "the replica's process has ended", loss: with(stopped), begins: 20 * s},
 		{name: "and the host was up without its agent", loss: loss{leader: 15 * s, set: with(stopped).set}, insist: "if the guest was restarted"},

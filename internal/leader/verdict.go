@@ -109,6 +109,8 @@ func (j *evidence) whyNone() string {
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
 		case o.generation() <= j.record.Generation:
 			return fmt.Sprintf("that on %s is outdated, because the primary continued standalone", o.host.Host)
+		case j.leftOver(o):
+			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, j.record.Host)
 		case o.guest.State == ft.GuestIncoming:
 			return fmt.Sprintf("that on %s still waits for it", o.host.Host)
 		case o.has(ft.DiskReplica) && o.stored() == ft.ReplicaSyncing:
