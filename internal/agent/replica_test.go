@@ -50,3 +50,19 @@ func TestAReplicaAnswersItsPrimaryInAnyTerm(t *testing.T) {
 		}
 	})
 }
+
+// A host that does not have a guest can neither outdate its replica in the ledger, nor speak to that replica in the name of its host.
+func TestAThirdHostIsRefused(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		lead := c.leader("b")
+		third := c.other(lead, c.nodes["b"], c.nodes["f"])
+		half := ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: third.name, Generation: 1}
+		_, err := c.pretend(third, lead).MayServe(t.Context(), wire.LeaseRequest{Half: half, Standalone: true})
+		wantFault(t, "standalone", err, ft.FaultUnavailable, "has not reported")
+
+		b := wire.CreateSecondary{Mark: ft.PairMark{Name: "web", Replication: &ft.Replication{Generation: 1, Peer: ft.Peer{Host: "host-f"}}}}
+		b.Order.Move.From, b.Order.Level = third.name, ft.LevelHost
+		_, err = c.pretend(third, c.nodes["b"]).BuildSecondary(t.Context(), b)
+		wantFault(t, "build", err, ft.FaultForbidden, "of a primary on")
+	})
+}

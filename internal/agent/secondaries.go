@@ -20,7 +20,10 @@ func (b *guestAPI) secondaries(term ft.Term) (*protect.Secondaries, error) {
 }
 
 // BuildSecondary makes a secondary for the primary's host.
-func (b *guestAPI) BuildSecondary(ctx context.Context, _ ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
+func (b *guestAPI) BuildSecondary(ctx context.Context, peer ft.HostID, r wire.CreateSecondary) (wire.Endpoint, error) {
+	if m := r.Mark.Replication; m != nil && m.Peer.Host != peer {
+		return wire.Endpoint{}, &ft.Fault{Code: ft.FaultForbidden, Text: fmt.Sprintf("%s asks for a secondary of a primary on %q", peer, m.Peer.Host)}
+	}
 	h, err := b.secondaries(r.Order.Term)
 	if err != nil {
 		return wire.Endpoint{}, err

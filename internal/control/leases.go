@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
@@ -39,6 +40,9 @@ func (c *Core) Grant(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 		return c.superseded(record, q)
 	case e == nil:
 		return answer(ft.LeaseGranted)
+	case leader.Unproven(record, q.Half, c.View):
+		text := fmt.Sprintf("%s has not reported that it has %s", q.Half.Host, q.Half.Pair)
+		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
 	}
 	switch err := c.Write(ctx, *e); {
 	case q.Down, errors.Is(err, ledger.ErrSuperseded):

@@ -20,6 +20,27 @@ func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 	return e
 }
 
+// Unproven reports whether the ledger would take a request of a host for which nothing shows that it has the guest. Its entry would
+// outdate the replica, or make that host the pair's. A host that has the guest reports it soon, and asks again.
+func Unproven(w ft.ServeRecord, h ft.LeaseHolder, view func() ft.View) bool {
+	if w.Host == h.Host || w.Failing() || w.Stale(h.Host, h.Generation) {
+		return false
+	}
+	v := view()
+	hv := v.Host(h.Host)
+	if hv == nil {
+		return true
+	}
+	switch g := hv.Guest(h.UUID); {
+	case g == nil || g.IsReplica():
+		return true
+	case g.Pair == nil: // it is just being protected
+		return w.Host != "" && w.UUID != h.UUID
+	default:
+		return g.Pair.Name != h.Pair
+	}
+}
+
 // isTarget reports whether a half is the one that an open failover promotes.
 func isTarget(w ft.ServeRecord, h ft.LeaseHolder) bool {
 	return w.Failing() && w.Failover.To == h.Host && w.Failover.Generation == h.Generation

@@ -76,3 +76,31 @@ func TestServedElsewhere(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAHostWithTheGuestChangesItsRecord(t *testing.T) {
+	half := func(pair string, r ft.Role) *ft.PairMark {
+		return &ft.PairMark{Name: pair, Role: r, Mechanism: ft.MechanismMirror}
+	}
+	onA := ft.ServeRecord{Pair: "web", UUID: "u", Host: "host-a", Generation: 2}
+	for _, tt := range []struct {
+		name    string
+		record  ft.ServeRecord
+		reports ft.Guest // by host-b, which asks
+		want    bool
+	}{
+		{"the record's host, before its first report", ft.ServeRecord{Host: "host-b"}, ft.Guest{}, false},
+		{"a third host", onA, ft.Guest{}, true},
+		{"a third host, and no record", ft.ServeRecord{}, ft.Guest{}, true},
+		{"the replica's host", onA, ft.Guest{UUID: "u", Pair: half("web", ft.RoleSecondary)}, true},
+		{"it has the primary", onA, ft.Guest{UUID: "u", Pair: half("web", ft.RolePrimary)}, false},
+		{"it has that of another pair", onA, ft.Guest{UUID: "u", Pair: half("db", ft.RolePrimary)}, true},
+		{"it is just protecting the guest", ft.ServeRecord{}, ft.Guest{UUID: "u"}, false},
+		{"it names a guest of its own", ft.ServeRecord{UUID: "v", Host: "host-a"}, ft.Guest{UUID: "u"}, true},
+		{"a former primary gets the ledger's answer", ft.ServeRecord{Host: "host-a", Generation: 3}, ft.Guest{}, false},
+	} {
+		view := func() ft.View { return ft.View{Hosts: []ft.HostView{{Host: "host-b", Guests: []ft.Guest{tt.reports}}}} }
+		if got := Unproven(tt.record, ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, view); got != tt.want {
+			t.Errorf("%s: unproven is %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}

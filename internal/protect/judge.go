@@ -13,7 +13,7 @@ type Finding uint8
 // The findings.
 const (
 	FindNothing Finding = iota
-	FindSame            // the same secondary, from an earlier request
+	FindSame            // the same secondary, from an earlier request of the same host
 	FindOld             // an old one that may be removed
 	FindInSync          // an old one that may be removed only if the ledger has ruled it out; comes with an error
 )
@@ -39,7 +39,7 @@ func judgeBuild(host ft.HostID, want ft.PairMark, g ft.Guest, sync Sync) (Findin
 		return FindNothing, Refuse(ft.RefusedClash, "%s has a newer secondary of %s: generation %d, not %d", host, want.Name, have.Generation, want.Replication.Generation)
 	case have.Generation == want.Replication.Generation && outdated:
 		return FindNothing, Refuse(ft.RefusedOutdated, "generation %d of %s on %s is outdated", have.Generation, want.Name, host)
-	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism:
+	case have.Generation == want.Replication.Generation && g.Pair.Mechanism == want.Mechanism && have.Peer.Host == want.Replication.Peer.Host:
 		return FindSame, nil
 	case !outdated && sync == SyncCurrent:
 		return FindInSync, Refuse(ft.RefusedClash, "%s has a secondary of %s that may be in sync (generation %d), and the ledger has not outdated it", host, want.Name, have.Generation)

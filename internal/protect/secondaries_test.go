@@ -233,6 +233,7 @@ func TestWhatIsNotTouched(t *testing.T) {
 		{"a secondary of another pair", mark(ft.RoleSecondary, "db", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedClash},
 		{"a newer secondary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 4}), "secondary", ft.RefusedClash, ft.RefusedClash, ft.RefusedOutdated},
 		{"one that may protect", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "secondary", ft.RefusedClash, "", ft.RefusedOutdated},
+		{"the same generation of another primary", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Peer: ft.Peer{Host: "z"}}), "secondary", ft.RefusedClash, "", ""},
 		{"one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 3, Outdated: true}), "secondary", ft.RefusedOutdated, "", ft.RefusedOutdated},
 		{"an older one that is outdated", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2, Outdated: true}), "secondary", "", "", ft.RefusedOutdated},
 		{"an older one that waits", mark(ft.RoleSecondary, "web", &ft.Replication{Generation: 2}), "none", "", "", ft.RefusedOutdated},
