@@ -42,7 +42,7 @@ func (s *Sim) acknowledged(q *qemusim.QEMU, was, is qemusim.Content) {
 	case x.unannounced():
 		h.unsafe = "a person had started the guest with virsh, and no leader knew"
 	case x.failsOpen():
-		h.unsafe = "the guest still waited for its relay, and its agent could not act"
+		h.unsafe = "the guest still waited for its relay"
 	}
 	for _, o := range s.halves(x.d.g) {
 		if o != x && h.unsafe == "" && o.lacks() && o.mayTakeOverFrom(x) {

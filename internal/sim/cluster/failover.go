@@ -39,8 +39,10 @@ func (p *operator) request(l *lead, j control.Judgement, r wire.FailoverRequest)
 func (p *operator) failOver(l *lead, pair string, force bool) bool {
 	j := l.judge(pair)
 	f, insists := j.Verdict.Failover, j.Verdict.Insist != ""
-	if insists && f.Shared && (p.s.host(f.From).up || p.s.host(f.From).agent != nil) {
-		return false // whoever insists has looked whether the host is off, and does not only hang
+	if insists && f.Shared {
+		if x := p.s.host(f.From).half(f.UUID); x != nil && x.qemu() != nil {
+			return false // whoever insists has looked whether the guest has ended there, and its host does not only hang
+		}
 	}
 	if !p.request(l, j, wire.FailoverRequest{Force: force}) {
 		return false

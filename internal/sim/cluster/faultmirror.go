@@ -80,7 +80,7 @@ func (s *Sim) breakDiskFor(x *half, hangs bool, d time.Duration) {
 	q := x.qemu()
 	s.trace.add("the disk of %s on %s fails for %v, hangs: %v", x.d.g.name, x.at.name, d, hangs)
 	if q.DiskHangs = hangs; !hangs {
-		q.DiskError = "No space left on device"
+		q.DiskError, x.d.g.protected.diskFailed = "No space left on device", true
 	}
 	s.lockSteps()
 	s.after(d, "disk works", func() {

@@ -49,6 +49,7 @@ type protectedGuest struct {
 
 	written     history
 	plain       string // its definition from before it was protected
+	diskFailed  bool   // a replica of it has answered a write with an error
 	shared      bool   // it has disks on shared storage
 	wish        wish
 	asked       uint64        // one more than the count of the last failover for which a promotion was requested

@@ -37,7 +37,7 @@ import (
 //	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there
-//	on promotion crash leader         when the first secondary is about to serve; on latch: when the first new one has all data
+//	on promotion crash leader         when the first secondary is about to serve; script.go has the other moments
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
 //	at 60s expect voters h000 h002 h004
@@ -110,7 +110,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 			a.latest, err = time.ParseDuration(cmp.Or(last, first))
 		}
 		sc.acts = append(sc.acts, a)
-	case f[0] == "on" && len(f) > 2 && (f[1] == momentPromotion || f[1] == momentLatch):
+	case f[0] == "on" && len(f) > 2 && slices.Contains([]string{momentPermission, momentPromotion, momentLatch}, f[1]):
 		sc.on[f[1]] = append(sc.on[f[1]], sceneAct{line: n, say: f[2:]})
 	default:
 		return fmt.Errorf("not understood")

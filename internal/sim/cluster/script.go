@@ -31,8 +31,9 @@ func (sc *script) kindOf(pair string) ft.Mechanism {
 
 // The moments for which a scenario can wait.
 const (
-	momentPromotion = "promotion" // a secondary is about to serve
-	momentLatch     = "latch"     // a new secondary has all data, and the old one is not outdated yet
+	momentPermission = "permission" // the leader has let a host promote its secondary
+	momentPromotion  = "promotion"  // a secondary is about to serve
+	momentLatch      = "latch"      // a new secondary has all data, and the old one is not outdated yet
 )
 
 // reaches is called at a moment. sc may be nil.

@@ -127,6 +127,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		worksOn(ctx, b.s.guest(r.UUID))
 		granted, err := b.stillWanted(ctx, r)
 		if err == nil {
+			b.s.script.reaches(momentPermission)
 			b.s.strikePromotion(b)
 			err = b.s.o.Mutants.promoter(b, r).Promote(b.s.o.Mutants.Without.promoting(ctx, vtime.ThreadOf(ctx)), r, granted)
 		}

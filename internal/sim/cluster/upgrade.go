@@ -38,9 +38,11 @@ func (l links) Keep(uuid, text string) error {
 	return nil
 }
 
-// failsOpen reports whether a guest still has the graph that acknowledges writes without its replica, and an agent that could not pause
-// it in time. The old rules do not guarantee its writes then.
+// failsOpen reports whether a guest still has the graph that acknowledges writes without its replica, and either a replica that answers
+// with errors or an agent that could not pause it in time. The old rules do not guarantee its writes then.
 func (x *half) failsOpen() bool {
-	m := x.dom.Metadata()
-	return m != nil && m.AwaitsRelay() && !x.qemu().UsesRelay() && !x.at.couldPause()
+	if m := x.dom.Metadata(); m == nil || !m.AwaitsRelay() || x.qemu().UsesRelay() {
+		return false
+	}
+	return x.d.g.protected.diskFailed || !x.at.couldPause()
 }
