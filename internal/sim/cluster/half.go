@@ -25,13 +25,14 @@ type half struct {
 	dom  *qemusim.Domain
 	life int // of the guest's lives, the one that this half shares; used by the checks only
 
-	with    *qemusim.QEMU // the QEMU that it believed to be in COLO with at the last look
-	lost    time.Duration // since when that is no longer true; 0: it is
-	late    bool          // its monitor answers late, although the guest runs
-	waiting []func()      // commands that its monitor has not read yet
-	runs    bool          // its mirrored guest ran at the last look
-	agreed  int           // the generation to which a leader has bound it, or which one has let it leave, as far as its agent has heard
-	linked  time.Duration // since when it reaches its secondary, or all of its latched replicas; 0: it does not
+	with     *qemusim.QEMU // the QEMU that it believed to be in COLO with at the last look
+	lost     time.Duration // since when that is no longer true; 0: it is
+	late     bool          // its monitor answers late, although the guest runs
+	waiting  []func()      // commands that its monitor has not read yet
+	runs     bool          // its mirrored guest ran at the last look
+	pausedAt time.Duration // when its agent has last asked libvirt to pause it; 0: never
+	agreed   int           // the generation to which a leader has bound it, or which one has let it leave, as far as its agent has heard
+	linked   time.Duration // since when it reaches its secondary, or all of its latched replicas; 0: it does not
 	// For a mirrored half: why its owner has stopped it, when he last started it, and the role in its last metadata.
 	stopped   ft.Stop
 	startedAt time.Duration

@@ -81,6 +81,9 @@ func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error)  { return h.a
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.a.watch.Health(uuid) }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {
+	if x := h.a.half(uuid); x != nil {
+		x.pausedAt = h.a.s.now
+	}
 	return h.a.engine.PausePrimary(ctx, uuid)
 }
 

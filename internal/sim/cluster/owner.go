@@ -18,6 +18,8 @@ const (
 
 	// knownAfter is how long a leader must have heard a host before it must know what has happened there.
 	knownAfter = 8 * time.Second
+	// mistakenFor is how long after its own pause an agent may undo that of the owner: see docs/limits.md.
+	mistakenFor = 40 * time.Second
 )
 
 // wish is the state in which the owner has left his guest.
@@ -139,6 +141,8 @@ func (s *Sim) checkWish(x *half) {
 	case w.stop == ft.StopNone:
 		return
 	case x.procs.booted == q: // libvirt's autostart would do the same
+	case w.stop == ft.StopPaused && x.pausedAt > 0 && w.since > x.pausedAt && w.since-x.pausedAt < mistakenFor:
+		s.fig.count("(excused: the owner's pause was taken for a late one of the agent)")
 	case x.at == w.at && w.stop == ft.StopPaused && x.procs.last == q:
 		// QEMU takes its disks back after a switchover only if it runs for a moment.
 		s.after(time.Second, "is it paused again", func() {
