@@ -41,7 +41,7 @@ func (s *Server) localRoutes(b Local) map[string]route {
 func socketOnly(does string, do func(context.Context) error) action {
 	return func(r *http.Request) (any, error) {
 		if !callerFrom(r.Context()).local {
-			return nil, forbidden("run this on the host that " + does + ", through its own socket")
+			return nil, forbidden("run this on the host that %s, through its own socket", does)
 		}
 		return nil, do(r.Context())
 	}

@@ -223,7 +223,7 @@ func (s *voterChanger) choose(ctx context.Context, committed ledger.Ledger, now 
 	}
 	relay := map[ft.HostID]bool{}
 	for _, h := range s.Gossip.Availabilities() {
-		relay[h.Availability.Host] = h.Availability.Relay
+		relay[h.Host] = h.Relay
 	}
 	for _, m := range members {
 		c := leader.Candidate{Host: m.Host, Domain: m.Labels.Domain(m.Host, s.cfg.Policy.Separation), Relay: relay[m.Host]}

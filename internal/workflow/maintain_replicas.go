@@ -34,7 +34,7 @@ func (m *Round) protectAgain(ctx context.Context) error {
 	began, asked := time.Now(), map[string]bool{}
 	return m.await(ctx, func(s *ft.Status, err error) (bool, error) {
 		if err != nil {
-			return time.Since(began) > m.waitMax(), nil
+			return time.Since(began) > m.waitMax(), nil //nolint:nilerr // the leader may be restarting
 		}
 		m.exposed = slices.DeleteFunc(m.exposed, func(name string) bool {
 			p := PairOf(*s, name)

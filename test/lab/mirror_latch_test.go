@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -324,6 +325,7 @@ func TestMirrorUnderOverload(t *testing.T) {
 	defer stop()
 	for range 20 {
 		cmd := exec.Command("sh", "-c", "while :; do :; done")
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL} // the scheduler may share the time by session
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

@@ -24,7 +24,7 @@ func (t *switchover) latchedReplica(ctx context.Context) (relay.Replica, error) 
 	}
 	g, err := lookUp(ctx, t.d.Relay, t.request.UUID)
 	r, _ := g.Replica(t.request.Generation)
-	why := ""
+	var why string
 	switch {
 	case err != nil:
 		return r, err

@@ -69,7 +69,7 @@ func (g *guest) wishes(next func() (relay.Replica, error)) (relay.Replica, map[s
 	if err != nil {
 		return r, nil, err
 	}
-	wishes := map[string]wish{relay.BeatsDisk: {export: r.Target.Beats, bytes: relay.BeatsBytes}}
+	wishes := map[string]wish{relay.BeatsDisk: {export: r.Beats, bytes: relay.BeatsBytes}}
 	for disk, export := range r.Exports {
 		size, ok := g.Disks[disk]
 		if !ok {

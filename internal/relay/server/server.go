@@ -32,7 +32,7 @@ const (
 	stuckAfter = 10 * time.Second
 )
 
-// ErrAbort, as the cause with which the context of Run ends, stops the relay the way a crash does.
+// ErrAbort stops the relay the way a crash does, if it is the cause with which the context of Run ends.
 var ErrAbort = errors.New("abort")
 
 // Options are the parts of a Server.

@@ -25,7 +25,7 @@ type connection struct{ serial uint64 }
 // exportOf returns the name of the export for a disk.
 func (l *link) exportOf(disk string) string {
 	if disk == relay.BeatsDisk {
-		return l.Target.Beats
+		return l.Beats
 	}
 	return l.Exports[disk]
 }
