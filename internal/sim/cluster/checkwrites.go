@@ -58,7 +58,8 @@ func (s *Sim) continues(x *half, from qemusim.Content) bool {
 	switch {
 	case from == h.last:
 		return true
-	case h.strays[q] && (!named || x.ownersDoing()):
+	case (h.strays[q] || h.strays[from.By()]) && (!named || x.ownersDoing()):
+		h.strays[q] = true
 		return false
 	case h.strays[q], h.strays[from.By()]:
 		s.fig.count("(a guest went on from disks that a person had chosen)")
