@@ -54,7 +54,8 @@ func isTarget(w ft.ServeRecord, h ft.LeaseHolder) bool {
 // may be old. While its host counts as lost, there is no answer, since the failover may be given up
 // for that reason at this very moment. Nor is there one while another host reports the guest as active.
 //
-// A primary that asked to be bound and was rejected may serve as before.
+// A primary that asked to be bound and was rejected may serve as before. One that was replaced always gets an answer, or it would never
+// be paused, and would keep the next secondary from taking over.
 func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDecision, bool) {
 	if a.Down && isTarget(w, a.Half) {
 		at := v.Host(a.Half.Host)
@@ -63,10 +64,11 @@ func Superseded(w ft.ServeRecord, a wire.LeaseRequest, v *ft.View) (ft.LeaseDeci
 	if a.Half.Bound && !w.Failing() && !w.Stale(a.Half.Host, a.Half.Generation) {
 		return ft.LeaseGranted, true
 	}
-	if w.Stale(a.Half.Host, a.Half.Generation) && !w.Failing() && servedBy(v, w.Host, a.Half.UUID) {
+	replaced := w.Stale(a.Half.Host, a.Half.Generation) && !w.Failing()
+	if replaced && servedBy(v, w.Host, a.Half.UUID) {
 		return ft.LeaseRevoked, true
 	}
-	return ft.LeaseWait, !a.Standalone
+	return ft.LeaseWait, replaced || !a.Standalone
 }
 
 // ServedElsewhere returns another host that reports the guest of a half as running and not as a

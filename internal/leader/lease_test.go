@@ -43,6 +43,10 @@ func TestAHalfThatDoesNotServeAsks(t *testing.T) {
 	if got, _ := Superseded(over, wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Down: true}, &stale); got == ft.LeaseRevoked {
 		t.Error("a primary is ended for one that an old report tells of")
 	}
+	leaves := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-a", Generation: 3}, Standalone: true}
+	if got, ok := Superseded(over, leaves, &stale); got != ft.LeaseWait || !ok {
+		t.Errorf("a primary that was replaced wants to leave its secondary: %v, %v, want it to wait", got, ok)
+	}
 	// The leader may be about to give up the failover, because the host is lost.
 	v.Hosts[0].State = ft.StateDead
 	q := wire.LeaseRequest{Half: ft.LeaseHolder{Pair: "web", UUID: "u", Host: "host-b", Generation: 3}, Down: true}
