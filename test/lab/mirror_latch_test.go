@@ -149,6 +149,7 @@ func TestAReplicasDiskIsFullWithoutAnAgent(t *testing.T) {
 // operator lets it go on.
 //
 //test:long
+//test:long-debian13
 func TestMirrorWithoutAMajority(t *testing.T) {
 	withSettings(t, "FTLAB_FAILOVER=auto")
 	g := newLatchedGuest(t, "host-d")
@@ -204,6 +205,7 @@ func TestCOLOWithoutAMajority(t *testing.T) {
 // without it, and is not paused.
 //
 //test:long
+//test:long-debian13
 func TestAReplicaIsLost(t *testing.T) {
 	withSettings(t)
 	g := newLatchedGuest(t, "host-d")
@@ -245,6 +247,7 @@ func TestAReplicaIsLost(t *testing.T) {
 // A guest with an I/O thread writes while it is protected, and loses its replica and its relay. It is never paused, and never hangs.
 //
 //test:long
+//test:long-debian13
 func TestMirrorWithAnIOThread(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", true, "--threads", "1")
 	w, paused := probe(t), pausesOf(t, "host-b", "web")
