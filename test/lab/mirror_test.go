@@ -314,6 +314,45 @@ func TestMirrorAcrossACut(t *testing.T) {
 	wantAt(t, homes{"web": "host-c"})
 }
 
+// The guest's host is cut off, and a snapshot waits for a held write, so QEMU takes no further command. The guest cannot be paused when its
+// lease ends, and is taken off the network instead. It serves again when the host is back.
+//
+//test:long
+func TestABlockedGuestAcrossACut(t *testing.T) {
+	p := newProtectedGuest(t, "host-b", false)
+	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
+	p.mirrored(t, "host-c")
+	w := probe(t)
+	tap := strings.Fields(lab(t, "virsh", "host-b", "-q", "domiflist", "web"))[0]
+	tapIsUp := func(want bool) func() error {
+		return func() error {
+			if up := lab(t, "exec", "host-b", "ip", "-oneline", "link", "show", "up", "dev", tap); (up != "") != want {
+				return fmt.Errorf("ip link show up: %q", up)
+			}
+			return nil
+		}
+	}
+	lab(t, "link", "host-b", "down")
+	cut := time.Now()
+	time.Sleep(1500 * time.Millisecond) // the guest writes once a second
+	snapshot := make(chan error, 1)
+	go func() {
+		snapshot <- labErr("virsh", "host-b", "snapshot-create-as", "web", "night", "--disk-only", "--no-metadata",
+			"--diskspec", "vda,file=/var/lib/libvirt/images/web.night", "--diskspec", "sdb,snapshot=no")
+	}()
+	eventually(t, 30*time.Second, tap+" down", tapIsUp(false))
+	t.Logf("cut off -> the guest is off the network %v", time.Since(cut).Round(100*time.Millisecond))
+
+	lab(t, "link", "host-b", "up")
+	eventually(t, 2*time.Minute, tap+" up", tapIsUp(true))
+	if err := <-snapshot; err != nil {
+		t.Error(err)
+	}
+	w.goesOn(t)
+	p.mirrored(t, "host-c")
+	w.goesOn(t)
+}
+
 // A host loses its power. Its fence device confirms that, and the guest starts from its replica: by the leader alone, or by an
 // operator's commands.
 //

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/lease"
+	"ftagent/internal/relay"
 )
 
 // withWatchdogs gives each host a watchdog, and lets the leader fail over on its own. It comes before the guests: the
@@ -74,9 +76,26 @@ func (m mirroredGuest) lastRan(t *testing.T, h ft.HostID) time.Time {
 	return is.ModTime()
 }
 
-// A host with three mirrored guests that write falls silent, and has no fence device. The leader waits until the guests
-// have stopped there, and starts them from their replicas with every write that had been acknowledged. If the host's agent
-// can pause them, it does. Otherwise the watchdog resets the host.
+// started waits until the guest runs on the host of its replica, and returns when that process began.
+func (m mirroredGuest) started(t *testing.T) time.Time {
+	t.Helper()
+	eventually(t, 2*time.Minute, m.name+" on "+string(m.replica), func() error {
+		if is := strings.TrimSpace(lab(t, "virsh", string(m.replica), "domstate", m.name)); is != "running" {
+			return errors.New(is)
+		}
+		return nil
+	})
+	out := lab(t, "exec", string(m.replica), "date", "--reference", "/run/libvirt/qemu/"+m.name+".pid", "--iso-8601=ns")
+	at, err := time.Parse(time.RFC3339, strings.TrimSpace(out))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return at
+}
+
+// A host with three mirrored guests that write and require the watchdog falls silent, and has no fence device. The guests start from
+// their replicas only when they have stopped there, with every write that had been acknowledged. If the host's agent can pause them, it
+// does. Otherwise the watchdog resets the host.
 //
 //test:long
 func TestWatchdog(t *testing.T) {
@@ -99,7 +118,7 @@ func TestWatchdog(t *testing.T) {
 			}
 			for i, m := range all {
 				all[i].w = probeAt(t, m.address)
-				p.ftctl(t, "protect", m.name, "--kind", "mirror", "--to", string(m.replica), "--yes")
+				p.ftctl(t, "protect", m.name, "--kind", "mirror", "--to", string(m.replica), "--require-watchdog", "--yes")
 			}
 			for _, m := range all {
 				p.copied(t, m.name, m.replica)
@@ -115,17 +134,7 @@ func TestWatchdog(t *testing.T) {
 				lab(t, f...)
 			}
 			began := time.Now()
-			eventually(t, time.Minute, "word of the wait", func() error {
-				s, err := status(t, p.at)
-				for _, a := range s.Alarms {
-					if a.Code == ft.AlarmFailover && strings.Contains(a.Text, "its watchdog has reset it by") && strings.Contains(a.Text, "then others start web, web-2, web-3") {
-						t.Logf("after %v: %s", time.Since(began).Round(time.Second), a.Text)
-						return nil
-					}
-				}
-				return errors.Join(err, fmt.Errorf("%+v", s.Alarms))
-			})
-			started := map[string]time.Time{}
+			begun := map[string]bool{}
 			eventually(t, 2*time.Minute, "the failovers", func() error {
 				for d := json.NewDecoder(strings.NewReader(p.ftctl(t, "events", "--kind", "failover", "-o", "json"))); d.More(); {
 					var e ft.Event
@@ -133,15 +142,17 @@ func TestWatchdog(t *testing.T) {
 						return err
 					}
 					if e.At.After(began) && e.Outcome == "begun" {
-						started[e.Pair] = e.At
+						begun[e.Pair] = true
 					}
 				}
-				if len(started) < len(all) {
-					return fmt.Errorf("%v", started)
+				if len(begun) < len(all) {
+					return fmt.Errorf("%v", begun)
 				}
 				return nil
 			})
+			started := map[string]time.Time{}
 			for _, m := range all {
+				started[m.name] = m.started(t)
 				hasTick(t, m.replica, m.image(), m.lastTold())
 			}
 			for _, m := range all {
@@ -150,6 +161,9 @@ func TestWatchdog(t *testing.T) {
 				t.Logf("%s: last ran on host-b after %v, was started on %s after %v, and serves after %v", m.name, ran.Sub(began).Round(100*time.Millisecond), m.replica, started[m.name].Sub(began).Round(100*time.Millisecond), time.Since(began).Round(time.Second))
 				if !ran.Before(started[m.name]) {
 					t.Errorf("%s ran on two hosts", m.name)
+				}
+				if waited := started[m.name].Sub(began); waited < lease.QuietAfter-relay.LeaseFor { // its last beat may be older than the fault
+					t.Errorf("%s was started after %v, before the watchdog had to reset its host", m.name, waited)
 				}
 			}
 			if off := strings.Contains(lab(t, "status"), "host-b   fd1   10.77.0.12   off "); off != tt.resets {
