@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -86,13 +87,11 @@ func probeAt(t *testing.T, address string) *prober {
 		}
 	}()
 	t.Cleanup(func() { p.stop() })
-	eventually(t, 2*time.Minute, "a connection to the guest", func() error {
-		for _, s := range p.seen() {
-			if s.Event == "tcp-open" {
-				return nil
-			}
+	eventually(t, 2*time.Minute, "a connection to the guest, and its first state", func() error {
+		if !slices.ContainsFunc(p.seen(), func(s sight) bool { return s.Event == "tcp-open" }) || lastState(p).Boot == "" {
+			return errors.New("none yet")
 		}
-		return errors.New("none yet")
+		return nil
 	})
 	return p
 }
