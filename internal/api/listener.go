@@ -155,7 +155,9 @@ func (l *Listener) admit(ctx context.Context, conn net.Conn) {
 	err := tc.HandshakeContext(hctx)
 	cancel()
 	if err != nil {
-		l.log.Warn().Err(err).Str("from", remoteIP(conn)).Msg("tls handshake failed")
+		if !errors.Is(err, io.EOF) { // an agent that asks whether this host's kernel answers hangs up at once
+			l.log.Warn().Err(err).Str("from", remoteIP(conn)).Msg("tls handshake failed")
+		}
 		linger(conn)
 		return
 	}
