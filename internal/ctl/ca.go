@@ -111,7 +111,7 @@ writes the files of libvirt and QEMU instead, which encrypt migrations:
     OUT/etc/pki/libvirt/servercert.pem, clientcert.pem
     OUT/etc/pki/libvirt/private/serverkey.pem, clientkey.pem
     OUT/etc/pki/qemu/ca-cert.pem, server-cert.pem, server-key.pem
-    OUT/etc/pki/qemu/client-cert.pem, client-key.pem
+    OUT/etc/pki/qemu/client-cert.pem, client-key.pem, dh-params.pem
 
 With --role the certificate is for a person or a program that uses "ftctl --host":
 ca.pem, NAME.pem and NAME.key. A viewer can only look. An operator can also make and apply

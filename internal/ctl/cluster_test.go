@@ -286,7 +286,7 @@ func TestCAIssue(t *testing.T) {
 	if errs, code := command(t.Context(), io.Discard, new(int), "ca", "issue", "host-b", "--config", file, "--libvirt", "--out", out); code != 0 {
 		t.Fatalf("issue --libvirt: exit %d: %s", code, errs)
 	}
-	for _, f := range []string{"CA/cacert.pem", "libvirt/servercert.pem", "libvirt/private/serverkey.pem", "libvirt/private/clientkey.pem", "qemu/ca-cert.pem", "qemu/client-key.pem"} {
+	for _, f := range []string{"CA/cacert.pem", "libvirt/servercert.pem", "libvirt/private/serverkey.pem", "libvirt/private/clientkey.pem", "qemu/ca-cert.pem", "qemu/client-key.pem", "qemu/dh-params.pem"} {
 		st, err := os.Stat(filepath.Join(out, "etc/pki", f))
 		if err != nil {
 			t.Error(err)
@@ -364,5 +364,8 @@ func TestLibvirtCertificate(t *testing.T) {
 		if read(t, filepath.Join(dir, f)) != read(t, want) {
 			t.Errorf("%s is not %s", f, want)
 		}
+	}
+	if got := read(t, filepath.Join(dir, "qemu/dh-params.pem")); !strings.Contains(got, "BEGIN DH PARAMETERS") {
+		t.Errorf("QEMU's Diffie-Hellman parameters: %q", got)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -207,12 +206,8 @@ func (m *Machine) enter(ctx context.Context, d clusterDir, id credentials, h Hos
 		return err
 	}
 	if h.Libvirt {
-		pki := d
-		pki.gid = qemuGroup()
-		for _, f := range libvirtFiles(id) {
-			if err := pki.write(filepath.Join("/", m.Root, f.path), f.b, f.secret); err != nil {
-				return err
-			}
+		if err := m.writeLibvirt(d, id); err != nil {
+			return err
 		}
 		m.say("libvirt and QEMU find this host's certificate below /etc/pki.")
 	}

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	_ "embed"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -185,6 +186,30 @@ func libvirtFiles(id credentials) []file {
 			file{"etc/pki/qemu/" + end + "-key.pem", id.key, true})
 	}
 	return files
+}
+
+// ffdhe2048 is the Diffie-Hellman group of that name from RFC 7919.
+//
+//go:embed dh-params.pem
+var ffdhe2048 []byte
+
+// dhParams saves each QEMU that starts a TLS server the search for a prime of its own. That can take seconds, and a guest's writes
+// wait for it when its replica is restarted.
+var dhParams = file{"etc/pki/qemu/dh-params.pem", ffdhe2048, false}
+
+// writeLibvirt writes the files of libvirt and QEMU. It keeps Diffie-Hellman parameters that are there.
+func (m *Machine) writeLibvirt(d clusterDir, id credentials) error {
+	d.gid = qemuGroup()
+	files := libvirtFiles(id)
+	if _, err := os.Stat(filepath.Join("/", m.Root, dhParams.path)); errors.Is(err, fs.ErrNotExist) {
+		files = append(files, dhParams)
+	}
+	for _, f := range files {
+		if err := d.write(filepath.Join("/", m.Root, f.path), f.b, f.secret); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // libvirtFree returns an error if --libvirt would replace certificates or keys that are not from a cluster's authority.

@@ -70,7 +70,7 @@ func (m *Machine) Issue(host ft.HostID, ips []net.IP, out string, libvirt bool) 
 	}
 	files := []file{{"ca.pem", id.ca, false}, {"host.pem", id.cert, false}, {"host.key", id.key, true}}
 	if libvirt {
-		files, d.gid = libvirtFiles(id), qemuGroup()
+		files, d.gid = append(libvirtFiles(id), dhParams), qemuGroup()
 	}
 	return m.writeIssued(d, out, files)
 }

@@ -31,6 +31,7 @@ etc_files() { # HOST: what differs from the machine's /etc
   certificate "$host" "${ADDRESS[$host]}"
   cp "$pki/ca.pem" "$etc/pki/CA/cacert.pem"
   cp "$pki/ca.pem" "$etc/pki/qemu/ca-cert.pem"
+  cp "$HERE/../../internal/ctl/setup/dh-params.pem" "$etc/pki/qemu/"
   cp "$pki/ca.pem" "$etc/ftagent/ca.pem"
   for end in server client; do
     cp "$pki/$host.pem" "$etc/pki/libvirt/${end}cert.pem"

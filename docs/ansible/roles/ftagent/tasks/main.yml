@@ -14,7 +14,7 @@
   loop: [CA, libvirt, libvirt/private, qemu]
 - name: libvirt's and QEMU's certificates
   ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: root, mode: "0644"}
-  loop: [CA/cacert.pem, libvirt/servercert.pem, libvirt/clientcert.pem, qemu/ca-cert.pem, qemu/server-cert.pem, qemu/client-cert.pem]
+  loop: [CA/cacert.pem, libvirt/servercert.pem, libvirt/clientcert.pem, qemu/ca-cert.pem, qemu/server-cert.pem, qemu/client-cert.pem, qemu/dh-params.pem]
   register: libvirt_pki
 - name: their keys, which QEMU must read
   ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: "{{ ftagent_qemu_group }}", mode: "0640"}
