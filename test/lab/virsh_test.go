@@ -130,7 +130,12 @@ func TestVirshOnAReplica(t *testing.T) {
 	})
 	g.write("host-c")
 
-	tries("host-b", "snapshot-create-as web before")
+	tries("host-b", "snapshot-create-as web refused")
+	g.resynced(func() {
+		lab(t, "agent", "host-b", "stop") // QEMU takes no internal snapshot of a replica, so its process must stay off
+		lab(t, "virsh", "host-b", "destroy web; snapshot-create-as web before")
+		lab(t, "agent", "host-b", "start")
+	})
 	g.write("host-c")
 	g.resynced(func() { tries("host-b", "snapshot-revert web before --force") })
 
@@ -139,6 +144,7 @@ func TestVirshOnAReplica(t *testing.T) {
 	g.mirrored(t, "host-b")
 	g.switches("host-c")
 	g.write("host-b")
+	g.types("backup", "web", "--", "./lab", "virsh", "host-b", "snapshot-create-as", "web", "own") // it is no replica any more
 	lab(t, "virsh", "host-b", "destroy", "web")
 	lab(t, "virsh", "host-b", "start", "web")
 	g.hasWrites("host-b")

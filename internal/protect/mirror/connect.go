@@ -92,6 +92,9 @@ func (t *job) disconnect(ctx context.Context) error {
 		if err == nil {
 			err = datapath.EndResync(ctx, q, 0)
 		}
+		if err == nil { // a process that was a replica has this node, with which QEMU takes no internal snapshot
+			err = q.Sweep(ctx, beatsNode)
+		}
 		if err != nil {
 			return err
 		}

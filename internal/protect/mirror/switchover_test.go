@@ -442,3 +442,16 @@ func TestAReplicaIsStartedAnew(t *testing.T) {
 		}
 	})
 }
+
+// Nothing is left of a process's time as a replica when its guest is unprotected.
+func TestAGuestThatHasSwitchedOverBecomesOrdinary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by vhost, several disks"])
+		mustOrder(t, w, "", "x")
+		if err := errors.Join(switchOver(t.Context(), t, w, "p", "x"), switchOver(t.Context(), t, w, "x", "p")); err != nil {
+			t.Fatal(err)
+		}
+		mustOrder(t, w, "x", "")
+		wantOrdinary(t, w, "unprotected")
+	})
+}
