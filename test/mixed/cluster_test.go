@@ -353,9 +353,17 @@ func (c *cluster) settled() {
 }
 
 // lead makes a host the leader.
+//
+// A released agent that takes the lead may gossip its new term with the name of the last leader. Hosts that do not vote then report to
+// that one until the next election, so it is restarted once.
 func (c *cluster) lead(h string) {
 	c.t.Helper()
+	began, mayBeStuck := time.Now(), c.versions[h] == older
 	c.until("host-"+h+" leads", func() bool {
+		if mayBeStuck && time.Since(began) > c.waitMax/4 {
+			mayBeStuck = false
+			c.start(older, h)
+		}
 		_, _ = c.ask(today, "leader", "transfer", "host-"+h) // repeated if it was refused
 		s := c.status()
 		return s.Settled && s.Leader != nil && *s.Leader == ft.HostID("host-"+h)
