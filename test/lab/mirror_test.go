@@ -362,7 +362,7 @@ func TestMirrorAfterAFence(t *testing.T) {
 		t.Run(by, func(t *testing.T) {
 			p := newProtectedGuest(t, "host-f", false)
 			withStrip(t, by == "leader")
-			p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
+			p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--require-watchdog", "--yes") // or it would not wait for the device
 			p.mirrored(t, "host-c")
 			last := lastState(probe(t))
 			lab(t, "crash", "host-f")
