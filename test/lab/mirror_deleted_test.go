@@ -12,7 +12,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Somebody deletes the definition of a mirrored guest by mistake, first while it runs, then after it was stopped. It starts from its
+// Somebody deletes the definition of a mirrored guest by mistake, first after it was stopped, then while it runs. It starts from its
 // replica, but only with --force, since it may have been deleted on purpose.
 //
 //test:long
@@ -21,7 +21,7 @@ func TestMirrorDeleted(t *testing.T) {
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-f", "--yes")
 	p.mirrored(t, "host-f")
 	at, to := ft.HostID("host-c"), ft.HostID("host-f")
-	for _, commands := range [][]string{{"undefine", "destroy"}, {"destroy", "undefine"}} {
+	for _, commands := range [][]string{{"destroy", "undefine"}, {"undefine", "destroy"}} { // the second may leave it transient
 		last := lastState(probe(t))
 		for _, c := range commands {
 			lab(t, "virsh", string(at), c, "web")
