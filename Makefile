@@ -127,7 +127,7 @@ LAB_GO_TEST = $(TOOL) gotestsum --format standard-verbose --hide-summary=skipped
 
 lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, skip those that take minutes (root)
 	@test/lab/setup
-	$(LAB_GO_TEST) -timeout 30m -run '$(RUN)' $(if $(RUN),,-skip '$(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)')
+	$(LAB_GO_TEST) -timeout 45m -run '$(RUN)' $(if $(RUN),,-skip '$(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)')
 
 kills: ## kill a mirrored guest's QEMU, relay and replica under load, and check that the replica has every acknowledged write (root)
 	@test/lab/setup

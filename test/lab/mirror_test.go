@@ -20,8 +20,8 @@ import (
 // the replica, which stays current while daemons are restarted, and is so again after the network was cut for a moment. When the replica is lost,
 // the guest keeps running and gets another. Then the guest's host loses power: the guest starts from the replica, with
 // every write that had been acknowledged. Nobody can start it from its old disks. Then the leader fails it over on its
-// own: its host's agent dies, and a watchdog resets the host; the next one is cut off for good, and a fence device
-// switches it off. In the end it is an ordinary guest.
+// own: its host's agent dies, and a watchdog resets the host; the next one is cut off, and ends the old
+// guest when it is back. In the end it is an ordinary guest.
 func TestMirrorStory(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false, "--uefi", "--threads", "1", "--memory", "192")
 	w := probe(t)
@@ -128,7 +128,6 @@ func TestMirrorStory(t *testing.T) {
 
 	withWatchdogs(t)
 	at = p.takenOver(t, w, "agent", string(at), "kill")
-	withStrip(t, true)
 	at = p.takenOver(t, w, "link", string(at), "down")
 
 	p.ftctl(t, "unprotect", "--all", "--yes")
@@ -196,12 +195,19 @@ func (p *protectedGuest) takenOver(t *testing.T, w *prober, fault ...string) ft.
 	p.has(t, to, last)
 	serves(t)
 	t.Logf("%s -> the guest starts on %s %v, -> it serves %v", strings.Join(fault, " "), to, started.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
-	if is := lab(t, "status"); !regexp.MustCompile(string(lost) + ` +\S+ +\S+ +off `).MatchString(is) {
-		t.Errorf("%s has power:\n%s", lost, is)
+	is := lab(t, "status")
+	if off := regexp.MustCompile(string(lost) + ` +\S+ +\S+ +off `).MatchString(is); off != (fault[0] == "agent") {
+		t.Errorf("want only a host without its agent to be reset:\n%s", is)
 	}
 	lab(t, "hostup", string(lost))
-	lab(t, "agent", string(lost), "start")
+	lab(t, "mend")
 	p.settled(t)
+	eventually(t, 2*time.Minute, "the old guest ended", func() error {
+		if is := strings.TrimSpace(lab(t, "virsh", string(lost), "dumpxml", "web")); strings.Contains(is, `role="primary"`) {
+			return errors.New("it is still the primary there")
+		}
+		return nil
+	})
 	p.mirrored(t, "")
 	return to
 }
