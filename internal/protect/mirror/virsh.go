@@ -66,11 +66,16 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 	g, err := q.Graph(ctx)
 	for _, n := range g.Nodes {
-		if strings.HasPrefix(n.Name, protect.Placeholders) && (g.HasDrive(n.Name) || len(g.Parents(n.Name)) > 0) {
+		if isPlaceholder(n.Name) && (g.HasDrive(n.Name) || len(g.Parents(n.Name)) > 0) {
 			return true, err
 		}
 	}
 	return false, err
+}
+
+// isPlaceholder tells a placeholder from the nodes of each replica, whose names begin alike.
+func isPlaceholder(node string) bool {
+	return strings.HasPrefix(node, protect.Placeholders) && !slices.Contains([]string{beatsNode, flusher, lobby}, node)
 }
 
 // whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.
