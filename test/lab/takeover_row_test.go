@@ -140,14 +140,17 @@ func (r *row) inSync(above int) error {
 	})
 }
 
-// unprotected waits until ftctl says that the guest runs without its replica.
+// unprotected waits until ftctl says that the guest runs without its replica, or the leader has resynced that already.
 func (r *row) unprotected() error {
 	return soon(func() error {
 		l, err := r.pair()
-		if err == nil && (l.Status != ft.PairUnprotected || l.Protection.State != ft.ProtectionUnprotected) {
-			err = fmt.Errorf("want it unprotected: it is %s %s %+v", l.Status, l.Reason, *l.Protection)
+		if err != nil || l.Protection.Generation > r.generation {
+			return err
 		}
-		return err
+		if l.Status != ft.PairUnprotected || l.Protection.State != ft.ProtectionUnprotected {
+			return fmt.Errorf("want it unprotected: it is %s %s %+v", l.Status, l.Reason, *l.Protection)
+		}
+		return nil
 	})
 }
 
