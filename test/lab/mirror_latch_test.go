@@ -226,13 +226,14 @@ func TestAReplicaIsLost(t *testing.T) {
 	for _, command := range []string{
 		`"object-add","arguments":{"qom-type":"throttle-group","id":"hang","limits":{"bps-write":1}}`,
 		`"blockdev-add","arguments":{"driver":"throttle","node-name":"hang","throttle-group":"hang","file":"libvirt-1-storage"}`,
-		`"block-export-add","arguments":{"type":"nbd","id":"hang","node-name":"hang"}`, // only this activates a node of a waiting QEMU
+		`"block-export-add","arguments":{"type":"nbd","id":"hang","node-name":"hang"}`, // is refused, but activates the node first
 		`"blockdev-reopen","arguments":{"options":[{"driver":"qcow2","node-name":"libvirt-1-format","file":"hang","backing":null}]}`,
 	} {
-		if out := lab(t, "virsh", string(g.replica), "qemu-monitor-command", upgradedName, `{"execute":`+command+`}`); strings.Contains(out, `"error"`) {
+		if out := lab(t, "virsh", string(g.replica), "qemu-monitor-command", upgradedName, `{"execute":`+command+`}`); strings.Contains(out, `"error"`) && !strings.Contains(command, "export") {
 			fatalf(t, "%s: %s", command, out)
 		}
 	}
+	wantAcknowledged(t, g.begin(t)) // the throttle lets the first requests pass
 	write := g.begin(t)
 	began = time.Now()
 	wantHeld(t, write, 3*time.Second)

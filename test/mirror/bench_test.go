@@ -63,14 +63,12 @@ func BenchmarkFio(b *testing.B) {
 	b.Run("hop", func(b *testing.B) {
 		p := on()
 		direct, relayed := p.hop()
-		table := "\n| 4 KiB, random | Queue depth | To the replica | Through the relay | The hop | The relay's CPU |\n| --- | --- | --- | --- | --- | --- |\n"
+		table := "\n| 4 KiB, random | Queue depth | To the replica | Through the relay | The hop |\n| --- | --- | --- | --- | --- |\n"
 		for _, l := range loads[2:4] {
-			began, writes := p.cpu(), p.record().Counters.Writes
 			all := l.measure(b, library, []string{direct, relayed})
-			cpu := (p.cpu() - began) / float64(p.record().Counters.Writes-writes)
 			took := func(n int) float64 { return medianOf(all, func(iops []float64) float64 { return 1e6 / iops[n] }) }
 			hop := medianOf(all, func(iops []float64) float64 { return 1e6/iops[1] - 1e6/iops[0] })
-			table += fmt.Sprintf("| %s | %d | %.0f µs | %.0f µs | %.0f µs | %.0f µs |\n", l.name, l.depth, took(0), took(1), hop, cpu)
+			table += fmt.Sprintf("| %s | %d | %.0f µs | %.0f µs | %.0f µs |\n", l.name, l.depth, took(0), took(1), hop)
 		}
 		b.Log(table)
 	})
@@ -187,13 +185,6 @@ func (p *pair) hop() (direct, relayed string) {
 	p.must(p.relay.Join(p.Context(), uuid, p.away.Target))
 	p.must(p.relay.Latch(p.Context(), uuid, p.away.Generation))
 	return "nbd://127.0.0.1:" + p.promptTarget() + "/load", fmt.Sprintf("nbd://%s:%d/%s", g.Address, g.Port, g.Export(disk.Target))
-}
-
-// cpu returns the microseconds that this process has used. It runs the relay, and otherwise only waits for fio.
-func (p *pair) cpu() float64 {
-	var used syscall.Rusage
-	p.must(syscall.Getrusage(syscall.RUSAGE_SELF, &used))
-	return float64(used.Utime.Nano()+used.Stime.Nano()) / 1e3
 }
 
 // fio returns the operations per second of a short run.
