@@ -108,12 +108,12 @@ func (c *Client) OutdateSecondary(ctx context.Context, r wire.SecondaryRef) erro
 
 // Beat asks the host of a replica for the lease that a beat of the relay grants. ft.RefusedOutdated means that the replica has resigned.
 func (c *Client) Beat(ctx context.Context, r wire.SecondaryRef) error {
-	return c.call(ctx, http.MethodPost, "/v1/colo/beat", r, nil)
+	return c.call(ctx, http.MethodPost, "/v1/replicas/beat", r, nil)
 }
 
 // ReopenReplica prepares a replica for a new connection of the relay. ft.RefusedOutdated means that it has resigned.
 func (c *Client) ReopenReplica(ctx context.Context, r wire.ReopenRequest) error {
-	return c.call(ctx, http.MethodPost, "/v1/colo/reopen", r, nil)
+	return c.call(ctx, http.MethodPost, "/v1/replicas/reopen", r, nil)
 }
 
 // ReleaseReplica makes the host of a mirrored guest continue without the replica on the asking host, and returns when it does.
