@@ -131,7 +131,7 @@ lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, s
 
 kills: ## kill a mirrored guest's QEMU, relay and replica under load, and check that the replica has every acknowledged write (root)
 	@test/lab/setup
-	$(GO) test -tags lab -count=1 -run 'QEMUIO|Libnbd' ./internal/relay/server
+	$(GO) test -tags lab -count=1 -run '$(call marked,interop,./internal/relay)' ./internal/relay/server
 	$(GO) test -tags lab -v -count=1 -timeout 30m -parallel 4 ./test/mirror
 
 ROWS ?= .

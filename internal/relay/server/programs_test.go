@@ -74,6 +74,7 @@ func (r *rig) certificates() (dir string, o api.TLSOptions) {
 	return dir, o
 }
 
+//test:interop
 func TestFromQEMUIOThroughTheRelayToQEMUNBD(t *testing.T) {
 	for _, encrypted := range []bool{false, true} {
 		t.Run(fmt.Sprint("TLS=", encrypted), func(t *testing.T) {
@@ -125,6 +126,7 @@ func TestFromQEMUIOThroughTheRelayToQEMUNBD(t *testing.T) {
 	}
 }
 
+//test:interop
 func TestLibnbdWritesAndReadsThroughTheRelay(t *testing.T) {
 	r := newRig(t)
 	p := r.latch(1)
@@ -145,6 +147,7 @@ func TestLibnbdWritesAndReadsThroughTheRelay(t *testing.T) {
 	}
 }
 
+//test:interop
 func TestQEMUIOStartsTLSWithOurServer(t *testing.T) {
 	r := newRig(t)
 	dir, own := r.certificates()
