@@ -97,7 +97,8 @@ func (x *half) unannounced() bool {
 	if latched, _ := x.qemu().Latches(); x.procs.started != x.qemu() || latched > 0 {
 		return false
 	}
-	return x.ownersDoing() || !x.at.heardSince(x.startedAt, 2*knownAfter)
+	noticed := max(2*knownAfter, x.at.rate.True(2*knownAfter)) // its agent looks by its own clock
+	return x.ownersDoing() || !x.at.heardSince(x.startedAt, noticed)
 }
 
 // mayTakeOverFrom reports whether this half is a replica of another one that is not outdated: neither by the ledger nor by its own host.
