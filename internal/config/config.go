@@ -26,6 +26,7 @@ type Config struct {
 	Protect     Protect
 	Replication Replication
 	Failover    Failover
+	Verify      Verify
 	Promotion   Promotion
 	Group       Group
 	Page        Page
@@ -167,6 +168,13 @@ type Auto struct {
 	Even float64 `json:",omitempty"` // omitted when 0, because older agents do not know it
 }
 
+// Verify is [verify]: the comparison of mirrored guests with their replicas.
+type Verify struct {
+	Every     time.Duration // 0: only by request
+	Windows   []ft.Window   // none: at any time
+	Bandwidth MiBps
+}
+
 // Log is [log].
 type Log struct {
 	Level  string // debug, info, warn, error
@@ -207,6 +215,7 @@ func defaults() *Config {
 			Bridge: ft.COLOBridge, MaxUnprotectedPairs: 1, Ports: Ports{49300, 49399},
 		},
 		Failover:  Failover{Mode: "confirm", FenceAfter: ft.DefaultFenceAfter, PromoteAfter: ft.DefaultPromoteAfter},
+		Verify:    Verify{Bandwidth: 50},
 		Group:     Group{Programs: "/etc/ftagent/move.d", Timeout: 10 * time.Second},
 		Promotion: Promotion{Programs: "/etc/ftagent/promote.d", Timeout: 5 * time.Minute},
 		Audit:     Audit{Keep: 180 * 24 * time.Hour, Size: 32},

@@ -97,6 +97,10 @@ func (c *Config) keys() []key {
 		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a secondary in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
 
+		{"verify.every", "how often the leader has each mirrored guest compared with its replica; 0s: never; ftctl cluster init writes 7d", duration(&c.Verify.Every, 0, 365*24*time.Hour)},
+		{"verify.windows", "when those verifications may begin, as cron fields: minute hour day month weekday; empty: always", windows(&c.Verify.Windows)},
+		{"verify.bandwidth", "how fast a verification reads the disks of a guest of this host, and its replica", amount(&c.Verify.Bandwidth, "50MiB/s", 4, 1<<20, ParseMiBps, MiBps.String)},
+
 		{"replication.address", "this host's address in the network that carries writes to replicas, resyncs, the memory of switchovers, and COLO; default: that of libvirt.migrate_uri or of the API", str(&c.Replication.Address, "IP address", checkIP)},
 
 		{"colo.mode", "while a move copies memory, the guest runs unprotected (available) or is paused (strict)", choice(&c.Replication.Mode, "available", "strict")},

@@ -114,6 +114,8 @@ type Guest struct {
 	Stopped Stop `json:"stopped,omitempty"`
 	// Unready is why the host of a mirrored guest's replica could not start the guest now; empty: it could.
 	Unready string `json:"unready,omitempty"`
+	// Verification is the newest one of a mirrored guest that its agent has begun; nil: there is none.
+	Verification *Verification `json:"verification,omitempty"`
 	// NoLink names the bridges and interfaces of the host that a half of a mirrored or COLO pair needs, and that have no
 	// link.
 	NoLink []string `json:"no_link,omitempty"`

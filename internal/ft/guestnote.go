@@ -45,6 +45,8 @@ type GuestNote struct {
 	// The guest may have written without its replica, unknown to the ledger: its host was up without its agent and without beats, or the
 	// ledger was recovered from a copy that may be old. Until a beat comes, the replica takes over only with --force.
 	Unwatched bool `json:"unwatched,omitempty"`
+	// The newest verification of its replica that was complete, or has found a difference.
+	Verified Verification `json:"verified,omitzero"`
 }
 
 // Protected reports whether the guest is to be protected.

@@ -301,6 +301,10 @@ type PairProtection struct {
 	AwaitsRelay *RelayWait `json:"awaits_relay,omitempty"`
 	// It was protected with --require-watchdog.
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`
+	// The newest verification of its replica that was complete, or has found a difference; left out: there was none.
+	Verified *Verification `json:"verified,omitempty"`
+	// Its newest verification, if that runs or has ended early, as long as the guest's host remembers it.
+	Verifying *Verification `json:"verifying,omitempty"`
 	// The CD and floppy drives, such as hdc, that would be empty on the replica's host, which lacks their media; left out: none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
 	// The snapshots and backup checkpoints on the guest's host, as last reported; left out: none.

@@ -71,6 +71,8 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 		config.Edit{Key: "cluster.voters", Value: config.List(voters)},
 		config.Edit{Key: "protect.kind", Value: config.Text("mirror")},
 		config.Edit{Key: "failover.mode", Value: config.Text("auto")},
+		config.Edit{Key: "verify.every", Value: config.Text("7d")},
+		config.Edit{Key: "verify.windows", Value: config.List([]string{"* 1-4 * * *"})},
 		config.Edit{Key: "gossip.advertise", Value: config.Text(net.JoinHostPort(address.String(), gossipPort))})
 	if auto {
 		edits = append(edits, config.Edit{Key: "cluster.auto_voters", Value: "true"})
