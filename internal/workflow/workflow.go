@@ -143,21 +143,5 @@ func SelectHosts(s ft.Snapshot, prefix string, targets ...string) (hosts []ft.Ho
 	return hosts, nil
 }
 
-// PairOf returns the pair with this name; nil if there is none.
-func PairOf(s ft.Status, name string) *ft.PairLine {
-	if i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == name }); i >= 0 {
-		return &s.Pairs[i]
-	}
-	return nil
-}
-
-// PairNames returns the names of all pairs.
-func PairNames(s ft.Status) (names []string) {
-	for i := range s.Pairs {
-		names = append(names, s.Pairs[i].Name)
-	}
-	return names
-}
-
 // on reports whether a half, which may be nil, is on one of the hosts.
 func on(h *ft.HalfStatus, hosts []ft.HostID) bool { return h != nil && slices.Contains(hosts, h.Host) }
