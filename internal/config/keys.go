@@ -96,6 +96,10 @@ func (c *Config) keys() []key {
 
 		{"protect.kind", "what ftctl protect does without --kind: mirror the guest's disks, or run a secondary in lock-step (colo); ftctl cluster init writes mirror", choice(&c.Protect.Kind, "colo", "mirror")},
 		{"protect.tls", "encrypt the mirroring of disks, with QEMU's certificates in /etc/pki/qemu", boolean(&c.Protect.TLS)},
+		{"protect.on_shutdown", "when this host is shut down or rebooted, its protected guests stop and start again with it (stop), or first move to their replicas (move)", choice(&c.Protect.OnShutdown, "stop", "move")},
+		{"protect.reset_after", "in failover.mode auto: reset a mirrored guest of this host whose connected guest agent has not answered for this time; default: never", duration(&c.Protect.ResetAfter, 10*time.Second, 24*time.Hour)},
+		{"protect.after_delay", "for ftctl protect --after: a guest is up when its guest agent has connected, or else this long after its start", duration(&c.Protect.AfterDelay, time.Second, time.Hour)},
+		{"protect.after_timeout", "for ftctl protect --after: how long a guest waits for others at most", duration(&c.Protect.AfterTimeout, time.Second, time.Hour)},
 
 		{"verify.every", "how often the leader has each mirrored guest compared with its replica; 0s: never; ftctl cluster init writes 7d", duration(&c.Verify.Every, 0, 365*24*time.Hour)},
 		{"verify.windows", "when those verifications may begin, as cron fields: minute hour day month weekday; empty: always", windows(&c.Verify.Windows)},

@@ -31,6 +31,12 @@ type Replication struct {
 type Protect struct {
 	Kind string // colo or mirror: for guests that ftctl protect names without --kind
 	TLS  bool   // disk replication is encrypted
+	// OnShutdown is what happens to the protected guests of this host when it shuts down: stop or move.
+	OnShutdown string
+	// ResetAfter is how long a guest agent may be silent before its guest is reset; 0: for ever.
+	ResetAfter time.Duration
+	// AfterDelay is when a guest without a guest agent counts as up, and AfterTimeout how long another one waits for that at most.
+	AfterDelay, AfterTimeout time.Duration
 }
 
 // Failover is [failover].

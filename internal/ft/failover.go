@@ -42,6 +42,8 @@ type ServeRecord struct {
 	Outdated []Outdating `json:"outdated,omitempty"`
 	// What leaders have last heard of a mirrored or COLO guest from its own host.
 	Guest GuestNote `json:"guest,omitzero"`
+	// The guest's place among those that start together. Voters with older agents do not keep it.
+	Start StartOrder `json:"start,omitzero"`
 }
 
 // FailoverPhase is the progress of a failover, as recorded in the ledger.

@@ -112,6 +112,12 @@ type Guest struct {
 	// Stopped is why the primary of a mirrored or COLO pair does not run: `shut off`, `destroyed`, `saved`, `paused`, `suspended`
 	// or `crashed`. Left out: it runs, or an agent or a disk error has paused it.
 	Stopped Stop `json:"stopped,omitempty"`
+	// StopUnknown says that libvirt has no reason for `shut off`: it was restarted since, or a start has failed.
+	StopUnknown bool `json:"stop_unknown,omitempty"`
+	// Due says that such a primary is to start because its host has booted, and waits for the leader.
+	Due bool `json:"due,omitempty"`
+	// AgentConnected says that the QEMU guest agent in such a primary has opened its channel.
+	AgentConnected bool `json:"agent_connected,omitempty"`
 	// Unready is why the host of a mirrored guest's replica could not start the guest now; empty: it could.
 	Unready string `json:"unready,omitempty"`
 	// Verification is the newest one of a mirrored guest that its agent has begun; nil: there is none.

@@ -47,6 +47,8 @@ type GuestNote struct {
 	Unwatched bool `json:"unwatched,omitempty"`
 	// The newest verification of its replica that was complete, or has found a difference.
 	Verified Verification `json:"verified,omitzero"`
+	// The latest crashes of a mirrored guest's QEMU; left out: there are none.
+	Crashes Crashes `json:"crashes,omitzero"`
 }
 
 // Protected reports whether the guest is to be protected.

@@ -191,6 +191,8 @@ type Pair struct {
 	Suspended string `json:"suspended,omitempty"`
 	// Waits is why the replica of a mirrored guest can be neither made nor moved now: it waits for an upgrade.
 	Waits string `json:"waits,omitempty"`
+	// If room is short, a pair with a higher priority gets a new secondary first; left out: 0.
+	Priority int `json:"priority,omitempty"`
 }
 
 // PairByName returns the pair with a name, or nil.

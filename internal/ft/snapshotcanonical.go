@@ -206,6 +206,9 @@ func appendPair(b []byte, p *Pair) []byte {
 	if p.Waits != "" {
 		b = appendText(b, `, "waits": `, p.Waits)
 	}
+	if p.Priority != 0 {
+		b = appendInt(b, `, "priority": `, int64(p.Priority))
+	}
 	return append(b, '}')
 }
 

@@ -305,6 +305,10 @@ type PairProtection struct {
 	Verified *Verification `json:"verified,omitempty"`
 	// Its newest verification, if that runs or has ended early, as long as the guest's host remembers it.
 	Verifying *Verification `json:"verifying,omitempty"`
+	// The latest crashes of the guest's QEMU, and what is done about them; left out: there are none.
+	Crashes Crashes `json:"crashes,omitzero"`
+	// Its place among the guests that start together (--priority, --after); left out: it has neither.
+	Start StartOrder `json:"start,omitzero"`
 	// The CD and floppy drives, such as hdc, that would be empty on the replica's host, which lacks their media; left out: none.
 	EmptyDrives []string `json:"empty_drives,omitempty"`
 	// The snapshots and backup checkpoints on the guest's host, as last reported; left out: none.

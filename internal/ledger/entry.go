@@ -65,22 +65,23 @@ type Entry struct {
 	Term   ft.Term   `json:"term"`
 	Leader ft.HostID `json:"leader,omitempty"` // the proposer
 	ft.Stamped
-	Run     *ft.Run         `json:"run,omitempty"`
-	Of      string          `json:"of,omitempty"` // name of the run that an intent, result, cancel or end belongs to
-	Move    int             `json:"move,omitempty"`
-	Attempt int             `json:"attempt,omitempty"`
-	Phase   ft.MovePhase    `json:"phase,omitempty"`
-	Code    string          `json:"code,omitempty"`
-	Detail  string          `json:"detail,omitempty"`
-	Outcome ft.RunOutcome   `json:"outcome,omitempty"`
-	Abort   bool            `json:"abort,omitempty"`
-	Plan    *ft.StoredPlan  `json:"plan,omitempty"`
-	Until   time.Time       `json:"until,omitzero"` // end of a pause; zero: until somebody resumes
-	Target  string          `json:"target,omitempty"`
-	Pairs   []ft.PairChange `json:"pairs,omitempty"`
-	Groups  []ft.PairChange `json:"groups,omitempty"` // the same for groups, by name
-	Notes   []ft.NoteChange `json:"notes,omitempty"`  // belongs to EntryObserved
-	Summary *ft.Compliance  `json:"summary,omitempty"`
+	Run     *ft.Run          `json:"run,omitempty"`
+	Of      string           `json:"of,omitempty"` // name of the run that an intent, result, cancel or end belongs to
+	Move    int              `json:"move,omitempty"`
+	Attempt int              `json:"attempt,omitempty"`
+	Phase   ft.MovePhase     `json:"phase,omitempty"`
+	Code    string           `json:"code,omitempty"`
+	Detail  string           `json:"detail,omitempty"`
+	Outcome ft.RunOutcome    `json:"outcome,omitempty"`
+	Abort   bool             `json:"abort,omitempty"`
+	Plan    *ft.StoredPlan   `json:"plan,omitempty"`
+	Until   time.Time        `json:"until,omitzero"` // end of a pause; zero: until somebody resumes
+	Target  string           `json:"target,omitempty"`
+	Pairs   []ft.PairChange  `json:"pairs,omitempty"`
+	Groups  []ft.PairChange  `json:"groups,omitempty"` // the same for groups, by name
+	Notes   []ft.NoteChange  `json:"notes,omitempty"`  // belongs to EntryObserved
+	Starts  []ft.StartChange `json:"starts,omitempty"` // the same
+	Summary *ft.Compliance   `json:"summary,omitempty"`
 	// UnprotectedMS is how long a COLO move left its pair unprotected, as measured by its host, in
 	// milliseconds; only for results.
 	UnprotectedMS int64           `json:"unprotected_ms,omitempty"`

@@ -59,7 +59,7 @@ func (l *Ledger) serve(e Entry) error {
 		l.event(e, ft.Event{Kind: ft.EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s: a failover is no longer needed", h.Pair, h.Host)})
 	}
 	if w.UUID != h.UUID { // another guest has the name now
-		w.Guest = ft.GuestNote{}
+		w.Guest, w.Start = ft.GuestNote{}, ft.StartOrder{}
 	}
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
 	w.Count++

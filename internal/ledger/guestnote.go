@@ -6,7 +6,7 @@ import (
 	"ftagent/internal/ft"
 )
 
-// noteGuests applies the notes of an entry. It makes no record and changes no count, because voters that do not know notes
+// noteGuests applies the notes and start orders of an entry. It makes no record and changes no count, because voters that do not know notes
 // must decide alike. A note that was made before the pair ended does not undo that.
 func (l *Ledger) noteGuests(e Entry) {
 	if len(e.Notes) > 0 {
@@ -17,6 +17,12 @@ func (l *Ledger) noteGuests(e Entry) {
 			was := l.Records[i].Guest
 			c.Note.Began, c.Note.Ended = max(c.Note.Began, was.Began), max(c.Note.Ended, was.Ended)
 			l.Records[i].Guest = c.Note
+		}
+	}
+	for _, c := range e.Starts {
+		if w := l.ServeRecord(c.Pair); w.Count > 0 {
+			w.Start = c.Start
+			l.setRecord(w)
 		}
 	}
 	for _, c := range e.Pairs {

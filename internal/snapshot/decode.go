@@ -144,6 +144,7 @@ type pairWire struct {
 	Conflict   string         `json:"conflict"`
 	Unseen     string         `json:"unseen"`
 	Former     ft.HostID      `json:"former"`
+	Priority   int            `json:"priority"`
 	Suspended  string         `json:"suspended"`
 	Waits      string         `json:"waits"`
 }
@@ -256,7 +257,7 @@ func (w *pairWire) pair(p *ft.Pair) (err error) {
 	if !w.Primary.present {
 		return missing("primary")
 	}
-	*p = ft.Pair{Name: *w.Name, Mechanism: w.Mechanism, CacheMiB: w.CacheMiB, Separation: w.Separation, SeparateBy: w.SeparateBy, Pinned: w.Pinned, CopyGiB: w.CopyGiB, Strict: w.Strict, Conflict: w.Conflict, Unseen: w.Unseen, Former: w.Former, Suspended: w.Suspended, Waits: w.Waits}
+	*p = ft.Pair{Name: *w.Name, Mechanism: w.Mechanism, CacheMiB: w.CacheMiB, Separation: w.Separation, SeparateBy: w.SeparateBy, Pinned: w.Pinned, CopyGiB: w.CopyGiB, Strict: w.Strict, Conflict: w.Conflict, Unseen: w.Unseen, Former: w.Former, Suspended: w.Suspended, Waits: w.Waits, Priority: w.Priority}
 	if p.Primary, err = w.Primary.half.value("primary"); err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ type domainXML struct {
 	Devices  struct {
 		Disks      []libvirtxml.DomainDisk      `xml:"disk"`
 		Interfaces []libvirtxml.DomainInterface `xml:"interface"`
+		Channels   []channelXML                 `xml:"channel>target"`
 	} `xml:"devices"`
 }
 
@@ -45,6 +46,7 @@ type domain struct {
 	sources    string // see sourcesOf
 	uplinks    []string
 	loaded     []string // the drives that have a medium
+	agent      bool     // its guest agent is connected
 }
 
 // disk is a writable disk, but not a cdrom or floppy.
@@ -63,7 +65,7 @@ func parseDomain(doc string) (domain, error) {
 	if err := xml.Unmarshal([]byte(doc), &x); err != nil {
 		return domain{}, fmt.Errorf("domain xml: %w", err)
 	}
-	d := domain{uuid: x.UUID, name: x.Name}
+	d := domain{uuid: x.UUID, name: x.Name, agent: slices.Contains(x.Devices.Channels, connectedAgent)}
 	if d.uuid == "" || d.name == "" {
 		return domain{}, errors.New("domain xml: no uuid or no name")
 	}

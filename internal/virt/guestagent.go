@@ -3,12 +3,34 @@ package virt
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/digitalocean/go-libvirt"
 )
 
 // agentSeconds is how long libvirt waits for a guest's agent. It is shorter than the timeout for a call to libvirt.
 const agentSeconds = 3
+
+// channelXML is the target of a channel. libvirt updates its state when a program in the guest opens or closes the port.
+type channelXML struct {
+	Name  string `xml:"name,attr"`
+	State string `xml:"state,attr"`
+}
+
+var connectedAgent = channelXML{Name: "org.qemu.guest_agent.0", State: "connected"}
+
+// PingGuestAgent reports whether the QEMU guest agent in a guest answers within some seconds. An error means that it could not be
+// asked, for example because the guest has no channel for one, or is paused.
+func (c *Client) PingGuestAgent(ctx context.Context, uuid string) (answers bool, err error) {
+	err = c.AskGuestAgent(ctx, uuid, "guest-ping", nil, nil)
+	if slices.ContainsFunc(agentSilent, func(code libvirt.ErrorNumber) bool { return isCode(err, code) }) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// agentSilent are libvirt's errors for a guest agent that is not connected, or does not answer.
+var agentSilent = []libvirt.ErrorNumber{libvirt.ErrAgentUnresponsive, libvirt.ErrAgentUnsynced, libvirt.ErrAgentCommandTimeout}
 
 // AskGuestAgent sends a command to the QEMU guest agent in a guest (virDomainQemuAgentCommand). args and reply may be
 // nil. If there is no agent, or it does not answer, the error is an *Error.

@@ -33,3 +33,35 @@ func TestAskGuestAgent(t *testing.T) {
 		}
 	})
 }
+
+func TestPingGuestAgent(t *testing.T) {
+	for name, tt := range map[string]struct {
+		is             reply
+		answers, fails bool
+	}{
+		"it answers":        {is: reply{payload: str(u32(nil, 1), `{"return":{}}`)}, answers: true},
+		"it is silent":      {is: reply{code: 86, message: "Guest agent is not responding"}},
+		"there is no agent": {is: reply{code: 74, message: "QEMU guest agent is not configured"}, fails: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := migrating(nil)
+			d.set(procOfQEMU+3, func([]byte) reply { return tt.is })
+			if answers, err := start(t, d).PingGuestAgent(t.Context(), uuidN(1)); answers != tt.answers || (err != nil) != tt.fails {
+				t.Errorf("%s: got %v, %v", name, answers, err)
+			}
+		})
+	}
+}
+
+func TestAConnectedGuestAgentIsSeenInTheDefinition(t *testing.T) {
+	for target, want := range map[string]bool{
+		`name="org.qemu.guest_agent.0" state="connected"`:    true,
+		`name="org.qemu.guest_agent.0" state="disconnected"`: false,
+		`name="com.redhat.spice.0" state="connected"`:        false,
+	} {
+		d, err := parseDomain(`<domain><name>a</name><uuid>u</uuid><devices><channel type="unix"><target type="virtio" ` + target + `/></channel></devices></domain>`)
+		if err != nil || d.agent != want {
+			t.Errorf("%s: got %v, %v, want %v", target, d.agent, err, want)
+		}
+	}
+}

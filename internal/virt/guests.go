@@ -214,7 +214,7 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 		g.State = c.stateIfMoving(ctx, s)
 	}
 	if half && d.mark.pair.Role == ft.RolePrimary {
-		g.Stopped = s.stopped()
+		g.Stopped, g.StopUnknown, g.AgentConnected = s.stopped(), s.stopUnknown(), d.agent
 	}
 	if d.markErr != nil {
 		g.PairError = d.markErr.Error()

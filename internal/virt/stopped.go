@@ -27,3 +27,10 @@ func (s seen) stopped() ft.Stop {
 	}
 	return ft.StopShutOff
 }
+
+// stopUnknown reports whether a guest is shut off, and libvirt does not know what has ended its last run. It keeps the reason only
+// in memory, and only until the next attempt to start the guest.
+func (s seen) stopUnknown() bool {
+	off := libvirt.DomainShutoffReason(s.reason)
+	return libvirtState(s.state) == stateShutOff && (off == libvirt.DomainShutoffUnknown || off == libvirt.DomainShutoffFailed)
+}

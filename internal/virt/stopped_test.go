@@ -30,3 +30,13 @@ func TestWhyAGuestIsStopped(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenLibvirtHasNoReason(t *testing.T) {
+	for reason, want := range map[libvirt.DomainShutoffReason]bool{
+		libvirt.DomainShutoffUnknown: true, libvirt.DomainShutoffFailed: true, libvirt.DomainShutoffShutdown: false, libvirt.DomainShutoffDestroyed: false,
+	} {
+		if got := (seen{state: int32(libvirt.DomainShutoff), reason: int32(reason)}).stopUnknown(); got != want {
+			t.Errorf("reason %d: %v, want %v", reason, got, want)
+		}
+	}
+}

@@ -17,6 +17,10 @@ type LeaseRequest struct {
 type LeaseAnswer struct {
 	May    ft.LeaseDecision `json:"may"`
 	Record ft.ServeRecord   `json:"word"`
+	// NotYet is, for a primary that is down, why it is not its turn to start with its host; empty: it is.
+	NotYet string `json:"not_yet,omitempty"`
+	// Automatic says that failover.mode is auto, and the cluster is not paused.
+	Automatic bool `json:"automatic,omitempty"`
 }
 
 // FailoverRequest asks the leader to fail a pair over.
@@ -75,6 +79,8 @@ type ProtectRequest struct {
 	SeparateBy ft.SeparateBy `json:"separate_by,omitempty"`
 	// RequireWatchdog fails a mirrored guest over automatically only after a watchdog or a fence device has stopped its host.
 	RequireWatchdog bool `json:"require_watchdog,omitempty"`
+	// Start changes the guest's place among those that start together, also if it is protected already.
+	Start StartWish `json:"start,omitzero"`
 	// To is the host that will be asked to take the secondary; empty: any. It is only checked.
 	To ft.HostID `json:"to,omitempty"`
 	// Check only checks, and changes nothing.
@@ -93,6 +99,8 @@ type Protecting struct {
 	Stays   string       `json:"stays,omitempty"`   // why it cannot be migrated
 	// Secondary is the pair's secondary, if it already has one.
 	Secondary *ft.Half `json:"secondary,omitempty"`
+	// Its place among the guests that start together, with the changes that were asked for; left out: it has none.
+	Start ft.StartOrder `json:"start,omitzero"`
 	// Notes say what the protection changes for the guest's owner, each in a sentence.
 	Notes []string `json:"notes,omitempty"`
 }
