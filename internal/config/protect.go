@@ -37,6 +37,9 @@ type Protect struct {
 	ResetAfter time.Duration
 	// AfterDelay is when a guest without a guest agent counts as up, and AfterTimeout how long another one waits for that at most.
 	AfterDelay, AfterTimeout time.Duration
+	// Restore makes the leader give a guest its secondary back after every event. It waits RebuildAfter for the host of a replica.
+	Restore      bool
+	RebuildAfter time.Duration
 }
 
 // Failover is [failover].

@@ -9,6 +9,9 @@ import (
 // [[notify]] belong to them, too, but name files and secrets of their host.
 var sharedTables = []string{"policy", "auto", "failover"}
 
+// alsoShared are what the leader uses of other tables.
+var alsoShared = []string{"protect.restore", "protect.rebuild_after"}
+
 // notShared depend on devices that another host may not have.
 var notShared = []string{"failover.fence", "failover.watchdog"}
 
@@ -37,5 +40,5 @@ func SharedEdits(all map[string]string) (edits []Edit) {
 
 func isShared(key string) bool {
 	table, _, _ := strings.Cut(key, ".")
-	return slices.Contains(sharedTables, table) && !slices.Contains(notShared, key)
+	return slices.Contains(sharedTables, table) && !slices.Contains(notShared, key) || slices.Contains(alsoShared, key)
 }

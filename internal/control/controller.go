@@ -199,6 +199,7 @@ func (l *Controller) settings() leader.Settings {
 	modes := map[string]leader.FailoverMode{"off": leader.FailoverOff, "auto": leader.FailoverAuto}
 	return leader.Settings{
 		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
+		Reprotect:      leader.Reprotection{Always: l.cfg.Protect.Restore, RebuildAfter: l.cfg.Protect.RebuildAfter},
 		Failover: leader.FailoverSettings{
 			Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(),
 			ResetAfter:      lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),

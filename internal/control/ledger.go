@@ -78,7 +78,7 @@ func (c *Core) logEntry(e ledger.Entry) {
 	case ledger.EntryEnd:
 		ev.Stringer("outcome", e.Outcome).Msg("plan ended")
 	case ledger.EntryRun:
-		ev.Str("plan", e.Run.Plan.ID).Str("follows", e.Run.Follows).Int("round", e.Run.Round).Int("moves", len(e.Run.Plan.Moves)).Msg("plan starts")
+		ev.Str("plan", e.Run.Plan.ID).Str("follows", e.Run.Follows).Int("round", e.Run.Round).Int("moves", len(e.Run.Plan.Moves)).Msg("plan starts") // or joins the run
 	case ledger.EntryResume:
 		ev.Msg("pause is over")
 	case ledger.EntryObserved:

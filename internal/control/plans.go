@@ -51,7 +51,8 @@ func (b API) Propose(ctx context.Context, r wire.PlanRequest) (ft.Plan, error) {
 	}
 	var plan ft.Plan
 	if r.Protect != nil && r.Protect.Host == "" {
-		plan, err = planner.Plan(planner.AfterNewProcess(v.Snapshot, l.Voter.Ledger().Run, r.Protect.Pair), o)
+		s := planner.AfterNewProcess(v.Snapshot, l.Voter.Ledger().Run, r.Protect.Pair)
+		plan, err = planner.Plan(l.Newest().Avoiding(s, r.Protect.Pair), o)
 	}
 	if err == nil && len(plan.Moves) == 0 { // only that host is left, and somebody may have deleted the images
 		plan, err = planner.Plan(v.Snapshot, o)

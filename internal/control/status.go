@@ -51,9 +51,10 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 		}
 	}
 	s.CountOthers(&v)
+	newest := l.Newest()
 	for i := range s.Pairs {
 		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
-			s.Pairs[i].Protection = &c.Protection
+			s.Pairs[i].Protection = new(newest.Explain(c.Pair, c.Protection))
 		}
 	}
 	takeovers(s.Pairs, &v, settings)

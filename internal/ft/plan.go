@@ -130,11 +130,13 @@ type Move struct {
 	// The group for which the guest is moved. `pair` is then the pair whose secondary it is or, for a
 	// guest in no pair, the group and the guest, such as db/pg-1.
 	Group string `json:"group,omitempty"`
+	// The leader has planned it by itself, for a guest that has lost its secondary. It may have added it to a plan that was running.
+	Auto bool `json:"auto,omitempty"`
 }
 
-// Bare returns the move without Brief, which is no part of an order or of a plan's id.
+// Bare returns the move without Brief and Auto, which are no part of an order or of a plan's id.
 func (m Move) Bare() Move {
-	m.Brief = ""
+	m.Brief, m.Auto = "", false
 	return m
 }
 

@@ -284,6 +284,8 @@ type PairProtection struct {
 	State  Protection `json:"state"`
 	Reason string     `json:"reason,omitempty"` // the reason, in a sentence
 	Since  time.Time  `json:"since,omitzero"`   // when this state began, by the clock of the leader; left out: not known
+	// When the leader stops waiting, and makes a new secondary; left out: it does not wait, or not for a time.
+	NextAttempt time.Time `json:"next_attempt,omitzero"`
 	// Why the guest could not serve on the host of its secondary now; left out: it could.
 	Unready string `json:"unready,omitempty"`
 	// Number of the pair's secondary, from 1. Each new one gets the next number.

@@ -55,7 +55,7 @@ func (d *decision) followUp() {
 	s, wanted := leftovers(run, d.layout())
 	lacking := d.unprotected(planned(run))
 	for _, name := range lacking {
-		wanted[name] = true
+		s, wanted[name] = d.state.Avoiding(s, name), true
 	}
 	groups := d.groupsLeft(run)
 	if len(wanted)+len(groups) == 0 {
@@ -77,7 +77,8 @@ func (d *decision) followUp() {
 func planned(run *ft.Run) map[string]bool {
 	out := map[string]bool{}
 	for i, m := range run.Plan.Moves {
-		if m.To != "" && !(m.Unpaired && m.Group == "") && run.Moves[i].Phase != ft.MoveDone && remedyOf(run.Moves[i].Code).replan {
+		own := m.To != "" && !m.Auto && !(m.Unpaired && m.Group == "")
+		if own && run.Moves[i].Phase != ft.MoveDone && remedyOf(run.Moves[i].Code).replan {
 			out[m.Pair] = true
 		}
 	}

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -11,7 +12,12 @@ func (d *decision) pairOfRun(name string) *ft.Pair {
 }
 
 func (d *decision) pairNow(name string) *ft.Pair {
-	return ft.PairByName(d.view.Snapshot.Pairs, name)
+	pairs := d.view.Snapshot.Pairs
+	i, found := slices.BinarySearchFunc(pairs, name, func(p ft.Pair, name string) int { return cmp.Compare(p.Name, name) })
+	if !found {
+		return nil
+	}
+	return &pairs[i]
 }
 
 func hostByName(v *ft.View, id ft.HostID) *ft.Host {

@@ -9,6 +9,8 @@ import (
 	"ftagent/internal/ft"
 )
 
+const noSecondary = "it has no secondary"
+
 // allOneGuest reports whether the guests of a pair are halves of a COLO or mirrored pair. They then have
 // the same UUID on several hosts, and are told apart by host, role and generation.
 func allOneGuest(all []reportedHalf) bool {
@@ -290,7 +292,7 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 		out.State = ft.ProtectionUnprotected
 	}
 	if p.Secondary == nil && out.Reason == "" && out.State == ft.ProtectionUnprotected {
-		out.Reason = "it has no secondary"
+		out.Reason = noSecondary
 	}
 	return out
 }

@@ -1,102 +1,184 @@
 package leader
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
 )
 
-// reprotectEvery is the minimum time between two plans that give pairs new secondaries, so that a plan
-// that found no host is not repeated at once.
-const reprotectEvery = time.Minute
+// Reprotection says how the leader gives protected guests their secondaries back ([protect] in ftagent.toml).
+type Reprotection struct {
+	// Always makes it do so after every event, in every mode. Otherwise see wanted.
+	Always bool
+	// RebuildAfter is how long a guest waits for the host of its replica, before it gets one elsewhere.
+	RebuildAfter time.Duration
+}
 
-// reprotect starts a plan for the COLO and mirrored pairs that have lost their secondary or were failed over, if the automatic mode
-// or automatic failover is on. In any mode it does so for those whose mirroring was suspended or whose metadata were restored, and
-// gives a latched guest the replica back that it has left: a cut of two seconds is enough for that. It ignores maintenance windows and
-// the limit on moves per hour, because until then the next failure would take the guest. A pair that has never had a secondary is
-// left to its operator.
+// reprotect gives a secondary to each guest that has had one, runs without, and waits for nothing. It ignores maintenance windows
+// and the limit on moves per hour, because until then the next failure would take the guest.
 func (d *decision) reprotect() {
-	every := d.state.Settings.Auto.On || d.state.Settings.Failover.Mode == FailoverAuto
-	resyncs := d.resyncs()
-	if !d.mayPlan() || d.now.Before(d.state.ReprotectNext) {
-		return
-	}
-	var back []string
-	if !every {
-		back = slices.DeleteFunc(d.withReplicaLeft(), func(name string) bool { return resyncs[name] })
-	}
-	if !every && len(resyncs)+len(back) == 0 {
-		return
-	}
-	wanted := slices.DeleteFunc(d.unprotected(nil), func(name string) bool { return !every && !resyncs[name] && !slices.Contains(back, name) })
-	if len(wanted) == 0 {
-		return
-	}
-	d.state.ReprotectNext = d.now.Add(reprotectEvery)
-	o := planner.Options{Protect: planner.ProtectOptions{Only: true, OnlyFormer: back}}
-	names := map[string]bool{}
-	for _, n := range wanted {
-		o.Protect.Pairs, names[n] = append(o.Protect.Pairs, n), true
-	}
-	plan, err := planner.Plan(d.layout().Snapshot, o)
-	if err != nil || len(plan.Moves) == 0 {
-		return // ftctl rebalance --dry-run shows why
-	}
-	d.begin(plan, names, ft.Run{By: AutoBy})
-}
-
-// withReplicaLeft returns the mirrored guests that run standalone, wait for no upgrade, and whose last replica is on a host that is heard.
-func (d *decision) withReplicaLeft() (pairs []string) {
-	for _, c := range d.view.Protected {
-		if c.Protection.State != ft.ProtectionUnprotected || d.pairNow(c.Pair).Waits != "" {
-			continue
-		}
-		former := d.pairNow(c.Pair).Former
-		if slices.ContainsFunc(d.halves(c.Pair), func(s reportedHalf) bool { return s.host.Host == former && tells(s.host) && s.guest.IsReplica() }) {
-			pairs = append(pairs, c.Pair)
-		}
-	}
-	return pairs
-}
-
-// resyncs returns the pairs that get a secondary in any mode. One more of them needs not wait for the next
-// plan. While a move is open, the view shows its pair with a secondary. If the move fails, the pair must not count
-// as one more, or it would be tried again without a pause: so it is remembered until it is protected, or suspended again.
-func (d *decision) resyncs() map[string]bool {
-	all, known, before := map[string]bool{}, map[string]bool{}, d.state.Resyncs
-	for _, c := range d.view.Protected {
-		switch p := c.Protection; {
-		case c.Resync:
-			all[c.Pair], known[c.Pair] = true, true
-			if !before[c.Pair] {
-				d.state.ReprotectNext = time.Time{}
+	var due []string
+	wishes, held := map[string]Wish{}, d.reprotectionHeld()
+	for i := range d.view.Protected {
+		c := &d.view.Protected[i]
+		w, keep := d.wish(c)
+		if w.Lacks {
+			if w.Waits, w.Until = d.waitsFor(c.Pair, w, held); w.Waits == "" {
+				due = append(due, c.Pair)
 			}
-		case before[c.Pair] && p.State != ft.ProtectionProtected && p.Suspended == nil:
-			known[c.Pair] = true
+		}
+		if keep {
+			wishes[c.Pair] = w
 		}
 	}
-	d.state.Resyncs = known
-	return all
+	d.state.Wishes = wishes
+	if len(due) > 0 && !d.begun && !d.acts() {
+		d.planSecondaries(due)
+	}
 }
 
-// unprotected lists the COLO and mirrored pairs that have had a secondary and now have none, among
-// those in of; nil: among all.
-func (d *decision) unprotected(of map[string]bool) []string {
-	t := d.layout()
-	out := []string{}
-	for p, row := range t.Rows {
-		pair := &t.Snapshot.Pairs[p]
-		lacks := pair.Mechanism.OneGuest() && row.Placed == ft.PairUnprotected && pair.Suspended == ""
-		if !lacks || of != nil && !of[pair.Name] {
-			continue
+// lacksSecondary reports whether a guest that is to be protected runs without a secondary, and may get one. A pair that has never
+// had one is left to the operator who is just making it.
+func (d *decision) lacksSecondary(c *ft.PairView) bool {
+	p := d.pairNow(c.Pair)
+	if p.Secondary != nil || p.Primary == nil || stateOf(d.view, p.Primary.Host) != ft.StateAlive {
+		return false
+	}
+	_, restoring := d.state.Restoring[c.Pair]
+	w := d.state.Ledger.ServeRecord(c.Pair)
+	free := p.Conflict == "" && p.Suspended == "" && !restoring && !w.Failing()
+	return free && c.Protection.Generation > max(w.Guest.Began, w.Guest.Ended)
+}
+
+// wanted reports whether it is the leader's business to give a guest its secondary back. If the operators want to do that, it is
+// only so in an automatic mode, or if nothing was lost: the replica is still there, or was only left for a while.
+func (d *decision) wanted(c *ft.PairView) bool {
+	s := d.state.Settings
+	if s.Reprotect.Always || s.Auto.On || s.Failover.Mode == FailoverAuto || c.Resync {
+		return true
+	}
+	former := d.pairNow(c.Pair).Former
+	there := func(s reportedHalf) bool { return s.host.Host == former && tells(s.host) && s.guest.IsReplica() }
+	return slices.ContainsFunc(d.halves(c.Pair), there) && closed(hostByName(d.view, former), former) == ""
+}
+
+// awaited returns the host of a guest's replica if it is away and may come back, or "".
+func (d *decision) awaited(pair string) ft.HostID {
+	former := d.pairNow(pair).Former
+	if former == "" || !d.state.Settings.Reprotect.Always || d.forgot(former) {
+		return ""
+	}
+	if h := hostByName(d.view, former); h != nil && (h.State == ft.StateAlive || h.Draining) {
+		return ""
+	}
+	return former
+}
+
+// waitsFor returns what a guest without a secondary waits for, and until when; zero: that is not known. Empty: for nothing.
+func (d *decision) waitsFor(pair string, w Wish, held string) (string, time.Time) {
+	rebuild := w.AwaySince.Add(d.state.Settings.Reprotect.RebuildAfter)
+	switch {
+	case d.inRun(pair):
+		return cmp.Or(held, "it waits for its turn in plan "+d.run.Plan.ID), time.Time{}
+	case !w.AwaySince.IsZero() && d.now.Before(rebuild):
+		return fmt.Sprintf("it waits for %s until %s, and then gets a replica on another host", d.awaited(pair), d.clock(rebuild)), rebuild
+	case held != "":
+		return held, time.Time{}
+	case d.now.Before(w.Next) && w.NoHost != "":
+		return w.NoHost, time.Time{}
+	case d.now.Before(w.Next):
+		return fmt.Sprintf("%s; the leader tries again at %s", w.Failure, d.clock(w.Next)), w.Next
+	}
+	return "", time.Time{}
+}
+
+// reprotectionHeld returns why no guest gets a secondary now, or "".
+func (d *decision) reprotectionHeld() string {
+	const later = "it is protected again later: "
+	older := func(h ft.HostView) bool { return h.Older } // as a voter, it would not know the moves that are added to a run
+	switch {
+	case d.state.Held != "":
+		return later + d.state.Held
+	case d.state.Brake != nil && !d.state.Settings.Reprotect.Always: // otherwise it waits like a running plan: see braked
+		return later + d.state.Brake.Text + "; ftctl resume confirms that"
+	case d.missesHost():
+		return later + "a host does not answer, and is not known to be lost yet"
+	case d.run != nil && (d.run.Cancel != nil || slices.ContainsFunc(d.view.Hosts, older)):
+		return later + "plan " + d.run.Plan.ID + " must end first"
+	}
+	return ""
+}
+
+// inRun reports whether the running plan still has a move for a pair.
+func (d *decision) inRun(pair string) bool {
+	if d.unfinished == nil && d.run != nil {
+		d.unfinished = map[string]bool{}
+		for i, m := range d.run.Plan.Moves {
+			d.unfinished[m.Pair] = d.unfinished[m.Pair] || !d.run.Moves[i].Phase.Ended()
 		}
-		c := d.view.ProtectedPair(pair.Name)
-		_, restoring := d.state.Restoring[pair.Name]
-		w := d.state.Ledger.ServeRecord(pair.Name)
-		if c != nil && c.Protection.Generation > w.Guest.Began && !restoring && !w.Failing() {
-			out = append(out, pair.Name)
+	}
+	return d.unfinished[pair]
+}
+
+// planSecondaries plans for the first of some guests, and those that avoid the same hosts. The others follow in the next Step. If a
+// plan is running, the moves join it, because it may last for hours.
+func (d *decision) planSecondaries(due []string) {
+	avoid := d.state.Wishes[due[0]].Avoid
+	due = slices.DeleteFunc(due, func(pair string) bool { return !slices.Equal(d.state.Wishes[pair].Avoid, avoid) })
+	plan, err := planner.Plan(d.state.Avoiding(d.roomLeft(), due[0]), planner.Options{Protect: planner.ProtectOptions{Only: true, Pairs: due}})
+	wanted, why := map[string]bool{}, map[string]string{}
+	for _, u := range plan.Unresolved {
+		why[u.Pair] = u.Reason
+	}
+	planned := map[string]bool{}
+	for i := range plan.Moves {
+		plan.Moves[i].Auto, planned[plan.Moves[i].Pair] = true, true
+	}
+	for _, pair := range due {
+		if wanted[pair] = true; !planned[pair] {
+			d.state.Wishes[pair] = d.state.Wishes[pair].withoutHost(d.now, cmp.Or(why[pair], "no host can take its secondary"))
+		}
+	}
+	switch {
+	case err != nil || len(plan.Moves) == 0:
+	case d.run == nil:
+		d.begin(plan, wanted, ft.Run{By: AutoBy})
+	default:
+		added := ft.Run{By: AutoBy, Plan: ft.Plan{ID: plan.ID, Moves: plan.Moves}, Pairs: moving(plan, d.view.Snapshot.Pairs)}
+		d.ofRun(ledger.Entry{Kind: ledger.EntryRun, Run: &added})
+	}
+}
+
+// roomLeft returns the snapshot without the room that the running plan will take.
+func (d *decision) roomLeft() ft.Snapshot {
+	taken := map[ft.HostID]ft.Resources{}
+	for i := 0; d.run != nil && i < len(d.run.Moves); i++ {
+		m := d.run.Plan.Moves[i]
+		p, to := d.pairOfRun(m.Pair), d.view.Host(m.To)
+		if !d.run.Moves[i].Phase.Ended() && p != nil && to != nil && !holds(to, uuidOfPair(p)) {
+			taken[m.To] = taken[m.To].Add(p.Demand)
+		}
+	}
+	s := d.view.Snapshot
+	s.Hosts = slices.Clone(s.Hosts)
+	for i := range s.Hosts {
+		h := &s.Hosts[i]
+		h.Free = h.Free.Sub(taken[h.Name]).Clamp(h.Capacity)
+	}
+	return s
+}
+
+// unprotected lists those of some pairs that lack a secondary.
+func (d *decision) unprotected(of map[string]bool) []string {
+	out := []string{}
+	for i := range d.view.Protected {
+		if c := &d.view.Protected[i]; of[c.Pair] && d.lacksSecondary(c) {
+			out = append(out, c.Pair)
 		}
 	}
 	return out

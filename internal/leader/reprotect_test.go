@@ -1,29 +1,224 @@
 package leader
 
 import (
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
-// A host refuses the replica that a guest is to get after a backup. The leader tries again after a while, not at once.
-func TestARefusedResyncIsNotRepeatedAtOnce(t *testing.T) {
-	w := webWorld(t, FailoverConfirm)
-	w.hosts["host-e"].drop(uuidOf("web"))
-	w.putHalf("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
+const rebuildAfter = 10 * time.Minute
+
+// wishWorld has the mirrored guest web on host-b. It has lost its replica on host-d.
+func wishWorld(t *testing.T, mode FailoverMode) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.with.Failover.Mode, w.with.Reprotect = mode, Reprotection{Always: true, RebuildAfter: rebuildAfter}
+	w.standalone("web", "host-b", "host-d")
+	return w
+}
+
+func (w *world) standalone(name string, at, former ft.HostID) {
+	w.namedHalf(name, at, ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
 		g.Pair.Mechanism = ft.MechanismMirror
-		g.Pair.Replication.State, g.Pair.Replication.Peer.Host, g.Pair.Replication.Suspended = ft.ProtectionUnprotected, "host-d", &ft.Suspension{}
+		g.Pair.Replication.State, g.Pair.Replication.Peer.Host = ft.ProtectionUnprotected, former
 	})
-	for range 2 {
-		if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {
-			t.Fatalf("%q: want a plan", said)
+}
+
+// plans requires a plan for web, sends its order, and returns the host of the replica.
+func (w *world) plans() ft.HostID {
+	w.t.Helper()
+	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on") {
+		w.t.Fatalf("%q: want a plan for web; it waits: %s", said, w.state.Wishes["web"].Waits)
+	}
+	w.want("intent 1")
+	w.want("order " + w.orderID(1))
+	return w.ledger.Run.Plan.Moves[0].To
+}
+
+func (w *world) syncFails(code string) {
+	w.t.Helper()
+	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderFailed, Code: code, Detail: "no luck"})
+	w.want("result 1 failed "+code, "end partly")
+}
+
+// waits requires that nothing happens, and that the status of web says why.
+func (w *world) waits(why string) ft.PairProtection {
+	w.t.Helper()
+	w.want()
+	v := w.view()
+	p := w.state.Explain("web", v.ProtectedPair("web").Protection)
+	if !strings.Contains(p.Reason, why) {
+		w.t.Errorf("reason %q: want %q", p.Reason, why)
+	}
+	return p
+}
+
+func TestAReplicaIsRestoredInEveryMode(t *testing.T) {
+	for _, mode := range []FailoverMode{FailoverOff, FailoverConfirm, FailoverAuto} {
+		if at := wishWorld(t, mode).plans(); at != "host-d" {
+			t.Errorf("mode %v: on %s, want it where it was", mode, at)
 		}
-		w.want("intent 1")
-		w.want("order " + w.orderID(1))
-		w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderFailed, Code: ft.RefusedDisk})
-		w.want("result 1 failed disk", "end partly")
-		w.want()
-		w.after(reprotectEvery)
+	}
+	w := wishWorld(t, FailoverConfirm)
+	w.with.Reprotect.Always = false
+	w.want()
+}
+
+func TestAGuestWaitsForTheHostOfItsReplica(t *testing.T) {
+	for name, tt := range map[string]struct {
+		then  func(*world)
+		there bool
+	}{
+		"it comes back":   {func(w *world) { w.hosts["host-d"].state = ft.StateAlive }, true},
+		"it stays away":   {func(w *world) { w.after(time.Second) }, false},
+		"it is forgotten": {func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-d"}) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := wishWorld(t, FailoverAuto)
+			w.hosts["host-d"].state, w.hosts["host-d"].guests = ft.StateDead, nil
+			if p := w.waits("it waits for host-d until 00:10:00"); !p.NextAttempt.Equal(w.now.Add(rebuildAfter)) {
+				t.Errorf("next attempt at %v", p.NextAttempt)
+			}
+			w.after(rebuildAfter - time.Second)
+			w.waits("until 00:10:00")
+			tt.then(w)
+			if at := w.plans(); (at == "host-d") != tt.there {
+				t.Errorf("on %s", at)
+			}
+		})
+	}
+}
+
+func TestNoReplicaIsMadeDuringAPause(t *testing.T) {
+	w := wishWorld(t, FailoverAuto)
+	w.commit(ledger.Entry{Kind: ledger.EntryPause, Stamped: ft.Stamped{By: "ann@host-a"}})
+	w.waits("ann@host-a")
+	w.commit(ledger.Entry{Kind: ledger.EntryResume})
+	w.plans()
+}
+
+// Nobody has to confirm the loss of a rack.
+func TestReplicasAreRestoredAfterTheLossOfARack(t *testing.T) {
+	w := wishWorld(t, FailoverOff)
+	w.with.Reprotect.RebuildAfter = 0
+	for _, h := range []ft.HostID{"host-c", "host-d"} {
+		w.hosts[h].state = ft.StateDead
+	}
+	w.waits("2 of 6 hosts")
+	w.after(DefaultBrakeWithin)
+	w.plans()
+}
+
+func TestAFailedResyncBacksOff(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	for _, delay := range []time.Duration{2 * time.Second, 6 * time.Second, 18 * time.Second, 54 * time.Second} {
+		if at := w.plans(); at != "host-d" {
+			t.Fatalf("on %s: want patience with host-d", at)
+		}
+		w.syncFails(ft.RefusedUnreachable)
+		w.after(delay - time.Second)
+		w.waits("it got no secondary on host-d: no luck; the leader tries again at " + w.now.Add(time.Second).Format("15:04:05"))
+		w.after(time.Second)
+	}
+	if at := w.plans(); at == "host-d" {
+		t.Error("want another host at last")
+	}
+}
+
+// Each host has an image in the way. The leader tries them all, and then begins again.
+func TestAHostThatRefusesIsAvoided(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	var tried []ft.HostID
+	for range 4 {
+		tried = append(tried, w.plans())
+		w.syncFails(ft.RefusedClash)
+		w.after(wishMax)
+	}
+	if slices.Sort(tried); !slices.Equal(tried, []ft.HostID{"host-c", "host-d", "host-e", "host-f"}) {
+		t.Errorf("tried %v: want each host outside its rack", tried)
+	}
+	w.want()
+	w.plans()
+}
+
+// A guest that was shut down and started owes nothing to earlier failures.
+func TestAStartedGuestIsProtectedAtOnce(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	w.plans()
+	w.syncFails(ft.RefusedClash)
+	guests := w.hosts["host-b"].guests
+	guests[len(guests)-1].State = ft.GuestShutOff
+	w.want()
+	w.standalone("web", "host-b", "host-d")
+	if at := w.plans(); at != "host-d" {
+		t.Errorf("on %s", at)
+	}
+}
+
+func TestASecondaryThatIsLostAtOnceHasFailed(t *testing.T) {
+	for _, lasts := range []time.Duration{time.Second, wishHolds} {
+		w := wishWorld(t, FailoverOff)
+		w.plans()
+		w.putHalf("host-b", ft.RolePrimary, 4, withPeer("host-d"))
+		w.putHalf("host-d", ft.RoleSecondary, 4, withPeer("host-b"))
+		w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderDone})
+		w.want("result 1 done ", "end done")
+		w.after(lasts)
+		w.hosts["host-d"].drop(uuidOf("web"))
+		w.standalone("web", "host-b", "host-d")
+		if lasts < wishHolds {
+			w.waits("lost at once")
+			w.after(wishFirst)
+		}
+		w.plans()
+	}
+}
+
+func TestAGuestWithoutAHostSaysWhy(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	for _, h := range w.hosts {
+		h.free = ft.Resources{}
+	}
+	w.waits("has room")
+	w.hosts["host-f"].free = size
+	w.after(LookEvery)
+	w.plans()
+}
+
+// A plan may last for hours. A guest that loses its replica meanwhile joins it, and its failure is not the plan's.
+func TestAResyncJoinsTheRunningPlan(t *testing.T) {
+	w := ordered(t)
+	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderMigrating})
+	w.with.Reprotect.Always = true
+	w.standalone("web", "host-a", "host-e")
+	w.hosts["host-f"].older = true
+	w.waits("plan p-1 must end first")
+	w.hosts["host-f"].older = false
+	before := w.ledger.Clone()
+	w.want("run by auto round 0: web protected on host-e")
+	if len(before.Run.Moves) != 1 || len(before.Run.Plan.Moves) != 1 || w.ledger.Run.Plan.ID != "p-1" {
+		t.Fatalf("before %+v, now %+v: want the same run with one more move", before.Run, w.ledger.Run)
+	}
+	w.want("intent 2")
+	w.want("order " + w.orderID(2))
+	w.report("host-a", ft.OrderStatus{ID: w.orderID(2), Phase: ft.OrderFailed, Code: ft.RefusedBusy})
+	w.want("result 2 failed busy")
+	w.put("vm-1s", "host-c")
+	w.report("host-b", ft.OrderStatus{ID: w.orderID(1), Phase: ft.OrderDone})
+	w.want("result 1 done ", "end done")
+}
+
+// The room that a running plan is going to take is not given to a new replica.
+func TestAResyncLeavesThePlanItsRoom(t *testing.T) {
+	w := ordered(t)
+	w.with.Reprotect.Always = true
+	w.hosts["host-c"].free = size
+	w.standalone("web", "host-a", "host-c")
+	if w.step(); len(w.ledger.Run.Moves) != 2 || w.ledger.Run.Plan.Moves[1].To == "host-c" {
+		t.Errorf("%v: want web on another host", w.ledger.Run.Plan.Moves)
 	}
 }

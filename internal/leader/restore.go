@@ -171,17 +171,18 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
 // protected guest has stopped, runs again, has a new secondary, or has lost its metadata. A replica that misses
-// its beats cannot wait either.
+// its beats cannot wait either, nor a guest that is left without a secondary.
 func Urgent(before, now ft.Report) bool {
 	type news struct {
 		stop       ft.Stop
 		generation int
+		standalone bool
 	}
 	primaries := func(r ft.Report) map[string]news {
 		all := map[string]news{}
 		for _, g := range r.Guests {
 			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
-				all[g.UUID] = news{g.Stop(), generationOf(&g)}
+				all[g.UUID] = news{g.Stop(), generationOf(&g), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected}
 			}
 		}
 		return all

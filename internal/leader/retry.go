@@ -15,12 +15,14 @@ const (
 )
 
 // backoff returns the delay after the given number of attempts.
-func backoff(attempts int) time.Duration {
-	d := retryFirst
-	for range attempts - 1 {
-		d = min(3*d, retryMax)
+func backoff(attempts int) time.Duration { return tripled(retryFirst, attempts, retryMax) }
+
+// tripled returns the nth of delays that are each three times as long as the one before, up to a limit.
+func tripled(first time.Duration, n int, limit time.Duration) time.Duration {
+	for range n - 1 {
+		first = min(3*first, limit)
 	}
-	return d
+	return first
 }
 
 // remedy says what may help after a failure.
@@ -72,7 +74,7 @@ const (
 // up.
 func (d *decision) failed(m ft.Move, r ft.MoveRun, code, detail string) {
 	switch {
-	case !remedyOf(code).again || d.run.Cancel != nil:
+	case !remedyOf(code).again || d.run.Cancel != nil || m.Auto: // its Wish says when the next attempt is due, and the run can end
 		d.result(m, ft.MoveFailed, code, detail)
 	case r.Attempt < d.state.Settings.attempts():
 		d.result(m, ft.MoveWaiting, code, detail)

@@ -18,6 +18,7 @@ type Settings struct {
 	// MaxUnprotected is how many COLO pairs may be unprotected by moves at the same time; 0: 1.
 	MaxUnprotected int
 	Failover       FailoverSettings
+	Reprotect      Reprotection
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

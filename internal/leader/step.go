@@ -74,10 +74,8 @@ type State struct {
 	// Waiting says, for each lost host with guests that could continue elsewhere, what the leader is
 	// waiting for.
 	Waiting []Waiting
-	// ReprotectNext is when another plan may be made for pairs without a secondary.
-	ReprotectNext time.Time
-	// Resyncs are the pairs that get a secondary in any mode, until they have it.
-	Resyncs map[string]bool
+	// Wishes are the guests that are to get a secondary, by pair.
+	Wishes map[string]Wish
 	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
 	Restoring map[string]time.Time
 	// SplitBrain is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
@@ -194,12 +192,16 @@ type decision struct {
 	groups   *fdmatrix.Groups
 	closed   map[int]ft.MovePhase
 	halvesOf map[string][]reportedHalf
+	// unfinished are the pairs with a move that has not ended; see inRun.
+	unfinished map[string]bool
 	// unprotectedMS is how long the move being closed left its pair unprotected.
 	unprotectedMS int64
 }
 
-// remember copies the leader's memory, as far as it is about the running plan.
+// remember copies the leader's memory of its wishes, and of the running plan.
 func (d *decision) remember(s State) {
+	d.state.Wishes = map[string]Wish{}
+	maps.Copy(d.state.Wishes, s.Wishes)
 	d.state.Of, d.state.Sent, d.state.Aborted, d.state.Blocked, d.state.Away, d.state.Retry = "", nil, nil, nil, nil, nil
 	if s.Ledger.Run == nil || s.Ledger.Run.Outcome != ft.RunRunning {
 		return
@@ -226,10 +228,14 @@ func (d *decision) remember(s State) {
 // make: actions from this call, or a failover that is under way. One that waits for a dead host may do so for days, and so may
 // the probes of that host.
 func (d *decision) busy() bool {
-	acts := slices.ContainsFunc(d.actions, func(a Action) bool { return a.Probe == "" || stateOf(d.view, a.Probe) != ft.StateDead })
-	return acts || slices.ContainsFunc(d.state.Ledger.Records, func(w ft.ServeRecord) bool {
+	return d.acts() || slices.ContainsFunc(d.state.Ledger.Records, func(w ft.ServeRecord) bool {
 		return w.Failing() && stateOf(d.view, w.Failover.To) != ft.StateDead
 	})
+}
+
+// acts reports whether this call has actions that cannot wait.
+func (d *decision) acts() bool {
+	return slices.ContainsFunc(d.actions, func(a Action) bool { return a.Probe == "" || stateOf(d.view, a.Probe) != ft.StateDead })
 }
 
 // mayPlan reports whether the leader may start a plan of its own: none is running, and nothing holds moves back.
@@ -288,9 +294,11 @@ func (d *decision) advance() {
 	if run.Cancel != nil {
 		d.cancel()
 	}
-	for i := range run.Moves {
-		if run.Moves[i].Phase == ft.MoveWaiting && run.Cancel == nil {
-			d.start(run.Plan.Moves[i], run.Moves[i])
+	for _, auto := range []bool{true, false} { // a guest without a secondary goes first
+		for i := range run.Moves {
+			if run.Moves[i].Phase == ft.MoveWaiting && run.Cancel == nil && run.Plan.Moves[i].Auto == auto {
+				d.start(run.Plan.Moves[i], run.Moves[i])
+			}
 		}
 	}
 	d.end()
@@ -313,6 +321,9 @@ func (d *decision) result(m ft.Move, phase ft.MovePhase, code, detail string) {
 		d.closed = map[int]ft.MovePhase{}
 	}
 	d.closed[m.ID] = phase
+	if m.Kind == ft.KindProtect && (phase == ft.MoveFailed || phase == ft.MoveSkipped) {
+		d.noteFailure(m, phase, code, detail)
+	}
 	delete(d.state.Blocked, m.ID)
 	delete(d.state.Away, m.ID)
 	delete(d.state.Retry, m.ID)
@@ -334,11 +345,12 @@ func (d *decision) phase(id int) ft.MovePhase {
 
 func (d *decision) end() {
 	outcome := ft.RunDone
-	for _, r := range d.run.Moves {
+	for i, r := range d.run.Moves {
 		p := d.phase(r.Move)
 		switch {
 		case !p.Ended():
 			return
+		case d.run.Plan.Moves[i].Auto && d.run.By != AutoBy: // it is no part of what that person has asked for
 		case p != ft.MoveDone && d.run.Cancel != nil:
 			outcome = ft.RunCancelled
 		case p != ft.MoveDone:

@@ -27,7 +27,6 @@ func TestASuspendedGuestGetsItsReplicaAfterwards(t *testing.T) {
 	}
 	w.with.Failover.Mode = FailoverConfirm
 	w.after(time.Hour)
-	w.state.ReprotectNext = w.now.Add(reprotectEvery) // there was just a plan for another one
 	if said := w.step(); len(said) != 1 || !strings.HasPrefix(said[0], "run by auto round 0: web protected on host-d") {
 		t.Errorf("%q: want it protected where its replica was", said)
 	}

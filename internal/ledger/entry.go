@@ -13,7 +13,7 @@ type EntryKind uint8
 // The kinds of ledger entries.
 const (
 	EntryUnset          EntryKind = iota
-	EntryRun                      // Run starts; the previous run must have ended
+	EntryRun                      // Run starts; the previous run must have ended. With Of, its moves join that run
 	EntryIntent                   // Move will be ordered, under Term, as attempt Attempt
 	EntryResult                   // Move is now in Phase, with Code and Detail; MoveWaiting: it will be retried
 	EntryEnd                      // the run ended as Outcome

@@ -139,6 +139,9 @@ func (l *Ledger) start(e Entry) error {
 	if e.Run == nil {
 		return errors.New("ledger run: empty")
 	}
+	if e.Of != "" {
+		return l.join(e)
+	}
 	if l.Run != nil {
 		if l.Run.Outcome == ft.RunRunning {
 			return fmt.Errorf("plan %s: %w", l.Run.Plan.ID, ErrBusy)

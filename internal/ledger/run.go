@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +11,23 @@ import (
 
 func moveIndex(r *ft.Run, move int) int {
 	return slices.IndexFunc(r.Moves, func(m ft.MoveRun) bool { return m.Move == move })
+}
+
+// join appends moves that depend on no others to the running run. Released voters refuse that, as they would a second run.
+func (l *Ledger) join(e Entry) error {
+	r := l.Run
+	if r == nil || r.Name() != e.Of || r.Outcome != ft.RunRunning || r.Cancel != nil {
+		return fmt.Errorf("ledger: moves for run %q: it is not running, or cancelled", e.Of)
+	}
+	r.Plan.Moves, r.Moves = slices.Clip(r.Plan.Moves), slices.Clip(r.Moves) // clones share them
+	for _, m := range e.Run.Plan.Moves {
+		m.ID, m.After = len(r.Moves)+1, []int{}
+		r.Plan.Moves, r.Moves = append(r.Plan.Moves, m), append(r.Moves, ft.MoveRun{Move: m.ID})
+	}
+	others := slices.DeleteFunc(slices.Clone(r.Pairs), func(p ft.Pair) bool { return ft.PairByName(e.Run.Pairs, p.Name) != nil })
+	r.Pairs = append(others, e.Run.Pairs...)
+	slices.SortFunc(r.Pairs, func(a, b ft.Pair) int { return cmp.Compare(a.Name, b.Name) })
+	return nil
 }
 
 func endRun(r *ft.Run, e Entry) error {

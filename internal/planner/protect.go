@@ -15,8 +15,6 @@ type ProtectOptions struct {
 	Pairs []string
 	// Host is the host for the secondary; empty: the one where it leaves the load most even.
 	Host ft.HostID
-	// OnlyFormer names the pairs whose new replica must be on the host of their old one.
-	OnlyFormer []string
 	// Restart allows guests to be restarted if that is necessary.
 	Restart bool
 	// Only restricts the plan to new secondaries.
@@ -110,8 +108,6 @@ func (x *protection) assign(p int, all []int) {
 	switch {
 	case x.o.Host != "":
 		h = x.asked(p)
-	case slices.Contains(x.o.OnlyFormer, x.w.s.Pairs[p].Name):
-		h = x.former(p)
 	case h < 0:
 		if h = x.former(p); h < 0 {
 			h = x.sure.choose(p, false, all)

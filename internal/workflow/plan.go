@@ -89,10 +89,15 @@ func (r *Runner) start(ctx context.Context, plan ft.Plan) error {
 	if err := r.apply(ctx, plan.ID); err != nil {
 		return err
 	}
+	return r.attend(ctx, plan.ID)
+}
+
+// attend watches a plan that has started, unless the operator does not want to wait.
+func (r *Runner) attend(ctx context.Context, plan string) error {
 	if r.Detach {
-		return r.Report.Detached(ctx, plan.ID)
+		return r.Report.Detached(ctx, plan)
 	}
-	return r.Watch(ctx, plan.ID)
+	return r.Watch(ctx, plan)
 }
 
 // apply starts a plan. Without an answer it may have started anyway, and the error says so.

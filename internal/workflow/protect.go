@@ -21,7 +21,7 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest) 
 	r.Note(is.Pair, is.Notes...)
 	s, _ := r.Cluster.Status(ctx) // without it, the plan's notes follow
 	r.noteNewReplica(s, is.Pair, request.To)
-	if is.Secondary == nil {
+	if is.Secondary == nil || r.leadersPlan(ctx, wire.ProtectWish{Pair: is.Pair, Host: request.To}) != "" {
 		return is, false, nil
 	}
 	line := fmt.Sprintf("%s has its secondary on %s (already)", is.Pair, is.Secondary.Host)
@@ -46,11 +46,14 @@ func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, wish 
 	return r.AddSecondary(ctx, wish)
 }
 
-// AddSecondary makes a plan that gives one pair a secondary, and executes it.
+// AddSecondary makes a plan that gives one pair a secondary, and executes it. If the leader is at it, that is watched instead.
 func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error {
 	wait, cancel := context.WithTimeout(ctx, pairWithin)
 	defer cancel()
 	for {
+		if id := r.leadersPlan(ctx, wish); id != "" {
+			return r.attend(ctx, id)
+		}
 		plan, err := r.Propose(ctx, wire.PlanRequest{Protect: &wish})
 		switch {
 		case err != nil && !mayPlanSoon(err):
@@ -59,11 +62,14 @@ func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error 
 		case len(plan.Moves) > 0:
 			hosts, _ := r.Surroundings(ctx)
 			r.Report.ShowPlan(plan, hosts, nil)
-			return r.Execute(ctx, plan)
+			err = r.Execute(ctx, plan)
+			if overtaken := refused(err) && (r.leadersPlan(ctx, wish) != "" || r.hasSecondary(ctx, wish.Pair)); !overtaken {
+				return err
+			}
 		case len(plan.Unresolved) > 0:
 			u := plan.Unresolved[0]
 			return exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", wish.Pair, u.Reason), u.Remedy)
-		case r.hasSecondary(ctx, wish.Pair):
+		case r.hasSecondary(ctx, wish.Pair) && r.leadersPlan(ctx, wish) == "":
 			return r.Report.Result(wish, wish.Pair+" has its secondary (already)")
 		default:
 			err = fmt.Errorf("the leader does not see %s yet", wish.Pair)
@@ -72,6 +78,17 @@ func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error 
 			return exit.New(exit.Unavailable, err.Error(), "run it again: ftctl protect "+wish.Pair)
 		}
 	}
+}
+
+// leadersPlan returns the id of the running plan if the leader is fulfilling a wish in it by itself, or "".
+func (r *Runner) leadersPlan(ctx context.Context, wish wire.ProtectWish) string {
+	v, _ := r.Cluster.Run(ctx, CurrentRun) // without an answer, the next request fails
+	for i, m := range v.Run.Plan.Moves {
+		if m.Auto && m.Pair == wish.Pair && cmp.Or(wish.Host, m.To) == m.To && !v.Run.Moves[i].Phase.Ended() {
+			return v.Run.Plan.ID
+		}
+	}
+	return ""
 }
 
 // mayPlanSoon reports whether planning may work in a moment: the view is not settled, or the leader has not seen the

@@ -55,7 +55,7 @@ func (s *Sim) checkDecision(l *lead, in leader.Inputs, v *ft.View, run *ft.Run, 
 		if e != nil && e.Kind == ledger.EntryIntent && run.Cancel != nil && run.Moves[slices.IndexFunc(run.Moves, func(r ft.MoveRun) bool { return r.Move == e.Move })].Phase == ft.MoveWaiting {
 			s.fail(checkControls, "%s starts move %d of a cancelled run", l.a.name, e.Move)
 		}
-		if e == nil || e.Of != run.Name() || e.Kind == ledger.EntryEnd {
+		if e == nil || e.Of != run.Name() || e.Kind == ledger.EntryEnd || e.Kind == ledger.EntryRun {
 			continue
 		}
 		i := slices.IndexFunc(run.Plan.Moves, func(m ft.Move) bool { return m.ID == e.Move })

@@ -84,7 +84,7 @@ E2
 }
 
 agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
-  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' replication='' driver=${FTLAB_DRIVER:-rpc} mode=${FTLAB_FENCE:-${FTLAB_FAILOVER:-}} other cpu memory disk nic
+  local host=$1 capacity='' join='' voters='' fence='' failover='' watchdog='' replication='' protect='' driver=${FTLAB_DRIVER:-rpc} mode=${FTLAB_FENCE:-${FTLAB_FAILOVER:-}} other cpu memory disk nic
   for other in $HOSTS; do
     [ "$other" = "$host" ] || join+="${join:+, }\"${ADDRESS[$other]}:7946\""
   done
@@ -99,6 +99,12 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
 
 [replication]
 address = \"${REPLICATION[$host]}\""
+  # only if they are set, because released agents do not know them
+  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}" ] || protect="
+
+[protect]
+restore = ${FTLAB_RESTORE:-true}
+rebuild_after = \"${FTLAB_REBUILD_AFTER:-10m}\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then
     capacity="cpu = $cpu
@@ -160,7 +166,7 @@ bandwidth = "${FTLAB_BANDWIDTH:-unlimited}"
 unsafe = true # the hosts share one kernel, and so its cache of the shared folder
 
 [colo]
-bandwidth = "${FTLAB_COLO_BANDWIDTH:-unlimited}"$replication
+bandwidth = "${FTLAB_COLO_BANDWIDTH:-unlimited}"$replication$protect
 
 [policy.limits]
 cluster = ${FTLAB_AT_ONCE:-5}
