@@ -3,6 +3,7 @@ package nbd
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 )
@@ -15,6 +16,10 @@ const defaultMaxLength = 32 << 20
 // When the connection is closed, or this process dies, the kernel drops what it has not sent yet. Otherwise a write that was given up
 // could arrive minutes later.
 func Dial(ctx context.Context, address, name string, config *tls.Config) (*Conn, error) {
+	return dial(ctx, address, name, config, false)
+}
+
+func dial(ctx context.Context, address, name string, config *tls.Config, structured bool) (*Conn, error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -23,7 +28,7 @@ func Dial(ctx context.Context, address, name string, config *tls.Config) (*Conn,
 	stop := context.AfterFunc(ctx, hangUp)
 	var c *Conn
 	if err = socket.(*net.TCPConn).SetLinger(0); err == nil {
-		c, err = Open(socket, name, config)
+		c, err = open(socket, name, config, structured)
 	}
 	if !stop() {
 		err = ctx.Err()
@@ -37,6 +42,10 @@ func Dial(ctx context.Context, address, name string, config *tls.Config) (*Conn,
 
 // Open makes a client's handshake. The caller limits the time, and closes the socket after an error.
 func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
+	return open(socket, name, config, false)
+}
+
+func open(socket net.Conn, name string, config *tls.Config, structured bool) (*Conn, error) {
 	b, err := readBytes(socket, 18)
 	if err != nil {
 		return nil, err
@@ -54,6 +63,11 @@ func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
 		}
 		stream = tls.Client(socket, config)
 	}
+	if structured { // a server that refuses sends simple replies
+		if _, err := ask(stream, optStructured, nil); err != nil && !errors.Is(err, errRefused) {
+			return nil, err
+		}
+	}
 	// It does not ask for the block sizes: that would promise to keep to the smallest.
 	infos, err := ask(stream, optGo, be.AppendUint16(appendSized(nil, []byte(name)), 0))
 	if err != nil {
@@ -65,6 +79,8 @@ func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
 	}
 	return newConn(socket, stream, e), nil
 }
+
+var errRefused = errors.New("refused")
 
 // ask sends an option, and returns the information that comes before the server agrees.
 func ask(stream net.Conn, option uint32, data []byte) (infos [][]byte, err error) {
@@ -79,7 +95,7 @@ func ask(stream net.Conn, option uint32, data []byte) (infos [][]byte, err error
 		case kind == repAck:
 			return infos, nil
 		case kind != repInfo:
-			return nil, fmt.Errorf("refused with error %d: %q", kind&^repError, data)
+			return nil, fmt.Errorf("%w with error %d: %q", errRefused, kind&^repError, data)
 		}
 		infos = append(infos, data)
 	}

@@ -1,7 +1,7 @@
 // Package nbd reads and writes the messages of the Network Block Device protocol, as a server or as a client.
 //
-// It has the fixed newstyle handshake with STARTTLS, and simple replies. When a request is answered, and in which order, is up to its
-// user. The numbers are those of doc/proto.md in the protocol's reference implementation.
+// It has the fixed newstyle handshake with STARTTLS, simple replies, and structured ones for a Reader. When a request is answered, and in
+// which order, is up to its user. The numbers are those of doc/proto.md in the protocol's reference implementation.
 package nbd
 
 import (

@@ -19,6 +19,7 @@ const (
 	optStartTLS   = 5
 	optInfo       = 6
 	optGo         = 7
+	optStructured = 8
 
 	repAck         = 1
 	repInfo        = 3

@@ -83,6 +83,11 @@ func (c Client) BlockJobCancel(ctx context.Context, id string, force bool) error
 	return c.run(ctx, "block-job-cancel", object{"device": id, "force": force})
 }
 
+// BlockJobSetSpeed limits a job to so many bytes per second; 0: no limit.
+func (c Client) BlockJobSetSpeed(ctx context.Context, id string, speed int64) error {
+	return c.run(ctx, "block-job-set-speed", object{"device": id, "speed": speed})
+}
+
 // JobDismiss deletes a job that has concluded.
 func (c Client) JobDismiss(ctx context.Context, id string) error {
 	return c.run(ctx, "job-dismiss", object{"id": id})

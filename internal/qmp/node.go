@@ -25,6 +25,11 @@ func (c Client) BlockdevReopen(ctx context.Context, all ...Node) error {
 	return c.run(ctx, "blockdev-reopen", object{"options": options})
 }
 
+// BlockResize gives a node another size.
+func (c Client) BlockResize(ctx context.Context, node string, bytes uint64) error {
+	return c.run(ctx, "block_resize", object{"node-name": node, "size": bytes})
+}
+
 // BlockdevDel deletes a block node that nothing uses.
 func (c Client) BlockdevDel(ctx context.Context, node string) error {
 	return c.run(ctx, "blockdev-del", object{"node-name": node})
@@ -187,7 +192,11 @@ type NodeInfo struct {
 	Name         string `json:"node-name"`
 	File         string `json:"file"`               // a path or a URL
 	BackingDepth int    `json:"backing_file_depth"` // how many backing files it has
-	Image        struct {
+	Driver       string `json:"drv"`
+	Cache        struct {
+		NoFlush bool `json:"no-flush"` // flushes are ignored
+	} `json:"cache"`
+	Image struct {
 		Bytes uint64 `json:"virtual-size"`
 	} `json:"image"`
 	Bitmaps []struct {

@@ -23,6 +23,9 @@ type CreateSecondary struct {
 	// Since is the generation of a mirrored guest's earlier replica on that host. Its images are reused, and
 	// only later changes are sent. 0: there is none, or it is not known.
 	Since int `json:"since,omitempty"`
+	// Restarted says that the guest's QEMU has ended since that replica. Its images are reused like that only if they are as their
+	// host has noted them.
+	Restarted bool `json:"restarted,omitempty"`
 	// Shared are the guest's disks that are not copied. The host must see the same ones.
 	Shared []ft.SharedDisk `json:"shared,omitempty"`
 	// Named says that the primary's QEMU asks for the disks by names that have the guest's UUID. Otherwise

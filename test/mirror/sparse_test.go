@@ -3,9 +3,15 @@
 package mirror
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 
+	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/mirror/datapath"
 )
 
@@ -60,4 +66,45 @@ func (p *pair) pathDoes(device, command string) {
 	if err != nil || wrong != "" {
 		p.Fatalf("%s: %v %s", command, err, wrong)
 	}
+}
+
+// To make the digests of an image, QEMU reads only what is allocated.
+func TestDigestsReadOnlyWhatIsAllocated(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"b", "b.qcow2"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const size, block = 256 << 20, 64 << 10
+			p := newPair(t)
+			image, content := p.create(name, size), make([]byte, size)
+			for _, at := range []int{0, 3<<20 - 4096, 100<<20 + 8192, size - 8192} {
+				p.run("qemu-io", "-f", formatOf(image), "-c", fmt.Sprintf("write -P 7 %d 8k", at), image)
+				copy(content[at:], bytes.Repeat([]byte{7}, 8192))
+			}
+			var want []byte
+			for b := range slices.Chunk(content, block) {
+				sum := sha256.Sum256(b)
+				want = append(want, sum[:16]...)
+			}
+			p.startReplica(image)
+			before := p.away.bytesRead(p)
+			got, err := mirror.Exports{Address: p.away.Address}.Sums(t.Context(), p.away.Port, p.away.Exports[disk.Target], 0, size)
+			if err != nil || !bytes.Equal(got, want) {
+				t.Errorf("the digests are wrong: %v", err)
+			}
+			if read := p.away.bytesRead(p) - before; read > 1<<20 {
+				t.Errorf("QEMU has read %d bytes for 32 KiB of data", read)
+			}
+		})
+	}
+}
+
+// bytesRead returns how much the process has read, from files and sockets.
+func (q *qemu) bytesRead(p *pair) (n int64) {
+	p.Helper()
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", q.process.Process.Pid))
+	p.must(err)
+	_, err = fmt.Sscanf(string(text), "rchar: %d", &n)
+	p.must(err)
+	return n
 }

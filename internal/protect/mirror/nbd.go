@@ -1,11 +1,13 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 
 	"ftagent/internal/nbd"
@@ -28,13 +30,18 @@ const (
 	readBytes = 2 << 20
 )
 
-// open connects to an export, until ctx ends.
-func (e Exports) open(ctx context.Context, port int, export string) (*nbd.Conn, error) {
+// config returns this agent's side of a connection to QEMU.
+func (e Exports) config() *tls.Config {
 	config := e.TLS.Clone()
 	if config != nil {
 		config.ServerName, config.NextProtos = e.Name, nil
 	}
-	conn, err := nbd.Dial(ctx, net.JoinHostPort(e.Address, strconv.Itoa(port)), export, config)
+	return config
+}
+
+// open connects to an export, until ctx ends.
+func (e Exports) open(ctx context.Context, port int, export string) (*nbd.Conn, error) {
+	conn, err := nbd.Dial(ctx, net.JoinHostPort(e.Address, strconv.Itoa(port)), export, e.config())
 	if err != nil {
 		return nil, err
 	}
@@ -42,25 +49,29 @@ func (e Exports) open(ctx context.Context, port int, export string) (*nbd.Conn, 
 	return conn, nil
 }
 
-// Sums returns a digest of each block in a part of an export. The part begins with a block, and may go beyond the end.
+// Sums returns a digest of each block in a part of an export. The part begins with a block, and may go beyond the end. QEMU reads only
+// what is allocated.
 func (e Exports) Sums(ctx context.Context, port int, export string, offset, length int64) (sums []byte, err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	conn, err := e.open(ctx, port, export)
+	r, err := nbd.DialReader(ctx, net.JoinHostPort(e.Address, strconv.Itoa(port)), export, e.config())
 	if err != nil {
 		return nil, err
 	}
-	data := make([]byte, readBytes)
-	for end := min(int64(conn.Size), offset+length); offset < end; {
+	defer r.Close()
+	defer context.AfterFunc(ctx, r.Close)()
+	data, zeroes := make([]byte, readBytes), make([]byte, compareBlock)
+	ofZeroes := sha256.Sum256(zeroes)
+	for end := min(int64(r.Size), offset+length); offset < end; {
 		part := data[:min(int64(len(data)), end-offset)]
-		if _, err := conn.ReadAt(part, offset); err != nil {
+		if err := r.Read(part, uint64(offset)); err != nil {
 			return nil, fmt.Errorf("export %s of this host: %w", export, err)
 		}
 		offset += int64(len(part))
-		for len(part) > 0 {
-			n := min(len(part), compareBlock)
-			sum := sha256.Sum256(part[:n])
-			sums, part = append(sums, sum[:sumBytes]...), part[n:]
+		for block := range slices.Chunk(part, compareBlock) {
+			sum := ofZeroes
+			if !bytes.Equal(block, zeroes) {
+				sum = sha256.Sum256(block)
+			}
+			sums = append(sums, sum[:sumBytes]...)
 		}
 	}
 	return sums, nil

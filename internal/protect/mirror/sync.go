@@ -160,6 +160,8 @@ func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 
 // awaitResync waits until the disks are sent.
 func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) error {
+	var meter protect.Meter
+	pace := newPace(t.Settings.Bandwidth)
 	for stall := (protect.Stall{After: protect.StallAfter}); ; {
 		var sent ft.Progress
 		complete := false
@@ -170,7 +172,7 @@ func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) erro
 		if err = cmp.Or(t.checkReplicas(ctx), err); err != nil { // the relay knows why a job has failed
 			return err
 		}
-		t.ReportResync(sent, "the disk is copied to "+string(t.host))
+		t.ReportResync(meter.Measure(clock.Now(ctx), sent), "the disk is copied to "+string(t.host))
 		switch why := t.Cancelled(); {
 		case why != nil:
 			return why
@@ -181,6 +183,7 @@ func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) erro
 		case stall.Stalled(clock.Now(ctx), sent.Fraction()):
 			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", t.host, stall.After)
 		}
+		t.giveWay(ctx, &pace, disks)
 		if err := clock.Sleep(ctx, protect.LookAgain); err != nil {
 			return err
 		}

@@ -101,6 +101,25 @@ func (r Resync) share(d Disk, all []Disk) int64 {
 	return max(int64(float64(r.Bandwidth)*(float64(d.Bytes)/max(total, 1))), 1) // 0 would be no limit
 }
 
+// SetBandwidth gives a resync that runs its Bandwidth anew. It goes to the disks that are not complete.
+func SetBandwidth(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, r Resync) error {
+	all, err := Observe(ctx, q, disks)
+	if err != nil {
+		return err
+	}
+	jobs, err := q.QueryJobs(ctx)
+	all = slices.DeleteFunc(all, func(d Disk) bool {
+		j, there := find(jobs, r.id(job, d))
+		return !there || j.Status == qmp.JobConcluded
+	})
+	for _, d := range all {
+		if err == nil {
+			err = qmp.IgnoreRefusal(q.BlockJobSetSpeed(ctx, r.id(job, d), r.share(d, all))) // it may just have ended
+		}
+	}
+	return err
+}
+
 // ResyncProgress returns how far a resync is, and whether all of the disks have been sent. It fails if a job has failed or does
 // not exist.
 func ResyncProgress(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) (sent ft.Progress, complete bool, err error) {

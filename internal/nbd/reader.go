@@ -1,0 +1,117 @@
+package nbd
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+)
+
+// Reader reads an export. It asks for structured replies, with which a server describes a hole instead of reading and sending it.
+type Reader struct {
+	Export
+	c *Conn
+}
+
+// The numbers of structured replies.
+const (
+	chunkMagic = 0x668e33ef
+	chunkBytes = 20
+	chunkLast  = 1 << 0
+
+	chunkNone  = 0
+	chunkData  = 1
+	chunkHole  = 2
+	chunkError = 1 << 15
+)
+
+// DialReader is Dial for a Reader.
+func DialReader(ctx context.Context, address, name string, config *tls.Config) (*Reader, error) {
+	c, err := dial(ctx, address, name, config, true)
+	if err != nil {
+		return nil, err
+	}
+	return &Reader{Export: c.Export, c: c}, nil
+}
+
+// Close is Conn.Close.
+func (r *Reader) Close() { r.c.Close() }
+
+// Read fills p from an offset. After an error, close the Reader.
+func (r *Reader) Read(p []byte, offset uint64) error {
+	if err := r.c.WriteRequest(Request{Command: Read, Offset: offset, Length: uint32(len(p))}, nil); err != nil {
+		return err
+	}
+	if err := r.c.Send(); err != nil {
+		return err
+	}
+	if magic, err := r.c.r.Peek(4); err != nil || be.Uint32(magic) != chunkMagic {
+		return r.simple(p)
+	}
+	filled := 0
+	for last := false; !last; {
+		header, err := readBytes(r.c.r, chunkBytes)
+		if err != nil {
+			return err
+		}
+		if be.Uint32(header) != chunkMagic {
+			return fmt.Errorf("%w: chunk begins with %x", ErrProtocol, header[:4])
+		}
+		n, err := r.chunk(be.Uint16(header[6:]), be.Uint32(header[16:]), p, offset)
+		if err != nil {
+			return err
+		}
+		if filled, last = filled+n, be.Uint16(header[4:])&chunkLast != 0; !last {
+			r.c.Hurry()
+		}
+	}
+	if filled != len(p) {
+		return fmt.Errorf("%w: %d bytes for a read of %d", ErrProtocol, filled, len(p))
+	}
+	return nil
+}
+
+func (r *Reader) simple(p []byte) error {
+	switch reply, err := r.c.ReadReply(); {
+	case err != nil:
+		return err
+	case reply.Error != 0:
+		return reply.Error
+	}
+	return r.c.ReadData(p)
+}
+
+// chunk reads what follows the header of a chunk into its place in p, which begins at offset. It returns how much of p that has filled.
+func (r *Reader) chunk(kind uint16, length uint32, p []byte, offset uint64) (int, error) {
+	var fixed int // an offset, and for a hole its size; or the number of an error
+	switch {
+	case kind == chunkNone && length == 0:
+		return 0, nil
+	case kind == chunkData && length > 8:
+		fixed = 8
+	case kind == chunkHole && length == 12:
+		fixed = 12
+	case kind&chunkError != 0 && length >= 4:
+		fixed = 4
+	default:
+		return 0, fmt.Errorf("%w: chunk of type %d with %d bytes", ErrProtocol, kind, length)
+	}
+	b, err := readBytes(r.c.r, fixed)
+	if err != nil {
+		return 0, err
+	}
+	if kind&chunkError != 0 {
+		return 0, Errno(be.Uint32(b))
+	}
+	part := Request{Offset: be.Uint64(b) - offset, Length: length - 8}
+	if kind == chunkHole {
+		part.Length = be.Uint32(b[8:])
+	}
+	if !part.Within(uint64(len(p))) {
+		return 0, fmt.Errorf("%w: chunk outside of the read", ErrProtocol)
+	}
+	if p = p[part.Offset:][:part.Length]; kind == chunkHole {
+		clear(p)
+		return len(p), nil
+	}
+	return len(p), r.c.ReadData(p)
+}
