@@ -65,6 +65,8 @@ type Options struct {
 	Log   zerolog.Logger
 	// Root is the root directory, for /proc and /sys; nil means this machine's.
 	Root fs.FS
+	// BootID changes whenever the host boots; empty means the kernel's.
+	BootID string
 	// Watchdog arms the host's watchdog; nil means the kernel's.
 	Watchdog func(path string, timeout time.Duration) (Watchdog, error)
 	// Net replaces the network in tests; nil means TCP and UDP.

@@ -38,7 +38,7 @@ func (a *Agent) buildProtection() (err error) {
 	if p.address, err = a.secondariesAddress(); err != nil {
 		return err
 	}
-	bootID, err := lease.BootID()
+	bootID, err := a.bootID()
 	if err != nil {
 		return err
 	}
@@ -54,6 +54,13 @@ func (a *Agent) buildProtection() (err error) {
 	p.switchovers = newSwitchovers(a, p)
 	a.buildDrivers(p, bootID)
 	return nil
+}
+
+func (a *Agent) bootID() (string, error) {
+	if a.o.BootID != "" {
+		return a.o.BootID, nil
+	}
+	return lease.BootID()
 }
 
 func (a *Agent) protectSettings() protect.Settings {

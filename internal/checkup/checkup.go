@@ -108,8 +108,10 @@ func (b *Collector) Checkup(ctx context.Context, to []ft.HostID) (wire.Checkup, 
 		}
 	}
 	b.countHalves(&c, guests)
-	if err := sockdiag.CanKill(ctx); err != nil {
-		c.Sever = err.Error()
+	if b.Ports != nil { // otherwise no QEMU here has a real socket
+		if err := sockdiag.CanKill(ctx); err != nil {
+			c.Sever = err.Error()
+		}
 	}
 	c.Promotions, c.PromotionErrors = b.Promotions.All()
 	c.Leaves, c.LeaveErrors = b.Leave.All()

@@ -30,19 +30,27 @@ type Cluster struct {
 	world *qemusim.World // its lock also guards the cluster and its hosts
 	hosts map[ft.HostID]*Host
 	// speed is how much memory a migration copies per second.
-	speed ft.MiB
-	moves []string // "guest from -> to", in the order of their switch-overs
+	speed    ft.MiB
+	versions ft.Versions // of guests and hosts that were given none
+	moves    []string    // "guest from -> to", in the order of their switch-overs
 }
 
 // NewCluster makes a cluster whose migrations copy this much memory per second.
 func NewCluster(speed ft.MiB) *Cluster {
-	c := &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed)}
+	c := &Cluster{hosts: map[ft.HostID]*Host{}, speed: max(1, speed), versions: ft.Versions{Libvirt: 9000000, QEMU: 7002000}}
 	c.world = &qemusim.World{
 		Time:    wallClock{began: time.Now(), speed: c.speed},
 		Reaches: func(a, b ft.HostID) bool { return !c.hosts[a].unlinked && !c.hosts[b].unlinked },
 		Changed: func(h *qemusim.Host) { c.hosts[h.Name].changed() },
 	}
 	return c
+}
+
+// SetVersions sets the versions of libvirt and QEMU that the hosts report, in place of those of Debian 12.
+func (c *Cluster) SetVersions(v ft.Versions) {
+	c.world.Lock()
+	defer c.world.Unlock()
+	c.versions = v
 }
 
 // Host is one hypervisor. Use Cluster.Add to make one.
@@ -374,7 +382,7 @@ func (h *Host) Needs(ctx context.Context, uuid string) (ft.GuestNeeds, error) {
 	n.Autostart = d.Autostart
 	n.MemoryMiB, n.Machine, n.Arch, n.VirtType = d.Definition().Demand.MemoryMiB, "sim", "sim", "sim"
 	if n.Versions == (ft.Versions{}) {
-		n.Versions = ft.Versions{Libvirt: 9000000, QEMU: 7002000}
+		n.Versions = h.c.versions
 	}
 	return n, nil
 }
@@ -398,7 +406,7 @@ func (h *Host) Offer(ctx context.Context, _ ft.GuestNeeds) (ft.HostOffer, error)
 	o := h.offer
 	o.PortsAll, o.PortsFree, o.Unable = 64, 64, h.facts.Unable
 	if o.Versions == (ft.Versions{}) {
-		o.Versions = ft.Versions{Libvirt: 9000000, QEMU: 7002000}
+		o.Versions = h.c.versions
 	}
 	return o, nil
 }

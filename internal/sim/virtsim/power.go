@@ -1,0 +1,34 @@
+package virtsim
+
+import "ftagent/internal/ft"
+
+// Install is Start for a guest that also starts whenever its host boots.
+func (h *Host) Install(g ft.Guest) {
+	h.Start(g)
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Domain(g.UUID).Autostart = true
+}
+
+// PowerOff ends the host's guests and the migrations from and to it. Its libvirt answers nobody, and no QEMU reaches it.
+func (h *Host) PowerOff() {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.frozen, h.unlinked = true, true
+	for _, source := range h.c.hosts {
+		for uuid, j := range source.jobs {
+			if h.kvm.Domain(uuid) != nil {
+				j.end()
+			}
+		}
+	}
+	h.kvm.Crash()
+}
+
+// PowerOn boots the host: libvirt answers, and starts the guests that have autostart.
+func (h *Host) PowerOn() {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.frozen, h.unlinked = false, false
+	h.kvm.Boot()
+}
