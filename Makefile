@@ -17,7 +17,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos kills help docs build install sim native packages packages-check fmt lint test race demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos kills help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -99,9 +99,13 @@ unraced:
 	$(GO) test -timeout 40m $(RACELESS)
 	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $$(test/marked -packages long ./internal | grep -vxF "$$(printf '%s\n' $(RACELESS))")
 
-demo: ## run the patent's example with six agents on this machine, without root or libvirt; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
+demo: ## protect a simulated guest and cut its rack's power, with six agents on this machine, without root; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
 	@exec bin/demo $(if $(KEEP),-keep) $(if $(MONITORING),-rules packaging/prometheus/ftagent.rules.yml)
+
+lab-demo: ## tell the same story on real libvirt and QEMU; installs the packages that they need (root, some minutes)
+	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftagent ./cmd/ftctl ./test/demo
+	@exec bin/demo -lab test/lab
 
 HOSTS ?= 100
 scale: ## measure a cluster of HOSTS=100 agents on this machine, which loses its leader

@@ -82,7 +82,7 @@ var layers = map[string]string{
 	"wire":                    "ledger",
 	"workflow":                "exit ledger phrase planner wire",
 	"packaging/gen":           "config ctl metrics notify",
-	"test/demo":               "agent api/apitest config sim/virtsim",
+	"test/demo":               "agent api/apitest config sim/memnet sim/virtsim",
 	"test/lab":                "",
 	"test/mirror":             "",
 	"test/mixed":              "",

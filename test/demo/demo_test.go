@@ -22,10 +22,8 @@ func TestDemoWithPrometheus(t *testing.T) {
 	if _, err := exec.LookPath("prometheus"); err != nil {
 		t.Skip("prometheus is missing: apt-get install prometheus")
 	}
-	bin, tmp := t.TempDir(), t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "ftagent/cmd/ftctl", "ftagent/test/demo").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	bin, tmp := programs(t), t.TempDir()
+	t.Parallel()
 	rules, err := filepath.Abs("../../packaging/prometheus/ftagent.rules.yml")
 	if err != nil {
 		t.Fatal(err)
@@ -71,6 +69,16 @@ func TestDemoWithPrometheus(t *testing.T) {
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
 		t.Errorf("it leaves %v behind, %v", left, err)
 	}
+}
+
+// programs builds the demo and its ftctl, and returns their directory.
+func programs(t *testing.T) string {
+	t.Helper()
+	bin := t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin, "ftagent/cmd/ftctl", "ftagent/test/demo").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return bin
 }
 
 func get(url string) (string, error) {

@@ -7,17 +7,16 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
 
-// This is make demo KEEP=1 whose output is cut off, as by a pipe to head: it says what to try, the agents answer, and
-// then nothing of it is left.
-func TestKeptDemoIsCutOff(t *testing.T) {
-	bin, tmp := t.TempDir(), t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, "ftagent/cmd/ftctl", "ftagent/test/demo").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+// This is make demo KEEP=1. It tells the story, and everything works that it says to try. Then its output is cut off, as by a pipe to
+// head, and nothing of it is left.
+func TestKeptDemo(t *testing.T) {
+	bin, tmp := programs(t), t.TempDir()
+	t.Parallel()
 	demo := exec.CommandContext(t.Context(), filepath.Join(bin, "demo"), "-keep")
 	demo.Env = append(os.Environ(), "TMPDIR="+tmp)
 	out, err := demo.StdoutPipe()
@@ -28,26 +27,53 @@ func TestKeptDemoIsCutOff(t *testing.T) {
 	if err := demo.Start(); err != nil {
 		t.Fatal(err)
 	}
-	socket, tries := "", 0
+	var said strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan() && !strings.HasPrefix(lines.Text(), "In a browser: "); {
-		line := strings.TrimSpace(lines.Text())
-		if _, is, found := strings.Cut(line, " --socket "); found && strings.HasPrefix(line, "alias ftctl=") {
-			socket = strings.TrimSuffix(is, "'")
-		} else if socket != "" && strings.HasPrefix(line, "ftctl ") {
-			tries++
-		}
+		said.WriteString(lines.Text() + "\n")
 	}
-	if socket == "" || tries < 5 {
-		t.Errorf("socket %q, and %d things to try", socket, tries)
+	story := regexp.MustCompile(`(?s)are simulated.*4 moves done, 0 failed.*\$ ftctl protect shop.*shop serves on host-d.*` +
+		`has lost its power.*shop serves on host-[abef].*protected again`)
+	if !story.MatchString(said.String()) {
+		t.Fatalf("the demo said:\n%s", &said)
 	}
-	if said, err := exec.CommandContext(t.Context(), filepath.Join(bin, "ftctl"), "--socket", socket, "explain", "vm-1").CombinedOutput(); err != nil || !strings.Contains(string(said), "vm-1") {
-		t.Errorf("what it says to try: %v: %s", err, said)
-	}
+	trySuggestions(t, said.String())
 	if err := out.Close(); err != nil {
 		t.Fatal(err)
 	}
 	_ = demo.Wait() // it ends by itself, as after Ctrl-C
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
 		t.Errorf("it leaves %v behind, %v", left, err)
+	}
+}
+
+// trySuggestions types them in their order. After some it waits for their effect, as a person would.
+func trySuggestions(t *testing.T, said string) {
+	t.Helper()
+	aliases := strings.Join(regexp.MustCompile(`(?m)^  alias .*\n`).FindAllString(said, -1), "")
+	run := func(line string) (string, error) {
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", aliases+line).CombinedOutput()
+		return string(out), err
+	}
+	effects := map[string]string{
+		"ftctl doctor":     `! ftctl doctor | grep -Ei '^ *(error|warning)'`,
+		"power off host-b": `ftctl hosts | grep '^host-b.*dead' && ftctl pairs web-b | grep '^web-b .* host-[c-f] .* host-[ac-f] .* compliant'`,
+		"power on host-b":  `ftctl check && ftctl doctor`,
+	}
+	for _, suggested := range regexp.MustCompile(`(?m)^  ((?:ftctl|power)(?: \S+)+)`).FindAllStringSubmatch(said, -1) {
+		line := suggested[1]
+		if out, err := run(line); err != nil {
+			t.Fatalf("%s: %v:\n%s", line, err, out)
+		}
+		var out string
+		if err := until(t.Context(), "its effect", func() (err error) { out, err = run(effects[line]); return err }); err != nil {
+			t.Fatalf("%s: %v: %s:\n%s", line, err, effects[line], out)
+		}
+		delete(effects, line)
+	}
+	if len(effects) > 0 {
+		t.Errorf("it does not suggest all of %q", effects)
+	}
+	if out, err := run("power off host-z"); err == nil || !strings.Contains(out, `there is no "host-z"`) {
+		t.Errorf("an unknown host: %v: %s", err, out)
 	}
 }

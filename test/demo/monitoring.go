@@ -28,6 +28,29 @@ type watch struct {
 	url        string // empty: not running
 }
 
+// alertBegins starts Prometheus, if it is wanted, and waits for its alert.
+func (s story) alertBegins(ctx context.Context) error {
+	if s.watch.rules == "" {
+		return nil
+	}
+	targets, err := s.ask(ctx, "hosts -o prometheus-sd")
+	if err == nil {
+		err = s.watch.start(ctx, targets)
+	}
+	if err != nil {
+		return err
+	}
+	return s.watch.until(ctx, true)
+}
+
+// alertEnds waits for the end of that alert.
+func (s story) alertEnds(ctx context.Context) error {
+	if s.watch.rules == "" {
+		return nil
+	}
+	return s.watch.until(ctx, false)
+}
+
 // start runs Prometheus until ctx ends. targets is the output of ftctl hosts -o prometheus-sd.
 func (w *watch) start(ctx context.Context, targets string) error {
 	for _, program := range []string{"prometheus", "promtool"} {

@@ -21,15 +21,16 @@ import (
 //	go test ./test/demo -run '^$' -bench Scrape -benchtime 20x
 func BenchmarkScrape(b *testing.B) {
 	dir := b.TempDir()
-	agents, _, err := build(dir, 1000)
+	room, err := build(dir, 1000)
 	if err != nil {
 		b.Fatal(err)
 	}
+	defer room.close()
 	ctx, cancel := context.WithCancel(b.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	for _, a := range agents {
+	for _, a := range room.agents {
 		wg.Go(func() { _ = a.Run(ctx) })
 	}
 	get := func(host, path string) (string, error) {
@@ -44,7 +45,10 @@ func BenchmarkScrape(b *testing.B) {
 		text, err := io.ReadAll(resp.Body)
 		return string(text), err
 	}
-	if err := ready(ctx, func() (string, error) { return get("f", "/v1/status") }); err != nil {
+	if err := until(ctx, "a leader", func() error {
+		status, err := get("f", "/v1/status")
+		return judge(status, err, settled)
+	}); err != nil {
 		b.Fatal(err)
 	}
 	text, err := get("f", "/v1/leader")

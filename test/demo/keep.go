@@ -1,0 +1,115 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+)
+
+const tryThis = `
+The six agents go on until Ctrl-C. In another terminal:
+
+  alias ftctl='%s --socket %s'
+  alias power='%s -power %s'
+
+  ftctl doctor                         is anything wrong?
+  ftctl drill --all                    what the loss of each rack would do
+  ftctl explain vm-1                   why its secondary is where it is
+  ftctl protect --all --yes            give every other guest a replica, too
+  ftctl switch web-a --yes             move a running guest to its replica
+  power off host-b                     or rack=fd1; then watch ftctl status
+  power on host-b
+  ftctl unprotect web-a --yes          delete its replica
+  ftctl drain rack=fd3 --yes           empty a rack for work, and afterwards
+  ftctl drain --abort rack=fd3
+  ftctl events                         all that has happened
+
+In a browser: http://%s
+`
+
+// stay waits until the cluster is healthy again, and prints commands to try. Then it serves the power switch at a socket until ctx ends.
+func stay(ctx context.Context, s story, r *room, socket string) error {
+	well := func() error {
+		_, err := s.ask(ctx, "check")
+		if err == nil {
+			err = s.await(ctx, "a leader", settled)
+		}
+		return err
+	}
+	if err := until(ctx, "a healthy cluster", well); err != nil {
+		return err
+	}
+	ftctl, err := beside("ftctl")
+	self, err2 := beside("demo")
+	ln, err3 := net.Listen("unix", socket)
+	if err := errors.Join(err, err2, err3); err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = ln.Close() })() // which ends Accept
+	fmt.Fprintf(s.out, tryThis, ftctl, r.socket(), self, socket, r.page.Addr())
+	if s.watch.url != "" {
+		fmt.Fprintf(s.out, "\nPrometheus: %s\n", s.watch.url) // Debian has its alerts at another path than others
+	}
+	for {
+		conn, err := ln.Accept()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		answerPower(ctx, r, conn)
+	}
+}
+
+// powerRequest is sent to the socket of the power switch. The answer is a line: empty, or why it is refused.
+type powerRequest struct {
+	Target string
+	On     bool
+}
+
+// requestWithin limits how long a client may keep the switch waiting.
+const requestWithin = 5 * time.Second
+
+func answerPower(ctx context.Context, r *room, conn net.Conn) {
+	defer func() { _ = conn.Close() }() // the client notices if it lacks the answer
+	var q powerRequest
+	err := errors.Join(conn.SetReadDeadline(time.Now().Add(requestWithin)), json.NewDecoder(conn).Decode(&q))
+	if err == nil {
+		err = r.power(ctx, q.Target, q.On)
+	}
+	if err != nil {
+		fmt.Fprint(conn, err)
+	}
+	fmt.Fprintln(conn)
+}
+
+// askPower is the command "power on|off HOST|rack=NAME".
+func askPower(ctx context.Context, out io.Writer, socket string, args []string) error {
+	if len(args) != 2 || args[0] != "on" && args[0] != "off" {
+		return errors.New("usage: power on|off HOST|rack=NAME")
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return fmt.Errorf("the demo does not run any more: %w", err)
+	}
+	defer func() { _ = conn.Close() }() // its answer has been read
+	if err := json.NewEncoder(conn).Encode(powerRequest{Target: args[1], On: args[0] == "on"}); err != nil {
+		return err
+	}
+	refusal, err := bufio.NewReader(conn).ReadString('\n')
+	switch refusal = strings.TrimSpace(refusal); {
+	case err != nil:
+		return fmt.Errorf("the demo has not answered: %w", err)
+	case refusal != "":
+		return errors.New(refusal)
+	}
+	fmt.Fprintf(out, "%s is %s\n", args[1], args[0])
+	return nil
+}

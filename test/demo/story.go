@@ -1,0 +1,236 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// The guest that the story protects, and where it runs at first.
+const (
+	shop     = "shop"
+	shopHost = "host-d"
+	shopRack = "fd2"
+)
+
+// stage is where the story plays: six hosts with their agents, and the pairs of the patent's Fig. 1.
+type stage interface {
+	// socket returns that of an agent outside the shop's rack.
+	socket() string
+	startShop(ctx context.Context) error
+	// buy makes the shop write to its disk, and visit asks it what it has. Both return what to show of that.
+	buy(ctx context.Context) (string, error)
+	visit(ctx context.Context) (string, error)
+	// powerRack cuts or restores the power of the shop's rack.
+	powerRack(ctx context.Context, on bool) error
+}
+
+// story types what a user would, and shows what comes of it.
+type story struct {
+	stage
+	out   io.Writer
+	watch *watch
+}
+
+// waitAtMost limits each wait of the story. Emulated guests on a busy machine need most of it.
+const waitAtMost = 3 * time.Minute
+
+func (s story) tell(ctx context.Context) error {
+	if err := s.await(ctx, "a leader", settled); err != nil {
+		return err
+	}
+	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver, s.recover} {
+		if err := chapter(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s story) rebalance(ctx context.Context) error {
+	s.say("1. Six pairs replicate themselves, as in the patent's Fig. 1. Three have both halves in one rack.")
+	if err := s.alertBegins(ctx); err != nil {
+		return err
+	}
+	if err := s.show(ctx, "matrix", "rebalance --approach swap --yes"); err != nil {
+		return err
+	}
+	return s.alertEnds(ctx)
+}
+
+func (s story) protect(ctx context.Context) error {
+	s.say("2. %s is an ordinary guest on %s, in rack %s. It is protected while it runs.", shop, shopHost, shopRack)
+	if err := s.startShop(ctx); err != nil {
+		return err
+	}
+	known := func() error {
+		_, err := s.ask(ctx, "protect "+shop+" --kind mirror --dry-run")
+		return err
+	}
+	if err := until(ctx, "the leader's knowledge of "+shop, known); err != nil {
+		return err
+	}
+	if err := s.show(ctx, "protect "+shop+" --kind mirror --yes"); err != nil {
+		return err
+	}
+	if err := s.await(ctx, "its protection", protected); err != nil {
+		return err
+	}
+	said, err := s.buy(ctx)
+	fmt.Fprintln(s.out, said)
+	return err
+}
+
+func (s story) failOver(ctx context.Context) error {
+	began := time.Now()
+	if err := s.powerRack(ctx, false); err != nil {
+		return err
+	}
+	s.say("3. Rack %s has lost its power. Nobody types anything.", shopRack)
+	var said string
+	if err := until(ctx, "an answer of "+shop, func() (err error) { said, err = s.visit(ctx); return err }); err != nil {
+		return err
+	}
+	s.say("4. After %.1f s, %s runs again.", time.Since(began).Seconds(), shop)
+	fmt.Fprintln(s.out, said)
+	return nil
+}
+
+func (s story) recover(ctx context.Context) error {
+	began := time.Now()
+	if err := s.powerRack(ctx, true); err != nil {
+		return err
+	}
+	if err := s.await(ctx, "a new replica", protectedElsewhere); err != nil {
+		return err
+	}
+	s.say("5. The power is back. After %.1f s, %s is protected again. Still nobody has typed anything.", time.Since(began).Seconds(), shop)
+	return s.show(ctx, "pairs "+shop)
+}
+
+// say prints a sentence of the story, as a comment between its commands.
+func (s story) say(format string, a ...any) { fmt.Fprintf(s.out, "# "+format+"\n\n", a...) }
+
+// show types commands, which must succeed. They have the story's terminal.
+func (s story) show(ctx context.Context, commands ...string) error {
+	for _, line := range commands {
+		fmt.Fprintf(s.out, "$ ftctl %s\n", line)
+		if err := s.ftctl(ctx, s.out, line); err != nil {
+			return err
+		}
+		fmt.Fprintln(s.out)
+	}
+	return nil
+}
+
+// ask returns the output of a command that is not shown.
+func (s story) ask(ctx context.Context, line string) (string, error) {
+	var said strings.Builder
+	if err := s.ftctl(ctx, &said, line); err != nil {
+		return "", fmt.Errorf("%w: %s", err, strings.TrimSpace(said.String()))
+	}
+	return said.String(), nil
+}
+
+// ftctl runs the ftctl beside this program.
+func (s story) ftctl(ctx context.Context, out io.Writer, line string) error {
+	program, err := beside("ftctl")
+	if err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, program, append([]string{"--socket", s.socket()}, strings.Fields(line)...)...)
+	cmd.Stdout, cmd.Stderr = out, out
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("ftctl %s: %w", line, err)
+	}
+	return nil
+}
+
+// beside returns the path of a program in the directory of this one.
+func beside(name string) (string, error) {
+	self, err := os.Executable()
+	return filepath.Join(filepath.Dir(self), name), err
+}
+
+// await waits until the cluster's status is as wanted.
+func (s story) await(ctx context.Context, what string, want func(ft.Status) error) error {
+	return until(ctx, what, func() error {
+		status, err := s.ask(ctx, "status -o json")
+		return judge(status, err, want)
+	})
+}
+
+func judge(text string, err error, want func(ft.Status) error) error {
+	var status ft.Status
+	if err == nil {
+		err = json.Unmarshal([]byte(text), &status)
+	}
+	if err != nil {
+		return err
+	}
+	return want(status)
+}
+
+// until repeats try until it succeeds.
+func until(ctx context.Context, what string, try func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, waitAtMost)
+	defer cancel()
+	again := time.NewTicker(250 * time.Millisecond)
+	defer again.Stop()
+	for {
+		err := try()
+		if err == nil {
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return fmt.Errorf("waited %v for %s: %w", waitAtMost, what, err)
+		case <-again.C:
+		}
+	}
+}
+
+// settled wants a leader that has heard from all six hosts.
+func settled(s ft.Status) error {
+	if !s.Settled || len(s.Hosts) < len(hosts) {
+		return fmt.Errorf("%d hosts are known: %s", len(s.Hosts), s.Unsettled)
+	}
+	return nil
+}
+
+// protected wants the shop to have a replica that is in sync, in another rack.
+func protected(s ft.Status) error {
+	p := shopIn(s)
+	switch {
+	case p.Protection == nil || p.Primary == nil || p.Secondary == nil:
+		return errors.New(shop + " has no replica")
+	case p.Protection.State != ft.ProtectionProtected || p.Status != ft.PairCompliant:
+		return fmt.Errorf("%s is %v and %v: %s", shop, p.Protection.State, p.Status, p.Protection.Reason)
+	}
+	return nil
+}
+
+// protectedElsewhere is protected, once the shop has left its first host.
+func protectedElsewhere(s ft.Status) error {
+	if p := shopIn(s); p.Primary != nil && p.Primary.Host == shopHost {
+		return fmt.Errorf("%s is still taken to run on %s", shop, shopHost)
+	}
+	return protected(s)
+}
+
+func shopIn(s ft.Status) (line ft.PairLine) {
+	if i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == shop }); i >= 0 {
+		line = s.Pairs[i]
+	}
+	return line
+}
