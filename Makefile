@@ -31,6 +31,9 @@ native: ## build bin/ftagent and bin/ftctl with the native libvirt driver, linke
 install: ## install both programs, manual pages, completions and systemd units: make install [PREFIX=/usr/local] [DESTDIR=]
 	@GO='$(GO)' VERSION='$(VERSION)' PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' packaging/install
 
+uninstall: ## remove what make install has put there, with the same PREFIX and DESTDIR
+	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' packaging/uninstall
+
 packages: ## build reproducible deb and rpm packages for amd64 and arm64 in dist/
 	packaging/build dist
 
