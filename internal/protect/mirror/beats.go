@@ -17,7 +17,7 @@ import (
 // agent sends them to this agent while that fails. So a takeover must know when the last one came, by either way.
 
 // beatsNode stores nothing, but QEMU reports the highest offset that was written to it.
-const beatsNode = "ftagent-beats"
+const beatsNode = "beats"
 
 // beatsExport is the name of its export, without the guest's UUID.
 const beatsExport = "beats"

@@ -360,7 +360,7 @@ func TestAReleasedReplicaGetsARelay(t *testing.T) {
 			if _, err := x.Secondaries.Build(t.Context(), b); err != nil {
 				t.Fatalf("%s: %v", step.name, err)
 			}
-			if got := x.Metadata().Replication.Latched; got != step.want || slices.Contains(q.Nodes(), "ftagent-beats") != (step.relay != nil) {
+			if got := x.Metadata().Replication.Latched; got != step.want || slices.Contains(q.Nodes(), "beats") != (step.relay != nil) {
 				t.Errorf("%s: latched %v, want %v; its nodes are %v", step.name, got, step.want, q.Nodes())
 			}
 		}

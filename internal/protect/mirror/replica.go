@@ -103,7 +103,7 @@ func (s *Secondary) images(ctx context.Context, disks []ft.DiskSpec) (_ []ft.Dis
 }
 
 // flusher is the node through which an image is flushed.
-const flusher = "ftagent-flush"
+const flusher = "flusher"
 
 // flush ends the exports of a replica that a relay writes to. If it succeeds, the images have all writes that QEMU has confirmed. QEMU
 // flushes when it ends, too, but tells nobody whether that has failed.

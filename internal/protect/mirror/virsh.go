@@ -66,16 +66,12 @@ func (h *Replicas) Calm(ctx context.Context, uuid string) error {
 func disksDetached(ctx context.Context, q protect.QEMU) (bool, error) {
 	g, err := q.Graph(ctx)
 	for _, n := range g.Nodes {
-		if isPlaceholder(n.Name) && (g.HasDrive(n.Name) || len(g.Parents(n.Name)) > 0) {
+		used := g.HasDrive(n.Name) || len(g.Parents(n.Name)) > 0
+		if used && strings.HasPrefix(n.Name, protect.Placeholders) && n.Name != lobby { // whose name is released
 			return true, err
 		}
 	}
 	return false, err
-}
-
-// isPlaceholder tells a placeholder from the nodes of each replica, whose names begin alike.
-func isPlaceholder(node string) bool {
-	return strings.HasPrefix(node, protect.Placeholders) && !slices.Contains([]string{beatsNode, flusher, lobby}, node)
 }
 
 // whyUntrusted returns why the images of a replica may not be like the guest's disks, or an empty string.

@@ -143,7 +143,7 @@ func (g Safeguard) latchOptions(o latch.Options) latch.Options {
 // beforeReopen makes a replica whose process has died look as if it had only closed its exports.
 func (g Safeguard) beforeReopen(ctx context.Context, b *agent, uuid string) {
 	if x := b.half(uuid); g == NoSecondExport && x != nil && x.qemu() == nil && b.kvm.Start(ctx, uuid) == nil {
-		_ = qmp.On(x.qemu()).BlockdevAdd(ctx, qmp.Null{Name: "ftagent-beats"}) // the name is free
+		_ = qmp.On(x.qemu()).BlockdevAdd(ctx, qmp.Null{Name: "beats"}) // the name is free
 	}
 }
 
