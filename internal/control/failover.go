@@ -147,7 +147,7 @@ func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is wire.FailoverView) 
 		why, cause = "its primary or its secondary is missing: "+p.Unsafe, ft.CauseCatchingUp
 	case is.Protection.Unready != "":
 		why = is.Protection.Unready
-	case is.Protection.State != ft.ProtectionProtected:
+	case is.Protection.State != ft.ProtectionProtected && !is.Record.Diskless:
 		why, cause = fmt.Sprintf("it is %v, not protected", is.Protection.State), unprotectedCause(is.Protection.State)
 	case f.Generation != is.Protection.Generation:
 		why, cause = "its secondary is being moved", ft.CauseInPlan

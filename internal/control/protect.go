@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
 )
@@ -133,6 +134,10 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 	w := committed.ServeRecord(pair)
 	if w.Count == 0 || w.Replicated {
 		return nil
+	}
+	if at := leader.OnlyReplica(v, w); at != "" {
+		text := fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", pair, w.Host, at)
+		return &ft.Fault{Code: ft.FaultRefused, Text: text, Hint: "move it there first: ftctl switch " + pair + ", or ftctl failover " + pair}
 	}
 	note := w.Guest
 	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))

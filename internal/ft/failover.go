@@ -29,6 +29,9 @@ type ServeRecord struct {
 	// soon as nobody hears the primary, and no clock is needed to keep both from serving. 0: there is
 	// none.
 	Bound int `json:"bound,omitempty"`
+	// Diskless says that the guest's disk on that host has failed, and that its replica may be the only one to have its writes. No leader
+	// outdates that replica for the guest's host, so the images there are never started. Voters with older agents do not keep it.
+	Diskless bool `json:"diskless,omitempty"`
 	// Grows with every entry about the pair. A failover names the value that it was decided on, so that an
 	// entry made in between stops it.
 	Count    uint64    `json:"count"`
@@ -141,6 +144,8 @@ type LeaseHolder struct {
 	// meanwhile, the counts differ and this request is rejected.
 	Bound bool   `json:"bound,omitempty"`
 	Count uint64 `json:"count,omitempty"`
+	// Diskless says that it is about to go on from its replica alone: see ServeRecord.Diskless.
+	Diskless bool `json:"diskless,omitempty"`
 }
 
 // ServeRecordOf returns the record of a pair, or an empty one if there is none.

@@ -94,6 +94,9 @@ type Replication struct {
 	Outdated bool `json:"fenced,omitempty"`
 	// Suspended is set on a mirrored guest from when its mirroring is suspended until it has a replica again.
 	Suspended *Suspension `json:"suspended,omitempty"`
+	// Diskless says which disk of a mirrored guest has failed on this host, and how. The guest has gone on from its replica, so
+	// the images of this half are stale. It stays when the guest has left this host.
+	Diskless string `json:"diskless,omitempty"`
 }
 
 // AwaitsRelay reports whether these are the metadata of a mirrored guest that a released version has protected, or of its replica.
@@ -208,6 +211,10 @@ type DiskSpec struct {
 	Device string `json:"Device"` // QEMU's ID of the device: virtio-disk0
 	Image  string `json:"Image"`  // its path, the same on all hosts
 	Format string `json:"Format"` // qcow2 or raw
+	// Discard says that its definition lets the guest trim it, and ReportsErrors that some failed writes do not pause the guest.
+	// Only the guest's own host needs to know.
+	Discard       bool `json:"-"`
+	ReportsErrors bool `json:"-"`
 }
 
 // Overlays returns the paths of a secondary's two extra images: one for what its guest has written

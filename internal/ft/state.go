@@ -19,6 +19,7 @@ const (
 	Protected                           // its replica is in sync
 	Replacing                           // its replica is in sync, and the next one is being made
 	Degraded                            // it depends on a replica that is in trouble, but not outdated
+	Diskless                            // its own disk has failed: it runs on its replica alone, and its own images are stale
 	Suspended                           // it runs standalone until a set time, such as for a backup
 	NeedsResync                         // it runs standalone, and the leader makes it a replica in any mode
 	Switching                           // it is changing places with its replica
@@ -35,7 +36,7 @@ const (
 )
 
 var replicationStateNames = enum.Names{
-	"Unknown", "Unprotected", "Syncing", "Protected", "Replacing", "Degraded", "Suspended", "NeedsResync", "Switching", "FailingOver", "Superseded",
+	"Unknown", "Unprotected", "Syncing", "Protected", "Replacing", "Degraded", "Diskless", "Suspended", "NeedsResync", "Switching", "FailingOver", "Superseded",
 	"ReplicaSyncing", "ReplicaInSync", "ReplicaStopped", "ReplicaUnconfirmed", "ReplicaOutdated", "ReplicaInvalid", "FormerPrimary",
 }
 
@@ -62,15 +63,18 @@ func (s ReplicationState) Outdated() bool {
 }
 
 // HasReplica reports whether a primary depends on a replica, which can take over if the primary is lost.
-func (s ReplicationState) HasReplica() bool { return s.in(Protected, Replacing, Degraded) }
+func (s ReplicationState) HasReplica() bool { return s.in(Protected, Replacing, Degraded, Diskless) }
 
 // Standalone reports whether a primary has no replica, and none is being made.
 func (s ReplicationState) Standalone() bool { return s.in(Unprotected, Suspended, NeedsResync) }
 
 // Protection returns what `ftctl status` calls the state of a primary.
 func (s ReplicationState) Protection() Protection {
-	if s.Standalone() {
+	switch {
+	case s.Standalone():
 		return ProtectionUnprotected
+	case s == Diskless:
+		return ProtectionDegraded
 	}
 	return Protection(max(0, slices.Index(protectionStates, s)))
 }
@@ -129,6 +133,9 @@ func ProtectionOf(record ServeRecord, m PairMark, seen Observation) Protection {
 
 // protectedState is the part of StateOf that says how a primary is protected, wherever the guest may serve.
 func (r Replication) protectedState(record ServeRecord, seen Observation) ReplicationState {
+	if r.Diskless != "" {
+		return Diskless
+	}
 	s := r.State.State()
 	if seen.Health != nil {
 		s = seen.Health.Protection.State()
@@ -185,6 +192,8 @@ func (m *PairMark) State() ReplicationState {
 	r := m.replication()
 	inSync := r.State == ProtectionProtected && m.Mechanism.Has(DiskReplica)
 	switch {
+	case m.Role != RoleSecondary && r.Diskless != "":
+		return Diskless
 	case m.Role != RoleSecondary && r.State == ProtectionUnprotected:
 		return r.standalone(time.Time{})
 	case m.Role != RoleSecondary:

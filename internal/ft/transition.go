@@ -19,7 +19,7 @@ type states []ReplicationState
 
 var (
 	standalone   = states{Unprotected, Suspended, NeedsResync}
-	anyPrimary   = states{Unknown, Unprotected, Syncing, Protected, Replacing, Degraded, Suspended, NeedsResync}
+	anyPrimary   = states{Unknown, Unprotected, Syncing, Protected, Replacing, Degraded, Suspended, NeedsResync} // with its own disks
 	anySecondary = states{ReplicaSyncing, ReplicaInSync, ReplicaOutdated, ReplicaInvalid, FormerPrimary}
 )
 
@@ -41,6 +41,9 @@ var transitions = []transition{
 	{SetSuspension{}, Suspendable, standalone, states{Suspended, NeedsResync}},
 	{SetSuspension{}, Suspendable, states{Unknown, Syncing, Protected, Replacing, Degraded}, nil},
 
+	// The primary loses its own disks. From then on it can only leave this host.
+	{LoseDisks{}, Switchover, states{Protected}, states{Diskless}},
+
 	// The secondary gains and loses the right to take over.
 	{MarkInSync{}, DiskReplica, states{ReplicaSyncing, ReplicaInSync}, states{ReplicaInSync}},
 	{Outdate{}, 0, states{ReplicaInSync}, states{ReplicaOutdated}},
@@ -53,15 +56,16 @@ var transitions = []transition{
 	{Promote{}, LockStep, states{ReplicaSyncing}, standalone},
 	{PromoteOutdated{}, DiskReplica, append(states{ReplicaInSync, ReplicaOutdated, FormerPrimary}, anyPrimary...), standalone},
 	{PromoteOutdated{}, LockStep, states{ReplicaInvalid}, standalone},
-	{Retire{}, 0, append(states{ReplicaOutdated, ReplicaInvalid, FormerPrimary}, anyPrimary...), states{FormerPrimary}},
+	{Retire{}, 0, append(states{ReplicaOutdated, ReplicaInvalid, FormerPrimary, Diskless}, anyPrimary...), states{FormerPrimary}},
 
 	// Switchover.
 	{HandOver{}, Switchover, states{Protected}, states{ReplicaInSync, ReplicaOutdated}},
-	{TakeBack{}, Switchover, states{ReplicaInSync, ReplicaOutdated, Protected}, append(states{Protected}, standalone...)},
+	{HandOver{}, Switchover, states{Diskless}, states{ReplicaOutdated}},
+	{TakeBack{}, Switchover, states{ReplicaInSync, ReplicaOutdated, Protected, Diskless}, append(states{Protected, Diskless}, standalone...)},
 	{Arrive{}, Switchover, states{ReplicaInSync}, append(states{Protected}, standalone...)},
 	{TurnAway{}, Switchover, append(states{ReplicaInSync, Protected}, standalone...), states{ReplicaInSync}},
 
-	{Reconfigure(nil), 0, slices.Concat(anyPrimary, anySecondary), nil},
+	{Reconfigure(nil), 0, slices.Concat(anyPrimary, states{Diskless}, anySecondary), nil},
 }
 
 func (t transition) leadsTo(from, to ReplicationState) bool {
@@ -116,10 +120,11 @@ type lifeCycle struct {
 	next       HostID
 	outdated   bool
 	suspended  *Suspension
+	diskless   string
 }
 
 func (r Replication) lifeCycle() lifeCycle {
-	return lifeCycle{r.Generation, r.State, r.Peer, r.Next, r.Outdated, r.Suspended}
+	return lifeCycle{r.Generation, r.State, r.Peer, r.Next, r.Outdated, r.Suspended, r.Diskless}
 }
 
 // CanBecome reports whether one event takes a half of a pair of this kind from one state of its metadata to another. The

@@ -93,6 +93,11 @@ type SetSuspension struct{ Suspension }
 
 func (e SetSuspension) apply(_ *PairMark, r *Replication) { r.Suspended = &e.Suspension }
 
+// LoseDisks records that a primary's own images get no more of its writes, which go to its replica alone.
+type LoseDisks struct{ Why string }
+
+func (e LoseDisks) apply(_ *PairMark, r *Replication) { r.Diskless = e.Why }
+
 // MarkInSync records that a replica receives each write from now on, as its primary says.
 type MarkInSync struct{}
 
@@ -124,7 +129,7 @@ func (e PromoteOutdated) apply(m *PairMark, r *Replication) { Promote(e).apply(m
 
 func promote(m *PairMark, r *Replication) {
 	m.Role, r.State, r.Peer, r.Ports = RolePrimary, ProtectionUnprotected, Peer{}, Ports{}
-	r.Outdated, r.Autostart, r.Machine = false, false, ""
+	r.Outdated, r.Autostart, r.Machine, r.Diskless = false, false, "", ""
 }
 
 // Retire records that a half was stopped because another host has taken over the guest.
@@ -142,7 +147,7 @@ type HandOver struct {
 }
 
 func (e HandOver) apply(m *PairMark, r *Replication) {
-	m.Role, r.Peer, r.Ports, r.Outdated = RoleSecondary, e.Peer, e.Ports, e.Outdated
+	m.Role, r.Peer, r.Ports, r.Outdated = RoleSecondary, e.Peer, e.Ports, e.Outdated || r.Diskless != ""
 }
 
 // TakeBack undoes HandOver, after the other host has refused the guest.
@@ -154,7 +159,7 @@ type TakeBack struct {
 
 func (e TakeBack) apply(m *PairMark, r *Replication) {
 	m.Role, r.Peer, r.Ports, r.Outdated = RolePrimary, e.Peer, e.Ports, false
-	if e.Standalone {
+	if e.Standalone && r.Diskless == "" {
 		r.State = ProtectionUnprotected
 	}
 }
@@ -185,7 +190,7 @@ type TurnAway struct{ Was Replication }
 func (e TurnAway) apply(m *PairMark, r *Replication) { m.Role, *r = RoleSecondary, e.Was }
 
 // Reconfigure changes what the metadata say about the guest's disks, devices and settings. The function must replace a
-// slice, and not write to it. Apply refuses a change to Generation, State, Peer, Next, Outdated or Suspended.
+// slice, and not write to it. Apply refuses a change to Generation, State, Peer, Next, Outdated, Suspended or Diskless.
 type Reconfigure func(*Replication)
 
 func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
@@ -195,7 +200,7 @@ func (e Reconfigure) apply(_ *PairMark, r *Replication) { e(r) }
 func (m PairMark) NewReplica(primary HostID, generation int, inSync bool) PairMark {
 	r := m.replication()
 	r.Generation, r.State, r.Peer, r.Ports = generation, ProtectionSeeding, Peer{Host: primary}, Ports{}
-	r.Next, r.Outdated, r.Suspended, r.Images = "", false, nil, nil
+	r.Next, r.Outdated, r.Suspended, r.Images, r.Diskless = "", false, nil, nil, ""
 	if inSync {
 		r.State = ProtectionProtected
 	}

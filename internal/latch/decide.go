@@ -75,6 +75,10 @@ func (s step) String() string { return stepNames.Text(int(s)) }
 // decide returns what to do about a latched replica of a guest that runs, and why it is lost, if it is. seen is when the relay was asked.
 func decide(r *replica, leader standing, seen time.Time) (s step, lost string) {
 	switch lost = r.trouble(seen); {
+	case r.Sole && r.Disconnected && r.Failed == "":
+		return stepReopen, lost
+	case r.Sole:
+		return stepNone, lost
 	case r.outdated:
 		return stepRelease, lost
 	case lost != "" && (leader == unanswered || leader == switching):

@@ -256,3 +256,21 @@ func TestOverride(t *testing.T) {
 		})
 	}
 }
+
+// Neither its loss, the ledger, the shutdown of its host nor an operator ends the replica of a guest whose own disk has failed.
+func TestASoleReplicaIsKept(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.do(func() { r.Sole, r.Failed = true, "EIO" })
+		w.after(time.Minute, 0, r)
+		w.do(func() { w.leader = absent })
+		w.Lose("web", 1, latch.OutdatedByLedger)
+		all := w.Status("web").Latched
+		_, overridden := w.Override(t.Context(), all)
+		for _, err := range []error{overridden, w.Outdate(t.Context(), all), w.Dismiss(t.Context(), all[0], "it shuts down")} {
+			if !errors.Is(err, relay.ErrSole) {
+				t.Errorf("got %v, want %v", err, relay.ErrSole)
+			}
+		}
+		w.after(time.Minute, 0, r)
+	})
+}

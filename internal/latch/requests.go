@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -155,9 +156,18 @@ func (l *Latches) resign(ctx context.Context, h Replica) {
 }
 
 func (l *Latches) askHost(ctx context.Context, h Replica) error {
+	if l.sole(h) {
+		return relay.ErrSole
+	}
 	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return l.o.Resign(ctx, h.Host, l.ref(h))
+}
+
+// sole reports whether the guest has no data but those of a replica.
+func (l *Latches) sole(h Replica) (is bool) {
+	l.withReplica(h, func(r *replica) { is = r.Sole })
+	return is
 }
 
 // without releases a replica that the ledger has not outdated.

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
+	"ftagent/internal/relay"
 )
 
 // Outdate makes sure that these replicas of one guest are never promoted: by the ledger, or else by the word of each one's host. It
@@ -46,6 +47,9 @@ func (l *Latches) Resign(ctx context.Context, all []Replica) error {
 
 // Override is Outdate for an operator, who takes the risk if nobody answers: then forced is true. It still fails with ErrTakenOver.
 func (l *Latches) Override(ctx context.Context, all []Replica) (forced bool, err error) {
+	if slices.ContainsFunc(all, l.sole) {
+		return false, relay.ErrSole
+	}
 	if err = l.Outdate(ctx, all); err == nil || errors.Is(err, ErrTakenOver) || ctx.Err() != nil {
 		return false, err
 	}

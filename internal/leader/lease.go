@@ -20,6 +20,11 @@ func Asked(w ft.ServeRecord, a wire.LeaseRequest) *ledger.Entry {
 	return e
 }
 
+// KeepsReplica reports whether a request would outdate the replica of a guest whose own images are stale. It is refused.
+func KeepsReplica(w ft.ServeRecord, a wire.LeaseRequest) bool {
+	return w.Diskless && a.Standalone && w.Host == a.Half.Host && !w.Failing()
+}
+
 // Unproven reports whether the ledger would take a request of a host for which nothing shows that it has the guest. Its entry would
 // outdate the replica, or make that host the pair's. A host that has the guest reports it soon, and asks again.
 func Unproven(w ft.ServeRecord, h ft.LeaseHolder, view func() ft.View) bool {

@@ -9,8 +9,6 @@ import (
 	"ftagent/internal/ft"
 )
 
-const ownDiskText = "the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its replica: ftctl switch %s"
-
 // pairsOf builds the pairs from the halves that the hosts report. A guest reported only by a host that
 // is not alive counts, unless an alive host reports it too.
 func pairsOf(in Inputs, hosts []ft.HostView) (pairs []ft.Pair, protected []ft.PairView, alarms []ft.Alarm) {
@@ -77,8 +75,8 @@ func halvesByPair(hosts []ft.HostView) (halves map[string][]reportedHalf, alarms
 			if g.PromotionError != "" {
 				alarms = append(alarms, ft.Alarm{Code: ft.AlarmFailover, Host: at, Pair: n, Text: fmt.Sprintf("%s cannot be promoted on %s: %s", n, at, g.PromotionError)})
 			}
-			if g.Health != nil && g.Health.OwnDisk != "" {
-				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: at, Pair: n, Text: fmt.Sprintf(ownDiskText, g.Name, at, g.Health.OwnDisk, g.Name, n)})
+			if text := diskTrouble(at, g); text != "" {
+				alarms = append(alarms, ft.Alarm{Code: ft.AlarmDisk, Host: at, Pair: n, Text: text})
 			}
 			halves[n] = append(halves[n], reportedHalf{&hosts[i], g})
 		}

@@ -149,6 +149,9 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 // restore takes the next step for a guest that has lost its metadata.
 func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	at := guest.host.Host
+	if w.Diskless { // its replica is newer than its images
+		return
+	}
 	if newest > w.Generation {
 		d.propose(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return

@@ -156,6 +156,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.findSplitBrain()
 	d.noteGuests()
 	d.failovers()
+	d.moveDiskless()
 	d.waits()
 	d.state.Held = cmp.Or(d.paused(), d.view.Unsettled, d.braked())
 	if d.run != nil {

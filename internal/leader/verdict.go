@@ -93,6 +93,9 @@ func beingSwitchedOff(h ft.HostID) string {
 
 // noTarget says why no half can take over.
 func (j *evidence) noTarget() string {
+	if j.record.Diskless {
+		return "its own disk has failed, and it has no current replica: " + j.whyNone()
+	}
 	if h := j.primary; h != nil && !j.primaryActive() && h.has(ft.DiskReplica) && h.alive() {
 		return shutOffOn(j.primaryHost)
 	}
@@ -318,7 +321,7 @@ func (j *evidence) shutOff() string {
 	if !j.fromDisks() || j.lost() || !hv.Known || j.hasReplica(hv) {
 		return ""
 	}
-	if g := hv.Guest(j.secondary.guest.UUID); g == nil || g.State.Active() {
+	if g := hv.Guest(j.secondary.guest.UUID); g == nil || g.State.Active() || j.record.Diskless {
 		return ""
 	}
 	return shutOffOn(j.primaryHost)

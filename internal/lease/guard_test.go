@@ -322,6 +322,14 @@ func TestAGuestWithoutItsLatch(t *testing.T) {
 			})
 		}
 	})
+	t.Run("it is started from the images that it has left for its replica", func(t *testing.T) {
+		withRelayed(t, func(t *testing.T, h *relayed) {
+			h.do(func() { h.unlatched, h.resigns, h.guest.Pair.Replication.Diskless = true, true, "vda: full" })
+			if h.after(5*time.Second, ft.GuestShutOff); h.outdated > 0 {
+				t.Error("its replica can no longer take over")
+			}
+		})
+	})
 	t.Run("it has crashed", func(t *testing.T) {
 		withRelayed(t, func(t *testing.T, h *relayed) {
 			h.do(func() { h.unlatched, h.resigns, h.exiting = true, true, true })

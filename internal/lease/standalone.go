@@ -23,6 +23,10 @@ func (k *Keeper) outdate(ctx context.Context, g ft.Guest) {
 	if !restarted {
 		return
 	}
+	if g.Pair.State() == ft.Diskless {
+		k.endStale(ctx, g)
+		return
+	}
 	g, err := k.skipUnseen(ctx, g)
 	if err == nil {
 		err = k.outdateOrLapse(ctx, g)
@@ -38,6 +42,14 @@ func (k *Keeper) outdate(ctx context.Context, g ft.Guest) {
 	k.o.Log.Debug().Err(err).Str("guest", g.Name).Msg("the replica of a restarted guest could not be outdated: trying again")
 	k.lapse(ctx, g.UUID)
 	k.destroyIfRevoked(ctx, g)
+}
+
+// endStale ends a guest that was started from the images that it had left behind for its replica.
+func (k *Keeper) endStale(ctx context.Context, g ft.Guest) {
+	quick, cancel := clock.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	err := k.o.Host.Destroy(quick, g.UUID)
+	k.o.Log.Error().Err(err).Str("guest", g.Name).Msg("the guest was started from stale images, and is stopped: ftctl failover starts it from its replica")
 }
 
 // outdateOrLapse does not let a guest run while it waits for hosts that may be cut off: it may run elsewhere already. The mere lack of a
@@ -95,6 +107,7 @@ func (k *Keeper) waitOf(uuid string) (w Wait) {
 	}
 	o := k.observation(time.Time{}, uuid, p) // the basis does not depend on the time
 	switch basis := p.basis(o); {
+	case o.Guest.Pair.State() == ft.Diskless: // nothing lets it go on without its replica
 	case basis == onBeats && o.Latch.Fresh && o.Latch.Waiting != "":
 		w.Why, w.Replicas = o.Latch.Waiting, o.Latch.Latched
 	case basis == onNothing && p.Paused():

@@ -59,8 +59,9 @@ func (l *Ledger) serve(e Entry) error {
 		l.event(e, ft.Event{Kind: ft.EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s: a failover is no longer needed", h.Pair, h.Host)})
 	}
 	if w.UUID != h.UUID { // another guest has the name now
-		w.Guest, w.Start = ft.GuestNote{}, ft.StartOrder{}
+		w.Guest, w.Start, w.Diskless = ft.GuestNote{}, ft.StartOrder{}, false
 	}
+	w.Diskless = w.Diskless || h.Diskless && h.Generation > w.Generation
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
 	w.Count++
 	switch {
@@ -144,7 +145,7 @@ func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
 
 // servesOn makes the target of a failover the pair's host, and its source a former primary.
 func (l *Ledger) servesOn(w *ft.ServeRecord, f ft.Failover) {
-	w.Host = f.To
+	w.Host, w.Diskless = f.To, false
 	if l.Version < ft.LedgerNewest || f.Replicated { // voters of the released version do not know former primaries
 		return
 	}

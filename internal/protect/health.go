@@ -58,7 +58,7 @@ func JobFailure(d qmp.Details) string {
 // Conclude completes a probe's verdict. The probe leaves its protection unknown if the half does not replicate, and its mode empty
 // if QEMU has not answered.
 func (v *Health) Conclude(now time.Time, h ft.ReplicationHealth) ft.ReplicationHealth {
-	if v.Role == ft.RolePrimary && (v.QEMU.Run == "io-error" || now.Sub(v.ownAt) < OwnDiskFor) {
+	if v.Role == ft.RolePrimary && (v.QEMU.Run == qmp.RunIOError || now.Sub(v.ownAt) < OwnDiskFor) {
 		h.OwnDisk = v.OwnDisk
 	}
 	switch {

@@ -35,6 +35,7 @@ const (
 	RunPaused      = "paused"
 	RunInMigrate   = "inmigrate"   // it waits for a migration, or receives one
 	RunPostMigrate = "postmigrate" // it has sent its memory
+	RunIOError     = "io-error"    // a request to a disk has failed
 )
 
 // QueryStatus returns the guest's run state.

@@ -212,8 +212,14 @@ func (c Client) QueryNamedBlockNodes(ctx context.Context) ([]NodeInfo, error) {
 
 // BlockDevice is a drive of the guest.
 type BlockDevice struct {
-	QDev     string    `json:"qdev"`     // the device's ID or QOM path; empty: no device uses the drive
-	Inserted *NodeInfo `json:"inserted"` // nil: the drive is empty
+	QDev     string    `json:"qdev"`      // the device's ID or QOM path; empty: no device uses the drive
+	Inserted *NodeInfo `json:"inserted"`  // nil: the drive is empty
+	IOStatus string    `json:"io-status"` // see Fault
+}
+
+// Fault returns why a request to the drive has paused the guest, or an empty string. Cont resets it.
+func (b BlockDevice) Fault() string {
+	return map[string]string{"nospace": "No space left on device", "failed": "Input/output error"}[b.IOStatus]
 }
 
 // QueryBlock returns the drives.

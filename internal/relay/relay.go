@@ -30,8 +30,10 @@ type Control interface {
 	// Reconnect connects to a latched replica again, and sends it the writes that are held. The caller knows that no request of an
 	// earlier connection can still be carried out there.
 	Reconnect(ctx context.Context, uuid string, generation int) error
+	// Rely makes a guest's only replica Sole, for as long as the guest is attached. It fails unless that is latched, whole and well.
+	Rely(ctx context.Context, uuid string, generation int) error
 	// Release forgets a replica, and acknowledges the writes that waited only for it. For a latched one the caller knows that it will
-	// never be promoted. An unknown replica is not an error, and counts for Guest.Released, too.
+	// never be promoted. An unknown replica is not an error, and counts for Guest.Released, too. One that is Sole is refused.
 	Release(ctx context.Context, uuid string, generation int) error
 }
 
@@ -40,6 +42,7 @@ var (
 	ErrDown      = errors.New("the relay does not answer") // the call may or may not have been carried out
 	ErrNoGuest   = errors.New("the relay does not know the guest")
 	ErrNoReplica = errors.New("the relay does not know the replica")
+	ErrSole      = errors.New("the guest's own disk has failed, and only this replica has its data")
 )
 
 // The timings of the protocol.
@@ -119,6 +122,8 @@ type Replica struct {
 	Target
 	// Latched says that it may be promoted, so that writes wait for it until it is released.
 	Latched bool `json:"latched,omitempty"`
+	// Sole says that the guest's own images get no more writes. So reads wait for it, too, and it is never released.
+	Sole bool `json:"sole,omitempty"`
 	// Syncing are the disks that are not latched yet, sorted. GivenUp is why one of them has missed a write; empty: none has.
 	Syncing []string `json:"syncing,omitempty"`
 	GivenUp string   `json:"given_up,omitempty"`

@@ -45,13 +45,16 @@ func (r Replica) Sends(disk string) bool {
 	return r.GetsBeats() && (disk == BeatsDisk || r.Awaits(disk))
 }
 
-// Reads reports whether the guest may read a disk from the replica.
-func (r Replica) Reads(disk string) bool { return r.GetsBeats() && r.Holds(disk) }
+// Reads reports whether the guest may read a disk from the replica. For one that is Sole it waits.
+func (r Replica) Reads(disk string) bool { return (r.GetsBeats() || r.Sole) && r.Holds(disk) }
 
 // Extend adds syncing disks. It must name all that were given up, or the replica could be latched without one. A disk that has missed
 // nothing stays what it is; if it is latched, it takes the name of its export for the next connection.
 func (r Replica) Extend(exports map[string]string) (Replica, error) {
-	if r.Latched && !r.GetsBeats() {
+	switch {
+	case r.Sole:
+		return r, ErrSole
+	case r.Latched && !r.GetsBeats():
 		return r, r.unwell()
 	}
 	for _, disk := range r.Syncing {
@@ -78,6 +81,18 @@ func (r Replica) Latch() (Replica, error) {
 	}
 	r.Latched, r.Syncing = true, nil
 	return r, nil
+}
+
+// Rely makes the replica Sole. others is how many more the guest has.
+func (r Replica) Rely(others int) (Replica, error) {
+	switch {
+	case r.Sole:
+		return r, nil
+	case !r.Latched || len(r.Syncing) > 0 || others > 0:
+		return r, errors.New("a resync is under way")
+	}
+	r.Sole = r.unwell() == nil
+	return r, r.unwell()
 }
 
 // Reconnect ends Disconnected. A replica that has failed stays so: after a flush has failed, the next one may succeed without the data.

@@ -60,7 +60,7 @@ type answer struct {
 }
 
 // codes names the errors that keep their identity on the socket.
-var codes = map[string]error{"down": ErrDown, "no_guest": ErrNoGuest, "no_replica": ErrNoReplica}
+var codes = map[string]error{"down": ErrDown, "no_guest": ErrNoGuest, "no_replica": ErrNoReplica, "sole": ErrSole}
 
 // remoteError is an error of the relay, in the client.
 type remoteError struct {
@@ -116,6 +116,12 @@ func (c *Client) Latch(ctx context.Context, uuid string, generation int) error {
 // Reconnect implements Control.
 func (c *Client) Reconnect(ctx context.Context, uuid string, generation int) error {
 	_, err := c.ask(ctx, call{Method: "reconnect", UUID: uuid, Generation: generation})
+	return err
+}
+
+// Rely implements Control.
+func (c *Client) Rely(ctx context.Context, uuid string, generation int) error {
+	_, err := c.ask(ctx, call{Method: "rely", UUID: uuid, Generation: generation})
 	return err
 }
 
@@ -224,6 +230,8 @@ func (q call) carryOut(ctx context.Context, c Control) (a answer, err error) {
 		err = c.Latch(ctx, q.UUID, q.Generation)
 	case "reconnect":
 		err = c.Reconnect(ctx, q.UUID, q.Generation)
+	case "rely":
+		err = c.Rely(ctx, q.UUID, q.Generation)
 	case "release":
 		err = c.Release(ctx, q.UUID, q.Generation)
 	default:

@@ -109,7 +109,10 @@ func (g *Definition) readDisks() (errs []error) {
 			}
 			continue
 		}
-		k := ft.DiskSpec{Format: formatOf(x)}
+		k := ft.DiskSpec{Format: formatOf(x), ReportsErrors: true}
+		if d := x.Driver; d != nil {
+			k.Discard, k.ReportsErrors = d.Discard == "unmap", d.ErrorPolicy != "stop"
+		}
 		if x.Target != nil {
 			k.Target = x.Target.Dev
 		}

@@ -212,6 +212,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 		Watchdog   bool       `xml:"require-watchdog,attr,omitempty"`
 		Fenced     bool       `xml:"fenced,attr,omitempty"`
 		Latched    int        `xml:"latched,attr,omitempty"`
+		Diskless   string     `xml:"diskless,attr,omitempty"`
 		VHost      bool       `xml:"vhost,attr,omitempty"`
 		Autostart  bool       `xml:"autostart,attr,omitempty"`
 		Shared     string     `xml:"shared,attr,omitempty"`
@@ -230,7 +231,7 @@ func formatMark(p ft.PairMark, newer newerXML) (string, error) {
 	if c := p.Replication; c != nil {
 		x.Generation, x.State, x.Next, x.Strict, x.Fenced = c.Generation, c.State.String(), c.Next, c.Strict, c.Outdated
 		x.VHost, x.Autostart, x.Shared, x.Sources = c.VHost, c.Autostart, strings.Join(c.Shared, " "), c.Sources
-		x.Order, x.Machine, x.TPM, x.Watchdog = strings.Join(c.Order, " "), c.Machine, c.TPM, c.RequireWatchdog
+		x.Order, x.Machine, x.TPM, x.Watchdog, x.Diskless = strings.Join(c.Order, " "), c.Machine, c.TPM, c.RequireWatchdog, c.Diskless
 		if c.Latched {
 			x.Latched = c.Generation
 		}

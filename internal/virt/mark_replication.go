@@ -49,6 +49,8 @@ func (c *replicationReader) setAttr(name, value string) (known bool, err error) 
 		c.mark.Sources = value
 	case "tpm":
 		c.mark.TPM = value
+	case "diskless":
+		c.mark.Diskless = value
 	case "latched":
 		err = number(value, &c.latched)
 	case "fenced":

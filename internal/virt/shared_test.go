@@ -48,8 +48,8 @@ func TestDisksOnSharedStorage(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantDisks := []ft.DiskSpec{
-		{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2"},
-		{Target: "vdd", Device: "virtio-disk3", Image: "/dev/vg0/web-data", Format: "raw"},
+		{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", ReportsErrors: true},
+		{Target: "vdd", Device: "virtio-disk3", Image: "/dev/vg0/web-data", Format: "raw", ReportsErrors: true},
 	}
 	if diff := cmp.Diff(g.Guest().Disks, wantDisks); diff != "" {
 		t.Errorf("copied (-got +want):\n%s", diff)

@@ -29,6 +29,8 @@ type Options struct {
 	SendReopen func(ctx context.Context, at ft.HostID, r wire.ReopenRequest) error
 	// Lease returns the lease for the jobs that a probe starts by itself. Nil: there is none, so they do not begin.
 	Lease func(uuid string) protect.Lease
+	// Ask sends a request to the leader. Nil: no guest goes on from its replica when its own disk fails.
+	Ask func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
 	// Identity returns the name in the certificate of this host's QEMUs. Nil means that the replication is not
 	// encrypted.
 	Identity func() (string, error)
@@ -81,6 +83,9 @@ func New(e *protect.Engine, o Options) *Driver {
 	if o.Lease == nil {
 		o.Lease = func(string) protect.Lease { return protect.Lease{} }
 	}
+	if o.Ask == nil {
+		o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) { return wire.LeaseAnswer{}, nil }
+	}
 	if o.WhyReleased == nil {
 		o.WhyReleased = func(string, int) string { return "" }
 	}
@@ -102,6 +107,7 @@ func (*Driver) Check(ctx context.Context, hv protect.Hypervisor, _ protect.Monit
 // Notes names the drives that may be empty after a failover, and what libvirt cannot do while the guest is mirrored.
 func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec) ([]string, error) {
 	notes, err := mediaNotes(ctx, hv, g.UUID)
+	notes = append(notes, errorPolicyNotes(g.Disks)...)
 	if err != nil || !slices.ContainsFunc(g.Disks, func(k ft.DiskSpec) bool { return k.Format == "qcow2" }) {
 		return notes, err
 	}
@@ -116,6 +122,9 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 // Replace creates, moves or removes the replica of a guest.
 func (e *Driver) Replace(ctx context.Context, j *protect.Job) error {
 	t, err := e.newJob(j)
+	if err == nil {
+		err = t.checkOwnDisks()
+	}
 	if err != nil {
 		return err
 	}

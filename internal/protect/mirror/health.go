@@ -67,6 +67,8 @@ func (v *health) judgeGuest(now time.Time, h *ft.ReplicationHealth) {
 	}
 	switch h.Reason = v.MustLeave(); {
 	case h.Reason != "":
+	case v.State == ft.Diskless:
+		h.Reason = fmt.Sprintf("its own disk has failed: it runs on its replica on %s alone", r.Host)
 	case v.State == ft.Replacing:
 		h.Protection = ft.ProtectionMoving
 	case v.behind != "":
@@ -100,13 +102,14 @@ func trouble(r relay.Replica) (why string, since time.Duration) {
 // MustLeave returns why the guest must leave the replica that its metadata name, although that answers, or why the metadata must say
 // that it has. It is empty for a guest that was restarted: its keeper has the replica outdated.
 func (v *health) MustLeave() string {
-	if _, latched := v.replica(); !latched {
+	switch r, latched := v.replica(); {
+	case r.Sole, v.State == ft.Diskless:
+		return ""
+	case !latched:
 		if v.State.HasReplica() && v.relayed != nil && v.relayed.Released >= v.Generation {
 			return cmp.Or(v.LeftBecause, "its replica was lost")
 		}
 		return ""
-	}
-	switch {
 	case v.Suspended != nil: // by an agent that was stopped before it had left the replica
 		return "its mirroring is suspended"
 	case !v.State.HasReplica():

@@ -19,6 +19,10 @@ import (
 type probe struct {
 	*upkeep
 	v health
+
+	failed  string // which of the guest's own disks has failed a request, and how, until Tend has dealt with that
+	rescued bool   // the last Driver.Rescue has succeeded, with a replica that is sole
+	warned  string // why the last one has failed
 }
 
 // NewProbe returns the probe of a guest or a replica.
@@ -32,15 +36,40 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 
 func (w *probe) Run(ctx context.Context) { w.run(ctx, w.update) }
 
-// Forget, Opened, Replaced and Tend have nothing to do: the relay remembers what a missed event could have said.
-func (*probe) Forget()                               {}
-func (*probe) Opened(time.Time)                      {}
-func (*probe) Replaced(time.Time)                    {}
-func (*probe) Tend(context.Context, protect.Session) {}
+// Forget, Opened and Replaced have nothing to do: the relay remembers what a missed event could have said.
+func (*probe) Forget()            {}
+func (*probe) Opened(time.Time)   {}
+func (*probe) Replaced(time.Time) {}
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
-	w.v.Event(clock.Now(ctx), e)
-	return false
+	data := w.v.Event(clock.Now(ctx), e)
+	disk, own := datapath.DiskOf(data.Node)
+	if e.Event != qmp.EventQuorumBad || !own {
+		return false
+	}
+	if w.failed = disk + ": " + data.Error; data.Type != "read" {
+		w.v.OwnDisk = w.failed
+	}
+	return true
+}
+
+// Tend has a guest whose own disk has failed go on from its replica.
+func (w *probe) Tend(ctx context.Context, _ protect.Session) {
+	r, latched := w.v.replica()
+	due := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError || r.Sole && !w.rescued
+	if !latched || !due || w.d.Engine == nil {
+		w.failed = ""
+		return
+	}
+	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
+	defer cancel()
+	err := w.d.Rescue(ctx, w.d.Lease(w.UUID), w.UUID, w.failed)
+	if w.rescued = err == nil && r.Sole; err == nil {
+		w.failed, w.warned = "", ""
+	} else if err.Error() != w.warned {
+		w.warned = err.Error()
+		w.Log.Warn().Err(err).Msg("a disk has failed, and the guest cannot go on from its replica yet: trying again")
+	}
 }
 
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {

@@ -88,7 +88,7 @@ func processOf(g ft.Guest, st protect.State) receivingProcess {
 		return processRunning
 	case st.Run == qmp.RunPaused && g.State == ft.GuestPaused:
 		return processArrived
-	case st.Run == qmp.RunPaused, st.Run == "io-error": // io-error: its own disk was full
+	case st.Run == qmp.RunPaused, st.Run == qmp.RunIOError: // its own disk was full
 		return processPaused
 	case st.Run == qmp.RunInMigrate && slices.Contains([]string{"", "none", "setup"}, st.Migrate): // newer QEMUs say setup while they listen
 		return processWaiting

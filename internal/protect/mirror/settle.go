@@ -35,6 +35,9 @@ func (h *Replicas) settle(ctx context.Context, g ft.Guest) error {
 	if err := h.redefineAsReplica(ctx, g); err != nil {
 		return err
 	}
+	if g.Pair.Replication.Diskless != "" {
+		return h.endDiskless(ctx, g)
+	}
 	if err := h.unplug(ctx, g); err != nil {
 		h.Log.Warn().Err(err).Str("guest", g.Name).Msg("the process that the guest has left still has its network interfaces")
 	}

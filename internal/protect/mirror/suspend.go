@@ -33,6 +33,9 @@ func (e *Driver) Suspend(ctx context.Context, lease protect.Lease, r wire.Second
 	if t.Metadata.Mechanism != ft.MechanismMirror || t.Metadata.Role != ft.RolePrimary {
 		return protect.Refuse(ft.RefusedMechanism, "%s is not a mirrored guest on %s", r.Pair, e.Host)
 	}
+	if err := t.checkOwnDisks(); err != nil {
+		return err
+	}
 	_, plain, err := t.plain(ctx)
 	// The replica of a guest on shared storage would look for its disks at their old places.
 	mirrored := !plain || len(t.Definition.Guest().Disks) == 0 && m.State != ft.ProtectionUnprotected

@@ -60,7 +60,8 @@ type switchover struct {
 // run swaps the guest and its replica, from whatever state they are in.
 func (t *switchover) run(ctx context.Context) (err error) {
 	m, to := t.Metadata.Replication, t.Order.Move.To
-	paired := t.Metadata.State() == ft.Protected || t.Metadata.State().Synced() // the latter once it was handed over
+	state := t.Metadata.State()
+	paired := state == ft.Protected || state == ft.Diskless || state.Synced() // the last once it was handed over
 	if t.Metadata.Mechanism != ft.MechanismMirror || !paired || m.Peer.Host != to {
 		return protect.Refuse(ft.RefusedMechanism, "%s has no replica in sync on %s", t.Metadata.Name, to)
 	}
@@ -145,6 +146,9 @@ func (t *switchover) prepare(ctx context.Context) error {
 	if err := t.checkDisks(); err != nil {
 		return err
 	}
+	if err := t.leaveImages(ctx, ""); err != nil { // if an agent was stopped in the middle of that
+		return err
+	}
 	st, err := protect.Ask(ctx, t.Session)
 	if err != nil {
 		return err
@@ -206,7 +210,9 @@ func (t *switchover) completeRequest(ctx context.Context) (err error) {
 	if t.disks, err = datapath.WithVariables(ctx, t.p.QEMU, guest.Disks); err != nil {
 		return err
 	}
-	a.Unlike, err = t.p.writesFailed(ctx, t.disks)
+	if a.Unlike = m.Diskless != ""; !a.Unlike {
+		a.Unlike, err = t.p.writesFailed(ctx, t.disks)
+	}
 	return err
 }
 
@@ -309,7 +315,7 @@ func (t *switchover) handOver(ctx context.Context) error {
 		}
 		return err
 	}
-	t.Log.Info().Dur("stood_ms", clock.Now(ctx).Sub(began)).Msg("the guest has switched over; its disks here are the replica")
+	t.Log.Info().Dur("stood_ms", clock.Now(ctx).Sub(began)).Bool("leaves_replica", !t.request.Unlike).Msg("the guest has switched over")
 	if err := t.d.Replicas.Settle(ctx, t.Order.GuestUUID()); err != nil {
 		return undecided(err)
 	}
@@ -319,6 +325,9 @@ func (t *switchover) handOver(ctx context.Context) error {
 // exportDisks takes the disks from the paused guest, and exports them to the target. This host's relay keeps the replica latched, in case
 // the guest comes back.
 func (t *switchover) exportDisks(ctx context.Context) error {
+	if t.Metadata.Replication.Diskless != "" {
+		return nil
+	}
 	offer, s := t.offering(), NewSecondary(t.Session)
 	images, err := datapath.Vacate(ctx, t.p.QEMU, t.disks)
 	if err == nil && t.request.Sent { // by an earlier agent, whose NBD server may be gone

@@ -182,6 +182,7 @@ type fault struct {
 	at       string // the name of that step
 	w        *protecttest.World
 	wrong    func() string
+	mayPause bool // the guest need not run all the time
 }
 
 // The kinds of faults.
@@ -213,7 +214,7 @@ func (f *fault) arm(t *testing.T, w *protecttest.World, wrong func() string) con
 	t.Cleanup(stop)
 	q, r := w.Primary(), w.Hosts["p"].Relay()
 	step := func(name string) {
-		if s := wrong(); s != "" || q.Run != "running" && q.UsesRelay() {
+		if s := wrong(); s != "" || !f.mayPause && q.Run != "running" && q.UsesRelay() {
 			t.Errorf("%v: before %s the guest is %s; %s", f, name, q.Run, s)
 		}
 		if f.w == nil || !qemusim.Changes(name) || name == "Reconnect" {

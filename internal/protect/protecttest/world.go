@@ -55,8 +55,10 @@ type World struct {
 	Late int
 	// Slow reports whether the answer to a guest's arrival, which was just handled, comes too late. It may be nil.
 	Slow func(wire.SwitchoverRequest) bool
-	Over int    // the leader said that no secondary up to this generation may be started
-	Lost string // what the watch reports about the primary's secondary
+	Over int // the leader said that no secondary up to this generation may be started
+	// Diskless says that the leader has recorded that the guest's own disk has failed.
+	Diskless bool
+	Lost     string // what the watch reports about the primary's secondary
 	// Silent hosts answer nobody; Severed lists hosts whose connections were killed.
 	Silent  map[ft.HostID]bool
 	Severed []string
@@ -244,7 +246,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 		Identity: func() (string, error) { return "CN=" + string(at), nil },
 		Replicas: w.Hosts[at].Secondaries,
 		Relay:    w.Hosts[at].Relay(), RelayName: w.Hosts[at].relayName,
-		Lease: func(string) protect.Lease { return Lease() },
+		Lease: func(string) protect.Lease { return Lease() }, Ask: w.recordDiskless,
 		Receive: func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 			h, err := w.reach(at, "receive", a.Generation)
 			if err != nil {
@@ -286,6 +288,14 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	})
 	e.Drivers[ft.MechanismMirror] = d
 	return d
+}
+
+// recordDiskless is the leader's answer to a guest whose own disk has failed.
+func (w *World) recordDiskless(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	w.Diskless = w.Diskless || w.Freed == nil && q.Half.Diskless && q.Half.Generation > w.Over
+	return wire.LeaseAnswer{May: ft.LeaseGranted, Record: ft.ServeRecord{Diskless: w.Diskless}}, w.Freed
 }
 
 // kill lets p's QEMU continue if it was waiting for the killed connections.

@@ -186,11 +186,27 @@ func (s *Server) Latch(ctx context.Context, uuid string, generation int) error {
 	})
 }
 
+// Rely implements relay.Control.
+func (s *Server) Rely(_ context.Context, uuid string, generation int) error {
+	return s.onReplica(uuid, generation, "rely on", func(g *guest) error {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		r, err := g.after(generation, func(r relay.Replica) (relay.Replica, error) { return r.Rely(len(g.Replicas) - 1) })()
+		if err != nil {
+			return err
+		}
+		return g.commit(g.with(r))
+	})
+}
+
 // Release implements relay.Control.
 func (s *Server) Release(_ context.Context, uuid string, generation int) error {
 	return s.onReplica(uuid, generation, "release", func(g *guest) error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
+		if r, _ := g.replica(generation); r.Sole {
+			return relay.ErrSole
+		}
 		next := g.without(generation)
 		next.Released = max(next.Released, generation)
 		return g.commit(next)

@@ -212,3 +212,29 @@ func TestReleaseWorksWhileTheRelayIsFull(t *testing.T) {
 		}
 	}
 }
+
+// The guest has no other data, so its reads wait for the replica like its writes, and nothing is acknowledged into nothing.
+func TestASoleReplica(t *testing.T) {
+	r := newRig(t)
+	p := r.join(1)
+	if err := r.relay.Rely(t.Context(), uuid, 1); err == nil {
+		t.Fatal("the guest relies on a replica that is syncing")
+	}
+	r.must(r.relay.Latch(t.Context(), uuid, 1))
+	c := r.open("vda")
+	r.must(r.relay.Rely(t.Context(), uuid, 1))
+	r.acknowledged(write(c, 1))
+	if err := r.relay.Release(t.Context(), uuid, 1); !errors.Is(err, relay.ErrSole) {
+		t.Errorf("Release: got %v, want %v", err, relay.ErrSole)
+	}
+	p.Cut()
+	r.until("disconnected", func() bool { return r.replica(1).Disconnected })
+	got := make([]byte, page)
+	read := begin(func() error { return c.Do(nbd.Request{Command: nbd.Read}, got) })
+	r.until("the read waits", func() bool { return r.replica(1).Waiting > 0 || len(read) > 0 })
+	r.attach(attachment()) // makes the links follow the record
+	r.held(read)
+	r.must(r.relay.Reconnect(t.Context(), uuid, 1))
+	r.acknowledged(read)
+	r.begins(got, 1)
+}

@@ -68,7 +68,7 @@ func (l *link) follow() bool {
 	return false
 }
 
-// hold closes the connection. QEMU's writes and flushes stay, and are sent again on the next one.
+// hold closes the connection. QEMU's writes and flushes stay, and are sent again on the next one. So do its reads from a sole replica.
 func (l *link) hold() {
 	if c := l.conn; c != nil {
 		l.conn = nil
@@ -76,7 +76,8 @@ func (l *link) hold() {
 		c.Close()
 		close(c.outbox)
 	}
-	l.letGo(func(e *entry) bool { return !e.changes() || e.began.IsZero() })
+	r, _ := l.guest.replica(l.generation)
+	l.letGo(func(e *entry) bool { return !e.changes() && !r.Sole || e.began.IsZero() })
 	for _, e := range l.queue {
 		e.open = 0
 	}

@@ -372,7 +372,11 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 func (q *QEMU) queryBlock() any {
 	all := []any{object0{"device": "", "qdev": "sata0-0-0", "removable": true}} // a drive without a medium
 	for _, d := range q.drives() {
-		all = append(all, object0{"device": "", "qdev": d.path(), "inserted": object0{
+		status := "ok"
+		if q.faulted && !d.shared {
+			status = "nospace"
+		}
+		all = append(all, object0{"device": "", "qdev": d.path(), "io-status": status, "inserted": object0{
 			"node-name": d.node, "image": object0{"virtual-size": q.nodes[d.node].bytes},
 		}})
 	}

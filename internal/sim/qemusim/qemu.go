@@ -293,7 +293,7 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 // become changes the run state of the guest.
 func (q *QEMU) become(run string) {
 	for _, d := range q.devices {
-		if run == "running" && !q.stored(d.node) {
+		if run == "running" && !q.hasDisk(d) {
 			q.wrong("the guest runs without its disk " + d.id)
 		}
 	}
@@ -303,7 +303,7 @@ func (q *QEMU) become(run string) {
 		}
 	}
 	q.Run, q.ByOwner = run, q.ByOwner && run != "running"
-	q.unused = q.unused && run != "running"
+	q.unused, q.faulted = q.unused && run != "running", q.faulted && run != "running"
 	q.host.changed()
 }
 

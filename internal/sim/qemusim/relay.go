@@ -316,9 +316,20 @@ func (r *Relay) Reconnect(ctx context.Context, uuid string, generation int) erro
 	})
 }
 
+// Rely implements relay.Control.
+func (r *Relay) Rely(ctx context.Context, uuid string, generation int) error {
+	return r.onReplica(ctx, "Rely", uuid, generation, func(g *attached, l *link) (err error) {
+		l.Replica, err = l.Rely(len(g.replicas) - 1)
+		return err
+	})
+}
+
 // Release implements relay.Control.
 func (r *Relay) Release(ctx context.Context, uuid string, generation int) error {
 	return r.onGuest(ctx, "Release", uuid, generation, func(g *attached) error {
+		if l := g.replica(generation); l != nil && l.Sole {
+			return relay.ErrSole
+		}
 		g.drop(generation)
 		g.released = max(g.released, generation)
 		return nil

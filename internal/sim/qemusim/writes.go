@@ -34,6 +34,7 @@ type writes struct {
 	// Outcome is the answer to the last command that has had to wait for a write.
 	Outcome error
 
+	failure
 	acknowledged int                // counts the writes
 	found        map[string]Content // what the disks had before its first write
 	bad          []*node            // to which a write has failed
@@ -93,7 +94,7 @@ func (q *QEMU) write() {
 		return
 	}
 	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked && !q.awaitsDirectly() {
-		q.pending = true
+		q.pending = !q.failsAgain()
 	}
 	if !q.pending || q.UsesRelay() && q.relayHolds() {
 		return
@@ -137,15 +138,19 @@ func (q *QEMU) acknowledge() {
 		q.found = own.Contents()
 	}
 	for _, d := range q.drives() {
-		if d.shared || !q.stored(d.node) {
+		if d.shared || !q.stored(d.node) && !q.diskless(d) {
 			continue
 		}
+		has := q.contents(d)
+		if q.diskless(d) {
+			was = has[d.target]
+		}
 		for _, o := range q.receivers(d) {
-			if theirs := o.host.domains[o.uuid]; theirs.data[d.target] == own.data[d.target] {
+			if theirs := o.host.domains[o.uuid]; theirs.data[d.target] == has[d.target] {
 				theirs.data[d.target] = now
 			}
 		}
-		own.data[d.target], some = now, true
+		has[d.target], some = now, true
 	}
 	if some && q.w.Acknowledged != nil {
 		q.w.Acknowledged(q, was, now)
@@ -154,7 +159,7 @@ func (q *QEMU) acknowledge() {
 
 // receivers returns the other QEMUs that store a write to a device now.
 func (q *QEMU) receivers(d *device) (all []*QEMU) {
-	for _, name := range q.takers(d.node) {
+	for _, name := range append(q.takers(d.node), d.node) {
 		n := q.nodes[name]
 		if o := n.remote; o != nil && !o.ended() && o.exported(n.export) && q.w.reaches(q, o) && o.DiskError == "" {
 			all = append(all, o)
@@ -187,7 +192,7 @@ func (q *QEMU) imageOf(export string) string {
 
 // toRelay returns the node through which the writes to a device reach the relay, or nil.
 func (q *QEMU) toRelay(d *device) *node {
-	for _, name := range q.takers(d.node) {
+	for _, name := range append(q.takers(d.node), d.node) {
 		if q.nodes[name].local {
 			return q.nodes[name]
 		}
@@ -352,7 +357,7 @@ func (q *QEMU) reopen(in map[string]any) (names, no string) {
 // checkDisks notices a guest that runs without one of its disks.
 func (q *QEMU) checkDisks() {
 	for _, d := range q.drives() {
-		if q.Run == "running" && !q.Unplugged && !q.stored(d.node) {
+		if q.Run == "running" && !q.Unplugged && !q.hasDisk(d) {
 			q.wrong("the guest runs without its disk " + d.id)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func Abandon(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) error {
 	return eachDisk(ctx, q, disks, func(g protect.Graph, d Disk) error {
 		switch d.State {
-		case Plain, Relayed, Quorum:
+		case Plain, Relayed, Diskless, Quorum:
 			return nil
 		case Vacated:
 			if err := q.QOMSet(ctx, d.device, "drive", protect.PlaceholderOf(d.Image)); err != nil {

@@ -66,7 +66,7 @@ func (d Disk) changes(generation int) qmp.Bitmap {
 		b = changesBelow(d.Image, d.Bytes, generation)
 	case Quorum:
 		b.Node = d.node
-	case Relayed, Vacated:
+	case Relayed, Vacated, Diskless:
 	}
 	return b
 }

@@ -25,6 +25,7 @@ const (
 	both    = "both-"  // the quorum, which needs both of its children
 	foot    = "foot-"  // the hinge above libvirt's node
 	toRelay = "relay-" // the connection to the relay
+	sole    = "sole-"  // the connection that replaces all of these when the image has failed
 )
 
 // nodesOf returns the nodes of a disk, parents first.
@@ -46,15 +47,16 @@ type State int
 
 // The states of a disk.
 const (
-	Plain   State = iota + 1 // its device uses libvirt's node
-	Partial                  // some of our nodes exist, but no write reaches the relay
-	Relayed                  // no write is acknowledged without the relay
-	Vacated                  // it was Relayed, and has given up its image: see Vacate
-	Quorum                   // its device uses the quorum of COLO, or of a version without the relay
+	Plain    State = iota + 1 // its device uses libvirt's node
+	Partial                   // some of our nodes exist, but no write reaches the relay
+	Relayed                   // no write is acknowledged without the relay
+	Vacated                   // it was Relayed, and has given up its image: see Vacate
+	Diskless                  // its device uses the relay alone: see Rescue
+	Quorum                    // its device uses the quorum of COLO, or of a version without the relay
 )
 
 func (s State) String() string {
-	return [...]string{"unknown", "plain", "partial", "relayed", "vacated", "quorum"}[s]
+	return [...]string{"unknown", "plain", "partial", "relayed", "vacated", "diskless", "quorum"}[s]
 }
 
 // Disk is a disk as QEMU has it.
@@ -62,8 +64,11 @@ type Disk struct {
 	Name  string // libvirt's target, or Variables
 	State State
 	Bytes uint64
-	Image string // libvirt's present node
+	Image string // libvirt's present node, unless it is Diskless
+	// Fault is why a request to it has paused the guest; empty: none has.
+	Fault string
 
+	drive  string // as QEMU names it
 	device string // its path in the QOM tree
 	node   string // that the device uses
 }
@@ -105,7 +110,8 @@ func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, 
 		if i < 0 {
 			return nil, g, fmt.Errorf("QEMU has no disk %s (%s)", k.Device, k.Target)
 		}
-		d := Disk{Name: k.Target, Bytes: drives[i].Inserted.Image.Bytes, device: pathOf(drives[i].QDev), node: drives[i].Inserted.Name}
+		b := drives[i]
+		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), drive: b.QDev, device: pathOf(b.QDev), node: b.Inserted.Name}
 		d.State, d.Image = stateOf(g, d.Name, d.node)
 		all = append(all, d)
 	}
@@ -127,6 +133,8 @@ func stateOf(g protect.Graph, disk, node string) (State, string) {
 	}
 	below := childOf(g, foot+disk)
 	switch {
+	case node == sole+disk:
+		return Diskless, ""
 	case node != top+disk && slices.ContainsFunc(nodesOf(disk), g.Has):
 		return Partial, node
 	case node != top+disk:
@@ -165,7 +173,7 @@ func Describe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (relay.A
 	}
 	nodes, err := q.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {
-		if u, bad := url.Parse(n.File); bad == nil && strings.HasPrefix(n.Name, toRelay) { // nbd://address:port/secret/disk
+		if u, bad := url.Parse(n.File); bad == nil && (strings.HasPrefix(n.Name, toRelay) || strings.HasPrefix(n.Name, sole)) { // nbd://address:port/secret/disk
 			a.Secret, _, _ = strings.Cut(strings.TrimPrefix(u.Path, "/"), "/")
 		}
 	}

@@ -23,7 +23,7 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 		switch d.State {
 		case Relayed:
 			return nil
-		case Vacated, Quorum:
+		case Vacated, Diskless, Quorum:
 			return fmt.Errorf("the relay cannot be inserted in the state %q", d.State)
 		case Plain, Partial:
 		}
@@ -37,7 +37,7 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 // insert builds the nodes of a Plain disk beside it, and then turns the hinges.
 func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 	err := addNodes(ctx, q,
-		qmp.NBD{Name: toRelay + d.Name, Host: to.Address, Port: to.Port, Export: to.Export(d.Name), ReconnectDelay: forEver, Unmap: true},
+		connection(toRelay, to, d),
 		qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name},
 		qmp.Quorum{Name: both + d.Name, Threshold: 2, Children: []qmp.Child{qmp.Named(foot + d.Name), qmp.Named(toRelay + d.Name)}, Unmap: true},
 		qmp.Raw{Name: top + d.Name, Of: toRelay + d.Name}, // above the quorum, QEMU 7.2 would abort at its first turn
@@ -58,6 +58,11 @@ func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 		return err
 	}
 	return q.BlockdevReopen(ctx, qmp.Raw{Name: top + d.Name, Of: both + d.Name}, qmp.Raw{Name: foot + d.Name, Of: d.Image})
+}
+
+// connection is a node that sends the guest's requests for a disk to the relay.
+func connection(prefix string, to relay.Guest, d Disk) qmp.NBD {
+	return qmp.NBD{Name: prefix + d.Name, Host: to.Address, Port: to.Port, Export: to.Export(d.Name), ReconnectDelay: forEver, Unmap: true}
 }
 
 // Remove makes the disks Plain, except those on a Quorum, and closes those that were detached. No resync and no job of libvirt's

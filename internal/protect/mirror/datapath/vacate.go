@@ -18,7 +18,7 @@ func Vacate(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (images []
 		switch d.State {
 		case Vacated:
 			return nil
-		case Plain, Partial, Quorum:
+		case Plain, Partial, Diskless, Quorum:
 			return fmt.Errorf("it cannot be vacated in the state %q", d.State)
 		case Relayed:
 		}
@@ -37,7 +37,7 @@ func Vacate(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) (images []
 func Reoccupy(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) error {
 	return eachDisk(ctx, q, disks, func(g protect.Graph, d Disk) error {
 		switch d.State {
-		case Plain, Partial, Quorum:
+		case Plain, Partial, Diskless, Quorum:
 			return nil
 		case Vacated:
 			if err := turnFoot(ctx, q, d, d.Image); err != nil {

@@ -1,0 +1,77 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+)
+
+// A guest whose own disk has failed runs on its replica alone, over the network. It is switched to that host in each mode, because it
+// is not started anew, and any further fault would stop it.
+
+// switchAgain is the time between two switchovers of such a guest, if one is refused.
+const switchAgain = 15 * time.Second
+
+// moveDiskless begins the switchover of each guest whose own disk has failed.
+func (d *decision) moveDiskless() {
+	if !d.view.Quorum || d.paused() != "" {
+		return
+	}
+	for _, w := range d.state.Ledger.Records {
+		if !w.Diskless || w.Failing() {
+			continue
+		}
+		if last := w.Failover; last != nil && last.End() == ft.EndVoid && d.ago(last.Ended) < switchAgain {
+			continue
+		}
+		if j := d.evidence(w.Pair); j.canSwitch() {
+			f := j.failover()
+			f.Planned, f.Switch = true, true
+			d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, Stamped: ft.Stamped{Reason: fmt.Sprintf("its disk on %s has failed", f.From)}})
+		}
+	}
+}
+
+// canSwitch reports whether the guest still has the process that writes to its replica, and both hosts are heard.
+func (j *evidence) canSwitch() bool {
+	if !j.primaryActive() || j.secondary == nil {
+		return false
+	}
+	return hasTold(j.primary.host) && j.primary.generation() == j.secondary.generation() && j.secondary.getsBeats()
+}
+
+// OnlyReplica returns the host whose replica has the only current data of a guest, or "". Ending the pair would delete them.
+func OnlyReplica(v *ft.View, w ft.ServeRecord) ft.HostID {
+	if !w.Diskless {
+		return ""
+	}
+	for _, s := range halvesOf(v, w.Pair) {
+		if s.host.Host != w.Host && s.host.State != ft.StateDead && s.stored().Synced() && s.metadata().Peer.Host == w.Host {
+			return s.host.Host
+		}
+	}
+	return ""
+}
+
+// diskTrouble returns the text of the alarm about the disks of a half, or "".
+func diskTrouble(at ft.HostID, g ft.Guest) string {
+	var failed string
+	if r := g.Pair.Replication; r != nil {
+		failed = r.Diskless
+	}
+	what := fmt.Sprintf("a disk of %s on %s has failed (%s)", g.Name, at, failed)
+	switch {
+	case failed != "" && g.Pair.Role == ft.RoleSecondary:
+		return fmt.Sprintf("%s: the guest has left that host with all its data. Repair the disk, then type virsh undefine %s there, and delete its stale images", what, g.Name)
+	case failed != "" && g.State.Active():
+		return fmt.Sprintf("%s: the guest depends on its replica on %s until it is switched there: ftctl switch %s", what, g.Pair.Replication.Peer.Host, g.Pair.Name)
+	case failed != "":
+		return fmt.Sprintf("%s: its images there are stale, so start it from its replica: ftctl failover %s", what, g.Pair.Name)
+	case g.Health != nil && g.Health.OwnDisk != "":
+		return fmt.Sprintf("the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %[1]s, "+
+			"or continue from its replica: ftctl switch %[4]s", g.Name, at, g.Health.OwnDisk, g.Pair.Name)
+	}
+	return ""
+}

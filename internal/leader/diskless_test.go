@@ -1,0 +1,89 @@
+package leader
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+)
+
+var webOnE = ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-e", Generation: 3}
+
+func withoutDisks(g *ft.Guest) { g.Pair.Replication.Diskless = "vda: Input/output error" }
+
+// disklessWorld is latchedWorld after the guest's own disk has failed.
+func disklessWorld(t *testing.T, mode FailoverMode) *world {
+	t.Helper()
+	w, h := latchedWorld(t), webOnE
+	w.with.Failover.Mode, h.Diskless = mode, true
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &h})
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, withoutDisks, is(ft.ProtectionDegraded, "primary"))
+	return w
+}
+
+func (w *world) wantDiskAlarm(text string) {
+	w.t.Helper()
+	all := w.view().Alarms
+	if !slices.ContainsFunc(all, func(a ft.Alarm) bool {
+		return a.Code == ft.AlarmDisk && strings.Contains(a.Text, "on host-e has failed (vda: ") && strings.Contains(a.Text, text)
+	}) {
+		w.t.Errorf("got the alarms %+v, want one that names the disk and says %q", all, text)
+	}
+}
+
+func TestADisklessGuestIsSwitchedInAnyMode(t *testing.T) {
+	w := disklessWorld(t, FailoverOff)
+	w.wantDiskAlarm("ftctl switch web")
+	w.want(begins)
+	refused := w.ledger.ServeRecord("web").Failover.WithEnd(ft.EndVoid, "a backup runs")
+	w.commit(ledger.Entry{Kind: ledger.EntryFailoverResult, Failover: &refused, Stamped: ft.Stamped{At: w.now}})
+	w.want()
+	w.after(switchAgain)
+	w.want(begins)
+	if f := w.ledger.ServeRecord("web").Failover; f.Kind() != ft.FailoverSwitchover {
+		t.Fatalf("got %+v, want a switchover", f)
+	}
+	w.putHalf("host-e", ft.RoleSecondary, 3, withPeer("host-b"), latched, withoutDisks, func(g *ft.Guest) { g.State, g.Pair.Replication.Outdated = ft.GuestShutOff, true })
+	w.putHalf("host-b", ft.RolePrimary, 3, latched, is(ft.ProtectionUnprotected, "none"))
+	w.step()
+	if record := w.ledger.ServeRecord("web"); record.Host != "host-b" || record.Diskless {
+		t.Errorf("got %+v, want it on host-b with its own disks", record)
+	}
+	w.wantDiskAlarm("has left that host")
+}
+
+func TestTheReplicaOfADisklessGuestIsKept(t *testing.T) {
+	alone := wire.LeaseRequest{Half: webOnE, Standalone: true}
+	if w := latchedWorld(t); KeepsReplica(w.ledger.ServeRecord("web"), alone) {
+		t.Error("a guest with its own disks may not leave its replica")
+	}
+	w := disklessWorld(t, FailoverOff)
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &webOnE}) // as a new agent asks
+	record, v := w.ledger.ServeRecord("web"), w.view()
+	if !KeepsReplica(record, alone) || OnlyReplica(&v, record) != "host-b" {
+		t.Errorf("with %+v its replica may be outdated or deleted", record)
+	}
+	w.putHalf("host-e", ft.RolePrimary, 3, func(g *ft.Guest) { g.Pair = nil }) // virsh define
+	if w.step(); w.ledger.ServeRecord("web").Generation > 0 {
+		t.Error("the replica was outdated for a guest that has lost its metadata")
+	}
+}
+
+// Nobody may start it where it was, so it is failed over although its host is alive.
+func TestADisklessGuestThatHasCrashed(t *testing.T) {
+	w := disklessWorld(t, FailoverAuto)
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, withoutDisks, func(g *ft.Guest) { g.State, g.Stopped, g.Health = ft.GuestShutOff, ft.StopCrashed, nil })
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, is(ft.ProtectionDegraded, "secondary"))
+	w.wantDiskAlarm("ftctl failover web")
+	for range goneFor/time.Second + 1 {
+		w.step()
+		w.after(time.Second)
+	}
+	if f := w.ledger.ServeRecord("web").Failover; f == nil || f.Kind() != ft.FailoverAfterLoss {
+		t.Errorf("got %+v, want a failover", f)
+	}
+}
