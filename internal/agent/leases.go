@@ -30,7 +30,7 @@ func (a *Agent) buildLeases(p *protection, bootID string) error {
 	o := lease.Options{
 		Latches: p.latches, Notes: lease.Dir(cmp.Or(p.runDir, a.cfg.Cluster.DataDir)),
 		Name: a.Host, Host: leaseHost{p}, FenceAfter: a.cfg.Failover.FenceAfter, Ask: a.askLeader, Report: a.reportSoon.kick,
-		NoLibvirt: virt.ErrNoSocket, Boot: boot, Peer: a.peers.Guest, Log: a.component("lease"),
+		NoLibvirt: virt.ErrNoSocket, Boot: boot, ShutsDown: a.ShutsDown, Peer: a.peers.Guest, Log: a.component("lease"),
 	}
 	if p.contactDir != "" {
 		o.LastContact = lease.LastContact{Store: lease.Dir(p.contactDir), Uptime: lease.Uptime}
@@ -75,6 +75,10 @@ type leaseHost struct{ *protection }
 
 func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) { return h.libvirt.Guests(ctx) }
 func (h leaseHost) Start(ctx context.Context, uuid string) error   { return h.libvirt.Start(ctx, uuid) }
+
+func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
+	return h.libvirt.StartWaiting(ctx, uuid)
+}
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {
 	return h.engine.PausePrimary(ctx, uuid)

@@ -15,7 +15,7 @@ import (
 type protection struct {
 	*machine
 	drivers     protect.Drivers
-	background  []part // of the drivers
+	background  []part // of the drivers, and what a setting asks for
 	engine      *protect.Engine
 	watch       *protect.Watch
 	latches     *latch.Latches
@@ -53,6 +53,7 @@ func (a *Agent) buildProtection() (err error) {
 	}
 	p.switchovers = newSwitchovers(a, p)
 	a.buildDrivers(p, bootID)
+	a.buildSilentGuests(p)
 	return nil
 }
 

@@ -24,12 +24,23 @@ type shutdownAPI struct {
 	peers  *peers
 }
 
-// PrepareShutdown closes this host to guests, and makes the other hosts independent of its vote and its replicas.
+// PrepareShutdown closes this host to guests, and makes the other hosts independent of its vote and its replicas. The protected
+// guests that run here from now on start again with the host. It is called again after guests have moved away, and left replicas here.
 func (b shutdownAPI) PrepareShutdown(ctx context.Context) error {
 	b.guests.log.Info().Msg("this host shuts down")
 	b.guests.BeginShutdown()
 	b.guests.reportSoon.kick()
-	return errors.Join(b.withdrawVote(ctx), b.withdrawReplicas(ctx))
+	return errors.Join(b.noteRunning(ctx), b.withdrawVote(ctx), b.withdrawReplicas(ctx))
+}
+
+// noteRunning does not leave that to the keeper's next check, before which the guests may have been stopped.
+func (b shutdownAPI) noteRunning(ctx context.Context) error {
+	if b.guests.protection == nil {
+		return nil
+	}
+	guests, err := b.guests.hypervisor.Guests(ctx)
+	b.guests.protection.leases.NoteRunning(guests)
+	return err
 }
 
 // withdrawVote waits until the leader has taken this host's vote away, if it is one of two.

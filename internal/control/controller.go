@@ -200,6 +200,7 @@ func (l *Controller) settings() leader.Settings {
 	return leader.Settings{
 		MaxUnprotected: l.cfg.Replication.MaxUnprotectedPairs,
 		Reprotect:      leader.Reprotection{Always: l.cfg.Protect.Restore, RebuildAfter: l.cfg.Protect.RebuildAfter},
+		Start:          leader.StartSettings{Delay: l.cfg.Protect.AfterDelay, Timeout: l.cfg.Protect.AfterTimeout},
 		Failover: leader.FailoverSettings{
 			Mode: modes[f.Mode], FenceAfter: f.FenceAfter, PromoteAfter: f.PromoteAfter, HasFence: l.fencesItself(),
 			ResetAfter:      lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),

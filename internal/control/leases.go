@@ -83,5 +83,6 @@ func (c *Core) superseded(record ft.ServeRecord, q wire.LeaseRequest) (wire.Leas
 	if !ok {
 		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: "a failover of the pair is under way", Hint: "ask again"}
 	}
-	return wire.LeaseAnswer{May: may, Record: record}, nil
+	newest := c.Newest()
+	return wire.LeaseAnswer{May: may, Record: record, NotYet: newest.NotYet(record.Pair), Automatic: newest.Automatic(c.o.Now())}, nil
 }

@@ -28,7 +28,10 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	}
 	c := v.ProtectedPair(r.Guest)
 	lostMetadata := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
-	if c != nil && !lostMetadata {
+	switch {
+	case c != nil && !lostMetadata && r.Start != (wire.StartWish{}):
+		return l.reorder(ctx, &v, r)
+	case c != nil && !lostMetadata:
 		return l.protectAgain(ctx, &v, r)
 	}
 	host, g, err := found(&v, r)
@@ -52,22 +55,36 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return wire.Protecting{}, err
 	}
 	is := wire.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
+	if is.Start, err = l.wantedStart(&v, name, ft.StartOrder{}, r.Start); err != nil {
+		return is, err
+	}
 	if r.Check {
 		if is.Restart {
 			is.Migrate, is.Stays = l.offer(ctx, &v, pair)
 		}
 		return is, nil
 	}
-	before, err := l.beginAgain(ctx, &v, host, g)
+	return is, l.makePrimary(ctx, &v, is, g, r)
+}
+
+// makePrimary begins a pair in the ledger, and then in the guest's metadata.
+func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protecting, g ft.Guest, r wire.ProtectRequest) error {
+	name, host := is.Pair, is.Host
+	before, err := l.beginAgain(ctx, v, host, g)
 	if err != nil {
-		return is, unwritten(err, "the pair begins")
+		return unwritten(err, "the pair begins")
+	}
+	if !is.Start.IsZero() {
+		if err := l.setStart(ctx, name, is.Start); err != nil {
+			return err
+		}
 	}
 	meta := ft.PairSettings{Mechanism: r.Kind, Separation: r.Separation, SeparateBy: r.SeparateBy, Strict: r.Strict, RequireWatchdog: r.RequireWatchdog}.Primary(name, before)
 	if err := l.setPair(ctx, ft.Half{Domain: g.Name, Host: host}, &meta); err != nil {
-		return is, err
+		return err
 	}
 	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
-	return is, nil
+	return nil
 }
 
 // pairName returns the name of the pair that a guest is to become. Unless the guest has lost its metadata, no pair may have it.

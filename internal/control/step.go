@@ -31,7 +31,7 @@ func (c *Core) Step(ctx context.Context, changed bool) {
 	c.mu.Unlock()
 	// Building a view costs O(hosts and pairs), and reports arrive all the time.
 	news, every := changed || urgent || confirmed, leader.LookEvery
-	if len(c.state.Probing) > 0 || c.state.Pressing() {
+	if len(c.state.Probing)+len(c.state.Turns) > 0 || c.state.Pressing() {
 		every = leader.StepEvery
 	}
 	if !news && !underWayIn(committed) && c.o.Now().Sub(c.stepped) < every {

@@ -97,7 +97,10 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	outage := func(v *planner.DrillResult) { o := is.OutageOf(v.Hosts); v.Outage = &o }
+	outage := func(v *planner.DrillResult) {
+		o := is.OutageOf(v.Hosts)
+		v.Outage, v.Starts = &o, is.StartsAfterLossOf(v.Hosts)
+	}
 	o := planner.DrillOptions{BandwidthMiBs: int64(speed), Key: key}
 	if !d.all {
 		v, err := planner.Drill(s, args, o)

@@ -26,6 +26,9 @@ tells you so and changes nothing until you choose: --migrate HOST live-migrates 
 there (with --back, also back again); --restart shuts it down and starts it. --dry-run
 shows what is needed.
 
+--priority and --after order the guests that start together, after a failover or a
+power cut; ftctl drill shows the order. Both can be changed for a protected guest.
+
 Run it again to continue after an interruption, or if the pair has lost its secondary.
 
 --all protects every guest without a secondary, in the cluster, on a host, or in a fault
@@ -59,6 +62,7 @@ func (a *app) protectCommand() *cobra.Command {
 	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
 	f.StringVar(&separation, "separation", "", "`LEVEL` at which the halves must differ, if wider than the policy's")
 	separateByFlag(c, &request.SeparateBy, "`LABELS` in which the halves must differ, in place of policy.separation: host, or rack,power")
+	start := a.startFlags(c)
 	a.runFlags(c)
 	complete(c, "separation", levelNames())
 	complete(c, "kind", []string{"colo", "mirror"})
@@ -76,7 +80,9 @@ func (a *app) protectCommand() *cobra.Command {
 				return usage(c, "--kind: %q: want colo or mirror", kind)
 			}
 		}
-		switch {
+		switch request.Start = start(); {
+		case all && request.Start != (wire.StartWish{}):
+			return usage(c, "--all: --priority and --after are for one guest")
 		case via != "" && wish.Restart:
 			return usage(c, "--migrate and --restart: give one of them")
 		case via != "" && !a.wait:
@@ -107,6 +113,11 @@ func (a *app) protectCommand() *cobra.Command {
 
 // protect protects one guest. If it needs a new QEMU process, it gets one by migrate, unless that is nil, or by a restart.
 func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, wish wire.ProtectWish, migrate *wire.MigrateWish) error {
+	if request.Start != (wire.StartWish{}) {
+		if done, err := r.Reorder(ctx, request, a.dry); err != nil || done {
+			return err
+		}
+	}
 	is, done, err := r.CheckProtect(ctx, request)
 	switch {
 	case err != nil || done:

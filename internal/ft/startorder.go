@@ -97,3 +97,35 @@ type StartChange struct {
 	Pair  string     `json:"pair"`
 	Start StartOrder `json:"start,omitzero"`
 }
+
+// GuestStart is the place of one guest among those that start together.
+type GuestStart struct {
+	Pair string `json:"pair"` // the pair's name
+	Host HostID `json:"host"` // where it starts
+	// From 1. The guests of a later round wait until those that they start after are up.
+	Round int        `json:"round"`
+	Order StartOrder `json:"order,omitzero"` // what its owner has asked for; left out: nothing
+}
+
+// StartsAfterLossOf returns the order in which the mirrored guests of some hosts would start elsewhere; nil if none of them has one.
+func (s *Status) StartsAfterLossOf(hosts []HostID) (starts []GuestStart) {
+	orders, to, ordered := StartOrders{}, map[string]HostID{}, false
+	for i := range s.Pairs {
+		p := &s.Pairs[i]
+		if p.Primary == nil || p.Protection == nil || !p.dependsOnReplica() {
+			continue
+		}
+		if slices.Contains(hosts, p.Primary.Host) && !slices.Contains(hosts, p.Secondary.Host) {
+			orders[p.Name], to[p.Name], ordered = p.Protection.Start, p.Secondary.Host, ordered || !p.Protection.Start.IsZero()
+		}
+	}
+	if !ordered {
+		return nil
+	}
+	for i, round := range orders.Rounds() {
+		for _, pair := range round {
+			starts = append(starts, GuestStart{Pair: pair, Host: to[pair], Round: i + 1, Order: orders[pair]})
+		}
+	}
+	return starts
+}

@@ -18,7 +18,7 @@ type Attempt struct {
 	PauseAsked time.Time
 	// TargetLost says that the secondary's host was lost after it may have been asked.
 	TargetLost bool
-	// Waits is why the failover stays open although that host is lost; empty: it does not.
+	// Waits is why the failover stays open although that host is lost, or for which other guest it waits; empty: neither.
 	Waits string
 	// Abandoned is since when no half may be promoted, because the failover is being given up; zero: it is not.
 	Abandoned time.Time

@@ -1,105 +1,159 @@
 package leader
 
 import (
-	"fmt"
+	"slices"
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
 )
 
-// agents simulates the hosts. Each one carries out an order once, if its term is not lower than the
-// highest seen, and the guest arrives two seconds later.
-type agents struct {
-	w      *world
-	starts map[string]int
-	due    map[string]time.Time
-	orders map[string]ft.Order
+func crashed(g *ft.Guest) { stopped(g); g.Stopped = ft.StopCrashed }
+
+func noReason(g *ft.Guest) { stopped(g); g.Stopped, g.StopUnknown = ft.StopShutOff, true }
+
+func noBeats(g *ft.Guest) { g.Health.Protection, g.Health.Apart = ft.ProtectionDegraded, time.Minute }
+
+// shows has host-e report web so, and returns what the leader does in the next two steps.
+func (w *world) shows(set ...func(*ft.Guest)) []string {
+	w.after(time.Second)
+	w.putHalf("host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), latched}, set...)...)
+	return append(w.step(), w.step()...)
 }
 
-func (a *agents) take(o ft.Order) {
-	h := a.w.hosts[o.Move.From]
-	if o.Term < h.fence {
-		return
-	}
-	h.fence = o.Term
-	if _, known := a.orders[o.ID]; known {
-		return
-	}
-	a.starts[o.Move.String()]++
-	a.orders[o.ID], a.due[o.ID] = o, a.w.now.Add(2*time.Second)
-	a.w.report(o.Move.From, ft.OrderStatus{ID: o.ID, Phase: ft.OrderMigrating})
-}
-
-func (a *agents) work() {
-	for id, at := range a.due {
-		if a.w.now.Before(at) {
-			continue
-		}
-		o := a.orders[id]
-		a.w.put(o.Move.Domain, o.Move.To)
-		a.w.report(o.Move.From, ft.OrderStatus{ID: id, Phase: ft.OrderDone})
-		delete(a.due, id)
+func (w *world) wantRemedy(remedy ft.Remedy, restarts int) {
+	w.t.Helper()
+	if c := w.ledger.ServeRecord("web").Guest.Crashes; c.Remedy != remedy || c.Restarts != restarts {
+		w.t.Fatalf("got %+v, want %q after %d restarts", c, remedy, restarts)
 	}
 }
 
-// Guarantees 5 and 8: the leader dies before or after each of its actions, and another one continues
-// from the ledger and the reports alone. Every step must be done exactly once.
-func TestLeaderDiesAtEachAction(t *testing.T) {
-	run := func(t *testing.T, dies int, after bool) (acted int) {
-		w := newWorld(t)
-		a := &agents{w: w, starts: map[string]int{}, due: map[string]time.Time{}, orders: map[string]ft.Order{}}
-		w.apply(move(1, "vm-1", "host-b", "host-c"), move(2, "vm-5", "host-c", "host-b", 1), move(3, "vm-6", "host-e", "host-d"))
-		died := false
-		for range 60 {
-			w.state.Ledger = w.ledger.Clone()
-			s, actions := Step(w.now, w.state, w.view())
-			w.state = s
-			for _, act := range actions {
-				acted++
-				last := acted == dies && !died
-				if last && !after {
-					break
-				}
-				switch {
-				case act.Propose != nil:
-					w.commit(*act.Propose)
-				case act.Order != nil:
-					a.take(*act.Order)
-				}
-				if last {
-					break
+func crashWorld(t *testing.T) *world {
+	w := latchedWorld(t)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, noBeats)
+	return w
+}
+
+func TestACrashedGuestIsRestartedThenFailedOverThenGivenUp(t *testing.T) {
+	w := crashWorld(t)
+	if said := w.shows(crashed); len(said) > 0 {
+		t.Errorf("the leader does %q", said)
+	}
+	w.wantRemedy(ft.RemedyRestart, 1)
+	w.shows()
+	w.wantRemedy(ft.RemedyNone, 1)
+	w.shows(crashed)
+	w.shows(func(g *ft.Guest) { g.State = ft.GuestIncoming })
+	w.shows(noReason) // the start has failed
+	w.term, w.state = w.term+1, State{}
+	w.wantRemedy(ft.RemedyRestart, 2)
+	w.after(remedyWithin)
+	if said := w.shows(noReason); !slices.Contains(said, begins) {
+		t.Fatalf("the leader does %q", said)
+	}
+	w.putHalf("host-b", ft.RolePrimary, 3, latched)
+	w.step()
+	w.step()
+	w.wantRemedy(ft.RemedyNone, 2)
+	w.putHalf("host-b", ft.RolePrimary, 3, latched, crashed)
+	w.hosts["host-e"].drop(uuidOf("web"))
+	w.step()
+	w.after(time.Hour)
+	w.step()
+	w.wantRemedy(ft.RemedyGivenUp, 2)
+	v := w.view()
+	wantText(t, "Reason", v.ProtectedPair("web").Protection.Reason, "crashed on host-b again and again, and it is not restarted any more")
+}
+
+func TestACrashedGuestStaysIfItsReplicaCannotTakeOver(t *testing.T) {
+	replica := func(set func(*ft.Guest)) func(*world) {
+		return func(w *world) { w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, noBeats, set) }
+	}
+	for name, become := range map[string]func(*world){
+		"it is outdated":          func(w *world) { w.alone(3) },
+		"its process has ended":   replica(stopped),
+		"its host lacks a bridge": replica(func(g *ft.Guest) { g.Unready = "no bridge" }),
+		"it has shared disks":     replica(func(g *ft.Guest) { g.Pair.Replication.Shared = []string{"vda"} }),
+		"the guest may have run without it": func(w *world) {
+			note := w.ledger.ServeRecord("web").Guest
+			note.Unwatched = true
+			w.commit(ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: "web", UUID: uuidOf("web"), Note: note}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := crashWorld(t)
+			become(w)
+			for n := 1; n <= restartsMax; n++ {
+				w.shows(crashed)
+				w.wantRemedy(ft.RemedyRestart, n)
+				w.after(remedyWithin)
+			}
+			w.shows(crashed)
+			w.wantRemedy(ft.RemedyGivenUp, restartsMax)
+		})
+	}
+}
+
+func TestWhichEndsAreCrashes(t *testing.T) {
+	for name, tt := range map[string]struct {
+		reports []func(*ft.Guest)
+		want    ft.Remedy
+	}{
+		"shut down":                      {[]func(*ft.Guest){stoppedAs(ft.StopShutOff)}, ft.RemedyNone},
+		"destroyed":                      {[]func(*ft.Guest){stoppedAs(ft.StopDestroyed)}, ft.RemedyNone},
+		"nobody knows":                   {[]func(*ft.Guest){noReason}, ft.RemedyNone},
+		"kept by on_crash":               {[]func(*ft.Guest){func(g *ft.Guest) { g.State, g.Stopped = ft.GuestPaused, ft.StopCrashed }}, ft.RemedyNone},
+		"it waits for its relay":         {[]func(*ft.Guest){func(g *ft.Guest) { crashed(g); g.Pair.Replication.Latched = false }}, ft.RemedyNone},
+		"its own disk has failed": {[]func(*ft.Guest){func(g *ft.Guest) { crashed(g); g.Pair.Replication.Diskless = "vda" }}, ft.RemedyNone},
+		"crashed, and libvirt restarted": {[]func(*ft.Guest){crashed, noReason}, ft.RemedyOperator},
+		"crashed, and then shut down":    {[]func(*ft.Guest){crashed, stoppedAs(ft.StopShutOff), noReason}, ft.RemedyNone},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := crashWorld(t)
+			w.with.Failover.Mode = FailoverConfirm
+			for _, r := range tt.reports {
+				w.after(time.Minute)
+				if said := w.shows(r); len(said) > 0 {
+					t.Errorf("the leader does %q", said)
 				}
 			}
-			if acted >= dies && !died {
-				died = true
-				w.term++
-				w.state = State{}
-				for _, h := range w.hosts {
-					h.fence = w.term // they hear of the new leader before it hears from them
-				}
-			}
-			w.after(500 * time.Millisecond)
-			a.work()
-		}
-		if got := w.ledger.Run.Outcome; got != ft.RunDone {
-			t.Errorf("outcome %v: %+v", got, w.ledger.Run.Moves)
-		}
-		want := map[string]int{"vm-1s host-b -> host-c": 1, "vm-5s host-c -> host-b": 1, "vm-6s host-e -> host-d": 1}
-		if diff := cmp.Diff(a.starts, want); diff != "" {
-			t.Errorf("migrations started (-got +want):\n%s", diff)
-		}
-		return acted
+			w.wantRemedy(tt.want, 0)
+		})
 	}
-	all := run(t, 0, false)
-	if all < 10 {
-		t.Fatalf("only %d actions", all)
+}
+
+func TestAPauseHoldsARestartButNotAnOperatorsFailover(t *testing.T) {
+	w := crashWorld(t)
+	w.commit(ledger.Entry{Kind: ledger.EntryPause})
+	w.shows(crashed)
+	w.wantRemedy(ft.RemedyOperator, 0)
+	if p := w.verdict(); p.Unsafe+p.Insist != "" {
+		t.Errorf("%+v: want that an operator may fail it over", p)
 	}
-	for n := 1; n <= all; n++ {
-		for _, when := range []string{"before", "after"} {
-			t.Run(fmt.Sprintf("%s action %d", when, n), func(t *testing.T) { run(t, n, when == "after") })
+	w.commit(ledger.Entry{Kind: ledger.EntryResume})
+	w.shows(crashed)
+	w.wantRemedy(ft.RemedyRestart, 1)
+}
+
+func TestCrashesAreForgotten(t *testing.T) {
+	w := crashWorld(t)
+	w.shows(crashed)
+	w.shows()
+	w.after(steadyAfter)
+	w.shows()
+	w.wantRemedy(ft.RemedyNone, 0)
+}
+
+func TestACrashedGuestLeavesTheRoomToAHigherPriority(t *testing.T) {
+	for free, want := range map[int64]ft.Remedy{2048: ft.RemedyRestart, 1024: ft.RemedyFailover} {
+		w := crashWorld(t)
+		w.protects("db", "host-e", "host-c", ft.StartOrder{Priority: 1})
+		w.namedHalf("db", "host-e", ft.RolePrimary, 3, withPeer("host-c"), latched, crashed)
+		w.hosts["host-e"].free.MemoryMiB = free
+		w.shows(crashed)
+		if web, db := w.ledger.ServeRecord("web").Guest.Crashes, w.ledger.ServeRecord("db").Guest.Crashes; web.Remedy != want || db.Remedy != ft.RemedyRestart {
+			t.Errorf("%d MiB free: web: %q, db: %q: want %q, and a restart", free, web.Remedy, db.Remedy, want)
 		}
 	}
 }

@@ -119,7 +119,8 @@ func (d *decision) noteGone(replicated []*ft.Pair) {
 // offer starts a failover or offers it to the operators, depending on the mode.
 func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	possible := p.Failover.To != "" && p.Unsafe == "" && p.Wait <= 0
-	if !possible || p.Alive || p.Deleted {
+	stays := p.Crashed && record.Guest.Crashes.Remedy != ft.RemedyFailover
+	if !possible || p.Alive || p.Deleted || stays {
 		return
 	}
 	p.Failover.Detail = p.Insist
@@ -130,7 +131,7 @@ func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	d.state.Offers = append(d.state.Offers, p)
 	mode := d.state.Settings.Failover.Mode
 	switch {
-	case mode == FailoverAuto && p.Insist == "" && !p.Confirm && d.paused() == "":
+	case d.state.Automatic(d.now) && p.Insist == "" && !p.Confirm:
 		d.propose(ledger.Entry{Kind: ledger.EntryFailover, Failover: &p.Failover, Stamped: ft.Stamped{Reason: cause}})
 	case mode != FailoverOff && !record.Offered:
 		d.propose(ledger.Entry{Kind: ledger.EntryOffer, Failover: &p.Failover})

@@ -56,6 +56,8 @@ func (d *decision) continueFailover(f ft.Failover, a *Attempt) {
 	case kind == ft.FailoverSwitchover, kind == ft.FailoverDrill && a.LastAsked.IsZero() && !d.primaryPaused(f):
 		d.askToPause(f, a)
 	case d.givesUp(f, a):
+	case d.state.Turns[f.Pair].NotYet != "":
+		a.Waits = d.state.Turns[f.Pair].NotYet
 	default:
 		d.askToPromote(f, a)
 	}

@@ -46,6 +46,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	view.Protection = c.checked(c.protection(p, primary, secondary), primary, secondary)
 	view.Protection.RestorePoints, view.Protection.Left = restorePoints(all, primary)
 	view.Protection.EmptyDrives = emptyDrives(primary, secondary)
+	view.Protection.Crashes, view.Protection.Start, p.Priority = c.record.Guest.Crashes, c.record.Start, c.record.Start.Priority
 	c.noteRelay(&p, &view, primary)
 	var m ft.Replication
 	if primary != nil {
@@ -118,7 +119,7 @@ func (c pairMaker) explainMissing(view *ft.PairView, all []reportedHalf, seconda
 	if s := c.lostMetadata(all); s != nil {
 		*reason, view.LostMetadata = lostMetadataReason(s), true
 	} else if at := c.shutOff(all); at != "" {
-		*reason = fmt.Sprintf("its guest is shut off on %s", at)
+		*reason = cmp.Or(c.record.Guest.Crashes.Text(at), fmt.Sprintf("its guest is shut off on %s", at))
 	} else if at := c.deletedOn(secondary); at != "" {
 		*reason, view.DeletedOn = fmt.Sprintf("its guest was deleted on %s", at), at
 		if secondary.state(c.record).CanTakeOver() {

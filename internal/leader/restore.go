@@ -129,7 +129,8 @@ func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest i
 // noteOf returns what the ledger should say about a guest.
 func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.GuestNote {
 	n := w.Guest
-	if stop := guest.guest.Stop(); stop != n.Stopped || n.Host != guest.host.Host {
+	n.Crashes = d.crashesOf(w, guest)
+	if stop := n.StopOf(guest.guest); stop != n.Stopped || n.Host != guest.host.Host {
 		n.Host, n.Stopped, n.Since = guest.host.Host, stop, d.now.Truncate(time.Second)
 	}
 	if m := guest.guest.Pair; m != nil && !lost {
@@ -173,11 +174,12 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 }
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
-// protected guest has stopped, runs again, has a new secondary, or has lost its metadata. A replica that misses
+// protected guest has stopped, waits to start, runs again, has a new secondary, or has lost its metadata. A replica that misses
 // its beats cannot wait either, nor a guest that is left without a secondary.
 func Urgent(before, now ft.Report) bool {
 	type news struct {
 		stop       ft.Stop
+		due        bool
 		generation int
 		standalone bool
 	}
@@ -185,7 +187,7 @@ func Urgent(before, now ft.Report) bool {
 		all := map[string]news{}
 		for _, g := range r.Guests {
 			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
-				all[g.UUID] = news{g.Stop(), generationOf(&g), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected}
+				all[g.UUID] = news{g.Stop(), g.Due, generationOf(&g), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected}
 			}
 		}
 		return all

@@ -19,6 +19,7 @@ type Settings struct {
 	MaxUnprotected int
 	Failover       FailoverSettings
 	Reprotect      Reprotection
+	Start          StartSettings
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

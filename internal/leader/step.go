@@ -61,6 +61,8 @@ type State struct {
 	Gone map[string]time.Time
 	// Attempts has the open failovers, by pair.
 	Attempts map[string]Attempt
+	// Turns has the guests that wait to start, or are being started, by pair; nil: no guest has an order, so none waits.
+	Turns map[string]Turn
 	// Replies are the hosts' refusals and errors. The agent fills them in.
 	Replies Replies
 	// Probes say which hosts' kernels answer. The agent fills them in. Probing is when this leader last asked for a probe of
@@ -155,6 +157,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.welcome()
 	d.findSplitBrain()
 	d.noteGuests()
+	d.giveTurns()
 	d.failovers()
 	d.moveDiskless()
 	d.waits()

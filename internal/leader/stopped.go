@@ -17,7 +17,7 @@ func (j *evidence) stop() (ft.Stop, time.Time) {
 	if j.primary == nil {
 		return note.Stopped, note.Since
 	}
-	stop := j.primary.guest.Stop()
+	stop := note.StopOf(j.primary.guest)
 	if !j.fromDisks() { // an older agent does not say whether the primary has crashed, after which its secondary must take over
 		stop = j.primary.guest.Stopped
 	}

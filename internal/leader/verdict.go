@@ -34,6 +34,8 @@ type Verdict struct {
 	Ended bool
 	// Deleted says that the guest was deleted on its host, perhaps on purpose. So nobody is told, either.
 	Deleted bool
+	// Crashed says that a mirrored guest is down after a crash on a host that is alive. Its note says whether it is failed over.
+	Crashed bool
 }
 
 // Judge says whether a pair can be failed over. Two halves must never serve at the same time.
@@ -65,7 +67,7 @@ func (j *evidence) judge() (p Verdict) {
 	if j.latched() && (j.lost() || j.kernelSilent()) {
 		return j.judgeLatched(p)
 	}
-	p.Unsafe = cmp.Or(j.notNow(), j.serving())
+	p.Unsafe, p.Crashed = cmp.Or(j.notNow(), j.serving()), j.crashed()
 	byClock := !j.bound() && j.lost() // only the time that has passed says that the primary is paused
 	if p.Unsafe == "" && byClock {
 		p.Unsafe, p.Insist, p.Wait = j.tooEarly()
@@ -180,7 +182,7 @@ func (j *evidence) behind() string {
 	if !j.fromDisks() {
 		return j.newer()
 	}
-	if j.latched() && j.lost() {
+	if j.latched() && j.lost() || j.crashed() {
 		return j.bypassed()
 	}
 	if !j.secondary.guest.State.Active() {
@@ -288,7 +290,7 @@ func (j *evidence) serving() string {
 		return fmt.Sprintf("the agent of %s was stopped, and its guests may still run", j.primaryHost)
 	case hv.State == ft.StateSuspect:
 		return fmt.Sprintf("%s does not answer, but is not dead yet", j.primaryHost)
-	case hv.State == ft.StateDead:
+	case hv.State == ft.StateDead, j.crashed():
 		return ""
 	case j.primaryActive() && j.primary.guest.State == ft.GuestPaused:
 		return fmt.Sprintf("its primary is paused on %s, which is alive and will ask to continue", j.primaryHost)
@@ -321,7 +323,7 @@ func (j *evidence) shutOff() string {
 	if !j.fromDisks() || j.lost() || !hv.Known || j.hasReplica(hv) {
 		return ""
 	}
-	if g := hv.Guest(j.secondary.guest.UUID); g == nil || g.State.Active() || j.record.Diskless {
+	if g := hv.Guest(j.secondary.guest.UUID); g == nil || g.State.Active() || j.record.Diskless || j.crashed() {
 		return ""
 	}
 	return shutOffOn(j.primaryHost)

@@ -17,7 +17,7 @@ type outcome uint8
 const (
 	kept      outcome = iota
 	notPaused         // it must be paused, and may be running
-	mayStart          // nothing is known against starting it with this host
+	mayStart          // nothing is known against starting it
 )
 
 // keep does what the lease of a primary calls for.
@@ -79,6 +79,7 @@ func (k *Keeper) follow(ctx context.Context, g ft.Guest, action Action) outcome 
 	case a.May == ft.LeaseRevoked:
 		k.destroy(ctx, g)
 	case q.Down:
+		k.with(g.UUID, func(p *primary) { p.told = a })
 		return mayStart
 	case a.May == ft.LeaseGranted:
 		if paused {

@@ -8,18 +8,38 @@ import (
 	"ftagent/internal/ft"
 )
 
-// autostart starts the primaries that are due after a boot, one after the other.
+// autostart starts the primaries that are due after a boot, one after the other, when the leader says that it is their turn.
 func (k *Keeper) autostart(ctx context.Context, guests []ft.Guest, outcomes []outcome) {
-	if k.o.Boot == nil {
-		return
-	}
+	k.NoteRunning(guests)
 	if err := k.o.Boot.observe(guests); err != nil {
 		k.o.Log.Warn().Err(err).Msg("it could not be stored which guests were started since this host booted: they may be started again")
 	}
 	for i, g := range guests {
-		if outcomes[i] == mayStart && k.o.Boot.due(g) {
-			k.start(ctx, g)
+		if outcomes[i] != mayStart || !k.o.Boot.due(g) || k.shutsDown() {
+			continue
 		}
+		if notYet := k.notYet(g); notYet != "" {
+			k.o.Log.Debug().Str("guest", g.Name).Str("why", notYet).Msg("this host has booted, and the guest waits for its turn")
+			continue
+		}
+		k.start(ctx, g)
+	}
+}
+
+// notYet returns why the leader has just said that it is not a guest's turn, or "". It is not asked about one that never had a secondary.
+func (k *Keeper) notYet(g ft.Guest) (why string) {
+	if Needed(g) {
+		k.with(g.UUID, func(p *primary) { why = p.told.NotYet })
+	}
+	return why
+}
+
+func (k *Keeper) shutsDown() bool { return k.o.ShutsDown != nil && k.o.ShutsDown() }
+
+// NoteRunning has the primaries that run while this host shuts down start again with it.
+func (k *Keeper) NoteRunning(guests []ft.Guest) {
+	if err := k.o.Boot.noteRunning(guests, k.shutsDown()); err != nil {
+		k.o.Log.Warn().Err(err).Msg("it could not be stored which guests ran when this host shut down: only those with autostart start again")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"ftagent/internal/ft"
 )
@@ -14,13 +15,20 @@ import (
 const (
 	bootFile      = "boot"           // all primaries were started after that boot
 	unclaimedFile = "boot-unclaimed" // Boot.unclaimed follows
+	ranFile       = "boot-ran"       // the primaries follow that ran when that boot ended in order
 )
 
 // Boot remembers which primaries have yet to be started since this host booted. A nil *Boot starts none.
 type Boot struct {
 	store Store
 	id    string
-	done  bool
+
+	mu   sync.Mutex
+	done bool
+	// ran are the UUIDs of the primaries that were stopped with this host, and running those that will be.
+	ran, running []string
+	// started has the guests that have run since the boot. Their owners may stop them while others still wait for their turn.
+	started map[string]bool
 	// unclaimed are the UUIDs of guests that had no metadata at the boot, and have not run since. If virsh define has removed
 	// the metadata, the leader restores them, and with them the guest's autostart.
 	unclaimed []string
@@ -34,49 +42,108 @@ func BootID() (string, error) {
 
 // OpenBoot reads what earlier agents have done since the boot with this ID.
 func OpenBoot(store Store, id string) (b *Boot, err error) {
-	b = &Boot{store: store, id: id}
+	b = &Boot{store: store, id: id, started: map[string]bool{}}
 	if _, b.done, err = b.read(bootFile); err != nil {
 		return nil, err
 	}
-	b.unclaimed, _, err = b.read(unclaimedFile)
-	return b, err
+	switch unclaimed, current, err := b.read(unclaimedFile); {
+	case err != nil:
+		return nil, err
+	case current:
+		b.unclaimed = unclaimed
+	}
+	switch ran, current, err := b.read(ranFile); {
+	case err != nil:
+		return nil, err
+	case current:
+		b.running = ran
+	case !b.done:
+		b.ran = ran
+	}
+	return b, nil
 }
 
-// read reports whether a file was written since this boot, and if so returns what follows the boot's ID in it.
+// read returns what follows the boot's ID in a file, and whether that was written since this boot.
 func (b *Boot) read(file string) (rest []string, current bool, err error) {
 	text, err := b.store.Read(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, false, err
 	}
-	if lines := strings.Fields(string(text)); len(lines) > 0 && lines[0] == b.id {
-		return lines[1:], true, nil
+	lines := strings.Fields(string(text))
+	if len(lines) == 0 {
+		return nil, false, nil
 	}
-	return nil, false, nil
+	return lines[1:], lines[0] == b.id, nil
+}
+
+func (b *Boot) write(file string, uuids []string) error {
+	return b.store.Write(file, []byte(b.id+"\n"+strings.Join(uuids, "\n")))
+}
+
+// noteRunning collects the primaries that run, or have yet to, while the host shuts down. It forgets them if that is called off.
+func (b *Boot) noteRunning(guests []ft.Guest, shutsDown bool) error {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var running []string
+	if shutsDown {
+		running = slices.Clone(b.running)
+		for _, g := range guests {
+			if hasRole(g, ft.RolePrimary) && (g.State.Active() || b.waits(g)) && !slices.Contains(running, g.UUID) {
+				running = append(running, g.UUID)
+			}
+		}
+	}
+	if slices.Equal(running, b.running) {
+		return nil
+	}
+	b.running = running
+	return b.write(ranFile, running)
 }
 
 // observe brings the files up to date. The boot is done when no guest is due.
 func (b *Boot) observe(guests []ft.Guest) (err error) {
+	if b == nil {
+		return nil
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	var unclaimed []string
 	for _, g := range guests {
+		if g.State.Active() && !b.done {
+			b.started[g.UUID] = true
+		}
 		if !g.State.Active() && (!b.done && g.Pair == nil || slices.Contains(b.unclaimed, g.UUID)) {
 			unclaimed = append(unclaimed, g.UUID)
 		}
 	}
 	if slices.Sort(unclaimed); !slices.Equal(unclaimed, b.unclaimed) {
 		b.unclaimed = unclaimed
-		err = b.store.Write(unclaimedFile, []byte(b.id+"\n"+strings.Join(unclaimed, "\n")))
+		err = b.write(unclaimedFile, unclaimed)
 	}
-	if b.done || slices.ContainsFunc(guests, b.due) {
+	if b.done || slices.ContainsFunc(guests, b.waits) {
 		return err
 	}
-	b.done = true
-	return errors.Join(err, b.store.Write(bootFile, []byte(b.id+"\n")))
+	b.done, b.ran = true, nil
+	return errors.Join(err, b.write(ranFile, b.running), b.write(bootFile, nil))
 }
 
 // due reports whether a guest is stopped and must be started because the host has booted.
 func (b *Boot) due(g ft.Guest) bool {
+	if b == nil {
+		return false
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waits(g)
+}
+
+// waits is due; mu is held.
+func (b *Boot) waits(g ft.Guest) bool {
 	if g.State.Active() || b.done && !slices.Contains(b.unclaimed, g.UUID) {
 		return false
 	}
-	return hasRole(g, ft.RolePrimary) && g.Pair.Replication.Autostart
+	return hasRole(g, ft.RolePrimary) && !b.started[g.UUID] && (g.Pair.Replication.Autostart || slices.Contains(b.ran, g.UUID))
 }

@@ -23,6 +23,8 @@ type Host interface {
 	// Write applies an event to the metadata of a guest, and stores the result.
 	Write(ctx context.Context, uuid string, meta ft.PairMark, e ft.ReplicationEvent) error
 	Start(ctx context.Context, uuid string) error
+	// StartPaused starts the process of a guest, which does not run until Resume.
+	StartPaused(ctx context.Context, uuid string) error
 	// Pause takes a primary out of lock-step and pauses it. It is paused when Pause returns nil, even if its QEMU does
 	// not answer meanwhile.
 	Pause(ctx context.Context, uuid string) error
@@ -72,6 +74,8 @@ type Options struct {
 	NoLibvirt error
 	// Boot says which guests start with this host; nil: none does.
 	Boot *Boot
+	// ShutsDown reports whether this host is shutting down; nil: never. It does not block.
+	ShutsDown func() bool
 	// Peer asks another host about one of its guests. It is needed with Boot.
 	Peer func(ctx context.Context, at ft.HostID, uuid string) (ft.Guest, error)
 	// LastContact is needed if the host has a Watchdog.
@@ -94,6 +98,10 @@ type Keeper struct {
 	newest            checkResult // of the last check that could list the guests
 	noLibvirt         bool
 	primaries         map[string]*primary // by UUID
+
+	// Only Run uses these.
+	restart    *restart  // nil: no crashed guest is being started
+	eagerUntil time.Time // until when checks follow each other quickly
 }
 
 // primary is a guest that has a lease, or an order.
@@ -105,6 +113,9 @@ type primary struct {
 	unguard func()   // ends its guard, and waits for that; nil: it has none
 	pausing int      // calls of PauseForDrill that have not returned: they would undo a resume, so no lease is requested
 	job     *job     // nil: no order or switchover works on it
+
+	told         wire.LeaseAnswer // what the leader last said while it was down
+	restartedFor time.Time        // ft.Crashes.At of the last restart that was tried
 
 	lapsedAt   time.Time // when its lease last lapsed
 	noteFailed bool
@@ -195,10 +206,12 @@ func (k *Keeper) Paused(uuid string) bool { return k.State(uuid).Paused() }
 func (k *Keeper) Run(ctx context.Context) error {
 	k.begin(ctx)
 	for ctx.Err() == nil {
-		next := clock.Now(ctx).Add(CheckEvery)
+		began := clock.Now(ctx)
 		k.check(ctx)
+		next := began.Add(k.pace(began))
 		_ = clock.Sleep(ctx, max(time.Millisecond, next.Sub(clock.Now(ctx)))) // fails only when ctx ends
 	}
+	k.endRestart(ctx, true)
 	k.endGuards(nil)
 	return nil
 }
@@ -230,6 +243,7 @@ func (k *Keeper) guests(ctx context.Context) ([]ft.Guest, error) {
 // check does what each guest of this host needs now.
 func (k *Keeper) check(ctx context.Context) {
 	result := checkResult{at: clock.Now(ctx)}
+	k.endRestart(ctx, false)
 	guests, err := k.guests(ctx)
 	if err != nil { // if libvirt does not answer, it cannot pause a guest either
 		k.mu.Lock()
@@ -243,6 +257,8 @@ func (k *Keeper) check(ctx context.Context) {
 	var work []func(context.Context)
 	for i, g := range guests {
 		switch {
+		case k.restarts(g.UUID):
+			leased[g.UUID], result.primaries = true, true
 		case Needed(g) || k.unnamedReplica(ctx, g):
 			leased[g.UUID] = true
 			action, needsLeader := k.next(ctx, g)
@@ -259,6 +275,7 @@ func (k *Keeper) check(ctx context.Context) {
 	clock.All(ctx, work) // no guest waits for an answer about another one
 	result.notPaused = slices.Contains(outcomes, notPaused)
 	k.autostart(ctx, guests, outcomes)
+	k.beginRestart(ctx, guests, outcomes)
 	k.finish(result, leased)
 	if len(leased) > 0 && k.silence(ctx) > renewEvery {
 		k.o.Report()

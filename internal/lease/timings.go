@@ -10,6 +10,8 @@ const (
 	// CheckEvery is how often a host checks its primaries. Together with the time that a pause takes, it is well below
 	// the margin between failover.fence_after and failover.promote_after.
 	CheckEvery = time.Second
+	// eagerEvery is the same while a crashed guest is started, and for eagerFor after that.
+	eagerEvery, eagerFor = CheckEvery / 5, 2 * CheckEvery
 	// guardEvery is how often the guard of a paused guest looks whether it may continue.
 	guardEvery = relay.BeatEvery
 	// lastTryTimeout limits the last beat before a guest is paused. The rest of the time until its replica may start is for the pause.

@@ -64,6 +64,8 @@ type DrillResult struct {
 	Groups []DrillGroup `json:"groups,omitempty"`
 	// Outage is what becomes of the guests that serve there, until there are new secondaries.
 	Outage *ft.Outage `json:"outage,omitempty"`
+	// The order in which the mirrored guests there start again; left out: none of them has a priority, or starts after another.
+	Starts []ft.GuestStart `json:"starts,omitempty"`
 }
 
 // DrillGroup is a group of which too few members are left.

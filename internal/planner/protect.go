@@ -39,7 +39,7 @@ type protection struct {
 
 // protect chooses hosts for the secondaries of the protected guests that have none. It looks at the cluster as it
 // is when all hops have ended. Like Place, it chooses hosts in another fault domain than the primary's; it
-// also respects the placement rules. The pairs with the most data go first.
+// also respects the placement rules. The pairs with the highest priority go first, and then those with the most data.
 //
 // If a host has room for the new secondary and for everything else that moves there, the secondary waits for
 // no move. Otherwise it waits for every move out of that host. So the room of a host is never promised twice,
@@ -66,7 +66,7 @@ func (w *world) protect(o ProtectOptions) *protection {
 	}
 	x.sure, x.later = w.sceneWith(sure), w.sceneWith(later)
 	slices.SortFunc(pairs, func(p, q int) int {
-		return cmp.Or(cmp.Compare(w.data(q), w.data(p)), cmp.Compare(p, q))
+		return cmp.Or(w.byPriority(p, q), cmp.Compare(w.data(q), w.data(p)), cmp.Compare(p, q))
 	})
 	for more := true; more; { // a pair that a rule kept off every host may find one after another pair did
 		assigned := len(x.slots)
@@ -78,6 +78,11 @@ func (w *world) protect(o ProtectOptions) *protection {
 		more = len(x.slots) > assigned
 	}
 	return x
+}
+
+// byPriority orders two pairs, the one with the higher priority first.
+func (w *world) byPriority(p, q int) int {
+	return cmp.Compare(w.s.Pairs[q].Priority, w.s.Pairs[p].Priority)
 }
 
 // lacksSecondary reports whether a pair is one guest that runs without a secondary.

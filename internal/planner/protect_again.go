@@ -5,12 +5,25 @@ import (
 	"slices"
 )
 
-// protect gives pairs new secondaries. It begins with the largest and puts each on the host where it adds
+// protect gives pairs new secondaries, those of one priority after the other.
+func (d *drill) protect(pairs []int) {
+	w := d.c.w
+	for left := slices.SortedStableFunc(slices.Values(pairs), w.byPriority); len(left) > 0; {
+		n := slices.IndexFunc(left, func(p int) bool { return w.byPriority(left[0], p) != 0 })
+		if n < 0 {
+			n = len(left)
+		}
+		d.protectEquals(left[:n])
+		left = left[n:]
+	}
+}
+
+// protectEquals gives pairs of one priority new secondaries. It begins with the largest and puts each on the host where it adds
 // least to the unevenness of load. If some get no host, it tries two other orders: the pairs with the fewest
 // possible hosts first, and the smallest first. In these, each secondary goes to the host that has least room
 // left after it. The attempt with the fewest unprotected pairs wins. Then makeWay moves new secondaries aside
 // for the pairs that still have none.
-func (d *drill) protect(pairs []int) {
+func (d *drill) protectEquals(pairs []int) {
 	c := d.c
 	order := slices.Clone(pairs)
 	slices.SortFunc(order, func(p, q int) int { return cmp.Or(cmp.Compare(d.size[q], d.size[p]), cmp.Compare(p, q)) })

@@ -102,3 +102,15 @@ func TestPreferredHostsAreKept(t *testing.T) {
 		t.Errorf("%v: want a on h4, as said, b not on h6, which is full, and c apart from a", got)
 	}
 }
+
+func TestTheHigherPriorityGetsTheLastRoom(t *testing.T) {
+	for priority, want := range map[int]string{0: "large", 1: "small"} {
+		s := racksOf(1024, 1024, 6144, 1024)
+		s.Pairs = []ft.Pair{toBe("large", "h1", 6144), toBe("small", "h2", 2048)}
+		s.Pairs[1].Priority = priority
+		plan, err := planner.Plan(s, planner.Options{Protect: planner.ProtectOptions{Only: true}})
+		if err != nil || len(plan.Moves) != 1 || plan.Moves[0].Pair != want {
+			t.Errorf("priority %d: got %v, %v: want a replica for %s", priority, plan.Moves, err, want)
+		}
+	}
+}

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
+
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
-
-	"github.com/cockroachdb/datadriven"
 )
 
 // TestScenarios runs testdata/*.txt. The commands:
@@ -171,6 +171,9 @@ func parseCluster(d *datadriven.TestData) (ft.Snapshot, error) {
 				errs = append(errs, pair.Separation.UnmarshalText([]byte(v)))
 			case "pinned":
 				pair.Pinned = true
+			case "priority":
+				n, err := strconv.Atoi(v)
+				pair.Priority, errs = n, append(errs, err)
 			case "strict":
 				pair.Strict = true
 			case "cache": // memory for the last checkpoint, on the secondary's host; must come after size

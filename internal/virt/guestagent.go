@@ -57,3 +57,13 @@ func (c *Client) AskGuestAgent(ctx context.Context, uuid, command string, args, 
 		return readQMP(command, answer[0], reply)
 	})
 }
+
+// Reset restarts a guest in its process, as its reset button would.
+func (c *Client) Reset(ctx context.Context, uuid string) error {
+	m, err := c.OpenMonitor(ctx, uuid)
+	if err != nil {
+		return err
+	}
+	defer m.Close()
+	return m.QMP(ctx, "system_reset", nil, nil)
+}

@@ -38,6 +38,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 		return err
 	}
 	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
+	request.Start = sameStart(s, p.Protection.Start)
 	plan, failed := r.PlanMigration(ctx, move)
 	if failed == nil {
 		failed = r.Preview(ctx, plan)

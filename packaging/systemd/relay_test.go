@@ -43,6 +43,7 @@ func TestOrderOfAShutdown(t *testing.T) {
 	for _, tt := range []struct{ unit, key, want string }{
 		{"ftagent.service", "Wants", "ftagent-relay.service"},
 		{"ftagent.service", "Wants", "ftagent-shutdown.service"},
+		{"ftagent.service", "After", "ftagent-relay.service"},
 		{"ftagent-shutdown.service", "After", "ftagent.service"},
 		{"ftagent-shutdown.service", "After", "libvirt-guests.service"},
 		{"ftagent.service", "Before", "libvirt-guests.service"},

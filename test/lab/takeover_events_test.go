@@ -25,6 +25,7 @@ var events = []event{
 	{name: "revert", before: (*row).snapshot, do: (*row).revertUnprotected},
 	{name: "none"},
 	{name: "restart", do: (*row).restartUnprotected},
+	{name: "qemu-killed", do: (*row).killed},
 	{name: "snapshot", do: func(r *row) error { return r.overlay() }},
 	{name: "resize", do: (*row).resize},
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},

@@ -45,6 +45,7 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	}
 	p.Parf(4, "%s over to the secondary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair goes", "pairs go"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
 	p.afterwards(v.Outage, f)
+	p.starts(v.Starts)
 	if s.Unclear > 0 {
 		p.Parf(4, "%s: %s in conflict, or without a primary that is seen", p.paint(styleWarn, "UNCLEAR"), is(s.Unclear, "pair"))
 	}

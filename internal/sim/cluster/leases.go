@@ -133,6 +133,10 @@ func (h leaseHost) Start(ctx context.Context, uuid string) error {
 	return err
 }
 
+func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
+	return h.a.kvm.StartWaiting(ctx, uuid)
+}
+
 // Outdated is called with each lease that is granted. A guest that its owner has started is legitimate from then on.
 func (h leaseHost) Outdated(uuid string, generation int) {
 	a := h.a

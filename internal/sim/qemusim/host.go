@@ -58,6 +58,7 @@ type Domain struct {
 	Live      *Definition // definition that it runs with; nil: it does not run
 	QEMU      *QEMU       // nil: it is shut off
 	Autostart bool
+	Killed    bool // libvirt has seen its last QEMU end without a shutdown
 	// Snapshots and Checkpoints are those that libvirt knows, and Job is what it does for the guest's owner, such as "a backup".
 	Snapshots, Checkpoints []string
 	Job                    string
@@ -135,7 +136,7 @@ func (h *Host) start(dom *Domain) {
 	if uuid := live.UUID; live.TPM != "" && h.TPMs[uuid] == "" {
 		h.TPMs[uuid] = "new on " + string(h.Name)
 	}
-	dom.Live, dom.QEMU = &live, begin(h.w, h, live)
+	dom.Live, dom.QEMU, dom.Killed = &live, begin(h.w, h, live), false
 	if live.Files {
 		dom.owns = live.Shared
 	}
@@ -288,6 +289,8 @@ func (d *Domain) guest() ft.Guest {
 	}
 	half := def.Pair != nil && def.Pair.Replication != nil
 	switch {
+	case d.QEMU == nil && d.Killed && half && def.Pair.Role == ft.RolePrimary:
+		g.Stopped = ft.StopCrashed
 	case d.QEMU == nil:
 	case d.QEMU.Run == "inmigrate" && half && def.Pair.Mechanism == ft.MechanismMirror && def.Pair.Replication.State == ft.ProtectionProtected:
 		g.State = ft.GuestPaused
@@ -519,7 +522,9 @@ func (h *Host) Define(ctx context.Context, doc string) error {
 }
 
 // Start starts a guest. It does nothing if the guest runs.
-func (h *Host) Start(ctx context.Context, uuid string) error {
+func (h *Host) Start(ctx context.Context, uuid string) error { return h.boot(ctx, uuid, false) }
+
+func (h *Host) boot(ctx context.Context, uuid string, paused bool) error {
 	return h.on(ctx, uuid, func(d *Domain) error {
 		if err := h.call("start"); err != nil || d.QEMU != nil {
 			return err
@@ -529,7 +534,9 @@ func (h *Host) Start(ctx context.Context, uuid string) error {
 				return fmt.Errorf("cannot access storage file '%s'", k.Image)
 			}
 		}
-		h.start(d)
+		if h.start(d); paused {
+			d.QEMU.Pause()
+		}
 		return nil
 	})
 }

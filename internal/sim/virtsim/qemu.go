@@ -68,6 +68,14 @@ func (h *Host) Crash() {
 	h.kvm.Crash()
 }
 
+// Kill ends the QEMU of a guest, as the kernel does when memory runs out.
+func (h *Host) Kill(uuid string) {
+	h.c.world.Lock()
+	defer h.c.world.Unlock()
+	h.kvm.Domain(uuid).Killed = true
+	h.kvm.End(uuid)
+}
+
 // Unlink cuts the host off from the QEMUs on all other hosts, or reconnects it.
 func (h *Host) Unlink(on bool) {
 	h.c.world.Lock()

@@ -100,10 +100,12 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
 [replication]
 address = \"${REPLICATION[$host]}\""
   # only if they are set, because released agents do not know them
-  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}" ] || protect="
+  [ -z "${FTLAB_RESTORE:-}${FTLAB_REBUILD_AFTER:-}${FTLAB_ON_SHUTDOWN:-}${FTLAB_AFTER_DELAY:-}" ] || protect="
 
 [protect]
 restore = ${FTLAB_RESTORE:-true}
+on_shutdown = \"${FTLAB_ON_SHUTDOWN:-stop}\"
+after_delay = \"${FTLAB_AFTER_DELAY:-30s}\"
 rebuild_after = \"${FTLAB_REBUILD_AFTER:-10m}\""
   # the capacity that "guests" has chosen for this host
   if read -r cpu memory disk nic 2>/dev/null <"$DIR/capacity/$host"; then

@@ -1,0 +1,121 @@
+package agent_test
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+func (c *cluster) record(pair string) ft.ServeRecord {
+	c.t.Helper()
+	v, err := c.nodes["a"].client.FailoverStatus(c.t.Context(), pair)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return v.Record
+}
+
+func TestAKilledGuestIsRestartedAfterItsReplicaIsOutdated(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		c.nodes["f"].Kill(uuidOf("web"))
+		for began := time.Now(); c.serves("f") != nil; time.Sleep(time.Millisecond) {
+			if time.Since(began) > time.Minute {
+				t.Fatalf("web is still down: %+v", c.record("web"))
+			}
+		}
+		if w := c.record("web"); w.Generation < 1 {
+			t.Errorf("web runs, and its replica could take over: %+v", w)
+		}
+		c.again("a", "f")
+	})
+}
+
+// The starts that fail leave the replica current.
+func TestAGuestThatCannotBeRestartedMovesToItsReplica(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		c.nodes["f"].FailStarts(errors.New("cannot allocate memory"))
+		c.nodes["f"].Kill(uuidOf("web"))
+		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+		c.nodes["f"].FailStarts(nil)
+		c.again("a", "b")
+		c.nodes["b"].Kill(uuidOf("web"))
+		time.Sleep(time.Minute)
+		if crashes := c.record("web").Guest.Crashes; crashes.Remedy != ft.RemedyGivenUp || len(c.sim.Serving(uuidOf("web"))) > 0 {
+			t.Errorf("%+v: want it to stay down", crashes)
+		}
+	})
+}
+
+func TestGuestsAreFailedOverInTheirOrder(t *testing.T) {
+	withLatched(t, func(t *testing.T, c *cluster) {
+		db, ask := guest("db", ft.RolePrimary), c.nodes["a"].client
+		db.Name, db.UUID, db.Pair = "db", uuidOf("db"), nil
+		c.nodes["f"].Start(db)
+		order := func(guest string, after ...string) error {
+			after = append([]string{}, after...) // not null
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: guest, Kind: ft.MechanismMirror, Start: wire.StartWish{After: &after}})
+			return err
+		}
+		c.within(time.Minute, "db is a primary", func() error { return order("db", "web") })
+		time.Sleep(time.Second)
+		c.protect("db", ft.MechanismMirror, "host-c")
+		for after, want := range map[string]string{"db": "web after db after web", "nobody": "no such protected guest"} {
+			if err := order("web", after); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("web after %s: got %v, want %q", after, err, want)
+			}
+		}
+		if err := errors.Join(order("db"), order("web", "db")); err != nil {
+			t.Fatal(err)
+		}
+		s, err := ask.Status(t.Context())
+		if got, want := fmt.Sprint(s.StartsAfterLossOf([]ft.HostID{"host-f"})), "[{db host-c 1 priority 0} {web host-b 2 priority 0, after db}]"; err != nil || got != want {
+			t.Errorf("got %s, %v, want %s", got, err, want)
+		}
+		c.kill(c.nodes["f"])
+		c.nodes["f"].Crash()
+		time.Sleep(25 * time.Second)
+		if at := c.sim.Serving(db.UUID); len(at) != 1 || c.serves("b") == nil {
+			t.Errorf("db serves on %v, and web: %v: want web to wait for db to boot", at, c.serves("b"))
+		}
+		c.within(time.Minute, "web serves on host-b", func() error { return c.serves("b") })
+	})
+}
+
+func TestGuestsLeaveAHostThatShutsDown(t *testing.T) {
+	for name, tt := range map[string]struct {
+		before func(*cluster) error
+		on     string
+		fails  bool
+	}{
+		"alone":              {before: func(*cluster) error { return nil }, on: "b"},
+		"with its replica's": {before: func(c *cluster) error { return c.nodes["b"].client.PrepareShutdown(c.t.Context()) }, on: "f", fails: true},
+		"during a pause": {on: "f", before: func(c *cluster) error {
+			_, err := c.nodes["a"].client.Operate(c.t.Context(), wire.Operation{Do: ledger.EntryPause})
+			return err
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLatched(t, func(t *testing.T, c *cluster) {
+				ask := c.nodes["f"].client
+				if err := errors.Join(tt.before(c), ask.PrepareShutdown(t.Context())); err != nil {
+					t.Fatal(err)
+				}
+				r := &workflow.Runner{Cluster: ask, Report: workflow.Lines{To: io.Discard}}
+				if err := r.LeaveHost(t.Context(), "host-f"); (err != nil) != tt.fails || c.serves(tt.on) != nil {
+					t.Errorf("got %v, and %v", err, c.serves(tt.on))
+				}
+				if err := ask.PrepareShutdown(t.Context()); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,38 @@
+package ctl
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func TestTheOrderOfAProtectedGuestIsChanged(t *testing.T) {
+	for _, tt := range []struct {
+		args     string
+		code     int
+		requests int
+		wish     string
+	}{
+		{args: "web --priority 0", requests: 2, wish: `{"priority":0}`},
+		{args: "web --after db --after dns", requests: 2, wish: `{"after":["db","dns"]}`},
+		{args: "web --after=", requests: 2, wish: `{"after":[]}`},
+		{args: "web --priority -3 --dry-run", requests: 1, wish: `{"priority":-3}`},
+		{args: "--all --priority 1", code: 2},
+	} {
+		inTime(t, func(t *testing.T) {
+			c := protects()
+			c.protecting.Secondary = &ft.Half{Host: "host-c"}
+			got := ftctl(t.Context(), c, strings.Fields("protect "+tt.args)...)
+			if got.code != tt.code || len(c.protections) != tt.requests || len(c.applied) > 0 {
+				t.Fatalf("%s: %+v, asked %+v", tt.args, got, c.protections)
+			}
+			for i, r := range c.protections {
+				if wish, _ := json.Marshal(r.Start); string(wish) != tt.wish || r.Check != (i == 0) {
+					t.Errorf("%s: request %d has %s, check %v: want %s", tt.args, i, wish, r.Check, tt.wish)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,26 @@
+package ui
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"ftagent/internal/ft"
+)
+
+// starts lists the order in which guests start again.
+func (p *Page) starts(all []ft.GuestStart) {
+	if len(all) == 0 {
+		return
+	}
+	p.Linef("")
+	g := p.grid("ROUND", "GUEST", "STARTS ON", "PRIORITY", "AFTER")
+	g.rights("ROUND", "PRIORITY")
+	all, more := first(p, all, pairsMax)
+	for _, s := range all {
+		g.row(strconv.Itoa(s.Round), s.Pair, string(s.Host), strconv.Itoa(s.Order.Priority), cmp.Or(strings.Join(s.Order.After, ", "), "-"))
+	}
+	g.end()
+	p.more(more, "guest")
+	p.Linef("")
+}

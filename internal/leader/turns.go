@@ -1,0 +1,197 @@
+package leader
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// Guests that start together, after a failover or with their hosts, take turns if an operator has given any guest an order.
+// A turn only delays a start that is allowed already, and each wait has a limit.
+
+const (
+	// startsAtOnce is how many guests with an order may be starting on one host.
+	startsAtOnce = 4
+	// turnFor is how long a guest whose turn has come may hold others up without running.
+	turnFor = 10 * time.Second
+	// gatherFor is how long a guest waits for one that may be about to join the queue: their hosts report at different moments.
+	gatherFor = 2 * time.Second
+	// unorderedMax is how long a guest without an order waits at most. In a failover, two seconds of that pass anyway.
+	unorderedMax = 5 * time.Second
+)
+
+// StartSettings say how long a guest waits for those that it starts after.
+type StartSettings struct {
+	Delay   time.Duration // after which a guest that runs is up, even without a guest agent
+	Timeout time.Duration // after which a guest starts in any case
+}
+
+// Turn is the place of a guest that waits to start.
+type Turn struct {
+	Since  time.Time // when this leader first saw it wait
+	Given  time.Time // when it was allowed to start; zero: not yet
+	NotYet string    // why not
+}
+
+// NotYet returns why a guest must not start now, or "". One that the newest Step has not seen waiting has no turn yet.
+func (s State) NotYet(pair string) string {
+	if t, seen := s.Turns[pair]; seen || s.Turns == nil && s.Term != 0 {
+		return t.NotYet
+	}
+	return "the leader has not put it in order yet"
+}
+
+// stage is how far a guest is from being up.
+type stage uint8
+
+const (
+	stageOff      stage = iota // it is down, and nothing will start it
+	stageExpected              // its host is missing, or it has crashed
+	stageDue                   // it waits for its turn, or is being started
+	stageBooting
+	stageUp
+)
+
+// starter is a guest that is due.
+type starter struct {
+	pair string
+	host ft.HostID
+	// byOperator says that a person has asked for it, and does not wait for guests that nobody is starting.
+	byOperator bool
+}
+
+// queue gives the turns of one Step.
+type queue struct {
+	*decision
+	orders   ft.StartOrders
+	starting map[ft.HostID]int // the guests whose turn it is
+	first    string            // the guest with the highest priority that is about to start
+	expected string            // the same of those that may be about to join
+}
+
+// giveTurns decides which of the guests that are due may start.
+func (d *decision) giveTurns() {
+	before := d.state.Turns
+	q := &queue{decision: d, orders: StartOrders(d.state.Ledger.Records), starting: map[ft.HostID]int{}}
+	if d.state.Turns = nil; len(q.orders) == 0 {
+		return
+	}
+	d.state.Turns = map[string]Turn{}
+	due := q.gather()
+	for _, s := range due {
+		q.starting[s.host] += one(q.holds(before[s.pair]))
+	}
+	for _, s := range due {
+		t := before[s.pair]
+		t.Since = cmp.Or(t.Since, d.now)
+		awaits := q.awaits(s, d.now.Sub(t.Since))
+		if t.Given.IsZero() {
+			if t.NotYet = cmp.Or(awaits, q.yields(s, d.now.Sub(t.Since))); t.NotYet == "" {
+				t.Given = d.now
+				q.starting[s.host]++
+			}
+		}
+		if q.first == "" && (q.holds(t) || t.Given.IsZero() && awaits == "") { // one that awaits others must not hold them up
+			q.first = s.pair
+		}
+		d.state.Turns[s.pair] = t
+	}
+}
+
+// StartOrders returns the orders of the protected guests that have one.
+func StartOrders(records []ft.ServeRecord) ft.StartOrders {
+	all := ft.StartOrders{}
+	for _, w := range records {
+		if ended := w.Guest.Ended > 0 && !w.Guest.Protected(); !w.Start.IsZero() && !ended {
+			all[w.Pair] = w.Start
+		}
+	}
+	return all
+}
+
+// gather returns the guests that are due, by priority, and finds the most important one that is expected.
+func (q *queue) gather() (due []starter) {
+	for _, c := range q.view.Protected {
+		switch is, s := q.stageOf(c.Pair); {
+		case is == stageDue:
+			due = append(due, s)
+		case is == stageExpected && (q.expected == "" || q.orders.Compare(c.Pair, q.expected) < 0):
+			q.expected = c.Pair
+		}
+	}
+	slices.SortFunc(due, func(a, b starter) int { return q.orders.Compare(a.pair, b.pair) })
+	return due
+}
+
+// holds reports whether a guest has its turn, and still holds others up.
+func (q *queue) holds(t Turn) bool { return !t.Given.IsZero() && q.now.Sub(t.Given) < turnFor }
+
+// awaits returns which guest is not up yet that a guest starts after, or "".
+func (q *queue) awaits(s starter, waited time.Duration) string {
+	limit := q.state.Settings.Start.Timeout
+	for _, other := range q.orders[s.pair].After {
+		switch is, _ := q.stageOf(other); {
+		case waited >= limit, is == stageOff, is == stageUp:
+		case is == stageExpected && s.byOperator && waited >= gatherFor:
+		default:
+			return fmt.Sprintf("%s starts after %s, which is not up yet; it waits for %v at most", s.pair, other, limit)
+		}
+	}
+	return ""
+}
+
+// yields returns which other guests go first, or "".
+func (q *queue) yields(s starter, waited time.Duration) string {
+	order := q.orders[s.pair]
+	higher := func(other string) bool { return other != "" && q.orders[other].Priority > order.Priority }
+	const text = "%s starts after %s, which has a higher priority"
+	switch {
+	case waited >= q.state.Settings.Start.Timeout, order.IsZero() && waited >= unorderedMax:
+	case higher(q.first):
+		return fmt.Sprintf(text, s.pair, q.first)
+	case higher(q.expected) && waited < gatherFor:
+		return fmt.Sprintf(text, s.pair, q.expected)
+	case !order.IsZero() && q.starting[s.host] >= startsAtOnce:
+		return fmt.Sprintf("%s starts after %d other guests on %s", s.pair, startsAtOnce, s.host)
+	}
+	return ""
+}
+
+// stageOf returns how far a guest is, and where it starts if it is due.
+func (d *decision) stageOf(pair string) (stage, starter) {
+	j := d.evidence(pair)
+	w, note := j.record, j.record.Guest
+	if f := w.Failover; w.Failing() && !f.Kind().Planned() && note.Settings.Mechanism.Has(ft.DiskReplica) {
+		return stageDue, starter{pair, f.To, f.By != ""}
+	}
+	if j.missing() {
+		if note.Protected() && (note.Settings.Autostart || !note.Stopped.Wanted()) {
+			return stageExpected, starter{}
+		}
+		return stageOff, starter{}
+	}
+	g := &j.primary.guest
+	noted := note.Host == j.primaryHost && note.Stopped == ft.StopNone
+	switch {
+	case g.Due:
+		return stageDue, starter{pair: pair, host: j.primaryHost}
+	case !g.State.Active() && note.StopOf(*g) == ft.StopCrashed && !note.Crashes.NeedsOperator():
+		return stageExpected, starter{}
+	case !g.State.Active():
+		return stageOff, starter{}
+	case g.AgentConnected, noted && d.ago(note.Since) >= d.state.Settings.Start.Delay:
+		return stageUp, starter{}
+	}
+	return stageBooting, starter{}
+}
+
+// missing reports whether nothing recent is known of a guest from its own host, which may be lost.
+func (j *evidence) missing() bool {
+	if j.primary == nil || !tells(j.primary.host) || j.kernelSilent() {
+		return true
+	}
+	return j.latched() && j.secondary.apart() > j.primary.host.Age && j.primaryActive() && j.primary.inSyncWith(j.secondary.host.Host)
+}

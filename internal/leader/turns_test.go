@@ -1,0 +1,138 @@
+package leader
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+)
+
+// protects adds a latched guest with an order.
+func (w *world) protects(name string, on, replica ft.HostID, order ft.StartOrder) {
+	autostart := func(g *ft.Guest) { g.Pair.Replication.Autostart = true }
+	w.namedHalf(name, on, ft.RolePrimary, 3, withPeer(replica), latched, autostart)
+	w.namedHalf(name, replica, ft.RoleSecondary, 3, withPeer(on), latched)
+	w.commit(ledger.Entry{Kind: ledger.EntryServe, Half: &ft.LeaseHolder{Pair: name, UUID: uuidOf(name), Host: on, Generation: 3}})
+	w.commit(ledger.Entry{Kind: ledger.EntryObserved, Starts: []ft.StartChange{{Pair: name, Start: order}}})
+	w.step()
+}
+
+func orderedWorld(t *testing.T, orders ft.StartOrders) *world {
+	w := newWorld(t)
+	w.with.Failover.Mode, w.with.Start = FailoverAuto, StartSettings{Delay: 30 * time.Second, Timeout: 3 * time.Minute}
+	w.commit(ledger.Entry{Kind: ledger.EntryLedger, Version: ft.LedgerNewest, Ledger: &w.ledger})
+	for name, o := range orders {
+		w.protects(name, "host-e", "host-b", o)
+	}
+	w.after(time.Hour)
+	return w
+}
+
+// boots lets host-e boot with guests, and returns after how many seconds each may start. It runs a second later, unless it hangs.
+func (w *world) boots(orders ft.StartOrders, hangs string, runs ...func(*ft.Guest)) map[string]int {
+	at := map[string]int{}
+	for name := range orders {
+		w.namedHalf(name, "host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, noReason, func(g *ft.Guest) { g.Due = true })
+	}
+	for s := 0; len(at) < len(orders) && s < 300; s++ {
+		w.step()
+		w.after(time.Second)
+		for name := range orders {
+			if _, started := at[name]; started || w.state.NotYet(name) != "" {
+				continue
+			}
+			if at[name] = s; name != hangs {
+				w.namedHalf(name, "host-e", ft.RolePrimary, 3, append([]func(*ft.Guest){withPeer("host-b"), latched}, runs...)...)
+			}
+		}
+	}
+	return at
+}
+
+func TestTurnsAfterABoot(t *testing.T) {
+	after := func(priority int, names ...string) ft.StartOrder {
+		return ft.StartOrder{Priority: priority, After: names}
+	}
+	for _, tt := range []struct {
+		name   string
+		orders ft.StartOrders
+		hangs  string
+		agent  bool
+		want   map[string]int
+	}{
+		{name: "no order", orders: ft.StartOrders{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}}, want: map[string]int{"a": 0, "b": 0, "c": 0, "d": 0, "e": 0}},
+		{name: "priorities", orders: ft.StartOrders{"a": after(-1), "b": {}, "c": after(5), "d": after(5)}, want: map[string]int{"c": 0, "d": 0, "b": 1, "a": 2}},
+		{
+			name: "a few at a time", orders: ft.StartOrders{"a": after(1), "b": after(1), "c": after(1), "d": after(1), "e": after(1)},
+			want: map[string]int{"a": 0, "b": 0, "c": 0, "d": 0, "e": 1},
+		},
+		{name: "a guest agent", agent: true, orders: ft.StartOrders{"web": after(9, "db"), "db": {}, "x": {}}, want: map[string]int{"db": 0, "x": 0, "web": 1}},
+		{name: "a delay", orders: ft.StartOrders{"web": after(9, "db"), "db": {}}, want: map[string]int{"db": 0, "web": 31}},
+		{name: "one that is gone", orders: ft.StartOrders{"web": after(0, "db")}, want: map[string]int{"web": 0}},
+		{
+			name: "one that does not start", hangs: "db", orders: ft.StartOrders{"db": after(9), "app": after(5), "web": after(0, "db"), "x": {}},
+			want: map[string]int{"db": 0, "x": 5, "app": 10, "web": 180},
+		},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			got := orderedWorld(t, tt.orders).boots(tt.orders, tt.hangs, func(g *ft.Guest) { g.AgentConnected = tt.agent })
+			if !maps.Equal(got, tt.want) {
+				t.Errorf("got %v, want %v", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestAGuestWaitsForOneOnAnotherHost(t *testing.T) {
+	orders := ft.StartOrders{"web": {After: []string{"db"}}}
+	for name, tt := range map[string]struct {
+		become func(*world)
+		want   int
+	}{
+		"it runs":                  {func(*world) {}, 0},
+		"its owner has stopped it": {func(w *world) { w.namedHalf("db", "host-c", ft.RolePrimary, 3, latched, stoppedAs(ft.StopShutOff)) }, 0},
+		"its host stays away":      {func(w *world) { w.hosts["host-c"].state = ft.StateDead }, 180},
+	} {
+		w := orderedWorld(t, orders)
+		w.protects("db", "host-c", "host-a", ft.StartOrder{})
+		w.after(time.Hour)
+		if tt.become(w); w.boots(orders, "")["web"] != tt.want {
+			t.Errorf("%s: want web to start after %d s: %+v", name, tt.want, w.state.Turns)
+		}
+	}
+}
+
+func TestTurnsInAFailover(t *testing.T) {
+	orders := ft.StartOrders{"web": {After: []string{"db"}}, "db": {Priority: 1}, "x": {}}
+	w := orderedWorld(t, orders)
+	for name := range orders {
+		w.namedHalf(name, "host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, noBeats, func(g *ft.Guest) { g.Health.PeerSilent = true })
+	}
+	e := w.hosts["host-e"]
+	w.step()
+	e.silent, e.dark, e.state = true, true, ft.StateDead
+	var promoted []string
+	for range 45 {
+		w.after(time.Second)
+		var now []string
+		for _, said := range w.step() {
+			if rest, ok := strings.CutPrefix(said, "promote "); ok {
+				now = append(now, strings.Fields(rest)[0])
+				w.namedHalf(now[len(now)-1], "host-b", ft.RolePrimary, 3, latched)
+			}
+		}
+		if len(now) > 0 {
+			promoted = append(promoted, strings.Join(now, "+"))
+		}
+		if len(promoted) == 2 {
+			wantText(t, "Waits", w.state.Attempts["web"].Waits, "web starts after db, which is not up yet")
+		}
+	}
+	if want := []string{"db", "x", "web"}; !slices.Equal(promoted, want) {
+		t.Errorf("promoted %q, want %q", promoted, want)
+	}
+}
