@@ -179,7 +179,7 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter, Relay: true,
 		},
 		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withHealth(seen.Guests)), GuestsKnown: seen.GuestsKnown, Orders: orders,
-		HighestTerm: highest, Cordoned: at.cordoned, Version: r.version,
+		HighestTerm: highest, Cordoned: at.cordoned, ShutsDown: r.ShutsDown(), Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,
 		KeptImages: r.guests.keptImages(),

@@ -42,6 +42,8 @@ type Report struct {
 	HighestTerm Term   `json:"highest_term"`
 	Cordoned    bool   `json:"cordoned,omitempty"` // in its own configuration
 	Version     string `json:"version"`
+	// ShutsDown says that the host is shutting down. It is cordoned meanwhile.
+	ShutsDown bool `json:"shuts_down,omitempty"`
 	// Driver is how the host's agent talks to libvirt: rpc, native, sim.
 	Driver string `json:"driver,omitempty"`
 	// Metrics is the host:port from which Prometheus reads /metrics of the host; empty: it is disabled.

@@ -59,6 +59,7 @@ type HostView struct {
 	// ResetAfter is from its last report to this leader. If there is none, it is what the host has last told all hosts.
 	ResetAfter time.Duration
 	Older      bool // its agent has no relay
+	ShutsDown  bool
 	Guests     []Guest
 	Orders     []OrderStatus
 	Detail     string // the problem with its hypervisor

@@ -67,13 +67,13 @@ func (d *decision) wanted(c *ft.PairView) bool {
 	return slices.ContainsFunc(d.halves(c.Pair), there) && closed(hostByName(d.view, former), former) == ""
 }
 
-// awaited returns the host of a guest's replica if it is away and may come back, or "".
+// awaited returns the host of a guest's replica if it is away or shuts down, and may come back, or "".
 func (d *decision) awaited(pair string) ft.HostID {
 	former := d.pairNow(pair).Former
 	if former == "" || !d.state.Settings.Reprotect.Always || d.forgot(former) {
 		return ""
 	}
-	if h := hostByName(d.view, former); h != nil && (h.State == ft.StateAlive || h.Draining) {
+	if h := hostByName(d.view, former); h != nil && (h.State == ft.StateAlive && !d.view.Host(former).ShutsDown || h.Draining) {
 		return ""
 	}
 	return former

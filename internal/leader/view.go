@@ -233,7 +233,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 	if m.Left && h.State == ft.StateAlive {
 		h.State = ft.StateSuspect // its agent is gone, but its guests may still be running
 	}
-	hv := ft.HostView{Host: m.Host, State: h.State, Left: m.Left, Detail: a.Hypervisor, ResetAfter: gossiped.ResetAfter}
+	hv := ft.HostView{Host: m.Host, State: h.State, Left: m.Left, ShutsDown: r.Report.ShutsDown, Detail: a.Hypervisor, ResetAfter: gossiped.ResetAfter}
 	hv.Older = isOlder(gossiped, r.Report.Availability)
 	h.Unable.Older = hv.Older
 	switch {
