@@ -10,10 +10,13 @@ import (
 	"ftagent/internal/wire"
 )
 
+// byHand is the setting with which a guest stays unprotected until an operator protects it.
+const byHand = "[protect]\nrestore = false\n"
+
 // The host of a replica is lost, and the pair is ended. The guest can be protected again, and the replica that comes back with
 // its host is older than the new one.
 func TestAGuestIsProtectedAgainAfterItsReplicaWasLost(t *testing.T) {
-	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
+	withWebAnd(t, byHand, func(t *testing.T, c *cluster) {
 		ask, old := c.nodes["f"].client, c.nodes["b"]
 		carry := func(r wire.PlanRequest) ft.Move {
 			t.Helper()

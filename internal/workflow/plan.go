@@ -103,7 +103,13 @@ func (r *Runner) attend(ctx context.Context, plan string) error {
 // apply starts a plan. Without an answer it may have started anyway, and the error says so.
 func (r *Runner) apply(ctx context.Context, plan string) error {
 	const check = "ftctl plan show says whether it has"
-	switch err := r.Cluster.Apply(ctx, plan, wire.ApplyRequest{By: r.By}); {
+	err := r.Cluster.Apply(ctx, plan, wire.ApplyRequest{By: r.By})
+	for ft.CauseOf(err) == ft.CauseInPlan && r.awaitLeader(ctx) {
+		err = r.Cluster.Apply(ctx, plan, wire.ApplyRequest{By: r.By})
+	}
+	switch {
+	case refused(err):
+		return err
 	case err != nil && interrupted(ctx):
 		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted while starting plan %s: it may have started", plan), check)
 	case err != nil && transient(err):
@@ -111,6 +117,21 @@ func (r *Runner) apply(ctx context.Context, plan string) error {
 	default:
 		return err
 	}
+}
+
+// awaitLeader waits for the end of a plan in which the leader gives guests their secondaries back. That may begin at any moment, and
+// must not fail a script. It returns false for any other plan, and during a pause.
+func (r *Runner) awaitLeader(ctx context.Context) bool {
+	v, err := r.Cluster.Run(ctx, CurrentRun)
+	if err != nil || len(v.Run.Plan.Moves) == 0 || !v.Run.Plan.Moves[0].Auto {
+		return false
+	}
+	if _, pause := r.Surroundings(ctx); pause != nil {
+		return false
+	}
+	r.Report.Say("waiting for plan %s, in which the leader protects guests again; ftctl cancel ends it", v.Run.Plan.ID)
+	_, _ = r.Follow(ctx, v.Run.Plan.ID, silent{}) // the next attempt shows whether it has ended
+	return ctx.Err() == nil
 }
 
 // runningPlan returns the id of the plan that is running; empty if there is none.

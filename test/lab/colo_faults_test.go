@@ -166,6 +166,7 @@ func failoverRefused(t *testing.T, m *coloMove) {
 func TestCOLOFaults(t *testing.T) {
 	t.Cleanup(func() { lab(t, "configure") })
 	t.Setenv("FTLAB_COLO_BANDWIDTH", "8MiB/s") // so that each stage lasts long enough
+	t.Setenv("FTLAB_RESTORE", "false")         // the table says where an operator is needed then
 	p := newProtectedGuest(t, "host-b", true)
 	lab(t, "configure")
 	p.settled(t)

@@ -276,6 +276,7 @@ func (p *protectedGuest) unprotect(t *testing.T) {
 //
 //test:long
 func TestCOLOSecondaryHangs(t *testing.T) {
+	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	w := probe(t)
@@ -297,6 +298,7 @@ func TestCOLOSecondaryHangs(t *testing.T) {
 //
 //test:long
 func TestCOLOGuestReboots(t *testing.T) {
+	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false)
 	p.protect(t, "host-c")
 	lab(t, "virsh", "host-b", "reset", "web")

@@ -42,7 +42,6 @@ func TestMirrorDeleted(t *testing.T) {
 			}
 			return nil
 		})
-		p.ftctl(t, "protect", "web", "--yes")
 		at, to = to, p.mirrored(t, "")
 	}
 }

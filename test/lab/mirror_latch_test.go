@@ -52,6 +52,12 @@ func withSettings(t *testing.T, settings ...string) {
 	lab(t, "configure")
 }
 
+// withoutRestoring gives the test an empty lab in which guests stay unprotected until somebody types ftctl protect.
+func withoutRestoring(t *testing.T) {
+	t.Helper()
+	withSettings(t, "FTLAB_RESTORE=false")
+}
+
 // begin begins a write and a flush, in a place that check does not read. The channel is closed when both are acknowledged.
 func (g *latchedGuest) begin(t *testing.T) <-chan struct{} {
 	t.Helper()

@@ -18,7 +18,7 @@ import (
 
 // A typical guest, with UEFI and an I/O thread, gets a replica of its disks on another host while it runs. A drain moves
 // the replica, which stays current while daemons are restarted, and is so again after the network was cut for a moment. When the replica is lost,
-// the guest keeps running and gets another. Then the guest's host loses power: the guest starts from the replica, with
+// the guest keeps running and gets it back by itself. Then the guest's host loses power: the guest starts from the replica, with
 // every write that had been acknowledged. Nobody can start it from its old disks. Then the leader fails it over on its
 // own: its host's agent dies, and a watchdog resets the host; the next one is cut off, and ends the old
 // guest when it is back. In the end it is an ordinary guest.
@@ -106,7 +106,6 @@ func TestMirrorStory(t *testing.T) {
 	lab(t, "agent", string(at), "start")
 	p.settled(t)
 	began = time.Now()
-	p.ftctl(t, "protect", "web", "--yes")
 	p.mirrored(t, at) // the content of the replica is tested below: the guest starts from it
 	t.Logf("its replica is back, and up to date after %v", time.Since(began).Round(100*time.Millisecond))
 	if resyncs(t) == short {
@@ -123,7 +122,6 @@ func TestMirrorStory(t *testing.T) {
 	p.settled(t)
 	lab(t, "virsh", "host-b", "start", "web") // somebody finds it shut off there
 	eventually(t, time.Minute, "the guest with the old disks ended", func() error { return gone("host-b") })
-	p.ftctl(t, "protect", "web", "--yes")
 	p.mirrored(t, "")
 
 	withWatchdogs(t)

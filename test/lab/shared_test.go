@@ -32,6 +32,7 @@ func share(t *testing.T, more ...string) {
 //
 //test:long
 func TestMirrorOnSharedStorage(t *testing.T) {
+	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false)
 	withStrip(t, false)
 	share(t, "--disk", dataImage)

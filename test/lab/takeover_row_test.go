@@ -154,13 +154,8 @@ func (r *row) unprotected() error {
 	})
 }
 
-// protectAgain does what docs/guests.md tells the owner of a guest that has lost its replica.
-func (r *row) protectAgain() error {
-	if err := typed("protect", r.name, "--yes"); err != nil {
-		return err
-	}
-	return r.inSync(r.generation)
-}
+// protectAgain waits until a guest that has lost its replica has another. Nothing is typed.
+func (r *row) protectAgain() error { return r.inSync(r.generation) }
 
 // start starts the guest. Its firmware has run when it returns.
 func (r *row) start() error {

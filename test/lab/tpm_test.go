@@ -52,6 +52,7 @@ func endorsement(t *testing.T, state []byte) string {
 //
 //test:long
 func TestMirrorTPM(t *testing.T) {
+	withoutRestoring(t)
 	p := newProtectedGuest(t, "host-b", false, "--tpm")
 	w := probe(t)
 	key := endorsement(t, tpmFile(t, "host-b", "tpm2-00.permall"))

@@ -103,8 +103,7 @@ func TestUpgradeOfProtectedGuests(t *testing.T) {
 	if got := db.compat(t, replica); got != "1.1" {
 		t.Errorf("the guest runs from an image with qcow2 compat %s, want 1.1", got)
 	}
-	p.ftctl(t, "protect", upgradedName, "--to", "host-e", "--yes")
-	p.copied(t, upgradedName, "host-e")
+	p.copied(t, upgradedName, "")
 
 	u.log("the COLO primary's host crashes")
 	p.failover(t, w)
