@@ -11,13 +11,22 @@ import (
 
 // checkSettled is called when the cluster has not come to rest long after the last fault.
 func (s *Sim) checkSettled() {
+	if l := s.op.leader(); l != nil && len(s.unprotectedYet(l)) > 0 && !s.running() {
+		s.fail(checkRestored, "%v after the last fault: %s", settleWithin, strings.Join(s.unprotectedYet(l), "; "))
+	}
 	s.fail(checkLive, "%v after the last fault: %s", settleWithin, strings.Join(s.open(), "; "))
+}
+
+// running reports whether a plan is being carried out.
+func (s *Sim) running() bool {
+	r := s.truth.ledger.Run
+	return r != nil && r.Outcome == ft.RunRunning
 }
 
 // open returns what the operator still waits for at the end (operator.finish). It is never empty.
 func (s *Sim) open() (why []string) {
 	add := func(format string, args ...any) { why = append(why, fmt.Sprintf(format, args...)) }
-	if r := s.truth.ledger.Run; r != nil && r.Outcome == ft.RunRunning {
+	if r := s.truth.ledger.Run; s.running() {
 		add("run %s has not ended", r.Name())
 		for i, m := range r.Moves {
 			if !m.Phase.Ended() {
@@ -40,6 +49,7 @@ func (s *Sim) open() (why []string) {
 		if v := l.View(); v.Unsettled != "" {
 			add("the view is not settled: %s", v.Unsettled)
 		}
+		why = append(why, s.unprotectedYet(l)...)
 		if voters := s.votersOpen(l); voters != "" {
 			add("%s", voters)
 		}

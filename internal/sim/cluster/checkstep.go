@@ -86,7 +86,12 @@ func (s *Sim) checkRuns(l *lead, in leader.Inputs, v *ft.View, actions []leader.
 		if p := in.Controls.Pause; p != nil && !p.Over(in.Now) {
 			s.fail(checkControls, "%s starts a plan by itself while %v", l.a.name, p)
 		}
-		if run.By == leader.AutoBy && run.Follows == "" {
+		if run.Plan.Moves[0].Auto && s.shape.settings.Reprotect.Always {
+			s.fig.count(countRestored)
+			if a.Propose.Of != "" {
+				s.fig.count(countJoined)
+			}
+		} else if run.By == leader.AutoBy && run.Follows == "" {
 			s.fig.count("(plans of the automatic mode)")
 			if n := l.lostTogether(30*time.Second, s.truth.asked); n > 1 && 4*n > len(v.Hosts) && s.now-s.truth.asked > time.Minute {
 				s.fail(checkBrake, "%s starts an automatic plan: %d of %d hosts were lost at once", l.a.name, n, len(v.Hosts))

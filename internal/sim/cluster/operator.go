@@ -260,6 +260,9 @@ func (p *operator) finish() {
 		p.giveUp(l, r)
 		return
 	}
+	if len(s.unprotectedYet(l)) > 0 {
+		return
+	}
 	plan, pairs, ok := p.propose(l)
 	switch {
 	case !ok:

@@ -20,6 +20,7 @@ import (
 //	failover auto fence=8s promote=14s
 //	watchdogs                         all hosts have one
 //	require-watchdog                  failover.require_watchdog
+//	restore 30s                       protect.restore, with this protect.rebuild_after
 //	upgrade 20s                       until then, mirrored guests have the graph of the released version
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
@@ -93,6 +94,9 @@ func (sc *scene) take(n int, f []string) (err error) {
 		}
 	case f[0] == "upgrade" && len(f) == 2:
 		sc.shape.upgradeAt, err = time.ParseDuration(f[1])
+	case f[0] == "restore" && len(f) == 2:
+		sc.shape.settings.Reprotect.Always = true
+		sc.shape.settings.Reprotect.RebuildAfter, err = time.ParseDuration(f[1])
 	case f[0] == "require-watchdog" && len(f) == 1:
 		sc.shape.settings.Failover.RequireWatchdog = true
 	case f[0] == "watchdogs" && len(f) == 1:

@@ -57,7 +57,7 @@ func TestSeeds(t *testing.T) {
 		}
 	})
 	if *seeds >= 60 && !*hard {
-		reaches(t, all, countSwitched, countBackup)
+		reaches(t, all, countSwitched, countBackup, countRestored, countJoined)
 	}
 	if *seeds >= 1000 && !*hard && !*wrong {
 		for _, verb := range virshVerbs {

@@ -43,6 +43,10 @@ func (s *Sim) drawProtection(sh *shape) {
 		ResetAfter:   lease.ResetsAfter(fence, lease.WatchdogTimeout),
 		Quiet:        lease.QuietAfter,
 	}
+	// Three seeds in four. Mutants have the old setting, which leaves a lost secondary lost for long enough.
+	if s.o.Seed%4 != 0 && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing) {
+		sh.settings.Reprotect = leader.Reprotection{Always: true, RebuildAfter: []time.Duration{0, 10 * time.Second, time.Minute}[s.o.Seed%4-1]}
+	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
