@@ -17,7 +17,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos kills help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos soak kills help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -160,6 +160,10 @@ lab-test-long: build ## run the lab tests that take minutes: the table of failur
 chaos: build ## cause random faults while guests move: make chaos [MINUTES=10] [SEED=1] (root)
 	@test/lab/setup
 	FTLAB_CHAOS_MINUTES=$(MINUTES) FTLAB_CHAOS_SEED=$(SEED) $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 15))m -run '^TestChaos$$' ./test/lab
+
+soak: build ## let random events happen to four mirrored guests, and check their writes: make soak [MINUTES=10] [SEED=1] [EVENTS=regexp] (root)
+	@test/lab/setup
+	FTLAB_SOAK_MINUTES=$(MINUTES) FTLAB_SOAK_SEED=$(SEED) FTLAB_SOAK_EVENTS='$(EVENTS)' $(GO) test -tags lab -v -count=1 -timeout $$(($(MINUTES) + 30))m -run '^TestSoak$$' ./test/lab
 
 lab-down: ## stop the lab and leave nothing behind (root)
 	@test/lab/lab down
