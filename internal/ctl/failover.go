@@ -49,8 +49,8 @@ asks.
 --all does this for all lost primaries in the cluster, on a host or in a fault domain.
 It lists them first.
 
-Afterwards the pair has no secondary. "ftctl protect PAIR" makes one, and so does the
-leader with policy.mode or failover.mode = "auto". For a replicated pair, make the old
+Afterwards the pair has no secondary. The leader makes one; with protect.restore = false,
+use "ftctl protect PAIR". For a replicated pair, make the old
 primary a standby and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
@@ -152,7 +152,7 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 				p.Linef("%s was not failed over: %s", t.Pair, t.Why)
 			}
 		}
-		p.Linef("%d of %s failed over; ftctl protect --all gives them new secondaries", good(), phrase.Count(len(all), "pair"))
+		p.Linef("%d of %s failed over; they have no secondaries yet: see ftctl status", good(), phrase.Count(len(all), "pair"))
 	})
 	if err = cmp.Or(err, ctx.Err()); err != nil || good() == len(all) {
 		return err

@@ -38,7 +38,7 @@ func TestFailoverCommand(t *testing.T) {
 		{
 			name: "it takes a moment", args: "failover web --reason fire",
 			c:      &fake{standing: []wire.FailoverView{standing(ft.FailoverIntent, ""), standing(ft.FailoverIntent, ""), standing(ft.FailoverDone, "")}},
-			stdout: "web serves on host-b after a failover from host-a\nit has no secondary until one is made: ftctl protect web\n",
+			stdout: "web serves on host-b after a failover from host-a\nit has no secondary yet: see ftctl status\n",
 			want:   wire.FailoverRequest{Pair: "web", Reason: "fire", By: "ann@host-a"},
 		},
 		{

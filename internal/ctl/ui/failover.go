@@ -19,7 +19,7 @@ func (p *Page) FailedOver(v wire.FailoverView) {
 		p.Linef("it has no secondary now: set up a new standby, then use ftctl pair set %s", v.Pair)
 		return
 	}
-	p.Linef("it has no secondary until one is made: ftctl protect %s", v.Pair)
+	p.Linef("it has no secondary yet: see ftctl status")
 }
 
 // WouldFailOver prints the dry run of a failover that the leader would not refuse.
