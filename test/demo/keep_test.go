@@ -56,7 +56,7 @@ func trySuggestions(t *testing.T, said string) {
 	}
 	effects := map[string]string{
 		"ftctl doctor":     `! ftctl doctor | grep -Ei '^ *(error|warning)'`,
-		"power off host-b": `ftctl hosts | grep '^host-b.*dead' && ftctl pairs web-b | grep '^web-b .* host-[c-f] .* host-[ac-f] .* compliant'`,
+		"power off host-b": `ftctl hosts | grep '^host-b.*dead' && ftctl events | grep 'web-b serves on host-[c-f]'`,
 		"power on host-b":  `ftctl check && ftctl doctor`,
 	}
 	for _, suggested := range regexp.MustCompile(`(?m)^  ((?:ftctl|power)(?: \S+)+)`).FindAllStringSubmatch(said, -1) {

@@ -66,7 +66,7 @@ func (r *room) close() { _, _ = r.page.Close(), r.log.Close() }
 
 func (r *room) file(name string) string { return filepath.Join(r.dir, name) }
 
-// settings are those of a new cluster, with shorter waits.
+// settings are those of a new cluster, but the hosts report more often.
 const settings = `
 [host]
 name = %q
