@@ -13,7 +13,7 @@ import (
 )
 
 const tryThis = `
-The six agents go on until Ctrl-C. In another terminal:
+The rack has its power back. The six agents go on until Ctrl-C. In another terminal:
 
   alias ftctl='%s --socket %s'
   alias power='%s -power %s'
@@ -33,8 +33,11 @@ The six agents go on until Ctrl-C. In another terminal:
 In a browser: http://%s
 `
 
-// stay waits until the cluster is healthy again, and prints commands to try. Then it serves the power switch at a socket until ctx ends.
+// stay gives the rack its power back and prints commands to try. Then it serves the power switch at a socket until ctx ends.
 func stay(ctx context.Context, s story, r *room, socket string) error {
+	if err := r.power(ctx, "rack="+shopRack, true); err != nil {
+		return err
+	}
 	well := func() error {
 		_, err := s.ask(ctx, "check")
 		if err == nil {

@@ -124,16 +124,10 @@ func (l lab) curl(ctx context.Context, connectSeconds string, args ...string) (s
 	return fmt.Sprintf("$ curl %s\n%s", strings.Join(args, " "), said), err
 }
 
-func (l lab) powerRack(ctx context.Context, on bool) error {
-	commands := []string{"crash HOST"}
-	if on {
-		commands = []string{"hostup HOST", "agent HOST start"}
-	}
-	for _, command := range commands {
-		for _, host := range []string{shopHost, "host-c"} {
-			if _, err := l.lab(ctx, strings.Fields(strings.Replace(command, "HOST", host, 1))...); err != nil {
-				return err
-			}
+func (l lab) cut(ctx context.Context) error {
+	for _, host := range rackHosts() {
+		if _, err := l.lab(ctx, "crash", string(host)); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -148,7 +142,7 @@ func (l lab) lab(ctx context.Context, args ...string) (string, error) {
 func (l lab) run(ctx context.Context, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "FTLAB_DIR="+filepath.Join(l.dir, "lab"), "FTLAB_CACHE="+filepath.Join(l.dir, "cache"),
-		"FTLAB_BIN="+l.bin, "FTLAB_SYSTEM=own", "FTLAB_FAILOVER=auto")
+		"FTLAB_BIN="+l.bin, "FTLAB_SYSTEM=own", "FTLAB_FAILOVER=auto", "FTLAB_BRAKE_WITHIN="+brakeWithin)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	var complaint strings.Builder

@@ -66,7 +66,7 @@ func (r *room) close() { _, _ = r.page.Close(), r.log.Close() }
 
 func (r *room) file(name string) string { return filepath.Join(r.dir, name) }
 
-// settings are those of a new cluster, but the hosts report more often.
+// settings are those of a new cluster, with two shorter times.
 const settings = `
 [host]
 name = %q
@@ -100,6 +100,8 @@ key = %q
 kind = "mirror"
 [failover]
 mode = "auto"
+[auto]
+brake_within = "` + brakeWithin + `"
 `
 
 // add puts host number i into the room. It has power as soon as its agent runs.
@@ -181,9 +183,7 @@ func (r *room) power(ctx context.Context, target string, on bool) error {
 	return r.pointSocket()
 }
 
-func (r *room) powerRack(ctx context.Context, on bool) error {
-	return r.power(ctx, "rack="+shopRack, on)
-}
+func (r *room) cut(ctx context.Context) error { return r.power(ctx, "rack="+shopRack, false) }
 
 func (r *room) startShop(context.Context) error {
 	i := slices.IndexFunc(r.agents, func(a *poweredAgent) bool { return a.config.Host.Name == shopHost })

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/config"
 	"ftagent/internal/ft"
 )
 
@@ -23,6 +24,12 @@ const (
 	shopRack = "fd2"
 )
 
+// rackHosts returns the hosts of the shop's rack.
+func rackHosts() []ft.HostID { return []ft.HostID{shopHost, "host-c"} }
+
+// brakeWithin is auto.brake_within: after the loss of a rack, the leader makes no replica for this long.
+const brakeWithin = "2s"
+
 // stage is where the story plays: six hosts with their agents, and the pairs of the patent's Fig. 1.
 type stage interface {
 	// socket returns that of an agent outside the shop's rack.
@@ -31,8 +38,8 @@ type stage interface {
 	// buy makes the shop write to its disk, and visit asks it what it has. Both return what to show of that.
 	buy(ctx context.Context) (string, error)
 	visit(ctx context.Context) (string, error)
-	// powerRack cuts or restores the power of the shop's rack.
-	powerRack(ctx context.Context, on bool) error
+	// cut takes the power from the shop's rack.
+	cut(ctx context.Context) error
 }
 
 // story types what a user would, and shows what comes of it.
@@ -49,7 +56,7 @@ func (s story) tell(ctx context.Context) error {
 	if err := s.await(ctx, "a leader", settled); err != nil {
 		return err
 	}
-	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver, s.recover} {
+	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver} {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
@@ -58,7 +65,7 @@ func (s story) tell(ctx context.Context) error {
 }
 
 func (s story) rebalance(ctx context.Context) error {
-	s.say("1. Six pairs replicate themselves, as in the patent's Fig. 1. Three have both halves in one rack.")
+	s.say("1. Six guests have a standby, as in the patent's Fig. 1. Three have it in their own rack.")
 	if err := s.alertBegins(ctx); err != nil {
 		return err
 	}
@@ -93,7 +100,7 @@ func (s story) protect(ctx context.Context) error {
 
 func (s story) failOver(ctx context.Context) error {
 	began := time.Now()
-	if err := s.powerRack(ctx, false); err != nil {
+	if err := s.cut(ctx); err != nil {
 		return err
 	}
 	s.say("3. Rack %s has lost its power. Nobody types anything.", shopRack)
@@ -103,18 +110,11 @@ func (s story) failOver(ctx context.Context) error {
 	}
 	s.say("4. After %.1f s, %s runs again.", time.Since(began).Seconds(), shop)
 	fmt.Fprintln(s.out, said)
-	return nil
-}
-
-func (s story) recover(ctx context.Context) error {
-	began := time.Now()
-	if err := s.powerRack(ctx, true); err != nil {
-		return err
-	}
 	if err := s.await(ctx, "a new replica", protectedElsewhere); err != nil {
 		return err
 	}
-	s.say("5. The power is back. After %.1f s, %s is protected again. Still nobody has typed anything.", time.Since(began).Seconds(), shop)
+	s.say("5. After %.1f s it is protected again, in the third rack.\n#    (The leader first waits for further losses: here for %s, by default for %v.)",
+		time.Since(began).Seconds(), brakeWithin, config.Default().Auto.BrakeWithin)
 	return s.show(ctx, "pairs "+shop)
 }
 
@@ -220,12 +220,15 @@ func protected(s ft.Status) error {
 	return nil
 }
 
-// protectedElsewhere is protected, once the shop has left its first host.
+// protectedElsewhere is protected, without the shop's first rack.
 func protectedElsewhere(s ft.Status) error {
-	if p := shopIn(s); p.Primary != nil && p.Primary.Host == shopHost {
-		return fmt.Errorf("%s is still taken to run on %s", shop, shopHost)
+	if err := protected(s); err != nil {
+		return err
 	}
-	return protected(s)
+	if p := shopIn(s); slices.Contains(rackHosts(), p.Primary.Host) || slices.Contains(rackHosts(), p.Secondary.Host) {
+		return fmt.Errorf("%s still counts on rack %s", shop, shopRack)
+	}
+	return nil
 }
 
 func shopIn(s ft.Status) (line ft.PairLine) {
