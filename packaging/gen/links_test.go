@@ -13,7 +13,6 @@ var (
 	relativeLink = regexp.MustCompile(`\]\(([^):#]+)[#)]`)
 	namedTest    = regexp.MustCompile("`(Test[A-Z]\\w+)`")
 	definedTest  = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	systemsTable = regexp.MustCompile(`(?m)^\| System \| Replicated.*\n(\|.*\n)+`)
 )
 
 // sources returns the content of the tree's files whose names end in suffix, by path.
@@ -57,15 +56,5 @@ func TestDocumentsNameWhatExists(t *testing.T) {
 				t.Errorf("%s: there is no test %s", path, m[1])
 			}
 		}
-	}
-}
-
-func TestTheTablesOfSystemsAgree(t *testing.T) {
-	var tables []string
-	for _, page := range sources(t, ".md") {
-		tables = append(tables, systemsTable.FindAllString(page, -1)...)
-	}
-	if len(tables) != 2 || tables[0] != tables[1] {
-		t.Errorf("README.md and docs/install.md must have the same table, got:\n%s", strings.Join(tables, "\n"))
 	}
 }

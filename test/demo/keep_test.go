@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// This is make demo KEEP=1. It tells the story, and everything works that it says to try. Then its output is cut off, as by a pipe to
+// This is make demo KEEP=1. It tells the story that README.md shows, and everything works that it says to try. Then its output is cut off, as by a pipe to
 // head, and nothing of it is left.
 func TestKeptDemo(t *testing.T) {
 	bin, tmp := programs(t), t.TempDir()
@@ -31,10 +31,8 @@ func TestKeptDemo(t *testing.T) {
 	for lines := bufio.NewScanner(out); lines.Scan() && !strings.HasPrefix(lines.Text(), "In a browser: "); {
 		said.WriteString(lines.Text() + "\n")
 	}
-	story := regexp.MustCompile(`(?s)are simulated.*4 moves done, 0 failed.*\$ ftctl protect shop.*shop serves on host-d.*` +
-		`has lost its power.*shop serves on host-[abef].*protected again`)
-	if !story.MatchString(said.String()) {
-		t.Fatalf("the demo said:\n%s", &said)
+	if !storyOfReadme(t).MatchString(said.String()) {
+		t.Fatalf("README.md shows another story. The demo said:\n%s", &said)
 	}
 	trySuggestions(t, said.String())
 	if err := out.Close(); err != nil {
@@ -44,6 +42,20 @@ func TestKeptDemo(t *testing.T) {
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
 		t.Errorf("it leaves %v behind, %v", left, err)
 	}
+}
+
+// storyOfReadme matches what README.md shows of the demo. There, … stands for anything. Times and spaces may differ, and
+// the host of the first replica.
+func storyOfReadme(t *testing.T) *regexp.Regexp {
+	t.Helper()
+	readme, err := os.ReadFile("../../README.md")
+	_, shown, _ := strings.Cut(string(readme), "```console\n")
+	if shown, _, _ = strings.Cut(shown, "```"); err != nil || !strings.Contains(shown, "protected again") {
+		t.Fatalf("README.md has no story: %v", err)
+	}
+	loose := strings.NewReplacer("…\n", ".*", "host-a", "host-[abef]").Replace(regexp.QuoteMeta(shown))
+	loose = regexp.MustCompile(`\d[\d.\\]* ?s\b`).ReplaceAllString(loose, `[0-9.m]+\x20?s`)
+	return regexp.MustCompile("(?s)" + regexp.MustCompile(` +`).ReplaceAllString(loose, " +"))
 }
 
 // trySuggestions types them in their order. After some it waits for their effect, as a person would.
