@@ -40,7 +40,7 @@ func TestDemoWithPrometheus(t *testing.T) {
 	}
 	// The output is read to its end, because the demo ends when nobody reads it.
 	var said strings.Builder
-	looked := map[string]string{"In a browser: ": "6 of 6 pairs compliant", "Prometheus: ": "Alerts"}
+	looked := map[string]string{"In a browser: ": shop, "Prometheus: ": "Alerts"}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		said.WriteString(lines.Text() + "\n")
 		for what, want := range looked {
@@ -62,7 +62,7 @@ func TestDemoWithPrometheus(t *testing.T) {
 		t.Errorf("%v, missing %v", err, looked)
 	}
 	// The alert fires, the pairs are repaired, and the alert is over.
-	story := regexp.MustCompile(`(?s)FtagentPairsNotCompliant", alertstate="firing".* => 1 .*NON-COMPLIANT 3 .*4 moves done, 0 failed.*none: the alert has ended\n`)
+	story := regexp.MustCompile(`(?s)FtagentPairsNotCompliant", alertstate="firing".* => 1 .*COMPLIANT 3 → 6 of 6.*4 moves done, 0 failed.*none: the alert has ended\n`)
 	if !story.MatchString(said.String()) {
 		t.Errorf("the demo said:\n%s", &said)
 	}

@@ -61,8 +61,8 @@ func newRoom(dir string, sim *virtsim.Cluster) (r *room, err error) {
 	return r, nil
 }
 
-// close frees what the room holds. Its agents have ended.
-func (r *room) close() { _, _ = r.page.Close(), r.log.Close() }
+// close ends the page. The log stays open, because a last probe of an agent may outlive it.
+func (r *room) close() { _ = r.page.Close() }
 
 func (r *room) file(name string) string { return filepath.Join(r.dir, name) }
 
