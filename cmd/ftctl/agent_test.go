@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/roster"
 	"ftagent/internal/snapshot"
 	"ftagent/internal/wire"
 )
@@ -196,6 +197,14 @@ func (a *agent) Status(context.Context) (ft.Status, error) {
 		r := a.ledger.Run.Summary()
 		s.Run = &r
 	}
+	var v ft.View
+	for _, g := range a.guests {
+		name, where, _ := strings.Cut(g, "@")
+		if where, _, _ = strings.Cut(where, "+"); ft.PairByName(a.snapshot.Pairs, ft.PairName(name)) == nil {
+			v.Hosts = append(v.Hosts, ft.HostView{Host: ft.HostID(where), Guests: []ft.Guest{{Name: name, UUID: "uuid-" + name, State: ft.GuestRunning}}})
+		}
+	}
+	roster.Fill(&s, roster.Facts{View: &v})
 	return s, nil
 }
 

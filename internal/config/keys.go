@@ -102,6 +102,8 @@ func (c *Config) keys() []key {
 		{"protect.reset_after", "in failover.mode auto: reset a mirrored guest of this host whose connected guest agent has not answered for this time; default: never", duration(&c.Protect.ResetAfter, 10*time.Second, 24*time.Hour)},
 		{"protect.after_delay", "for ftctl protect --after: a guest is up when its guest agent has connected, or else this long after its start", duration(&c.Protect.AfterDelay, time.Second, time.Hour)},
 		{"protect.after_timeout", "for ftctl protect --after: how long a guest waits for others at most", duration(&c.Protect.AfterTimeout, time.Second, time.Hour)},
+		{"protect.warn_unprotected", "a running guest without protection is a warning in ftctl check, on the page and in notifications; it is counted in any case", boolean(&c.Protect.WarnUnprotected)},
+		{"protect.ignore", "guests that need no protection, by their names in libvirt; they are no warning", texts(&c.Protect.Ignore, "list of names", func(string) error { return nil })},
 
 		{"verify.every", "how often the leader has each mirrored guest compared with its replica; 0s: never; ftctl cluster init writes 7d", duration(&c.Verify.Every, 0, 365*24*time.Hour)},
 		{"verify.windows", "when those verifications may begin, as cron fields: minute hour day month weekday; empty: always", windows(&c.Verify.Windows)},

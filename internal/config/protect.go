@@ -40,6 +40,9 @@ type Protect struct {
 	// Restore makes the leader give a guest its secondary back after every event. It waits RebuildAfter for the host of a replica.
 	Restore      bool
 	RebuildAfter time.Duration
+	// WarnUnprotected makes a running guest without protection a warning, unless Ignore names it.
+	WarnUnprotected bool
+	Ignore          []string
 }
 
 // Failover is [failover].

@@ -10,7 +10,7 @@ import (
 var sharedTables = []string{"policy", "auto", "failover"}
 
 // alsoShared are what the leader uses of other tables.
-var alsoShared = []string{"protect.restore", "protect.rebuild_after"}
+var alsoShared = []string{"protect.restore", "protect.rebuild_after", "protect.warn_unprotected", "protect.ignore"}
 
 // notShared depend on devices that another host may not have.
 var notShared = []string{"failover.fence", "failover.watchdog"}

@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/notify"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
@@ -38,6 +39,7 @@ type notifier struct {
 	mu     sync.Mutex
 	looked time.Time // when the leader was last asked for the conditions: once for all targets
 	wrong  []ft.Condition
+	guests *ft.GuestCount
 	err    error
 }
 
@@ -48,9 +50,9 @@ func newNotifier(targets []config.Notify, l *Controller, log zerolog.Logger) *no
 // errUnsettled means that the conditions are not known for sure.
 var errUnsettled = errors.New("the leader has not heard every host")
 
-// conditions lists the present conditions. An error means that this host does not lead, or that the conditions are not
+// conditions lists the present conditions, and counts the guests. An error means that this host does not lead, or that the conditions are not
 // known yet.
-func (n *notifier) conditions(ctx context.Context) ([]ft.Condition, error) {
+func (n *notifier) conditions(ctx context.Context) ([]ft.Condition, *ft.GuestCount, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if now := time.Now(); now.Sub(n.looked) >= notifyLook/2 {
@@ -58,10 +60,10 @@ func (n *notifier) conditions(ctx context.Context) ([]ft.Condition, error) {
 		if err == nil && !s.Settled {
 			err = errUnsettled
 		}
-		wrong := slices.DeleteFunc(s.Conditions(), func(c ft.Condition) bool { return c.Kind == ft.ConditionUpgrade })
-		n.looked, n.wrong, n.err = now, wrong, err
+		wrong := slices.DeleteFunc(roster.Conditions(&s, now), func(c ft.Condition) bool { return c.Kind == ft.ConditionUpgrade })
+		n.looked, n.wrong, n.guests, n.err = now, wrong, s.GuestCount, err
 	}
-	return n.wrong, n.err
+	return n.wrong, n.guests, n.err
 }
 
 // Run notifies all configured targets until ctx ends. A target that cannot be reached does not delay the others.
@@ -84,7 +86,7 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		case <-time.After(next):
 		}
 		next = notifyLook
-		wrong, err := n.conditions(ctx)
+		wrong, guests, err := n.conditions(ctx)
 		if err != nil {
 			clear(r.seen) // another host leads, or the conditions are not known yet
 			r.labelled = nil
@@ -93,7 +95,7 @@ func (n *notifier) tell(ctx context.Context, c config.Notify) {
 		committed := n.told(c.Name)
 		m, told := r.news(wrong, committed, time.Now())
 		if len(m.Began)+len(m.Over) > 0 {
-			m.By, m.Cluster = n.lead.Host, string(n.lead.Voter.Ledger().Cluster)
+			m.By, m.Cluster, m.Guests = n.lead.Host, string(n.lead.Voter.Ledger().Cluster), guests
 			if err := r.deliver(m, committed, func(m notify.Message) error { return n.send(ctx, target(c), m) }); err != nil {
 				n.log.Warn().Err(err).Str("notify", c.Name).Str("title", m.Title).Dur("again_in", wait).Msg("the notification was not sent")
 				next, wait = wait, min(2*wait, notifyAgainMax)

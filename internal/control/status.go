@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
@@ -66,7 +67,25 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 		s.Run = &sum
 	}
 	s.Controls = inForce(ledger.Controls, time.Now())
+	roster.Fill(&s, roster.Facts{
+		View: &v, Records: ledger.Records, Record: ledger.Record, Run: ledger.Run, Comeback: l.comebacks(&v, ledger),
+		Warn: l.cfg.Protect.WarnUnprotected, Ignore: l.cfg.Protect.Ignore,
+	})
 	return s
+}
+
+// comebacks returns a function that says how the guest of a pair comes back if it is down.
+func (c *Core) comebacks(v *ft.View, ledger ledger.Ledger) func(pair string) ft.Comeback {
+	state := c.Newest()
+	state.Ledger, state.Settings = ledger, c.o.Settings
+	of := leader.Comebacks(c.o.Now(), state, v)
+	return func(pair string) ft.Comeback {
+		is, record := of(pair), ledger.ServeRecord(pair)
+		if why := c.trouble(record); why != "" && record.Failing() {
+			is.Recovery, is.Detail = ft.RecoveryBlocked, fmt.Sprintf("it does not start on %s yet: %s", record.Failover.To, why)
+		}
+		return is
+	}
 }
 
 // Snapshot returns the view in the file format.

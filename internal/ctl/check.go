@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/roster"
 )
 
 // verdict is a state of the monitoring-plugin convention. Its value is the exit code.
@@ -33,16 +35,19 @@ type thresholds struct {
 	age         float64
 }
 
-const checkLong = `A plugin for Nagios, Icinga and similar systems. It prints one line with the state and
-performance data, and further lines with the problems. The exit code is 0 OK, 1 WARNING,
-2 CRITICAL or 3 UNKNOWN.
-  CRITICAL  a pair has no secondary, is in conflict or has lost both halves; a group has
-            fewer running members than it must keep; there is no leader
-  WARNING   a pair could be lost with one fault domain, breaks a rule, has half on a
-            dead host or was not seen; a group could lose too many members at once; an
-            alarm; the leader's data is incomplete or old
+const checkLong = `A plugin for Nagios, Icinga and similar systems. It prints one line with the
+state and performance data, and further lines with the problems. The exit code
+is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.
+  CRITICAL  a protected guest is down; a pair has no secondary or is in
+            conflict; a group has fewer running members than it must keep; a
+            critical alarm; there is no leader
+  WARNING   a pair could be lost with one fault domain, breaks a rule or was
+            not seen; a host is dead; a group could lose too many members at
+            once; another alarm; the leader's data is incomplete or old; with
+            protect.warn_unprotected, a guest runs without protection
   UNKNOWN   the agent does not answer, or the command line is wrong
-Pauses, drains and cordons are shown but do not change the state.`
+Pauses, drains, cordons and guests that their owners have shut off are shown
+but do not change the state.`
 
 func (a *app) checkCommand() *cobra.Command {
 	t := thresholds{critical: -1}
@@ -120,9 +125,49 @@ func (a *app) withoutStatus(ctx context.Context, err error) error {
 	return a.unknown(err.Error())
 }
 
+// tally counts the pairs by what the check says about them.
+type tally struct {
+	down                                                                               []string // the names of their guests
+	off, conflicts, half, away, suspended, exposed, unprotected, nonCompliant, unknown int
+}
+
+func tallyOf(s *ft.Status) (n tally) {
+	words := make(map[string]roster.Word, len(s.Pairs))
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		if words[g.Pair] = roster.WordOf(g); roster.Critical(g) {
+			n.down = append(n.down, g.Name)
+		}
+	}
+	for _, p := range s.Pairs {
+		switch w := words[p.Name]; {
+		case w == roster.Down:
+		case w == roster.Off:
+			n.off++
+		case p.Suspended():
+			n.suspended++
+		case p.Status == ft.PairConflict:
+			n.conflicts++
+		case p.Status == ft.PairUnprotected:
+			n.unprotected++
+		case p.Status == ft.PairNonCompliant:
+			n.nonCompliant++
+		case p.Lost != ft.LostNothing:
+			n.half++
+		case p.Status == ft.PairUnknown:
+			n.unknown++
+		case p.Reason != "" && !p.Exposed():
+			n.away++
+		case w != roster.Protected:
+			n.exposed++
+		}
+	}
+	return n
+}
+
 // of evaluates a status.
 func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
-	c := s.Summary
+	c, n := s.Summary, tallyOf(&s)
 	v := checkOK
 	var why []string
 	found := func(at verdict, yes bool, format string, args ...any) {
@@ -131,39 +176,21 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 			why = append(why, fmt.Sprintf(format, args...))
 		}
 	}
-	conflicts, whole, half, away, suspended, exposed := 0, 0, 0, 0, 0, 0
-	for _, p := range s.Pairs {
-		switch {
-		case p.Exposed():
-			exposed++
-		case p.Suspended():
-			suspended++
-		case p.Status == ft.PairConflict:
-			conflicts++
-		case p.Lost == ft.LostBoth:
-			whole++
-		case p.Lost != ft.LostNothing:
-			half++
-		case p.Status == ft.PairCompliant && p.Reason != "":
-			away++
-		}
-	}
-	unknown := c.Unknown - conflicts - whole - half
 	noLeader := s.Leader == nil || *s.Leader == ""
+	found(checkCritical, len(n.down) > 0, "%s down (%s)", phrase.CountOf(len(n.down), "protected guest is", "protected guests are"), phrase.List(n.down, 4))
 	found(checkCritical, noLeader && !file, "no leader")
-	found(checkCritical, conflicts > 0, "%s in conflict", phrase.Count(conflicts, "pair"))
-	found(checkCritical, whole > 0, "%s lost with both halves", phrase.Count(whole, "pair"))
-	found(checkCritical, c.Unprotected-suspended > t.unprotected, "%s unprotected", phrase.Count(c.Unprotected-suspended, "pair"))
+	found(checkCritical, n.conflicts > 0, "%s in conflict", phrase.Count(n.conflicts, "pair"))
+	found(checkCritical, n.unprotected > t.unprotected, "%s unprotected", phrase.Count(n.unprotected, "pair"))
 	bad := checkWarning
-	if t.critical >= 0 && c.NonCompliant > t.critical {
+	if t.critical >= 0 && n.nonCompliant > t.critical {
 		bad = checkCritical
 	}
-	found(bad, c.NonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", c.NonCompliant, phrase.Count(c.Pairs, "pair"))
-	found(checkWarning, half > 0, "%s with one half on a dead host", phrase.Count(half, "pair"))
-	found(checkWarning, unknown > 0, "%s unknown", phrase.Count(unknown, "pair"))
-	found(checkWarning, exposed > 0, "%s not protected now", phrase.Count(exposed, "compliant pair"))
-	found(checkWarning, whole+half == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
-	found(checkWarning, away > 0, "%s with a half on a host that is not alive", phrase.Count(away, "compliant pair"))
+	found(bad, n.nonCompliant > t.warning || bad == checkCritical, "%d of %s non-compliant", n.nonCompliant, phrase.Count(c.Pairs, "pair"))
+	found(checkWarning, n.half > 0, "%s with one half on a dead host", phrase.Count(n.half, "pair"))
+	found(checkWarning, n.unknown > 0, "%s unknown", phrase.Count(n.unknown, "pair"))
+	found(checkWarning, n.exposed > 0, "%s not protected now", phrase.Count(n.exposed, "compliant pair"))
+	found(checkWarning, n.half == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
+	found(checkWarning, n.away > 0, "%s with a half on a host that is not alive", phrase.Count(n.away, "compliant pair"))
 	groups := map[ft.PairStatus]int{}
 	for i := range s.Groups {
 		groups[s.Groups[i].Status]++
@@ -171,20 +198,27 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	found(checkCritical, groups[ft.PairUnprotected] > 0, "%s with too few members that run", phrase.Count(groups[ft.PairUnprotected], "group"))
 	found(checkWarning, groups[ft.PairNonCompliant] > 0, "%s from which one loss takes too many members", phrase.Count(groups[ft.PairNonCompliant], "group"))
 	found(checkWarning, groups[ft.PairUnknown] > 0, "%s unknown", phrase.Count(groups[ft.PairUnknown], "group"))
-	found(checkWarning, len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
+	alarmed := checkWarning
+	if slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical }) {
+		alarmed = checkCritical
+	}
+	found(alarmed, len(s.Alarms) > 0, "%s", phrase.Count(len(s.Alarms), "alarm"))
 	found(checkWarning, s.Unsettled != "", "not settled: %s", s.Unsettled)
 	found(checkWarning, s.ViewAgeS > t.age, "the view is %s old", ui.Age(s.ViewAgeS))
 	if len(why) == 0 {
 		why = []string{phrase.Compliant(c)}
 	}
+	bare := checkOK
+	if s.GuestCount.Warn {
+		bare = checkWarning
+	}
+	found(bare, s.GuestCount.Unprotected > 0, "%s without protection", phrase.Count(s.GuestCount.Unprotected, "guest"))
+	found(checkOK, n.off > 0, "%s off", phrase.Count(n.off, "protected guest"))
 	if s.Controls != nil && s.Controls.Pause != nil {
 		why = append(why, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}
-	if suspended > 0 {
-		why = append(why, "mirroring suspended for "+phrase.Count(suspended, "pair"))
-	}
-	why = append(why, ui.ClosedHosts(s.Hosts)...)
-	return v, strings.Join(why, ", ")
+	found(checkOK, n.suspended > 0, "mirroring suspended for %s", phrase.Count(n.suspended, "pair"))
+	return v, strings.Join(append(why, ui.ClosedHosts(s.Hosts)...), ", ")
 }
 
 // performance returns label=value;warning;critical;minimum;maximum for each figure.
@@ -194,6 +228,7 @@ func performance(s ft.Status, t thresholds) string {
 	if t.critical >= 0 {
 		critical = fmt.Sprint(t.critical)
 	}
-	return fmt.Sprintf("pairs=%d compliant=%d;;;0;%d non_compliant=%d;%d;%s;0;%d unprotected=%d;;%d;0;%d unknown=%d;;;0;%d alarms=%d view_age=%.1fs;%g",
-		c.Pairs, c.Compliant, c.Pairs, c.NonCompliant, t.warning, critical, c.Pairs, c.Unprotected, t.unprotected, c.Pairs, c.Unknown, c.Pairs, len(s.Alarms), s.ViewAgeS, t.age)
+	return fmt.Sprintf("pairs=%d compliant=%d;;;0;%d non_compliant=%d;%d;%s;0;%d unprotected=%d;;%d;0;%d unknown=%d;;;0;%d alarms=%d view_age=%.1fs;%g guests=%d guests_down=%d guests_unprotected=%d",
+		c.Pairs, c.Compliant, c.Pairs, c.NonCompliant, t.warning, critical, c.Pairs, c.Unprotected, t.unprotected, c.Pairs, c.Unknown, c.Pairs, len(s.Alarms), s.ViewAgeS, t.age,
+		s.GuestCount.Guests, s.GuestCount.Down, s.GuestCount.Unprotected)
 }

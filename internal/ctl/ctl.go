@@ -149,7 +149,7 @@ func (a *app) root() *cobra.Command {
 	}{
 		{"protect", "Protect guests:", []*cobra.Command{a.protectCommand(), a.unprotectCommand(), a.switchCommand(), a.backupCommand(), a.failoverCommand(), a.standaloneCommand(), a.fenceCommand()}},
 		{"look", "See what is going on:", []*cobra.Command{
-			a.statusCommand(), a.hostsCommand(), a.pairsCommand(), a.matrixCommand(), a.migrationsCommand(), a.eventsCommand(), a.auditCommand(), a.historyCommand(), a.doctorCommand(), a.bundleCommand(), a.checkCommand(),
+			a.statusCommand(), a.guestsCommand(), a.hostsCommand(), a.pairsCommand(), a.matrixCommand(), a.migrationsCommand(), a.eventsCommand(), a.auditCommand(), a.historyCommand(), a.doctorCommand(), a.bundleCommand(), a.checkCommand(),
 		}},
 		{"plan", "Plan and move secondaries:", []*cobra.Command{
 			a.rebalanceCommand(), a.planCommand(), a.explainCommand(), a.preflightCommand(), a.placeCommand(), a.drillCommand(), a.whatIfCommand(), a.snapshotCommand(),

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/exit"
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 	"ftagent/internal/snapshot"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -57,6 +58,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		}
 		is := fdmatrix.Status(s)
 		is.WorstLoss = is.WorstOutage()
+		roster.Complete(&is)
 		return is, nil
 	}
 	c, err := a.cluster()
@@ -66,6 +68,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 	s, err := c.Status(ctx)
 	s.CountHalves() // an older leader does not
 	s.WorstLoss = s.WorstOutage()
+	roster.Complete(&s)
 	return s, err
 }
 

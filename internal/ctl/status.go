@@ -2,40 +2,58 @@ package ctl
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 )
 
 func (a *app) statusCommand() *cobra.Command {
 	c := a.runs(&cobra.Command{
-		Use:   "status",
+		Use:   "status [GUEST]",
 		Short: "Show which guests are protected, which are not, and why",
-		Long: `Shows how many pairs are compliant, the worst that the loss of one fault domain would do
-(LOSS), the matrix of pairs by fault domain, and the pairs. Above these it shows what
-needs attention (ALARM, HOLD), what dead hosts have taken, and what operators have set
-(PAUSED, DRAIN, CORDON). For large clusters, "ftctl matrix" and "ftctl pairs" show the
-rest.`,
+		Long: `Counts the guests, and shows those that are down below their cause, with the
+command that helps. Then it shows how many pairs are compliant, what needs
+attention (ALARM, HOLD), what operators have set (PAUSED, DRAIN, CORDON), the
+worst that the loss of one fault domain would do (LOSS), the matrix and the
+pairs. "ftctl guests" lists every guest.
+
+With GUEST it tells all about that one: whether it is safe, how far its replica
+is, and what would happen if its host died now.`,
 		Example: `  ftctl status
+  ftctl status web
   ftctl status -o json
   ftctl status --exit-code >/dev/null || page-someone`,
-		Args:        noArgs,
+		Args:        maybeArg,
 		Annotations: map[string]string{offline: "yes"},
-	}, func(ctx context.Context, _ []string) error {
+
+		ValidArgsFunction: a.complete(statusNames),
+	}, func(ctx context.Context, args []string) error {
 		s, err := a.status(ctx)
 		if err != nil {
 			return err
 		}
-		return a.answer(s, s.Summary.Compliant != s.Summary.Pairs || len(ui.BadGroups(s.Groups)) > 0, func(p *ui.Page) {
+		if len(args) > 0 {
+			return a.guestStatus(&s, args[0])
+		}
+		return a.answer(s, wanting(&s), func(p *ui.Page) {
 			a.explainDrains(ctx, p, &s)
 			p.Status(s, a.snapshot)
 		})
 	})
-	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a pair or group is not compliant")
+	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a guest, pair or group is not as it should be")
 	return c
+}
+
+// wanting reports whether a status is a reason for --exit-code.
+func wanting(s *ft.Status) bool {
+	troubled := slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
+	alarmed := slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical })
+	return troubled || alarmed || s.Summary.Compliant != s.Summary.Pairs || len(ui.BadGroups(s.Groups)) > 0
 }
 
 // matrixAnswer is `ftctl matrix -o json`.

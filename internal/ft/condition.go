@@ -1,11 +1,7 @@
 package ft
 
 import (
-	"cmp"
-	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"ftagent/internal/enum"
 )
@@ -37,19 +33,20 @@ const (
 	ConditionAlarm       = "alarm"
 	ConditionPlan        = "plan"
 	ConditionMaintenance = "maintenance"
+	ConditionGuests      = "guests" // guests without protection
 	// ConditionUpgrade is only shown. Nobody is notified of it.
 	ConditionUpgrade = "upgrade"
 )
 
 // ConditionKinds returns the kinds that people are notified of.
 func ConditionKinds() []string {
-	return []string{ConditionPair, ConditionGroup, ConditionHost, ConditionAlarm, ConditionPlan, ConditionMaintenance}
+	return []string{ConditionPair, ConditionGroup, ConditionHost, ConditionAlarm, ConditionPlan, ConditionMaintenance, ConditionGuests}
 }
 
 // Condition is a current problem that people can be notified of.
 type Condition struct {
 	Key  string `json:"key"`  // identifies it, and does not change while it lasts
-	Kind string `json:"kind"` // `pair`, `group`, `host`, `alarm`, `plan` or `maintenance`
+	Kind string `json:"kind"` // `pair`, `group`, `host`, `alarm`, `plan`, `maintenance` or `guests`
 	// `critical`: a guest is down, or would be with the next failure; `warning`: it can wait until
 	// the morning.
 	Severity Severity `json:"severity"`
@@ -57,6 +54,8 @@ type Condition struct {
 	Pair     string   `json:"pair,omitempty"`  // the pair that it is about
 	Group    string   `json:"group,omitempty"` // the group that it is about
 	Text     string   `json:"text"`            // what is wrong, in a sentence
+	// The key of the condition that is its cause, such as that of a dead host, and whose text covers it; left out: there is none.
+	Cause string `json:"cause,omitempty"`
 }
 
 // About returns what a condition is about, from its key. A pair or group has one problem at a time: if
@@ -68,84 +67,6 @@ func About(key string) string {
 		return key[:i]
 	}
 	return key
-}
-
-// Conditions returns everything that is wrong, for notifications and the web page. What is wrong is found before: alarms in
-// leader/view.go, pairs in fdmatrix.
-func (s *Status) Conditions() (all []Condition) {
-	add := func(c Condition, what string) {
-		c.Key = strings.Join([]string{c.Kind, cmp.Or(c.Group, c.Pair, string(c.Host)), what}, "/")
-		all = append(all, c)
-	}
-	for i := range s.Hosts {
-		if h := &s.Hosts[i]; h.State == StateDead {
-			add(Condition{Kind: ConditionHost, Severity: SeverityCritical, Host: h.Name, Text: fmt.Sprintf("%s is dead", h.Name)}, "dead")
-		}
-	}
-	for i := range s.Pairs {
-		p := &s.Pairs[i]
-		if p.Exposed() {
-			c := Condition{Kind: ConditionPair, Pair: p.Name, Text: fmt.Sprintf("%s is %v", p.Name, p.Protection.State)}
-			if p.Protection.Reason != "" {
-				c.Text += ": " + p.Protection.Reason
-			}
-			add(c, p.Protection.State.String())
-		}
-		if p.Status == PairCompliant || p.Suspended() {
-			continue
-		}
-		c := Condition{Kind: ConditionPair, Pair: p.Name, Text: fmt.Sprintf("%s is %v", p.Name, p.Status)}
-		if p.Critical() {
-			c.Severity = SeverityCritical
-		}
-		if p.Reason != "" {
-			c.Text += ": " + p.Reason
-		}
-		what := p.Status.String()
-		if p.Lost != LostNothing {
-			what += "-" + p.Lost.String()
-		}
-		add(c, what)
-	}
-	for i := range s.Groups {
-		g := &s.Groups[i]
-		if g.Status == PairCompliant {
-			continue
-		}
-		c := Condition{Kind: ConditionGroup, Group: g.Name, Text: fmt.Sprintf("group %s is %v: %s", g.Name, g.Status, g.Reason)}
-		if g.Status == PairUnprotected {
-			c.Severity = SeverityCritical
-		}
-		add(c, g.Status.String())
-	}
-	for _, a := range s.Alarms {
-		c := Condition{Kind: ConditionAlarm, Host: a.Host, Pair: a.Pair, Text: a.Text}
-		if slices.Contains([]string{AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink}, a.Code) {
-			c.Severity = SeverityCritical
-		}
-		add(c, a.Code)
-	}
-	if text := s.AwaitingRelay(); text != "" {
-		add(Condition{Kind: ConditionUpgrade, Text: text}, "relay")
-	}
-	if r := s.Run; r != nil && r.Outcome == RunPartly {
-		add(Condition{Kind: ConditionPlan, Text: fmt.Sprintf("plan %s: %d of %d moves failed", r.Plan, r.Failed, r.Moves)}, r.Plan)
-	}
-	if s.Controls != nil && !s.Controls.Maintenance.Over() {
-		m := s.Controls.Maintenance
-		switch c := (Condition{Kind: ConditionMaintenance, Severity: SeverityCritical}); {
-		case m.Phase == MaintenanceStopped:
-			c.Text = "the maintenance has stopped: " + m.Detail
-			add(c, "stopped")
-		case m.Silent(time.Now()): // the clock of another host is good enough for this
-			c.Text = fmt.Sprintf("the maintenance has stalled: nothing has been heard from %s since %s; to continue it, run ftctl maintain resume --here on another machine", m.On, m.Seen.Format("15:04 (2 Jan)"))
-			add(c, "silent")
-		}
-	}
-	slices.SortStableFunc(all, func(a, b Condition) int {
-		return cmp.Or(cmp.Compare(b.Severity, a.Severity), cmp.Compare(a.Key, b.Key))
-	})
-	return slices.CompactFunc(all, func(a, b Condition) bool { return a.Key == b.Key })
 }
 
 // Notified records the current conditions that a recipient was notified of, by key.

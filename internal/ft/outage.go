@@ -178,21 +178,21 @@ func (f *FailoverTerms) byClock(host float64) float64 {
 
 // count counts a pair whose primary is lost. other says that its secondary is not, and wait is when a mirrored guest could start.
 func (o *Outage) count(p *PairLine, other bool, wait float64) {
-	switch {
-	case !other || !p.Protection.takesOver() || p.Protection != nil && p.Protection.Unready != "":
-		o.Down++
-	case p.Mechanism.Has(DiskReplica):
+	switch p.Fate(other) {
+	case FateRestarts:
 		if o.StartAgain == 0 || wait < o.StartAgainS {
 			o.StartAgainS = wait
 		}
 		o.StartAgain++
 		o.Confirm += btoi(p.Confirm)
-	case p.Mechanism.Has(LockStep):
+	case FateContinues:
 		o.Continue++
-	case p.Promotes:
+	case FatePromoted:
 		o.Promote++
-	default:
+	case FateManual:
 		o.Wait++
+	default:
+		o.Down++
 	}
 }
 

@@ -1,7 +1,6 @@
 package ft
 
 import (
-	"slices"
 	"strings"
 	"testing"
 )
@@ -14,7 +13,7 @@ func TestStatusSaysWhoAwaitsTheRelay(t *testing.T) {
 	s.Pairs[0].Protection.AwaitsRelay = &RelayWait{Hosts: []HostID{"h3", "h4"}}
 	s.Pairs[6].Protection.AwaitsRelay = &RelayWait{Hosts: []HostID{"h1", "h3"}}
 	const want = "a, g wait for the relay until ftagent is upgraded on h1, h3, h4;"
-	if !slices.ContainsFunc(s.Conditions(), func(c Condition) bool { return c.Kind == ConditionUpgrade && strings.HasPrefix(c.Text, want) }) {
-		t.Errorf("got %+v, want %q", s.Conditions(), want)
+	if got := s.AwaitingRelay(); !strings.HasPrefix(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -262,6 +262,8 @@ type ReplicationHealth struct {
 	Paused bool `json:"stands,omitempty"`
 	// Runs says that the guest's processors run in what should be a mirrored guest's replica: somebody has started old disks.
 	Runs bool `json:"runs,omitempty"`
+	// RelayDown says that the relay on the guest's host does not answer, so that its writes wait, with or without a replica.
+	RelayDown bool `json:"relay_down,omitempty"`
 	// Hangs says that the half's QEMU does not answer its monitor. Only the host itself uses it.
 	Hangs bool `json:"-"`
 	// Sent says that it is paused because its memory was sent in a switchover. Only its own host needs to know.

@@ -80,6 +80,9 @@ type Status struct {
 	Keys  []KeyStatus  `json:"keys,omitempty"`
 	Hosts []HostStatus `json:"hosts"` // every host that the leader knows, by name
 	Pairs []PairLine   `json:"pairs"` // every pair, by name
+	// The number of guests by state and protection; left out: the leader is of a released version.
+	GuestCount *GuestCount `json:"guest_count,omitempty"`
+	Guests     []GuestLine `json:"guests,omitempty"` // every guest, the worst first
 	// The groups, of which a certain number of guests must survive the loss of any one fault domain.
 	Groups   []GroupLine `json:"groups,omitempty"`
 	Alarms   []Alarm     `json:"alarms"`             // problems that need a person's attention; empty: none
@@ -219,6 +222,8 @@ type PairLine struct {
 	// Shorter forms of the reason; left out: there are none.
 	Short *ShortReason `json:"short,omitempty"`
 	Lost  Lost         `json:"lost,omitzero"` // which half is on a dead host; left out: none
+	// `down` or `off`, as `state` of its guest; left out: neither.
+	Stopped Service `json:"stopped,omitempty"`
 	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
 	// used.
 	Protection *PairProtection `json:"protection,omitempty"`
@@ -261,7 +266,7 @@ func (l *PairLine) Why() string {
 	if x == nil || x.State == ProtectionProtected {
 		return l.Reason
 	}
-	if x.State == ProtectionUnknown && x.Reason != "" && x.Reason == l.Reason { // it would say the same twice
+	if x.State == ProtectionUnknown && l.Reason != "" && (l.Primary == nil || l.Status == PairUnknown) { // it would say the same twice
 		return l.Reason
 	}
 	text := x.State.String()
@@ -328,6 +333,15 @@ type Alarm struct {
 	Text string `json:"text"`           // what is wrong, in a sentence
 }
 
+// Severity returns how urgent the alarm is.
+func (a Alarm) Severity() Severity {
+	switch a.Code {
+	case AlarmSplitBrain, AlarmRoles, AlarmVoters, AlarmFailover, AlarmHypervisor, AlarmLink, AlarmRelay:
+		return SeverityCritical
+	}
+	return SeverityWarning
+}
+
 // CertificateEndsSoon is how long before its expiry a certificate causes an alarm.
 const CertificateEndsSoon = 60 * 24 * time.Hour
 
@@ -351,6 +365,8 @@ const (
 	AlarmFailover   = "failover"   // a pair can be failed over, or is being failed over
 	// AlarmLink reports a protected guest on a bridge or interface that has no link.
 	AlarmLink = "link"
+	// AlarmRelay reports a host whose relay does not answer, so that the writes of its mirrored guests wait.
+	AlarmRelay = "relay"
 	// AlarmCertificate reports certificates that expire soon.
 	AlarmCertificate = "certificate"
 	// AlarmHosts reports more hosts than are supported.

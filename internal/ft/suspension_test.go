@@ -16,13 +16,3 @@ func TestSuspensionIsOver(t *testing.T) {
 		}
 	}
 }
-
-// A backup excuses that a guest is unprotected, and nothing else.
-func TestTroubleOfASuspendedPair(t *testing.T) {
-	for status, want := range map[PairStatus]int{PairUnprotected: 0, PairConflict: 1, PairUnknown: 1} {
-		s := Status{Pairs: []PairLine{{Name: "web", Status: status, Protection: &PairProtection{Suspended: &Suspension{}}}}}
-		if got := s.Conditions(); len(got) != want {
-			t.Errorf("%v: %+v, want %d conditions", status, got, want)
-		}
-	}
-}

@@ -276,6 +276,9 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	case !primary.alive():
 		out.Generation = primary.generation()
 		out.Reason = fmt.Sprintf("%s, where its primary runs, is %v", primary.host.Host, primary.host.State)
+		if primary.host.Left {
+			out.Reason = fmt.Sprintf("the agent of %s, where its primary runs, was stopped", primary.host.Host)
+		}
 		return out
 	}
 	out.Generation = primary.generation()

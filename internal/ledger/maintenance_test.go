@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 )
 
 // A maintenance may be continued from two terminals. Only the one that knows the latest change can
@@ -53,7 +54,7 @@ func TestMaintenanceThatIsSilent(t *testing.T) {
 		return b.ledger.Apply(b.ledger.Term, Entry{Kind: EntryMaintain, Term: b.ledger.Term, Maintenance: &m, Stamped: ft.Stamped{At: at}})
 	}
 	wrong := func() string {
-		for _, c := range (&ft.Status{Controls: &b.ledger.Controls}).Conditions() {
+		for _, c := range roster.Conditions(&ft.Status{Controls: &b.ledger.Controls}, time.Now()) {
 			return c.Key
 		}
 		return ""

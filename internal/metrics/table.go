@@ -10,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/relay"
+	"ftagent/internal/roster"
 )
 
 // metric is one entry in the table: its name with the unit, its help text, and the source of its
@@ -41,7 +42,7 @@ var (
 	}
 )
 
-// table has all other metrics. The number of series depends only on the numbers of hosts, pairs and
+// table has all other metrics. The number of series depends only on the numbers of hosts, guests and
 // fault domains.
 var table = []metric{
 	{
@@ -115,6 +116,29 @@ var table = []metric{
 		func(g relay.Guest) float64 { return g.Counters.Held.Seconds() }),
 	ofRelay("waiting_seconds", "Age of the oldest request that a replica of the guest has not confirmed.", waiting),
 
+	{
+		name: "ftagent_cluster_guests", labels: []string{"status"},
+		help: "Number of guests in the cluster: down, unknown, degraded, syncing, suspended, unprotected, ignored (by protect.ignore), protected or off. Each is in one.",
+		ofCluster: func(c *Cluster, put put) {
+			for _, n := range roster.Numbers(c.Status.GuestCount) {
+				put(float64(n.N), string(n.Word))
+			}
+		},
+	},
+	{
+		name: "ftagent_guest_status", labels: []string{"guest", "uuid", "host", "state", "protection"},
+		help: "Always 1; the labels have the state and the protection of the guest, as in ftctl guests.",
+		ofCluster: func(c *Cluster, put put) {
+			seen := map[[3]string]bool{} // two pairs that no host reports may look alike, but must not make a series twice
+			for i := range c.Status.Guests {
+				g := &c.Status.Guests[i]
+				if key := [3]string{g.Name, g.UUID, string(g.Host)}; !seen[key] {
+					seen[key] = true
+					put(1, g.Name, g.UUID, string(g.Host), string(g.State), string(g.Protection))
+				}
+			}
+		},
+	},
 	{
 		name: "ftagent_pairs", labels: []string{"mechanism", "status"}, help: "Number of pairs by kind and status.",
 		ofCluster: pairs,

@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -30,6 +31,7 @@ type Message struct {
 	Title    string         `json:"title"`             // a summary in one line
 	Began    []ft.Condition `json:"began"`             // the problems that began since the last message
 	Over     []string       `json:"over"`              // the keys of the problems that have ended since then
+	Guests   *ft.GuestCount `json:"guests,omitempty"`  // the number of guests by state and protection, now
 	// Labelled has, by key, the values of the label severity under which Alertmanager may have the problem. For a key that is
 	// missing, that may be any.
 	Labelled map[string][]string `json:"-"`
@@ -54,7 +56,7 @@ const lineMax = 300
 
 // Title summarises the changes in one line.
 func Title(began []ft.Condition, over []string) string {
-	switch {
+	switch began = causes(began); {
 	case len(began) == 1:
 		return oneLine(began[0].Text)
 	case len(began) > 0:
@@ -63,6 +65,15 @@ func Title(began []ft.Condition, over []string) string {
 		return "over: " + said(over[0])
 	}
 	return fmt.Sprintf("over: %s and %d more", said(over[0]), len(over)-1)
+}
+
+// causes leaves out the conditions whose cause is among them: its text covers them.
+func causes(all []ft.Condition) []ft.Condition {
+	has := make(map[string]bool, len(all))
+	for _, c := range all {
+		has[c.Key] = true
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(c ft.Condition) bool { return c.Cause != "" && has[c.Cause] })
 }
 
 // said returns a key as words: "pair web unprotected".
@@ -156,12 +167,13 @@ func form(kind string, m Message) (body []byte, header http.Header, err error) {
 	return body, header, err
 }
 
-// forPeople returns the message for people, with one line per condition.
+// forPeople returns the message for people, with one line per cause.
 func forPeople(m Message) string {
 	var b strings.Builder
-	for i, c := range m.Began {
+	began := causes(m.Began)
+	for i, c := range began {
 		if i == listed {
-			fmt.Fprintf(&b, "and %d more\n", len(m.Began)-listed)
+			fmt.Fprintf(&b, "and %d more\n", len(began)-listed)
 			break
 		}
 		fmt.Fprintf(&b, "%v: %s\n", c.Severity, oneLine(c.Text))
@@ -172,6 +184,9 @@ func forPeople(m Message) string {
 			break
 		}
 		fmt.Fprintf(&b, "over: %s\n", said(key))
+	}
+	if n := m.Guests; n != nil && n.Down+n.Unprotected > 0 {
+		fmt.Fprintf(&b, "guests: %d in all, %d down, %d without protection\n", n.Guests, n.Down, n.Unprotected)
 	}
 	return strings.TrimSpace(b.String())
 }

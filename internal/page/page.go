@@ -20,6 +20,7 @@ import (
 
 	"ftagent/internal/connlimit"
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
@@ -198,7 +199,8 @@ func look(ctx context.Context, o Options, lose string) (v view) {
 		v.Error = err.Error()
 		return v
 	}
-	v.S, v.Conditions, v.Plan = s, s.Conditions(), findPlan(ctx, o.Source, &s)
+	roster.Complete(&s)
+	v.S, v.Conditions, v.Plan = s, roster.Conditions(&s, time.Now()), findPlan(ctx, o.Source, &s)
 	slices.SortStableFunc(v.Conditions, func(a, b ft.Condition) int {
 		return cmp.Or(cmp.Compare(b.Severity, a.Severity), text.CompareNatural(a.Key, b.Key))
 	})

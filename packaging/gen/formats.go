@@ -25,6 +25,8 @@ var outputs = []output{
 	{"Plan", "`ftctl rebalance --dry-run`, `ftctl plan show ID` of one that waits", "ft.Plan"},
 	{"Kept plan", "`ftctl plan show ID` of a plan that may be applied", "ft.StoredPlan"},
 	{"Status", "`ftctl status`", "ft.Status"},
+	{"Guests", "`ftctl guests`", "ctl.guestsAnswer"},
+	{"Guest", "`ftctl status GUEST`", "ctl.guestAnswer"},
 	{"Run", "`ftctl rebalance`, `ftctl drain`, `ftctl plan show`", "wire.RunView"},
 	{"Hosts", "`ftctl hosts`", "ctl.hostsAnswer"},
 	{"Pairs", "`ftctl pairs`, `ftctl unprotect --all`", "ctl.pairsAnswer"},

@@ -21,6 +21,15 @@ groups:
           summary: Host {{ $labels.host }} is dead
           description: ftctl status lists the guests that are affected, and ftctl failover --all starts those that can run elsewhere. If the host is gone for good, type ftctl forget {{ $labels.host }}.
 
+      - alert: FtagentGuestDown
+        expr: max by (cluster, guest) (ftagent_guest_status{state="down",protection!="none"}) == 1
+        for: 1m
+        keep_firing_for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Guest {{ $labels.guest }} is down
+          description: It is protected, and should serve, but does not. ftctl status shows why, and the command that helps.
+
       - alert: FtagentPairLost
         expr: max by (cluster, pair) (ftagent_pair_lost{half="both"}) == 1
         for: 1m

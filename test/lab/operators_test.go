@@ -65,7 +65,7 @@ func TestOperators(t *testing.T) {
 	must(t, "drain", "--abort", "rack=fd2")
 	t.Logf("\n%s\n%s\n%s", must(t, "events", "--kind", "operator", "--kind", "leader", "--kind", "plan"), must(t, "plan", "list"), must(t, "history"))
 	// An alarm from an earlier test may last for some minutes.
-	if out, _, code := ftctl(t, "host-f", "check"); code != 0 && !strings.Contains(out, "- 1 alarm |") || len(alarms(settled(t, "host-f"))) > 0 {
+	if out, _, code := ftctl(t, "host-f", "check"); code != 0 && !strings.Contains(out, "- 1 alarm") || len(alarms(settled(t, "host-f"))) > 0 {
 		t.Errorf("check: exit %d: %s", code, out)
 	}
 	t.Logf("\n%s", lab(t, "verify"))

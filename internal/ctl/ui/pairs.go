@@ -20,7 +20,7 @@ func PairStatuses() []string {
 	return out
 }
 
-const noPairs = `no pairs: "ftctl pair set" makes one of two guests`
+const noPairs = `no pairs: "ftctl protect GUEST" gives a guest a replica`
 
 // pairsInShort lists all pairs of a small cluster. Of a large one it lists those that need attention.
 func (p *Page) pairsInShort(all []ft.PairLine) {
@@ -60,9 +60,22 @@ func (p *Page) Pairs(all []ft.PairLine) {
 	}
 	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
 	for _, l := range all {
-		g.row(l.Name, place(l.Primary), place(l.Secondary), p.paint(lineStyle(l), l.Status.String()), whyPair(l))
+		g.row(l.Name, place(l.Primary), place(l.Secondary), p.pairStatus(l), whyPair(l))
 	}
 	g.end()
+}
+
+// pairStatus returns the status of a pair for a table. It is never better than the reason beside it.
+func (p *Page) pairStatus(l ft.PairLine) string {
+	switch {
+	case l.Stopped == ft.ServiceDown:
+		return p.paint(styleLoud, string(l.Stopped))
+	case l.Stopped != "":
+		return string(l.Stopped)
+	case l.Exposed():
+		return p.paint(styleWarn, "not protected")
+	}
+	return p.paint(lineStyle(l), l.Status.String())
 }
 
 // whyPair returns the reason for a pair's status without the hosts and fault domains that the table shows already.
@@ -79,7 +92,7 @@ func (p *Page) pairsWide(all []ft.PairLine) {
 		pd, pu := identity(l.Primary)
 		sd, su := identity(l.Secondary)
 		g.row(l.Name, l.Mechanism.String(), place(l.Primary), pd, pu, place(l.Secondary), sd, su,
-			p.paint(lineStyle(l), l.Status.String()), l.Why())
+			p.pairStatus(l), l.Why())
 	}
 	g.end()
 }
@@ -117,7 +130,7 @@ func identity(h *ft.HalfStatus) (domain, uuid string) {
 // lineStyle returns the color of a pair's status. A compliant pair has a reason only if the host of a half is not
 // alive.
 func lineStyle(l ft.PairLine) style {
-	if l.Status == ft.PairCompliant && l.Reason != "" || l.Exposed() {
+	if l.Status == ft.PairCompliant && l.Reason != "" {
 		return styleWarn
 	}
 	return statusStyle(l.Status)

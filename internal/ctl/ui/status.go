@@ -8,11 +8,23 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/roster"
 )
 
 // Status prints the whole status. from is the name of the snapshot file; empty for a cluster.
 func (p *Page) Status(s ft.Status, from string) {
+	roster.Complete(&s)
+	incidents := roster.Incidents(&s)
+	p.guestCount(s.GuestCount)
+	p.incidents(incidents)
+	if text := roster.WithoutProtection(&s); text != "" && s.GuestCount.Warn {
+		p.Parf(4, "%s  %s", p.paint(styleWarn, "WARNING"), text)
+	} else if text != "" {
+		p.Parf(4, "%s", text)
+	}
+	p.Linef("")
 	p.parts(p.header(s, from))
+	s.Alarms = roster.OtherAlarms(&s, incidents)
 	p.notices(s)
 	if text := s.AwaitingRelay(); text != "" {
 		p.Parf(9, "%s  %s", p.paint(styleHead, "UPGRADE"), text)
@@ -274,27 +286,42 @@ const troublesMax = 20
 // Troubles lists the problems, those that make the state CRITICAL first.
 func Troubles(s ft.Status) []string {
 	var critical, out []string
+	add := func(urgent bool, line string) {
+		if urgent {
+			critical = append(critical, line)
+		} else {
+			out = append(out, line)
+		}
+	}
+	incidents, said := roster.Incidents(&s), map[string]bool{}
+	for _, in := range incidents {
+		add(in.Severity == ft.SeverityCritical, in.String())
+	}
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		said[g.Pair] = g.Cause != "" || g.State == ft.ServiceDown || g.State == ft.ServiceOff
+		if roster.WordOf(g) == roster.Degraded && g.IfLost.Fate == ft.FateNoQuorum && !said[g.Pair] {
+			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
+		}
+	}
+	s.Alarms = roster.OtherAlarms(&s, incidents)
 	for _, al := range alarms(s) {
-		out = append(out, "ALARM "+al.one.Code+": "+al.one.Text+sameOf(al.also))
+		add(al.one.Severity() == ft.SeverityCritical, "ALARM "+al.one.Code+": "+al.one.Text+sameOf(al.also))
 	}
 	for _, p := range ByPair(s.Pairs) {
-		text := fmt.Sprintf("%s %v: %s", p.Name, p.Status, p.Reason)
 		switch {
+		case said[p.Name]:
 		case p.Exposed():
-			out = append(out, fmt.Sprintf("%s %v: %s", p.Name, p.Protection.State, p.Protection.Reason))
-		case p.Critical():
-			critical = append(critical, text)
+			add(false, fmt.Sprintf("%s %v: %s", p.Name, p.Protection.State, p.Protection.Reason))
 		case p.Status != ft.PairCompliant || p.Reason != "":
-			out = append(out, text)
+			add(p.Critical(), fmt.Sprintf("%s %v: %s", p.Name, p.Status, p.Reason))
 		}
 	}
+	if s.GuestCount.Warn && s.GuestCount.Unprotected > 0 {
+		add(false, roster.WithoutProtection(&s))
+	}
 	for _, g := range BadGroups(s.Groups) {
-		text := fmt.Sprintf("group %s %v: %s", g.Name, g.Status, g.Reason)
-		if g.Status == ft.PairUnprotected {
-			critical = append(critical, text)
-		} else {
-			out = append(out, text)
-		}
+		add(g.Status == ft.PairUnprotected, fmt.Sprintf("group %s %v: %s", g.Name, g.Status, g.Reason))
 	}
 	out = append(critical, out...)
 	if n := len(out) - troublesMax; n > 0 {

@@ -45,7 +45,7 @@ func (v *health) Judge(now time.Time) ft.ReplicationHealth {
 
 func (v *health) judgeGuest(now time.Time, h *ft.ReplicationHealth) {
 	down := !v.relayDown.IsZero() && now.Sub(v.relayDown) >= relay.SilentAfter
-	h.Generation = cmp.Or(v.Generation, noReplica)
+	h.Generation, h.RelayDown = cmp.Or(v.Generation, noReplica), down
 	if v.relayed != nil {
 		h.Joined = newestLatched(*v.relayed)
 	}

@@ -183,3 +183,19 @@ tests:
             exp_annotations:
               summary: No host leads
               description: Guests keep running, but none is moved or failed over. ftctl doctor shows which voters are down.
+
+  - name: only a protected guest that is down is critical
+    interval: 1m
+    input_series:
+      - {series: 'ftagent_guest_status{guest="web",state="down",protection="degraded"}', values: '1x10 stale'}
+      - {series: 'ftagent_guest_status{guest="build",state="down",protection="none"}', values: '1x30'}
+      - {series: 'ftagent_guest_status{guest="mail",state="off",protection="protected"}', values: '1x30'}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FtagentGuestDown
+        exp_alerts:
+          - exp_labels: {guest: web, severity: critical}
+            exp_annotations:
+              summary: Guest web is down
+              description: It is protected, and should serve, but does not. ftctl status shows why, and the command that helps.
+      - {eval_time: 20m, alertname: FtagentGuestDown}

@@ -1,0 +1,149 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/roster"
+	"ftagent/internal/text"
+)
+
+// guestsAnswer is `ftctl guests -o json`.
+type guestsAnswer struct {
+	Version int            `json:"version"`
+	Count   ft.GuestCount  `json:"guest_count"` // the number of all guests by state and protection
+	Guests  []ft.GuestLine `json:"guests"`      // the requested guests, the worst first
+}
+
+const guestsLong = `Lists every guest of the cluster, the worst first, and says which would stay
+down if their host died now. STATE is one of:
+  running    it serves
+  off        it was shut off, saved or paused on purpose
+  down       it should serve, and does not
+  unknown    it is not seen, and its host is not lost
+PROTECTION is one of:
+  none       nobody has asked for any
+  syncing    its replica is being made
+  protected  it survives the loss of its host, and of its fault domain
+  degraded   it is to be protected, but such a loss may end it
+  suspended  it has no replica for a set time, or while it is off
+With HOST or LEVEL=NAME it lists only the guests there. "ftctl status GUEST"
+tells all about one.`
+
+func (a *app) guestsCommand() *cobra.Command {
+	var only []string
+	c := &cobra.Command{
+		Use:         "guests [HOST|LEVEL=NAME]",
+		Short:       "List all guests, the worst first",
+		Long:        guestsLong,
+		Example:     "  ftctl guests\n  ftctl guests --only at-risk\n  ftctl guests rack=fd2 --only down,degraded",
+		Args:        maybeArg,
+		Annotations: map[string]string{offline: "yes"},
+
+		ValidArgsFunction: a.complete(drainTargets),
+	}
+	c.Flags().StringSliceVar(&only, "only", nil, "only guests that are counted under this `WORD`, or at-risk")
+	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a listed guest is in trouble")
+	complete(c, "only", roster.Filters())
+	return a.runs(c, func(ctx context.Context, args []string) error {
+		for _, word := range only {
+			if !slices.Contains(roster.Filters(), word) {
+				return usage(c, "--only %q: want %s", word, strings.Join(roster.Filters(), ", "))
+			}
+		}
+		s, err := a.status(ctx)
+		if err != nil {
+			return err
+		}
+		chosen, err := chooseGuests(s, args, only)
+		if err != nil {
+			return err
+		}
+		bad := slices.ContainsFunc(chosen, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
+		return a.answer(guestsAnswer{s.Version, *s.GuestCount, chosen}, bad, func(p *ui.Page) { p.Guests(&s, chosen) })
+	})
+}
+
+// chooseGuests selects guests by their place, if one is given, and by filters, if any is given.
+func chooseGuests(s ft.Status, place, only []string) ([]ft.GuestLine, error) {
+	there := map[ft.HostID]bool{}
+	if len(place) > 0 {
+		in, err := hostsIn(s, place[0])
+		if err != nil && len(roster.Find(&s, place[0])) > 0 {
+			return nil, exit.New(exit.Usage, fmt.Sprintf("guests: %q is a guest, not a host", place[0]), "ftctl status "+text.Shell(place[0]))
+		} else if err != nil {
+			return nil, exit.New(exit.Usage, "guests: "+err.Error(), "")
+		}
+		for _, h := range in {
+			there[h.Name] = true
+		}
+	}
+	return slices.DeleteFunc(append([]ft.GuestLine{}, s.Guests...), func(g ft.GuestLine) bool {
+		wanted := len(only) == 0 || slices.ContainsFunc(only, func(word string) bool { return roster.Matches(&g, word) })
+		return !wanted || len(place) > 0 && !there[g.Host]
+	}), nil
+}
+
+// guestAnswer is `ftctl status GUEST -o json`.
+type guestAnswer struct {
+	Version int          `json:"version"`
+	Guest   ft.GuestLine `json:"guest"`          // the guest
+	Pair    *ft.PairLine `json:"pair,omitempty"` // its pair; left out: it is in none
+	Alarms  []ft.Alarm   `json:"alarms"`         // the alarms about its pair
+}
+
+// guestStatus tells all about one guest.
+func (a *app) guestStatus(s *ft.Status, name string) error {
+	g, err := guestNamed(s, name)
+	if err != nil {
+		return err
+	}
+	v := guestAnswer{Version: s.Version, Guest: *g, Alarms: []ft.Alarm{}}
+	if i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == g.Pair }); i >= 0 {
+		v.Pair = &s.Pairs[i]
+	}
+	for _, alarm := range roster.OtherAlarms(s, roster.Incidents(s)) {
+		if g.Pair != "" && alarm.Pair == g.Pair {
+			v.Alarms = append(v.Alarms, alarm)
+		}
+	}
+	unsafe := roster.WordOf(g) != roster.Protected || len(v.Alarms) > 0
+	return a.answer(v, unsafe, func(p *ui.Page) { p.Guest(s, g, v.Pair, v.Alarms) })
+}
+
+// guestNamed returns the one guest that a name means.
+func guestNamed(s *ft.Status, name string) (*ft.GuestLine, error) {
+	switch found := roster.Find(s, name); len(found) {
+	case 0:
+		names := make([]string, len(s.Guests))
+		for i := range s.Guests {
+			names[i] = s.Guests[i].Name
+		}
+		if why := s.GuestCount.Partial; why != "" {
+			return nil, exit.New(exit.Usage, fmt.Sprintf("no guest %q is known: %s", name, why), text.Suggest(name, names, "ftctl guests lists them"))
+		}
+		return nil, exit.New(exit.Usage, fmt.Sprintf("there is no guest %q", name), text.Suggest(name, names, "ftctl guests lists them"))
+	case 1:
+		return found[0], nil
+	default:
+		return nil, exit.New(exit.Usage, fmt.Sprintf("%d guests are called %q", len(found), name),
+			"name its host, too: ftctl status "+text.Shell(string(found[0].Host)+"/"+found[0].Name))
+	}
+}
+
+// statusNames offers every guest to the shell.
+func statusNames(ctx context.Context, c Cluster) (all []string, err error) {
+	s, err := c.Status(ctx)
+	roster.Complete(&s)
+	for i := range s.Guests {
+		all = append(all, s.Guests[i].Name)
+	}
+	return all, err
+}

@@ -1,0 +1,156 @@
+package ui
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/roster"
+)
+
+// guestCount prints the number of guests by state and protection.
+func (p *Page) guestCount(n *ft.GuestCount) {
+	parts := []string{fmt.Sprintf("GUESTS %d", n.Guests)}
+	for _, x := range roster.Numbers(n) {
+		known := x.Word == roster.Protected || x.Word == roster.Unprotected && n.Partial == ""
+		if x.N > 0 || known {
+			parts = append(parts, p.paint(some(wordStyle(x.Word, n.Warn), x.N), fmt.Sprintf("%s %d", strings.ToUpper(string(x.Word)), x.N)))
+		}
+	}
+	if n.Partial != "" && n.Unprotected == 0 {
+		parts = append(parts, "(in pairs and groups)")
+	}
+	p.parts(parts)
+}
+
+func wordStyle(w roster.Word, warn bool) style {
+	switch w {
+	case roster.Down:
+		return styleLoud
+	case roster.Protected:
+		return styleGood
+	case roster.Off, roster.Ignored:
+		return ""
+	case roster.Unprotected:
+		return some(styleWarn, one(warn))
+	default:
+		return styleWarn
+	}
+}
+
+// incidentsMax is how many incidents are printed without -o wide.
+const incidentsMax = 8
+
+// incidents prints each cause, and below it the guests that it has hit. A command has a line of its own, for pasting.
+func (p *Page) incidents(all []roster.Incident) {
+	shown, more := first(p, all, incidentsMax)
+	for _, in := range shown {
+		label := p.paint(styleWarn, "WARNING")
+		if in.Severity == ft.SeverityCritical {
+			label = p.paint(styleLoud, "CRITICAL")
+		}
+		p.Parf(4, "%s  %s", label, in.Text)
+		for _, part := range in.Parts {
+			if says := part.String(); says != "" {
+				p.Parf(6, "    %s", says)
+			}
+			p.command(8, part.Help)
+		}
+		if in.Note != "" {
+			p.Parf(6, "    %s", in.Note)
+		}
+	}
+	p.more(more, "cause")
+}
+
+// command prints a command so that its whole line can be pasted.
+func (p *Page) command(indent int, c ft.Command) {
+	if c.Line != "" {
+		p.Linef("%s%s", strings.Repeat(" ", indent), p.pasted(c))
+	}
+}
+
+func (p *Page) pasted(c ft.Command) string {
+	if c.On == "" {
+		return p.paint(styleHead, c.Line)
+	}
+	return fmt.Sprintf("%s   # on %s", p.paint(styleHead, c.Line), c.On)
+}
+
+// Guests prints some guests of a status, and which of them would be lost with their hosts.
+func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
+	p.guestCount(s.GuestCount)
+	p.incidents(roster.Incidents(s))
+	p.Linef("")
+	if len(chosen) == 0 {
+		p.Linef("no guests to list")
+	} else {
+		p.guestTable(chosen, s.GuestCount.Warn)
+	}
+	var risk []string
+	unprotected := false
+	for i := range chosen {
+		if g := &chosen[i]; roster.AtRisk(g) {
+			risk, unprotected = append(risk, g.Name), unprotected || roster.WordOf(g) == roster.Unprotected
+		}
+	}
+	if len(risk) > 0 {
+		p.Linef("")
+		p.Parf(9, "%s  %s: %s", p.paint(styleWarn, "AT RISK"),
+			phrase.CountOf(len(risk), "guest would stay down if its host died now", "guests would stay down if their host died now"), phrase.SomeOf(risk))
+	}
+	if unprotected {
+		p.command(9, ft.Command{Line: "ftctl protect --all"})
+	}
+	if why := s.GuestCount.Partial; why != "" {
+		p.Linef("")
+		p.Parf(0, "this list may be incomplete: %s", why)
+	}
+}
+
+func (p *Page) guestTable(all []ft.GuestLine, warn bool) {
+	t := p.grid("GUEST", "UUID", "STATE", "PROTECTION", "KIND", "HOST", "REPLICA", "VERIFIED", "WHY")
+	t.onlyWide("UUID")
+	t.needs("KIND", "VERIFIED")
+	for i := range all {
+		g := &all[i]
+		state, protection, why := string(g.State), roster.Protection(g), roster.Why(g)
+		if color := wordStyle(roster.WordOf(g), warn); g.State == ft.ServiceRunning {
+			protection = p.paint(color, protection)
+		} else {
+			state = p.paint(color, state)
+		}
+		if g.Ignored {
+			why = cmp.Or(why, "protect.ignore names it")
+		}
+		t.row(g.Name, cmp.Or(g.UUID, "-"), state, protection, cmp.Or(g.Kind, "-"), string(cmp.Or(g.Host, "-")), string(cmp.Or(g.Replica, "-")),
+			cmp.Or(roster.VerifiedOn(g), "-"), why)
+	}
+	t.end()
+}
+
+// Guest prints all about one guest. pair may be nil.
+func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, pair *ft.PairLine, alarms []ft.Alarm) {
+	verdict := p.paint(wordStyle(roster.WordOf(g), true), roster.Verdict(g))
+	if len(alarms) > 0 {
+		verdict = p.paint(styleWarn, roster.Verdict(g)+", with "+phrase.Count(len(alarms), "alarm"))
+	}
+	if roster.Critical(g) || slices.ContainsFunc(alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical }) {
+		p.Parf(4, "%s  %s %s", p.paint(styleLoud, "CRITICAL"), g.Name, verdict)
+	} else {
+		p.Parf(4, "%s %s", g.Name, verdict)
+	}
+	const indent = 18
+	for _, f := range roster.Details(s, g, pair) {
+		p.Parf(indent, "%-*s%s", indent, f.Label, f.Text)
+	}
+	for _, a := range alarms {
+		p.Parf(indent, "%-*s%s", indent, "alarm", a.Text)
+	}
+	if g.Help.Line != "" {
+		p.Linef("%-*s%s", indent, "type", p.pasted(g.Help))
+	}
+}

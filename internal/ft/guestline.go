@@ -1,0 +1,159 @@
+package ft
+
+import "time"
+
+// GuestLine is one guest as people see it: in `ftctl guests`, on the page and in the metrics. A pair is one guest. Package roster
+// makes it. Newer agents may send other words.
+type GuestLine struct {
+	Name string `json:"name"`           // its name in libvirt; of a replicated pair, that of the primary
+	UUID string `json:"uuid,omitempty"` // its UUID in libvirt; left out: not known
+	// `running`; `off`: it was shut off, saved or paused on purpose; `down`: it should serve, and does not; `unknown`: it is not
+	// seen, and its host is not lost.
+	State Service `json:"state"`
+	// `none`: nobody has asked for any; `syncing`: its replica is being made; `protected`; `degraded`: the loss of a host or of a fault
+	// domain may end it; `suspended`: it has no replica for a set time, or while it is off.
+	Protection Cover  `json:"protection"`
+	Kind       string `json:"kind,omitempty"`    // `mirror`, `colo`, `replicated` or `group`; left out: it has no protection
+	Pair       string `json:"pair,omitempty"`    // its pair; left out: it is in none
+	Group      string `json:"group,omitempty"`   // its group, if it is in no pair
+	Host       HostID `json:"host,omitempty"`    // where it runs, or was last seen; left out: not known
+	Replica    HostID `json:"replica,omitempty"` // the host of its replica or secondary; left out: it has none
+	// It has no protection, and `ignore` of `protect` says that it needs none.
+	Ignored bool `json:"ignored,omitempty"`
+	// Why it does not run, or is not protected, in a sentence; left out: nothing is wrong.
+	Reason string `json:"reason,omitempty"`
+	// The host whose loss, or whose relay, is the cause of that; left out: the cause is the guest's own.
+	Cause HostID `json:"cause,omitempty"`
+	Comeback
+	Help  Command   `json:"help,omitzero"`  // the one command that helps; left out: none is needed, or none does
+	Since time.Time `json:"since,omitzero"` // since when it is so, by the clock of the leader; left out: not known
+	// Seconds for which its replica has been cut off, or since the last checkpoint of a COLO pair; left out: 0, or not known.
+	LagS float64    `json:"lag_s,omitempty"`
+	Sync *GuestSync `json:"sync,omitempty"` // the progress of its new replica; left out: none is being made, or it is not known
+	// The last comparison of its replica with its disks; left out: there was none.
+	Verified *Verification `json:"verified,omitempty"`
+	// What would happen if its host died now; left out: it does not run.
+	IfLost IfLost `json:"if_host_dies,omitzero"`
+}
+
+// Comeback says how and when a guest gets over its trouble.
+type Comeback struct {
+	// How a guest that is down comes back. `automatic`: the leader starts it; `waits`: it can be failed over after `until`; `confirm`: it
+	// can be now; `check`: once you have made sure that its host is off; `force`: only if you insist; `outdated`: only with a loss of
+	// writes; `repair`: by something on its host; `blocked`: not now, see `detail`; `none`: only with its host. Of one that
+	// runs, `resync`: the leader makes it a new replica at `until`.
+	Recovery Recovery `json:"recovery,omitempty"`
+	Detail   string   `json:"detail,omitempty"` // what the leader says about that, in a sentence
+	// When the wait or the suspension ends, by the clock of the leader; left out: there is none, or that is not known.
+	Until time.Time `json:"until,omitzero"`
+}
+
+// Service says whether a guest serves.
+type Service string
+
+// The states of a guest.
+const (
+	ServiceRunning Service = "running"
+	ServiceOff     Service = "off"
+	ServiceDown    Service = "down"
+	ServiceUnknown Service = "unknown"
+)
+
+// Cover is the protection of a guest in one word, whatever its kind.
+type Cover string
+
+// The protections of a guest.
+const (
+	CoverNone      Cover = "none"
+	CoverSyncing   Cover = "syncing"
+	CoverProtected Cover = "protected"
+	CoverDegraded  Cover = "degraded"
+	CoverSuspended Cover = "suspended"
+)
+
+// Recovery is how a guest that is down comes back. Comeback explains the values.
+type Recovery string
+
+// The recoveries.
+const (
+	RecoveryAutomatic Recovery = "automatic"
+	RecoveryWaits     Recovery = "waits"
+	RecoveryConfirm   Recovery = "confirm"
+	RecoveryCheck     Recovery = "check"
+	RecoveryForce     Recovery = "force"
+	RecoveryOutdated  Recovery = "outdated"
+	RecoveryRepair    Recovery = "repair"
+	RecoveryBlocked   Recovery = "blocked"
+	RecoveryResync    Recovery = "resync"
+	RecoveryNone      Recovery = "none"
+)
+
+// Command is something for an operator to type.
+type Command struct {
+	Line string `json:"command"`      // for a shell, with names quoted
+	On   HostID `json:"on,omitempty"` // the host on which to type it; left out: any
+}
+
+// GuestSync is the progress of a resync.
+type GuestSync struct {
+	Percent int     `json:"percent"`          // the part of its disks that the new replica has, 0 to 100
+	LeftS   float64 `json:"left_s,omitempty"` // seconds until it is in sync, at the present rate; left out: not known
+}
+
+// IfLost is what the loss of its host does to a guest.
+type IfLost struct {
+	// `restarts`: it boots from its replica; `continues`: its secondary goes on with its memory; `promoted`: a program promotes its
+	// secondary; `manual`: a person must; `group`: it stays down, and its group has enough other members; `no-quorum`: nothing takes over,
+	// because the remaining voters are no majority; `lost`: it stays down.
+	Fate    Fate `json:"fate"`
+	Confirm bool `json:"confirm,omitempty"` // it does not happen by itself: an operator must type ftctl failover
+	// Seconds from the loss until that can begin; left out: not known.
+	AfterS float64 `json:"after_s,omitempty"`
+}
+
+// Fate is what becomes of a guest whose host is lost. IfLost explains the values.
+type Fate string
+
+// The fates.
+const (
+	FateRestarts  Fate = "restarts"
+	FateContinues Fate = "continues"
+	FatePromoted  Fate = "promoted"
+	FateManual    Fate = "manual"
+	FateGroup     Fate = "group"
+	FateNoQuorum  Fate = "no-quorum"
+	FateLost      Fate = "lost"
+)
+
+// Fate returns what the loss of its primary does to a pair, if a quorum is left. other says that its secondary is not lost.
+func (l *PairLine) Fate(other bool) Fate {
+	switch {
+	case !other || !l.Protection.takesOver() || l.Protection != nil && l.Protection.Unready != "":
+		return FateLost
+	case l.Mechanism.Has(DiskReplica):
+		return FateRestarts
+	case l.Mechanism.Has(LockStep):
+		return FateContinues
+	case l.Promotes:
+		return FatePromoted
+	}
+	return FateManual
+}
+
+// GuestCount counts the guests of a cluster. Each is in one of the numbers after the first.
+type GuestCount struct {
+	Guests      int `json:"guests"`      // all of them
+	Down        int `json:"down"`        // they should serve, and do not
+	Unknown     int `json:"unknown"`     // they are not seen, and their hosts are not lost
+	Degraded    int `json:"degraded"`    // they run, and their protection is in trouble
+	Syncing     int `json:"syncing"`     // they run, and their replicas are being made
+	Suspended   int `json:"suspended"`   // they run without a replica for a set time
+	Unprotected int `json:"unprotected"` // they run without protection
+	Ignored     int `json:"ignored"`     // the same, but `ignore` of `protect` names them
+	Protected   int `json:"protected"`   // they run, and are protected
+	Off         int `json:"off"`         // they were shut off, saved or paused on purpose
+	// Guests without protection are a warning (protect.warn_unprotected).
+	Warn bool `json:"warn_unprotected,omitempty"`
+	// Why `guests` has only those in pairs and groups: the data are a snapshot, or a released leader's; left out: it has all.
+	Partial string `json:"partial,omitempty"`
+}

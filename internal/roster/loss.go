@@ -1,0 +1,120 @@
+package roster
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// ifLost returns what becomes of the guest of a pair if some hosts are lost, among them its own.
+func ifLost(s *ft.Status, hosts map[ft.HostID]*ft.HostStatus, p *ft.PairLine, lost func(ft.HostID) bool) ft.IfLost {
+	gone := func(h ft.HostID) bool { return lost(h) || hosts[h] != nil && hosts[h].State == ft.StateDead }
+	is := ft.IfLost{Fate: p.Fate(p.Primary != nil && p.Secondary != nil && !gone(p.Secondary.Host))}
+	f := s.Failover
+	if f == nil || is.Fate == ft.FateLost || is.Fate == ft.FateManual {
+		return is
+	}
+	left := len(slices.DeleteFunc(slices.Clone(f.Voters), gone))
+	if 2*left <= len(f.Voters) && slices.ContainsFunc(f.Voters, lost) {
+		return ft.IfLost{Fate: ft.FateNoQuorum}
+	}
+	is.Confirm, is.AfterS = f.Mode != "auto" || p.Confirm, f.LostAfterS
+	switch h := hosts[p.Primary.Host]; {
+	case is.Fate == ft.FatePromoted:
+		is.Confirm = is.Confirm || !f.Fence
+	case is.Fate == ft.FateRestarts && h != nil:
+		is.AfterS = cmp.Or(p.StartsAfterS, max(f.LostAfterS, f.PromoteAfterS, h.StartsAfterS))
+	}
+	return is
+}
+
+// Fated are the guests to which a loss does the same.
+type Fated struct {
+	IfLost ft.IfLost
+	Guests []*ft.GuestLine
+}
+
+// Loss returns what becomes of the guests that run on some hosts if these are lost together, the worst first.
+func Loss(s *ft.Status, hosts []ft.HostID) (all []Fated) {
+	lost := make(map[ft.HostID]bool, len(hosts))
+	for _, h := range hosts {
+		lost[h] = true
+	}
+	byName, pairs, survives := hostsOf(s), pairsOf(s), survivors(s, lost)
+	for i := range s.Guests {
+		g := &s.Guests[i]
+		if !lost[g.Host] || g.State != ft.ServiceRunning {
+			continue
+		}
+		is := ft.IfLost{Fate: ft.FateLost}
+		if p := pairs[g.Pair]; p != nil {
+			is = ifLost(s, byName, p, func(h ft.HostID) bool { return lost[h] })
+		} else if survives[g.Group] {
+			is.Fate = ft.FateGroup
+		}
+		at := slices.IndexFunc(all, func(f Fated) bool { return f.IfLost == is })
+		if at < 0 {
+			at, all = len(all), append(all, Fated{IfLost: is})
+		}
+		all[at].Guests = append(all[at].Guests, g)
+	}
+	order := []ft.Fate{ft.FateNoQuorum, ft.FateLost, ft.FateManual, ft.FatePromoted, ft.FateRestarts, ft.FateContinues, ft.FateGroup}
+	slices.SortStableFunc(all, func(a, b Fated) int { return slices.Index(order, a.IfLost.Fate) - slices.Index(order, b.IfLost.Fate) })
+	return all
+}
+
+// survivors returns the groups that keep enough members.
+func survivors(s *ft.Status, lost map[ft.HostID]bool) map[string]bool {
+	all := map[string]bool{}
+	for i := range s.Groups {
+		left := 0
+		for _, m := range s.Groups[i].Members {
+			if m.Runs && !lost[m.Host] {
+				left++
+			}
+		}
+		all[s.Groups[i].Name] = left >= s.Groups[i].Keep
+	}
+	return all
+}
+
+// Fate says what the loss of its host does to a guest. to is the host of its replica; empty: it is not named.
+func Fate(is ft.IfLost, to ft.HostID) string {
+	on, when := "", ""
+	if to != "" {
+		on = " on " + string(to)
+	}
+	if is.AfterS > 0 {
+		when = " after about " + Seconds(is.AfterS)
+	}
+	if is.Confirm {
+		when = " when you type ftctl failover"
+		if is.AfterS > 0 {
+			when += ", which works after about " + Seconds(is.AfterS)
+		}
+	}
+	switch is.Fate {
+	case ft.FateRestarts:
+		return fmt.Sprintf("it boots from its replica%s%s; no acknowledged write is lost", on, when)
+	case ft.FateContinues:
+		return fmt.Sprintf("it continues%s%s, with its memory and connections", on, when)
+	case ft.FatePromoted:
+		return fmt.Sprintf("its secondary%s is promoted%s, once the host is known to be off", on, when)
+	case ft.FateManual:
+		return fmt.Sprintf("it stays down until you promote its secondary%s", on)
+	case ft.FateGroup:
+		return "it stays down, and its group has enough other members"
+	case ft.FateNoQuorum:
+		return "it stays down, because the remaining voters are no majority"
+	case ft.FateLost:
+		return "it stays down until its host is back"
+	}
+	return string(is.Fate) // of a newer version
+}
+
+// Seconds returns a time in whole seconds, rounded up.
+func Seconds(s float64) string { return (time.Duration(math.Ceil(s)) * time.Second).String() }
