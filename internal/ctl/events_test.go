@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
@@ -81,6 +82,21 @@ func TestVerdicts(t *testing.T) {
 		s.Summary, s.Pairs[0].Status, s.Pairs[0].Reason = ft.Compliance{Pairs: 4, Compliant: 4}, ft.PairCompliant, ""
 		return s
 	}
+	set := func(s *ft.Status, n int, to ft.PairStatus) {
+		for i := range n {
+			s.Pairs[i].Status = to
+		}
+	}
+	guest := func(state ft.Service) func(*ft.Status) {
+		return func(s *ft.Status) {
+			set(s, 1, ft.PairUnprotected)
+			roster.Complete(s)
+			s.Guests[0].State, s.Guests[0].Name = state, "web"
+		}
+	}
+	bare := func(warn bool) func(*ft.Status) {
+		return func(s *ft.Status) { roster.Complete(s); s.GuestCount.Unprotected, s.GuestCount.Warn = 2, warn }
+	}
 	strict := thresholds{critical: -1, age: 60}
 	for _, tt := range []struct {
 		name   string
@@ -90,13 +106,13 @@ func TestVerdicts(t *testing.T) {
 		text   string
 	}{
 		{"all is well", func(*ft.Status) {}, strict, checkOK, "4 of 4 pairs compliant"},
-		{"non-compliant", func(s *ft.Status) { s.Summary.NonCompliant = 1 }, strict, checkWarning, "1 of 4 pairs non-compliant"},
-		{"fewer than the threshold", func(s *ft.Status) { s.Summary.NonCompliant = 2 }, thresholds{warning: 2, critical: -1, age: 60}, checkOK, "4 of 4 pairs compliant"},
-		{"more than is critical", func(s *ft.Status) { s.Summary.NonCompliant = 3 }, thresholds{warning: 9, critical: 2, age: 60}, checkCritical, "3 of 4 pairs non-compliant"},
-		{"unprotected", func(s *ft.Status) { s.Summary.Unprotected = 1 }, strict, checkCritical, "1 pair unprotected"},
-		{"unprotected on purpose", func(s *ft.Status) { s.Summary.Unprotected = 1 }, thresholds{critical: -1, unprotected: 1, age: 60}, checkOK, "4 of 4 pairs compliant"},
+		{"non-compliant", func(s *ft.Status) { set(s, 1, ft.PairNonCompliant) }, strict, checkWarning, "1 of 4 pairs non-compliant"},
+		{"fewer than the threshold", func(s *ft.Status) { set(s, 2, ft.PairNonCompliant) }, thresholds{warning: 2, critical: -1, age: 60}, checkOK, "4 of 4 pairs compliant"},
+		{"more than is critical", func(s *ft.Status) { set(s, 3, ft.PairNonCompliant) }, thresholds{warning: 9, critical: 2, age: 60}, checkCritical, "3 of 4 pairs non-compliant"},
+		{"unprotected", func(s *ft.Status) { set(s, 1, ft.PairUnprotected) }, strict, checkCritical, "1 pair unprotected"},
+		{"unprotected on purpose", func(s *ft.Status) { set(s, 1, ft.PairUnprotected) }, thresholds{critical: -1, unprotected: 1, age: 60}, checkOK, "4 of 4 pairs compliant"},
 		{"conflict", func(s *ft.Status) { s.Summary.Unknown, s.Pairs[1].Status = 1, ft.PairConflict }, strict, checkCritical, "1 pair in conflict"},
-		{"unknown", func(s *ft.Status) { s.Summary.Unknown = 2 }, strict, checkWarning, "2 pairs unknown"},
+		{"unknown", func(s *ft.Status) { set(s, 2, ft.PairUnknown) }, strict, checkWarning, "2 pairs unknown"},
 		{"a dead host", func(s *ft.Status) { s.Pairs[1].Reason = "h2, where its secondary is, is dead" }, strict, checkWarning, "1 compliant pair with a half on a host that is not alive"},
 		{"a dead host without guests", func(s *ft.Status) { s.Losses.DeadHosts = 1 }, strict, checkWarning, "1 dead host"},
 		{
@@ -104,11 +120,16 @@ func TestVerdicts(t *testing.T) {
 			strict, checkWarning, "1 compliant pair not protected now",
 		},
 		{"a secondary on its way", func(s *ft.Status) { s.Pairs[1].Protection = &ft.PairProtection{State: ft.ProtectionMoving} }, strict, checkOK, "4 of 4 pairs compliant"},
+		{"a guest that is down", guest(ft.ServiceDown), thresholds{critical: -1, unprotected: 9, age: 60}, checkCritical, "1 protected guest is down (web)"},
+		{"a guest that is off", guest(ft.ServiceOff), strict, checkOK, "4 of 4 pairs compliant, 1 protected guest off"},
+		{"guests without protection", bare(false), strict, checkOK, "4 of 4 pairs compliant, 2 guests without protection"},
+		{"the same as a warning", bare(true), strict, checkWarning, "4 of 4 pairs compliant, 2 guests without protection"},
+		{"critical alarm", func(s *ft.Status) { s.Alarms = []ft.Alarm{{Code: ft.AlarmRelay}} }, strict, checkCritical, "1 alarm"},
 		{"no leader", func(s *ft.Status) { s.Leader = nil }, strict, checkCritical, "no leader"},
 		{"alarm", func(s *ft.Status) { s.Alarms = make([]ft.Alarm, 1) }, strict, checkWarning, "1 alarm"},
 		{"not settled", func(s *ft.Status) { s.Unsettled = "no report" }, strict, checkWarning, "not settled: no report"},
 		{"old", func(s *ft.Status) { s.ViewAgeS = 75 }, strict, checkWarning, "the view is 1m15s old"},
-		{"the worst counts", func(s *ft.Status) { s.Summary.Unprotected, s.ViewAgeS = 2, 75 }, strict, checkCritical, "2 pairs unprotected, the view is 1m15s old"},
+		{"the worst counts", func(s *ft.Status) { set(s, 2, ft.PairUnprotected); s.ViewAgeS = 75 }, strict, checkCritical, "2 pairs unprotected, the view is 1m15s old"},
 	} {
 		s := fine()
 		tt.change(&s)

@@ -99,12 +99,9 @@ func pairsOf(s *ft.Status) map[string]*ft.PairLine {
 	return all
 }
 
-// stateOf returns the state of a host. One that the status does not have was forgotten, or never heard.
+// stateOf returns the state of a host.
 func (b *builder) stateOf(h ft.HostID) ft.HostState {
-	if is := b.hosts[h]; is != nil {
-		return is.State
-	}
-	return ft.StateDead
+	return cmp.Or(b.hosts[h], &ft.HostStatus{}).State
 }
 
 // away marks a guest whose host is not alive as down or unknown, and reports whether it has.

@@ -63,6 +63,9 @@ func (c *pairGuest) locate() {
 	} else {
 		last, _ := c.Record.Of(p.Name)
 		g.Host = cmp.Or(last.Primary, c.record.Host, c.record.Guest.Host, peerOf(c.replica))
+		if g.Host != "" && c.hosts[g.Host] == nil { // it was forgotten, or this leader has never heard of it
+			c.hosts[g.Host] = &ft.HostStatus{Host: ft.Host{Name: g.Host, State: ft.StateDead}}
+		}
 	}
 	c.listed[g.UUID] = true
 }
@@ -109,7 +112,7 @@ func (c *pairGuest) findState() {
 		}
 	case stop.Wanted():
 		g.State, g.Reason, g.Since = ft.ServiceOff, fmt.Sprintf("it was %s on %s", stop, g.Host), c.stoppedSince(stop)
-	case g.Host == "":
+	case g.Host == "" && c.p.Primary == nil:
 		g.State, g.Reason = ft.ServiceUnknown, cmp.Or(c.x.Reason, c.p.Reason)
 		if c.p.Lost == ft.LostBoth {
 			g.State = ft.ServiceDown
@@ -231,7 +234,7 @@ func (c *pairGuest) findProtection() {
 		if c.own.Guest != nil && c.own.Pair.Replication != nil {
 			g.Replica = cmp.Or(c.own.Pair.Replication.Next, g.Replica)
 		}
-	case p.Status != ft.PairConflict && c.hosts[replica] != nil && c.stateOf(replica) == ft.StateDead:
+	case p.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
 		g.Reason, g.Cause = fmt.Sprintf("the host of its replica, %s, is dead", replica), replica
 	case !well && p.Status != ft.PairConflict:
 		g.Reason = cmp.Or(c.x.Reason, p.Reason, "its host has not said yet how it is protected")
