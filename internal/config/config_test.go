@@ -97,6 +97,8 @@ func TestPackagedExamples(t *testing.T) {
 	want.Migration.DowntimeMax = 300 * time.Millisecond
 	want.Migration.AutoConvergeInitial, want.Migration.AutoConvergeIncrement = 20, 10
 	want.Replication.Address, want.Replication.COLOAddress = "10.0.1.11", "10.0.1.11"
+	want.Protect.Ignore = []string{"build-1"}
+	want.Protect.ResetAfter = 2 * time.Minute
 	want.Promotion.InGuest = "/usr/local/sbin/promote"
 	want.Group.InGuest = "/usr/local/sbin/may-move"
 	want.Page = Page{Bind: "127.0.0.1:7949", TokenFile: "/etc/ftagent/page.token", Names: []string{"ftagent.example.org"}}

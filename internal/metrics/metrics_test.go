@@ -33,6 +33,7 @@ func full(context.Context) Sample {
 					{Name: "gone", Lost: ft.LostBoth},
 					{Name: "backup", Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
 				},
+				Guests: []ft.GuestLine{{Name: "a\"b\n\xff", State: ft.ServiceDown}, {Name: "twice"}, {Name: "twice"}}, GuestCount: &ft.GuestCount{Guests: 3, Down: 1},
 				Alarms: []ft.Alarm{{Code: ft.AlarmRule}},
 				Groups: []ft.GroupLine{{Name: "db", Running: 2, Status: ft.PairNonCompliant}},
 			},

@@ -33,7 +33,9 @@ func TestStatusInTrouble(t *testing.T) {
 	s.Auto = &ft.AutoStatus{Mode: "auto", Held: "3 of 12 hosts lost in 20s (rack fd3)"}
 	s.Alarms = []ft.Alarm{{Code: ft.AlarmSplitBrain, Pair: "db", Text: "db-s is active on host-a and host-b"}}
 	s.Run = &ft.RunSummary{Plan: "p-1", By: "ann@host-a", Outcome: ft.RunRunning, Moves: 4, Done: 1, Failed: 1, Running: 2}
-	want := `LEVEL rack   PAIRS 4   COMPLIANT 1   NON-COMPLIANT 1   UNKNOWN 1   UNPROTECTED 1   LEADER none
+	want := `GUESTS 1   DEGRADED 1   PROTECTED 0   (in pairs and groups)
+
+LEVEL rack   PAIRS 4   COMPLIANT 1   NON-COMPLIANT 1   UNKNOWN 1   UNPROTECTED 1   LEADER none
 ALARM seen-twice db: db-s is active on host-a and host-b
 HOLD  no plan can be made now: 1 of 3 voters answers
 HOLD  automatic mode held: 3 of 12 hosts lost in 20s (rack fd3)
