@@ -57,7 +57,7 @@ func TestCOLOReadsARunningGuest(t *testing.T) {
 	want := ft.GuestSpec{
 		UUID: "0cc175b9-c0f1-46a8-81c3-99e269772662", Name: "web",
 		Disks: []ft.DiskSpec{
-			{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", ReportsErrors: true},
+			{Target: "vda", Device: "virtio-disk0", Image: "/var/lib/libvirt/images/web.qcow2", Format: "qcow2", Discard: true, ReportsErrors: true},
 			{Target: "sdb", Device: "scsi0-0-0-1", Image: "/dev/vg/web-data", Format: "raw", ReportsErrors: true},
 		},
 		NICs:       []ft.NICSpec{{NetDev: "hostnet0", Virtio: true}, {NetDev: "hostnet1"}},

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"libvirt.org/go/libvirtxml"
 
 	"ftagent/internal/ft"
@@ -76,7 +77,7 @@ func TestDisksOnSharedStorage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if now := g.Mark(); now.Copied() != 2 || !cmp.Equal(now.Shared, []string{"vdb", "vdc"}) || !cmp.Equal(g.Guest().Disks, wantDisks) {
+		if now := g.Mark(); now.Copied() != 2 || !cmp.Equal(now.Shared, []string{"vdb", "vdc"}) || !cmp.Equal(g.Guest().Disks, wantDisks, cmpopts.IgnoreFields(ft.DiskSpec{}, "Discard")) {
 			t.Errorf("with its mark: %+v, %+v: want the same disks shared", now, g.Guest().Disks)
 		}
 	}
