@@ -3,12 +3,45 @@ package agent_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"ftagent/internal/ft"
 )
+
+// A guest loses its replica during the resync of another one, and does not wait for its end.
+func TestAResyncHoldsUpNoOther(t *testing.T) {
+	withWebAs(t, ft.MechanismMirror, "", func(t *testing.T, c *cluster) {
+		big := guest("big", ft.RolePrimary)
+		big.Name, big.UUID, big.Pair = "big", uuidOf("big"), nil
+		c.nodes["e"].Start(big)
+		c.settled("a", 6)
+		time.Sleep(5 * time.Second)
+		c.protect("big", ft.MechanismMirror, "host-d")
+		c.nodes["d"].Kill(uuidOf("big"))
+		c.within(time.Minute, "the leader resyncs big", func() error { return c.resyncs("big") })
+		c.nodes["b"].Kill(uuidOf("web"))
+		c.within(time.Minute, "web joins that plan", func() error { return c.resyncs("big", "web") })
+		c.again("a", "f")
+	})
+}
+
+// resyncs returns nil if the leader's plan is for these guests.
+func (c *cluster) resyncs(want ...string) error {
+	v, err := c.nodes["a"].client.Run(c.t.Context(), "current")
+	var got []string
+	for _, m := range v.Run.Plan.Moves {
+		if m.Auto {
+			got = append(got, m.Pair)
+		}
+	}
+	if err == nil && !slices.Equal(got, want) {
+		err = fmt.Errorf("%v, %+v", got, v.Run.Moves)
+	}
+	return err
+}
 
 // Failovers are off, and nobody types anything. A guest whose replica's host is lost says until when it waits for that host, and has
 // its replica there again as soon as it is back. When it stays away, the guest gets one on another host.

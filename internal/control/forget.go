@@ -41,8 +41,8 @@ func (l *Controller) mayForget(ledger ledger.Ledger, h ft.HostID) error {
 	v := l.View()
 	hv := v.Host(h)
 	open := func(m ft.Move) bool { return m.From == h || m.To == h }
-	starts := func(w ft.ServeRecord) bool { return w.Failing() && w.Failover.To == h } // see leader.State.Unresolved
-	if hv == nil && (ledger.Run == nil || !slices.ContainsFunc(ledger.Run.Plan.Moves, open)) && !slices.ContainsFunc(ledger.Records, starts) {
+	awaits := func(w ft.ServeRecord) bool { return w.Host == h || w.Failing() && w.Failover.To == h } // see leader.State.Unresolved
+	if hv == nil && (ledger.Run == nil || !slices.ContainsFunc(ledger.Run.Plan.Moves, open)) && !slices.ContainsFunc(ledger.Records, awaits) {
 		return noHost(&v, h)
 	}
 	if hv != nil && hv.State != ft.StateDead {

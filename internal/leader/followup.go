@@ -90,13 +90,13 @@ func restarts(p ft.Plan) bool {
 	return slices.ContainsFunc(p.Moves, func(m ft.Move) bool { return m.Restart })
 }
 
-// begin starts a plan that was made for certain pairs.
+// begin starts a plan that was made for certain pairs. If one is running, the moves join it.
 func (d *decision) begin(plan ft.Plan, wanted map[string]bool, run ft.Run) {
 	// The other pairs were pinned just for this plan, so do not report them as problems.
 	plan.Unresolved = slices.DeleteFunc(plan.Unresolved, func(p ft.Problem) bool { return !wanted[p.Pair] })
 	run.Plan, run.Pairs = plan, moving(plan, d.view.Snapshot.Movable())
 	d.begun = true
-	d.propose(ledger.Entry{Kind: ledger.EntryRun, Run: &run})
+	d.ofRun(ledger.Entry{Kind: ledger.EntryRun, Run: &run})
 }
 
 // moving returns the pairs that a plan moves, as in the view.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
 )
 
@@ -144,13 +143,8 @@ func (d *decision) planSecondaries(due []string) {
 			d.state.Wishes[pair] = d.state.Wishes[pair].withoutHost(d.now, cmp.Or(why[pair], "no host can take its secondary"))
 		}
 	}
-	switch {
-	case err != nil || len(plan.Moves) == 0:
-	case d.run == nil:
+	if err == nil && len(plan.Moves) > 0 {
 		d.begin(plan, wanted, ft.Run{By: AutoBy})
-	default:
-		added := ft.Run{By: AutoBy, Plan: ft.Plan{ID: plan.ID, Moves: plan.Moves}, Pairs: moving(plan, d.view.Snapshot.Pairs)}
-		d.ofRun(ledger.Entry{Kind: ledger.EntryRun, Run: &added})
 	}
 }
 

@@ -222,3 +222,24 @@ func TestAResyncLeavesThePlanItsRoom(t *testing.T) {
 		t.Errorf("%v: want web on another host", w.ledger.Run.Plan.Moves)
 	}
 }
+
+// After a power cut a leader is elected before it has heard of the guest's host. That does not end the guest's protection.
+func TestAGuestOnAHostThatIsNotBackStaysProtected(t *testing.T) {
+	w := wishWorld(t, FailoverOff)
+	w.commit(ledger.Entry{Kind: ledger.EntryPause})
+	w.commit(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: "web", UUID: uuidOf("web"), Host: "host-b", Generation: 3}})
+	w.want()
+	home := w.hosts["host-b"]
+	delete(w.hosts, "host-b")
+	w.after(time.Minute)
+	w.want()
+	w.hosts["host-b"] = home
+	w.commit(ledger.Entry{Kind: ledger.EntryResume})
+	w.plans()
+
+	delete(w.hosts, "host-b")
+	w.commit(ledger.Entry{Kind: ledger.EntryForgetHost, Target: "host-b"})
+	if p := ft.PairByName(w.pairs(), "web"); p != nil {
+		t.Errorf("%+v: want it gone with its forgotten host", p)
+	}
+}

@@ -171,16 +171,14 @@ func unlabelled(hosts []ft.Host, policy ft.Policy) []ft.Alarm {
 // withLost adds the pairs that are in the ledger but not reported by any host, as long as some host
 // has not reported its guests. Pairs that were lost as a whole must not vanish from the count.
 func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
-	if !someUnreported(hosts) {
-		return pairs
-	}
+	unreported := someUnreported(hosts)
 	seen := make(map[string]bool, len(pairs))
 	for i := range pairs {
 		seen[pairs[i].Name] = true
 	}
 	n := len(pairs)
 	for _, x := range in.Record.Pairs {
-		if seen[x.Pair] {
+		if seen[x.Pair] || !unreported && !in.onUnknownHost(x.Pair, hosts) {
 			continue
 		}
 		p := ft.Pair{Name: x.Pair, Unseen: "no host that this leader has heard has it"}
@@ -193,6 +191,13 @@ func withLost(in Inputs, pairs []ft.Pair, hosts []ft.HostView) []ft.Pair {
 		slices.SortFunc(pairs, func(a, b ft.Pair) int { return cmp.Compare(a.Name, b.Name) })
 	}
 	return pairs
+}
+
+// onUnknownHost reports whether a guest that is to be protected is on a host of which the membership knows nothing. After all hosts have
+// restarted, a leader may be elected before it has heard of the others. If the pair then counted as gone, its protection would end.
+func (in Inputs) onUnknownHost(pair string, hosts []ft.HostView) bool {
+	w := ft.ServeRecordOf(in.Records, pair)
+	return w.Guest.Protected() && !in.Controls.Forgot(w.Host) && !slices.ContainsFunc(hosts, func(h ft.HostView) bool { return h.Host == w.Host })
 }
 
 // someUnreported reports whether some host has never reported its guests to this leader. A half that is not
