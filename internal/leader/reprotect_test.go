@@ -145,6 +145,17 @@ func TestAHostThatRefusesIsAvoided(t *testing.T) {
 	w.plans()
 }
 
+func TestAHostWhoseDiskHasFailedIsAvoided(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	w.putHalf("host-d", ft.RoleSecondary, 2, func(g *ft.Guest) {
+		g.State, g.Health, g.Pair.Mechanism = ft.GuestShutOff, nil, ft.MechanismMirror
+		g.Pair.Replication.Outdated, g.Pair.Replication.Diskless = true, "I/O error"
+	})
+	if at := w.plans(); at == "host-d" {
+		t.Error("want another host")
+	}
+}
+
 // A guest that was shut down and started owes nothing to earlier failures.
 func TestAStartedGuestIsProtectedAtOnce(t *testing.T) {
 	w := wishWorld(t, FailoverConfirm)

@@ -52,8 +52,8 @@ func (d *decision) wish(c *ft.PairView) (Wish, bool) {
 	}
 	if met := w.Met; !met.IsZero() && d.now.Sub(met) < wishHolds {
 		w = w.failed(d.now, p.Former, ft.RefusedUnreachable, "its new secondary was lost at once")
-	} else if !met.IsZero() {
-		w = Wish{Lacks: true}
+	} else if !met.IsZero() || !known {
+		w = Wish{Lacks: true, Avoid: d.failedDisks(c.Pair)}
 	}
 	if w.AwaySince = cmp.Or(w.AwaySince, d.now); d.awaited(c.Pair) == "" {
 		w.AwaySince = time.Time{}
@@ -61,6 +61,16 @@ func (d *decision) wish(c *ft.PairView) (Wish, bool) {
 	// A host that was away gets another chance: that may have been the cause, or have mended it.
 	w.Avoid = slices.DeleteFunc(slices.Clone(w.Avoid), func(h ft.HostID) bool { return stateOf(d.view, h) != ft.StateAlive })
 	return w, true
+}
+
+// failedDisks returns the hosts that a guest has left because its disk there had failed.
+func (d *decision) failedDisks(pair string) (hosts []ft.HostID) {
+	for _, s := range d.halves(pair) {
+		if s.metadata().Diskless != "" {
+			hosts = append(hosts, s.host.Host)
+		}
+	}
+	return hosts
 }
 
 // noteFailure remembers that a move has not given a guest its secondary.
