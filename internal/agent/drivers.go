@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/mirror/note"
 )
 
 // This is the only file of the agent that names the drivers.
@@ -25,10 +26,11 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 	if clientTLS != nil {
 		relayName = func() (string, error) { return mirror.NameIn(clientTLS) }
 	}
+	notes := a.openNotes(p, bootID)
 	var replicas *mirror.Replicas
 	if p.hasSecondaries() {
 		replicas = mirror.NewReplicas(p.secondaries, mirror.ReplicaOptions{
-			Relay: p.relay, RelayName: relayName,
+			Relay: p.relay, RelayName: relayName, Notes: notes,
 			Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote,
 		})
 		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
@@ -37,10 +39,27 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded, WhyReleased: p.latches.Why, Unreachable: p.unreachable,
 		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave, Lease: p.leaseOf, Ask: a.askLeader,
 		Receive: a.peers.receiveGuest, Replica: a.peers.Guest, StoreTPM: a.peers.storeTPM, SendReopen: a.peers.ReopenReplica, Sums: a.peers.imageSums, Hangs: (&hung{ask: a.peers.Hung}).Hangs,
+		EndNotes:    notes,
 		Connections: p.connections, Unanswered: p.unanswered, Links: replicaLinks{dir: filepath.Join(a.cfg.Cluster.DataDir, "copies"), boot: bootID},
 	})
 	p.background = append(p.background, part{"TPMs", d.KeepTPMs}, part{"relay's records", d.KeepRelay})
+	if notes != nil {
+		p.background = append(p.background, part{"notes", func(ctx context.Context) error { return d.KeepNotes(ctx, p.changes) }})
+	}
 	return d
+}
+
+// openNotes returns the notes of guests that have ended; nil: this host keeps none.
+func (a *Agent) openNotes(p *protection, bootID string) *note.Store {
+	if p.stamp == nil {
+		return nil
+	}
+	notes, err := note.Open(a.cfg.Cluster.DataDir, bootID, p.stamp)
+	if err != nil {
+		a.log.Warn().Err(err).Msg("the notes of guests that have ended cannot be kept: their disks are compared after each start")
+		return nil
+	}
+	return notes
 }
 
 func (a *Agent) buildCOLO(p *protection) protect.Driver {

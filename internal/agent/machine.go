@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 
+	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/relay"
 	"ftagent/internal/sockdiag"
@@ -23,6 +24,10 @@ type machine struct {
 	tls         bool                // QEMUs encrypt replication, and the agent reads their exports
 	runDir      string              // outlives the agent, but not a boot; empty: there is none
 	contactDir  string              // keeps the last contact with a leader across a crash; empty: nothing does
+
+	// Nil: the host keeps no notes of guests that have ended.
+	stamp   func(ctx context.Context, file string) (ft.FileStamp, error)
+	changes <-chan struct{}
 }
 
 // simulatedHost is a hypervisor in memory that simulates the connections between its QEMUs, too.
@@ -40,7 +45,7 @@ func (a *Agent) machine() *machine {
 	switch h := a.o.Hypervisor.(type) {
 	case *virt.Client:
 		m := &machine{libvirt: protectLibvirt{h}, sever: sockdiag.Kill, connections: sockdiag.Connections, unanswered: sockdiag.Unanswered, bridges: true, tls: a.cfg.Protect.TLS}
-		m.unreachable = unreachable
+		m.unreachable, m.stamp, m.changes = unreachable, h.FileStamp, h.UrgentChanges()
 		m.runDir = filepath.Dir(a.cfg.API.Socket)
 		m.relay = relay.NewClient(relay.Dir(a.cfg.API.Socket))
 		if a.cfg.Failover.Watchdog != "" {

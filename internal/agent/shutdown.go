@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/latch"
 	"ftagent/internal/leader"
 	"ftagent/internal/membership"
+	"ftagent/internal/protect"
 	"ftagent/internal/wire"
 )
 
@@ -30,7 +31,7 @@ func (b shutdownAPI) PrepareShutdown(ctx context.Context) error {
 	b.guests.log.Info().Msg("this host shuts down")
 	b.guests.BeginShutdown()
 	b.guests.reportSoon.kick()
-	return errors.Join(b.noteRunning(ctx), b.withdrawVote(ctx), b.withdrawReplicas(ctx))
+	return errors.Join(b.noteRunning(ctx), b.withdrawVote(ctx), b.withdrawReplicas(ctx), b.noteImages(ctx))
 }
 
 // noteRunning does not leave that to the keeper's next check, before which the guests may have been stopped.
@@ -85,6 +86,20 @@ func (b shutdownAPI) withdrawReplicas(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// noteImages ends the replicas that nobody writes to, so that neither they nor this host's guests need be compared after the boot.
+func (b shutdownAPI) noteImages(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, shutdownStepWithin)
+	defer cancel()
+	if b.guests.protection == nil {
+		return nil
+	}
+	d, err := protect.Able[protect.Replicator](b.guests.protection.drivers, nil)
+	if err != nil {
+		return err
+	}
+	return d.PrepareShutdown(ctx)
 }
 
 // latchedReplica reports whether a relay may write to a guest of this host.

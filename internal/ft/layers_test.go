@@ -19,7 +19,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 var layers = map[string]string{
 	"cmd/ftagent":             "agent api atomicfile build config pki relay relay/server virt wire workflow",
 	"cmd/ftctl":               "build ctl ctl/setup",
-	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo latch leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror relay sockdiag virt watchdog wire",
+	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo latch leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror protect/mirror/note relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",
 	"api/apitest":             "",
 	"atomicfile":              "",
@@ -61,7 +61,8 @@ var layers = map[string]string{
 	"protect":                 "lease qmp wire",
 	"protect/colo":            "protect qmp wire",
 	"protect/mirror/datapath": "protect qmp relay",
-	"protect/mirror":          "lease nbd protect protect/mirror/datapath qmp relay wire",
+	"protect/mirror/note":     "atomicfile protect/mirror/datapath relay",
+	"protect/mirror":          "lease nbd protect protect/mirror/datapath protect/mirror/note qmp relay wire",
 	"protect/protecttest":     "lease protect protect/colo protect/mirror qmp relay sim/qemusim wire",
 	"qmp":                     "",
 	"relay":                   "",

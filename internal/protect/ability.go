@@ -45,6 +45,8 @@ type Replicator interface {
 	ReceiveTPM(ctx context.Context, s wire.TPMState) error
 	// ImageSums returns digests of an old image, for a resync.
 	ImageSums(ctx context.Context, r wire.DigestRequest) ([]byte, error)
+	// PrepareShutdown saves what spares the guests a resync after an orderly shutdown of this host.
+	PrepareShutdown(ctx context.Context) error
 	// WithReadiness adds to a secondary what the last check has found about booting from it.
 	WithReadiness(g ft.Guest) ft.Guest
 }

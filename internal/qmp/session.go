@@ -35,6 +35,7 @@ const (
 	EventCOLOExit      = "COLO_EXIT"
 	EventQuorumBad     = "QUORUM_REPORT_BAD"
 	EventBlockJobError = "BLOCK_JOB_ERROR"
+	EventDeviceDeleted = "DEVICE_DELETED"
 )
 
 // Details is the data of an event. Each kind of event sets only its own fields.

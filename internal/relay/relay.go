@@ -27,6 +27,8 @@ type Control interface {
 	// Latch flushes a replica and gets a beat from it. From then on, no write to any of its disks is acknowledged without it. Latch
 	// fails if a disk that was syncing has missed a write. The caller knows that the resync is complete.
 	Latch(ctx context.Context, uuid string, generation int) error
+	// Flush makes a latched replica store the writes that it has confirmed, so that they outlast a power cut.
+	Flush(ctx context.Context, uuid string, generation int) error
 	// Reconnect connects to a latched replica again, and sends it the writes that are held. The caller knows that no request of an
 	// earlier connection can still be carried out there.
 	Reconnect(ctx context.Context, uuid string, generation int) error
@@ -81,10 +83,27 @@ type Guest struct {
 	Address string `json:"address"`
 	Port    int    `json:"port"`
 	Ended   bool   `json:"ended,omitempty"` // its process
+	// Ending is set if the process has ended in order, and the relay knows all that its last replica may lack.
+	Ending *Ending `json:"ending,omitempty"`
 	// Released is the newest generation for which Release was called.
 	Released int       `json:"released,omitempty"`
 	Replicas []Replica `json:"replicas,omitempty"` // sorted by generation
 	Counters Counters  `json:"counters"`
+}
+
+// Ending describes the orderly end of a guest's QEMU.
+type Ending struct {
+	// Alive is a time at which the process still ran, and had flushed its disks. An image that is newer was changed by somebody else.
+	Alive time.Time `json:"alive"`
+	// Lacks has, for each disk, what the replica of that Generation may lack: the writes that it has not flushed, or not got.
+	Generation int               `json:"generation"`
+	Lacks      map[string][]Span `json:"lacks"`
+}
+
+// Span is a part of a disk, in bytes.
+type Span struct {
+	Offset uint64 `json:"offset"`
+	Length uint64 `json:"length"`
 }
 
 // Export names the export to which QEMU sends the guest's writes to a disk. It never fails one.

@@ -113,6 +113,12 @@ func (c *Client) Latch(ctx context.Context, uuid string, generation int) error {
 	return err
 }
 
+// Flush implements Control.
+func (c *Client) Flush(ctx context.Context, uuid string, generation int) error {
+	_, err := c.ask(ctx, call{Method: "flush", UUID: uuid, Generation: generation})
+	return err
+}
+
 // Reconnect implements Control.
 func (c *Client) Reconnect(ctx context.Context, uuid string, generation int) error {
 	_, err := c.ask(ctx, call{Method: "reconnect", UUID: uuid, Generation: generation})
@@ -228,6 +234,8 @@ func (q call) carryOut(ctx context.Context, c Control) (a answer, err error) {
 		err = c.Extend(ctx, q.UUID, q.Generation, q.Exports)
 	case "latch":
 		err = c.Latch(ctx, q.UUID, q.Generation)
+	case "flush":
+		err = c.Flush(ctx, q.UUID, q.Generation)
 	case "reconnect":
 		err = c.Reconnect(ctx, q.UUID, q.Generation)
 	case "rely":

@@ -58,6 +58,7 @@ type Client struct {
 	o       Options
 	driver  driver
 	changes chan struct{}
+	urgent  chan struct{}
 
 	mu       sync.Mutex
 	main     *conn         // nil: not connected
@@ -109,6 +110,7 @@ func New(o Options) (*Client, error) {
 	c := &Client{
 		o:        o,
 		changes:  make(chan struct{}, 1),
+		urgent:   make(chan struct{}, 1),
 		known:    make(chan struct{}),
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
@@ -130,10 +132,15 @@ func New(o Options) (*Client, error) {
 // closed.
 func (c *Client) Changes() <-chan struct{} { return c.changes }
 
+// UrgentChanges is Changes for a second reader, which cannot wait for the first.
+func (c *Client) UrgentChanges() <-chan struct{} { return c.urgent }
+
 func (c *Client) changed() {
-	select {
-	case c.changes <- struct{}{}:
-	default: // one is waiting already
+	for _, reader := range []chan struct{}{c.urgent, c.changes} {
+		select {
+		case reader <- struct{}{}:
+		default: // one is waiting already
+		}
 	}
 }
 

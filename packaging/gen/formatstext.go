@@ -55,6 +55,7 @@ This is what an agent stores or exchanges. *Since* is the first version, as in `
 | room reserved for guests that move here | ` + "`reservations.json`" + ` | none | 9d5c3be |
 | the last boot after which guests were started | ` + "`boot`" + ` | one line | e4fc913 |
 | guests that had no metadata at that boot, and have not run since | ` + "`boot-unclaimed`" + ` | none; its first line is the id of the boot | after 99d470b |
+| the images of a guest or replica that has ended | ` + "`note-UUID.json`" + ` | none; one that cannot be read is deleted | after 99d470b |
 | promotions of replicated pairs | ` + "`promotions/*.json`" + ` | none | f6bc471 |
 | connections of a mirrored guest to its replica | a file for each such guest in ` + "`copies/`" + ` | none; its first line is the id of the boot | ba3d7b7 |
 | last contact with a leader, while the watchdog is armed | ` + "`contact`" + ` beside the socket, ` + "`api.socket`" + ` | one number | b7b4d33 |

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/wire"
 )
 
@@ -57,7 +58,7 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		}
 	}
 	place, err = h.make(ctx, c, images)
-	if err != nil && images.old && !unanswered(err) { // such as because the disk has another size now
+	if err != nil && images.old && !unanswered(err) { // such as because a volume has another size
 		h.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the old images are of no use, and were deleted")
 		return h.make(ctx, c, reusedImages{})
 	}
@@ -146,17 +147,40 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 		}
 		others = []string{me}
 	}
+	o := h.offering(uuid, m.Ports, clientOf(b), others...)
 	return place, h.WithMonitor(ctx, uuid, func(q protect.Monitor) error {
-		if err := checkSizes(ctx, protect.On(q), g, b.Sizes); err != nil {
-			return err
-		}
 		if kept.old {
 			if err := checkNoBacking(ctx, protect.On(q)); err != nil {
 				return err
 			}
+			if err := NewSecondary(q).Resize(ctx, o, g.Disks, b.Sizes); err != nil {
+				return err
+			}
 		}
-		return h.offer(ctx, q, h.offering(uuid, m.Ports, clientOf(b), others...), g.Disks)
+		if err := checkSizes(ctx, protect.On(q), g, b.Sizes); err != nil {
+			return err
+		}
+		return h.offer(ctx, q, o, g.Disks)
 	})
+}
+
+// Resize gives old images the sizes that the guest's disks have now, before they are offered and compared. QEMU cannot resize an image
+// while it waits for a migration, until an export has activated that, nor while it is exported.
+func (s *Secondary) Resize(ctx context.Context, o Offering, disks []ft.DiskSpec, sizes []uint64) error {
+	all, err := datapath.Observe(ctx, s.q, disks)
+	if err != nil || len(all) != len(sizes) || slices.EqualFunc(all, sizes, func(d datapath.Disk, size uint64) bool { return d.Bytes == size }) {
+		return err
+	}
+	if err := s.Offer(ctx, o, disks); err != nil {
+		return err
+	}
+	err = s.q.NBDServerStop(ctx)
+	for i, d := range all {
+		if err == nil && d.Bytes != sizes[i] {
+			err = s.q.BlockResize(ctx, d.Image, sizes[i])
+		}
+	}
+	return err
 }
 
 // reusedImages are images that a new replica begins with.
@@ -187,7 +211,7 @@ func (h *Replicas) began(uuid string, generation int) reusedImages {
 // reuseOrRemove makes room for a new replica where an old one exists. It keeps the images if the primary can bring them up to
 // date, and otherwise removes them.
 func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, def protect.Definition, g ft.Guest) (reusedImages, error) {
-	m, hv := g.Pair.Replication, h.Hypervisor
+	hv := h.Hypervisor
 	if !isReplica(g) {
 		return reusedImages{}, h.Evict(ctx, g, def)
 	}
@@ -208,7 +232,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 		}
 		kept = kept && there && protect.HasImage(own, d)
 	}
-	known := b.Since > 0 && m.Generation == b.Since && g.Pair.State().Synced() && m.Peer.Host == b.Mark.Replication.Peer.Host
+	known := kept && h.isAsKnown(ctx, b, g)
 	if !kept || !known && h.Agent == nil {
 		return reusedImages{}, h.Delete(ctx, g)
 	}
@@ -231,6 +255,19 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 	}
 	h.Log.Info().Str("guest", g.Name).Msg("the old images are compared with the guest's disks")
 	return reusedImages{old: true}, hv.Destroy(ctx, g.UUID)
+}
+
+// isAsKnown reports whether an old replica is the one whose changes the primary has recorded.
+func (h *Replicas) isAsKnown(ctx context.Context, b wire.CreateSecondary, g ft.Guest) bool {
+	m := g.Pair.Replication
+	if b.Since == 0 || m.Generation != b.Since || !g.Pair.State().Synced() || m.Peer.Host != b.Mark.Replication.Peer.Host {
+		return false
+	}
+	err := h.checkUntouched(ctx, g, b.Restarted)
+	if err != nil {
+		h.Log.Info().Str("guest", g.Name).AnErr("why", err).Msg("the images of the old replica may not be as the guest has left them")
+	}
+	return err == nil
 }
 
 // markInSync records that a replica is in sync, when its primary says so: from then on it receives each write. It also records that the

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/note"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/wire"
@@ -46,6 +47,9 @@ type Options struct {
 	Agent *tls.Config
 	Sums  func(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
 
+	// EndNotes keeps the notes of guests that have ended. Nil: the disks of a guest that was restarted are always compared.
+	EndNotes *note.Store
+
 	// KernelSilent asks the kernel of another host, and reports that it does not answer. Nil: that is never known.
 	KernelSilent func(ctx context.Context, at ft.HostID) (bool, error)
 	// WhyReleased returns why a guest has lost a replica, if that is known. It may be nil.
@@ -73,6 +77,8 @@ type Driver struct {
 	Options
 
 	resigned sync.Map // by UUID: a resignation that the probe has not taken yet
+	witness  witness
+	noting   sync.Mutex // held from the relay's word of an end until its note is stored
 
 	mu   sync.Mutex
 	sent map[string]string // by UUID: see lastSent

@@ -34,14 +34,24 @@ func (e *Driver) NewProbe(h protect.Half) protect.Probe {
 	return &probe{upkeep: u, v: health{Health: begun}}
 }
 
-func (w *probe) Run(ctx context.Context) { w.run(ctx, w.update) }
+func (w *probe) Run(ctx context.Context) {
+	w.run(ctx, func(ctx context.Context) error {
+		err := w.update(ctx)
+		if err := w.d.Rotate(ctx, w.UUID); err != nil {
+			w.Log.Debug().Err(err).Msg("the bitmaps could not be rotated: trying again")
+		}
+		return err
+	})
+}
 
-// Forget, Opened and Replaced have nothing to do: the relay remembers what a missed event could have said.
+func (w *probe) Opened(time.Time) { w.d.witness.opened(w.UUID) }
+
+// Forget and Replaced have nothing to do: the relay remembers what a missed event could have said.
 func (*probe) Forget()            {}
-func (*probe) Opened(time.Time)   {}
 func (*probe) Replaced(time.Time) {}
 
 func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urgent bool) {
+	w.d.witness.event(w.UUID, e)
 	data := w.v.Event(clock.Now(ctx), e)
 	disk, own := datapath.DiskOf(data.Node)
 	if e.Event != qmp.EventQuorumBad || !own {
@@ -86,11 +96,13 @@ func (w *probe) Poll(ctx context.Context, s protect.Session) error {
 			return err
 		}
 		w.v.beats.note(clock.Now(ctx), beats)
+		w.d.Replicas.keepNote(ask, w.UUID, beats)
 		if st.Running {
 			w.calm(ctx)
 		}
 	}
 	if w.Offline(ctx); w.v.relayDown.IsZero() {
+		w.d.witness.poll(ctx, protect.On(s), w.v.relayed)
 		return nil
 	}
 	again, cancel := clock.WithTimeout(ctx, protect.AskWithin) // the relay has taken its time

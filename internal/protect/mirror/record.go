@@ -104,6 +104,8 @@ func (e *Driver) detachEnded(ctx context.Context, uuid string) error {
 	if g, err := lookUp(ctx, e.Relay, uuid); err != nil || g.UUID != "" {
 		return err
 	}
+	e.noteEnds(ctx)
+	e.witness.forget(uuid)
 	return e.Relay.Detach(ctx, uuid)
 }
 

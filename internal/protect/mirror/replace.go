@@ -15,6 +15,8 @@ import (
 
 // replace carries out an order: it makes, moves or removes the replica, from whatever state the guest is in.
 func (t *job) replace(ctx context.Context) error {
+	t.d.noteEnds(ctx)
+	t.d.useNote(ctx, t.p.QEMU, t.Order.GuestUUID())
 	if err := t.p.endCompare(ctx); err != nil {
 		return err
 	}

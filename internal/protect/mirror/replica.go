@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/protect/mirror/note"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/wire"
@@ -36,6 +37,8 @@ type ReplicaOptions struct {
 	RelayName func() (string, error)
 	// Agent is this agent's side of TLS connections, with which it reads old images. Nil: they are not used.
 	Agent *tls.Config
+	// Notes is the Driver's EndNotes.
+	Notes *note.Store
 }
 
 // Replicas keeps the replicas on this host.
@@ -222,6 +225,11 @@ func (h *Replicas) offer(ctx context.Context, m protect.Monitor, o Offering, dis
 func (h *Replicas) begin(uuid string, primary ft.HostID) error {
 	h.ended.Delete(uuid)
 	h.pulses.forget(uuid)
+	if h.Notes != nil {
+		if err := h.Notes.Drop(uuid); err != nil {
+			return err
+		}
+	}
 	return h.ForgetFate(uuid, primary)
 }
 

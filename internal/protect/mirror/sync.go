@@ -24,6 +24,8 @@ type replacement struct {
 	old        *joined // the replica that protected the guest when the order began, or nil
 	// since is the generation of the outdated replica on the new host that is brought up to date; 0: none.
 	since int
+	// reuses says that the new replica has begun with the images of the outdated one.
+	reuses bool
 	// sources is the Replication.Sources of the new replica; empty: an earlier agent made it.
 	sources string
 }
@@ -111,6 +113,7 @@ func (t *replacement) resync(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.reuses = (place.Old || place.Since > 0) && t.old == nil && t.host == t.Metadata.Replication.Peer.Host
 	g, disks, err := t.connect(ctx)
 	if err != nil {
 		return err
@@ -152,7 +155,12 @@ func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 	if b.Mark, err = b.Mark.Apply(ft.Reconfigure(func(m *ft.Replication) { m.Sources = t.sources })); err != nil {
 		return wire.Endpoint{}, err
 	}
-	b.Since = t.since
+	g, err := t.record(ctx)
+	if err != nil {
+		return wire.Endpoint{}, err
+	}
+	neverHad := t.Metadata.Replication.Latched && g.Released < t.since // the guest's process has not had that replica
+	b.Since, b.Restarted = t.since, t.d.EndNotes != nil && neverHad
 	return t.CreateSecondary(ctx, t.host, t.old != nil, func(ctx context.Context) (wire.Endpoint, error) {
 		return t.Peers.BuildSecondary(ctx, t.host, b)
 	})
@@ -308,14 +316,19 @@ func (t *replacement) abort(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	keep := t.reuses && t.d.Agent != nil // the next resync compares the images, and does not copy everything
 	switch {
 	case protected:
 		err = t.Apply(ctx, ft.AbortReplacement{})
-	case t.latched: // the ledger may have outdated its generation
+	case t.latched || keep: // its generation may be outdated
 		err = t.Apply(ctx, ft.AbortSync{Generation: t.generation})
 	default:
 		err = t.Apply(ctx, ft.AbortSync{})
 	}
-	t.DropSecondary(ctx, t.host, t.generation)
+	if keep {
+		t.tellOutdated(ctx, t.host, t.generation)
+	} else {
+		t.DropSecondary(ctx, t.host, t.generation)
+	}
 	return errors.Join(err, t.Retry(ctx, func() error { return datapath.EndResync(ctx, t.p.QEMU, t.generation) }))
 }

@@ -87,12 +87,17 @@ func (g *guest) checkProcess() {
 	g.mu.Lock()
 	id, born := g.Process, g.Born
 	g.mu.Unlock()
-	if id == 0 || lives(id, born) {
+	if id == 0 {
 		return
 	}
+	now := time.Now()
+	alive := lives(id, born)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.ended {
+	if alive && now.After(g.alive) {
+		g.alive = now
+	}
+	if !alive && !g.ended {
 		g.ended = true
 		g.log.Info().Msg("the guest's process has ended")
 	}

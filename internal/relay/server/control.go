@@ -182,6 +182,7 @@ func (s *Server) Latch(ctx context.Context, uuid string, generation int) error {
 		if !slices.Equal(flushed, g.disksLinks(generation)) {
 			return errors.New("its disks have changed meanwhile")
 		}
+		g.forgetLeft()
 		return g.commit(g.with(r))
 	})
 }
@@ -199,26 +200,51 @@ func (s *Server) Rely(_ context.Context, uuid string, generation int) error {
 	})
 }
 
+// Flush implements relay.Control.
+func (s *Server) Flush(ctx context.Context, uuid string, generation int) error {
+	g := s.guest(uuid)
+	if g == nil {
+		return relay.ErrNoGuest
+	}
+	_, err := g.flush(ctx, generation, g.after(generation, func(r relay.Replica) (relay.Replica, error) {
+		if !r.Latched || !r.GetsBeats() {
+			return r, errLost
+		}
+		return r, nil
+	}))
+	return err
+}
+
 // Release implements relay.Control.
 func (s *Server) Release(_ context.Context, uuid string, generation int) error {
 	return s.onReplica(uuid, generation, "release", func(g *guest) error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if r, _ := g.replica(generation); r.Sole {
+		r, _ := g.replica(generation)
+		if r.Sole {
 			return relay.ErrSole
 		}
 		next := g.without(generation)
 		next.Released = max(next.Released, generation)
-		return g.commit(next)
+		links := g.disksLinks(generation)
+		if err := g.commit(next); err != nil {
+			return err
+		}
+		g.rememberLeft(r, links)
+		return nil
 	})
+}
+
+// guest returns an attached guest, or nil.
+func (s *Server) guest(uuid string) *guest {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.guests[uuid]
 }
 
 // onReplica carries out a call about a replica.
 func (s *Server) onReplica(uuid string, generation int, call string, do func(*guest) error) error {
-	s.mu.Lock()
-	g := s.guests[uuid]
-	s.mu.Unlock()
-	err := relay.ErrNoGuest
+	g, err := s.guest(uuid), relay.ErrNoGuest
 	if g != nil {
 		err = do(g)
 	}

@@ -19,6 +19,10 @@ type export struct {
 	account account
 	session *session // nil: QEMU is not connected
 	closed  bool
+	// parted is when QEMU has ended its connection in order; zero: it has not, or has made another.
+	parted time.Time
+	// missed is what the replica guest.left may lack of this disk; nil: that is not known.
+	missed *backlog
 }
 
 // session is one connection of QEMU. It counts only while it is that of its export.
@@ -40,20 +44,28 @@ func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
 		return
 	}
 	e.hangUp()
-	e.session = s
+	if e.session = s; !e.parted.IsZero() { // the guest may have written without the relay meanwhile
+		e.parted, e.missed = time.Time{}, nil
+	}
 	g.mu.Unlock()
 	g.server.work.Go(func() { e.sendReplies(s) })
 
 	err := e.receive(ctx, s)
-	if ctx.Err() == nil && !errors.Is(err, io.EOF) {
+	if ctx.Err() == nil && !errors.Is(err, io.EOF) && !errors.Is(err, errParted) {
 		g.log.Warn().Err(err).Str("disk", e.disk).Msg("connection of QEMU ended")
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if e.session == s {
-		e.hangUp()
+	if e.session != s {
+		return
+	}
+	if e.hangUp(); errors.Is(err, errParted) && e.to == nil {
+		g.part(e)
 	}
 }
+
+// errParted ends a connection that QEMU has closed in order.
+var errParted = errors.New("disconnected")
 
 func (e *export) receive(ctx context.Context, s *session) error {
 	g := e.guest
@@ -82,7 +94,7 @@ func (e *export) next(ctx context.Context, conn *nbd.Conn) (*request, error) {
 	case err != nil:
 		return nil, err
 	case r.Command == nbd.Disconnect:
-		return nil, io.EOF
+		return nil, errParted
 	case r.Command == nbd.Flush:
 		r.Offset, r.Length, r.Flags = 0, 0, 0
 	case !r.Within(conn.Size):
@@ -112,9 +124,9 @@ func (q *request) bytes() int {
 }
 
 // changes reports whether a request is a write or a flush.
-func (q *request) changes() bool {
-	return q.Command == nbd.Write || q.Command == nbd.WriteZeroes || q.Command == nbd.Flush
-}
+func (q *request) changes() bool { return q.writes() || q.Command == nbd.Flush }
+
+func (q *request) writes() bool { return q.Command == nbd.Write || q.Command == nbd.WriteZeroes }
 
 func (e *export) submit(q *request) {
 	switch {
@@ -140,7 +152,8 @@ func (e *export) answer(s *session, q *request) {
 		q.errno = 0
 		c.Writes++
 		c.Bytes += uint64(q.bytes())
-		c.Latency += time.Since(q.began)
+		e.guest.alive = time.Now() // if QEMU disconnects later, it has lived to see this
+		c.Latency += e.guest.alive.Sub(q.began)
 	} else if e.to != nil && q.errno == 0 {
 		c.ResyncBytes += uint64(q.bytes())
 	}

@@ -29,6 +29,8 @@ type guest struct {
 	lastBeat uint64                // its offset
 	losses   map[int]int           // by generation: how many connections were closed
 	ended    bool                  // the process
+	alive    time.Time             // when it was last known to run
+	left     int                   // the generation of the last latched replica, since it was released
 	gone     bool                  // detached, or the relay has stopped
 	counters relay.Counters
 }
@@ -130,6 +132,9 @@ func (g *guest) export(name string) (*export, uint64) {
 // write passes a write or a flush of the guest to all replicas that it must wait for. Without any it is done at once.
 func (g *guest) write(disk string, q *request) {
 	q.waits = 1
+	if missed := g.exports[disk].missed; missed != nil && q.writes() {
+		missed.add(q.span())
+	}
 	for _, l := range g.links {
 		if l.disk == disk {
 			l.add(q, q.whole())
@@ -191,6 +196,7 @@ func (g *guest) stop(orderly bool) {
 func (g *guest) describe() relay.Guest {
 	at, now := g.server.address, sinceBoot()
 	d := relay.Guest{Attachment: g.Attachment, Address: at.IP.String(), Port: at.Port, Ended: g.ended, Released: g.Released, Counters: g.counters}
+	d.Ending = g.ending()
 	for _, r := range g.Replicas {
 		sent, ok := g.answered[r.Generation]
 		if !ok {

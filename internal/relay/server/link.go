@@ -18,6 +18,7 @@ type link struct {
 	queue      []*entry    // oldest first
 	conn       *connection // nil: the queue is held
 	resync     *resync     // nil, unless the disk is syncing
+	unflushed  backlog     // the writes that have left the queue, except those that a flush covers
 }
 
 // entry is a request in the queue of one link.
@@ -25,6 +26,8 @@ type entry struct {
 	*request
 	parts []span // what of it is sent
 	open  int    // how many parts were sent and are not confirmed; 0: it was not sent
+	// covers are the writes that a flush makes durable: those that were confirmed before it was sent.
+	covers backlog
 }
 
 // connection is a link's connection to the replica. It counts only while it is that of its link.
@@ -45,7 +48,7 @@ type parcel struct {
 const outboxLength = 2 * maxRequests
 
 func newLink(g *guest, r relay.Replica, disk string) *link {
-	l := &link{guest: g, generation: r.Generation, disk: disk}
+	l := &link{guest: g, generation: r.Generation, disk: disk, unflushed: backlog{unknown: true}}
 	if r.Resyncs(disk) {
 		l.resync = &resync{export: &export{guest: g, disk: disk, to: l}, written: sectors{}}
 	}
@@ -89,6 +92,7 @@ func (l *link) letGo(which func(*entry) bool) {
 		if !which(e) {
 			return false
 		}
+		l.unflushed.addEntry(e)
 		e.errno = nbd.EIO
 		e.leave()
 		return true
@@ -121,6 +125,10 @@ func (l *link) advance() {
 		}
 		if e.open > 0 || slices.ContainsFunc(l.queue[:i], func(older *entry) bool { return older.span().overlaps(e.span()) }) {
 			continue
+		}
+		if e.Command == nbd.Flush {
+			e.covers.merge(l.unflushed)
+			l.unflushed = backlog{}
 		}
 		c.outbox <- parcel{entry: e, first: c.handle}
 		e.open = len(e.parts)
@@ -185,6 +193,9 @@ func (l *link) confirm(c *connection, handle uint64) bool {
 	delete(c.pending, handle)
 	if e.open--; e.open == 0 {
 		l.queue = slices.DeleteFunc(l.queue, func(other *entry) bool { return other == e })
+		if e.writes() && l.disk != relay.BeatsDisk {
+			l.unflushed.add(e.parts...)
+		}
 		e.leave()
 		l.advance()
 	}

@@ -294,6 +294,16 @@ func (r *Relay) Latch(ctx context.Context, uuid string, generation int) error {
 	})
 }
 
+// Flush implements relay.Control.
+func (r *Relay) Flush(ctx context.Context, uuid string, generation int) error {
+	return r.onReplica(ctx, "Flush", uuid, generation, func(_ *attached, l *link) error {
+		if !l.Latched || !l.GetsBeats() || !r.takes(l) {
+			return errSilent
+		}
+		return nil
+	})
+}
+
 // Reconnect implements relay.Control.
 func (r *Relay) Reconnect(ctx context.Context, uuid string, generation int) error {
 	return r.onReplica(ctx, "Reconnect", uuid, generation, func(g *attached, l *link) error {

@@ -12,9 +12,10 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// A replica that was released only needs what has changed since. A dirty bitmap on each disk's quorum records that. It begins before
-// the replica is latched, which flushes it, and is never cleared, because a write may have reached only one image. So blocks that are
-// not in it are identical even if the replica's host loses power. The firmware's variables have none: they are always copied in full.
+// A replica that was released only needs what it has not flushed, and what has changed since. A dirty bitmap on each disk's quorum
+// records that. Each begins before a flush of the replica, and is never cleared. So blocks that are not in it are identical even if the
+// replica's host loses power. The first precedes the latch, and rotation.go adds the others. The firmware's variables have none: they
+// are always copied in full.
 
 // since begins the names of the bitmaps. The replica's generation follows it.
 const since = "since"
@@ -49,11 +50,14 @@ func Changed(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generatio
 	}
 	dirty, err := bitmaps(ctx, q)
 	for _, d := range all {
-		n, there := dirty[d.changes(generation)]
-		if !there {
+		versions, most := dirty.versions(d.changes(generation)), int64(0)
+		if len(versions) == 0 {
 			return 0, false, err
 		}
-		bytes += n
+		for _, b := range versions {
+			most = max(most, dirty[b])
+		}
+		bytes += most
 	}
 	return bytes, len(all) > 0, err
 }
@@ -71,10 +75,12 @@ func (d Disk) changes(generation int) qmp.Bitmap {
 	return b
 }
 
-// bitmaps returns the dirty bytes of each bitmap.
-func bitmaps(ctx context.Context, q protect.QEMU) (map[qmp.Bitmap]int64, error) {
+// dirtyBytes has all bitmaps, with how much each has recorded.
+type dirtyBytes map[qmp.Bitmap]int64
+
+func bitmaps(ctx context.Context, q protect.QEMU) (dirtyBytes, error) {
 	nodes, err := q.QueryNamedBlockNodes(ctx)
-	all := map[qmp.Bitmap]int64{}
+	all := dirtyBytes{}
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
 			all[qmp.Bitmap{Node: n.Name, Name: b.Name}] = b.DirtyBytes
@@ -88,7 +94,7 @@ func Forget(ctx context.Context, q protect.QEMU, except int) error {
 	nodes, err := q.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {
 		for _, b := range n.Bitmaps {
-			if err == nil && strings.HasPrefix(b.Name, since) && b.Name != Changes("", except).Name {
+			if _, stays := versionOf(b.Name, Changes("", except).Name); err == nil && strings.HasPrefix(b.Name, since) && !stays {
 				err = qmp.IgnoreRefusal(q.Do(ctx, qmp.Bitmap{Node: n.Name, Name: b.Name}.Remove()))
 			}
 		}
@@ -111,9 +117,13 @@ func changesBelow(node string, bytes uint64, generation int) qmp.Bitmap {
 // TrackBelow copies the changes of a generation to libvirt's nodes, and makes QEMU record them there, too. Call it before Remove,
 // or before a disk leaves the Quorum of an older version.
 func TrackBelow(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) error {
+	known, err := bitmaps(ctx, q)
+	if err != nil {
+		return err
+	}
 	return eachDisk(ctx, q, tracked(disks), func(g protect.Graph, d Disk) error {
 		for _, node := range g.Chain(d.Image) {
-			if err := inherit(ctx, q, changesBelow(node, d.Bytes, generation), d.changes(generation)); err != nil {
+			if err := inherit(ctx, q, changesBelow(node, d.Bytes, generation), known.versions(d.changes(generation))...); err != nil {
 				return err
 			}
 		}
@@ -132,7 +142,19 @@ func TrackAbove(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, genera
 	})
 }
 
-// inherit adds a bitmap that begins with the changes in another one. QEMU refuses if it exists, or if the other does not.
-func inherit(ctx context.Context, q protect.QEMU, b, from qmp.Bitmap) error {
-	return qmp.IgnoreRefusal(q.Transaction(ctx, b.Add(), b.Merge(from)))
+// inherit adds a bitmap that begins with the changes in others, if there are any. QEMU refuses if it exists, or if another does not.
+func inherit(ctx context.Context, q protect.QEMU, b qmp.Bitmap, from ...qmp.Bitmap) error {
+	if len(from) == 0 {
+		return nil
+	}
+	return qmp.IgnoreRefusal(q.Transaction(ctx, unite(b, from)...))
+}
+
+// unite returns the actions that add a bitmap with all that others have.
+func unite(b qmp.Bitmap, from []qmp.Bitmap) []qmp.Action {
+	actions := []qmp.Action{b.Add()}
+	for _, other := range from {
+		actions = append(actions, b.Merge(other))
+	}
+	return actions
 }

@@ -56,9 +56,8 @@ func StartResync(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft
 	var actions []qmp.Action
 	for _, d := range all {
 		j := qmp.Copy{Job: r.id(job, d), Source: r.id(view, d), Target: r.id(target, d), Speed: r.share(d, all)}
-		changes, what := Changes(d.Name, r.Since), qmp.Bitmap{Node: j.Source, Name: send}
-		if _, there := known[changes]; there {
-			actions = append(actions, what.Add(), what.Merge(changes), j.Backup(send))
+		if changes := known.versions(Changes(d.Name, r.Since)); len(changes) > 0 {
+			actions = append(append(actions, unite(qmp.Bitmap{Node: j.Source, Name: send}, changes)...), j.Backup(send))
 		} else {
 			actions = append(actions, j.Backup(""))
 		}

@@ -1,0 +1,66 @@
+package note_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect/mirror/note"
+)
+
+type files map[string]ft.FileStamp
+
+func (f files) stamp(_ context.Context, file string) (ft.FileStamp, error) {
+	if s, there := f[file]; there {
+		return s, nil
+	}
+	return ft.FileStamp{}, errors.New("no regular file")
+}
+
+func TestANoteOutlastsOnlyAnOrderlyShutdown(t *testing.T) {
+	dir := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	open := func(boot string, want int) *note.Store {
+		t.Helper()
+		s, err := note.Open(dir, boot, files{}.stamp)
+		if must(err); len(s.All(ft.RolePrimary)) != want {
+			t.Fatalf("in boot %s there are the notes %v, want %d", boot, s.All(ft.RolePrimary), want)
+		}
+		return s
+	}
+	n := note.Note{Role: ft.RolePrimary, Generation: 1}
+	s := open("1", 0)
+	must(errors.Join(s.Put("early", n), s.Put("used", n), s.Drop("used")))
+	s = open("1", 1) // the agent was restarted
+	must(errors.Join(s.ShutDown(), s.Put("late", n)))
+	open("2", 2)
+	open("3", 0) // after a power cut
+	open("2", 0)
+}
+
+func TestANoteFitsOnlyTheSameFiles(t *testing.T) {
+	was := ft.FileStamp{Inode: 1, Bytes: 2, Modified: 3}
+	n := note.Note{Files: files{"top": was, "base": was}}
+	for name, base := range map[string]ft.FileStamp{"": was, "replaced": {Inode: 9, Bytes: 2, Modified: 3}, "grown": {Inode: 1, Bytes: 9, Modified: 3}, "written": {Inode: 1, Bytes: 2, Modified: 9}, "gone": {}} {
+		now := files{"top": was, "base": base}
+		if name == "gone" {
+			delete(now, "base")
+		}
+		s, err := note.Open(t.TempDir(), "1", now.stamp)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Check(t.Context(), n); (err == nil) != (name == "") {
+			t.Errorf("base %q: %v", name, err)
+		}
+		if s.Check(t.Context(), note.Note{}) == nil {
+			t.Error("a note without files fits")
+		}
+	}
+}

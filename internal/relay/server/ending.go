@@ -1,0 +1,163 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"ftagent/internal/relay"
+)
+
+// QEMU's bitmaps end with its process, but the relay has seen each write. So it can say what a replica lacks when the guest has ended.
+// Nothing of this is stored: the next relay does not know, and the disks are compared.
+
+// backlog is a set of blocks of a disk. The zero value is empty.
+type backlog struct {
+	spans   []span
+	unknown bool // it may have any block
+}
+
+const (
+	blockBytes = 64 << 10
+	// maxSpans bounds the memory of a backlog, and the time that the agent takes to hand one to QEMU.
+	maxSpans = 4096
+)
+
+func (b *backlog) add(spans ...span) {
+	for _, s := range spans {
+		if b.unknown {
+			return
+		}
+		b.spans = append(b.spans, span{s.from / blockBytes * blockBytes, (s.to + blockBytes - 1) / blockBytes * blockBytes})
+		if len(b.spans) >= 2*maxSpans {
+			b.compact()
+		}
+	}
+}
+
+func (b *backlog) merge(other backlog) {
+	if other.unknown {
+		*b = other
+	}
+	b.add(other.spans...)
+}
+
+// addEntry adds what a replica may lack if it never confirms an entry.
+func (b *backlog) addEntry(e *entry) {
+	if b.merge(e.covers); e.writes() {
+		b.add(e.parts...)
+	}
+}
+
+// compact sorts the spans, and joins those that touch. It gives up if too many are left.
+func (b *backlog) compact() {
+	slices.SortFunc(b.spans, func(x, y span) int { return cmp.Compare(x.from, y.from) })
+	joined := b.spans[:0]
+	for _, s := range b.spans {
+		if last := len(joined) - 1; last >= 0 && s.from <= joined[last].to {
+			joined[last].to = max(joined[last].to, s.to)
+		} else {
+			joined = append(joined, s)
+		}
+	}
+	if b.spans = joined; len(joined) > maxSpans {
+		*b = backlog{unknown: true}
+	}
+}
+
+// lacks returns what the link's replica would lack after a power cut.
+func (l *link) lacks() *backlog {
+	b := new(backlog)
+	b.merge(l.unflushed)
+	for _, e := range l.queue {
+		b.addEntry(e)
+	}
+	return b
+}
+
+// rememberLeft goes on recording what a replica lacks that was just released, if the guest has no other. links were those of its disks.
+func (g *guest) rememberLeft(r relay.Replica, links []*link) {
+	if _, other := g.newestLatched(); other || !r.Latched {
+		return
+	}
+	g.forgetLeft()
+	g.left = r.Generation
+	for _, l := range links {
+		if r.Holds(l.disk) {
+			g.exports[l.disk].missed = l.lacks()
+		}
+	}
+}
+
+func (g *guest) forgetLeft() {
+	g.left = 0
+	for _, e := range g.exports {
+		e.missed = nil
+	}
+}
+
+func (g *guest) newestLatched() (relay.Replica, bool) {
+	for _, r := range slices.Backward(g.Replicas) {
+		if r.Latched {
+			return r, true
+		}
+	}
+	return relay.Replica{}, false
+}
+
+const (
+	// partWithin is how long QEMU may take to end after it has disconnected. One that takes longer may write without the relay.
+	partWithin = 5 * time.Second
+	// partEvery is how often its process is looked at meanwhile. QEMU may write to the header of an image as it closes that, and the
+	// image must be no newer than the last look that found the process.
+	partEvery = time.Millisecond
+)
+
+// part notes that QEMU has disconnected from a disk in order. After the last one it watches the process end.
+func (g *guest) part(e *export) {
+	began := time.Now()
+	e.parted = began
+	for _, other := range g.exports {
+		if other.parted.IsZero() {
+			return
+		}
+	}
+	g.server.work.Go(func() {
+		tick := time.NewTicker(partEvery)
+		defer tick.Stop()
+		for over := false; !over && time.Since(began) < partWithin; <-tick.C {
+			g.checkProcess()
+			g.mu.Lock()
+			over = g.ended || g.gone
+			g.mu.Unlock()
+		}
+	})
+}
+
+// ending returns the guest's Ending, or nil.
+func (g *guest) ending() *relay.Ending {
+	r, latched := g.newestLatched()
+	if !g.ended || len(g.exports) == 0 || r.Sole { // then it is the guest's own disk that lacks writes
+		return nil
+	}
+	end := &relay.Ending{Alive: g.alive, Generation: g.left, Lacks: map[string][]relay.Span{}}
+	for disk, e := range g.exports {
+		lacks := e.missed
+		if latched {
+			if end.Generation, lacks = r.Generation, nil; r.Holds(disk) {
+				lacks = g.link(r.Generation, disk).lacks()
+			}
+		}
+		if lacks == nil || e.parted.IsZero() || g.alive.Sub(e.parted) >= partWithin {
+			return nil
+		}
+		if lacks.compact(); lacks.unknown {
+			return nil
+		}
+		end.Lacks[disk] = []relay.Span{}
+		for _, s := range lacks.spans {
+			end.Lacks[disk] = append(end.Lacks[disk], relay.Span{Offset: s.from, Length: min(s.to, g.Disks[disk]) - s.from})
+		}
+	}
+	return end
+}

@@ -1,0 +1,299 @@
+//go:build lab
+
+package lab
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+const (
+	// fullBytes is the size of each disk in this test, all of which has data. fewBytes is what a QEMU may read or write of one if it
+	// does not go through all of it: that includes its own files.
+	fullBytes = 64 * mib
+	fewBytes  = fullBytes / 4
+)
+
+// A cost is what it takes to protect a guest again.
+type cost int
+
+const (
+	unread   cost = iota // neither host reads the disk
+	compared             // both do, and little is sent
+	noCopy               // little is sent
+)
+
+// Guests end and start in all ways, and nobody types protect. Each time their replicas are equal to their disks afterwards. After an
+// orderly end, neither host has read the disks.
+//
+//test:long-debian13
+func TestACleanEndCostsNothing(t *testing.T) {
+	clearProtected()
+	lab(t, "mend")
+	stand(t)
+	lab(t, "guests", "clear")
+	defer func() {
+		if err := errors.Join(labErr("down"), labErr("up")); err != nil {
+			t.Error(err)
+		}
+	}()
+	lab(t, "agent", "all", "start")
+	settled(t, "host-a")
+	var b batch
+	for i, format := range []string{"raw", "qcow2"} {
+		b = append(b, &row{shape: &shape{drives: []drive{vda(format)}}, number: i, name: "clean-" + format, host: firstHost})
+	}
+	b.each(t, "create", (*row).createFull)
+	step := func(name string, want cost, some batch, event func(t *testing.T)) {
+		ok := t.Run(name, func(t *testing.T) {
+			event(t)
+			some.each(t, "protected", func(r *row) error { return r.costs(t, want) })
+			for _, r := range b {
+				if r.err != nil {
+					t.Fatalf("%s: %v\n%s", r.name, r.err, r.logs())
+				}
+			}
+		})
+		if !ok {
+			t.FailNow()
+		}
+	}
+	all := func(some batch, steps ...func(*row) error) func(*testing.T) {
+		return func(t *testing.T) { some.each(t, "the event", inTurn(steps...)) }
+	}
+	write, off, on := (*row).writeSome, (*row).destroy, (*row).start
+
+	step("its owner starts it again", unread, b, all(b, write, off, on))
+	step("it writes before its replica has joined", unread, b, func(t *testing.T) {
+		must(t, "pause", "--reason", "test")
+		all(b, off, (*row).startSeen, write)(t)
+		must(t, "resume")
+	})
+	step("all hosts are shut down in order", unread, b, func(t *testing.T) {
+		all(b, write)(t)
+		lab(t, "shutdown", string(replicaHost))
+		all(b, write)(t)
+		lab(t, "shutdown", string(firstHost))
+		shutDownTheRest(t)
+		lab(t, "up")
+		lab(t, "agent", "all", "start")
+	})
+	step("its image is written while it is off", compared, b, all(b, off, (*row).writeOffline, on))
+	step("its replica is written while it is off", compared, b[:1], all(b[:1], off, (*row).writeToReplica, on))
+	step("its QEMU is killed", compared, b, all(b, write, (*row).kill, on))
+	step("it runs once without an agent", compared, b, func(t *testing.T) {
+		all(b, off, (*row).noted)(t)
+		lab(t, "agent", string(firstHost), "stop")
+		all(b, on, write, off)(t)
+		lab(t, "agent", string(firstHost), "start")
+		all(b, on)(t)
+	})
+	step("its host loses power after its end", compared, b, func(t *testing.T) {
+		all(b, off, (*row).noted)(t)
+		lab(t, "crash", string(firstHost))
+		lab(t, "hostup", string(firstHost))
+		lab(t, "agent", string(firstHost), "start")
+	})
+	step("it is restarted again", unread, b, all(b, off, on))
+	step("an outage after much was written", unread, b, func(t *testing.T) {
+		all(b, (*row).writeHalf, (*row).rotated)(t)
+		lab(t, "crash", string(replicaHost))
+		all(b, write)(t)
+		lab(t, "hostup", string(replicaHost))
+		lab(t, "agent", string(replicaHost), "start")
+	})
+	qcow2 := b[1:]
+	step("an internal snapshot", noCopy, qcow2, all(qcow2, backedUp("snapshot-create-as", "one")))
+	step("it is reverted while it is off", compared, qcow2, all(qcow2, (*row).revertOffline))
+	step("blockresize", noCopy, b, all(b, (*row).grow))
+	step("blockcommit", noCopy, qcow2, all(qcow2,
+		func(r *row) error { return r.overlay("--no-metadata") }, write, backedUp("blockcommit", "vda", "--active", "--shallow", "--pivot")))
+}
+
+func inTurn(steps ...func(*row) error) func(*row) error {
+	return func(r *row) error {
+		for _, step := range steps {
+			if err := step(r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+func shutDownTheRest(t *testing.T) {
+	var all sync.WaitGroup
+	for _, h := range slices.DeleteFunc(slices.Clone(hosts), func(h ft.HostID) bool { return h == firstHost || h == replicaHost }) {
+		all.Go(func() {
+			if err := labErr("shutdown", string(h)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	all.Wait()
+}
+
+// createFull makes a guest whose disk is full of data, and protects it. Its qcow2 image is written to as it is closed, as those of
+// virt-manager are.
+func (r *row) createFull() error {
+	d := r.shape.drives[0]
+	r.disks = []*model{{drive: d, sectors: slices.Repeat([]byte{oldData}, fullBytes/sector)}}
+	image, options := r.imageOn(r.host), map[string]string{"raw": "preallocation=off", "qcow2": "lazy_refcounts=on"}
+	_, err := outputOf("qemu-img", "create", "-f", d.format, "-o", options[d.format], image, fmt.Sprint(fullBytes))
+	_, err2 := outputOf("qemu-io", "-f", d.format, "-c", "write "+extent{0, fullBytes, oldData}.String(), image)
+	doc, err3 := plainXML(r)
+	if err := errors.Join(err, err2, err3, r.define(doc), r.do([]string{"autostart", r.name}), r.start()); err != nil {
+		return err
+	}
+	protect := func() error { return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes") }
+	if err := soon(protect); err != nil { // the leader may not have seen its start yet
+		return err
+	}
+	return r.inSync(0)
+}
+
+func (r *row) imageOn(h ft.HostID) string {
+	return outside(h, r.image(r.disks[0].drive, r.disks[0].format))
+}
+
+// costs waits until the guest is protected again, and checks what that has taken. Its replica's QEMU is always a new process.
+func (r *row) costs(t *testing.T, want cost) error {
+	began := time.Now()
+	if err := r.inSync(r.generation); err != nil {
+		return err
+	}
+	took := time.Since(began).Round(100 * time.Millisecond)
+	here, _, err := r.traffic(r.host)
+	there, sent, err2 := r.traffic(r.replica)
+	if err := errors.Join(err, err2); err != nil {
+		return err
+	}
+	said := fmt.Sprintf("protected after %v: %d KiB read by the guest's QEMU, %d KiB by its replica's, %d KiB sent", took, here>>10, there>>10, sent>>10)
+	t.Log(r.name, said)
+	if sent > fewBytes || want == unread && max(here, there) > fewBytes || want == compared && there < fullBytes/2 || r.replica != replicaHost {
+		return fmt.Errorf("%s to %s", said, r.replica)
+	}
+	return r.equalsItsReplica()
+}
+
+func (r *row) equalsItsReplica() error {
+	m := r.disks[0]
+	if _, err := r.qemuIO(m, "flush"); err != nil {
+		return err
+	}
+	_, err := outputOf("qemu-img", "compare", "-U", "-f", m.format, "-F", m.format, r.imageOn(r.host), r.imageOn(r.replica))
+	return err
+}
+
+// writeSome is write, without reading the disk.
+func (r *row) writeSome() error {
+	r.rounds++
+	return r.writeRound(r.disks[0], r.value(0))
+}
+
+// traffic returns how much the guest's QEMU on a host has read and written, of files.
+func (r *row) traffic(h ft.HostID) (read, written int, err error) {
+	out, err := outputOf("./lab", "exec", string(h), "sh", "-c", fmt.Sprintf("cat /proc/$(cat /run/libvirt/qemu/%s.pid)/io", r.name))
+	if err == nil {
+		_, err = fmt.Sscanf(out, "rchar: %d\nwchar: %d", &read, &written)
+	}
+	return read, written, err
+}
+
+func (r *row) destroy() error { return r.do([]string{"destroy", r.name}) }
+
+func (r *row) kill() error {
+	if _, err := outputOf("./lab", "exec", string(r.host), "sh", "-c", fmt.Sprintf("kill -9 $(cat /run/libvirt/qemu/%s.pid)", r.name)); err != nil {
+		return err
+	}
+	return soon(func() error {
+		if state, err := r.virsh("domstate", r.name); err != nil || state != "shut off" {
+			return errors.Join(err, fmt.Errorf("it is %s", state))
+		}
+		return nil
+	})
+}
+
+func (r *row) noteOn(h ft.HostID) error {
+	uuid, err := r.virsh("domuuid", r.name)
+	if err != nil {
+		return err
+	}
+	return soon(func() error { _, err := os.Stat(outside(h, "/var/lib/ftagent/note-"+uuid+".json")); return err })
+}
+
+func (r *row) noted() error { return r.noteOn(r.host) }
+
+// bitmaps waits until the description of QEMU's nodes has a match, and none for another expression.
+func (r *row) bitmaps(with, without string) error {
+	return soon(func() error {
+		out, err := r.virsh("qemu-monitor-command", r.name, `{"execute":"query-named-block-nodes","arguments":{"flat":true}}`)
+		if err == nil && (!regexp.MustCompile(with).MatchString(out) || regexp.MustCompile(without).MatchString(out)) {
+			err = fmt.Errorf("want bitmaps with %s and without %s: %s", with, without, out)
+		}
+		return err
+	})
+}
+
+// startSeen starts the guest, and takes as long as a firmware would.
+func (r *row) startSeen() error {
+	return errors.Join(r.start(), r.bitmaps(`"since\d+\.libvirt`, `"since\.start`))
+}
+
+// rotated waits until no bitmap has a MiB.
+func (r *row) rotated() error { return r.bitmaps(`"since\d+-\d+"`, `"count":\d{7}`) }
+
+func (r *row) writeHalf() error {
+	half := extent{fullBytes / 2, fullBytes / 2, r.value(1)}
+	_, err := r.qemuIO(r.disks[0], "write "+half.String())
+	return err
+}
+
+func (r *row) writeOffline() error {
+	e := extent{20 * mib, sector, r.value(1)}
+	_, err := outputOf("qemu-io", "-f", r.disks[0].format, "-c", "write "+e.String(), r.imageOn(r.host))
+	return err
+}
+
+// writeToReplica changes a raw replica behind the back of its QEMU.
+func (r *row) writeToReplica() error {
+	if err := r.noteOn(r.replica); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(r.imageOn(r.replica), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte{1}, 21*mib)
+	return errors.Join(err, f.Close())
+}
+
+// revertOffline takes the image back to its snapshot, from which the guest's last writes differ.
+func (r *row) revertOffline() error {
+	if err := errors.Join(r.writeSome(), r.destroy()); err != nil {
+		return err
+	}
+	_, err := outputOf("qemu-img", "snapshot", "-a", "one", r.imageOn(r.host))
+	return errors.Join(err, r.start())
+}
+
+// backedUp runs virsh for the guest by ftctl backup.
+func backedUp(command string, args ...string) func(*row) error {
+	return func(r *row) error {
+		return typed(append([]string{"backup", r.name, "--", "virsh", "-c", libvirtOf(r.host), command, r.name}, args...)...)
+	}
+}
+
+func (r *row) grow() error {
+	m := r.disks[0]
+	m.sectors = append(m.sectors, make([]byte, 8*mib/sector)...)
+	return backedUp("blockresize", m.target, fmt.Sprintf("%dB", m.size()))(r)
+}
