@@ -18,6 +18,8 @@ The rack has its power back. The six agents go on until Ctrl-C. In another termi
   alias ftctl='%s --socket %s'
   alias power='%s -power %s'
 
+  ftctl guests                         which guests would you lose tonight?
+  ftctl status shop                    is it safe, and how do you know?
   ftctl doctor                         is anything wrong?
   ftctl drill --all                    what the loss of each rack would do
   ftctl explain vm-1                   why its secondary is where it is

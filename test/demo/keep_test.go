@@ -45,7 +45,7 @@ func TestKeptDemo(t *testing.T) {
 }
 
 // storyOfReadme matches what README.md shows of the demo. There, … stands for anything. Times and spaces may differ, and
-// the host of the first replica.
+// the host of the new replica.
 func storyOfReadme(t *testing.T) *regexp.Regexp {
 	t.Helper()
 	readme, err := os.ReadFile("../../README.md")
@@ -53,7 +53,7 @@ func storyOfReadme(t *testing.T) *regexp.Regexp {
 	if shown, _, _ = strings.Cut(shown, "```"); err != nil || !strings.Contains(shown, "protected again") {
 		t.Fatalf("README.md has no story: %v", err)
 	}
-	loose := strings.NewReplacer("…\n", ".*", "host-a", "host-[abef]").Replace(regexp.QuoteMeta(shown))
+	loose := strings.NewReplacer("…\n", ".*", "host-e", "host-[ef]").Replace(regexp.QuoteMeta(shown))
 	loose = regexp.MustCompile(`\d[\d.\\]* ?s\b`).ReplaceAllString(loose, `[0-9.m]+\x20?s`)
 	return regexp.MustCompile("(?s)" + regexp.MustCompile(` +`).ReplaceAllString(loose, " +"))
 }

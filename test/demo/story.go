@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -22,6 +21,8 @@ const (
 	shop     = "shop"
 	shopHost = "host-d"
 	shopRack = "fd2"
+	// firstReplica does not vote. While the rack is dark, a guest on one of the two remaining voters is rightly called degraded.
+	firstReplica = "host-b"
 )
 
 // rackHosts returns the hosts of the shop's rack.
@@ -87,10 +88,13 @@ func (s story) protect(ctx context.Context) error {
 	if err := until(ctx, "the leader's knowledge of "+shop, known); err != nil {
 		return err
 	}
-	if err := s.show(ctx, "protect "+shop+" --kind mirror --yes"); err != nil {
+	if err := s.show(ctx, "protect "+shop+" --kind mirror --to "+firstReplica+" --yes"); err != nil {
 		return err
 	}
 	if err := s.await(ctx, "its protection", protected); err != nil {
+		return err
+	}
+	if err := s.show(ctx, "status "+shop); err != nil {
 		return err
 	}
 	said, err := s.buy(ctx)
@@ -115,7 +119,7 @@ func (s story) failOver(ctx context.Context) error {
 	}
 	s.say("5. After %.1f s it is protected again, in the third rack.\n#    (The leader first waits for further losses: here for %s, by default for %v.)",
 		time.Since(began).Seconds(), brakeWithin, config.Default().Auto.BrakeWithin)
-	return s.show(ctx, "pairs "+shop)
+	return s.show(ctx, "guests")
 }
 
 // say prints a sentence of the story, as a comment between its commands.
@@ -208,32 +212,25 @@ func settled(s ft.Status) error {
 	return nil
 }
 
-// protected wants the shop to have a replica that is in sync, in another rack.
+// protected wants the shop to be what ftctl guests calls so.
 func protected(s ft.Status) error {
-	p := shopIn(s)
-	switch {
-	case p.Protection == nil || p.Primary == nil || p.Secondary == nil:
-		return errors.New(shop + " has no replica")
-	case p.Protection.State != ft.ProtectionProtected || p.Status != ft.PairCompliant:
-		return fmt.Errorf("%s is %v and %v: %s", shop, p.Protection.State, p.Status, p.Protection.Reason)
+	if g := shopIn(s); g.State != ft.ServiceRunning || g.Protection != ft.CoverProtected {
+		return fmt.Errorf("%s is %q and %q: %s", shop, g.State, g.Protection, g.Reason)
 	}
 	return nil
 }
 
 // protectedElsewhere is protected, without the shop's first rack.
 func protectedElsewhere(s ft.Status) error {
-	if err := protected(s); err != nil {
-		return err
-	}
-	if p := shopIn(s); slices.Contains(rackHosts(), p.Primary.Host) || slices.Contains(rackHosts(), p.Secondary.Host) {
+	if g := shopIn(s); slices.Contains(rackHosts(), g.Host) || slices.Contains(rackHosts(), g.Replica) {
 		return fmt.Errorf("%s still counts on rack %s", shop, shopRack)
 	}
-	return nil
+	return protected(s)
 }
 
-func shopIn(s ft.Status) (line ft.PairLine) {
-	if i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == shop }); i >= 0 {
-		line = s.Pairs[i]
+func shopIn(s ft.Status) (line ft.GuestLine) {
+	if i := slices.IndexFunc(s.Guests, func(g ft.GuestLine) bool { return g.Name == shop }); i >= 0 {
+		line = s.Guests[i]
 	}
 	return line
 }
