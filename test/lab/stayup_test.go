@@ -162,7 +162,14 @@ func (g *latchedGuest) startsAfterAnother(t *testing.T) {
 	const first, image = "web-first", "/var/lib/libvirt/images/web-first.qcow2"
 	lab(t, "exec", string(g.host), "sh", "-ec", "qemu-img create -q -f qcow2 "+image+" 8M; virsh -q pool-refresh default")
 	define(t, g.host, first, "--disk", image+":qcow2")
-	g.ftctl(t, "protect", first, "--kind", "mirror", "--to", string(g.replica), "--priority", "5", "--yes")
+	protect := []string{"protect", first, "--kind", "mirror", "--to", string(g.replica), "--priority", "5", "--yes"}
+	eventually(t, time.Minute, "the leader to see "+first+" run", func() error {
+		if _, errs, code := ftctl(t, g.at, append(protect, "--dry-run")...); code != 0 {
+			return errors.New(errs)
+		}
+		return nil
+	})
+	g.ftctl(t, protect...)
 	g.copied(t, first, g.replica)
 	g.ftctl(t, "protect", upgradedName, "--priority", "9", "--after", first)
 	order := regexp.MustCompile(fmt.Sprintf(`1 +%s +%[2]s +5 +-\n +2 +%[3]s +%[2]s +9 +%[1]s\n`, first, g.replica, upgradedName))
