@@ -44,6 +44,7 @@ func TestOrderOfAShutdown(t *testing.T) {
 		{"ftagent.service", "Wants", "ftagent-relay.service"},
 		{"ftagent.service", "Wants", "ftagent-shutdown.service"},
 		{"ftagent.service", "After", "ftagent-relay.service"},
+		{"ftagent.service", "After", "polkit.service"},
 		{"ftagent-shutdown.service", "After", "ftagent.service"},
 		{"ftagent-shutdown.service", "After", "libvirt-guests.service"},
 		{"ftagent.service", "Before", "libvirt-guests.service"},
