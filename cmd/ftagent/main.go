@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/agent"
 	"ftagent/internal/build"
 	"ftagent/internal/config"
+	"ftagent/internal/help"
 	"ftagent/internal/text"
 	"ftagent/internal/virt"
 )
@@ -27,11 +28,7 @@ import (
 // version is set by make and packages: -ldflags "-X main.version=1.2.3".
 var version string
 
-func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, os.Stderr))
-}
+func main() { os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) }
 
 // The exit codes of ftagent.
 const (
@@ -83,39 +80,36 @@ func command(stdout, stderr io.Writer) *cobra.Command {
 			"SIGHUP reloads host.labels and host.cordoned; other settings wait for the next start.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return runAgent(cmd.Context(), path, stderr) },
 	}
-	validate := &cobra.Command{
+	validateCmd := &cobra.Command{
 		Use: "validate", Short: "Check the configuration and the files that it names", Args: usageArgs(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
-			c, err := load(path)
-			if err != nil {
-				return err
-			}
-			if len(c.Unknown) > 0 { // the agent starts anyway
-				return usageError{c.Unknown}
-			}
-			at, err := agent.Reach(c, nil)
-			if err != nil {
-				return usageError{fmt.Errorf("%s: %w", path, err)}
-			}
-			for _, w := range append(c.Warnings(), c.ServiceWarnings(os.DirFS("/"))...) {
-				fmt.Fprintf(stderr, "ftagent: warning: %s\n", w)
-			}
-			fmt.Fprintf(stdout, "%s: good\n", path)
-			fmt.Fprintf(stdout, "other hosts reach this one at %s, and its API at %s: %s\n", at.Gossip, at.API, at.Why)
-			return nil
-		},
+		RunE: func(*cobra.Command, []string) error { return validate(path, stdout, stderr) },
 	}
-	for _, c := range []*cobra.Command{runCmd, validate} {
+	for _, c := range []*cobra.Command{runCmd, validateCmd} {
 		c.Flags().StringVarP(&path, "config", "c", config.DefaultPath, "the configuration `file`")
 	}
-	root.AddCommand(runCmd, validate, relayCommand(stderr), recoverCommand(stdout), shutdownCommand(), &cobra.Command{
+	root.AddCommand(endsInOrder(runCmd), validateCmd, endsInOrder(relayCommand(stderr)), recoverCommand(stdout), endsInOrder(shutdownCommand()), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: usageArgs(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			fmt.Fprintf(stdout, "ftagent %s\n", root.Version)
 			return nil
 		},
 	})
+	root.InitDefaultVersionFlag()
+	root.Flags().Lookup("version").Hidden = true // the same as the command
+	help.Install(root)
 	return root
+}
+
+// endsInOrder makes SIGINT and SIGTERM end the context of a command. They end the other commands at once, whatever these wait for.
+func endsInOrder(c *cobra.Command) *cobra.Command {
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
+		defer stop()
+		c.SetContext(ctx)
+		return run(c, args)
+	}
+	return c
 }
 
 func usageArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
@@ -132,7 +126,7 @@ func parse(path string) (*config.Config, error) {
 	if path == "" {
 		return nil, usageError{fmt.Errorf("config path: missing")}
 	}
-	b, err := os.ReadFile(path)
+	b, err := text.ReadFile(path)
 	if err != nil {
 		return nil, usageError{fmt.Errorf("config: %w", err)}
 	}
@@ -180,7 +174,7 @@ func runAgent(ctx context.Context, path string, stderr io.Writer) error {
 	}
 	var keys [][]byte
 	if c.Gossip.KeyFile != "" {
-		b, err := os.ReadFile(c.Gossip.KeyFile)
+		b, err := text.ReadFile(c.Gossip.KeyFile)
 		if err == nil {
 			keys, err = config.Keyring(b)
 		}

@@ -259,7 +259,10 @@ func (a *agent) leaves(hosts []ft.HostID) (ft.Plan, error) {
 	return planner.Leave(a.now(), hosts, all)
 }
 
-func (a *agent) Apply(_ context.Context, id string, r wire.ApplyRequest) error {
+func (a *agent) Apply(ctx context.Context, id string, r wire.ApplyRequest) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	by := who(r.By)
@@ -370,7 +373,10 @@ func (a *agent) arrive(m ft.Move) {
 	}
 }
 
-func (a *agent) SetPair(_ context.Context, p wire.PairSet) error {
+func (a *agent) SetPair(ctx context.Context, p wire.PairSet) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("set", "%s=%s/%s+%s/%s", p.Name, p.Primary.Host, p.Primary.Domain, p.Secondary.Host, p.Secondary.Domain)
@@ -389,21 +395,30 @@ func (a *agent) Preflight(_ context.Context, r wire.PreflightRequest) (ft.Prefli
 	return f, nil
 }
 
-func (a *agent) SetGroup(_ context.Context, g ft.GroupSet) error {
+func (a *agent) SetGroup(ctx context.Context, g ft.GroupSet) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("group", "%s=%s keep %d", g.Name, strings.Join(g.Members, "+"), g.Keep)
 	return nil
 }
 
-func (a *agent) UnsetGroup(_ context.Context, name string) error {
+func (a *agent) UnsetGroup(ctx context.Context, name string) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("ungroup", "%s", name)
 	return nil
 }
 
-func (a *agent) UnsetPair(_ context.Context, name string) error {
+func (a *agent) UnsetPair(ctx context.Context, name string) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !slices.ContainsFunc(a.snapshot.Pairs, func(p ft.Pair) bool { return p.Name == name }) {

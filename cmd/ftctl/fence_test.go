@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/wire"
@@ -44,6 +45,9 @@ func (a *agent) Fencing(_ context.Context, h ft.HostID) (wire.FenceView, error) 
 }
 
 func (a *agent) Fence(ctx context.Context, r wire.FenceRequest) (wire.FenceView, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.FenceView{}, err
+	}
 	v, err := a.Fencing(ctx, r.Host)
 	if err != nil {
 		return v, err

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
@@ -34,7 +35,10 @@ func (a *agent) write(e ledger.Entry) error {
 	return a.ledger.Apply(4, e)
 }
 
-func (a *agent) Operate(_ context.Context, o wire.Operation) (wire.Operated, error) {
+func (a *agent) Operate(ctx context.Context, o wire.Operation) (wire.Operated, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.Operated{}, err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("operate", "%v %s", o.Do, o.Target)
@@ -176,6 +180,9 @@ func (a *agent) Voters(context.Context) (wire.Voters, error) {
 }
 
 func (a *agent) ChangeVoters(ctx context.Context, c wire.VotersChange) (wire.Voters, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.Voters{}, err
+	}
 	is, err := a.Voters(ctx)
 	is.Voters = slices.DeleteFunc(is.Voters, func(v wire.Voter) bool { return slices.Contains(c.Remove, v.Host) })
 	for _, h := range c.Add {
@@ -192,7 +199,10 @@ func (a *agent) SetVoter(context.Context, ft.HostID, wire.VoterOrder) (wire.Vote
 	return wire.VoterAnswer{}, nil
 }
 
-func (a *agent) Transfer(_ context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
+func (a *agent) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderInfo, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.LeaderInfo{}, err
+	}
 	l, err := a.Leader(context.Background())
 	if r.To == "" {
 		r.To = "host-c"

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
@@ -32,7 +33,10 @@ func (a *agent) pair(name string) *ft.Pair {
 }
 
 // Protect makes a guest of the script, guest=NAME@HOST or guest=NAME@HOST+restart, the primary of a pair.
-func (a *agent) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+func (a *agent) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.Protecting{}, err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p := a.pair(r.Guest); p != nil {
@@ -117,7 +121,10 @@ func (a *agent) stands(p ft.Pair) wire.FailoverView {
 }
 
 // StartFailover refuses like a leader, with shorter texts.
-func (a *agent) StartFailover(_ context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+func (a *agent) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.FailoverView{}, err
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.note("failover", "%s by %s force=%v drill=%v", r.Pair, who(r.By), r.Force, r.Drill)

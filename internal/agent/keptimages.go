@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,18 +24,20 @@ const keptLook = 5 * time.Second
 type keptImages struct {
 	file    string // where they are remembered
 	unused  func(ctx context.Context, image string) (bool, error)
+	backing func(ctx context.Context, image string) []string // its backing files; nil: not known
 	changed func()
 	log     zerolog.Logger
 
 	mu  sync.Mutex
 	all []string
+	on  map[string][]string // the backing files of those that Run has looked at
 }
 
 func (b *guestAPI) keptImages() []string {
 	if b.protection == nil {
 		return nil
 	}
-	return b.protection.kept.list()
+	return b.protection.kept.shown()
 }
 
 // load reads what an earlier agent has kept.
@@ -55,6 +58,38 @@ func (k *keptImages) list() []string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return slices.Clone(k.all)
+}
+
+// shown is list for people. The snapshots in an image are lost with its backing files, but other guests may use these, too.
+func (k *keptImages) shown() []string {
+	all := k.list()
+	for i, image := range all {
+		k.mu.Lock()
+		if on := k.on[image]; len(on) > 0 {
+			all[i] += " (it needs its backing files, which other guests may use, too: " + strings.Join(on, ", ") + ")"
+		}
+		k.mu.Unlock()
+	}
+	return all
+}
+
+// findBacking notes the backing files of the images. It reads each image once.
+func (k *keptImages) findBacking(ctx context.Context, images []string) {
+	on, news := map[string][]string{}, false
+	for _, image := range images {
+		files, known := k.on[image] // only this goroutine writes it
+		if !known && k.backing != nil {
+			files = k.backing(ctx, image)
+			news = news || len(files) > 0
+		}
+		on[image] = files
+	}
+	k.mu.Lock()
+	k.on = on
+	k.mu.Unlock()
+	if news {
+		k.changed()
+	}
 }
 
 // set records whether an image is kept.
@@ -85,6 +120,7 @@ func (k *keptImages) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
+		k.findBacking(ctx, k.list())
 		for _, image := range all {
 			if unused, err := k.unused(ctx, image); err == nil && !unused {
 				k.set(image, false)

@@ -27,3 +27,15 @@ func TestKeptImages(t *testing.T) {
 		}
 	})
 }
+
+// Whoever deletes the base of a kept image loses its snapshots, too.
+func TestAKeptImageIsShownWithItsBackingFiles(t *testing.T) {
+	k := &keptImages{all: []string{"/top", "/flat"}, changed: func() {}}
+	k.backing = func(_ context.Context, image string) []string {
+		return map[string][]string{"/top": {"/middle", "/base"}}[image]
+	}
+	k.findBacking(t.Context(), k.list())
+	if got, want := k.shown(), []string{"/top (it needs its backing files, which other guests may use, too: /middle, /base)", "/flat"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ftagent/internal/api"
 	"ftagent/internal/control"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
@@ -38,10 +39,16 @@ func (b *keysAPI) ChangeKeyring(ctx context.Context, r wire.KeyringRequest) (wir
 	if b.store == nil || len(b.gossipKeys) == 0 {
 		return wire.KeyringChange{}, errNoKeys
 	}
-	if b.ring().Step == wire.KeySettled {
+	begins := b.ring().Step == wire.KeySettled
+	if begins {
 		if err := b.allKnowKeys(ctx); err != nil {
 			return wire.KeyringChange{}, err
 		}
+	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.KeyringChange{}, err
+	}
+	if begins {
 		key := make([]byte, 32)
 		_, _ = rand.Read(key) // never fails
 		if err := b.takeRing(b.ring().Add(key)); err != nil {

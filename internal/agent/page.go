@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/membership"
 	"ftagent/internal/page"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -29,7 +30,7 @@ func (a *Agent) servePage(ctx context.Context) error {
 func (a *Agent) showPage(ctx context.Context) error {
 	token := ""
 	if path := a.cfg.Page.TokenFile; path != "" {
-		b, err := os.ReadFile(path)
+		b, err := text.ReadFile(path)
 		if err != nil {
 			return fmt.Errorf("page.token_file: %w", err)
 		}

@@ -82,6 +82,11 @@ func (a *Agent) buildSecondaries(p *protection) (err error) {
 		file: filepath.Join(a.cfg.Cluster.DataDir, "kept-images.json"), changed: a.reportSoon.kick, log: log,
 		unused: func(ctx context.Context, image string) (bool, error) { return protect.Unused(ctx, p.libvirt, image) },
 	}
+	if files, can := a.o.Hypervisor.(interface {
+		BackingFiles(context.Context, string) []string
+	}); can {
+		p.kept.backing = files.BackingFiles
+	}
 	p.kept.load()
 	p.secondaries, err = protect.NewSecondaries(protect.SecondariesOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Record: a.guests.record, Log: log,

@@ -34,9 +34,9 @@ func (b *guestAPI) Standalone(ctx context.Context, r wire.StandaloneRequest) (wi
 // waitOf finds a guest by the name of its pair, or else by its own.
 func (b *guestAPI) waitOf(name string) (lease.Wait, error) {
 	all := b.protection.waits()
-	i := slices.IndexFunc(all, func(w lease.Wait) bool { return w.Guest.Pair.Name == name })
+	i := slices.IndexFunc(all, func(w lease.Wait) bool { return w.Guest.Name == name })
 	if i < 0 {
-		i = slices.IndexFunc(all, func(w lease.Wait) bool { return w.Guest.Name == name })
+		i = slices.IndexFunc(all, func(w lease.Wait) bool { return w.Guest.Pair.Name == name })
 	}
 	if i < 0 {
 		return lease.Wait{}, &ft.Fault{
@@ -70,7 +70,7 @@ func (a *Agent) waiting() string {
 	var names []string
 	for _, w := range a.guests.protection.waits() {
 		if w.Why != "" {
-			names = append(names, w.Guest.Pair.Name)
+			names = append(names, w.Guest.Name)
 		}
 	}
 	if len(names) == 0 {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,9 @@ import (
 
 // headerRequest is the id that an agent gave to a request that it forwards.
 const headerRequest = "X-Ftagent-Request"
+
+// headerReason is why an operator asks, escaped as in a query. Not every request has a key for that, and older agents refuse new keys.
+const headerReason = "X-Ftagent-Reason"
 
 const (
 	// auditBody limits how much of a request and its answer is read for the audit log.
@@ -79,6 +83,9 @@ func (q *inquiry) end(w *writer) {
 	what, by, reason := q.what()
 	if verb, _, _ := strings.Cut(what, " "); verb == ledger.EntryMaintain.String() && unchanged(w) {
 		return // ftctl only says, every few minutes, that it is still working on the maintenance
+	}
+	if given, err := url.QueryUnescape(q.r.Header.Get(headerReason)); err == nil && reason == "" {
+		reason = plain(given)
 	}
 	rec := wire.AuditRecord{ID: q.id, At: time.Now(), Who: c.by(by), Host: q.s.o.Host, From: q.from, What: what, Reason: reason}
 	if c.via != "" {

@@ -31,6 +31,8 @@ type Options struct {
 	Self ft.HostID
 	// Cluster returns our cluster id, if an agent asks; nil: none is sent.
 	Cluster func() ft.ClusterID
+	// Reason is why an operator asks, for the audit log; it may be empty.
+	Reason string
 	// Timeout limits each call; 0: 10 s. The caller's context may end earlier.
 	Timeout time.Duration
 	// Dial replaces the network in tests.
@@ -86,6 +88,13 @@ func newClient(o Options, where func() (string, error)) *Client {
 	return c
 }
 
+// Because returns a client with the same connections and another Options.Reason.
+func (c *Client) Because(reason string) *Client {
+	with := *c
+	with.o.Reason = reason
+	return &with
+}
+
 // Close closes the connections that are not in use.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
@@ -138,13 +147,16 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (*http.R
 		}
 		body = bytes.NewReader(b)
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+urlHost+path, body)
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+urlHost+c.pathIn(ctx, method, path), body)
 	if err != nil {
 		return nil, inputFault("%s %s: %v", method, path, err)
 	}
 	req.Header.Set("User-Agent", userAgent)
 	if in != nil {
 		req.Header.Set("Content-Type", "application/json")
+	}
+	if c.o.Reason != "" {
+		req.Header.Set(headerReason, url.QueryEscape(plain(c.o.Reason)))
 	}
 	if c.o.Self != "" {
 		req.Header.Set(headerHost, string(c.o.Self))

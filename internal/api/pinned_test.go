@@ -118,7 +118,7 @@ func TestPinned(t *testing.T) {
 	f.Answer("fault", new(ft.Fault))
 	s := &Server{o: ServerOptions{Backend: struct{ Backend }{}}}
 	for _, route := range slices.Sorted(maps.Keys(s.allRoutes())) {
-		if route == "/" { // no JSON
+		if route == "/" || strings.Contains(route, dryRunPath) { // no JSON, or that of another route
 			continue
 		}
 		if callers[route] == nil {

@@ -30,6 +30,7 @@ type action func(r *http.Request) (body any, err error)
 func (s *Server) allRoutes() map[string]route {
 	all := s.localRoutes(s.o.Backend)
 	maps.Copy(all, s.operatorRoutes(s.o.Backend))
+	addDryRuns(all)
 	for _, hosts := range []map[string]action{leaderRoutes(s.o.Backend), hostRoutes(s.o.Backend)} {
 		for pattern, do := range hosts {
 			all[pattern] = route{role: wire.AccessNone, serve: s.here(do)}
@@ -52,7 +53,7 @@ func noEndpoint(r *http.Request) (any, error) {
 // here answers on this host, whoever leads.
 func (s *Server) here(do action) http.HandlerFunc {
 	return limited(func(w http.ResponseWriter, r *http.Request) {
-		body, err := do(r)
+		body, err := dryAnswer(do(r))
 		s.answer(w, body, err)
 	})
 }

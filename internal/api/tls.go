@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -244,6 +243,6 @@ func readFile(what, name string) ([]byte, error) {
 	if name == "" {
 		return nil, fmt.Errorf("tls: %s: no file is named", what)
 	}
-	b, err := os.ReadFile(name)
+	b, err := text.ReadFile(name)
 	return text.PEMText(what, name, b, err)
 }

@@ -215,7 +215,7 @@ func fileFact(root fs.FS, kind, path string) wire.FileFact {
 	var data []byte
 	if err == nil {
 		f.Mode = uint32(st.Mode().Perm())
-		data, err = fs.ReadFile(root, name)
+		data, err = text.ReadFileIn(root, name)
 	}
 	if err == nil {
 		data, err = text.PlainText(data)

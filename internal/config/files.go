@@ -28,7 +28,7 @@ func (c *Config) checkFiles(root fs.FS, pair bool) error {
 			return nil
 		}
 		name := strings.TrimPrefix(path, "/")
-		b, err := fs.ReadFile(root, name)
+		b, err := text.ReadFileIn(root, name)
 		if err != nil {
 			m.add(key, "%v", pathError(path, err))
 			return nil
@@ -39,7 +39,7 @@ func (c *Config) checkFiles(root fs.FS, pair bool) error {
 		}
 		// 0o007 means every user of the machine. Access by a group is fine, because it may be ftagent's own.
 		if st, err := fs.Stat(root, name); secret && err == nil && st.Mode().Perm()&0o007 != 0 {
-			m.add(key, "%s is open to every user of the machine: chmod o= %s", path, path)
+			m.add(key, "%s is open to every user of the machine: chmod o= %s", path, text.Shell(path))
 		}
 		return b
 	}
@@ -58,6 +58,11 @@ func (c *Config) checkFiles(root fs.FS, pair bool) error {
 		}
 	}
 	return m.err()
+}
+
+// MistakeIn returns an error in what a setting names, with the setting's line.
+func (c *Config) MistakeIn(key string, err error) Mistake {
+	return Mistake{File: c.file, Line: c.lines[key], Key: key, Text: err.Error()}
 }
 
 // pathError uses the path from the configuration, because fs.FS drops the leading slash.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
@@ -177,11 +178,17 @@ func (c *Core) holds(v *ft.View) string {
 
 // confirm releases the brake, if it is on, because an operator has confirmed that the hosts are lost. It returns the
 // hosts.
-func (c *Core) confirm() string {
+func (c *Core) confirm(ctx context.Context) (string, error) {
+	defer c.o.Wake()
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	was := c.brake
-	c.brake, c.confirmed = "", was != ""
-	c.mu.Unlock()
-	c.o.Wake()
-	return was
+	if was == "" {
+		return "", nil
+	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return "", err
+	}
+	c.brake, c.confirmed = "", true
+	return was, nil
 }

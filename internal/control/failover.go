@@ -67,7 +67,7 @@ func (c *Core) Judge(pair string) (j Judgement, err error) {
 	p, record := leader.Judge(c.o.Now(), state, v, pair), state.Ledger.ServeRecord(pair)
 	j.Verdict, j.Status = p, wire.FailoverView{
 		Pair: pair, Mode: c.o.FailoverMode, Record: record,
-		To: p.Failover.To, Unsafe: p.Unsafe, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: c.trouble(record),
+		To: p.Failover.To, Unsafe: p.Unsafe, Passes: p.Passes, Insist: p.Insist, Look: p.Look, Changes: p.Changes, Alive: p.Alive, Trouble: c.trouble(record),
 	}
 	if protected := v.ProtectedPair(pair); protected != nil {
 		j.Status.Protection = &protected.Protection

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 )
 
 // SetGroup makes guests a group, or changes one. Each member's metadata describe the whole group, and the newest count. So a
@@ -166,7 +167,7 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 			switch {
 			case g.Name != domain:
 			case found != nil && found.UUID != g.UUID:
-				return nil, "", input("there is a guest %s on %s and on %s: name it as %s/%s", domain, at, hv.Host, at, domain)
+				return nil, "", input("there is a guest %s on %s and on %s: name it as %s", domain, at, hv.Host, text.Shell(string(at)+"/"+domain))
 			case found == nil || g.State.Active():
 				found, at = g, hv.Host
 			}
@@ -179,6 +180,9 @@ func guestNamed(v *ft.View, name string) (*ft.Guest, ft.HostID, error) {
 }
 
 func (l *Controller) setGroup(ctx context.Context, s groupHalf, m *ft.GroupMark) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
 	err := l.peers.SetGroup(ctx, s.host, s.uuid, m)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
@@ -89,6 +90,9 @@ func (b API) Transfer(ctx context.Context, r wire.TransferRequest) (wire.LeaderI
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(b.Host) + " is the only voter: no other host can lead", Hint: "ftctl voters add"}
 	case r.To != "" && !b.IsAlive(r.To):
 		return wire.LeaderInfo{}, &ft.Fault{Code: ft.FaultRefused, Text: string(r.To) + " is not alive: it cannot lead", Hint: "see ftctl hosts"}
+	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.LeaderInfo{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()

@@ -1,25 +1,29 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/clock"
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 )
 
-// Write writes an entry that is not part of a step to the ledger, with the time and our term.
+// Write writes an entry that is not part of a step to the ledger, with the time and our term. A dry run ends here.
 func (c *Core) Write(ctx context.Context, e ledger.Entry) error {
 	c.mu.Lock()
 	e.Term = c.term
 	c.mu.Unlock()
 	e.Leader, e.At = c.o.Host, c.o.Now().Truncate(time.Millisecond)
-	if err := c.mayWrite(e); err != nil {
+	e.Reason = text.Line(e.Reason)
+	if err := cmp.Or(c.mayWrite(e), api.StopDryRun(ctx)); err != nil {
 		return err
 	}
 	if err := c.propose(ctx, e); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -21,9 +22,9 @@ func (l *Controller) offer(ctx context.Context, v *ft.View, guest ft.Pair) (to f
 }
 
 // asPair returns an unpaired guest as the pair that it will become, by default in lock-step.
-func asPair(host ft.HostID, g ft.Guest, separation ft.Level, by ft.SeparateBy) ft.Pair {
+func asPair(name string, host ft.HostID, g ft.Guest, separation ft.Level, by ft.SeparateBy) ft.Pair {
 	return ft.Pair{
-		Name: ft.PairName(g.Name), Mechanism: ft.MechanismCOLO, Separation: separation, SeparateBy: by, Demand: g.Demand, CopyGiB: g.CopyGiB,
+		Name: name, Mechanism: ft.MechanismCOLO, Separation: separation, SeparateBy: by, Demand: g.Demand, CopyGiB: g.CopyGiB,
 		Primary: &ft.Half{Domain: g.Name, Host: host, UUID: g.UUID},
 	}
 }
@@ -79,10 +80,10 @@ func (l *Controller) notThere(ctx context.Context, v *ft.View, guest ft.Pair, vi
 // planNewProcess plans the migration of an unpaired guest at an operator's request.
 func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.PlanRequest) (ft.Plan, error) {
 	wish := *r.Migrate
-	if v.ProtectedPair(wish.Guest) != nil {
+	if protectedAs(v, wish.Guest) != nil {
 		return ft.Plan{}, &ft.Fault{
 			Code: ft.FaultRefused, Text: fmt.Sprintf("%s is the primary of a pair, and these are not migrated", wish.Guest),
-			Hint: "ftctl unprotect " + wish.Guest + " makes it an ordinary guest again",
+			Hint: "ftctl unprotect " + text.Shell(wish.Guest) + " makes it an ordinary guest again",
 		}
 	}
 	host, g, err := found(v, wire.ProtectRequest{Guest: wish.Guest})
@@ -92,7 +93,7 @@ func (l *Controller) planNewProcess(ctx context.Context, v *ft.View, r wire.Plan
 	if wish.Host == "" || v.Host(wish.Host) == nil {
 		return ft.Plan{}, noHost(v, wish.Host)
 	}
-	guest := asPair(host, g, wish.Separation, wish.SeparateBy)
+	guest := asPair(newPairNames(v).of(g), host, g, wish.Separation, wish.SeparateBy)
 	if wish.Kind.OneGuest() {
 		guest.Mechanism = wish.Kind
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
@@ -45,7 +46,7 @@ func (b API) Operate(ctx context.Context, o wire.Operation) (wire.Operated, erro
 		ledger.EntryFence, ledger.EntryFenceResult, ledger.EntryLedger, ledger.EntryNotified, ledger.EntryVoters:
 		err = input("%q is not a valid operation: want pause, resume, cordon, uncordon, drain, undrain, cancel, forget-host or maintain", o.Do)
 	}
-	if err == nil {
+	if err == nil && api.StopDryRun(ctx) == nil {
 		l.log.Info().Stringer("do", o.Do).Str("target", is.Target).Str("by", o.By).Str("reason", o.Reason).Bool("changed", is.Changed).Msg("operator")
 	}
 	return is, err
@@ -95,7 +96,10 @@ func underWay(run *ft.Run, until string) string {
 
 func (l *Controller) resume(ctx context.Context, o wire.Operation) (wire.Operated, error) {
 	committed := l.Voter.Ledger()
-	brake := l.confirm()
+	brake, err := l.confirm(ctx)
+	if err != nil {
+		return wire.Operated{}, err
+	}
 	if committed.Controls.Pause == nil && brake != "" {
 		return wire.Operated{Changed: true, Text: "resumed, though " + brake}, nil
 	}

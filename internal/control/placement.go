@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"ftagent/internal/ft"
@@ -40,6 +41,26 @@ func (l *Controller) noPlace(ctx context.Context, v *ft.View, guest ft.Pair, to 
 		}
 	}
 	return first
+}
+
+// hasPlace returns an error if no plan would give a secondary to a guest that is to become a pair. to is as for noPlace.
+func hasPlace(v *ft.View, guest ft.Pair, to ft.HostID) error {
+	s := v.Snapshot
+	if guest.Mechanism.Has(ft.LockStep) {
+		guest.Demand, guest.CacheMiB = guest.Demand.OfSecondary(), guest.Demand.MemoryMiB
+	}
+	s.Pairs = append(slices.Clip(s.Pairs), guest)
+	plan, err := planner.Plan(s.Sorted(), planner.Options{Protect: planner.ProtectOptions{Pairs: []string{guest.Name}, Host: to, Only: true}})
+	switch {
+	case err == nil && (len(plan.Moves) > 0 || len(plan.Unresolved) == 0):
+		return nil
+	case v.Unsettled != "":
+		return &ft.Fault{Code: ft.FaultUnavailable, Text: "the view is not settled: " + v.Unsettled, Hint: "try again in a moment", NotApplied: true}
+	case err != nil:
+		return input("%v", err)
+	}
+	u := plan.Unresolved[0]
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s gets no secondary: %s", guest.Primary.Domain, u.Reason), Hint: u.Remedy, NotApplied: true}
 }
 
 // chosen returns the host that a plan gives a pair's new secondary; empty: none.

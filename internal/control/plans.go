@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/planner"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -73,7 +74,7 @@ func deleted(v *ft.View, pair string) error {
 	at, name := p.Secondary.Host, p.Secondary.Domain
 	return &ft.Fault{
 		Code: ft.FaultInput, Text: fmt.Sprintf("%s was deleted on %s, and its replica is left on %s", name, c.DeletedOn, at),
-		Hint: fmt.Sprintf("to start the guest from it, type ftctl failover %s --force; to delete it, too, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", pair, at, name, name),
+		Hint: fmt.Sprintf("to start the guest from it, type ftctl failover %s --force; to delete it, too, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", pair, at, text.Shell(name), text.Shell(name)),
 	}
 }
 

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -21,26 +23,25 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		return wire.Protecting{}, err
 	}
 	v := l.viewOfRunning(ctx, r)
-	if i := slices.IndexFunc(v.Snapshot.Pairs, func(p ft.Pair) bool {
-		return p.Mechanism.OneGuest() && p.Primary != nil && p.Primary.Domain == r.Guest
-	}); i >= 0 {
-		r.Guest = v.Snapshot.Pairs[i].Name
+	if r.To != "" && v.Host(r.To) == nil {
+		return wire.Protecting{}, noHost(&v, r.To)
 	}
-	c := v.ProtectedPair(r.Guest)
-	lostMetadata := c != nil && c.LostMetadata // somebody has replaced its definition: the pair begins again
+	c := protectedAs(&v, r.Guest)
 	switch {
-	case c != nil && !lostMetadata && r.Start != (wire.StartWish{}):
-		return l.reorder(ctx, &v, r)
-	case c != nil && !lostMetadata:
-		return l.protectAgain(ctx, &v, r)
+	case c == nil:
+	case c.LostMetadata: // somebody has replaced its definition: the pair begins again
+		r.Guest = cmp.Or(nameOf(&v, c.UUID), r.Guest)
+	case r.Start != (wire.StartWish{}):
+		return l.reorder(ctx, &v, c.Pair, r)
+	default:
+		return l.protectAgain(ctx, &v, c.Pair, r)
 	}
 	host, g, err := found(&v, r)
 	if err != nil {
 		return wire.Protecting{}, err
 	}
-	name, err := pairName(&v, g, lostMetadata)
-	if err != nil {
-		return wire.Protecting{}, err
+	if p := ft.PairByName(v.Snapshot.Pairs, g.Name); p != nil && !p.Mechanism.OneGuest() { // its name would hide the guest's
+		return wire.Protecting{}, input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
 	}
 	if r.Kind, err = l.kind(r.Kind); err != nil {
 		return wire.Protecting{}, err
@@ -48,14 +49,16 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if r.RequireWatchdog && !r.Kind.Has(ft.DiskReplica) {
 		return wire.Protecting{}, input("--require-watchdog is for mirrored guests")
 	}
-	pair := asPair(host, g, r.Separation, r.SeparateBy)
-	pair.Mechanism = r.Kind
+	pair := asPair(newPairNames(&v).of(g), host, g, r.Separation, r.SeparateBy)
+	if pair.Mechanism = r.Kind; c != nil {
+		pair.Name = c.Pair
+	}
 	read, err := l.protectable(ctx, &v, pair, r.To)
 	if err != nil {
 		return wire.Protecting{}, err
 	}
-	is := wire.Protecting{Pair: name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
-	if is.Start, err = l.wantedStart(&v, name, ft.StartOrder{}, r.Start); err != nil {
+	is := wire.Protecting{Pair: pair.Name, Kind: r.Kind, Host: host, Restart: read.Restart, Why: read.Why, Notes: protectNotes(read, host)}
+	if is.Start, err = l.wantedStart(&v, pair.Name, ft.StartOrder{}, r.Start); err != nil {
 		return is, err
 	}
 	if r.Check {
@@ -64,13 +67,16 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 		}
 		return is, nil
 	}
+	if err := hasPlace(&v, pair, r.To); err != nil && c == nil {
+		return is, err
+	}
 	return is, l.makePrimary(ctx, &v, is, g, r)
 }
 
 // makePrimary begins a pair in the ledger, and then in the guest's metadata.
 func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protecting, g ft.Guest, r wire.ProtectRequest) error {
 	name, host := is.Pair, is.Host
-	before, err := l.beginAgain(ctx, v, host, g)
+	before, err := l.beginAgain(ctx, v, name, host, g)
 	if err != nil {
 		return unwritten(err, "the pair begins")
 	}
@@ -85,21 +91,6 @@ func (l *Controller) makePrimary(ctx context.Context, v *ft.View, is wire.Protec
 	}
 	l.log.Info().Str("pair", name).Str("guest", g.Name).Str("host", string(host)).Stringer("kind", r.Kind).Str("by", r.By).Msg("guest is the primary of a pair")
 	return nil
-}
-
-// pairName returns the name of the pair that a guest is to become. Unless the guest has lost its metadata, no pair may have it.
-func pairName(v *ft.View, g ft.Guest, lostMetadata bool) (string, error) {
-	name := ft.PairName(g.Name)
-	switch p := ft.PairByName(v.Snapshot.Pairs, name); {
-	case name == "":
-		return "", input("guest: %v: it cannot be the name of a pair; rename the guest", ft.CheckName(g.Name))
-	case p == nil || lostMetadata:
-		return name, nil
-	case name != g.Name:
-		return "", input("the pair of guest %q would have the name of another one, %s: rename the guest", g.Name, name)
-	default:
-		return "", input("there is a %v pair %s already: unset it first", p.Mechanism, p.Name)
-	}
 }
 
 // kind returns the kind of protection that was asked for, or else protect.kind.
@@ -126,8 +117,8 @@ func (l *Controller) protectable(ctx context.Context, v *ft.View, pair ft.Pair, 
 // beginAgain prepares the ledger for a new pair. If there was a pair with that name, its record is replaced. A lost host
 // may still have a secondary of the same guest: beginAgain returns its generation, outdates it, and the new pair
 // counts on from there.
-func (l *Controller) beginAgain(ctx context.Context, v *ft.View, host ft.HostID, g ft.Guest) (before int, err error) {
-	committed, pair := l.Voter.Ledger(), ft.PairName(g.Name)
+func (l *Controller) beginAgain(ctx context.Context, v *ft.View, pair string, host ft.HostID, g ft.Guest) (before int, err error) {
+	committed := l.Voter.Ledger()
 	w := committed.ServeRecord(pair)
 	if w.UUID == g.UUID && !w.Replicated {
 		before = max(w.Generation, w.Served, w.Guest.Generation)
@@ -175,9 +166,10 @@ func newestGeneration(v *ft.View, uuid string) (newest int) {
 }
 
 // protectAgain answers for a guest that is already the primary of a pair.
-func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.ProtectRequest) (wire.Protecting, error) {
+func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (wire.Protecting, error) {
+	name, word := r.Guest, text.Shell(r.Guest)
 	for _, p := range v.Snapshot.Pairs {
-		if p.Name != r.Guest {
+		if p.Name != pair {
 			continue
 		}
 		if p.Conflict != "" || p.Primary == nil {
@@ -185,13 +177,13 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.Protec
 		}
 		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {
-			return is, input("%s is a %v pair: end that first with ftctl unprotect %s", p.Name, p.Mechanism, p.Name)
+			return is, input("%s is a %v pair: end that first with ftctl unprotect %s", name, p.Mechanism, word)
 		}
 		if r.Separation != ft.LevelUnset && r.Separation != p.Separation || len(r.SeparateBy) > 0 && !slices.Equal(r.SeparateBy, p.SeparateBy) {
-			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", p.Name, p.Name)
+			return is, input("%s is protected already, and keeps its separation: to change it, end that first with ftctl unprotect %s", name, word)
 		}
 		if r.RequireWatchdog && !v.ProtectedPair(p.Name).Protection.RequireWatchdog {
-			return is, input("%s is protected already, without --require-watchdog: to change that, end it first with ftctl unprotect %s", p.Name, p.Name)
+			return is, input("%s is protected already, without --require-watchdog: to change that, end it first with ftctl unprotect %s", name, word)
 		}
 		if c := v.ProtectedPair(p.Name); c != nil && c.Protection.State == ft.ProtectionUnprotected {
 			is.Secondary = nil // the ledger has outdated it, and the guest's host has yet to report that
@@ -203,7 +195,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, r wire.Protec
 		read, err := l.readGuest(ctx, v, p.Primary.Host, g, p.Mechanism)
 		is.Notes = protectNotes(read, p.Primary.Host)
 		if is.Restart, is.Why = read.Restart, read.Why; is.Restart {
-			is.Stays = fmt.Sprintf("it is the primary of a pair, and these are not migrated; ftctl unprotect %s makes it an ordinary guest", p.Name)
+			is.Stays = fmt.Sprintf("it is the primary of a pair, and these are not migrated; ftctl unprotect %s makes it an ordinary guest", word)
 		}
 		return is, err
 	}
@@ -221,7 +213,7 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 	late := time.After(shortPause)
 	for {
 		v := l.View()
-		c := v.ProtectedPair(r.Guest)
+		c := protectedAs(&v, r.Guest)
 		if (c == nil || !c.LostMetadata) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
 				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
@@ -274,7 +266,7 @@ func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: ft.PairName(g.Name), UUID: g.UUID}
+	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: cmp.Or(ft.PairName(g.Name), g.UUID), UUID: g.UUID}
 	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key
 		req.Kind = kind
 	}

@@ -25,11 +25,11 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	if r.Kind, err = l.kind(r.Kind); err != nil {
 		return wire.ProtectAll{}, err
 	}
-	x := unpaired{v: &v, r: r, named: map[string][]ft.HostID{}}
+	x := unpaired{v: &v, r: r, names: newPairNames(&v), named: map[string][]ft.HostID{}}
 	for h := range v.Hosts {
 		for _, g := range v.Hosts[h].Guests {
 			if g.State.Active() {
-				x.named[ft.PairName(g.Name)] = append(x.named[ft.PairName(g.Name)], v.Hosts[h].Host)
+				x.named[g.Name] = append(x.named[g.Name], v.Hosts[h].Host)
 			}
 		}
 	}
@@ -52,8 +52,10 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 type unpaired struct {
 	v     *ft.View
 	r     wire.ProtectAllRequest
-	named map[string][]ft.HostID // the hosts with an active guest, by the name that its pair would have
+	names pairNames
+	named map[string][]ft.HostID // the hosts with an active guest, by its name
 	all   []wire.Protectable
+	as    []string  // for each of all, the name of its pair
 	pairs []string  // the pairs that exist
 	toBe  []ft.Pair // the pairs that would be made
 }
@@ -62,34 +64,35 @@ type unpaired struct {
 func (x *unpaired) host(h int) {
 	host := &x.v.Snapshot.Hosts[h]
 	wanted := func(name string) bool { return x.r.Guest == "" || x.r.Guest == name }
-	add := func(p wire.Protectable) {
+	add := func(p wire.Protectable, pair string) {
 		p.Host, p.Domain = host.Name, host.Domain(x.v.Snapshot.Policy.Separation)
 		if p.Why != "" && p.State != wire.ProspectOff || slices.Contains(x.r.Without, p.Guest) {
 			p.State = wire.ProspectCannot
 		}
-		x.all = append(x.all, p)
+		x.all, x.as = append(x.all, p), append(x.as, pair)
 	}
 	for i := range x.v.Snapshot.Pairs {
 		p := &x.v.Snapshot.Pairs[i]
-		if !lacksSecondary(p) || p.Primary.Host != host.Name || !wanted(p.Name) {
+		if !lacksSecondary(p) || p.Primary.Host != host.Name || !wanted(p.Name) && !wanted(p.Primary.Domain) {
 			continue
 		}
-		add(wire.Protectable{Guest: p.Name, Kind: p.Mechanism, MemoryMiB: p.GuestMiB(), DiskGiB: p.CopyGiB, Paired: true})
-		if !slices.Contains(x.r.Without, p.Name) {
+		add(wire.Protectable{Guest: p.Primary.Domain, Kind: p.Mechanism, MemoryMiB: p.GuestMiB(), DiskGiB: p.CopyGiB, Paired: true}, p.Name)
+		if !slices.Contains(x.r.Without, p.Primary.Domain) {
 			x.pairs = append(x.pairs, p.Name)
 		}
 	}
 	for _, g := range x.v.Hosts[h].Guests {
-		if g.Pair != nil || !wanted(g.Name) || !g.State.Active() && len(x.named[ft.PairName(g.Name)]) > 0 { // an old definition that was left behind
+		if g.Pair != nil || !wanted(g.Name) || !g.State.Active() && len(x.named[g.Name]) > 0 { // an old definition that was left behind
 			continue
 		}
 		p := wire.Protectable{Guest: g.Name, Kind: x.r.Kind, MemoryMiB: g.Demand.MemoryMiB, DiskGiB: g.CopyGiB}
 		if p.Why, p.Remedy = x.whyNot(host, &g); !g.State.Active() {
 			p.State = wire.ProspectOff
 		}
-		add(p)
+		pair := x.names.of(g)
+		add(p, pair)
 		if p.Why == "" && !slices.Contains(x.r.Without, g.Name) {
-			x.toBe = append(x.toBe, toBe(host.Name, g, x.r))
+			x.toBe = append(x.toBe, toBe(pair, host.Name, g, x.r))
 		}
 	}
 }
@@ -102,7 +105,7 @@ func lacksSecondary(p *ft.Pair) bool {
 
 // whyNot returns the reason why a guest cannot be protected, however much room there is; empty if it can.
 func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
-	switch at := x.named[ft.PairName(g.Name)]; {
+	switch at := x.named[g.Name]; {
 	case host.State != ft.StateAlive:
 		return fmt.Sprintf("%s is %v", host.Name, host.State), ""
 	case host.Unable.Why(x.r.Kind) != "":
@@ -111,19 +114,15 @@ func (x *unpaired) whyNot(host *ft.Host, g *ft.Guest) (why, remedy string) {
 		return "its metadata are malformed: " + g.PairError, "write them again with ftctl pair set"
 	case g.State != ft.GuestRunning:
 		return fmt.Sprintf("it is %v", g.State), "start it"
-	case ft.PairName(g.Name) == "":
-		return fmt.Sprintf("its name cannot be the name of a pair: %v", ft.CheckName(g.Name)), "rename it"
 	case len(at) > 1:
-		return fmt.Sprintf("there is a guest %s on %s and on %s", ft.PairName(g.Name), at[0], at[1]), "rename one"
-	case ft.PairByName(x.v.Snapshot.Pairs, ft.PairName(g.Name)) != nil:
-		return "another pair has its name", "ftctl pairs " + ft.PairName(g.Name)
+		return fmt.Sprintf("there is a guest %s on %s and on %s", g.Name, at[0], at[1]), "rename one"
 	}
 	return "", ""
 }
 
 // toBe returns an unpaired guest as the pair that it would become.
-func toBe(host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
-	p := asPair(host, g, r.Separation, r.SeparateBy)
+func toBe(name string, host ft.HostID, g ft.Guest, r wire.ProtectAllRequest) ft.Pair {
+	p := asPair(name, host, g, r.Separation, r.SeparateBy)
 	if p.Mechanism = r.Kind; r.Kind.Has(ft.LockStep) {
 		p.Demand, p.CacheMiB = g.Demand.OfSecondary(), g.Demand.MemoryMiB
 	}
@@ -145,7 +144,7 @@ func (x *unpaired) placed() (wire.ProtectAll, error) {
 		if g.State != wire.ProspectCan {
 			continue
 		}
-		s := slots[ft.PairName(g.Guest)]
+		s := slots[x.as[i]]
 		g.To, g.ToDomain, g.Why, g.Common = s.Host, domains[s.Host], s.Why, s.Common
 		if s.Host == "" {
 			g.State = wire.ProspectCannot

@@ -22,8 +22,10 @@ func (l *Controller) wantedStart(v *ft.View, pair string, was ft.StartOrder, wis
 	if wish.After != nil {
 		var pairs []string
 		for _, guest := range *wish.After {
-			name := ft.PairName(guest)
-			if name != pair && v.ProtectedPair(name) == nil {
+			name := pair // it cannot wait for itself, and is told so below
+			if c := protectedAs(v, guest); c != nil {
+				name = c.Pair
+			} else if ft.PairName(guest) != pair {
 				return was, input("--after %q: there is no such protected guest", guest)
 			}
 			pairs = append(pairs, name)
@@ -46,19 +48,19 @@ func (l *Controller) setStart(ctx context.Context, pair string, order ft.StartOr
 }
 
 // reorder is protectAgain with changes to the guest's order. These are all that can be done for a guest that is down, which has no Host.
-func (l *Controller) reorder(ctx context.Context, v *ft.View, r wire.ProtectRequest) (is wire.Protecting, err error) {
-	is.Pair = r.Guest
-	if p := ft.PairByName(v.Snapshot.Pairs, r.Guest); p == nil || p.Primary != nil {
-		if is, err = l.protectAgain(ctx, v, r); err != nil {
+func (l *Controller) reorder(ctx context.Context, v *ft.View, pair string, r wire.ProtectRequest) (is wire.Protecting, err error) {
+	is.Pair = pair
+	if p := ft.PairByName(v.Snapshot.Pairs, pair); p == nil || p.Primary != nil {
+		if is, err = l.protectAgain(ctx, v, pair, r); err != nil {
 			return is, err
 		}
 	}
-	record := l.record(r.Guest)
+	record := l.record(pair)
 	if record.Count == 0 {
-		return is, &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger has no record of " + r.Guest + " yet", Hint: "try again when it runs", NotApplied: true}
+		return is, &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger has no record of " + pair + " yet", Hint: "try again when it runs", NotApplied: true}
 	}
-	if is.Start, err = l.wantedStart(v, r.Guest, record.Start, r.Start); err != nil || r.Check {
+	if is.Start, err = l.wantedStart(v, pair, record.Start, r.Start); err != nil || r.Check {
 		return is, err
 	}
-	return is, l.setStart(ctx, r.Guest, is.Start)
+	return is, l.setStart(ctx, pair, is.Start)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ftagent/internal/api"
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/leader"
@@ -197,6 +198,9 @@ func (c *Core) restore(ctx context.Context, m leader.Restore) {
 
 // setPair writes the metadata of a guest; nil removes them.
 func (c *Core) setPair(ctx context.Context, half ft.Half, m *ft.PairMark) error {
+	if err := api.StopDryRun(ctx); err != nil {
+		return err
+	}
 	limit := metadataTimeout
 	if m == nil {
 		limit = unsetTimeout

@@ -37,6 +37,9 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 			return s, &ft.Refusal{Code: ft.RefusedBusy, Detail: fmt.Sprintf("the replica of %s is being made or moved: %v", r.Pair, err)}
 		}
 	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return s, err
+	}
 	ask := wire.SuspendReplication{Suspension: s, SecondaryRef: wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: p.Primary.UUID,
 	}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/api"
 	"ftagent/internal/config"
 	"ftagent/internal/consensus"
 	"ftagent/internal/ft"
@@ -294,6 +295,8 @@ func (s *voterChanger) renew(ctx context.Context, h ft.HostID) error {
 		return late
 	case !now.Spares(h):
 		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("without %s, too few voters would be up", h), Hint: "see ftctl voters"}
+	case api.StopDryRun(ctx) != nil:
+		return api.StopDryRun(ctx)
 	case h == s.Host:
 		if err := s.Voter.Transfer(ctx, ""); err != nil {
 			return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s leads, and cannot hand over: %v", h, err), Hint: "ftctl leader transfer HOST, then try again"}

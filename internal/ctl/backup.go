@@ -12,6 +12,8 @@ import (
 
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
+	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
 )
 
@@ -41,13 +43,11 @@ func (a *app) backupCommand() *cobra.Command {
 			}
 			return oneArg("GUEST")(c, args)
 		},
-
-		ValidArgsFunction: a.complete(pairNames),
 	}
 	c.Flags().BoolVar(&begin, "begin", false, "suspend the mirroring, and return")
 	c.Flags().BoolVar(&end, "end", false, "resume the mirroring")
 	c.Flags().DurationVar(&hold, "for", hold, "with --begin: resume after this `TIME` without --end, at most 1d")
-	return a.runs(c, func(ctx context.Context, args []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		command := args[1:]
 		switch {
 		case len(command) == 0 && !begin && !end:
@@ -77,21 +77,40 @@ func (a *app) backup(ctx context.Context, name string, command []string, hold ti
 	if err != nil {
 		return err
 	}
-	if name, err = pairNamed(s, name); err != nil {
+	p, err := workflow.Lookup(s, name)
+	switch {
+	case err != nil:
 		return err
-	}
-	p := workflow.PairOf(s, name)
-	switch suspends := p != nil && p.Mechanism.Has(ft.Suspendable); {
-	case !suspends && p != nil && p.Mechanism.OneGuest(): // QEMU refuses this work for it, too
-		return &ft.Fault{Code: ft.FaultRefused, Text: name + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + name}
-	case !suspends && len(command) == 0:
+	case p != nil && p.Mechanism.Has(ft.Suspendable):
+		return a.suspend(ctx, cl, *p, command, hold)
+	case p != nil && p.Mechanism.OneGuest(): // QEMU refuses this work for it, too
+		return &ft.Fault{Code: ft.FaultRefused, Text: name + " is a COLO pair: libvirt cannot change its disks while it is protected", Hint: "ftctl unprotect " + text.Shell(name)}
+	case len(command) == 0:
 		return a.Result(ft.Suspension{}, name+" is not a mirrored guest: nothing to do")
-	case !suspends:
-		return a.runCommand(ctx, command)
-	case len(command) > 0:
-		return a.runner(cl).Backup(ctx, name, command[0], func() error { return a.runCommand(ctx, command) })
+	case a.dry:
+		return a.would(ft.Suspension{}, "%s is not a mirrored guest: %s would just run", name, command[0])
 	}
-	held, err := a.runner(cl).Suspend(ctx, name, hold)
+	return a.runCommand(ctx, command)
+}
+
+// suspend is backup for a mirrored guest.
+func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairLine, command []string, hold time.Duration) error {
+	r, name := a.runner(cl), workflow.NameOf(p)
+	request := errorOf(cl.Suspend, wire.SuspendRequest{Pair: p.Name, ForS: int64(hold / time.Second)})
+	switch {
+	case a.dry && len(command) > 0:
+		if err := a.tryOut(ctx, request); err != nil && !workflow.Busy(err) { // Backup waits for that
+			return err
+		}
+		return a.would(ft.Suspension{}, "%s would be unprotected while %s runs, and then be resynced", name, command[0])
+	case a.dry && hold > 0:
+		return a.preview(ctx, request, ft.Suspension{}, "%s would be unprotected for at most %v, and then be resynced", name, hold)
+	case a.dry:
+		return a.preview(ctx, request, ft.Suspension{}, "the resync of %s would begin", name)
+	case len(command) > 0:
+		return r.Backup(ctx, p.Name, command[0], func() error { return a.runCommand(ctx, command) })
+	}
+	held, err := r.Suspend(ctx, p.Name, hold)
 	if err != nil {
 		return err
 	}

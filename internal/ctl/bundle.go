@@ -24,6 +24,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/snapshot"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
 )
@@ -143,7 +144,7 @@ func (b *bundle) collect(ctx context.Context) error {
 
 // configuration returns this host's configuration, and tells the scrubber the secrets that it names.
 func (b *bundle) configuration() []byte {
-	data, err := os.ReadFile(b.a.o.ConfigFile)
+	data, err := text.ReadFile(b.a.o.ConfigFile)
 	if err != nil {
 		b.lacks("ftagent.toml", err)
 		return nil
@@ -167,7 +168,7 @@ func (b *bundle) configuration() []byte {
 	for _, pattern := range files {
 		names, _ := filepath.Glob(pattern) // a malformed pattern matches no file
 		for _, name := range names {
-			if secret, err := os.ReadFile(name); err == nil {
+			if secret, err := text.ReadFile(name); err == nil {
 				b.scrub.secret(secret)
 			}
 		}

@@ -47,7 +47,7 @@ its certificate the day after it returns.`,
 	}
 	c.Flags().BoolVar(&due, "due", false, "renew only certificates past two thirds of their lifetime")
 	authorityFlag(c, &dir)
-	return a.runs(c, func(ctx context.Context, args []string) error { return a.patientMachine().Renew(ctx, dir, due, args) })
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error { return a.patientMachine().Renew(ctx, dir, due, args) })
 }
 
 func (a *app) caRotateCommand() *cobra.Command {
@@ -70,7 +70,7 @@ that is given up must join again. Nothing changes until all agents are new enoug
 	}
 	authorityFlag(c, &dir)
 	c.Flags().StringSliceVar(&without, "without", nil, "do not wait for these `HOSTS` or operators")
-	return a.runs(c, func(ctx context.Context, _ []string) error { return a.patientMachine().Rotate(ctx, dir, without) })
+	return a.runs(a.changeFlags(c), func(ctx context.Context, _ []string) error { return a.patientMachine().Rotate(ctx, dir, without) })
 }
 
 func (a *app) caWithdrawCommand() *cobra.Command {
@@ -88,7 +88,7 @@ have stopped its agent and deleted its old files.`,
 		Args:    oneArg("HOST"),
 	}
 	authorityFlag(c, &dir)
-	return a.runs(c, func(ctx context.Context, args []string) error { return a.machine().Withdraw(ctx, dir, args[0]) })
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error { return a.machine().Withdraw(ctx, dir, args[0]) })
 }
 
 func authorityFlag(c *cobra.Command, dir *string) {
@@ -130,7 +130,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 	f.BoolVar(&libvirt, "libvirt", false, "write the files of libvirt and QEMU")
 	f.StringVar(&role, "role", "", "for a person or a program with this `ROLE`: viewer, operator or admin")
 	complete(c, "role", []string{"viewer", "operator", "admin"})
-	return a.runs(c, func(_ context.Context, args []string) error {
+	return a.runs(a.changeFlags(c), func(_ context.Context, args []string) error {
 		if role != "" {
 			var is wire.Access
 			if err := is.UnmarshalText([]byte(role)); err != nil {
@@ -154,7 +154,7 @@ as soon as the new one is used. libvirt and QEMU accept them until they expire.`
 }
 
 func (a *app) caInstallCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.runs(a.changeFlags(&cobra.Command{
 		Use:   "install",
 		Short: "Write this host's newest certificate and keys to the configured files",
 		Long: `The agent uses a new certificate or gossip key at once, but may only store it in its
@@ -163,7 +163,7 @@ It also replaces this host's older certificates for libvirt and QEMU below /etc/
 packages run it automatically, as root.`,
 		Example: "  ftctl ca install",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error { return a.machine().Install(ctx) })
+	}), func(ctx context.Context, _ []string) error { return a.machine().Install(ctx) })
 }
 
 // keysTimeout is the timeout for a request that asks every host several times.
@@ -199,7 +199,17 @@ returns. Nothing changes until all agents are new enough.`,
 		Args: noArgs,
 	}
 	c.Flags().StringSliceVar(&without, "without", nil, "do not wait for these `HOSTS`")
-	return a.runs(c, func(ctx context.Context, _ []string) error { return a.patientMachine().RotateGossipKey(ctx, without) })
+	return a.runs(a.changeFlags(c), func(ctx context.Context, _ []string) error {
+		m := a.patientMachine()
+		if !a.dry {
+			return m.RotateGossipKey(ctx, without)
+		}
+		cl, err := a.cluster()
+		if err != nil {
+			return err
+		}
+		return a.preview(ctx, errorOf(cl.ChangeKeyring, wire.KeyringRequest{}), struct{}{}, "all hosts would get a new gossip key")
+	})
 }
 
 // patientMachine is machine for a command that asks every host several times.

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/roster"
+	"ftagent/internal/text"
 )
 
 // verdict is a state of the monitoring-plugin convention. Its value is the exit code.
@@ -87,13 +88,14 @@ func (a *app) unknown(why string) error {
 }
 
 // pronounce prints a verdict. A monitoring system reads stdout and the exit code.
-func (a *app) pronounce(v verdict, text string, more []string, data string) error {
-	out := fmt.Sprintf("FTAGENT %v - %s", v, strings.ReplaceAll(text, "|", "/"))
+func (a *app) pronounce(v verdict, summary string, more []string, data string) error {
+	line := func(s string) string { return strings.ReplaceAll(text.Line(s), "|", "/") }
+	out := fmt.Sprintf("FTAGENT %v - %s", v, line(summary))
 	if data != "" {
 		out += " | " + data
 	}
 	for _, m := range more {
-		out += "\n" + strings.ReplaceAll(m, "|", "/")
+		out += "\n" + line(m)
 	}
 	if err := a.Write([]byte(out + "\n")); err != nil {
 		return err

@@ -91,7 +91,7 @@ choose 1, 2, 3 or 5 hosts, which may join later. "ftctl voters" changes them.`,
 	}
 	addHostFlags(c, &h)
 	c.Flags().StringSliceVar(&voters, "voters", nil, "`HOSTS` that elect the leader (default: the leader chooses)")
-	return a.runs(c, func(ctx context.Context, _ []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, _ []string) error {
 		if err := a.completeHost(ctx, &h); err != nil {
 			return err
 		}
@@ -104,8 +104,9 @@ func (a *app) clusterInviteCommand() *cobra.Command {
 	var listen, address string
 	var hosts int
 	c := &cobra.Command{
-		Use:   "invite [HOST...]",
-		Short: "Print a token with which hosts can join",
+		Use:               "invite [HOST...]",
+		ValidArgsFunction: a.complete(deadHosts), // the others are new
+		Short:             "Print a token with which hosts can join",
 		Long: `Prints a token, and waits until the named hosts have joined with it or it has expired.
 Each host can use it once. Without names, the token binds itself to the name of the first
 host that uses it (with --hosts N: of the first N), so treat it like a password. Ctrl-C
@@ -125,7 +126,7 @@ old host become invalid. The name of a live host cannot be used again.`,
 	f.IntVar(&hosts, "hosts", 1, "let `N` hosts join")
 	f.StringVar(&listen, "listen", ":"+setup.JoinPort, "listen on `ADDRESS:PORT`")
 	f.StringVar(&address, "address", "", "`IP` address of this host for the new hosts (default: that of gossip)")
-	return a.runs(c, func(ctx context.Context, names []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, names []string) error {
 		if lifetime <= 0 || hosts < 1 {
 			return usage(c, "--for %v, --hosts %d: want more than 0", lifetime, hosts)
 		}
@@ -165,7 +166,7 @@ stay. Run it as root on a host that is not in a cluster.`,
 	}
 	addHostFlags(c, &h)
 	a.configFlag(c)
-	return a.runs(c, func(ctx context.Context, args []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		t, err := pki.ParseToken(args[0])
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
@@ -183,7 +184,7 @@ stay. Run it as root on a host that is not in a cluster.`,
 // machine returns what writes the keys and the configuration of this machine.
 func (a *app) machine() *setup.Machine {
 	return &setup.Machine{
-		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr,
+		ConfigFile: a.o.ConfigFile, Root: a.o.Root, Version: a.o.Version, Stdout: a.Stdout, Stderr: a.Stderr, DryRun: a.dry,
 		Connect: func() (setup.Cluster, error) { return a.cluster() }, Start: a.o.Start, ReloadLibvirt: a.o.ReloadLibvirt,
 	}
 }

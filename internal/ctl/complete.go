@@ -2,32 +2,79 @@ package ctl
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/workflow"
 )
 
 // completeTimeout limits how long a shell waits for names. In a longer time a person has typed them.
 const completeTimeout = 2 * time.Second
 
-// complete offers names from the cluster for a command's first argument.
-func (a *app) complete(names func(context.Context, Cluster) ([]string, error)) cobra.CompletionFunc {
+// names returns what a shell may offer.
+type names func(context.Context, Cluster) ([]string, error)
+
+// complete offers names from the cluster for a command's arguments, one kind for each. The last kind goes on if the command takes many.
+func (a *app) complete(kinds ...names) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		if len(args) > 0 {
+		many := strings.Contains(c.Use, "...") && !strings.Contains(c.Use, " {-- ")
+		if len(args) >= len(kinds) && !many {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		ctx, cancel := context.WithTimeout(c.Context(), completeTimeout)
-		defer cancel()
-		var all []string
-		if cl := a.optional(); cl != nil {
-			all, _ = names(ctx, cl) // without an answer there are none
+		if all, _ := c.Flags().GetBool("all"); all { // without that flag, it is false
+			return a.offer(c, drainTargets)
 		}
-		return all, cobra.ShellCompDirectiveNoFileComp
+		return a.offer(c, kinds[min(len(args), len(kinds)-1)])
 	}
+}
+
+func (a *app) offer(c *cobra.Command, kind names) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(c.Context(), completeTimeout)
+	defer cancel()
+	var all []string
+	if cl := a.optional(); cl != nil {
+		all, _ = kind(ctx, cl) // without an answer there are none
+	}
+	return slices.DeleteFunc(all, func(name string) bool { return text.Line(name) != name }), cobra.ShellCompDirectiveNoFileComp
+}
+
+// offerNames completes what the help of c and of the commands below it calls GUEST or HOST, unless they do that themselves.
+func (a *app) offerNames(c *cobra.Command) {
+	kinds := map[string]names{"GUEST": guestNames, "HOST": hostNames, "HOSTS": hostNames, "HOST|LEVEL=NAME": drainTargets, "LEVEL=NAME": drainTargets}
+	var args []names
+	for _, word := range strings.Fields(c.Use)[1:] {
+		kind := kinds[strings.TrimPrefix(strings.Trim(word, "[]."), "--all|")]
+		if kind == nil {
+			break
+		}
+		args = append(args, kind)
+	}
+	if c.ValidArgsFunction == nil && len(args) > 0 {
+		c.ValidArgsFunction = a.complete(args...)
+	}
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if word, _ := pflag.UnquoteUsage(f); kinds[word] != nil {
+			// The only error is that the flag has a completion already.
+			_ = c.RegisterFlagCompletionFunc(f.Name, func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+				return a.offer(c, kinds[word])
+			})
+		}
+	})
+	for _, sub := range c.Commands() {
+		a.offerNames(sub)
+	}
+}
+
+func guestNames(ctx context.Context, c Cluster) ([]string, error) {
+	s, err := c.Status(ctx)
+	return workflow.GuestNames(s), err
 }
 
 func hostNames(ctx context.Context, c Cluster) (all []string, err error) {
@@ -51,6 +98,12 @@ func deadHosts(ctx context.Context, c Cluster) (all []string, err error) {
 func pairNames(ctx context.Context, c Cluster) ([]string, error) {
 	s, err := c.Status(ctx)
 	return workflow.PairNames(s), err
+}
+
+func pairsAndPlaces(ctx context.Context, c Cluster) ([]string, error) {
+	pairs, err := pairNames(ctx, c)
+	places, _ := drainTargets(ctx, c) // it has the same error
+	return append(pairs, places...), err
 }
 
 // drainTargets returns the hosts, and the fault domains at the policy's level.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"ftagent/internal/config"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // DefaultSocket is where the agent of this host listens.
@@ -28,6 +28,7 @@ type Target struct {
 	Host          string // NAME[:port]; if set, TCP is used instead of Socket
 	CA, Cert, Key string // files for Host; empty: those of ftagent.toml
 	Timeout       time.Duration
+	Reason        string // why the operator asks, for its audit log
 
 	config string // ftagent.toml
 }
@@ -47,7 +48,7 @@ func (t Target) files() (config.TLS, error) {
 	if f.On() {
 		return f, nil
 	}
-	data, err := os.ReadFile(t.config)
+	data, err := text.ReadFile(t.config)
 	if err != nil {
 		if f == (config.TLS{}) && errors.Is(err, fs.ErrNotExist) {
 			return f, nil
@@ -73,7 +74,7 @@ const certificatesHint = "give --tls-ca, --tls-cert and --tls-key, or run on a h
 
 // connect returns a client for the target's agent. It does not connect yet.
 func connect(t Target) (Cluster, error) {
-	o := api.Options{Socket: t.Socket, Timeout: t.Timeout}
+	o := api.Options{Socket: t.Socket, Timeout: t.Timeout, Reason: t.Reason}
 	if t.Host != "" {
 		o.Socket = ""
 		o.Addr, o.Host = t.address()

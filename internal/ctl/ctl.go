@@ -16,6 +16,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/help"
 	"ftagent/internal/text"
 )
 
@@ -170,6 +171,8 @@ func (a *app) root() *cobra.Command {
 	root.SetHelpCommandGroupID("setup")
 	root.SetCompletionCommandGroupID("setup")
 	acceptDays(root)
+	a.offerNames(root)
+	help.Install(root)
 	return root
 }
 
@@ -204,9 +207,34 @@ func (a *app) runs(c *cobra.Command, f func(ctx context.Context, args []string) 
 		if err := a.check(c); err != nil {
 			return err
 		}
-		return f(c.Context(), args)
+		run := func() error { return f(c.Context(), args) }
+		if c.Flags().Lookup("dry-run") != nil && !a.dry { // it must say, or undo, what it leaves half done
+			return run()
+		}
+		return abandonable(c.Context(), run)
 	}
 	return c
+}
+
+// lastWords is how long an interrupted command may take to end by itself.
+const lastWords = 100 * time.Millisecond
+
+// abandonable runs work that changes nothing. After an interrupt it does not wait for it: a calculation or a read from a pipe does not
+// notice that ctx has ended, and ends with the process.
+func abandonable(ctx context.Context, work func() error) error {
+	ended := make(chan error, 1)
+	go func() { ended <- work() }()
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+	}
+	select {
+	case err := <-ended:
+		return err
+	case <-time.After(lastWords):
+		return ctx.Err()
+	}
 }
 
 // online is runs for a command that needs the cluster, and has no flags to check first.
@@ -264,18 +292,6 @@ func (a *app) group(c *cobra.Command) *cobra.Command {
 // configFlag adds a flag for the path of the agent's files to a command that writes them.
 func (a *app) configFlag(c *cobra.Command) {
 	c.PersistentFlags().StringVar(&a.o.ConfigFile, "config", a.o.ConfigFile, "the agent's configuration `FILE`; its keys and certificates are beside it")
-}
-
-func (a *app) yesFlag(c *cobra.Command) { c.Flags().BoolVarP(&a.Yes, "yes", "y", false, "do not ask") }
-
-func (a *app) dryFlag(c *cobra.Command) {
-	c.Flags().BoolVar(&a.dry, "dry-run", false, "show what would be done, and change nothing")
-}
-
-// runFlags adds the flags of a command that executes a plan.
-func (a *app) runFlags(c *cobra.Command) {
-	a.yesFlag(c)
-	c.Flags().BoolVar(&a.wait, "wait", true, "wait until the plan has ended; --wait=false only starts it")
 }
 
 // noArgs refuses arguments.

@@ -268,7 +268,7 @@ func ftctl(ctx context.Context, c Cluster, args ...string) result {
 	code := Run(ctx, Options{
 		Version: "1.2.3", Args: args, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr,
 		By: "ann@host-a", ConfigFile: "/nonexistent/ftagent.toml",
-		Connect: func(Target) (Cluster, error) { return c, nil },
+		Connect: func(Target) (Cluster, error) { return withDryRuns{c}, nil },
 	})
 	return result{code, stdout.String(), stderr.String()}
 }

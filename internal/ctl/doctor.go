@@ -15,6 +15,7 @@ import (
 	"ftagent/internal/doctor"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // doctorTimeout is the timeout for a request that waits for the answers of all hosts.
@@ -106,7 +107,7 @@ func (a *app) mistakes() (all []doctor.Finding) {
 			})
 		}
 	}
-	data, err := os.ReadFile(a.o.ConfigFile)
+	data, err := text.ReadFile(a.o.ConfigFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the agent would run with its defaults
 	}

@@ -26,7 +26,6 @@ hosts may be switched off.
 --abort opens the hosts again and cancels the drain's plan. Running migrations finish.`
 
 func (a *app) drainCommand() *cobra.Command {
-	var reason string
 	var preflight, primaries, abort, running bool
 	c := &cobra.Command{
 		Use:   "drain HOST|LEVEL=NAME",
@@ -42,21 +41,19 @@ func (a *app) drainCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.BoolVar(&a.dry, "dry-run", false, "only show the plan; close and move nothing")
 	preflightFlag(c, &preflight)
 	f.BoolVar(&primaries, "primaries", false, "also move the guests that serve there, without stopping them")
 	f.BoolVar(&abort, "abort", false, "open the hosts again, and cancel the drain's plan")
 	f.BoolVar(&running, "abort-running", false, "with --abort: also abort running migrations")
-	reasonFlag(c, &reason)
 	a.runFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		switch err := a.checkPreflight(c, preflight); {
 		case err != nil:
 			return err
-		case abort && a.dry:
-			return usage(c, "--abort and --dry-run: give one of them")
 		case abort && primaries:
 			return usage(c, "--abort and --primaries: give one of them")
+		case a.snapshot != "" && abort:
+			return usage(c, "--snapshot: --abort needs a cluster, not a file")
 		case a.snapshot != "" && primaries:
 			return usage(c, "--snapshot: a file has no guests that could go")
 		case running && !abort:
@@ -64,9 +61,9 @@ func (a *app) drainCommand() *cobra.Command {
 		case a.snapshot != "" && !a.dry:
 			return usage(c, "--snapshot: a file has no guests to move; add --dry-run")
 		case abort:
-			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Reason: reason, Abort: running})
+			return a.operate(ctx, wire.Operation{Do: ledger.EntryUndrain, Target: args[0], Abort: running}, args[0]+" would take secondaries again")
 		}
-		return a.drain(ctx, &workflow.Drain{Target: args[0], Reason: reason}, primaries, preflight)
+		return a.drain(ctx, &workflow.Drain{Target: args[0], Reason: a.target.Reason}, primaries, preflight)
 	})
 }
 

@@ -97,25 +97,40 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	outage := func(v *planner.DrillResult) {
-		o := is.OutageOf(v.Hosts)
-		v.Outage, v.Starts = &o, is.StartsAfterLossOf(v.Hosts)
-	}
 	o := planner.DrillOptions{BandwidthMiBs: int64(speed), Key: key}
 	if !d.all {
 		v, err := planner.Drill(s, args, o)
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		outage(&v)
+		v.Outage, v.Starts = new(is.OutageOf(v.Hosts)), is.StartsAfterLossOf(v.Hosts)
 		return d.answer(v, !v.OK(), func(p *ui.Page) { p.Drill(&v, is.Failover) })
 	}
 	v, err := planner.DrillAll(s, level, o)
 	if err != nil {
 		return err
 	}
-	for i := range v.Drills {
-		outage(&v.Drills[i])
-	}
+	addOutages(v.Drills, &is)
 	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
+}
+
+// addOutages adds to many drills what becomes of the guests, without going through all pairs for each.
+func addOutages(drills []planner.DrillResult, s *ft.Status) {
+	serving := map[ft.HostID][]ft.PairLine{}
+	for _, p := range s.Pairs {
+		if p.Primary != nil && p.Protection != nil {
+			serving[p.Primary.Host] = append(serving[p.Primary.Host], p)
+		}
+	}
+	losses := make([][]ft.HostID, len(drills))
+	for i := range drills {
+		var there ft.Status
+		for _, h := range drills[i].Hosts {
+			there.Pairs = append(there.Pairs, serving[h]...)
+		}
+		losses[i], drills[i].Starts = drills[i].Hosts, there.StartsAfterLossOf(drills[i].Hosts)
+	}
+	for i, outage := range s.OutagesOf(losses) {
+		drills[i].Outage = &outage
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 const explainLong = `Shows what is wrong with a pair, what the plan for the cluster does about it, and why. A
@@ -23,7 +24,7 @@ In a large cluster the table is shortened; -o wide shows every host.`
 func (a *app) explainCommand() *cobra.Command {
 	var flags planFlags
 	c := &cobra.Command{
-		Use:     "explain PAIR",
+		Use:     "explain GUEST",
 		Short:   "Explain what a plan does with a pair, and why",
 		Long:    explainLong,
 		Example: "  ftctl explain vm-1\n  ftctl explain vm-1 --drain rack=fd2 -o wide\n  ftctl explain vm-1 --snapshot now.json -o json",
@@ -48,11 +49,11 @@ func (a *app) explainCommand() *cobra.Command {
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
-		pair, err := pairNamed(fdmatrix.Status(s), args[0])
+		pair, err := workflow.PairCalled(fdmatrix.Status(s), args[0])
 		if err != nil {
 			return err
 		}
-		e, err := planner.Explain(s, pair, o)
+		e, err := planner.Explain(s, pair.Name, o)
 		if err != nil {
 			return exit.New(exit.Usage, err.Error(), "")
 		}
@@ -62,7 +63,7 @@ func (a *app) explainCommand() *cobra.Command {
 
 func (a *app) preflightCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "preflight PAIR HOST",
+		Use:   "preflight GUEST HOST",
 		Short: "Check whether a pair's secondary could move to a host",
 		Long: `Runs all checks of a real move on both hosts, without moving anything: fault domains,
 the primary, name and uuid, room and huge pages, versions, machine type, CPU model,
@@ -82,11 +83,11 @@ for programs. The exit code is 5 if a check fails.`,
 		},
 	}
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
-		pair, err := askPairNamed(ctx, cl, args[0])
+		pair, err := askPair(ctx, cl, args[0])
 		if err != nil {
 			return err
 		}
-		f, err := cl.Preflight(ctx, wire.PreflightRequest{Pair: pair, To: ft.HostID(args[1])})
+		f, err := cl.Preflight(ctx, wire.PreflightRequest{Pair: pair.Name, To: ft.HostID(args[1])})
 		if err != nil {
 			return err
 		}

@@ -50,50 +50,48 @@ asks.
 It lists them first.
 
 Afterwards the pair has no secondary. The leader makes one; with protect.restore = false,
-use "ftctl protect PAIR". For a replicated pair, make the old
+use "ftctl protect GUEST". For a replicated pair, make the old
 primary a standby and use "ftctl pair set".`
 
 func (a *app) failoverCommand() *cobra.Command {
 	var request wire.FailoverRequest
 	all := false
 	c := &cobra.Command{
-		Use:     "failover PAIR | --all [HOST|LEVEL=NAME]",
+		Use:     "failover GUEST | --all [HOST|LEVEL=NAME]",
 		Short:   "Start a pair's secondary in place of its lost primary",
 		Long:    failoverLong,
 		Example: "  ftctl failover web\n  ftctl failover web --force --reason 'host-a was switched off'\n  ftctl failover --all\n  ftctl failover --all rack=fd2 --yes",
-		Args:    oneOrAll("PAIR", &all),
+		Args:    oneOrAll("GUEST", &all),
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVar(&all, "all", false, "fail over all lost primaries, or those of one host or fault domain")
-	a.yesFlag(c)
-	a.dryFlag(c)
+	a.changeFlags(c)
 	f.BoolVar(&request.Force, "force", false, "continue despite some refusals: see above")
 	f.BoolVar(&request.Outdated, "outdated", false, "use an outdated replica if none is in sync: writes are lost")
-	f.StringVar(&request.Reason, "reason", "", "`WHY`, shown in the events")
-	return a.online(c, func(ctx context.Context, cl Cluster, args []string) (err error) {
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		request.Reason = a.target.Reason
 		if all && request.Outdated {
-			return exit.New(exit.Usage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover PAIR --outdated --dry-run")
+			return exit.New(exit.Usage, "failover: --outdated loses writes, so it takes one pair, not --all", "ftctl failover GUEST --outdated --dry-run")
 		}
 		if all {
 			return a.failoverAll(ctx, a.runner(cl), strings.Join(args, ""), request)
 		}
-		s, _ := cl.Status(ctx) // a failover does not depend on it
-		if request.Pair, err = pairNamed(s, args[0]); err != nil {
+		p, err := askPair(ctx, cl, args[0])
+		if err != nil {
 			return err
 		}
-		if p := workflow.PairOf(s, request.Pair); p != nil {
-			a.runner(cl).NoteLeaving(*p)
-		}
-		return a.failover(ctx, cl, request)
+		request.Pair = p.Name
+		a.runner(cl).NoteLeaving(p)
+		return a.failover(ctx, cl, workflow.NameOf(p), request)
 	})
 }
 
 // failover fails one pair over. It first says what that changes or loses. If the primary may still run, it tells a person
 // what to check, and asks. Scripts are not asked: their author has decided.
-func (a *app) failover(ctx context.Context, cl Cluster, r wire.FailoverRequest) error {
+func (a *app) failover(ctx context.Context, cl Cluster, name string, r wire.FailoverRequest) error {
 	v, err := cl.FailoverStatus(ctx, r.Pair)
 	switch {
 	case err != nil:
@@ -101,21 +99,24 @@ func (a *app) failover(ctx context.Context, cl Cluster, r wire.FailoverRequest) 
 	case a.dry && v.Refusal(r) != nil:
 		return v.Refusal(r)
 	case a.dry:
-		return a.Print(v, func(p *ui.Page) { p.WouldFailOver(v, r) })
+		if err := a.tryOut(ctx, errorOf(cl.StartFailover, r)); err != nil {
+			return err
+		}
+		return a.Print(v, func(p *ui.Page) { p.WouldFailOver(name, v, r) })
 	case !v.Record.Failing() && v.Refusal(r) == nil: // if it is refused, the leader says why
 		asks, is := !a.Yes && ui.Terminal(a.Stdin), v.For(r)
-		for _, text := range ui.Cautions(is, asks) {
+		for _, text := range ui.Cautions(name, is, asks) {
 			a.Say("%s.", text)
 		}
 		a.Yes = !asks || is.Look == "" && is.Changes == ""
-		if err := a.ask(ctx, notDone, "Start %s on %s?", r.Pair, is.To); err != nil {
+		if err := a.ask(ctx, notDone, "Start %s on %s?", name, is.To); err != nil {
 			return err
 		}
 	}
 	if v, err = a.runner(cl).Failover(ctx, r); err != nil {
 		return err
 	}
-	return a.Print(v, func(p *ui.Page) { p.FailedOver(v) })
+	return a.Print(v, func(p *ui.Page) { p.FailedOver(name, v) })
 }
 
 type takeoversAnswer struct {
@@ -147,9 +148,9 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 	err = a.Print(takeoversAnswer{1, all}, func(p *ui.Page) {
 		for _, t := range all {
 			if t.Why == "" {
-				p.Linef("%s serves on %s", t.Pair, t.To)
+				p.Linef("%s serves on %s", t.Name, t.To)
 			} else {
-				p.Linef("%s was not failed over: %s", t.Pair, t.Why)
+				p.Linef("%s was not failed over: %s", t.Name, t.Why)
 			}
 		}
 		p.Linef("%d of %s failed over; they have no secondaries yet: see ftctl status", good(), phrase.Count(len(all), "pair"))
@@ -178,15 +179,16 @@ func (a *app) drillPairCommand() *cobra.Command {
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
-	a.yesFlag(c)
+	a.changeFlags(c)
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error { return a.drillPair(ctx, cl, args[0]) })
 }
 
 func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
-	pair, err := askPairNamed(ctx, cl, name)
+	p, err := askPair(ctx, cl, name)
 	if err != nil {
 		return err
 	}
+	pair := p.Name
 	v, err := cl.FailoverStatus(ctx, pair)
 	if err != nil {
 		return err
@@ -198,13 +200,20 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 	if to == "" {
 		return exit.New(exit.Refused, fmt.Sprintf("no drill of %s: %s", pair, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair: see ftctl status")
 	}
+	request := wire.FailoverRequest{Pair: pair, Drill: true, Reason: cmp.Or(a.target.Reason, "drill")}
+	if err := a.tryOut(ctx, errorOf(cl.StartFailover, request)); err != nil {
+		return err
+	}
 	a.Say("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.", pair, cmp.Or(v.Record.Host, "its host"), to)
 	a.Say("It pauses for a moment, and is unprotected until the new secondary is ready.")
-	if err := a.ask(ctx, notDone, "Fail it over?"); err != nil {
+	if a.dry {
+		return a.Result(v, ui.DryRun)
+	}
+	if err := a.ask(ctx, notDone, "Fail it over, and delete the old primary?"); err != nil {
 		return err
 	}
 	r := a.runner(cl)
-	if v, err = r.Failover(ctx, wire.FailoverRequest{Pair: pair, Drill: true, Reason: "drill"}); err != nil {
+	if v, err = r.Failover(ctx, request); err != nil {
 		return err
 	}
 	a.Say("%s serves on %s", pair, v.Record.Failover.To)

@@ -48,8 +48,7 @@ func (a *app) fenceCommand() *cobra.Command {
 	f := c.Flags()
 	f.SortFlags = false
 	f.BoolVar(&r.Test, "test", false, "only ask the devices for the hosts' state; without HOST, those of all hosts")
-	a.yesFlag(c)
-	reasonFlag(c, &r.Reason)
+	a.changeFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		if len(args) == 0 && !r.Test {
 			return usage(c, "%q: HOST is missing", c.CommandPath())
@@ -64,7 +63,7 @@ func (a *app) fenceCommand() *cobra.Command {
 		if r.Test {
 			return a.testFences(ctx, cl, args)
 		}
-		r.Host = ft.HostID(args[0])
+		r.Host, r.Reason = ft.HostID(args[0]), a.target.Reason
 		return a.fence(ctx, cl, r)
 	})
 }
@@ -79,6 +78,9 @@ func (a *app) fence(ctx context.Context, cl Cluster, r wire.FenceRequest) error 
 		return v.Refused
 	}
 	a.Say("%s is %v. %s", v.Host, v.State, ui.EndWith(v.Guests))
+	if a.dry {
+		return a.preview(ctx, errorOf(cl.Fence, r), v, "%s would be switched off", v.Host)
+	}
 	if err := a.ask(ctx, notDone, "Switch %s off?", v.Host); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ is moved, started or stopped. A member may also belong to a pair.`,
 	f.IntVar(&set.Keep, "keep", 0, "`N` members must survive the loss of any one fault domain (default: the majority, or one of two)")
 	separateByFlag(c, &set.SeparateBy, "`LABELS` whose fault domains count, in place of policy.separation: host, or rack,power")
 	f.StringArrayVar(&set.Pinned, "pinned", nil, "never move this `GUEST`; may be repeated")
-	return a.runs(c, func(ctx context.Context, args []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		set.Name = args[0]
 		if err := ft.CheckName(set.Name); err != nil {
 			return usage(c, "group: %v", err)
@@ -79,17 +79,14 @@ is moved, started or stopped. A member may also belong to a pair.`,
 		if err != nil {
 			return err
 		}
-		if err := cl.SetGroup(ctx, set); err != nil {
-			return err
-		}
-		return a.Print(set, func(p *ui.Page) {
-			p.Linef("group %s is set: %d of %s must survive the loss of any one fault domain", set.Name, keep, strings.Join(set.Members, ", "))
-		})
+		rule := fmt.Sprintf("%d of %s must survive the loss of any one fault domain", keep, strings.Join(set.Members, ", "))
+		return a.change(ctx, func(ctx context.Context) error { return cl.SetGroup(ctx, set) }, set,
+			fmt.Sprintf("group %s is set: %s", set.Name, rule), fmt.Sprintf("group %s would be set: %s", set.Name, rule))
 	})
 }
 
 func (a *app) groupUnsetCommand() *cobra.Command {
-	return a.online(&cobra.Command{
+	return a.online(a.changeFlags(&cobra.Command{
 		Use:   "unset NAME",
 		Short: "Remove a group; its guests keep running",
 		Long: `Removes the group from its members' metadata. The guests keep running, and those that
@@ -97,14 +94,10 @@ belong to a pair stay in it.`,
 		Example:           "  ftctl group unset db",
 		Args:              oneArg("NAME"),
 		ValidArgsFunction: a.complete(groupNames),
-	}, func(ctx context.Context, cl Cluster, args []string) error {
-		if err := cl.UnsetGroup(ctx, args[0]); err != nil {
-			return err
-		}
-		v := struct {
-			Unset string `json:"unset"`
-		}{args[0]}
-		return a.Result(v, fmt.Sprintf("group %s is removed; its guests keep running", args[0]))
+	}), func(ctx context.Context, cl Cluster, args []string) error {
+		group := args[0]
+		return a.change(ctx, func(ctx context.Context) error { return cl.UnsetGroup(ctx, group) }, unsetAnswer{group},
+			"group "+group+" is removed; its guests keep running", "group "+group+" would be removed; its guests would keep running")
 	})
 }
 

@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/roster"
 	"ftagent/internal/text"
+	"ftagent/internal/workflow"
 )
 
 // guestsAnswer is `ftctl guests -o json`.
@@ -122,10 +123,7 @@ func (a *app) guestStatus(s *ft.Status, name string) error {
 func guestNamed(s *ft.Status, name string) (*ft.GuestLine, error) {
 	switch found := roster.Find(s, name); len(found) {
 	case 0:
-		names := make([]string, len(s.Guests))
-		for i := range s.Guests {
-			names[i] = s.Guests[i].Name
-		}
+		names := workflow.GuestNames(*s)
 		if why := s.GuestCount.Partial; why != "" {
 			return nil, exit.New(exit.Usage, fmt.Sprintf("no guest %q is known: %s", name, why), text.Suggest(name, names, "ftctl guests lists them"))
 		}
@@ -136,14 +134,4 @@ func guestNamed(s *ft.Status, name string) (*ft.GuestLine, error) {
 		return nil, exit.New(exit.Usage, fmt.Sprintf("%d guests are called %q", len(found), name),
 			"name its host, too: ftctl status "+text.Shell(string(found[0].Host)+"/"+found[0].Name))
 	}
-}
-
-// statusNames offers every guest to the shell.
-func statusNames(ctx context.Context, c Cluster) (all []string, err error) {
-	s, err := c.Status(ctx)
-	roster.Complete(&s)
-	for i := range s.Guests {
-		all = append(all, s.Guests[i].Name)
-	}
-	return all, err
 }

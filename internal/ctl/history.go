@@ -12,15 +12,16 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/text"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 func (a *app) historyCommand() *cobra.Command {
 	return a.online(&cobra.Command{
-		Use:   "history [PAIR]",
+		Use:   "history [GUEST]",
 		Short: "Show over time how well guests were protected",
 		Long: `Shows how many pairs were compliant over time, for how long each pair was unprotected,
 non-compliant or unknown (worst first), and past plans. It covers the newest 2048
-changes. With PAIR, it shows that pair and its events.`,
+changes. With GUEST, it shows its pair and its events.`,
 		Example:           "  ftctl history\n  ftctl history vm-1\n  ftctl history -o json | jq '.pairs[0]'",
 		Args:              maybeArg,
 		ValidArgsFunction: a.complete(pairNames),
@@ -36,10 +37,12 @@ changes. With PAIR, it shows that pair and its events.`,
 			return a.Print(v, func(p *ui.Page) { p.History(v) })
 		}
 		pair := args[0] // one that has ended keeps its name here
-		if !slices.ContainsFunc(v.Pairs, func(x ft.PairExposure) bool { return x.Pair == pair }) {
-			if pair, err = pairNamed(s, pair); err != nil {
-				return err
-			}
+		if p, err := workflow.Lookup(s, pair); p != nil {
+			pair = p.Name
+		} else if err != nil && ft.CauseOf(err) != ft.CauseNoPair {
+			return err
+		} else if ended := ft.PairName(pair); ended != "" {
+			pair = ended
 		}
 		if err := onlyPair(ctx, c, &v, pair); err != nil {
 			return err

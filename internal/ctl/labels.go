@@ -3,7 +3,6 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -22,7 +21,8 @@ The first line names the columns: the host's name (host, name or device), datace
 site, pod or location, rack, chassis, and any other label that is in policy.separation or
 that a host already has, such as power. --label takes further columns; the answer lists
 those that were left out. Separate two values of one label with ';' or '+'. Spaces in
-values become '-'. Empty cells change nothing, and other machines are ignored.
+values become '-', and accents are dropped: München is Munchen. A host may have its full or
+its short name. The file may have up to 32 MiB. Empty cells change nothing, and other machines are ignored.
 
 --write writes the labels of this host into its ftagent.toml. Run that on each host,
 then "systemctl reload ftagent".`
@@ -44,9 +44,12 @@ func (a *app) labelsCommand() *cobra.Command {
 	c.Flags().StringArrayVar(&more, "label", nil, "also take the column of this `LABEL`; may be repeated")
 	a.configFlag(c)
 	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a label differs")
-	return a.runs(c, func(ctx context.Context, args []string) error {
-		file, err := os.ReadFile(args[0])
-		if err != nil {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
+		var file []byte
+		switch err := abandonable(ctx, func() (err error) { file, err = text.ReadFile(args[0]); return err }); {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
 			return exit.New(exit.Usage, err.Error(), "")
 		}
 		if write != "" {
@@ -56,7 +59,11 @@ func (a *app) labelsCommand() *cobra.Command {
 			}
 			a.Show(func(p *ui.Page) {
 				p.LeftOut(left)
-				p.Linef("%s: %s; systemctl reload ftagent takes it", write, ui.Labels(is))
+				if a.dry {
+					p.Linef("%s would get %s\n"+ui.DryRun, write, ui.Labels(is))
+				} else {
+					p.Linef("%s: %s; systemctl reload ftagent takes it", write, ui.Labels(is))
+				}
 			})
 			return nil
 		}

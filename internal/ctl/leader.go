@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -37,7 +39,7 @@ running migrations continue.`,
 }
 
 func (a *app) transferCommand() *cobra.Command {
-	return a.online(&cobra.Command{
+	return a.online(a.changeFlags(&cobra.Command{
 		Use:   "transfer [HOST]",
 		Short: "Make another voter the leader",
 		Long: `Makes HOST the leader, or the voter that is most up to date. Use this before you work on
@@ -45,10 +47,13 @@ the leader's host. A running plan continues under the new leader.`,
 		Example:           "  ftctl leader transfer\n  ftctl leader transfer host-c",
 		Args:              maybeArg,
 		ValidArgsFunction: a.complete(voterNames),
-	}, func(ctx context.Context, c Cluster, args []string) error {
+	}), func(ctx context.Context, c Cluster, args []string) error {
 		r := wire.TransferRequest{By: a.o.By}
 		if len(args) > 0 {
 			r.To = ft.HostID(args[0])
+		}
+		if a.dry {
+			return a.preview(ctx, errorOf(c.Transfer, r), r, "%s would lead", cmp.Or(r.To, "the voter that is most up to date"))
 		}
 		l, err := c.Transfer(ctx, r)
 		if err != nil {
@@ -88,13 +93,13 @@ than a majority.`,
 		a.autoVotersCommand(),
 		a.voterChange("add HOST...", "Add voters", `Each host gets the ledger, then votes. An even number of voters survives no more losses
 than one fewer, so add two hosts, or use replace.`, "  ftctl voters add host-c host-e",
-			hostNames, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Add: hosts}, nil }),
+			[]names{hostNames}, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Add: hosts}, nil }),
 		a.voterChange("remove HOST...", "Remove voters", `The hosts stay in the cluster but no longer vote. This is refused if too few other
 voters are up.`, "  ftctl voters remove host-b",
-			voterNames, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Remove: hosts}, nil }),
+			[]names{voterNames}, func(hosts []ft.HostID) (wire.VotersChange, error) { return wire.VotersChange{Remove: hosts}, nil }),
 		a.voterChange("replace HOST [NEW]", "Replace a voter", `NEW becomes a voter, then HOST is removed; HOST may be dead. Without NEW, HOST gets a
 new copy of the ledger, for example after its disk was damaged.`, "  ftctl voters replace host-c host-d\n  ftctl voters replace host-c",
-			voterNames, func(hosts []ft.HostID) (wire.VotersChange, error) {
+			[]names{voterNames, hostNames}, func(hosts []ft.HostID) (wire.VotersChange, error) {
 				if len(hosts) > 2 {
 					return wire.VotersChange{}, exit.New(exit.Usage, "replace: want HOST or HOST NEW", "")
 				}
@@ -104,7 +109,7 @@ new copy of the ledger, for example after its disk was damaged.`, "  ftctl voter
 }
 
 func (a *app) autoVotersCommand() *cobra.Command {
-	return a.runs(&cobra.Command{
+	return a.runs(a.changeFlags(&cobra.Command{
 		Use:   "auto",
 		Short: "Let the leader choose the voters",
 		Long: `The leader keeps three voters, or five in a large cluster, in different fault domains if
@@ -112,15 +117,14 @@ possible. It replaces a voter that is lost for ten minutes. "add", "remove" and
 "replace" end this.`,
 		Example: "  ftctl voters auto",
 		Args:    noArgs,
-	}, func(ctx context.Context, _ []string) error {
-		return a.changeVoters(ctx, wire.VotersChange{Auto: true, By: a.o.By})
+	}), func(ctx context.Context, _ []string) error {
+		return a.changeVoters(ctx, wire.VotersChange{Auto: true})
 	})
 }
 
-func (a *app) voterChange(use, short, long, example string, names func(context.Context, Cluster) ([]string, error), change func([]ft.HostID) (wire.VotersChange, error)) *cobra.Command {
-	var reason string
-	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: hostArgs, ValidArgsFunction: a.complete(names)}
-	reasonFlag(c, &reason)
+func (a *app) voterChange(use, short, long, example string, kinds []names, change func([]ft.HostID) (wire.VotersChange, error)) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: hostArgs, ValidArgsFunction: a.complete(kinds...)}
+	a.changeFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		hosts := make([]ft.HostID, len(args))
 		for i, h := range args {
@@ -130,7 +134,6 @@ func (a *app) voterChange(use, short, long, example string, names func(context.C
 		if err != nil {
 			return err
 		}
-		r.Reason, r.By = reason, a.o.By
 		return a.changeVoters(ctx, r)
 	})
 }
@@ -147,6 +150,9 @@ func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 	c, err := a.cluster()
 	if err != nil {
 		return err
+	}
+	if r.Reason, r.By = a.target.Reason, a.o.By; a.dry {
+		return a.preview(ctx, errorOf(c.ChangeVoters, r), r, "%s", votersWould(r))
 	}
 	v, err := c.ChangeVoters(ctx, r)
 	renewed := len(r.Add) > 0 && slices.Equal(r.Add, r.Remove) // then a leader hands over first
@@ -179,6 +185,22 @@ func (a *app) changeVoters(ctx context.Context, r wire.VotersChange) error {
 		v = next
 	}
 	return a.Print(v, func(p *ui.Page) { p.Voters(v) })
+}
+
+// votersWould says what a change of the voters would do.
+func votersWould(r wire.VotersChange) string {
+	switch add, remove := text.List(r.Add), text.List(r.Remove); {
+	case r.Auto:
+		return "the leader would choose the voters"
+	case add == remove:
+		return add + " would delete its copy of the ledger, and get a new one"
+	case remove == "":
+		return add + " would vote"
+	case add == "":
+		return remove + " would vote no more"
+	default:
+		return add + " would vote in place of " + remove
+	}
 }
 
 // undone reports whether a request has changed nothing because there was no leader to take it.

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/workflow"
 )
 
@@ -22,7 +24,7 @@ type maintain struct {
 	*app
 	all, restart bool
 	by, between  string
-	each, reason string
+	each         string
 	atOnce       int
 	patience     time.Duration
 }
@@ -71,8 +73,7 @@ func (a *app) maintainCommand() *cobra.Command {
 	f.StringVar(&m.between, "between", "", "start batches only between these hours, local time: `HH:MM-HH:MM`")
 	f.BoolVar(&m.restart, "restart-guests", false, "let guests that cannot move go down with their host")
 	f.DurationVar(&m.patience, "wait", workflow.MaintainWait, "stop if a host is not healthy again after this `TIME`")
-	a.yesFlag(c)
-	reasonFlag(c, &m.reason)
+	a.changeFlags(c)
 	c.AddCommand(m.statusCommand(), m.resumeCommand(),
 		m.controlCommand("pause", "Pause the round", `A running program finishes first. Hosts that are being worked on stay closed until
 "ftctl maintain resume".`, (*workflow.Round).Pause),
@@ -121,10 +122,13 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 	if err := obstacles.Refusal(m.restart); err != nil {
 		return err
 	}
+	next := &ft.Maintenance{Each: m.each, On: here(), Batches: batches, Restart: m.restart, Between: m.between, WaitS: int64(m.patience / time.Second)}
+	if m.dry {
+		return m.Result(next, ui.DryRun)
+	}
 	if err := m.Confirm(ctx, "Begin?", notDone, "--yes begins without asking"); err != nil {
 		return err
 	}
-	next := &ft.Maintenance{Each: m.each, On: here(), Batches: batches, Restart: m.restart, Between: m.between, WaitS: int64(m.patience / time.Second)}
 	if err := round.Begin(ctx, next); err != nil {
 		return err
 	}
@@ -134,7 +138,7 @@ func (m *maintain) run(ctx context.Context, c *cobra.Command, args []string) err
 // load returns the cluster's round, and its status.
 func (m *maintain) load(ctx context.Context) (*workflow.Round, *ft.Status, error) {
 	round := &workflow.Round{
-		Runner: *m.runner(nil), Contact: m.target.Host, Reason: m.reason,
+		Runner: *m.runner(nil), Contact: m.target.Host,
 		Connect: func(host string) (workflow.Cluster, error) { return m.connect(host) },
 		Program: func(ctx context.Context, each string, h ft.HostID, concurrent bool) error {
 			return program(ctx, each, h, m.People(), concurrent)
@@ -174,7 +178,7 @@ func (a *app) isHere() func(ft.HostID) bool {
 	if name, err := os.Hostname(); err == nil {
 		names = append(names, name)
 	}
-	if data, err := os.ReadFile(a.o.ConfigFile); err == nil {
+	if data, err := text.ReadFile(a.o.ConfigFile); err == nil {
 		if c, err := config.Parse(a.o.ConfigFile, data); err == nil {
 			names = append(names, string(c.Host.Name))
 		}
@@ -208,7 +212,7 @@ stopped.`,
 
 // controls makes do the action of a command for the round that is under way. It works from any machine.
 func (m *maintain) controls(c *cobra.Command, do func(context.Context, *workflow.Round) error) *cobra.Command {
-	return m.runs(c, func(ctx context.Context, _ []string) error {
+	return m.runs(m.changeFlags(c), func(ctx context.Context, _ []string) error {
 		round, _, err := m.load(ctx)
 		if err != nil {
 			return err
@@ -220,10 +224,13 @@ func (m *maintain) controls(c *cobra.Command, do func(context.Context, *workflow
 	})
 }
 
-// controlCommand makes such a command without flags or arguments.
+// controlCommand makes such a command without arguments, or flags of its own.
 func (m *maintain) controlCommand(use, short, long string, do func(*workflow.Round, context.Context) error) *cobra.Command {
 	c := &cobra.Command{Use: use, Short: short, Long: long, Example: "  ftctl maintain " + use, Args: noArgs}
 	return m.controls(c, func(ctx context.Context, round *workflow.Round) error {
+		if m.dry {
+			return m.would(round.State, "it would %s this round: %v", use, round.State)
+		}
 		if err := do(round, ctx); err != nil {
 			return err
 		}
@@ -250,6 +257,9 @@ runs again for a host for which it has not finished.`,
 			return exit.New(exit.Refused, fmt.Sprintf("nothing has been heard from %s since %s", is.On, is.Seen.Format("15:04 (2 Jan)")), "ftctl maintain resume --here continues on this machine")
 		case is.Phase < ft.MaintenancePaused:
 			return exit.New(exit.Refused, "it already continues on "+is.On, "if that machine is lost, use ftctl maintain resume --here")
+		}
+		if m.dry {
+			return m.would(round.State, "the round would continue on %s", cmp.Or(on, round.State.On))
 		}
 		if err := round.Resume(ctx, on); err != nil {
 			return err

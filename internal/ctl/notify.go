@@ -12,13 +12,13 @@ import (
 )
 
 func (a *app) notifyCommand() *cobra.Command {
-	c := &cobra.Command{
+	c := a.group(&cobra.Command{
 		Use:   "notify",
 		Short: "Test notifications",
 		Long: `The leader notifies the receivers in [[notify]] of its ftagent.toml: once when a problem
 begins, and once when it is over. "ftctl status" shows the same problems.`,
 		Example: "  ftctl notify test",
-	}
+	})
 	c.AddCommand(a.online(&cobra.Command{
 		Use:     "test [NAME]",
 		Short:   "Send a test message to all receivers, or to one",

@@ -12,11 +12,15 @@ import (
 	"ftagent/internal/wire"
 )
 
-// operate sends an operator's request to the cluster and prints the result.
-func (a *app) operate(ctx context.Context, o wire.Operation) error {
+// operate sends an operator's request to the cluster and prints the result. would is what a dry run says if it changes something.
+func (a *app) operate(ctx context.Context, o wire.Operation, would string) error {
 	c, err := a.cluster()
 	if err != nil {
 		return err
+	}
+	o.Reason = a.target.Reason
+	if a.dry {
+		return a.wouldOperate(ctx, c, o, would)
 	}
 	is, err := a.runner(c).Operate(ctx, o)
 	if err != nil {
@@ -25,9 +29,19 @@ func (a *app) operate(ctx context.Context, o wire.Operation) error {
 	return a.Print(is, func(p *ui.Page) { p.Operated(is) })
 }
 
-// reasonFlag adds --reason.
-func reasonFlag(c *cobra.Command, reason *string) {
-	c.Flags().StringVar(reason, "reason", "", "`WHY`, shown to others in the status and the events")
+func (a *app) wouldOperate(ctx context.Context, c Cluster, o wire.Operation, would string) error {
+	var is wire.Operated
+	err := a.tryOut(ctx, func(ctx context.Context) (err error) {
+		is, err = c.Operate(ctx, o)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if is.Text == "" { // otherwise it says why nothing would change
+		is = wire.Operated{Changed: true, Target: o.Target, Text: would}
+	}
+	return a.would(is, "%s", is.Text)
 }
 
 func (a *app) pauseCommand() *cobra.Command {
@@ -44,7 +58,7 @@ previous one.`,
 		Args:    noArgs,
 	}
 	c.Flags().DurationVar(&hold, "for", 0, "end the pause after this `TIME`, such as 30m, 2h or 1d")
-	reasonFlag(c, &o.Reason)
+	a.changeFlags(c)
 	return a.runs(c, func(ctx context.Context, _ []string) error {
 		if c.Flags().Changed("for") {
 			if hold < time.Second {
@@ -52,7 +66,7 @@ previous one.`,
 			}
 			o.ForS = int64(hold.Round(time.Second) / time.Second)
 		}
-		return a.operate(ctx, o)
+		return a.operate(ctx, o, "the cluster would be paused")
 	})
 }
 
@@ -66,8 +80,8 @@ this also lets automatic plans continue.`,
 		Example: "  ftctl resume",
 		Args:    noArgs,
 	}
-	reasonFlag(c, &o.Reason)
-	return a.runs(c, func(ctx context.Context, _ []string) error { return a.operate(ctx, o) })
+	a.changeFlags(c)
+	return a.runs(c, func(ctx context.Context, _ []string) error { return a.operate(ctx, o, "moves would start again") })
 }
 
 func (a *app) cordonCommand() *cobra.Command {
@@ -83,10 +97,10 @@ stays cordoned.`, "  ftctl uncordon host-b")
 func (a *app) hostSwitch(do ledger.EntryKind, short, long, example string) *cobra.Command {
 	o := wire.Operation{Do: do}
 	c := &cobra.Command{Use: do.String() + " HOST", Short: short, Long: long, Example: example, Args: oneArg("HOST"), ValidArgsFunction: a.complete(hostNames)}
-	reasonFlag(c, &o.Reason)
+	a.changeFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		o.Target = args[0]
-		return a.operate(ctx, o)
+		return a.operate(ctx, o, fmt.Sprintf("%s would be %ved", o.Target, do))
 	})
 }
 
@@ -104,18 +118,21 @@ func (a *app) forgetCommand() *cobra.Command {
 		Use: "forget HOST", Short: "Stop waiting for a dead host that will never return", Long: forgetLong,
 		Example: "  ftctl forget host-f --reason \"burnt\" --yes", Args: oneArg("HOST"), ValidArgsFunction: a.complete(deadHosts),
 	}
-	c.Flags().BoolVar(&a.Yes, "yes", false, "do not ask")
-	reasonFlag(c, &o.Reason)
-	return a.runs(c, func(ctx context.Context, args []string) error {
-		o.Target = args[0]
-		if err := a.Confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), "nothing was changed", "--yes forgets the host without asking"); err != nil {
-			return err
+	a.changeFlags(c)
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		if o.Target = args[0]; !a.dry && !a.Yes {
+			if err := a.tryOut(ctx, errorOf(cl.Operate, o)); err != nil {
+				return err
+			}
+			if err := a.Confirm(ctx, fmt.Sprintf("Is %s gone for good?", o.Target), notChanged, "--yes forgets the host without asking"); err != nil {
+				return err
+			}
 		}
-		return a.operate(ctx, o)
+		return a.operate(ctx, o, o.Target+" would be forgotten, with its guests")
 	})
 }
 
-// cancelCommand is both ftctl cancel and ftctl plan cancel.
+// cancelCommand is ftctl cancel, and its older spelling ftctl plan cancel.
 func (a *app) cancelCommand() *cobra.Command {
 	o := wire.Operation{Do: ledger.EntryCancel}
 	c := &cobra.Command{
@@ -131,7 +148,7 @@ remaining moves again, use "ftctl rebalance".`,
 		Args:    maybeArg,
 	}
 	c.Flags().BoolVar(&o.Abort, "abort-running", false, "also abort running migrations")
-	reasonFlag(c, &o.Reason)
+	a.changeFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		if len(args) > 0 {
 			cl, err := a.cluster()
@@ -142,6 +159,6 @@ remaining moves again, use "ftctl rebalance".`,
 				return err
 			}
 		}
-		return a.operate(ctx, o)
+		return a.operate(ctx, o, "the plan would be cancelled")
 	})
 }

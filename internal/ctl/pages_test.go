@@ -11,8 +11,8 @@ import (
 func TestEveryCommandIsWorthAPage(t *testing.T) {
 	var walk func(c *cobra.Command)
 	walk = func(c *cobra.Command) {
-		if c.Name() == "completion" || c.Name() == "help" {
-			return // from cobra
+		if c.Name() == "completion" || c.Name() == "help" || c.Hidden {
+			return // from cobra, or another spelling
 		}
 		if c.Short == "" || len(strings.Fields(c.Long)) < 15 {
 			t.Errorf("%s: a long text of %d words says too little", c.CommandPath(), len(strings.Fields(c.Long)))

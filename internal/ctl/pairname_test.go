@@ -16,17 +16,6 @@ func lineOf(pair, guest string) ft.PairLine {
 	return ft.PairLine{Name: pair, Mechanism: ft.MechanismMirror, Primary: half("host-a"), Secondary: half("host-b")}
 }
 
-func TestPairNamed(t *testing.T) {
-	off := lineOf("off-vm", "off vm")
-	off.Primary = nil
-	s := ft.Status{Pairs: []ft.PairLine{lineOf("a", "b"), lineOf("b", "twin"), lineOf("c", "twin"), lineOf("my-vm", "my vm"), off}}
-	for name, want := range map[string]string{"my vm": "my-vm", "my-vm": "my-vm", "off vm": "off-vm", "b": "b", "other": "other", "twin": ""} {
-		if got, err := pairNamed(s, name); got != want || (err != nil) != (want == "") {
-			t.Errorf("%q: %q, %v; want %q", name, got, err, want)
-		}
-	}
-}
-
 // asked writes down the pairs that requests name.
 type asked struct {
 	*fake
@@ -61,7 +50,7 @@ func (a *asked) UnsetPair(_ context.Context, pair string) error {
 func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 	for _, command := range []string{
 		"backup X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "drill pair X",
-		"preflight X host-c", "pair unset X", "pairs X", "explain X", "history X",
+		"preflight X host-c", "pair unset X --yes", "pairs X", "explain X", "history X",
 	} {
 		run := func(pairs ...ft.PairLine) (code int, said string, named []string) {
 			c := &asked{fake: &fake{status: ft.Status{Pairs: pairs}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}}
@@ -74,7 +63,7 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 			got := ftctl(t.Context(), c, args...)
 			return got.code, got.stdout + got.stderr, c.pairs
 		}
-		if _, said, named := run(lineOf("my-vm", "my vm")); slices.Contains(named, "my vm") || len(named) == 0 && (!strings.Contains(said, "my-vm") || strings.Contains(said, "did you mean")) {
+		if _, said, named := run(lineOf("my-vm", "my vm")); slices.Contains(named, "my vm") || len(named) == 0 && (!strings.Contains(said, "my-vm") && !strings.Contains(said, "my vm  ") || strings.Contains(said, "did you mean")) {
 			t.Errorf("%s: asked for %q, and said %q", command, named, said)
 		}
 		if code, said, named := run(lineOf("one", "my vm"), lineOf("two", "my vm")); code != exit.Usage || !strings.Contains(said, "one, two") || len(named) > 0 {

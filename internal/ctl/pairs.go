@@ -31,7 +31,7 @@ func (a *app) pairsCommand() *cobra.Command {
 	var only []string
 	var order sorting
 	c := &cobra.Command{
-		Use:   "pairs [PAIR|HOST|LEVEL=NAME]",
+		Use:   "pairs [GUEST|HOST|LEVEL=NAME]",
 		Short: "List the pairs with their hosts and status",
 		Long: `Shows every pair with its hosts and fault domains, its status and the reason:
   compliant      both halves run, in different fault domains, and break no rule
@@ -40,14 +40,14 @@ func (a *app) pairsCommand() *cobra.Command {
   unprotected    there is no secondary
   unknown        a half was not seen, or its host is dead or lacks a label
   conflict       two guests claim the same role; ftagent leaves the pair alone
-With HOST or LEVEL=NAME it shows only pairs with a half there, with PAIR only that pair,
+With HOST or LEVEL=NAME it shows only pairs with a half there, with GUEST only its pair,
 and with --status only those with that status. -o wide adds the libvirt domains, their
 uuids and the mechanism.`,
 		Example:     "  ftctl pairs\n  ftctl pairs rack=fd2 --status non-compliant\n  ftctl pairs -o wide\n  ftctl pairs -o json | jq '.pairs[] | select(.status != \"compliant\")'",
 		Args:        maybeArg,
 		Annotations: map[string]string{offline: "yes"},
 
-		ValidArgsFunction: a.complete(drainTargets),
+		ValidArgsFunction: a.complete(pairsAndPlaces),
 	}
 	c.Flags().StringSliceVar(&only, "status", nil, "only pairs with this `STATUS`; separate several with commas")
 	complete(c, "status", ui.PairStatuses())
@@ -85,19 +85,11 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 	there := map[ft.HostID]bool{}
 	if len(place) > 0 {
 		in, err := hostsIn(s, place[0])
-		name, ambiguous := pairNamed(s, place[0])
-		named := slices.IndexFunc(s.Pairs, func(l ft.PairLine) bool { return l.Name == name })
-		switch {
-		case err != nil && ambiguous != nil:
-			return nil, ambiguous
-		case err != nil && named >= 0:
-			s.Pairs, place = s.Pairs[named:named+1], nil
-		case err != nil:
-			f := exit.New(exit.Usage, "pairs: "+err.Error(), "")
-			if pair := text.Nearest(place[0], workflow.PairNames(s)); pair != "" {
-				f.Text = fmt.Sprintf("pairs: %q is not a host and no pair: did you mean %s?", place[0], pair)
-			}
-			return nil, f
+		if err != nil && strings.Contains(place[0], "=") {
+			return nil, exit.New(exit.Usage, "pairs: "+err.Error(), "")
+		}
+		if err != nil {
+			return chooseGuest(s, place[0], only)
 		}
 		for _, h := range in {
 			there[h.Name] = true
@@ -111,4 +103,21 @@ func choose(s ft.Status, place, only []string) ([]ft.PairLine, error) {
 		}
 	}
 	return out, nil
+}
+
+// chooseGuest is choose for a name that no host has.
+func chooseGuest(s ft.Status, name string, only []string) ([]ft.PairLine, error) {
+	p, err := workflow.PairCalled(s, name)
+	if ft.CauseOf(err) == ft.CauseNoPair {
+		known := append(workflow.GuestNames(s), workflow.PairNames(s)...)
+		for i := range s.Hosts {
+			known = append(known, string(s.Hosts[i].Name))
+		}
+		err = exit.New(exit.Usage, fmt.Sprintf("pairs: no guest, pair or host is called %q", name), text.Suggest(name, known, "ftctl pairs lists them"))
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.Pairs = []ft.PairLine{*p}
+	return choose(s, nil, only)
 }

@@ -7,9 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 func (a *app) pairCommand() *cobra.Command {
@@ -59,7 +60,7 @@ secondary. If the pair exists with the same guests, its settings are replaced.`,
 	}
 	complete(c, "mechanism", []string{"replicated", "colo"})
 	complete(c, "separation", []string{"host", "chassis", "rack", "pod", "datacenter"})
-	return a.runs(c, func(ctx context.Context, args []string) error {
+	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		set.Name = args[0]
 		if err := ft.CheckName(set.Name); err != nil {
 			return usage(c, "pair: %v", err)
@@ -100,13 +101,9 @@ secondary. If the pair exists with the same guests, its settings are replaced.`,
 		if err != nil {
 			return err
 		}
-		if err := cl.SetPair(ctx, set); err != nil {
-			return err
-		}
-		return a.Print(set, func(p *ui.Page) {
-			p.Linef("pair %s is set: primary %s on %s, secondary %s on %s", set.Name,
-				set.Primary.Domain, set.Primary.Host, set.Secondary.Domain, set.Secondary.Host)
-		})
+		halves := fmt.Sprintf("primary %s on %s, secondary %s on %s", set.Primary.Domain, set.Primary.Host, set.Secondary.Domain, set.Secondary.Host)
+		return a.change(ctx, func(ctx context.Context) error { return cl.SetPair(ctx, set) }, set,
+			fmt.Sprintf("pair %s is set: %s", set.Name, halves), fmt.Sprintf("pair %s would be set: %s", set.Name, halves))
 	})
 }
 
@@ -125,27 +122,51 @@ func half(s string) (ft.Half, error) {
 	return ft.Half{Host: ft.HostID(host), Domain: domain}, nil
 }
 
+// unsetAnswer is what programs get when a pair or a group is removed.
+type unsetAnswer struct {
+	Unset string `json:"unset"`
+}
+
 func (a *app) pairUnsetCommand() *cobra.Command {
-	return a.online(&cobra.Command{
+	return a.online(a.changeFlags(&cobra.Command{
 		Use:   "unset NAME",
 		Short: "Separate a pair into two ordinary guests",
 		Long: `Removes the pair from both guests' metadata. They keep running, and ftagent no longer
-touches them.`,
+touches them. For a mirrored or COLO guest use "ftctl unprotect": this command deletes its
+replica, too, and so asks first.`,
 		Example: "  ftctl pair unset vm-1",
 		Args:    oneArg("NAME"),
 
 		ValidArgsFunction: a.complete(pairNames),
-	}, func(ctx context.Context, cl Cluster, args []string) error {
-		pair, err := askPairNamed(ctx, cl, args[0])
-		if err != nil {
-			return err
-		}
-		if err := cl.UnsetPair(ctx, pair); err != nil {
-			return err
-		}
-		v := struct {
-			Unset string `json:"unset"`
-		}{pair}
-		return a.Result(v, fmt.Sprintf("pair %s is removed; its guests keep running", pair))
-	})
+	}), a.unsetPair)
+}
+
+func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return err
+	}
+	pair := args[0] // the leader also knows pairs of which only metadata are left
+	p, err := workflow.Lookup(s, pair)
+	if p != nil {
+		pair = p.Name
+	} else if err != nil && ft.CauseOf(err) != ft.CauseNoPair {
+		return err
+	}
+	unset := func(ctx context.Context) error { return cl.UnsetPair(ctx, pair) }
+	if p == nil || !p.Mechanism.OneGuest() {
+		return a.change(ctx, unset, unsetAnswer{pair}, "pair "+pair+" is removed; its guests keep running", "pair "+pair+" would be removed; its guests would keep running")
+	}
+	name, deleted := workflow.NameOf(*p), workflow.Deleted(*p)
+	if err := a.tryOut(ctx, unset); err != nil {
+		return err
+	}
+	a.runner(cl).NoteUnprotect(ctx, s, *p)
+	if a.dry {
+		return a.would(unsetAnswer{pair}, "this would delete %s", deleted)
+	}
+	if err := a.Confirm(ctx, "Delete "+deleted+"?", notChanged, "this ends the protection of a guest: use ftctl unprotect "+text.Shell(name)); err != nil {
+		return err
+	}
+	return a.change(ctx, unset, unsetAnswer{pair}, name+" is not protected any more; it keeps running", "")
 }

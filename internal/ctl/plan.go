@@ -18,17 +18,16 @@ import (
 func (a *app) planCommand() *cobra.Command {
 	c := a.group(&cobra.Command{
 		Use:   "plan",
-		Short: "List, show, apply and cancel plans",
+		Short: "List, show and apply plans",
 		Long: `The cluster keeps the newest eight plans that have moves, such as that of "ftctl
 rebalance --dry-run". When you apply one, the leader first checks that it still fits. If
-not, it refuses the plan and lists what has changed.`,
+not, it refuses the plan and lists what has changed. "ftctl cancel" ends the running plan.`,
 		Example: `  ftctl plan list
   ftctl plan show p-7f3a2c
-  ftctl plan apply p-7f3a2c
-  ftctl plan cancel`,
+  ftctl plan apply p-7f3a2c`,
 	})
 	cancel := a.cancelCommand() // the same as ftctl cancel
-	cancel.Example = "  ftctl plan cancel\n  ftctl plan cancel p-7f3a2c --abort-running"
+	cancel.Hidden = true
 	c.AddCommand(a.planListCommand(), a.planShowCommand(), a.planApplyCommand(), cancel)
 	return c
 }

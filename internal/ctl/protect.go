@@ -33,7 +33,7 @@ Run it again to continue after an interruption, or if the pair has lost its seco
 
 --all protects every guest without a secondary, in the cluster, on a host, or in a fault
 domain such as rack=fd2. It first lists where each secondary goes. A few guests are
-synced at a time, within policy.limits. Ctrl-C finishes these and starts no more; run the
+synced at a time, within policy.limits. Ctrl-C leaves these to the cluster and starts no more; run the
 command again to continue. The exit code is 0 if every running guest is protected, and 1
 if some could not be.`
 
@@ -56,7 +56,6 @@ func (a *app) protectCommand() *cobra.Command {
 	f.BoolVar(&wish.Restart, "restart", false, "if a new QEMU process is needed, shut the guest down and start it")
 	f.StringVar(&via, "migrate", "", "if a new QEMU process is needed, live-migrate the guest to this `HOST`")
 	f.BoolVar(&back, "back", false, "with --migrate: return to the guest's own host afterwards")
-	a.dryFlag(c)
 	f.StringVar(&host, "to", "", "`HOST` for the secondary (default: the one that leaves the load most even)")
 	f.BoolVar(&request.Strict, "strict", false, "in later moves, pause the guest while memory is copied, so that it is never unprotected")
 	f.BoolVar(&request.RequireWatchdog, "require-watchdog", false, "start the mirrored guest elsewhere only after a watchdog or a fence device has stopped its host, or when you confirm")
@@ -125,19 +124,9 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 	case is.Restart && migrate != nil:
 		err = a.migrateFirst(ctx, r, request, is, *migrate)
 	case is.Restart && !wish.Restart:
-		return workflow.NeedsNewProcess(is)
-	case a.dry:
-		var all wire.ProtectAll
-		if request.To == "" { // an older leader cannot answer
-			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{Guest: request.Guest, Kind: is.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy})
-		}
-		return a.Print(is, func(p *ui.Page) { p.WouldProtect(request, is, all.Guests) })
-	case is.Restart:
-		err = a.ask(ctx, notChanged, "Restart %s on %s, and make it a COLO pair?", is.Pair, is.Host)
-	case is.Kind.Has(ft.DiskReplica):
-		err = a.ask(ctx, notChanged, "Mirror the disks of %s on %s to another host?", is.Pair, is.Host)
+		return workflow.NeedsNewProcess(request.Guest, is)
 	default:
-		err = a.ask(ctx, notChanged, "Make %s on %s a COLO pair?", is.Pair, is.Host)
+		err = a.confirmProtect(ctx, r, request, is)
 	}
 	if err != nil || a.dry {
 		return err
@@ -145,10 +134,36 @@ func (a *app) protect(ctx context.Context, r *workflow.Runner, request wire.Prot
 	return r.Protect(ctx, request, wish)
 }
 
+// confirmProtect refuses what would be refused later, before anything is changed. Then it asks, or prints the dry run.
+func (a *app) confirmProtect(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, is wire.Protecting) error {
+	if err := a.tryOut(ctx, errorOf(r.Cluster.Protect, request)); workflow.Final(err) {
+		return err
+	}
+	if err := r.MayStart(ctx, is.Pair); err != nil {
+		return err
+	}
+	switch {
+	case a.dry:
+		var all wire.ProtectAll
+		if request.To == "" { // an older leader cannot answer
+			all, _ = r.Cluster.ProtectAll(ctx, wire.ProtectAllRequest{Guest: request.Guest, Kind: is.Kind, Separation: request.Separation, SeparateBy: request.SeparateBy})
+		}
+		return a.Print(is, func(p *ui.Page) { p.WouldProtect(request, is, all.Guests) })
+	case is.Restart:
+		return a.ask(ctx, notChanged, "Restart %s on %s, and make it a COLO pair?", request.Guest, is.Host)
+	case is.Kind.Has(ft.DiskReplica):
+		return a.ask(ctx, notChanged, "Mirror the disks of %s on %s to another host?", request.Guest, is.Host)
+	}
+	return a.ask(ctx, notChanged, "Make %s on %s a COLO pair?", request.Guest, is.Host)
+}
+
 // migrateFirst migrates a guest, so that it can then be protected while it runs.
 func (a *app) migrateFirst(ctx context.Context, r *workflow.Runner, request wire.ProtectRequest, is wire.Protecting, wish wire.MigrateWish) error {
 	plan, err := r.PlanMigration(ctx, wish)
 	if err != nil {
+		return err
+	}
+	if err := r.MayStart(ctx, is.Pair); err != nil {
 		return err
 	}
 	if a.dry {
@@ -161,7 +176,7 @@ func (a *app) migrateFirst(ctx context.Context, r *workflow.Runner, request wire
 	if err := r.Preview(ctx, plan); err != nil {
 		return err
 	}
-	if err := a.ask(ctx, notChanged, "Migrate %s as shown, then make it a COLO pair?", is.Pair); err != nil {
+	if err := a.ask(ctx, notChanged, "Migrate %s as shown, then make it a COLO pair?", request.Guest); err != nil {
 		return err
 	}
 	return r.Migrate(ctx, plan, is.Host, request)

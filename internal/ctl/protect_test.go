@@ -248,7 +248,7 @@ func TestProtectByMigration(t *testing.T) {
 func TestUnprotectCommand(t *testing.T) {
 	line := ft.PairLine{Name: "web", Mechanism: ft.MechanismCOLO}
 	c := protects()
-	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || got.stdout != "web is not a pair (already)\n" {
+	if got := ftctl(t.Context(), c, "unprotect", "web", "--yes"); got.code != 0 || got.stdout != "web is not protected (already)\n" {
 		t.Errorf("%+v: want a pair that is none to be no error", got)
 	}
 	c.status.Pairs = []ft.PairLine{line}

@@ -34,7 +34,11 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, request
 		}
 	}
 	if a.dry {
-		return a.Print(w.All, survey)
+		err := a.Print(w.All, survey)
+		if _, pause := w.Surroundings(ctx); todo > 0 {
+			err = cmp.Or(err, workflow.HeldBy(pause))
+		}
+		return err
 	}
 	a.Show(survey)
 	switch {
@@ -49,24 +53,8 @@ func (a *app) protectAll(ctx context.Context, cl Cluster, target string, request
 	if err := a.ask(ctx, notChanged, "Protect %s?", phrase.Count(todo, "guest")); err != nil {
 		return err
 	}
-	w.Report = reporter{a, a.SyncProgress(ctx, todo)}
-	return a.protected(ctx, w, a.runBatches(ctx, w))
-}
-
-// runBatches runs the batches, and says at once that an interrupt was noticed.
-func (a *app) runBatches(ctx context.Context, w *workflow.ProtectAll) error {
-	said := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
-		defer close(said)
-		if !ui.Terminal(a.People()) { // on a terminal this is shown below the bars
-			a.Warn("interrupted: ending after the running syncs")
-		}
-	})
-	err := w.Run(ctx)
-	if !stop() {
-		<-said // wait, so that the lines do not mix
-	}
-	return err
+	w.Report = reporter{a, a.SyncProgress(todo)}
+	return a.protected(ctx, w, w.Run(ctx))
 }
 
 // protected prints the results of a run that has ended with err, and returns an error if a guest is not protected.
@@ -84,10 +72,10 @@ func (a *app) protected(ctx context.Context, w *workflow.ProtectAll, err error) 
 		}
 	}
 	switch err := cmp.Or(a.Result(w.All, text), err); {
+	case ctx.Err() != nil:
+		return exit.New(exit.Interrupted, "interrupted: "+text+"; the cluster finishes the syncs that have begun", "ftctl protect --all continues with the rest")
 	case err != nil:
 		return err
-	case ctx.Err() != nil:
-		return exit.New(exit.Interrupted, "interrupted: "+text, "ftctl protect --all continues with the rest")
 	case unprotected:
 		return exit.New(exit.Failed, "not every running guest is protected", "ftctl protect --all --dry-run shows why; ftctl protect --all tries again")
 	}

@@ -115,8 +115,9 @@ func TestProtectAll(t *testing.T) {
 			m := fleet()
 			ctx, cancel := context.WithCancel(t.Context())
 			m.started = cancel
+			m.follow = func(ctx context.Context, _ func(wire.RunView) error) error { <-ctx.Done(); return ctx.Err() } // a long sync
 			got := ftctl(ctx, m, "protect", "--all", "--yes", "-o", "json")
-			if got.code != 130 || len(m.batches) != 1 || !strings.Contains(got.stderr, "3 guests protected, 2 left\n") || !strings.Contains(got.stdout, `"state": "left"`) {
+			if got.code != 130 || len(m.batches) != 1 || !strings.Contains(got.stderr, "0 guests protected, 5 left; the cluster finishes the syncs that have begun\n") || !strings.Contains(got.stdout, `"state": "left"`) {
 				t.Errorf("%+v, copied %q: want those that had begun, and no more", got, m.batches)
 			}
 		})

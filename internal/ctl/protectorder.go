@@ -13,10 +13,6 @@ func (a *app) startFlags(c *cobra.Command) func() wire.StartWish {
 	f := c.Flags()
 	priority := f.Int("priority", 0, "a guest with a higher `NUMBER` (-1000 to 1000) starts earlier, and gets room first")
 	after := f.StringArray("after", nil, "start only when this protected `GUEST` is up; may be repeated; '' for none")
-	guests := a.complete(pairNames)
-	_ = c.RegisterFlagCompletionFunc("after", func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
-		return guests(c, nil, typed)
-	}) // fails only for a flag that does not exist
 	return func() (wish wire.StartWish) {
 		if f.Changed("priority") {
 			wish.Priority = priority

@@ -54,7 +54,6 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.SortFlags = false
-	f.BoolVar(&a.dry, "dry-run", false, "only show the plan; move nothing")
 	preflightFlag(c, &preflight)
 	flags.add(c)
 	a.runFlags(c)
@@ -89,7 +88,15 @@ func (a *app) execute(ctx context.Context, cl Cluster, plan ft.Plan) error {
 	if err := r.Preview(ctx, plan); err != nil {
 		return err
 	}
+	if a.dry {
+		return a.preview(ctx, applying(cl, plan), plan, "plan %s would be carried out", plan.ID)
+	}
 	return r.Execute(ctx, plan)
+}
+
+// applying returns the request that starts a plan.
+func applying(cl Cluster, plan ft.Plan) func(context.Context) error {
+	return func(ctx context.Context) error { return cl.Apply(ctx, plan.ID, wire.ApplyRequest{}) }
 }
 
 func preflightFlag(c *cobra.Command, preflight *bool) {

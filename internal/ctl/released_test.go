@@ -29,7 +29,9 @@ func TestReleasedCommandsAreThere(t *testing.T) {
 		}
 		var now []string
 		for _, set := range []*pflag.FlagSet{c.Flags(), c.PersistentFlags(), c.InheritedFlags()} {
-			set.VisitAll(func(f *pflag.Flag) { now = append(now, f.Name+":"+f.Shorthand+":"+f.Value.Type()) })
+			set.VisitAll(func(f *pflag.Flag) {
+				now = append(now, f.Name+":"+f.Shorthand+":"+f.Value.Type(), f.Name+"::"+f.Value.Type()) // it may have got a letter since
+			})
 		}
 		for _, f := range strings.Split(flags, " --") {
 			if f != "" && !slices.Contains(now, f) {

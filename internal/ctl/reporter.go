@@ -12,7 +12,7 @@ import (
 
 // runner returns what runs this command's operations on a cluster.
 func (a *app) runner(cl Cluster) *workflow.Runner {
-	return &workflow.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Timeout: a.target.Timeout, Detach: !a.wait}
+	return &workflow.Runner{Cluster: cl, Report: reporter{a, a.Progress}, By: a.o.By, Reason: a.target.Reason, Timeout: a.target.Timeout, Detach: !a.wait}
 }
 
 // reporter prints what an operation does, and asks for it.
@@ -34,7 +34,30 @@ func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 	if text := r.estimate(ctx, plan); text != "" {
 		r.Say("%s", text)
 	}
-	return r.Confirm(ctx, fmt.Sprintf("Carry out %s?", phrase.Count(len(plan.Moves), "move")), "nothing was moved", "--yes carries the plan out without asking")
+	return r.Confirm(ctx, r.question(ctx, plan), "nothing was moved", "--yes carries the plan out without asking")
+}
+
+// question returns the question before a plan starts. A replica is not migrated: a new one is made, and the old one deleted.
+func (r reporter) question(ctx context.Context, plan ft.Plan) string {
+	question := "Carry out " + phrase.Count(len(plan.Moves), "move")
+	if r.Yes {
+		return question
+	}
+	s, _ := r.now(ctx) // without it, the plan is refused
+	replica := make(map[string]bool, len(s.Pairs))
+	for i := range s.Pairs {
+		replica[s.Pairs[i].Name] = s.Pairs[i].Mechanism.OneGuest()
+	}
+	var deleted []string
+	for _, m := range plan.Moves {
+		if replica[m.Pair] && m.From != "" && !m.Unpaired {
+			deleted = append(deleted, fmt.Sprintf("%s on %s", m.Domain, m.From))
+		}
+	}
+	if len(deleted) > 0 {
+		question += ", and delete the old replicas of " + phrase.List(deleted, 4) + ", with their disks"
+	}
+	return question + "?"
 }
 
 func (r reporter) Detached(ctx context.Context, plan string) error {
@@ -63,17 +86,6 @@ func (r reporter) ShowDrains(ctx context.Context, s ft.Status) {
 // explainDrains tells a page why secondaries are still on the drained hosts of a status.
 func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *ft.Status) {
 	p.SetDrains(s, workflow.WhyStaying(ctx, a.optional(), s, a.now))
-}
-
-// What a command says if its question is not answered with yes.
-const (
-	notDone    = "nothing was done"
-	notChanged = "nothing was changed"
-)
-
-// ask asks the question of a command that has --yes.
-func (a *app) ask(ctx context.Context, nothing, format string, args ...any) error {
-	return a.Confirm(ctx, fmt.Sprintf(format, args...), nothing, "--yes does it without asking")
 }
 
 // estimate says how much a plan copies and how long that takes; empty if it is not known.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"iter"
 	"os"
-	"strings"
 	"time"
 
 	"ftagent/internal/ctl/setup"
@@ -125,30 +124,16 @@ func (a *app) readSnapshot() (ft.Snapshot, error) {
 	return s, nil
 }
 
-// pairNamed returns the pair that an argument means: the one of that name, or else the one whose guest has that name in
-// libvirt. Any other name is returned as it is, and the command says what it makes of that.
-func pairNamed(s ft.Status, name string) (string, error) {
-	is := func(h *ft.HalfStatus) bool { return h != nil && h.Domain == name }
-	var pairs []string
-	for _, p := range s.Pairs {
-		if p.Name == name {
-			return name, nil
-		}
-		if is(p.Primary) || is(p.Secondary) {
-			pairs = append(pairs, p.Name)
-		}
+// askPair returns the pair that a name means, for a command that does not depend on the status. Without one, the name is taken for a
+// pair's: the command's own request reports what is wrong.
+func askPair(ctx context.Context, cl Cluster, name string) (ft.PairLine, error) {
+	s, _ := cl.Status(ctx)
+	if len(s.Hosts)+len(s.Pairs) == 0 {
+		return ft.PairLine{Name: name}, nil
 	}
-	switch len(pairs) {
-	case 0:
-		return name, nil
-	case 1:
-		return pairs[0], nil
+	p, err := workflow.PairCalled(s, name)
+	if err != nil {
+		return ft.PairLine{}, err
 	}
-	return "", exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, strings.Join(pairs, ", ")), "give the name of the pair")
-}
-
-// askPairNamed is pairNamed for a command that does not depend on the status. Without one, the name is taken for a pair's.
-func askPairNamed(ctx context.Context, cl Cluster, name string) (string, error) {
-	s, _ := cl.Status(ctx) // the command's own request reports what is wrong
-	return pairNamed(s, name)
+	return *p, nil
 }

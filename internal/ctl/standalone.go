@@ -31,15 +31,11 @@ func (a *app) standaloneCommand() *cobra.Command {
 		Long:    standaloneLong,
 		Example: "  ftctl standalone web --dry-run\n  ftctl standalone web --reason \"rack 2 has no power\"",
 		Args:    oneArg("GUEST"),
-
-		ValidArgsFunction: cobra.NoFileCompletions, // the names come from the leader
 	}
 	c.Flags().SortFlags = false
-	a.dryFlag(c)
-	a.yesFlag(c)
-	c.Flags().StringVar(&r.Reason, "reason", "", "`WHY`, shown in the audit")
+	a.changeFlags(c)
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
-		r.Guest, r.By = args[0], a.o.By
+		r.Guest, r.By, r.Reason = args[0], a.o.By, a.target.Reason
 		return a.standalone(ctx, cl, r)
 	})
 }
@@ -50,13 +46,13 @@ func (a *app) standalone(ctx context.Context, cl Cluster, r wire.StandaloneReque
 		return err
 	}
 	if v.Waits != "" {
-		a.Say("%s waits on %s: %s.", v.Pair, v.Host, v.Waits)
-		a.Say("If %s is only cut off, and reaches most voters, it starts %s, too: a split brain.", replicaHosts(v), v.Pair)
-		a.Say("All that %s writes on %s from now on would then be lost.", v.Pair, v.Host)
+		a.Say("%s waits on %s: %s.", r.Guest, v.Host, v.Waits)
+		a.Say("If %s is only cut off, and reaches most voters, it starts %s, too: a split brain.", replicaHosts(v), r.Guest)
+		a.Say("All that %s writes on %s from now on would then be lost.", r.Guest, v.Host)
 		if a.dry {
 			return a.Result(v, ui.DryRun)
 		}
-		if err := a.ask(ctx, notDone, "Let %s go on without its replica?", v.Pair); err != nil {
+		if err := a.ask(ctx, notDone, "Let %s go on without its replica?", r.Guest); err != nil {
 			return err
 		}
 		if v, err = cl.Standalone(ctx, r); err != nil {
@@ -65,11 +61,11 @@ func (a *app) standalone(ctx context.Context, cl Cluster, r wire.StandaloneReque
 	}
 	switch {
 	case v.Waits == "":
-		return a.Result(v, fmt.Sprintf("%s does not wait for a replica: nothing was changed", v.Pair))
+		return a.Result(v, fmt.Sprintf("%s does not wait for a replica: nothing was changed", r.Guest))
 	case v.Forced:
-		return a.Result(v, fmt.Sprintf("%s goes on, unprotected; %s outdates its replica as soon as a leader or %s answers", v.Pair, v.Host, replicaHosts(v)))
+		return a.Result(v, fmt.Sprintf("%s goes on, unprotected; %s outdates its replica as soon as a leader or %s answers", r.Guest, v.Host, replicaHosts(v)))
 	}
-	return a.Result(v, fmt.Sprintf("%s goes on, unprotected; its replica is outdated", v.Pair))
+	return a.Result(v, fmt.Sprintf("%s goes on, unprotected; its replica is outdated", r.Guest))
 }
 
 func replicaHosts(v wire.StandaloneView) string {

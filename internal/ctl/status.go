@@ -30,8 +30,6 @@ is, and what would happen if its host died now.`,
   ftctl status --exit-code >/dev/null || page-someone`,
 		Args:        maybeArg,
 		Annotations: map[string]string{offline: "yes"},
-
-		ValidArgsFunction: a.complete(statusNames),
 	}, func(ctx context.Context, args []string) error {
 		s, err := a.status(ctx)
 		if err != nil {

@@ -2,13 +2,11 @@ package ctl
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
-	"ftagent/internal/exit"
 	"ftagent/internal/ft"
-	"ftagent/internal/text"
+	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
 )
 
@@ -36,7 +34,7 @@ Plans never move primaries. To move all of a host's guests away, use "ftctl drai
 
 func (a *app) switchCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:     "switch PAIR...",
+		Use:     "switch GUEST...",
 		Short:   "Move a protected guest to its other host without stopping it",
 		Long:    switchLong,
 		Example: "  ftctl switch web\n  ftctl switch web db --yes",
@@ -44,8 +42,7 @@ func (a *app) switchCommand() *cobra.Command {
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
-	a.yesFlag(c)
-	a.dryFlag(c)
+	a.changeFlags(c)
 	return a.online(c, a.switchover)
 }
 
@@ -56,12 +53,9 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	}
 	var pairs []ft.PairLine
 	for _, name := range names {
-		if name, err = pairNamed(s, name); err != nil {
+		p, err := workflow.PairCalled(s, name)
+		if err != nil {
 			return err
-		}
-		p := workflow.PairOf(s, name)
-		if p == nil {
-			return exit.New(exit.Usage, fmt.Sprintf("no pair %q", name), text.Suggest(name, workflow.PairNames(s), "ftctl pairs lists them"))
 		}
 		if err := workflow.MaySwitch(*p); err != nil {
 			return err
@@ -70,6 +64,10 @@ func (a *app) switchover(ctx context.Context, cl Cluster, names []string) error 
 	}
 	r := a.runner(cl)
 	for _, p := range pairs {
+		err := a.tryOut(ctx, errorOf(cl.StartFailover, wire.FailoverRequest{Pair: p.Name, Switch: true}))
+		if workflow.StopsSwitchover(p, err) {
+			return err
+		}
 		if err := r.AnnounceSwitchover(ctx, p, a.Yes, a.dry); err != nil {
 			return err
 		}

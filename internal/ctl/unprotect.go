@@ -27,16 +27,15 @@ Do this before you remove ftagent. The exit code is 1 if a guest is still protec
 func (a *app) unprotectCommand() *cobra.Command {
 	all := false
 	c := &cobra.Command{
-		Use:     "unprotect PAIR | --all [HOST|LEVEL=NAME]",
+		Use:     "unprotect GUEST | --all [HOST|LEVEL=NAME]",
 		Short:   "Remove the protection of a guest",
 		Long:    unprotectLong,
 		Example: "  ftctl unprotect web\n  ftctl unprotect web --yes\n  ftctl unprotect --all --dry-run",
-		Args:    oneOrAll("PAIR", &all),
+		Args:    oneOrAll("GUEST", &all),
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
 	c.Flags().BoolVar(&all, "all", false, "remove the protection of every guest, or of those on a host or in a fault domain")
-	a.dryFlag(c)
 	a.runFlags(c)
 	return a.runs(c, func(ctx context.Context, args []string) error {
 		if all && !a.wait {
@@ -53,28 +52,40 @@ func (a *app) unprotectCommand() *cobra.Command {
 		if all {
 			return a.unprotectAll(ctx, a.runner(cl), s, strings.Join(args, ""))
 		}
-		return a.unprotect(ctx, a.runner(cl), s, args[0])
+		return a.unprotect(ctx, cl, s, args[0])
 	})
 }
 
-func (a *app) unprotect(ctx context.Context, r *workflow.Runner, s ft.Status, name string) error {
-	name, err := pairNamed(s, name)
+func (a *app) unprotect(ctx context.Context, cl Cluster, s ft.Status, name string) error {
+	p, err := workflow.Lookup(s, name)
 	if err != nil {
 		return err
 	}
-	pair := workflow.PairOf(s, name)
-	if !a.dry || pair == nil {
-		return r.Unprotect(ctx, s, name)
+	if p == nil {
+		return a.Result(workflow.Unprotected(name), name+" is not protected (already)")
 	}
-	plan, err := r.PlanUnprotect(ctx, *pair)
+	r := a.runner(cl)
+	plan, err := r.PlanUnprotect(ctx, *p)
 	if err != nil {
 		return err
 	}
-	r.NoteRemoval(*pair, ft.Move{})
-	return a.Print(plan, func(p *ui.Page) {
-		p.PlanText(plan, s.Hosts)
-		p.Linef("\n" + ui.DryRun)
-	})
+	request := applying(cl, plan)
+	if len(plan.Moves) == 0 {
+		request = func(ctx context.Context) error { return cl.UnsetPair(ctx, p.Name) }
+	}
+	if err := a.tryOut(ctx, request); err != nil {
+		return err
+	}
+	r.NoteUnprotect(ctx, s, *p)
+	if a.dry {
+		return a.would(plan, "this would delete %s; the guest would keep running", workflow.Deleted(*p))
+	}
+	if len(plan.Moves) > 0 || ui.Terminal(a.Stdin) { // a script may end a pair that protects nothing
+		if err := a.ask(ctx, notChanged, "Delete %s?", workflow.Deleted(*p)); err != nil {
+			return err
+		}
+	}
+	return r.Unprotect(ctx, *p, plan)
 }
 
 func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status, target string) error {
@@ -90,13 +101,14 @@ func (a *app) unprotectAll(ctx context.Context, r *workflow.Runner, s ft.Status,
 	for _, l := range todo {
 		r.NoteRemoval(l, ft.Move{})
 	}
-	if a.dry {
-		return a.Result(pairsAnswer{s.Version, s.Level, todo}, ui.DryRun)
-	}
+	r.NoteUnreachable(ctx, s, todo...)
 	if err := workflow.HeldBy(workflow.PauseOf(s)); err != nil {
 		return err
 	}
-	if err := a.ask(ctx, notChanged, "Delete the replicas of %s?", phrase.Count(len(todo), "guest")); err != nil {
+	if a.dry {
+		return a.Result(pairsAnswer{s.Version, s.Level, todo}, ui.DryRun)
+	}
+	if err := a.ask(ctx, notChanged, "Delete the replicas of %s, with their disks?", phrase.Count(len(todo), "guest")); err != nil {
 		return err
 	}
 	left := r.UnprotectAll(ctx, todo)

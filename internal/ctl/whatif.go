@@ -23,8 +23,7 @@ hosts that would help. Nothing is moved.
 If you remove hosts, their guests continue on the hosts of their secondaries and get new
 ones.
 
-A size is [COUNTx]CPUScpu,MEMORY[,DISK[,NETWORK]]. For a new host, add @LABELS. "--host"
-with a size means a new host, too.`
+A size is [COUNTx]CPUScpu,MEMORY[,DISK[,NETWORK]]. For a new host, add @LABELS.`
 
 func (a *app) whatIfCommand() *cobra.Command {
 	var add, hosts, remove []string

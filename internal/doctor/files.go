@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // endsNow is how long before its expiry a certificate counts as an error.
@@ -36,7 +37,7 @@ func files(r *round) (all []Finding) {
 			case f.Kind != "ca" && f.Kind != "cert" && f.Kind != "qemu" && f.Mode&0o007 != 0:
 				all = append(all, Finding{
 					"file-open", Error, c.Host, fmt.Sprintf("%s is open to every user of the machine (mode %04o)", what, f.Mode),
-					"Whoever reads it can act as this host, and so move guests.", "chmod o= " + f.Path + "; if other users have access to the machine, make a new one",
+					"Whoever reads it can act as this host, and so move guests.", "chmod o= " + text.Shell(f.Path) + "; if other users have access to the machine, make a new one",
 				})
 			}
 			if !f.NotBefore.IsZero() && r.At.Before(f.NotBefore) {

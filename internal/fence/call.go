@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 const (
@@ -49,11 +50,11 @@ func (a answer) String() string {
 // standard input, the result as exit code. When the agent exits or its time is up, call kills all processes that are
 // left of it.
 func call(ctx context.Context, h ft.HostID, d Device, action string) (answer, error) {
-	program, err := find(d.Agent)
+	program, err := Find(d.Agent)
 	if err != nil {
 		return answer{}, err
 	}
-	secrets, err := readSecrets(d.Secrets)
+	secrets, err := ReadSecrets(d.Secrets)
 	if err != nil {
 		return answer{}, err
 	}
@@ -87,8 +88,8 @@ func call(ctx context.Context, h ft.HostID, d Device, action string) (answer, er
 	return is, nil
 }
 
-// find returns the path of an agent's program.
-func find(agent string) (string, error) {
+// Find returns the path of an agent's program.
+func Find(agent string) (string, error) {
 	if strings.Contains(agent, "/") {
 		if _, err := exec.LookPath(agent); err != nil {
 			return "", fmt.Errorf("%w (%w)", errNoProgram, err)
@@ -116,9 +117,9 @@ func input(h ft.HostID, d Device, action string, secrets []string) string {
 	return b.String()
 }
 
-// readSecrets reads the options in a file. It is called each time, so that a changed password takes effect at once.
+// ReadSecrets reads the options in a file. It is called each time, so that a changed password takes effect at once.
 // Errors never show the file's contents.
-func readSecrets(path string) ([]string, error) {
+func ReadSecrets(path string) ([]string, error) {
 	if path == "" {
 		return nil, nil
 	}
@@ -127,11 +128,11 @@ func readSecrets(path string) ([]string, error) {
 		return nil, fmt.Errorf("its secrets: %w", err)
 	}
 	if st.Mode().Perm()&0o007 != 0 {
-		return nil, fmt.Errorf("its secrets: %s is open to every user of the machine: chmod o= %s", path, path)
+		return nil, fmt.Errorf("its secrets: %s is open to every user of the machine: chmod o= %s", path, text.Shell(path))
 	}
-	data, err := os.ReadFile(path)
+	data, err := text.ReadFile(path)
 	if errors.Is(err, fs.ErrPermission) {
-		return nil, fmt.Errorf("its secrets: %w: chgrp ftagent %s && chmod 640 %s", err, path, path)
+		return nil, fmt.Errorf("its secrets: %w: chgrp ftagent %s && chmod 640 %s", err, text.Shell(path), text.Shell(path))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("its secrets: %w", err)

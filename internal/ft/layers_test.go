@@ -17,7 +17,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 // layers lists, for each of our packages, which of our other packages it may import outside of its tests, beside those of
 // base. Those under internal are named without it. For a new package or import, add it here.
 var layers = map[string]string{
-	"cmd/ftagent":             "agent api atomicfile build config pki relay relay/server virt wire workflow",
+	"cmd/ftagent":             "agent api atomicfile build config fence help pki promote relay relay/server virt wire workflow",
 	"cmd/ftctl":               "build ctl ctl/setup",
 	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo latch leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror protect/mirror/note relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",
@@ -31,7 +31,7 @@ var layers = map[string]string{
 	"connlimit":               "",
 	"consensus":               "atomicfile ledger",
 	"control":                 "api config consensus fdmatrix fence gossip leader lease ledger membership metrics notify planner relay roster wire",
-	"ctl":                     "api atomicfile config ctl/setup ctl/ui doctor exit fdmatrix ledger phrase pki planner roster snapshot wire workflow",
+	"ctl":                     "api atomicfile config ctl/setup ctl/ui doctor exit fdmatrix help ledger phrase pki planner roster snapshot wire workflow",
 	"ctl/setup":               "atomicfile config ctl/ui exit phrase pki wire",
 	"ctl/ui":                  "doctor exit phrase planner roster wire workflow",
 	"doctor":                  "wire",
@@ -42,6 +42,7 @@ var layers = map[string]string{
 	"ft":                      "",
 	"golden":                  "snapshot",
 	"gossip":                  "atomicfile connlimit",
+	"help":                    "",
 	"hostinfo":                "",
 	"latch":                   "relay wire",
 	"leader":                  "fdmatrix ledger planner wire",
@@ -82,7 +83,7 @@ var layers = map[string]string{
 	"virt":                    "qmp wire",
 	"watchdog":                "",
 	"wire":                    "ledger",
-	"workflow":                "exit ledger phrase planner wire",
+	"workflow":                "exit ledger phrase planner roster wire",
 	"packaging/gen":           "config ctl metrics notify roster",
 	"test/demo":               "agent api/apitest config sim/memnet sim/virtsim",
 	"test/lab":                "",

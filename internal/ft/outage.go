@@ -89,11 +89,25 @@ func btoi(b bool) int {
 // OutageOf returns what the loss of some hosts would do, in addition to the hosts that are dead
 // already.
 func (s *Status) OutageOf(hosts []HostID) Outage {
-	in := make(map[HostID]int, len(hosts))
-	for _, h := range hosts {
-		in[h] = 0
+	return s.OutagesOf([][]HostID{hosts})[0]
+}
+
+// OutagesOf is OutageOf for many losses, each on its own. It goes through the pairs once for each series of losses that share no host.
+func (s *Status) OutagesOf(losses [][]HostID) (all []Outage) {
+	for len(all) < len(losses) {
+		in, n := map[HostID]int{}, 0
+		for _, hosts := range losses[len(all):] {
+			if slices.ContainsFunc(hosts, func(h HostID) bool { _, taken := in[h]; return taken }) {
+				break
+			}
+			for _, h := range hosts {
+				in[h] = n
+			}
+			n++
+		}
+		all = append(all, s.outages(n, in)...)
 	}
-	return s.outages(1, in)[0]
+	return all
 }
 
 // outages returns the effect of each of n losses on its own. The map in says which loss a host belongs

@@ -119,3 +119,14 @@ func TestOutageOfLatchedGuests(t *testing.T) {
 		t.Errorf("loss of two voters and a replica: %+v, want its guest paused", o)
 	}
 }
+
+func TestManyLossesAtOnce(t *testing.T) {
+	half := func(h HostID) *HalfStatus { return &HalfStatus{Half: Half{Host: h}} }
+	s := Status{Pairs: []PairLine{{Primary: half("a"), Secondary: half("b")}, {Primary: half("b"), Secondary: half("c")}, {Primary: half("b")}}}
+	losses := [][]HostID{{"a"}, {"b"}, {"a", "b"}, {"c"}, {}}
+	for i, got := range s.OutagesOf(losses) {
+		if diff := cmp.Diff(got, s.OutageOf(losses[i])); diff != "" {
+			t.Errorf("%v (-got +want):\n%s", losses[i], diff)
+		}
+	}
+}

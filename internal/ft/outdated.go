@@ -26,6 +26,7 @@ type OutdatedReplica struct {
 	Since  time.Time `json:"since,omitzero"`
 	Loses  string    `json:"loses"`            // what is lost by starting it, in a sentence
 	Unsafe string    `json:"unsafe,omitempty"` // why it must not be started now
+	Passes bool      `json:"passes,omitempty"` // that ends by itself: only time is missing
 	Insist string    `json:"insist,omitempty"` // why it needs --force, too
 }
 

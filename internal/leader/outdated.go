@@ -28,12 +28,13 @@ func JudgeOutdated(now time.Time, s State, v *ft.View, pair string) (*ft.Outdate
 		f.Generation = max(f.Generation, h.generation())
 	}
 	f.Generation += ft.UnseenGenerations // hosts that are not heard may have made more
-	is := &ft.OutdatedReplica{Host: f.To, Since: j.record.OutdatedAt(f.Outdated)}
+	is := &ft.OutdatedReplica{Host: f.To, Since: j.lacksSince(j.record.OutdatedAt(f.Outdated))}
 	is.Loses = j.loses(is.Since)
 	is.Unsafe = cmp.Or(j.serving(), j.notNow())
 	if is.Unsafe == "" && j.lost() {
 		is.Unsafe, is.Insist, _ = j.tooEarly()
 	}
+	is.Passes = is.Unsafe != "" && j.passes()
 	is.Insist = cmp.Or(j.mayRunStandalone(), is.Insist)
 	return is, f
 }
@@ -63,6 +64,25 @@ func (j *evidence) isLastResort(s reportedHalf) bool {
 	// A process in which the guest itself may have run must be destroyed first.
 	return !s.guest.State.Active() || state != ft.FormerPrimary && s.guest.IsReplica()
 }
+
+// lacksSince returns the earliest time from which the replica is known to lack all writes, given when the ledger outdated it; zero: not
+// known. After ftctl standalone the ledger hears of that only when there is a leader again, and the two hosts know better.
+func (j *evidence) lacksSince(outdated time.Time) time.Time {
+	earlier := func(s *reportedHalf, ago time.Duration) {
+		if at := j.now.Add(-s.host.Age - ago).Truncate(time.Second); ago > 0 && at.Before(outdated.Add(-standaloneSlack)) {
+			outdated = at
+		}
+	}
+	earlier(j.secondary, j.secondary.apart())
+	if p := j.primary; p != nil && p.guest.Health != nil && p.guest.Health.Protection == ft.ProtectionUnprotected {
+		earlier(p, p.guest.Health.For)
+	}
+	return outdated
+}
+
+// standaloneSlack is how much earlier than the ledger a host must date the loss of a replica for its word to count. Writes wait for the
+// ledger, unless an operator lets them go on.
+const standaloneSlack = 10 * time.Second
 
 // loses says what is lost if the guest starts from an outdated replica.
 func (j *evidence) loses(since time.Time) string {

@@ -8,6 +8,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/text"
 )
 
 // This file is only about replicated pairs. For mirrored guests and COLO pairs, see verdict.go and promotion.go.
@@ -224,8 +225,8 @@ func withoutOld(name string, all []reportedHalf, record ft.ServeRecord) ([]repor
 		}
 		alarms = append(alarms, ft.Alarm{
 			Code: ft.AlarmLeftover, Host: s.host.Host, Pair: name,
-			Text: fmt.Sprintf("%s on %s was the primary of %s until its failover to %s, and %s. Make it a standby of that one, then: ftctl pair set %s --primary %s/%s --secondary %s/%s",
-				s.guest.Name, s.host.Host, name, next.Host, runs, name, next.Host, next.Domain, s.host.Host, s.guest.Name),
+			Text: fmt.Sprintf("%s on %s was the primary of %s until its failover to %s, and %s. Make it a standby of that one, then: ftctl pair set %s --primary %s --secondary %s",
+				s.guest.Name, s.host.Host, name, next.Host, runs, name, text.Shell(string(next.Host)+"/"+next.Domain), text.Shell(string(s.host.Host)+"/"+s.guest.Name)),
 		})
 	}
 	return own, alarms

@@ -224,3 +224,42 @@ func TestARefusedLastResortOutdatesNothing(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+// After ftctl standalone the ledger outdates a replica only when there is a leader again.
+func TestAnOutdatedReplicaLacksWhatWasWrittenBeforeTheLedgerKnew(t *testing.T) {
+	for name, become := range map[string]func(*world){
+		"the guest's host has said so": func(w *world) {
+			w.putHalf("host-e", ft.RolePrimary, 3, mirrored, runsStandalone, func(g *ft.Guest) { g.Health.For = 9 * time.Minute })
+			w.step()
+			w.loses()
+			w.replica(stopped)
+		},
+		"the replica's host knows": func(w *world) {
+			w.loses()
+			w.replica(func(g *ft.Guest) { g.Health.Apart = 9*time.Minute + 40*time.Second })
+		},
+	} {
+		w := mirrorWorld(t, FailoverAuto)
+		w.after(10 * time.Minute)
+		w.alone(3)
+		become(w)
+		is, _ := w.outdated()
+		wantText(t, name, is.Loses, "lacks at least all writes since 00:01:00")
+	}
+}
+
+func TestARefusalSaysWhetherWaitingHelps(t *testing.T) {
+	w := mirrorWorld(t, FailoverConfirm)
+	if is := w.verdict(); is.Unsafe == "" || is.Passes {
+		t.Errorf("a guest that runs: %+v", is)
+	}
+	w.replica()
+	w.hosts["host-e"].state, w.hosts["host-e"].silent = ft.StateSuspect, true
+	if is := w.verdict(); is.Unsafe == "" || !is.Passes {
+		t.Errorf("its host has just fallen silent: %+v", is)
+	}
+	w.replica(outdatedHalf)
+	if is := w.verdict(); is.Unsafe == "" || is.Passes {
+		t.Errorf("its replica is outdated: %+v", is)
+	}
+}

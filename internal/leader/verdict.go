@@ -14,6 +14,8 @@ type Verdict struct {
 	// Unsafe is why it must not be failed over, no matter who asks: two halves could serve, or the only
 	// one left would be incomplete. Empty: it is safe.
 	Unsafe string
+	// Passes says that Unsafe ends by itself if the primary's host stays lost.
+	Passes bool
 	// Insist is why an operator needs --force for it. Empty: --force is not needed.
 	Insist string
 	// Wait is the time until Insist no longer applies; 0: waiting does not help.
@@ -52,9 +54,22 @@ type Verdict struct {
 // counts for longer.
 func Judge(now time.Time, s State, v *ft.View, pair string) Verdict {
 	if p := ft.PairByName(v.Snapshot.Pairs, pair); p != nil && !p.Mechanism.OneGuest() {
-		return judgeReplicated(now, s, v, p)
+		is := judgeReplicated(now, s, v, p)
+		hv := v.Host(is.Failover.From)
+		is.Passes = is.Unsafe != "" && is.Failover.To != "" && hv != nil && hv.State == ft.StateSuspect
+		return is
 	}
-	return gather(now, s, v, pair, halvesOf(v, pair)).judge()
+	j := gather(now, s, v, pair, halvesOf(v, pair))
+	is := j.judge()
+	is.Passes = is.Unsafe != "" && j.passes()
+	return is
+}
+
+// passes reports whether only time is missing for a failover: the primary's host has fallen silent, and nothing else is in the way.
+func (j *evidence) passes() bool {
+	hv := j.v.Host(j.primaryHost)
+	silent := hv != nil && hv.State != ft.StateAlive || j.kernelSilent()
+	return silent && !j.kernelAnswers() && j.secondary != nil && j.hindrance() == ""
 }
 
 func (j *evidence) judge() (p Verdict) {
@@ -225,6 +240,18 @@ func noRecord(at ft.HostID) string {
 // notNow returns what prevents a failover on the side of the leader or the secondary.
 func (j *evidence) notNow() string {
 	sec := j.secondary
+	if why := j.hindrance(); why != "" {
+		return why
+	}
+	if sec.guest.Health == nil || !sec.guest.State.Active() || sec.stored().Outdated() { // nothing that the guest writes can arrive there
+		return ""
+	}
+	return j.stillConnected()
+}
+
+// hindrance returns the part of notNow that the loss of the primary's host does not end.
+func (j *evidence) hindrance() string {
+	sec := j.secondary
 	pair := ft.PairByName(j.v.Snapshot.Pairs, j.pair)
 	switch {
 	case !j.v.Quorum:
@@ -241,10 +268,7 @@ func (j *evidence) notNow() string {
 	if at := j.elsewhere(); at != "" {
 		return fmt.Sprintf("it runs on %s", at)
 	}
-	if sec.guest.Health == nil || !sec.guest.State.Active() || sec.stored().Outdated() { // nothing that the guest writes can arrive there
-		return ""
-	}
-	return j.stillConnected()
+	return ""
 }
 
 // stillConnected returns why the secondary, by its own host's account, may still hear from the primary, or "".
@@ -254,6 +278,9 @@ func (j *evidence) stillConnected() string {
 	case ft.ProtectionProtected, ft.ProtectionMoving:
 		if j.fromDisks() && j.onlyReplicas() {
 			return "" // the connection is left from the switchover
+		}
+		if j.fromDisks() && j.primaryActive() && j.primary.alive() {
+			return fmt.Sprintf("it runs on %s, and its replica on %s is still connected to it", j.primaryHost, sec.host.Host)
 		}
 		if j.fromDisks() { // if its host was reset, the connection may look alive for hours
 			return cmp.Or(j.shutOff(), fmt.Sprintf("its replica on %s is still connected to it, as far as is known: try again in some seconds", sec.host.Host))

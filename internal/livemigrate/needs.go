@@ -250,7 +250,7 @@ func (c *checks) disk(d ft.DiskNeed, has ft.HostOffer) {
 }
 
 // existing refuses a copy of a disk.
-const existing = "%s: %s already exists and is not the guest's earlier copy, so it is not overwritten: move or delete it"
+const existing = "%s: %s already exists and is not the guest's earlier copy, so it is not overwritten: move it away, and delete it only if no other image, such as a kept one, has it as its backing file"
 
 // overlays checks that a COLO secondary can have new overlays. needs are the images that will have some.
 func (c *checks) overlays(needs []ft.DiskNeed, has ft.HostOffer) {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -98,7 +97,7 @@ func Send(ctx context.Context, t Target, m Message) error {
 	}
 	r.Header = header
 	if t.SecretFile != "" {
-		secret, err := os.ReadFile(t.SecretFile)
+		secret, err := text.ReadFile(t.SecretFile)
 		if err != nil {
 			return fmt.Errorf("its secret: %w", err)
 		}

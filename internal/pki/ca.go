@@ -92,11 +92,11 @@ func create(dir, name string) (*CA, error) {
 
 // OpenCA reads an authority.
 func OpenCA(dir string) (*CA, error) {
-	certPEM, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
+	certPEM, err := text.ReadFile(filepath.Join(dir, "ca.pem"))
 	if err != nil {
 		return nil, noCA(dir, err)
 	}
-	keyPEM, err := os.ReadFile(filepath.Join(dir, "ca.key"))
+	keyPEM, err := text.ReadFile(filepath.Join(dir, "ca.key"))
 	if err != nil {
 		return nil, noCA(dir, err)
 	}

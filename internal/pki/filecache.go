@@ -35,7 +35,7 @@ func (c *fileCache) pem(what, name string) ([]byte, error) {
 	}
 	var b []byte
 	if err == nil {
-		b, err = os.ReadFile(name)
+		b, err = text.ReadFile(name)
 	}
 	if b, err = text.PEMText(what, name, b, err); err != nil {
 		return nil, err

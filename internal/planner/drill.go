@@ -77,9 +77,14 @@ type DrillGroup struct {
 }
 
 // groups returns the groups that have too few running members after the failure.
-func (d *drill) groups() (out []DrillGroup) {
+func (d *drill) groups(failed []int) (out []DrillGroup) {
 	c := d.c
-	for g := range c.t.Snapshot.Groups {
+	var hit []int
+	for _, h := range slices.Concat(failed, d.dead) {
+		hit = append(hit, d.groupsAt[h]...)
+	}
+	slices.Sort(hit)
+	for _, g := range slices.Compact(hit) {
 		group := &c.t.Snapshot.Groups[g]
 		x := DrillGroup{Group: group.Name, Keep: group.Keep}
 		for _, h := range d.members[g] {
@@ -174,10 +179,7 @@ func (d *drill) unsure(selector string, in int) (out []ft.HostID) {
 	}
 	hosts := d.c.t.Snapshot.Hosts
 	level, err := ft.ParseLevel(by)
-	for h := range d.at {
-		if len(d.at[h]) == 0 {
-			continue
-		}
+	for _, h := range d.doubtful(by, d.lacks(in, by) != "") {
 		unknown := d.lacks(h, by) != ""
 		if err == nil {
 			unknown = d.c.t.Layer(level).Stand(in, h) == ft.StandingUnknown
@@ -190,13 +192,34 @@ func (d *drill) unsure(selector string, in int) (out []ft.HostID) {
 	return out
 }
 
+// doubtful returns the hosts with halves of pairs that lack a label for by, or all with halves.
+func (d *drill) doubtful(by string, all bool) []int {
+	hosts, known := d.unlabelled[by]
+	if known && !all {
+		return hosts
+	}
+	hosts = nil
+	for h := range d.at {
+		if len(d.at[h]) > 0 && (all || d.lacks(h, by) != "") {
+			hosts = append(hosts, h)
+		}
+	}
+	if !all {
+		d.unlabelled[by] = hosts
+	}
+	return hosts
+}
+
 // drill runs several drills on one scene. Each drill leaves the scene as it found it.
 type drill struct {
-	c         *scene
-	bandwidth int64
-	at        [][]int   // per host: the pairs with a half on it
-	members   [][]int   // per group: the hosts of its members; -1: one does not run
-	size      []float64 // per pair: the largest share of all hosts' capacity that it needs of a resource
+	c          *scene
+	bandwidth  int64
+	at         [][]int          // per host: the pairs with a half on it
+	members    [][]int          // per group: the hosts of its members; -1: one does not run
+	groupsAt   map[int][]int    // per host: the groups with a member on it
+	dead       []int            // the hosts that are down before any drill
+	unlabelled map[string][]int // what doubtful has found
+	size       []float64        // per pair: the largest share of all hosts' capacity that it needs of a resource
 }
 
 func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
@@ -205,10 +228,19 @@ func newDrill(s ft.Snapshot, o DrillOptions) (*drill, error) {
 	}
 	t := fdmatrix.Build(s.Natural())
 	d := &drill{c: newScene(t), bandwidth: cmp.Or(o.BandwidthMiBs, s.Policy.BandwidthMiB, DefaultBandwidthMiBs), at: make([][]int, len(t.Snapshot.Hosts)), size: make([]float64, len(t.Rows))}
+	d.groupsAt, d.unlabelled = map[int][]int{}, map[string][]int{}
+	for h, down := range d.c.down {
+		if down {
+			d.dead = append(d.dead, h)
+		}
+	}
 	if len(t.Snapshot.Groups) > 0 {
 		judge := fdmatrix.NewGroups(t)
 		for g := range t.Snapshot.Groups {
 			d.members = append(d.members, judge.Running(&t.Snapshot.Groups[g]))
+			for _, h := range d.members[g] {
+				d.groupsAt[h] = append(d.groupsAt[h], g)
+			}
 		}
 	}
 	var mean amounts
@@ -239,7 +271,6 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 		Version: DrillVersion, Domains: names, Hosts: []ft.HostID{}, Pairs: []DrillPair{},
 		Assumed: fmt.Sprintf("each copy runs at %v/s, as many at once as the limits on migrations allow, and starts at once", ft.MiB(d.bandwidth)),
 	}
-	before := slices.Clone(c.down)
 	var pairs []int
 	for _, h := range hosts {
 		c.down[h] = true
@@ -279,7 +310,7 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 	}
 	out.MissingOn = d.missing(alone)
 	out.Missing = totalRoom(out.MissingOn)
-	out.Groups = d.groups()
+	out.Groups = d.groups(hosts)
 	out.Summary.Pairs = len(c.t.Rows)
 	out.Summary.Unharmed = len(c.t.Rows) - len(pairs)
 	for _, p := range orphans {
@@ -293,7 +324,9 @@ func (d *drill) run(names []string, hosts []int) DrillResult {
 		}
 		c.prim[p], c.sec[p] = c.t.Rows[p].Primary, c.t.Rows[p].Secondary
 	}
-	copy(c.down, before)
+	for _, h := range hosts {
+		_, c.down[h] = slices.BinarySearch(d.dead, h)
+	}
 	slices.Sort(out.Hosts)
 	slices.SortFunc(out.Pairs, func(a, b DrillPair) int { return cmp.Compare(a.Pair, b.Pair) })
 	return out

@@ -238,8 +238,11 @@ func withoutHosts(s ft.Snapshot, names []string) (ft.Snapshot, []string, error) 
 
 // withHosts adds new hosts.
 func withHosts(s ft.Snapshot, add NewHosts) (ft.Snapshot, error) {
-	if add.Count < 1 || add.Count > placeCopiesMax || add.Capacity == (ft.Resources{}) {
-		return s, fmt.Errorf("%d new hosts with %+v make no sense", add.Count, add.Capacity)
+	if add.Count < 1 || add.Count > placeCopiesMax {
+		return s, fmt.Errorf("%d new hosts: want 1 to %d", add.Count, placeCopiesMax)
+	}
+	if add.Capacity == (ft.Resources{}) {
+		return s, errors.New("the new hosts have no capacity")
 	}
 	for _, key := range s.Policy.Keys {
 		if add.Labels.More.Values(key) == nil {

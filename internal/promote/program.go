@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 	"unicode"
+
+	"ftagent/internal/text"
 )
 
 const (
@@ -107,7 +109,7 @@ func usable(path string) error {
 	case err != nil:
 		return err
 	case !is.Mode().IsRegular() || is.Mode().Perm()&0o111 == 0:
-		return fmt.Errorf("%s is not an executable: chmod 755 %s", path, path)
+		return fmt.Errorf("%s is not an executable: chmod 755 %s", path, text.Shell(path))
 	}
 	return ownersOnly(path)
 }
@@ -126,11 +128,11 @@ func ownersOnly(path string) error {
 				return err
 			}
 			if st, ok := is.Sys().(*syscall.Stat_t); ok && st.Uid != 0 && int(st.Uid) != os.Geteuid() {
-				return fmt.Errorf("%s is not run: %s belongs to another user: chown root %s", path, p, p)
+				return fmt.Errorf("%s is not run: %s belongs to another user: chown root %s", path, p, text.Shell(p))
 			}
 			// In a sticky directory, such as /tmp, nobody can replace another user's files.
 			if is.Mode().Perm()&0o022 != 0 && is.Mode()&os.ModeSticky == 0 {
-				return fmt.Errorf("%s is not run: others may write %s: chmod go-w %s", path, p, p)
+				return fmt.Errorf("%s is not run: others may write %s: chmod go-w %s", path, p, text.Shell(p))
 			}
 			if p == filepath.Dir(p) {
 				break

@@ -5,11 +5,11 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
-	"os"
 	"path/filepath"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/qmp"
+	"ftagent/internal/text"
 )
 
 // CertificatesDir is where QEMU looks for its certificates, also for migrations with TLS.
@@ -18,7 +18,7 @@ const CertificatesDir = "/etc/pki/qemu"
 // Identity returns the name in the client certificate of this host's QEMUs.
 func Identity() (string, error) {
 	file := filepath.Join(CertificatesDir, "client-cert.pem")
-	b, err := os.ReadFile(file)
+	b, err := text.ReadFile(file)
 	if err != nil {
 		return "", Refuse(ft.RefusedMechanism, "QEMU has no certificate here for the replication of disks (%v): ftctl ca issue --libvirt makes one, protect.tls = false does without", err)
 	}

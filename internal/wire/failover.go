@@ -57,6 +57,8 @@ type FailoverView struct {
 	Changes string `json:"changes,omitempty"`
 	// The last resort of a mirrored guest that has no current replica; left out: there is none.
 	Outdated *ft.OutdatedReplica `json:"outdated,omitempty"`
+	// Passes says that `unsafe` ends by itself if the primary's host stays lost: only time is missing.
+	Passes bool `json:"passes,omitempty"`
 	// Alive says that its primary is serving.
 	Alive bool `json:"alive,omitempty"`
 	// Trouble is why the guest of a failover that is under way does not start. The leader goes on trying.

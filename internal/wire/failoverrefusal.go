@@ -13,6 +13,7 @@ func (v FailoverView) UsesOutdated(r FailoverRequest) bool { return r.Outdated &
 func (v FailoverView) For(r FailoverRequest) FailoverView {
 	if o := v.Outdated; v.UsesOutdated(r) {
 		v.To, v.Unsafe, v.Insist, v.Look, v.Changes = o.Host, o.Unsafe, o.Insist, o.Insist, o.Loses
+		v.Passes = o.Passes
 	}
 	return v
 }
@@ -27,10 +28,12 @@ func (v FailoverView) Refusal(r FailoverRequest) error {
 		force += "; " + v.Outdated.Loses
 	}
 	switch v = v.For(r); {
+	case v.Unsafe != "" && v.Passes:
+		return refused(v.Unsafe, "only time is missing: try again in some seconds")
 	case v.Unsafe != "" && v.Protection == nil:
 		return refused(v.Unsafe, "--force does not help here")
 	case v.Unsafe != "" && v.Alive:
-		return refused(v.Unsafe, "to test a failover: ftctl drill pair "+r.Pair)
+		return refused(v.Unsafe, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in some seconds", r.Pair))
 	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe == "":
 		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", r.Pair, v.Outdated.Loses))
 	case v.Unsafe != "":

@@ -25,7 +25,7 @@ const (
 // Suspend suspends the mirroring of a guest for d from now; 0 ends that. If it fails, the mirroring is resumed.
 func (r *Runner) Suspend(ctx context.Context, pair string, d time.Duration) (ft.Suspension, error) {
 	s, err := r.suspend(ctx, pair, d)
-	if err != nil && d > 0 {
+	if err != nil && d > 0 && !Final(err) {
 		r.resume(ctx, pair, d) // it may have been suspended
 	}
 	return s, err
@@ -34,7 +34,7 @@ func (r *Runner) Suspend(ctx context.Context, pair string, d time.Duration) (ft.
 // Backup runs a program, which has this name, while the mirroring of a guest is suspended.
 func (r *Runner) Backup(ctx context.Context, pair, name string, program func() error) error {
 	defer r.resume(ctx, pair, suspendFor) // also after an error: it may have been suspended
-	if _, err := retry(ctx, pollSlow, busyFor, busy, func() (ft.Suspension, error) { return r.suspend(ctx, pair, suspendFor) }); err != nil {
+	if _, err := retry(ctx, pollSlow, busyFor, Busy, func() (ft.Suspension, error) { return r.suspend(ctx, pair, suspendFor) }); err != nil {
 		return fmt.Errorf("%s was not run: %w", name, err)
 	}
 	var extender sync.WaitGroup

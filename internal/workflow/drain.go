@@ -97,7 +97,7 @@ func (d *Drain) postpone(why error) error {
 	return &postponed{exit.New(exit.Refused, text, hint), why}
 }
 
-// noPlace is the error of a drain that leaves secondaries behind, because no other host can take them.
+// noPlace is the error for secondaries that no host can take, such as those that a drain leaves behind.
 type noPlace struct{ errorOf }
 
 func (n *noPlace) Unwrap() error { return n.errorOf }

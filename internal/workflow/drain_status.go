@@ -9,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/text"
 )
 
 // WhyStaying says for each secondary, and each member of a group, why it is still on a drained host. It leaves out what it
@@ -107,7 +108,7 @@ func Details(name string) string {
 	if group, _, member := strings.Cut(name, "/"); member {
 		return "ftctl group show " + group
 	}
-	return "ftctl explain " + name
+	return "ftctl explain " + text.Shell(name)
 }
 
 // waits returns why a secondary that could leave has not started to. run is the last plan; nil: it is not known.

@@ -60,7 +60,17 @@ func (r *Runner) awaitFailover(ctx context.Context, v wire.FailoverView) (wire.F
 	if f.Switch {
 		text = fmt.Sprintf("%s stays on %s: %s", v.Pair, f.From, f.Detail)
 	}
-	return v, exit.New(exit.Failed, text, "ftctl status shows the state of the pair")
+	code := exit.Failed
+	if f.Switch && slices.Contains(refusedAtOnce, f.Refused) {
+		code = exit.Refused
+	}
+	return v, exit.New(code, text, "ftctl status shows the state of the pair")
+}
+
+// refusedAtOnce are the codes with which hosts refuse a switchover before it sends anything.
+var refusedAtOnce = []string{
+	ft.RefusedBlocked, ft.RefusedMechanism, ft.RefusedVersion, ft.RefusedCPU, ft.RefusedMachine, ft.RefusedPages, ft.RefusedNUMA, ft.RefusedNetwork,
+	ft.RefusedHostDevice, ft.RefusedRoom,
 }
 
 // failure returns the failover of a pair if it has failed, or nil.
@@ -74,6 +84,7 @@ func failure(v wire.FailoverView) *ft.Failover {
 // Takeover is a pair whose primary is lost, and whether it is failed over.
 type Takeover struct {
 	Pair string    `json:"pair"`           // the pair's name
+	Name string    `json:"-"`              // what people call it
 	From ft.HostID `json:"from,omitempty"` // the lost host of the primary
 	To   ft.HostID `json:"to,omitempty"`   // the host whose secondary takes over
 	// Why is the reason why the pair is not failed over; left out: it is failed over.
@@ -93,7 +104,10 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 	if err != nil {
 		return nil, err
 	}
-	all := lostPrimaries(s)
+	all, names := lostPrimaries(s), make(map[string]string, len(s.Pairs))
+	for _, p := range s.Pairs {
+		names[p.Name] = NameOf(p)
+	}
 	if target != "" {
 		snap, err := r.Cluster.Snapshot(ctx)
 		if err != nil {
@@ -108,6 +122,7 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 	all = slices.CompactFunc(phrase.ByName(all, func(t *Takeover) string { return t.Pair }), func(a, b Takeover) bool { return a.Pair == b.Pair })
 	inParallel(len(all), func(i int) {
 		t := &all[i]
+		t.Name = cmp.Or(names[t.Pair], t.Pair)
 		v, err := r.Cluster.FailoverStatus(ctx, t.Pair)
 		if err != nil {
 			t.Why = err.Error()

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 	"ftagent/internal/text"
 )
 
@@ -19,39 +20,45 @@ func NameOf(p ft.PairLine) string {
 	return p.Name
 }
 
-// Lookup returns the pair that a name means; nil: none. The name of a guest in libvirt comes before that of a mirrored or COLO
-// pair, which keeps its name when its guest is renamed.
+// Lookup returns the pair that a name means; nil: it is that of a guest in no pair, or the status does not list such guests. The name of a
+// guest in libvirt comes before that of a mirrored or COLO pair, which keeps its name when its guest is renamed. For a name that
+// does not exist, the error has ft.CauseNoPair.
 func Lookup(s ft.Status, name string) (*ft.PairLine, error) {
-	has := func(h *ft.HalfStatus) bool { return h != nil && h.Domain == name }
-	for _, means := range []func(p *ft.PairLine) bool{
-		func(p *ft.PairLine) bool { return p.Name == name && NameOf(*p) == name },
-		func(p *ft.PairLine) bool { return NameOf(*p) == name },
-		func(p *ft.PairLine) bool { return p.Name == name },
-		func(p *ft.PairLine) bool { return has(p.Primary) || has(p.Secondary) },
-	} {
-		var pairs []string
-		for i := range s.Pairs {
-			if means(&s.Pairs[i]) {
-				pairs = append(pairs, s.Pairs[i].Name)
-			}
-		}
-		if len(pairs) > 1 {
-			return nil, exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, text.List(pairs)), "give the name of the pair")
-		}
-		if len(pairs) == 1 {
-			return PairOf(s, pairs[0]), nil
+	if p := PairOf(s, name); p != nil && !p.Mechanism.OneGuest() { // an operator has chosen this name
+		return p, nil
+	}
+	roster.Complete(&s)
+	found := roster.Find(&s, name)
+	var pairs []string
+	for _, g := range found {
+		if g.Pair != "" {
+			pairs = append(pairs, g.Pair)
 		}
 	}
-	return nil, nil
+	switch slices.Sort(pairs); {
+	case len(pairs) > 1:
+		return nil, exit.New(exit.Usage, fmt.Sprintf("%q is the name of a guest in several pairs: %s", name, text.List(pairs)), "give the name of the pair")
+	case len(pairs) == 1:
+		return PairOf(s, pairs[0]), nil
+	case len(found) > 0 || s.GuestCount.Partial != "":
+		return nil, nil
+	}
+	return nil, unknown(fmt.Sprintf("there is no guest %q", name), text.Suggest(name, GuestNames(s), "ftctl guests lists them"))
 }
 
 // PairCalled is Lookup for a command that needs a pair.
 func PairCalled(s ft.Status, name string) (*ft.PairLine, error) {
-	p, err := Lookup(s, name)
-	if p == nil && err == nil {
-		err = exit.New(exit.Usage, fmt.Sprintf("no pair %q", name), text.Suggest(name, PairNames(s), "ftctl pairs lists them"))
+	switch p, err := Lookup(s, name); {
+	case p != nil || err != nil:
+		return p, err
+	case len(roster.Find(&s, name)) > 0:
+		return nil, exit.New(exit.Usage, name+" is not protected: it is in no pair", "ftctl protect "+text.Shell(name))
 	}
-	return p, err
+	return nil, unknown(fmt.Sprintf("no pair %q", name), text.Suggest(name, PairNames(s), "ftctl pairs lists them"))
+}
+
+func unknown(what, hint string) error {
+	return &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoPair, Text: what, Hint: hint}
 }
 
 // PairOf returns the pair that has exactly this name; nil if there is none.
@@ -66,6 +73,15 @@ func PairOf(s ft.Status, pair string) *ft.PairLine {
 func PairNames(s ft.Status) (names []string) {
 	for _, p := range s.Pairs {
 		names = append(names, NameOf(p))
+	}
+	return names
+}
+
+// GuestNames returns the names of all guests that the status knows.
+func GuestNames(s ft.Status) (names []string) {
+	roster.Complete(&s)
+	for i := range s.Guests {
+		names = append(names, s.Guests[i].Name)
 	}
 	return names
 }

@@ -24,7 +24,6 @@ type Round struct {
 	Connect func(contact string) (Cluster, error)
 	// Program runs the operator's program for a host. concurrent means that it runs for other hosts, too.
 	Program func(ctx context.Context, each string, h ft.HostID, concurrent bool) error
-	Reason  string
 	// State is the round as last seen; nil: there has never been one.
 	State *ft.Maintenance
 

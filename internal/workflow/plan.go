@@ -55,6 +55,15 @@ func HeldBy(pause *ft.Pause) error {
 	return exit.New(exit.Refused, "nothing was moved: paused"+phrase.PausedBy(pause), "ftctl resume ends the pause")
 }
 
+// MayStart returns an error if no plan for a pair could start now. A new pair is made before its plan, and must not be left without one.
+func (r *Runner) MayStart(ctx context.Context, pair string) error {
+	s, _ := r.Cluster.Status(ctx)                                     // without it, the leader refuses in time
+	if plan := runningPlan(s); plan != "" && PairOf(s, pair) == nil { // otherwise it may be the leader's plan for this pair
+		return exit.New(exit.Refused, fmt.Sprintf("nothing was changed: plan %s is being carried out", plan), "to watch it: ftctl plan show --follow; to end it: ftctl cancel")
+	}
+	return HeldBy(PauseOf(s))
+}
+
 // Preview shows a plan. It returns an error if a pause would hold its moves.
 func (r *Runner) Preview(ctx context.Context, plan ft.Plan) error {
 	hosts, pause := r.Surroundings(ctx)

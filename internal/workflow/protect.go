@@ -3,11 +3,14 @@ package workflow
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -18,32 +21,48 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest) 
 	if is, err = r.Cluster.Protect(ctx, request); err != nil {
 		return is, false, err
 	}
-	r.Note(is.Pair, is.Notes...)
+	r.Note(request.Guest, is.Notes...)
 	s, _ := r.Cluster.Status(ctx) // without it, the plan's notes follow
 	r.noteNewReplica(s, is.Pair, request.To)
 	if is.Secondary == nil || r.leadersPlan(ctx, wire.ProtectWish{Pair: is.Pair, Host: request.To}) != "" {
 		return is, false, nil
 	}
-	line := fmt.Sprintf("%s has its secondary on %s (already)", is.Pair, is.Secondary.Host)
+	line := fmt.Sprintf("%s has its secondary on %s (already)", request.Guest, is.Secondary.Host)
 	if to := request.To; to != "" && to != is.Secondary.Host {
-		line += fmt.Sprintf("\nto have it on %s, type ftctl unprotect %s first: the guest is unprotected until the new one is in sync", to, is.Pair)
+		line += fmt.Sprintf("; to have it on %s, type ftctl unprotect %s first: the guest is unprotected until the new one is in sync", to, text.Shell(request.Guest))
 	}
 	return is, true, r.Report.Result(is, line)
 }
 
-// Protect makes a guest the primary of a pair, and gives it a secondary.
+// Protect makes a guest the primary of a pair, and gives it a secondary. If that is refused, the guest stays as it was.
 func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, wish wire.ProtectWish) error {
+	before, unknown := r.Cluster.Status(ctx)
+	pair, err := r.protect(ctx, request, wish)
+	_, nowhere := errors.AsType[*noPlace](err)
+	if pair != "" && (nowhere || Final(err)) && unknown == nil && PairOf(before, pair) == nil {
+		r.rollBack(context.WithoutCancel(ctx), pair)
+	}
+	return err
+}
+
+// protect is Protect without the way back. It returns the name of the pair; empty: none was made.
+func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, wish wire.ProtectWish) (string, error) {
 	request.By = r.By
 	// A lost answer must not end the command here: the guest may have been migrated for it.
 	is, err := retry(ctx, pollFast, pairWithin, transient, func() (wire.Protecting, error) { return r.Cluster.Protect(ctx, request) })
 	if err != nil {
-		return err
-	}
-	if is.Pair != request.Guest {
-		r.Report.Say("the pair of %s is named %s", request.Guest, is.Pair)
+		return "", err
 	}
 	wish.Pair = is.Pair
-	return r.AddSecondary(ctx, wish)
+	return is.Pair, r.AddSecondary(ctx, wish)
+}
+
+// rollBack ends a new pair whose sync has not begun. The leader may not have seen the pair yet. If this fails, the status shows a pair
+// without a secondary. ctx must not end.
+func (r *Runner) rollBack(ctx context.Context, pair string) {
+	for since := time.Now(); r.Cluster.UnsetPair(ctx, pair) != nil && time.Since(since) < pairWithin; {
+		_ = clock.Sleep(ctx, pollFast) // see above
+	}
 }
 
 // AddSecondary makes a plan that gives one pair a secondary, and executes it. If the leader is at it, that is watched instead.
@@ -68,7 +87,7 @@ func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error 
 			}
 		case len(plan.Unresolved) > 0:
 			u := plan.Unresolved[0]
-			return exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", wish.Pair, u.Reason), u.Remedy)
+			return &noPlace{exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", wish.Pair, u.Reason), u.Remedy)}
 		case r.hasSecondary(ctx, wish.Pair) && r.leadersPlan(ctx, wish) == "":
 			return r.Report.Result(wish, wish.Pair+" has its secondary (already)")
 		default:
@@ -112,15 +131,15 @@ func WhyNewProcess(is wire.Protecting) string {
 }
 
 // NeedsNewProcess returns the error for a guest that needs a new QEMU process, with a hint how to get one.
-func NeedsNewProcess(is wire.Protecting) error {
-	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", is.Pair)
+func NeedsNewProcess(guest string, is wire.Protecting) error {
+	hint := fmt.Sprintf("ftctl protect %s --restart shuts it down and starts it", text.Shell(guest))
 	switch {
 	case is.Migrate != "":
-		hint = fmt.Sprintf("ftctl protect %s --migrate %s migrates it live; %s", is.Pair, is.Migrate, hint)
+		hint = fmt.Sprintf("ftctl protect %s --migrate %s migrates it live; %s", text.Shell(guest), is.Migrate, hint)
 	case is.Stays != "":
 		hint += "; a live migration is not possible: " + is.Stays
 	}
-	return exit.New(exit.Refused, fmt.Sprintf("%s on %s needs a new QEMU process: %s; nothing was changed", is.Pair, is.Host, WhyNewProcess(is)), hint)
+	return exit.New(exit.Refused, fmt.Sprintf("%s on %s needs a new QEMU process: %s; nothing was changed", guest, is.Host, WhyNewProcess(is)), hint)
 }
 
 // PlanMigration returns the plan that migrates a guest before it is protected.
@@ -145,8 +164,8 @@ func (r *Runner) Migrate(ctx context.Context, plan ft.Plan, at ft.HostID, reques
 		move := v.Run.Plan.Moves[i]
 		if m.Phase != ft.MoveDone {
 			why := cmp.Or(m.Detail, m.Code, v.Run.Outcome.String())
-			text := fmt.Sprintf("%s was not migrated to %s: %s; it is on %s and unprotected", move.Domain, move.To, why, at)
-			return exit.New(exit.Failed, text, "ftctl protect "+move.Domain+" shows what can be done now")
+			what := fmt.Sprintf("%s was not migrated to %s: %s; it is on %s and unprotected", move.Domain, move.To, why, at)
+			return exit.New(exit.Failed, what, "ftctl protect "+text.Shell(move.Domain)+" shows what can be done now")
 		}
 		at = move.To
 	}
@@ -164,7 +183,7 @@ func (r *Runner) awaitNewProcess(ctx context.Context, request wire.ProtectReques
 			return nil
 		}
 		if clock.Sleep(wait, pollFast) != nil {
-			return cmp.Or(err, NeedsNewProcess(is))
+			return cmp.Or(err, NeedsNewProcess(request.Guest, is))
 		}
 	}
 }

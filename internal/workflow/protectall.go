@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -83,9 +84,9 @@ func (p *ProtectAll) check(ctx context.Context, all []*wire.Protectable) {
 		case err != nil:
 			g.Why, g.Remedy = reasonOf(err)
 		case is.Restart:
-			g.Why, g.Remedy = "it needs a new QEMU process: "+WhyNewProcess(is), fmt.Sprintf("ftctl protect %s --restart", g.Guest)
+			g.Why, g.Remedy = "it needs a new QEMU process: "+WhyNewProcess(is), fmt.Sprintf("ftctl protect %s --restart", text.Shell(g.Guest))
 			if is.Migrate != "" {
-				g.Remedy = fmt.Sprintf("ftctl protect %s --migrate %s", g.Guest, is.Migrate)
+				g.Remedy = fmt.Sprintf("ftctl protect %s --migrate %s", text.Shell(g.Guest), is.Migrate)
 			}
 		default:
 			return
@@ -158,7 +159,7 @@ func nextBatch(todo []*wire.Protectable, l ft.Limits) (batch, rest []*wire.Prote
 	return batch, rest
 }
 
-// Run protects the guests that Survey has found. When ctx ends, it completes the running batch and starts no other.
+// Run protects the guests that Survey has found. When ctx ends, the running batch continues in the cluster, and no other starts.
 func (p *ProtectAll) Run(ctx context.Context) (err error) {
 	for todo := p.Guests(wire.ProspectCan); len(todo) > 0 && err == nil && ctx.Err() == nil; {
 		var batch []*wire.Protectable
@@ -194,18 +195,17 @@ func (p *ProtectAll) protect(ctx context.Context, batch []*wire.Protectable) err
 	for _, u := range plan.Unresolved { // there was room for them a moment ago
 		if g := byPair[u.Pair]; g != nil {
 			g.State, g.Why, g.Remedy = wire.ProspectFailed, u.Reason, u.Remedy
-			p.rollBack(finish, g)
 		}
 	}
-	if plan.ID == "" {
-		for _, g := range byPair {
-			p.rollBack(finish, g)
+	for pair, g := range byPair {
+		if !g.Paired && (plan.ID == "" || g.State == wire.ProspectFailed) {
+			p.rollBack(finish, pair)
 		}
 	}
 	if err != nil || len(plan.Moves) == 0 {
 		return err
 	}
-	return p.record(finish, plan.ID, byPair)
+	return p.record(ctx, plan.ID, byPair)
 }
 
 // startBatch has the leader sync guests that have just become primaries, as soon as it sees them and nothing else
@@ -237,14 +237,6 @@ func (p *ProtectAll) startBatch(ctx context.Context, wishes []wire.ProtectWish) 
 		if clock.Sleep(ctx, pollFast) != nil {
 			return ft.Plan{}, nil //nolint:nilerr // an interrupt only ends the series of batches
 		}
-	}
-}
-
-// rollBack ends the pair of a guest whose sync has not begun. The leader may not have seen the pair yet. If this fails,
-// the status shows a pair without a secondary.
-func (p *ProtectAll) rollBack(ctx context.Context, g *wire.Protectable) {
-	for since := time.Now(); !g.Paired && p.Cluster.UnsetPair(ctx, ft.PairName(g.Guest)) != nil && time.Since(since) < pairWithin; {
-		_ = clock.Sleep(ctx, pollFast) // ctx does not end
 	}
 }
 

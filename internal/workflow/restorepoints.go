@@ -32,9 +32,9 @@ func (r *Runner) NoteLeaving(p ft.PairLine) {
 	switch {
 	case p.Protection == nil:
 	case p.Primary == nil: // it is shut off
-		r.Note(p.Name, p.Protection.LeftOn("its old host")...)
+		r.Note(NameOf(p), p.Protection.LeftOn("its old host")...)
 	default:
-		r.Note(p.Name, p.Protection.LeftOn(p.Primary.Host)...)
+		r.Note(NameOf(p), p.Protection.LeftOn(p.Primary.Host)...)
 	}
 }
 
@@ -58,9 +58,9 @@ func (r *Runner) NoteRemoval(p ft.PairLine, m ft.Move) {
 	}
 	for _, h := range phrase.InOrder(slices.Collect(maps.Keys(p.Protection.Left))) {
 		if h == m.To {
-			r.noteRemoved(p.Name, h, p.Protection.Left[h], unlessResynced(h))
+			r.noteRemoved(NameOf(p), h, p.Protection.Left[h], unlessResynced(h))
 		} else if h == m.From || m.From == "" {
-			r.noteRemoved(p.Name, h, p.Protection.Left[h], "")
+			r.noteRemoved(NameOf(p), h, p.Protection.Left[h], "")
 		}
 	}
 }
@@ -91,10 +91,10 @@ func (r *Runner) NoteEmptying(p ft.PairLine, hosts []ft.HostID) {
 		return
 	}
 	if on(p.Primary, hosts) {
-		r.noteRemoved(p.Name, p.Primary.Host, p.Protection.RestorePoints, "")
+		r.noteRemoved(NameOf(p), p.Primary.Host, p.Protection.RestorePoints, "")
 	}
 	if on(p.Secondary, hosts) {
-		r.noteRemoved(p.Name, p.Secondary.Host, p.Protection.Left[p.Secondary.Host], "")
+		r.noteRemoved(NameOf(p), p.Secondary.Host, p.Protection.Left[p.Secondary.Host], "")
 	}
 }
 
@@ -125,7 +125,7 @@ func (r *Runner) awaitJob(ctx context.Context, p ft.PairLine) (waited bool, err 
 			return true, ft.BusyWith(p.Name, job)
 		case job != told:
 			told = job
-			r.Note(p.Name, "waiting for the end of "+job)
+			r.Note(NameOf(p), "waiting for the end of "+job)
 		}
 		if err := clock.Sleep(ctx, pollSlow); err != nil {
 			return true, err

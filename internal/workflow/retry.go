@@ -76,8 +76,8 @@ func refused(err error) bool { return ft.HasCode(err, ft.FaultRefused) }
 // unsettled reports whether the leader refused a request because it has not heard every host yet.
 func unsettled(err error) bool { return ft.CauseOf(err) == ft.CauseUnsettled }
 
-// busy reports whether a host refused because something else works on the guest's disks.
-func busy(err error) bool {
+// Busy reports whether a host refused because something else works on the guest's disks.
+func Busy(err error) bool {
 	no, ok := errors.AsType[*ft.Refusal](err)
 	return ok && no.Code == ft.RefusedBusy
 }

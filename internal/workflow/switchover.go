@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -18,15 +19,21 @@ import (
 func MaySwitch(p ft.PairLine) error {
 	switch {
 	case !p.Mechanism.OneGuest():
-		return &ft.Fault{Code: ft.FaultInput, Text: p.Name + " is a replicated pair: switch it with its application's tools"}
+		return &ft.Fault{Code: ft.FaultInput, Text: NameOf(p) + " is a replicated pair: switch it with its application's tools"}
 	case p.Suspended():
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", p.Name, p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", NameOf(p), p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
 	case p.Primary == nil || p.Secondary == nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: p.Name + " has no secondary", Hint: "ftctl protect " + p.Name}
+		return &ft.Fault{Code: ft.FaultRefused, Text: NameOf(p) + " has no secondary", Hint: "ftctl protect " + text.Shell(NameOf(p))}
 	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", p.Name, p.Protection.AwaitsRelay), Hint: "see ftctl status"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", NameOf(p), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
 	}
 	return unready(p)
+}
+
+// StopsSwitchover reports whether the leader's answer to a request for a switchover is the last word: Switchover waits for what passes, and
+// moves a guest on shared storage in another way.
+func StopsSwitchover(p ft.PairLine, err error) bool {
+	return Final(err) && !sharesDisks(p) && !Busy(err) && ft.CauseOf(err) == ""
 }
 
 // unready refuses to switch a guest to a host on which it could not serve.
@@ -34,7 +41,7 @@ func unready(p ft.PairLine) error {
 	if p.Protection == nil || p.Protection.Unready == "" {
 		return nil
 	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no switch of %s: %s", p.Name, p.Protection.Unready), Hint: "repair that first: see ftctl status"}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no switch of %s: %s", NameOf(p), p.Protection.Unready), Hint: "repair that first: see ftctl status"}
 }
 
 // AnnounceSwitchover reports what a guest leaves behind and, unless the switchover was confirmed in advance, where it
@@ -43,20 +50,20 @@ func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairLine, confirme
 	v := r.diskState(ctx, p)
 	// In a real switchover the guest's host refuses, which learns of virsh suspend sooner than the leader.
 	if g := v.Record.Guest; dry && !sharesDisks(p) && g.Stopped == ft.StopPaused && g.Host == p.Primary.Host {
-		text := fmt.Sprintf("%s is paused on %s, and would run after a switchover", p.Name, p.Primary.Host)
-		return &ft.Fault{Code: ft.FaultRefused, Text: text, Hint: "resume it there first, with virsh resume"}
+		why := fmt.Sprintf("%s is paused on %s, and would run after a switchover", NameOf(p), p.Primary.Host)
+		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "resume it there first, with virsh resume"}
 	}
 	if dry || !confirmed {
 		meanwhile := ""
 		if sharesDisks(p) {
 			meanwhile = "; meanwhile it is unprotected"
 		}
-		r.Report.Say("%s moves from %s to %s without stopping%s", p.Name, p.Primary.Host, p.Secondary.Host, meanwhile)
+		r.Report.Say("%s moves from %s to %s without stopping%s", NameOf(p), p.Primary.Host, p.Secondary.Host, meanwhile)
 	}
 	p.Protection = cmp.Or(v.Protection, p.Protection)
 	r.NoteLeaving(p)
 	if dry && v.Job != "" {
-		r.Note(p.Name, "the switch would wait for the end of "+v.Job)
+		r.Note(NameOf(p), "the switch would wait for the end of "+v.Job)
 	}
 	return nil
 }
@@ -81,7 +88,7 @@ func (r *Runner) Switchover(ctx context.Context, pairs []ft.PairLine) error {
 				return err
 			}
 			if veto != nil {
-				staying, names, vetoes = append(staying, p), append(names, p.Name), append(vetoes, veto.Detail)
+				staying, names, vetoes = append(staying, p), append(names, NameOf(p)), append(vetoes, veto.Detail)
 			}
 		}
 		if pairs = staying; len(pairs) == 0 {
@@ -108,7 +115,7 @@ func (r *Runner) switchPair(ctx context.Context, p ft.PairLine, more int) (veto 
 	}
 	v, err := r.switchBetweenJobs(ctx, p)
 	if ctx.Err() != nil {
-		return nil, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", p.Name, more), "ftctl status")
+		return nil, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", NameOf(p), more), "ftctl status")
 	}
 	if f := failure(v); f != nil && err != nil {
 		if f.Refused == ft.RefusedMember {
@@ -122,7 +129,7 @@ func (r *Runner) switchPair(ctx context.Context, p ft.PairLine, more int) (veto 
 		return nil, err
 	}
 	f := v.Record.Failover
-	err = r.Report.Result(v, fmt.Sprintf("%s serves on %s, after %v", v.Pair, f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond)))
+	err = r.Report.Result(v, fmt.Sprintf("%s serves on %s, after %v", NameOf(p), f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond)))
 	if err != nil || p.Mechanism.Has(ft.Switchover) { // other kinds fail over, which leaves no secondary
 		return nil, err
 	}
@@ -143,14 +150,14 @@ func (r *Runner) switchBetweenJobs(ctx context.Context, p ft.PairLine) (v wire.F
 		if v, err = r.switchOnce(ctx, p); err == nil || ctx.Err() != nil {
 			break
 		}
-		if !busy(err) && failure(v) == nil {
+		if !Busy(err) && failure(v) == nil {
 			break // it may have moved
 		}
 		waited, jobErr := r.awaitJob(ctx, p)
 		if jobErr != nil {
 			return v, jobErr
 		}
-		if !waited && !busy(err) && !afterJob {
+		if !waited && !Busy(err) && !afterJob {
 			break
 		}
 		afterJob = waited
@@ -161,7 +168,7 @@ func (r *Runner) switchBetweenJobs(ctx context.Context, p ft.PairLine) (v wire.F
 
 func (r *Runner) switchOnce(ctx context.Context, p ft.PairLine) (v wire.FailoverView, err error) {
 	err = r.afterPlan(ctx, func() error {
-		v, err = r.Cluster.StartFailover(ctx, wire.FailoverRequest{Pair: p.Name, Switch: true, By: r.By, Reason: "switch"})
+		v, err = r.Cluster.StartFailover(ctx, wire.FailoverRequest{Pair: p.Name, Switch: true, By: r.By, Reason: cmp.Or(r.Reason, "switch")})
 		return err
 	})
 	if err == nil {
@@ -196,9 +203,9 @@ func (r *Runner) lostReplica(ctx context.Context, p ft.PairLine) string {
 		case v.Protection == nil:
 			return ""
 		case v.Protection.State == ft.ProtectionSeeding:
-			return p.Name + " is unprotected now, until its replica is in sync again: see ftctl status"
+			return NameOf(p) + " is unprotected now, until its replica is in sync again: see ftctl status"
 		case v.Protection.State == ft.ProtectionUnprotected, v.Protection.State == ft.ProtectionDegraded && v.To == "":
-			return fmt.Sprintf("%s is unprotected now: ftctl protect %[1]s gives it a replica again", p.Name)
+			return fmt.Sprintf("%s is unprotected now: ftctl protect %s gives it a replica again", NameOf(p), text.Shell(NameOf(p)))
 		}
 		if time.Since(began) >= lossWithin || clock.Sleep(ctx, pollFast) != nil {
 			return ""

@@ -34,7 +34,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	if err != nil {
 		return err
 	}
-	if err := r.dissolve(ctx, p.Name); err != nil {
+	if err := r.dissolve(ctx, p); err != nil {
 		return err
 	}
 	request := wire.ProtectRequest{Guest: move.Guest, Kind: move.Kind, Separation: pair.Separation, SeparateBy: pair.SeparateBy, RequireWatchdog: p.Protection.RequireWatchdog}
@@ -51,7 +51,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	}
 	_, done, err := r.CheckProtect(ctx, request)
 	if err == nil && !done {
-		err = r.Protect(ctx, request, wire.ProtectWish{Host: second})
+		_, err = r.protect(ctx, request, wire.ProtectWish{Host: second})
 	}
 	return errors.Join(failed, err)
 }
@@ -71,13 +71,14 @@ func secondaryAfter(s ft.Snapshot, guest ft.Pair, move wire.MigrateWish) (ft.Hos
 }
 
 // dissolve ends a pair, and waits until the leader sees that.
-func (r *Runner) dissolve(ctx context.Context, pair string) error {
+func (r *Runner) dissolve(ctx context.Context, p ft.PairLine) error {
 	err := r.afterPlan(ctx, func() error {
-		s, err := r.Cluster.Status(ctx)
+		plan, err := r.PlanUnprotect(ctx, p)
 		if err != nil {
 			return err
 		}
-		return r.Unprotect(ctx, s, pair)
+		r.NoteRemoval(p, ft.Move{})
+		return r.Unprotect(ctx, p, plan)
 	})
 	if err != nil {
 		return err
@@ -86,11 +87,11 @@ func (r *Runner) dissolve(ctx context.Context, pair string) error {
 	defer cancel()
 	for {
 		s, err := r.Cluster.Status(ctx)
-		if err == nil && PairOf(s, pair) == nil {
+		if err == nil && PairOf(s, p.Name) == nil {
 			return nil
 		}
 		if clock.Sleep(ctx, pollFast) != nil {
-			return errors.Join(fmt.Errorf("the leader still sees the pair %s, which has ended: protect the guest again with ftctl protect", pair), err)
+			return errors.Join(fmt.Errorf("the leader still sees the pair %s, which has ended: protect the guest again with ftctl protect", p.Name), err)
 		}
 	}
 }

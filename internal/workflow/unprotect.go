@@ -4,41 +4,66 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
-// Unprotect removes the secondary of a pair, and makes its primary an ordinary guest. s is the present status.
-func (r *Runner) Unprotect(ctx context.Context, s ft.Status, pair string) error {
-	noPair := func(detail string) error {
-		return r.Report.Result(map[string]string{"unprotected": pair}, pair+" is not a pair"+detail)
-	}
-	p := PairOf(s, pair)
-	if p == nil {
-		if meant := text.Nearest(pair, PairNames(s)); meant != "" {
-			return noPair(": did you mean " + meant + "?")
-		}
-		return noPair(" (already)")
-	}
-	plan, err := r.PlanUnprotect(ctx, *p)
-	if err != nil {
-		return err
-	}
-	if _, err := r.awaitJob(ctx, *p); err != nil { // its disks cannot leave the quorums under a job
+// Unprotect carries out the plan of PlanUnprotect, which has been confirmed: the primary becomes an ordinary guest.
+func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) error {
+	if _, err := r.awaitJob(ctx, p); err != nil { // its disks cannot leave the quorums under a job
 		return err
 	}
 	if len(plan.Moves) > 0 {
-		r.Report.ShowPlan(plan, s.Hosts, nil)
-		return r.Execute(ctx, plan)
+		return r.start(ctx, plan)
 	}
-	r.NoteRemoval(*p, ft.Move{})
-	if err := r.Cluster.UnsetPair(ctx, pair); err != nil { // there is no secondary, only metadata
+	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil { // there is no secondary, only metadata
 		return err
 	}
-	return noPair(" any more; its guest keeps running")
+	return r.Report.Result(Unprotected(p.Name), NameOf(p)+" is not protected any more; it keeps running")
+}
+
+// Unprotected is what programs get if a guest is in no pair, and no plan was needed for that.
+func Unprotected(name string) any { return map[string]string{"unprotected": name} }
+
+// Deleted says what the end of a pair deletes.
+func Deleted(p ft.PairLine) string {
+	switch {
+	case p.Secondary == nil:
+		return fmt.Sprintf("the protection of %s, and any outdated replica with its disks", NameOf(p))
+	case sharesDisks(p):
+		return fmt.Sprintf("the second definition of %s on %s, which has no disks of its own", NameOf(p), p.Secondary.Host)
+	}
+	return fmt.Sprintf("the replica of %s on %s, with its disks", NameOf(p), p.Secondary.Host)
+}
+
+// NoteUnprotect says what the end of a pair leaves behind.
+func (r *Runner) NoteUnprotect(ctx context.Context, s ft.Status, p ft.PairLine) {
+	r.NoteRemoval(p, ft.Move{})
+	r.NoteUnreachable(ctx, s, p)
+}
+
+// NoteUnreachable names the replicas that cannot be deleted with their pairs, because their hosts do not answer.
+func (r *Runner) NoteUnreachable(ctx context.Context, s ft.Status, pairs ...ft.PairLine) {
+	now, _ := r.Cluster.Snapshot(ctx) // without it, outdated replicas are not named
+	at, alive := map[string]ft.HostID{}, map[ft.HostID]bool{}
+	for i := range now.Pairs {
+		at[now.Pairs[i].Name] = now.Pairs[i].Former
+	}
+	for i := range s.Hosts {
+		alive[s.Hosts[i].Name] = s.Hosts[i].State == ft.StateAlive
+	}
+	for _, p := range pairs {
+		host := at[p.Name]
+		if p.Secondary != nil {
+			host = p.Secondary.Host
+		}
+		if is, known := alive[host]; known && !is {
+			r.Note(NameOf(p), fmt.Sprintf("%s does not answer, so the replica there is not deleted: it is never started, but has the guest's data; delete it when the host is back", host))
+		}
+	}
 }
 
 // PlanUnprotect returns the plan that removes the secondary of a pair.
@@ -55,7 +80,7 @@ func (r *Runner) NoteRestarts(pairs ...ft.PairLine) {
 	var names []string
 	for _, p := range pairs {
 		if p.Protection != nil && p.Protection.RestartAfter {
-			names = append(names, p.Name)
+			names = append(names, NameOf(p))
 		}
 	}
 	if len(names) > 0 {
@@ -72,9 +97,9 @@ func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairLine) []ft.Pai
 			return append(left, pairs[i:]...)
 		case err != nil:
 			left = append(left, p)
-			r.Report.Say("%s is still a pair: %v", p.Name, err)
+			r.Report.Say("%s is still a pair: %v", NameOf(p), err)
 		default:
-			r.Report.Say("%s is an ordinary guest again (%d of %d)", p.Name, i+1, len(pairs))
+			r.Report.Say("%s is an ordinary guest again (%d of %d)", NameOf(p), i+1, len(pairs))
 		}
 	}
 	return left

@@ -80,6 +80,7 @@ type Runner struct {
 	Cluster Cluster
 	Report  Reporter
 	By      string        // the operator, as user@host
+	Reason  string        // why they ask; it may be empty
 	Timeout time.Duration // how long a run is followed without an answer
 	Detach  bool          // plans are started, and not waited for
 

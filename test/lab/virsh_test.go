@@ -179,7 +179,7 @@ func TestLeases(t *testing.T) {
 	leases("switched", "host-c")
 
 	lab(t, "virsh", "host-c", "suspend", "web")
-	if _, errs, code := ftctl(t, g.at, "switch", "web", "--yes"); code == 0 || !strings.Contains(errs, "paused") {
+	if _, errs, code := ftctl(t, g.at, "switch", "web", "--yes"); code != 5 || !strings.Contains(errs, "paused") {
 		t.Errorf("the switch of a paused guest: exit %d: %s", code, errs)
 	}
 	g.types("backup", "web", "--", "true")

@@ -55,6 +55,9 @@ func (m *Machine) Init(ctx context.Context, h Host, voters []string) error {
 	if err := m.libvirtFree(h); err != nil {
 		return err
 	}
+	if m.would("%s would be the first host of a new cluster, at %v, with the authority in %s", h.Name, address, d.ca()) {
+		return nil
+	}
 	ca, err := pki.CreateCA(d.ca(), h.Name)
 	if err != nil {
 		return err
@@ -112,6 +115,9 @@ func (m *Machine) Invite(ctx context.Context, lifetime time.Duration, hosts int,
 		return fmt.Errorf("invite: %w", err)
 	}
 	_, port, _ := net.SplitHostPort(ln.Addr().String())
+	if m.would("%s could join at %s", phrase.Count(hosts, "host"), net.JoinHostPort(ip.String(), port)) {
+		return ln.Close()
+	}
 	server := &pki.JoinServer{
 		CA: ca, Token: pki.NewToken(net.JoinHostPort(ip.String(), port), ca, lifetime),
 		Cert: pair, Names: names,
@@ -258,6 +264,9 @@ func (m *Machine) Join(ctx context.Context, t pki.Token, h Host) error {
 	key, request, err := pki.NewKey(ft.HostID(h.Name))
 	if err != nil {
 		return err
+	}
+	if m.would("%s would ask to join, and write %s and its keys; only a real run uses the token, and so checks it", h.Name, d.config) {
+		return nil
 	}
 	w, err := pki.Join(ctx, t, pki.Request{Host: ft.HostID(h.Name), CSR: request, Gossip: net.JoinHostPort(h.Address, gossipPort), Version: m.Version})
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/pki"
+	"ftagent/internal/text"
 )
 
 // clusterDir is where a host keeps the files of its cluster, by default the directory of its configuration.
@@ -40,7 +41,7 @@ func (d clusterDir) ca() string              { return d.path("ca") }
 
 // read returns the configuration, with the host's name.
 func (d clusterDir) read() (*config.Config, error) {
-	doc, err := os.ReadFile(d.config)
+	doc, err := text.ReadFile(d.config)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +83,7 @@ func (d clusterDir) write(path string, b []byte, secret bool) error {
 
 // free returns an error if this host is in a cluster already.
 func (d clusterDir) free() error {
-	b, err := os.ReadFile(d.config)
+	b, err := text.ReadFile(d.config)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -106,7 +107,7 @@ type credentials struct {
 
 // edited returns the configuration with some settings changed.
 func (d clusterDir) edited(edits ...config.Edit) ([]byte, error) {
-	doc, err := os.ReadFile(d.config)
+	doc, err := text.ReadFile(d.config)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -221,7 +222,7 @@ func (m *Machine) libvirtFree(h Host) error {
 	ours := false // the certificate, and so its key, which is the next file
 	for _, f := range libvirtFiles(credentials{}) {
 		path := filepath.Join("/", m.Root, f.path)
-		b, err := os.ReadFile(path)
+		b, err := text.ReadFile(path)
 		if !f.secret {
 			ours = err == nil && pki.IsOurs(b)
 		}
@@ -274,7 +275,7 @@ func groupID(names ...string) int {
 
 // gossipKeys returns the keys that this host uses.
 func gossipKeys(c *config.Config, s *pki.Store) ([][]byte, error) {
-	b, err := os.ReadFile(c.Gossip.KeyFile)
+	b, err := text.ReadFile(c.Gossip.KeyFile)
 	var keys [][]byte
 	if err == nil {
 		keys, err = config.Keyring(b)

@@ -3,13 +3,13 @@ package setup
 import (
 	"bytes"
 	"context"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 
 	"ftagent/internal/config"
 	"ftagent/internal/pki"
+	"ftagent/internal/text"
 )
 
 // Install writes this host's newest certificate and keys to the files of the agent, libvirt and QEMU.
@@ -20,8 +20,11 @@ func (m *Machine) Install(ctx context.Context) error {
 		return err
 	}
 	var id credentials
-	if err := d.store(c).Installing(); err != nil {
-		return err
+	defer m.endDryRun()
+	if !m.DryRun {
+		if err := d.store(c).Installing(); err != nil {
+			return err
+		}
 	}
 	s := d.store(c) // includes the certificates that it has received since
 	if id.ca, err = s.Authorities(); err == nil {
@@ -32,7 +35,7 @@ func (m *Machine) Install(ctx context.Context) error {
 	}
 	files := []file{{c.TLS.CA, id.ca, false}, {c.TLS.Key, id.key, true}, {c.TLS.Cert, id.cert, false}}
 	if c.Gossip.KeyFile != "" {
-		old, err := os.ReadFile(c.Gossip.KeyFile)
+		old, err := text.ReadFile(c.Gossip.KeyFile)
 		if err != nil {
 			return err
 		}
@@ -52,7 +55,7 @@ func (m *Machine) Install(ctx context.Context) error {
 	ours := false
 	for _, f := range libvirtFiles(id) {
 		f.path = filepath.Join("/", m.Root, f.path)
-		if b, err := os.ReadFile(f.path); err == nil {
+		if b, err := text.ReadFile(f.path); err == nil {
 			theirs = append(theirs, f)
 			ours = ours || pki.IsFor(b, c.Host.Name, id.ca)
 		}
@@ -70,7 +73,11 @@ func (m *Machine) Install(ctx context.Context) error {
 // refresh writes the files whose content has changed.
 func (m *Machine) refresh(d clusterDir, files []file) (changed bool, err error) {
 	for _, f := range files {
-		if b, err := os.ReadFile(f.path); err == nil && bytes.Equal(b, f.b) {
+		if b, err := text.ReadFile(f.path); err == nil && bytes.Equal(b, f.b) {
+			continue
+		}
+		if m.DryRun {
+			m.say("%s would be written", f.path)
 			continue
 		}
 		if err := d.write(f.path, f.b, f.secret); err != nil {

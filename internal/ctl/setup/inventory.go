@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
@@ -68,6 +71,11 @@ func ReadLabels(file []byte, keys []string, hosts []ft.HostID) (out map[ft.HostI
 	if err != nil {
 		return nil, nil, err
 	}
+	if !utf8.Valid(file) { // Excel's plain "CSV", in western Europe and America
+		if file, err = charmap.Windows1252.NewDecoder().Bytes(file); err != nil {
+			return nil, nil, err
+		}
+	}
 	file = bytes.ReplaceAll(bytes.ReplaceAll(file, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	if bytes.HasPrefix(file, []byte("sep=")) { // Excel's declaration of the separator
 		_, file, _ = bytes.Cut(file, []byte("\n"))
@@ -81,38 +89,81 @@ func ReadLabels(file []byte, keys []string, hosts []ft.HostID) (out map[ft.HostI
 	if err != nil {
 		return nil, nil, err
 	}
-	out = map[ft.HostID]ft.Labels{}
-	for {
-		row, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			return out, left, nil
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-		line, _ := r.FieldPos(0)
-		i := slices.IndexFunc(hosts, func(host ft.HostID) bool { return isOf(what, row, host) })
-		if i < 0 {
-			continue
-		}
-		if _, twice := out[hosts[i]]; twice {
-			return nil, nil, fmt.Errorf("line %d: %s is there twice", line, hosts[i])
-		}
-		if out[hosts[i]], err = labelsOf(what, row); err != nil {
-			return nil, nil, fmt.Errorf("line %d: %w", line, err)
-		}
-	}
+	out, err = rowsOf(r, what, hosts)
+	return out, left, err
 }
 
-// isOf reports whether a row is for a host, by its full or its short name: inventories often have the short one.
-func isOf(what, row []string, host ft.HostID) bool {
-	i := slices.Index(what, "host")
-	if i >= len(row) {
-		return false
+// rowsOf reads the labels of hosts. A row with a host's very name counts before one that differs in having a domain, or in lacking it.
+func rowsOf(r *csv.Reader, what []string, hosts []ft.HostID) (map[ft.HostID]ft.Labels, error) {
+	byShort := map[string][]ft.HostID{}
+	for _, h := range hosts {
+		byShort[shortName(string(h))] = append(byShort[shortName(string(h))], h)
 	}
-	name := strings.TrimSpace(row[i])
-	short, _, _ := strings.Cut(string(host), ".")
-	return strings.EqualFold(name, string(host)) || strings.EqualFold(name, short)
+	type row struct {
+		line  int
+		cells []string
+	}
+	exact, alike, column := map[ft.HostID][]row{}, map[ft.HostID][]row{}, slices.Index(what, "host")
+	for {
+		cells, err := r.Read()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		if column >= len(cells) {
+			continue
+		}
+		line, _ := r.FieldPos(0)
+		switch h, same, err := hostOf(cells[column], byShort); {
+		case err != nil:
+			return nil, fmt.Errorf("line %d: %w", line, err)
+		case same:
+			exact[h] = append(exact[h], row{line, cells})
+		case h != "":
+			alike[h] = append(alike[h], row{line, cells})
+		}
+	}
+	maps.Copy(alike, exact)
+	out := map[ft.HostID]ft.Labels{}
+	for _, h := range slices.Sorted(maps.Keys(alike)) {
+		rows := alike[h]
+		if len(rows) > 1 {
+			return nil, fmt.Errorf("line %d: %s is there twice", rows[1].line, h)
+		}
+		var err error
+		if out[h], err = labelsOf(what, rows[0].cells); err != nil {
+			return nil, fmt.Errorf("line %d: %w", rows[0].line, err)
+		}
+	}
+	return out, nil
+}
+
+// hostOf returns the host that a cell names; empty: none. same means that it has this very name.
+func hostOf(cell string, byShort map[string][]ft.HostID) (host ft.HostID, same bool, err error) {
+	name := strings.TrimSuffix(strings.TrimSpace(cell), ".")
+	var alike []ft.HostID
+	for _, h := range byShort[shortName(name)] {
+		if strings.EqualFold(name, string(h)) {
+			return h, true, nil
+		}
+		if strings.Contains(name, ".") != strings.Contains(string(h), ".") {
+			alike = append(alike, h)
+		}
+	}
+	switch len(alike) {
+	case 0:
+		return "", false, nil
+	case 1:
+		return alike[0], false, nil
+	}
+	return "", false, fmt.Errorf("%q may be any of %s: write the full name", name, text.List(alike))
+}
+
+func shortName(host string) string {
+	short, _, _ := strings.Cut(strings.ToLower(host), ".")
+	return short
 }
 
 func labelsOf(what, row []string) (l ft.Labels, err error) {
@@ -125,7 +176,7 @@ func labelsOf(what, row []string) (l ft.Labels, err error) {
 			values = strings.FieldsFunc(cell, func(r rune) bool { return r == ';' || r == '+' })
 		}
 		for i, v := range values {
-			values[i] = strings.Join(strings.Fields(v), "-")
+			values[i] = labelValue(v)
 		}
 		if l, err = l.With(what[i], values...); err != nil {
 			return l, fmt.Errorf("%s: %w", what[i], err)
@@ -154,8 +205,8 @@ func (m *Machine) WriteLabels(name string, file []byte, host string, more []stri
 		return is, nil, exit.New(exit.Usage, fmt.Sprintf("%s has no host %s: nothing was written", name, host), "")
 	}
 	doc, err := d.edited(labelEdits(is)...)
-	if err != nil {
-		return is, nil, err
+	if err != nil || m.DryRun {
+		return is, left, err
 	}
 	return is, left, d.write(d.config, doc, true)
 }

@@ -43,3 +43,32 @@ func TestReadLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesAndPlacesOfAnInventory(t *testing.T) {
+	for _, tt := range []struct{ name, rows, hosts, want string }{
+		{"a full name", "Host-A.example.com.,r1", "host-a", "r1"},
+		{"the very name first", "a.lab.example.com,r1\na,r2", "a", "r2"},
+		{"another domain", "a.lab.example.com,r1", "a.example.com", ""},
+		{"two full names", "a.x,r1\na.y,r2", "a", "line 3: a is there twice"},
+		{"two hosts", "a,r1", "a.x a.y", `line 2: "a" may be any of a.x, a.y: write the full name`},
+		{"an umlaut", "a,München", "a", "Munchen"},
+		{"as a Mac writes it", "a,Mu\u0308nchen", "a", "Munchen"},
+		{"as Excel writes it", "a,M\xfcnchen", "a", "Munchen"},
+		{"other letters", "a,Łódź Straße", "a", "Lodz-Strasse"},
+		{"brackets", "a,Frankfurt (Oder)", "a", "Frankfurt-Oder"},
+		{"another script", "a,東京 1", "a", "u6771u4eac-1"},
+	} {
+		var hosts []ft.HostID
+		for _, h := range strings.Fields(tt.hosts) {
+			hosts = append(hosts, ft.HostID(h))
+		}
+		all, _, err := ReadLabels([]byte("name,rack\n"+tt.rows), nil, hosts)
+		got := all[hosts[0]].Rack
+		if err != nil {
+			got = err.Error()
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}

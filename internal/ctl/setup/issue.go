@@ -39,6 +39,12 @@ func (m *Machine) IssueRole(name string, role wire.Access, out string) error {
 	if err != nil {
 		return exit.New(exit.Usage, err.Error(), "")
 	}
+	if err := ft.CheckName(name); err != nil {
+		return exit.New(exit.Usage, "certificate: "+err.Error(), "")
+	}
+	if m.would("%s would get a key and a certificate with the role %v in %s", name, role, out) {
+		return nil
+	}
 	cert, err := ca.IssueRole(name, role, request)
 	if err != nil {
 		return exit.New(exit.Usage, err.Error(), "")
@@ -63,6 +69,12 @@ func (m *Machine) Issue(host ft.HostID, ips []net.IP, out string, libvirt bool) 
 	ca, err := issuer(d, "issue the certificate")
 	if err != nil {
 		return err
+	}
+	if err := ft.CheckName(string(host)); err != nil {
+		return exit.New(exit.Usage, "certificate: "+err.Error(), "")
+	}
+	if m.would("%s would get a key and a certificate below %s", host, out) {
+		return nil
 	}
 	id, err := issue(ca, host, ips)
 	if err != nil {

@@ -53,7 +53,7 @@ func (m *Machine) renewHosts(ctx context.Context, ca *pki.CA, due bool, only []s
 		if len(only) > 0 && !slices.Contains(only, string(h.Host)) {
 			continue
 		}
-		until, err := renew(ctx, c, ca, t, h, due)
+		until, err := m.renewHost(ctx, c, ca, t, h, due)
 		switch {
 		case err != nil:
 			left++
@@ -65,6 +65,7 @@ func (m *Machine) renewHosts(ctx context.Context, ca *pki.CA, due bool, only []s
 	if left > 0 {
 		return exit.New(exit.Failed, phrase.Count(left, "host")+" without a new certificate", "solve the problems above, then run this again")
 	}
+	m.endDryRun()
 	return nil
 }
 
@@ -77,8 +78,8 @@ func areHosts(names []string, r wire.KeyRound) error {
 	return nil
 }
 
-// renew gives a host a new certificate and returns when it expires; zero if the host needs none.
-func renew(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h wire.KeyAnswer, due bool) (time.Time, error) {
+// renewHost gives a host a new certificate and returns when it expires; zero if it gets none.
+func (m *Machine) renewHost(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h wire.KeyAnswer, due bool) (time.Time, error) {
 	switch {
 	case h.TooOld && due:
 		return time.Time{}, nil // status warns about its certificate in time
@@ -94,6 +95,10 @@ func renew(ctx context.Context, c Cluster, ca *pki.CA, t pki.Trust, h wire.KeyAn
 		return time.Time{}, err
 	}
 	if due && !pki.Due(old, time.Now()) {
+		return time.Time{}, nil
+	}
+	if m.DryRun {
+		m.say("%s would get a new certificate", h.Host)
 		return time.Time{}, nil
 	}
 	cert, err := ca.Renew(*h.Keys, t)

@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/clock"
 	"ftagent/internal/exit"
 	"ftagent/internal/pki"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -49,7 +50,15 @@ func (r *rotation) run(ctx context.Context) error {
 		return err
 	}
 	if r.next == nil {
-		if err := r.begin(ctx); err != nil {
+		if err := r.allCanFollow(ctx); err != nil {
+			return err
+		}
+	}
+	if r.would("all hosts would trust a new CA, and get certificates from it; the old one would be given up") {
+		return nil
+	}
+	if r.next == nil {
+		if r.next, err = r.ca.CreateSuccessor(); err != nil {
 			return err
 		}
 	}
@@ -62,8 +71,8 @@ func (r *rotation) run(ctx context.Context) error {
 	return r.finish(ctx)
 }
 
-// begin makes the new authority. It refuses if an agent is too old to follow.
-func (r *rotation) begin(ctx context.Context) error {
+// allCanFollow returns an error if an agent is too old for a new authority.
+func (r *rotation) allCanFollow(ctx context.Context) error {
 	is, err := r.cluster.KeyRound(ctx)
 	if err != nil {
 		return tooOld(err)
@@ -77,8 +86,7 @@ func (r *rotation) begin(ctx context.Context) error {
 	if len(old) > 0 {
 		return exit.New(exit.Refused, "agents are too old for this: "+strings.Join(old, ", ")+": nothing was changed", "upgrade them first")
 	}
-	r.next, err = r.ca.CreateSuccessor()
-	return err
+	return nil
 }
 
 // now asks all hosts for their keys, and returns them with the present trust.
@@ -127,7 +135,7 @@ func (r *rotation) renew(ctx context.Context) error {
 			continue
 		}
 		due := r.next.Signed(*h.Keys) && !slices.Contains(r.anew, string(h.Host))
-		if _, err := renew(ctx, r.cluster, r.next, t, h, due); err != nil {
+		if _, err := r.renewHost(ctx, r.cluster, r.next, t, h, due); err != nil {
 			r.warn("%s: %v", h.Host, err)
 		}
 	}
@@ -180,7 +188,7 @@ func (r *rotation) elsewhere(is wire.KeyRound) error {
 	}
 	return exit.New(
 		exit.Failed, "all hosts have certificates from the new CA, but these are away and still have old ones: "+strings.Join(names, ", "),
-		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+strings.Join(append(names, r.without...), ","))
+		"start these hosts; for operators and lost hosts use ftctl ca rotate --without "+text.Shell(strings.Join(append(names, r.without...), ",")))
 }
 
 // all waits until no host lacks anything. If the missing files are not just being written, it returns an error that

@@ -28,6 +28,7 @@ type Machine struct {
 	Root           string // the directory under which libvirt's certificates are written; empty: /
 	Version        string // of ftctl
 	Stdout, Stderr io.Writer
+	DryRun         bool // operations end before their first change, and say what they would do
 	Connect        func() (Cluster, error)
 	// Start starts the agent as a service; nil: the operator is told how to.
 	Start func(context.Context) error
@@ -42,6 +43,21 @@ func (m *Machine) dir() clusterDir { return newClusterDir(m.ConfigFile) }
 
 func (m *Machine) say(format string, args ...any)  { ui.Tellf(m.Stdout, format+"\n", args...) }
 func (m *Machine) warn(format string, args ...any) { ui.Tellf(m.Stderr, format+"\n", args...) }
+
+// would reports whether this is a dry run, and if so prints its result.
+func (m *Machine) would(format string, args ...any) bool {
+	if m.DryRun {
+		m.say(format, args...)
+	}
+	m.endDryRun()
+	return m.DryRun
+}
+
+func (m *Machine) endDryRun() {
+	if m.DryRun {
+		m.say(ui.DryRun)
+	}
+}
 
 // keys connects, and asks all hosts for their keys.
 func (m *Machine) keys(ctx context.Context) (Cluster, wire.KeyRound, error) {

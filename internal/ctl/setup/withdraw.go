@@ -31,7 +31,7 @@ func (m *Machine) Withdraw(ctx context.Context, dir, name string) error {
 	if err := m.hasCertificate(ctx, ca, name); err != nil {
 		return err
 	}
-	if err := m.withdraw(ctx, ca, ft.HostID(name)); err != nil {
+	if err := m.withdraw(ctx, ca, ft.HostID(name)); err != nil || m.would("the certificates that %s has until now would be withdrawn", name) {
 		return err
 	}
 	m.say("the certificates that %s has until now are withdrawn", name)
@@ -79,7 +79,7 @@ func (m *Machine) withdraw(ctx context.Context, ca *pki.CA, h ft.HostID) error {
 		return err
 	}
 	now, err := pki.ReadTrust(r.Trust, ca.PEM())
-	if err != nil {
+	if err != nil || m.DryRun {
 		return err
 	}
 	next, err := ca.Withdraw(now, h)

@@ -43,8 +43,8 @@ func (p *Page) Voters(v wire.Voters) {
 // Operated prints the leader's answer to an operator's request.
 func (p *Page) Operated(is wire.Operated) {
 	p.Linef("%s", is.Text)
-	if is.Note != "" {
-		p.Linef("%s", is.Note)
+	for note := range strings.Lines(is.Note) {
+		p.Linef("%s", strings.TrimSuffix(note, "\n"))
 	}
 }
 

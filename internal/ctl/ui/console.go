@@ -14,8 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"sigs.k8s.io/yaml"
-
 	"ftagent/internal/exit"
 )
 
@@ -52,22 +50,25 @@ func (c *Console) Write(out []byte) error { return c.writeTo(c.Stdout, out) }
 
 // Print writes v to stdout in the format of -o. text writes it for people.
 func (c *Console) Print(v any, text func(*Page)) error {
-	var out []byte
-	var err error
 	switch c.Format {
 	case formatJSON:
-		out, err = EncodeJSON(v)
+		out, err := EncodeJSON(v)
+		if err != nil {
+			return fmt.Errorf("encode as JSON: %w", err)
+		}
+		return c.Write(out)
 	case FormatYAML:
-		out, err = yaml.Marshal(v)
+		return writeYAML(stdout{c}, v)
 	case formatTable, FormatWide, FormatDiscovery:
-		c.Show(text)
-		return c.Err()
 	}
-	if err != nil {
-		return fmt.Errorf("encode as %v: %w", c.Format, err)
-	}
-	return c.Write(out)
+	c.Show(text)
+	return c.Err()
 }
+
+// stdout is Console.Write as an io.Writer.
+type stdout struct{ *Console }
+
+func (w stdout) Write(b []byte) (int, error) { return len(b), w.Console.Write(b) }
 
 // Result is Print for a text of one line, or of none if it is empty.
 func (c *Console) Result(v any, line string) error {
@@ -90,7 +91,7 @@ func (c *Console) Stream(v any, text func(*Page)) error {
 	if c.Format == FormatYAML {
 		b = append([]byte("--- "), b...) // JSON is also YAML
 	}
-	return c.Write(append(b, '\n'))
+	return c.Write([]byte(plain(string(b)) + "\n"))
 }
 
 // People returns where text for people is written: stdout, unless -o puts data there.
@@ -169,7 +170,7 @@ func (c *Console) Question(ctx context.Context, text, instead string) (string, e
 // line asks a person, and returns the answer without surrounding space.
 func (c *Console) line(ctx context.Context, text string) (string, error) {
 	// The question goes to stderr: stdout may be a file, and then nobody would see it.
-	fmt.Fprint(c.Stderr, plain(text))
+	Tellf(c.Stderr, "%s", text)
 	type answer struct {
 		line string
 		err  error

@@ -12,9 +12,9 @@ import (
 )
 
 // FailedOver prints the result of a failover.
-func (p *Page) FailedOver(v wire.FailoverView) {
+func (p *Page) FailedOver(name string, v wire.FailoverView) {
 	f := v.Record.Failover
-	p.Linef("%s serves on %s after a failover%s", v.Pair, f.To, f.Whence())
+	p.Linef("%s serves on %s after a failover%s", name, f.To, f.Whence())
 	if f.Replicated {
 		p.Linef("it has no secondary now: set up a new standby, then use ftctl pair set %s", v.Pair)
 		return
@@ -23,23 +23,23 @@ func (p *Page) FailedOver(v wire.FailoverView) {
 }
 
 // WouldFailOver prints the dry run of a failover that the leader would not refuse.
-func (p *Page) WouldFailOver(v wire.FailoverView, r wire.FailoverRequest) {
+func (p *Page) WouldFailOver(name string, v wire.FailoverView, r wire.FailoverRequest) {
 	unready := v.Protection != nil && v.Protection.Unready != "" && !v.UsesOutdated(r)
 	v = v.For(r)
-	p.Linef("%s would be failed over to %s", r.Pair, v.To)
-	for _, text := range Cautions(v, true) {
-		p.Parf(4, "%s.", text)
+	p.Linef("%s would be failed over to %s", name, v.To)
+	for _, caution := range Cautions(name, v, true) {
+		p.Parf(4, "%s.", caution)
 	}
 	if unready {
-		p.Parf(4, "%s: the failover may fail: %s.", r.Pair, v.Protection.Unready)
+		p.Parf(4, "%s: the failover may fail: %s.", name, v.Protection.Unready)
 	}
 	p.Linef(DryRun)
 }
 
 // Cautions lists what a failover changes and, if look is true, what to check before.
-func Cautions(v wire.FailoverView, look bool) (all []string) {
+func Cautions(name string, v wire.FailoverView, look bool) (all []string) {
 	if v.Changes != "" {
-		all = append(all, v.Pair+": "+v.Changes)
+		all = append(all, name+": "+v.Changes)
 	}
 	if look && v.Look != "" {
 		all = append(all, v.Look)
@@ -49,22 +49,22 @@ func Cautions(v wire.FailoverView, look bool) (all []string) {
 
 // Takeovers lists the pairs whose primaries are lost, and what to check before they are failed over.
 func (p *Page) Takeovers(all []workflow.Takeover) {
-	g := p.grid("PAIR", "LOST WITH", "CONTINUES ON", "WHY NOT")
+	g := p.grid("GUEST", "LOST WITH", "CONTINUES ON", "WHY NOT")
 	for _, t := range all {
 		to := string(t.To)
 		if t.Why != "" {
 			to = p.paint(styleBad, "nowhere")
 		}
-		g.row(t.Pair, string(t.From), to, t.Why)
+		g.row(t.Name, string(t.From), to, t.Why)
 	}
 	g.end()
 	var unsure []ft.HostID
 	for _, t := range all {
 		for _, note := range t.Notes {
-			p.Linef("%s: %s", t.Pair, note)
+			p.Linef("%s: %s", t.Name, note)
 		}
 		if t.Why == "" && t.Changes != "" {
-			p.Linef("%s: %s.", t.Pair, t.Changes)
+			p.Linef("%s: %s.", t.Name, t.Changes)
 		}
 		if t.Why == "" && t.Look != "" && !slices.Contains(unsure, t.From) {
 			unsure = append(unsure, t.From)

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -53,14 +51,14 @@ func (f *Format) Set(s string) error {
 // ForPeople reports whether the output is for people.
 func (f Format) ForPeople() bool { return f == formatTable || f == FormatWide }
 
-// EncodeJSON formats all JSON output: indented by two spaces, no HTML escapes, a newline at the end.
+// EncodeJSON formats all JSON output: indented by two spaces, no HTML escapes, nothing that a terminal obeys, a newline at the end.
 func EncodeJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
 	err := e.Encode(v)
-	return b.Bytes(), err
+	return []byte(text.Visible(b.String())), err
 }
 
 // Page collects text for people before it is written to a stream.
@@ -79,13 +77,14 @@ func (p *Page) Bytes() []byte { return []byte(p.String()) }
 // String returns the text. Control characters in names and reasons are escaped.
 func (p *Page) String() string { return plain(p.Buffer.String()) }
 
-// Linef prints a line that is never wrapped.
-func (p *Page) Linef(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
+// Linef prints a line that is never wrapped. Line breaks count only in the format.
+func (p *Page) Linef(format string, args ...any) { p.WriteString(sprintf(format+"\n", args...)) }
 
 // parts prints a line of figures. What does not fit the terminal continues on the next line.
 func (p *Page) parts(all []string) {
 	at := 0
 	for i, part := range all {
+		part = oneLine(part)
 		n := width(part)
 		switch {
 		case i == 0:
@@ -105,7 +104,7 @@ func (p *Page) parts(all []string) {
 // Parf prints a line of words. What does not fit the terminal continues on the next line, indented by this much.
 func (p *Page) Parf(indent int, format string, args ...any) {
 	at := 0
-	for i, word := range strings.Split(fmt.Sprintf(format, args...), " ") {
+	for i, word := range strings.Split(sprintf(format, args...), " ") {
 		n := width(word)
 		switch {
 		case i == 0:
@@ -137,7 +136,7 @@ func (p *Page) paint(s style, text string) string {
 	if !p.color || s == "" || text == "" {
 		return text
 	}
-	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
+	return ownEscape + string(s) + "m" + text + ownEscape + "0m"
 }
 
 // Terminal reports whether a stream is a terminal.
@@ -163,25 +162,3 @@ const DiscoveryName = "prometheus-sd"
 
 // DryRun is the last line of a dry run.
 const DryRun = "dry run: nothing was changed"
-
-// ours matches the escape sequences that ftctl writes itself: colors anywhere, and at the beginning those that
-// overwrite earlier lines.
-var ours = regexp.MustCompile(`^\x1b\[[0-9]+A\x1b\[J|\x1b\[(?:0|1|3[1-3]|1;31)m`)
-
-// plain escapes whatever a terminal would interpret in names and reasons.
-func plain(s string) string {
-	var out strings.Builder
-	done := 0
-	for _, at := range ours.FindAllStringIndex(s, -1) {
-		out.WriteString(text.Visible(s[done:at[0]]))
-		out.WriteString(s[at[0]:at[1]])
-		done = at[1]
-	}
-	out.WriteString(text.Visible(s[done:]))
-	return out.String()
-}
-
-// Tellf writes a text with names or errors from elsewhere, so that they cannot control the terminal.
-func Tellf(to io.Writer, format string, args ...any) {
-	fmt.Fprint(to, plain(fmt.Sprintf(format, args...)))
-}

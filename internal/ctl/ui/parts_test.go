@@ -2,6 +2,7 @@ package ui
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +26,7 @@ func TestFold(t *testing.T) {
 
 func TestOurOwnEscapesStay(t *testing.T) {
 	for _, own := range []string{"\x1b[3A\x1b[Jmove 1", "\x1b[1;31mlost\x1b[0m", "plain → text"} {
-		if got := plain(own); got != own {
+		if got := plain(strings.ReplaceAll(own, realEscape, ownEscape)); got != own {
 			t.Errorf("%q became %q", own, got)
 		}
 	}

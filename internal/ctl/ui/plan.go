@@ -281,12 +281,13 @@ func PlanEstimate(plan ft.Plan, pairs []ft.Pair, last ft.Run, limit int64) strin
 }
 
 // Estimate says how long it takes to copy total MiB, of which serial are copied one after the other; empty if there are none.
+// Disks count with their full size, rounded up to GiB.
 func Estimate(total, serial int64, last ft.Run, limit int64, key string) string {
 	if total == 0 {
 		return ""
 	}
 	speed, from := speedAfter(last, limit, key)
-	return fmt.Sprintf("%s to copy: about %s %s", much(total), seconds(float64(serial)/float64(speed)), from)
+	return fmt.Sprintf("up to %s to copy: about %s %s", much(total), seconds(float64(serial)/float64(speed)), from)
 }
 
 // speedAfter returns how fast a move copies, in MiB/s, and where that figure comes from: the last run, or the limit

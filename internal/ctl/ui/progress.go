@@ -2,7 +2,6 @@ package ui
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
 )
@@ -61,6 +61,10 @@ func steps(v wire.RunView) []step {
 }
 
 func (s *step) order(o ft.OrderStatus) {
+	if s.move.Kind == ft.KindUnprotect && (o.Phase == ft.OrderMigrating || o.Phase == ft.OrderDone) { // nothing is sent
+		s.text = "removing the replica"
+		return
+	}
 	switch o.Phase {
 	case ft.OrderUnknown:
 		s.text = because("no report from the source host; looking where the guest runs", "", o.Detail)
@@ -120,8 +124,8 @@ func (t *teller) news(v wire.RunView) []step {
 // Progress returns the display for a run.
 func (c *Console) Progress() workflow.Progress { return c.display(step.line, footOf) }
 
-// SyncProgress returns the displays for the runs that protect this many guests. ctx ends when no more runs follow.
-func (c *Console) SyncProgress(ctx context.Context, guests int) func() workflow.Progress {
+// SyncProgress returns the displays for the runs that protect this many guests.
+func (c *Console) SyncProgress(guests int) func() workflow.Progress {
 	done := 0
 	say := func(s step) string {
 		if s.phase == ft.MoveDone {
@@ -131,10 +135,7 @@ func (c *Console) SyncProgress(ctx context.Context, guests int) func() workflow.
 		return fmt.Sprintf("%s to %s: %s", s.move.Domain, s.move.To, cmp.Or(s.syncing, s.text))
 	}
 	foot := func(r ft.RunSummary) string {
-		if ctx.Err() != nil {
-			return "ending after these; press Ctrl-C again to leave them to the cluster"
-		}
-		return fmt.Sprintf("%d of %s protected, %d under way   (Ctrl-C starts no more)", done, phrase.Count(guests, "guest"), r.Running)
+		return fmt.Sprintf("%d of %s protected, %d under way   (Ctrl-C leaves these to the cluster)", done, phrase.Count(guests, "guest"), r.Running)
 	}
 	return func() workflow.Progress { return c.display(say, foot) }
 }
@@ -158,7 +159,7 @@ type lines struct {
 
 func (l *lines) Show(v wire.RunView) error {
 	for _, s := range l.news(v) {
-		if _, err := fmt.Fprintln(l.to, plain(l.say(s))); err != nil {
+		if _, err := fmt.Fprintln(l.to, text.Line(l.say(s))); err != nil {
 			return err
 		}
 	}
@@ -166,7 +167,7 @@ func (l *lines) Show(v wire.RunView) error {
 		return nil
 	}
 	l.held = v.Held
-	_, err := fmt.Fprintf(l.to, "no move can start now: %s\n", plain(v.Held))
+	_, err := fmt.Fprintf(l.to, "no move can start now: %s\n", text.Line(v.Held))
 	return err
 }
 
@@ -218,7 +219,7 @@ const barsMax = 16
 func (b *bars) draw(all []step, v wire.RunView) {
 	columns := b.columns()
 	put := func(line string) {
-		b.page.Linef("%s", clip(line, columns-1))
+		b.page.Linef("%s", clip(text.Line(line), columns-1))
 		b.drawn++
 	}
 	for _, s := range all {
@@ -238,11 +239,7 @@ const barCells = 20
 // bar returns a running move as one line.
 func bar(s step) string {
 	if s.percent < 0 {
-		text := s.text
-		if text == "" {
-			text = "ordered"
-		}
-		return fmt.Sprintf("%v  %s", s.move, text)
+		return fmt.Sprintf("%v  %s", s.move, cmp.Or(s.text, "ordered"))
 	}
 	full := s.percent * barCells / 100
 	line := fmt.Sprintf("%v  [%s%s] %3d %%", s.move, strings.Repeat("#", full), strings.Repeat(".", barCells-full), s.percent)
@@ -263,7 +260,7 @@ func clip(line string, columns int) string {
 
 func (b *bars) erase() {
 	if b.drawn > 0 {
-		fmt.Fprintf(b.page, "\x1b[%dA\x1b[J", b.drawn)
+		fmt.Fprintf(b.page, "%[1]s%[2]dA%[1]sJ", ownEscape, b.drawn)
 		b.drawn = 0
 	}
 }

@@ -106,9 +106,9 @@ func much(mib int64) string {
 // leader is too old to say.
 func (p *Page) WouldProtect(r wire.ProtectRequest, is wire.Protecting, placed []wire.Protectable) {
 	if is.Restart {
-		p.Linef("%s on %s would be shut down and started: %s", is.Pair, is.Host, workflow.WhyNewProcess(is))
+		p.Linef("%s on %s would be shut down and started: %s", r.Guest, is.Host, workflow.WhyNewProcess(is))
 	} else {
-		p.Linef("%s on %s can be protected as it runs", is.Pair, is.Host)
+		p.Linef("%s on %s can be protected as it runs", r.Guest, is.Host)
 	}
 	switch {
 	case r.To != "":
@@ -118,9 +118,6 @@ func (p *Page) WouldProtect(r wire.ProtectRequest, is wire.Protecting, placed []
 		p.Parf(4, "its secondary goes to %s", hostIn(placed[0].To, placed[0].ToDomain))
 	default:
 		p.Parf(4, "but there is no place for its secondary: %s", placed[0].Why)
-	}
-	if is.Pair != r.Guest {
-		p.Parf(4, "its pair will be named %s", is.Pair)
 	}
 	p.Linef(DryRun)
 }

@@ -73,7 +73,13 @@ func (g *grid) needs(columns ...string) {
 // onlyWide shows a column only with -o wide.
 func (g *grid) onlyWide(column string) { g.hidden = g.numbers([]string{column})[0] }
 
-func (g *grid) row(cells ...string) { g.rows = append(g.rows, cells) }
+func (g *grid) row(cells ...string) {
+	row := make([]string, len(cells))
+	for i := range cells {
+		row[i] = oneLine(cells[i])
+	}
+	g.rows = append(g.rows, row)
+}
 
 const (
 	// lastLeast is the width below which the last column is printed below its row. Other columns are never wrapped to
@@ -195,7 +201,7 @@ func (g *grid) draw(l layout, row []string) {
 	for n, i := range l.shown {
 		cells[n] = []string{row[i]}
 		if width(row[i]) > l.widths[i] {
-			cells[n] = strings.Split(text.WrapSoft(row[i], l.widths[i]), "\n")
+			cells[n] = strings.Split(strings.ReplaceAll(text.WrapSoft(plain(row[i]), l.widths[i]), realEscape, ownEscape), "\n")
 		}
 		height = max(height, len(cells[n]))
 	}
@@ -219,4 +225,6 @@ func (g *grid) draw(l layout, row []string) {
 }
 
 // width counts the columns that a line takes, without color codes.
-func width(line string) int { return text.StringWidthWithoutEscSequences(line) }
+func width(line string) int {
+	return text.StringWidthWithoutEscSequences(strings.ReplaceAll(line, ownEscape, realEscape))
+}

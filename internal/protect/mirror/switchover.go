@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -365,7 +366,7 @@ func (t *job) attachable(to ft.HostID) ([]string, error) {
 	if m := t.Metadata.Replication; len(m.Shared) > 0 && m.Copied() == 0 {
 		guest := t.Definition.Guest().Name
 		return nil, protect.Refuse(ft.RefusedMechanism, "%s cannot be switched: all its disks are on shared storage: type ftctl unprotect %[1]s, then on %s "+
-			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.Metadata.Name, t.Host, guest, to)
+			"virsh migrate --live --p2p --persistent --undefinesource %s qemu+tls://%s/system, then ftctl protect %[3]s", t.Metadata.Name, t.Host, text.Shell(guest), to)
 	}
 	return t.Definition.Attachable()
 }

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ftagent/internal/agent"
+	"ftagent/internal/config"
+	"ftagent/internal/fence"
+	"ftagent/internal/promote"
+	"ftagent/internal/text"
+)
+
+// validate checks a configuration, and more than the agent needs in order to start.
+func validate(path string, stdout, stderr io.Writer) error {
+	c, err := load(path)
+	if err != nil {
+		return err
+	}
+	if len(c.Unknown) > 0 { // the agent starts anyway
+		return usageError{c.Unknown}
+	}
+	if err := checkSecrets(c); err != nil {
+		return usageError{err}
+	}
+	at, err := agent.Reach(c, nil)
+	if err != nil {
+		return usageError{fmt.Errorf("%s: %w", path, err)}
+	}
+	for _, w := range slices.Concat(c.Warnings(), c.ServiceWarnings(os.DirFS("/")), missingPrograms(c)) {
+		fmt.Fprintf(stderr, "ftagent: warning: %s\n", text.Line(w))
+	}
+	fmt.Fprintf(stdout, "%s: good\n", path)
+	fmt.Fprintf(stdout, "other hosts reach this one at %s, and its API at %s: %s\n", at.Gossip, at.API, at.Why)
+	return nil
+}
+
+// checkSecrets reads the files that the agent opens only when it needs them, which for a fence device is the worst moment.
+func checkSecrets(c *config.Config) error {
+	var all config.Errors
+	note := func(key string, err error) {
+		if err != nil {
+			all = append(all, c.MistakeIn(key, err))
+		}
+	}
+	for i, f := range c.Fence {
+		for _, file := range secretsFiles(f) {
+			_, err := fence.ReadSecrets(file)
+			note(fmt.Sprintf("fence[%d].secrets_file", i), err)
+		}
+	}
+	for i, n := range c.Notify {
+		note(fmt.Sprintf("notify[%d].secret_file", i), checkToken(n.SecretFile))
+	}
+	note("page.token_file", checkToken(c.Page.TokenFile))
+	if len(all) == 0 {
+		return nil
+	}
+	return all
+}
+
+// secretsFiles returns the files of a fence device, one for each host. If it is for all hosts, those that exist are all that is known.
+func secretsFiles(f config.Fence) (files []string) {
+	one := config.Config{Fence: []config.Fence{f}}
+	for _, h := range f.Hosts {
+		files = append(files, one.FenceOf(h)[0].SecretsFile)
+	}
+	if len(files) == 0 {
+		files, _ = filepath.Glob(one.FenceOf("*")[0].SecretsFile) // a path that is no pattern is read as it is
+	}
+	if len(files) == 0 {
+		return []string{f.SecretsFile}
+	}
+	return slices.Compact(files)
+}
+
+// checkToken checks a file with a password, if there is one.
+func checkToken(path string) error {
+	if path == "" {
+		return nil
+	}
+	b, err := text.ReadFile(path)
+	switch token := strings.TrimSpace(string(b)); {
+	case err != nil:
+		return err
+	case token == "":
+		return errors.New(path + " is empty")
+	case text.Line(token) != token || strings.HasPrefix(token, string(text.ByteOrderMark)):
+		return errors.New(path + ": want one line of plain text, without a byte order mark")
+	}
+	return nil
+}
+
+// missingPrograms lists the programs that would not run. A package may still bring them, so they are no mistakes.
+func missingPrograms(c *config.Config) (all []string) {
+	for i, f := range c.Fence {
+		if _, err := fence.Find(f.Agent); err != nil {
+			all = append(all, c.MistakeIn(fmt.Sprintf("fence[%d].agent", i), fmt.Errorf("%s: %w", f.Agent, err)).Error())
+		}
+	}
+	for i, n := range c.Notify {
+		if _, err := exec.LookPath(n.Program); err != nil && n.Program != "" {
+			all = append(all, c.MistakeIn(fmt.Sprintf("notify[%d].program", i), err).Error())
+		}
+	}
+	for _, dir := range []string{c.Promotion.Programs, c.Group.Programs} {
+		_, wrong := (&promote.Leave{Programs: dir}).All()
+		all = append(all, wrong...)
+	}
+	return all
+}

@@ -1,0 +1,182 @@
+package ctl
+
+import (
+	"context"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/help"
+	"ftagent/internal/wire"
+)
+
+// These tests walk all commands, so that a new one is held to them, too.
+
+// eachCommand calls do with every command, and its words after ftctl.
+func eachCommand(do func(c *cobra.Command, words []string)) {
+	var walk func(c *cobra.Command)
+	walk = func(c *cobra.Command) {
+		do(c, slices.Clip(strings.Fields(c.CommandPath())[1:]))
+		for _, sub := range c.Commands() {
+			walk(sub)
+		}
+	}
+	root := Command()
+	root.InitDefaultCompletionCmd()
+	walk(root)
+}
+
+// onlyLook are the commands that change nothing on any host, other than a file that they are asked to write.
+var onlyLook = []string{
+	"audit", "bundle", "check", "doctor", "drill", "events", "explain", "group list", "group show", "guests", "history", "hosts", "leader",
+	"maintain status", "matrix", "migrations", "notify test", "ok-to-stop", "pairs", "place", "plan list", "plan show", "preflight",
+	"snapshot save", "status", "version", "voters", "whatif",
+	"", "ca", "cluster", "group", "keyring", "notify", "pair", "plan", "snapshot", // they only contain others
+}
+
+func TestEveryChangeTakesTheSameFlags(t *testing.T) {
+	eachCommand(func(c *cobra.Command, words []string) {
+		if slices.Contains(onlyLook, strings.Join(words, " ")) || words[0] == "completion" {
+			return
+		}
+		if f := c.Flags(); f.Lookup("dry-run") == nil || f.Lookup("reason") == nil || f.Lookup("yes") == nil || f.ShorthandLookup("y") == nil {
+			t.Errorf("%s lacks changeFlags, or is missing in onlyLook", c.CommandPath())
+		}
+	})
+}
+
+func TestHelpFits(t *testing.T) {
+	eachCommand(func(c *cobra.Command, words []string) {
+		got := ftctl(t.Context(), nil, append(words, "--help")...)
+		for line := range strings.Lines(got.stdout) {
+			if len([]rune(line)) > help.Columns+1 {
+				t.Errorf("%s: %s", c.CommandPath(), line)
+			}
+		}
+		if !strings.Contains(got.stdout, "Usage:") || strings.Contains(got.stdout, "plan cancel") && !c.Hidden {
+			t.Errorf("%s: no help, or a second spelling in it:\n%s", c.CommandPath(), got.stdout)
+		}
+	})
+}
+
+func TestAnUnknownCommandIsAnError(t *testing.T) {
+	eachCommand(func(c *cobra.Command, words []string) {
+		if takesNames := strings.Contains(c.Use, " "); c.HasSubCommands() && !takesNames && c.Name() != "completion" {
+			if got := ftctl(t.Context(), &fake{}, append(words, "frob")...); got.code != exit.Usage {
+				t.Errorf("%s frob: %+v", c.CommandPath(), got)
+			}
+		}
+	})
+}
+
+// withWindows is a cluster with a protected guest whose pair has another name.
+func withWindows() *fake {
+	line := lineOf("Windows-10", "Windows 10")
+	f := &fake{status: ft.Status{Pairs: []ft.PairLine{line}}, snapshot: ft.Snapshot{Version: ft.SnapshotVersion, Policy: ft.DefaultPolicy()}}
+	f.snapshot.Hosts = []ft.Host{{Name: "host-a"}, {Name: "host-b"}}
+	f.snapshot.Pairs = []ft.Pair{{Name: line.Name, Mechanism: line.Mechanism, Primary: &line.Primary.Half, Secondary: &line.Secondary.Half}}
+	f.status.Hosts = []ft.HostStatus{{Host: f.snapshot.Hosts[0]}, {Host: f.snapshot.Hosts[1]}}
+	f.events = func(wire.EventFilter) ([]ft.Event, error) { return nil, nil }
+	return f
+}
+
+func TestCompletionOffersGuestsAndHosts(t *testing.T) {
+	offers := func(placeholder string, words ...string) {
+		want := map[string]string{"GUEST": "Windows 10", "PAIR": "Windows 10", "HOST": "host-b", "HOSTS": "host-b"}[placeholder]
+		f := withWindows()
+		f.status.Hosts[1].State, f.leader.Voters = ft.StateDead, []ft.HostID{"host-b"}
+		got := ftctl(t.Context(), f, slices.Concat([]string{cobra.ShellCompRequestCmd}, words, []string{""})...)
+		if want != "" && !slices.Contains(strings.Split(got.stdout, "\n"), want) {
+			t.Errorf("ftctl %s: %q, want %s", strings.Join(words, " "), got.stdout, want)
+		}
+	}
+	first := regexp.MustCompile(`^\S+ (?:\[|--all\|)?([A-Z]+)`)
+	eachCommand(func(c *cobra.Command, words []string) {
+		if m := first.FindStringSubmatch(c.Use); m != nil {
+			offers(m[1], words...)
+		}
+		c.Flags().VisitAll(func(f *pflag.Flag) {
+			placeholder, _ := pflag.UnquoteUsage(f)
+			offers(placeholder, append(words, "--"+f.Name)...)
+		})
+	})
+	offers("HOST", "preflight", "web")
+	offers("HOST", "failover", "--all")
+	offers("GUEST", "switch", "web")
+}
+
+func TestTheFirstInterruptEndsWhatDoesNotNoticeIt(t *testing.T) {
+	eachCommand(func(c *cobra.Command, words []string) {
+		if !slices.Contains([]string{"status", "hosts", "pairs", "matrix", "rebalance"}, strings.Join(words, " ")) {
+			return
+		}
+		if c.Flags().Lookup("dry-run") != nil {
+			words = append(words, "--dry-run")
+		}
+		synctest.Test(t, func(t *testing.T) {
+			stuck, never := io.Pipe()
+			defer never.Close()
+			ctx, interrupt := context.WithCancel(t.Context())
+			go func() { synctest.Wait(); interrupt() }()
+			var out output
+			if code := Run(ctx, Options{Args: append(words, "--snapshot", "-"), Stdin: stuck, Stdout: &out, Stderr: &out}); code != exit.Interrupted {
+				t.Errorf("%s: exit %d, %s", c.CommandPath(), code, &out)
+			}
+		})
+	})
+}
+
+func TestAnEndlessFileIsRefused(t *testing.T) {
+	for _, line := range []string{"labels /dev/zero", "ca install --config /dev/zero", "cluster init --rack r1 --config /dev/zero --dry-run"} {
+		if got := ftctl(t.Context(), &fake{}, strings.Fields(line)...); got.code == 0 || !strings.Contains(got.stderr, "longer than 32 MiB") {
+			t.Errorf("%s: %+v", line, got)
+		}
+	}
+}
+
+// Neither ftctl's own colours nor a line break get through from a name or a reason.
+func TestNamesBeginNoLineAndHaveNoColour(t *testing.T) {
+	const typed = "web\x1b[32m\nFORGED\x1b[1A\x1b[J"
+	f := withWindows()
+	f.status.Pairs[0].Primary.Domain, f.status.Pairs[0].Reason, f.status.Pairs[0].Status = typed, typed, ft.PairUnprotected
+	f.status.Alarms = []ft.Alarm{{Code: ft.AlarmDisk, Text: typed}}
+	f.status.Controls = &ft.Controls{Pause: &ft.Pause{Stamped: ft.Stamped{Reason: typed}}, Cordons: []ft.Control{{Target: "host-a", Stamped: ft.Stamped{Reason: typed}}}}
+	f.events = func(wire.EventFilter) ([]ft.Event, error) {
+		return []ft.Event{{Seq: 1, Kind: ft.EventOperator, Text: typed, Reason: typed}}, nil
+	}
+	f.audit = wire.Audit{Records: []wire.AuditRecord{{ID: "1", Who: typed, What: typed, Reason: typed}}}
+	for _, line := range []string{"status", "check", "pairs -o wide", "hosts", "events", "audit", "switch Windows-10 --dry-run", "unprotect Windows-10 --dry-run", "unprotect --all"} {
+		got := ftctl(t.Context(), f, strings.Fields(line)...)
+		if all := got.stdout + got.stderr; strings.Contains(all, "\x1b") || regexp.MustCompile(`(?m)^(ftctl:)?\s*FORGED`).MatchString(all) || !strings.Contains(all, "FORGED") {
+			t.Errorf("%s:\n%q", line, all)
+		}
+	}
+}
+
+// A guest in no pair exists, and is told from a name that does not.
+func TestAnUnknownNameIsAnErrorInEveryCommand(t *testing.T) {
+	rest := map[string][]string{"backup": {"--", "true"}, "preflight": {"host-b"}}
+	eachCommand(func(c *cobra.Command, words []string) {
+		leaderDecides := c.Name() == "protect" || c.Name() == "standalone"
+		if !regexp.MustCompile(`^\S+ \[?(GUEST|PAIR)`).MatchString(c.Use) || leaderDecides {
+			return
+		}
+		f := withWindows()
+		f.status.GuestCount, f.status.Guests = &ft.GuestCount{}, []ft.GuestLine{{Name: "Windows 10", Pair: "Windows-10"}, {Name: "müller-db"}}
+		if got := ftctl(t.Context(), f, slices.Concat(words, []string{"nobody"}, rest[c.Name()])...); got.code != exit.Usage || !strings.Contains(got.stderr, `"nobody"`) {
+			t.Errorf("%s nobody: %+v", c.CommandPath(), got)
+		}
+		got := ftctl(t.Context(), f, slices.Concat(words, []string{"müller-db"}, rest[c.Name()])...)
+		if strings.Contains(got.stderr, "no guest") || strings.Contains(got.stderr, "not a host") {
+			t.Errorf("%s müller-db: %+v", c.CommandPath(), got)
+		}
+	})
+}

@@ -1,0 +1,38 @@
+package workflow
+
+import (
+	"testing"
+
+	"ftagent/internal/ft"
+)
+
+func TestLookup(t *testing.T) {
+	line := func(pair, guest, replica string) ft.PairLine {
+		half := func(name string) *ft.HalfStatus { return &ft.HalfStatus{Half: ft.Half{Domain: name}} }
+		return ft.PairLine{Name: pair, Mechanism: ft.MechanismMirror, Primary: half(guest), Secondary: half(replica)}
+	}
+	off, db := line("off-vm", "", "off vm"), line("db", "db-p", "db-s")
+	off.Primary, db.Mechanism = nil, ft.MechanismReplicated
+	s := ft.Status{Pairs: []ft.PairLine{
+		line("Windows-10", "Windows 10", "Windows 10"), line("guest-1f", "数据库", "数据库"), off, db,
+		line("web", "shop", "web"), line("web-2e", "web", "web"), line("old", "new", "old"), line("b", "twin", "twin"), line("c", "twin", "twin"),
+	}}
+	for _, tt := range []struct{ why, name, want string }{
+		{"the guest's name", "Windows 10", "Windows-10"},
+		{"the pair's name", "Windows-10", "Windows-10"},
+		{"no letter of it fits a pair", "数据库", "guest-1f"},
+		{"shut off", "off vm", "off-vm"},
+		{"renamed", "shop", "web"},
+		{"a new guest has the old name", "web", "web-2e"},
+		{"nobody has the old name", "old", "old"},
+		{"two guests", "db", "db"},
+		{"one of two guests", "db-s", "db"},
+		{"ambiguous", "twin", ""},
+		{"unknown", "other", ""},
+	} {
+		p, err := PairCalled(s, tt.name)
+		if (err != nil) != (tt.want == "") || err == nil && p.Name != tt.want {
+			t.Errorf("%s: %q means %+v, %v; want %q", tt.why, tt.name, p, err, tt.want)
+		}
+	}
+}
