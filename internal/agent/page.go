@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"os"
 	"strings"
@@ -107,6 +108,14 @@ func (s pageSource) History(ctx context.Context) (wire.History, error) {
 		return wire.History{}, err
 	}
 	return from.History(ctx)
+}
+
+func (s pageSource) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
+	from, err := s.leader()
+	if err != nil {
+		return func(yield func(ft.Event, error) bool) { yield(ft.Event{}, err) }
+	}
+	return from.Events(ctx, f)
 }
 
 func (s pageSource) Plans(ctx context.Context) (wire.PlanList, error) {

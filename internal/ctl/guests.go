@@ -106,17 +106,9 @@ func (a *app) guestStatus(s *ft.Status, name string) error {
 	if err != nil {
 		return err
 	}
-	v := guestAnswer{Version: s.Version, Guest: *g, Alarms: []ft.Alarm{}}
-	if i := slices.IndexFunc(s.Pairs, func(p ft.PairLine) bool { return p.Name == g.Pair }); i >= 0 {
-		v.Pair = &s.Pairs[i]
-	}
-	for _, alarm := range roster.OtherAlarms(s, roster.Incidents(s)) {
-		if g.Pair != "" && alarm.Pair == g.Pair {
-			v.Alarms = append(v.Alarms, alarm)
-		}
-	}
+	v := guestAnswer{s.Version, *g, roster.PairOf(s, g), roster.AlarmsOf(s, g)}
 	unsafe := roster.WordOf(g) != roster.Protected || len(v.Alarms) > 0
-	return a.answer(v, unsafe, func(p *ui.Page) { p.Guest(s, g, v.Pair, v.Alarms) })
+	return a.answer(v, unsafe, func(p *ui.Page) { p.Guest(s, g, v.Alarms) })
 }
 
 // guestNamed returns the one guest that a name means.

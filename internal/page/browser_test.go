@@ -11,6 +11,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"iter"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -130,9 +131,13 @@ func TestBrowser(t *testing.T) {
 		made made
 		path string
 	}{
+		{"12", guests(6, 3, 12), "/"},
+		{"12-dead", guests(6, 3, 12).without("r1"), "/"},
+		{"5000", guests(500, 20, 5000), "/"},
+		{"5000-dead", guests(500, 20, 5000).without("r1"), "/"},
+		{"guest", guests(6, 3, 12).without("r1"), "/?guest=web"},
+		{"loss", guests(6, 3, 12), "/?lose=rack%3Dr2"},
 		{"moving", cluster(12, 4, 60).moving(t), "/"},
-		{"proposed", cluster(6, 3, 10), "/"},
-		{"loss", cluster(12, 4, 60), "/?lose=rack%3Dr2"},
 		{"leaderless", made{err: errors.New("none is known")}, "/"},
 		{"hostile", nasty.moving(t), "/"},
 		{"thousand", cluster(1000, 40, 5000).moving(t), "/"},
@@ -141,7 +146,8 @@ func TestBrowser(t *testing.T) {
 		s := httptest.NewServer(New(Options{Host: "host-2", Source: test.made}))
 		defer s.Close()
 		ctx := tab(browser, t, s.URL+test.path)
-		for _, width := range []int64{360, 1920} {
+		eval[any](ctx, t, "clearTimeout(timer); asked++") // it stays as it is while it is examined
+		for _, width := range []int64{360, 1440} {
 			for _, light := range []string{"dark", "light"} {
 				name := fmt.Sprintf("%s-%d-%s", test.name, width, light)
 				t.Run(name, func(t *testing.T) {
@@ -153,8 +159,8 @@ func TestBrowser(t *testing.T) {
 					if title := eval[string](ctx, t, "document.title"); title == "taken" {
 						t.Error("a name has run as a script")
 					}
-					if test.name == "thousand" && (width != 360 || light != "dark") {
-						return // axe-core needs half a minute for this page, which has the style of the others
+					if (width == 360) != (light == "dark") || len(test.made.s.Hosts) > 100 && width != 360 {
+						return // axe-core is slow: it sees each width and each scheme once, and a large page only once
 					}
 					for _, finding := range axe(ctx, t) {
 						t.Error(finding)
@@ -167,16 +173,18 @@ func TestBrowser(t *testing.T) {
 
 // These are the pictures in the documents, cut below a part of the page: make page-test RUN=Pictures SHOTS=docs/img
 func TestBrowserPictures(t *testing.T) {
-	c := cluster(12, 4, 60)
-	s := httptest.NewServer(New(Options{Host: "host-2", Source: c.moving(t)}))
-	defer s.Close()
 	browser := newBrowser(t)
-	for _, picture := range []struct{ name, path, light, to string }{
-		{"page", "/", "light", "#moves"},
-		{"page-loss", "/?lose=rack%3Dr2", "dark", ".room"},
+	for _, picture := range []struct {
+		name, path, light string
+		made              made
+	}{
+		{"page", "/", "light", guests(6, 3, 12).without("r1")},
+		{"page-loss", "/?lose=rack%3Dr1", "dark", guests(6, 3, 12)},
 	} {
+		s := httptest.NewServer(New(Options{Host: "host-3", Source: picture.made}))
+		defer s.Close()
 		ctx := tab(browser, t, s.URL+picture.path, chromedp.EmulateViewport(1100, 1000), scheme(picture.light))
-		end := eval[int64](ctx, t, fmt.Sprintf("Math.ceil(document.querySelector(%q).getBoundingClientRect().bottom) + 16", picture.to))
+		end := eval[int64](ctx, t, "Math.ceil(document.querySelector('.room').getBoundingClientRect().bottom) + 16")
 		do(ctx, t, chromedp.EmulateViewport(1100, end))
 		keep(ctx, t, picture.name)
 	}
@@ -194,26 +202,51 @@ func press(ctx context.Context, t *testing.T, key, selector string) {
 	t.Fatalf("the keyboard does not reach %s", selector)
 }
 
+// until waits until a script is true.
+func until(ctx context.Context, t *testing.T, script string) {
+	t.Helper()
+	eval[any](ctx, t, fmt.Sprintf(`new Promise((done, fail) => {
+		const look = () => (%s) && done(0);
+		new MutationObserver(look).observe(document, {subtree: true, childList: true, characterData: true});
+		setTimeout(() => fail(new Error("it never came true")), 60000);
+		look();
+	})`, script))
+}
+
+// rows is a script for the names in the list of guests.
+const rows = "[...document.querySelectorAll('.guests tbody th')].map(th => th.textContent).join()"
+
+// The keyboard alone copies the command, searches, filters, and opens a guest and the loss of a rack.
 func TestBrowserKeyboard(t *testing.T) {
-	s := httptest.NewServer(New(Options{Host: "host-2", Source: cluster(6, 3, 10)}))
+	s := httptest.NewServer(New(Options{Host: "host-2", Source: guests(6, 3, 12).without("r1")}))
 	defer s.Close()
 	ctx := tab(newBrowser(t), t, s.URL)
-	press(ctx, t, kb.Tab, "#d0")
-	press(ctx, t, kb.Tab, ".halves a")
-	press(ctx, t, kb.ArrowRight, "#s4")
-	if got, want := eval[string](ctx, t, "document.getElementById('about').textContent"), "vm-4, secondary on host-1; vm-4, primary on host-4"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+	eval[any](ctx, t, "navigator.clipboard.writeText = async (text) => { window.copied = text }; 0")
+	press(ctx, t, kb.Tab, ".copy")
+	do(ctx, t, chromedp.KeyEvent(kb.Enter))
+	until(ctx, t, "byId('about').textContent.startsWith('Copied')")
+	if got, want := eval[string](ctx, t, "copied"), "ftctl failover --all rack=r1"; got != want {
+		t.Errorf("copied %q, want %q", got, want)
 	}
-	if lit := eval[int](ctx, t, "document.querySelectorAll('.lit').length"); lit != 2 {
-		t.Errorf("%d halves light up", lit)
+	press(ctx, t, kb.Tab, "#q")
+	do(ctx, t, chromedp.KeyEvent("w"))
+	until(ctx, t, rows+".split(',').length == 3")
+	press(ctx, t, kb.Tab, "#only-all input")
+	press(ctx, t, kb.ArrowRight, "#only-down input")
+	until(ctx, t, rows+" == 'web'")
+	if got := eval[string](ctx, t, "location.search + byId('q').value"); got != "?q=w&only=downw" {
+		t.Errorf("the address and the search are %q", got)
 	}
-	press(ctx, t, kb.Enter, "#p4")
-	keep(ctx, t, "keyboard")
-	do(ctx, t, chromedp.Focus(chromedp.CSS("#d1")))
+	press(ctx, t, kb.Tab, ".guests a")
 	if _, err := chromedp.RunResponse(ctx, chromedp.KeyEvent(kb.Enter)); err != nil {
 		t.Fatal(err)
 	}
-	if text := eval[string](ctx, t, "document.querySelector('.outage').textContent"); !strings.Contains(text, "If rack=r2 were lost") {
+	until(ctx, t, "document.title == 'web is down'")
+	do(ctx, t, chromedp.Navigate(s.URL), chromedp.Focus(chromedp.CSS("#d1")))
+	if _, err := chromedp.RunResponse(ctx, chromedp.KeyEvent(kb.Enter)); err != nil {
+		t.Fatal(err)
+	}
+	if text := eval[string](ctx, t, "document.querySelector('.outage').textContent"); !strings.Contains(text, "If rack=r2 were lost") || !strings.Contains(text, "build-1") {
 		t.Errorf("the loss of a rack: %s", text)
 	}
 }
@@ -225,26 +258,30 @@ func (c *changing) Status(ctx context.Context) (ft.Status, error) { return c.Loa
 
 func (c *changing) History(ctx context.Context) (wire.History, error) { return c.Load().History(ctx) }
 func (c *changing) Plans(ctx context.Context) (wire.PlanList, error)  { return c.Load().Plans(ctx) }
+func (c *changing) Events(ctx context.Context, f wire.EventFilter) iter.Seq2[ft.Event, error] {
+	return c.Load().Events(ctx, f)
+}
+
 func (c *changing) Run(ctx context.Context, p string) (wire.RunView, error) {
 	return c.Load().Run(ctx, p)
 }
 
 func TestBrowserStaysNew(t *testing.T) {
 	var c changing
-	first, second := cluster(6, 3, 10), cluster(6, 3, 11)
+	first, second := guests(6, 3, 12), guests(6, 3, 12).without("r1")
 	c.Store(&first)
 	s := httptest.NewServer(New(Options{Host: "host-2", Source: &c}))
 	defer s.Close()
 	ctx := tab(newBrowser(t), t, s.URL, chromedp.EmulateViewport(360, 800))
-	do(ctx, t, chromedp.Focus(chromedp.CSS("#p1")))
-	eval[any](ctx, t, "document.getElementById('now').scrollLeft = 10")
+	do(ctx, t, chromedp.Focus(chromedp.CSS(`.guests a[href="/?guest=web"]`)))
 	c.Store(&second)
-	eval[any](ctx, t, "renew()")
-	if title := eval[string](ctx, t, "document.title"); title != "ftagent: 9 of 11 pairs compliant" {
-		t.Errorf("the page is old: %s", title)
-	}
-	if at := eval[string](ctx, t, "document.activeElement.id + document.querySelectorAll('.lit').length"); at != "p12" {
+	until(ctx, t, "document.querySelector('.critical .copy') && document.title == '4 down - ftagent'")
+	if at := eval[string](ctx, t, "document.activeElement.closest('tr').textContent"); !strings.HasPrefix(at, "webdown") {
 		t.Errorf("the focus is lost: %s", at)
+	}
+	fresh := "fetch('/').then(r => r.text()).then(t => new DOMParser().parseFromString(t, 'text/html').getElementById('all').isEqualNode(byId('all')))"
+	if !eval[bool](ctx, t, fresh) {
+		t.Error("the page differs from one that is loaded anew")
 	}
 	s.CloseClientConnections()
 	s.Listener.Close()
@@ -266,7 +303,14 @@ func TestBrowserWithoutScripts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantAll(t, html, `<th scope="row">vm-10</th>`, `id="moves"`, `id="before"`, `id="now"`)
+	wantAll(t, html, `>vm-1</a></th>`, `id="moves"`, `id="before"`, `id="now"`)
+	do(ctx, t, chromedp.Focus(chromedp.CSS("#q")), chromedp.KeyEvent("vm-60"))
+	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("#show"))); err != nil {
+		t.Fatal(err)
+	}
+	if html, err = chromedp.Run(ctx, chromedp.OuterHTML(chromedp.CSS("#table"))); err != nil || strings.Count(html, "</a></th>") != 1 {
+		t.Errorf("the search: %v, %s", err, html)
+	}
 	if _, err := chromedp.RunResponse(ctx, chromedp.Click(chromedp.CSS("#d1"))); err != nil {
 		t.Fatal(err)
 	}

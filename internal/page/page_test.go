@@ -1,12 +1,16 @@
 package page
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,6 +19,7 @@ import (
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
 	"ftagent/internal/planner"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
@@ -24,6 +29,8 @@ type made struct {
 	run *wire.RunView
 	say func(string) string // changes every name
 	err error
+	// bare are guests without protection, by host. With them the cluster has a leader of today, and its pairs are mirrored guests.
+	bare []ft.HostView
 }
 
 func (m made) Status(context.Context) (ft.Status, error) {
@@ -41,7 +48,89 @@ func (m made) Status(context.Context) (ft.Status, error) {
 	if m.say != nil {
 		m.rename(&s)
 	}
+	if m.bare != nil {
+		m.fill(&s)
+	}
 	return s, nil
+}
+
+// fill adds what a leader knows: mail resyncs, and most of the others were verified.
+func (m made) fill(s *ft.Status) {
+	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20}
+	for i := range s.Pairs {
+		p := &s.Pairs[i]
+		p.StartsAfterS, p.Protection = 5, &ft.PairProtection{State: ft.ProtectionProtected}
+		if p.Name != "ldap" && p.Name != "mail" {
+			p.Protection.Verified = &ft.Verification{Ended: today.Add(-time.Duration(i%7) * 24 * time.Hour)}
+		}
+		if p.Name == "mail" {
+			p.Protection = &ft.PairProtection{State: ft.ProtectionSeeding, Reason: "its replica is not in sync yet"}
+		}
+	}
+	roster.Fill(s, roster.Facts{View: &ft.View{Hosts: m.bare}, Comeback: func(pair string) ft.Comeback {
+		if pair == "mail" {
+			return ft.Comeback{Recovery: ft.RecoveryNone}
+		}
+		return ft.Comeback{Recovery: ft.RecoveryConfirm}
+	}})
+	for _, g := range roster.Find(s, "mail") {
+		g.Sync = &ft.GuestSync{Percent: 41, LeftS: 190}
+	}
+}
+
+var today = time.Unix(1_800_000_000, 0).UTC()
+
+// guests is an invented cluster of mirrored guests. A quarter of the guests have no protection.
+func guests(hosts, racks, n int) made {
+	m := cluster(hosts, racks, 0)
+	for _, h := range m.s.Hosts {
+		m.bare = append(m.bare, ft.HostView{Host: h.Name})
+	}
+	names := []string{"web", "müller-db", "mail", "build-1", "Windows 10", "база", "ldap", "scratch", "shop", "git", "wiki", "template"}
+	for i := range n {
+		name, at := fmt.Sprintf("vm-%d", i+1), i%hosts
+		if i < len(names) {
+			name = names[i]
+		}
+		if i%4 == 3 {
+			g := ft.Guest{Name: name, UUID: fmt.Sprint("uuid-", i), State: ft.GuestRunning}
+			if name == "template" {
+				g.State = ft.GuestShutOff
+			}
+			m.bare[at].Guests = append(m.bare[at].Guests, g)
+			continue
+		}
+		half := func(at int) *ft.Half {
+			return &ft.Half{Domain: name, UUID: fmt.Sprint("uuid-", i), Host: m.s.Hosts[at%hosts].Name}
+		}
+		m.s.Pairs = append(m.s.Pairs, ft.Pair{Name: cmp.Or(ft.PairName(name), "guest-1"), Mechanism: ft.MechanismMirror, Primary: half(at), Secondary: half(at + hosts/2)})
+	}
+	return m
+}
+
+// without returns the cluster after a rack has died.
+func (m made) without(rack string) made {
+	m.s.Hosts = slices.Clone(m.s.Hosts)
+	for i := range m.s.Hosts {
+		if m.s.Hosts[i].Labels.Rack == rack {
+			m.s.Hosts[i].State = ft.StateDead
+		}
+	}
+	return m
+}
+
+func (m made) Events(context.Context, wire.EventFilter) iter.Seq2[ft.Event, error] {
+	return func(yield func(ft.Event, error) bool) {
+		for i, e := range []ft.Event{
+			{Pair: "web", Text: "web is compliant"},
+			{Pair: "shop", Text: "shop is compliant"},
+			{Pair: "web", Text: "web serves on host-1", By: "ann@host-1", Reason: "<b>new power supply"},
+		} {
+			if e.Seq, e.At = uint64(i+1), today.Add(time.Duration(i-9)*time.Hour); !yield(e, nil) {
+				return
+			}
+		}
+	}
 }
 
 func (m made) rename(s *ft.Status) {
@@ -54,7 +143,7 @@ func (m made) rename(s *ft.Status) {
 	}
 	for i := range s.Pairs {
 		p := &s.Pairs[i]
-		p.Name, p.Reason = m.say(p.Name), m.say(p.Reason)
+		p.Name, p.Reason, p.Primary.Domain = m.say(p.Name), m.say(p.Reason), m.say(p.Primary.Domain)
 		p.Primary.Host, p.Secondary.Host = ft.HostID(m.say(string(p.Primary.Host))), ft.HostID(m.say(string(p.Secondary.Host)))
 	}
 }
@@ -132,7 +221,7 @@ func (m made) moving(t *testing.T) made {
 }
 
 func (m made) History(context.Context) (h wire.History, err error) {
-	h.Now = time.Unix(1_800_000_000, 0).UTC()
+	h.Now, h.Record.Pairs = today, []ft.PairExposure{{Pair: "web", Status: ft.PairCompliant, Since: today, UnprotectedS: 75}}
 	for i := range 20 {
 		h.Record.Samples = append(h.Record.Samples, ft.Sample{At: h.Now.Add(time.Duration(i-20) * 24 * time.Hour), Compliance: ft.Compliance{Pairs: 60, Compliant: 60 - i%4}})
 	}
@@ -188,9 +277,9 @@ func TestPage(t *testing.T) {
 	if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Security-Policy"), "default-src 'none';") {
 		t.Errorf("%d, %v", code, header)
 	}
-	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both halves in rack r1", `title="vm-1, primary"`, `href="/?lose=rack%3dr1"`, "<polyline", `<th scope="row">vm-10</th>`)
+	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both halves in rack r1", `href="/?lose=rack%3dr1#racks"`, "<polyline", `<a href="/?guest=vm-10">vm-10</a>`, "has an older ftagent")
 	_, _, page = get(t, o, "/?lose=rack%3Dr1", "")
-	wantAll(t, page, "If rack=r1 were lost:", "replicated pairs that wait for you: ", "domain lost")
+	wantAll(t, page, "If rack=r1 were lost", "it stays down until you promote its secondary", "domain lost")
 	if _, _, page = get(t, o, "/?lose=%3Cscript%3E", ""); strings.Contains(page, "<script>") {
 		t.Error("a query becomes a part of the page")
 	}
@@ -201,6 +290,57 @@ func TestPage(t *testing.T) {
 	}
 	if code, _, _ := get(t, o, "/page.html", ""); code != http.StatusNotFound {
 		t.Errorf("the template is served: %d", code)
+	}
+}
+
+// What is down comes first, with its command; then the guests, the racks, and the matrix.
+func TestADeadRack(t *testing.T) {
+	_, _, page := get(t, Options{Source: guests(6, 3, 12).without("r1")}, "/", "")
+	for _, want := range []string{
+		"<title>4 down", "rack r1 is dead (host-1, host-2)", "3 down:", ">müller-db</a>", "<code>ftctl failover --all rack=r1</code>", "1 down, without protection:", ">scratch</a>",
+		`id="guests"`, "syncing 41 %", `<progress max="100" value="41"`, "3m10s left", `id="racks"`, `id="matrix"`,
+	} {
+		_, rest, found := strings.Cut(page, want)
+		if !found {
+			t.Fatalf("no %s in the rest of the page:\n%s", want, page)
+		}
+		page = rest
+	}
+}
+
+func TestGuestsWithoutProtectionAreNamed(t *testing.T) {
+	_, _, page := get(t, Options{Source: guests(6, 3, 12)}, "/?lose=rack%3Dr1", "")
+	wantAll(t, page, "2 guests without protection", "<code>ftctl protect --all</code>", `href="/?guest=scratch">scratch</a> </p><p class="soft">it stays down until its host is back`)
+}
+
+func TestSearchAndFilter(t *testing.T) {
+	row := regexp.MustCompile(`>([^<>]*)</a></th>`)
+	for query, want := range map[string]string{
+		"q=M%C3%9CLLER": "müller-db", "only=unprotected": "build-1 scratch", "only=at-risk": "mail build-1 scratch", "only=protected&q=w": "Windows 10 web wiki",
+		"host=host-6": "mail shop база template", "q=nobody": "", "only=off&page=-3": "template", "only=off&page=9223372036854775807": "template",
+	} {
+		_, _, page := get(t, Options{Source: guests(6, 3, 12)}, "/?"+query, "")
+		var got []string
+		for _, m := range row.FindAllStringSubmatch(page, -1) {
+			got = append(got, m[1])
+		}
+		if !slices.Equal(slices.Sorted(strings.FieldsSeq(strings.Join(got, " "))), slices.Sorted(strings.FieldsSeq(want))) {
+			t.Errorf("%s: got %q, want %s", query, got, want)
+		}
+	}
+}
+
+func TestTheViewOfAGuest(t *testing.T) {
+	o := Options{Source: guests(6, 3, 12)}
+	_, _, page := get(t, o, "/?guest=web", "")
+	wantAll(t, page, "web runs, and is protected", "it boots from its replica on host-4", ": equal", "without a replica for 1m15s", "(&lt;b&gt;new power supply)")
+	if newer, older := strings.Index(page, "web serves on host-1"), strings.Index(page, "web is compliant"); newer < 0 || older < newer || strings.Contains(page, "shop") {
+		t.Errorf("not its own events, the newest first:\n%s", page)
+	}
+	_, _, page = get(t, o, "/?guest=scratch", "")
+	wantAll(t, page, "scratch runs without protection", "<code>ftctl protect scratch</code>")
+	if code, _, page := get(t, o, "/?guest=%3Cnobody%3E", ""); code != http.StatusNotFound || strings.Contains(page, "<nobody>") {
+		t.Errorf("%d: %s", code, page)
 	}
 }
 
@@ -220,10 +360,10 @@ func TestPageIsInNaturalOrder(t *testing.T) {
 	c.s.Hosts[23].Labels = ft.Labels{}
 	_, _, page := get(t, Options{Source: c}, "/", "")
 	for _, names := range [][2]string{
-		{">r2</a>", ">r10</a>"},
-		{">r12</a>", "without a label"},
+		{">r2</h3>", ">r10</h3>"},
+		{">r12</h3>", "without a label"},
 		{`<th scope="col">r2</th>`, `<th scope="col">r10</th>`},
-		{`<th scope="row">vm-2</th>`, `<th scope="row">vm-10</th>`},
+		{`>vm-2</a></th>`, `>vm-10</a></th>`},
 	} {
 		if a, b := strings.Index(page, names[0]), strings.Index(page, names[1]); a < 0 || b < a {
 			t.Errorf("%q is at %d, %q at %d", names[0], a, names[1], b)
@@ -239,7 +379,7 @@ func TestPageHasNoRackForAMissingLabel(t *testing.T) {
 	}
 	c.s.Hosts[5].Labels.Rack = ""
 	_, _, page := get(t, Options{Source: c}, "/", "")
-	if strings.Contains(page, "rack%3ddc1\"") || strings.Contains(page, "rack=dc1\"") || !strings.Contains(page, "without a label") {
+	if strings.Contains(page, "rack%3ddc1#") || strings.Contains(page, "rack=dc1#") || !strings.Contains(page, "without a label") {
 		t.Error("dc1 is shown as a rack")
 	}
 }
@@ -273,6 +413,10 @@ func TestHostileNames(t *testing.T) {
 			if strings.Contains(page, bad) {
 				t.Errorf("a name has become a part of the page: %q", bad)
 			}
+		}
+		_, _, one := get(t, Options{Source: source}, "/?guest="+url.QueryEscape(hostile("vm-1")), "")
+		if strings.Contains(one, "<script>doc") || strings.Contains(one, "\x1b") || !strings.Contains(one, "if its host dies") {
+			t.Error("the view of a guest is missing, or its name has become a part of it")
 		}
 		wantAll(t, page, "&lt;script&gt;doc", `\u202egnihton\u200f\x1b[2J`)
 		_, moves, _ := strings.Cut(page, `id="moves"`)
@@ -310,5 +454,7 @@ func TestLargePage(t *testing.T) {
 	if code != http.StatusOK || len(page) > 6<<20 {
 		t.Errorf("%d, %d bytes", code, len(page))
 	}
-	wantAll(t, page, "host-1000", "and 19800 more: <code>ftctl pairs")
+	wantAll(t, page, "25 hosts; 500 guests", "1 to 50 of 20000", `href="/?page=2#guests"`)
+	_, _, page = get(t, Options{Host: "host-2", Source: cluster(1000, 40, 20000)}, "/?lose=rack%3Dr40&page=999", "")
+	wantAll(t, page, ">host-1000</a>", "19951 to 20000 of 20000")
 }

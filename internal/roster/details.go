@@ -14,8 +14,9 @@ import (
 // Detail is one fact about a guest, for people.
 type Detail struct{ Label, Text string }
 
-// Details returns all that is known of a guest, for `ftctl status GUEST` and its view in the page. p is its pair, or nil.
-func Details(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) []Detail {
+// Details returns all that is known of a guest, for `ftctl status GUEST` and its view in the page.
+func Details(s *ft.Status, g *ft.GuestLine) []Detail {
+	p := PairOf(s, g)
 	state, protection, since := string(g.State), Protection(g), ""
 	if !g.Since.IsZero() {
 		since = "since " + phrase.Clock(g.Since)
@@ -46,7 +47,9 @@ func Details(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) []Detail {
 		if v := p.Protection.Verifying; v != nil {
 			all = append(all, Detail{"verifying", v.Result()})
 		}
-		all = append(all, Detail{"start order", p.Protection.Start.String()})
+		if order := p.Protection.Start.String(); order != (ft.StartOrder{}).String() {
+			all = append(all, Detail{"start order", order})
+		}
 		all = append(all, Detail{"empty drives", strings.Join(p.Protection.EmptyDrives, ", ")})
 		if w := p.Protection.AwaitsRelay; w != nil {
 			all = append(all, Detail{"upgrade", "it waits " + w.String()})
@@ -54,6 +57,15 @@ func Details(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) []Detail {
 	}
 	all = append(all, Detail{"uuid", g.UUID})
 	return slices.DeleteFunc(all, func(d Detail) bool { return d.Text == "" })
+}
+
+// PairOf returns the pair of a guest, or nil.
+func PairOf(s *ft.Status, g *ft.GuestLine) *ft.PairLine { return pairsOf(s)[g.Pair] }
+
+// AlarmsOf returns the alarms about a guest that its details do not say.
+func AlarmsOf(s *ft.Status, g *ft.GuestLine) []ft.Alarm {
+	others := append([]ft.Alarm{}, OtherAlarms(s, Incidents(s))...)
+	return slices.DeleteFunc(others, func(a ft.Alarm) bool { return g.Pair == "" || a.Pair != g.Pair })
 }
 
 // placeOf returns a host with its fault domain, and its state unless it is alive.

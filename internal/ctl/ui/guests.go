@@ -132,8 +132,8 @@ func (p *Page) guestTable(all []ft.GuestLine, warn bool) {
 	t.end()
 }
 
-// Guest prints all about one guest. pair may be nil.
-func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, pair *ft.PairLine, alarms []ft.Alarm) {
+// Guest prints all about one guest.
+func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, alarms []ft.Alarm) {
 	verdict := p.paint(wordStyle(roster.WordOf(g), true), roster.Verdict(g))
 	if len(alarms) > 0 {
 		verdict = p.paint(styleWarn, roster.Verdict(g)+", with "+phrase.Count(len(alarms), "alarm"))
@@ -144,7 +144,7 @@ func (p *Page) Guest(s *ft.Status, g *ft.GuestLine, pair *ft.PairLine, alarms []
 		p.Parf(4, "%s %s", g.Name, verdict)
 	}
 	const indent = 18
-	for _, f := range roster.Details(s, g, pair) {
+	for _, f := range roster.Details(s, g) {
 		p.Parf(indent, "%-*s%s", indent, f.Label, f.Text)
 	}
 	for _, a := range alarms {

@@ -1,57 +1,76 @@
-// Lights up the partner of a half, and keeps the page up to date. Everything else works without this.
+// Keeps the page up to date, searches while one types, and copies commands. Everything else works without this.
 "use strict";
-const half = (e) => e.target.closest?.(".halves a");
-const partner = (a) => document.getElementById(a.hash.slice(1));
-let lit = [];
+document.documentElement.classList.add("scripted");
+const byId = (id) => document.getElementById(id);
 
-function light(a) {
-  for (const one of lit) one.classList.remove("lit");
-  lit = a ? [a, partner(a)].filter(Boolean) : [];
-  for (const one of lit) one.classList.add("lit");
-  const place = (one) => `${one.title} on ${one.closest(".host").querySelector("h4").textContent}`;
-  document.getElementById("about").textContent = lit.map(place).join("; ");
+let unsay;
+function say(text) {
+  byId("about").textContent = text;
+  clearTimeout(unsay);
+  unsay = setTimeout(() => (byId("about").textContent = ""), 4000);
 }
 
-for (const event of ["mouseover", "focusin"]) document.addEventListener(event, (e) => half(e) && light(half(e)));
-for (const event of ["mouseout", "focusout"]) document.addEventListener(event, (e) => half(e) && light());
-
-// The arrow keys go from half to half, Tab from host to host.
-document.addEventListener("keydown", (e) => {
-  const step = { ArrowRight: 1, ArrowLeft: -1 }[e.key];
-  if (!step || !half(e)) return;
-  const all = [...half(e).closest(".halves").querySelectorAll("a")];
-  all[all.indexOf(half(e)) + step]?.focus();
-  e.preventDefault();
+document.addEventListener("click", async (e) => {
+  const code = e.target.closest(".copy")?.parentNode.querySelector("code");
+  if (!code) return;
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    say(`Copied: ${code.textContent}`);
+  } catch {
+    getSelection().selectAllChildren(code);
+    say("The browser does not let this page copy. The command is selected.");
+  }
 });
 
-// Replaces only what has changed, so that the focus, a selection and the scrolled tables stay as they are.
+// The leader searches, because the page has only a part of a long list.
+let typed;
+function find(e) {
+  if (!e.target.closest("#find")) return;
+  if (e.type === "submit") e.preventDefault();
+  const query = new URLSearchParams([...new FormData(byId("find"))].filter(([, value]) => value));
+  history.replaceState(null, "", query.size ? `/?${query}` : "/");
+  clearTimeout(typed);
+  typed = setTimeout(renew, 150);
+}
+for (const event of ["input", "submit"]) document.addEventListener(event, find);
+
+// Changes only what differs, so that the focus, what was typed, a selection and the scrolled tables stay as they are.
+const key = (node) => [node.nodeName, node.id, node.dataset?.key].join();
 function update(old, next) {
   if (old.isEqualNode(next)) return;
-  const from = [...old.childNodes], to = [...next.childNodes];
-  const same = old.cloneNode(false).isEqualNode(next.cloneNode(false));
-  if (same && from.length > 0 && from.length === to.length) from.forEach((child, i) => update(child, to[i]));
-  else old.replaceWith(next);
+  if (old.nodeType !== Node.ELEMENT_NODE) return void (old.nodeValue = next.nodeValue);
+  for (const name of old.getAttributeNames()) if (!next.hasAttribute(name)) old.removeAttribute(name);
+  for (const { name, value } of next.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
+  const kept = Map.groupBy([...old.childNodes], key);
+  const children = [...next.childNodes].map((child) => {
+    const same = kept.get(key(child))?.shift();
+    if (same) update(same, child);
+    return same ?? child;
+  });
+  for (const gone of [...kept.values()].flat()) gone.remove();
+  children.forEach((child, i) => old.childNodes[i] === child || old.insertBefore(child, old.childNodes[i] ?? null));
 }
 
+let timer, asked = 0;
 async function renew() {
-  const began = performance.now();
-  const stale = document.getElementById("stale");
+  clearTimeout(timer);
+  const began = performance.now(), mine = ++asked, stale = byId("stale");
   try {
-    const answer = await fetch(location.href, { cache: "no-store" });
+    const answer = await fetch(location.href, { cache: "no-store", signal: AbortSignal.timeout(30000) });
     const next = new DOMParser().parseFromString(await answer.text(), "text/html");
-    const main = next.getElementById("all");
+    if (mine !== asked) return; // the search has changed since
+    const main = next.getElementById("all"), focus = document.activeElement;
     if (!main) throw new Error(`answer ${answer.status}`);
-    const now = lit[0];
-    light();
-    update(document.getElementById("all"), main);
-    if (now?.isConnected) light(now);
+    update(byId("all"), main);
+    if (focus !== document.activeElement && focus.isConnected) focus.focus({ preventScroll: true }); // its row has moved
     document.title = next.title;
     stale.hidden = true;
   } catch {
+    if (mine !== asked) return;
     if (stale.hidden) stale.textContent = `This host has not answered since ${new Date().toLocaleTimeString()}. What you see is old.`;
     stale.hidden = false;
     document.title = "ftagent: no answer";
   }
-  setTimeout(renew, Math.max(5000, 20 * (performance.now() - began))); // a large cluster takes longer
+  timer = setTimeout(renew, Math.min(30000, Math.max(2000, 20 * (performance.now() - began)))); // a large cluster takes longer
 }
-setTimeout(renew, 5000);
+timer = setTimeout(renew, 2000);
