@@ -135,3 +135,17 @@ func TestProgram(t *testing.T) {
 		t.Errorf("%v, want its words", err)
 	}
 }
+
+// A dead host is one line for people, whatever it has caused. Guests without protection are counted.
+func TestOneCauseIsOneLine(t *testing.T) {
+	m := Message{Guests: &ft.GuestCount{Guests: 9, Down: 1, Unprotected: 4}, Began: []ft.Condition{
+		{Key: "host/b/dead", Severity: ft.SeverityCritical, Text: "b is dead; down: web"},
+		{Key: "pair/web/down", Severity: ft.SeverityCritical, Text: "web is down", Cause: "host/b/dead"},
+	}}
+	if got, want := Title(m.Began, nil)+"|"+forPeople(m), "b is dead; down: web|critical: b is dead; down: web\nguests: 9 in all, 1 down, 4 without protection"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := Title(m.Began[1:], nil); got != "web is down" {
+		t.Errorf("without its cause: %q", got)
+	}
+}

@@ -52,6 +52,14 @@ func (d seen) health() ft.ReplicationHealth {
 	return *d.Health
 }
 
+// metadata returns what its metadata say about replication, which may be nothing.
+func (d seen) metadata() ft.Replication {
+	if d.Guest == nil || d.Pair == nil || d.Pair.Replication == nil {
+		return ft.Replication{}
+	}
+	return *d.Pair.Replication
+}
+
 func newBuilder(s *ft.Status, f Facts) *builder {
 	b := &builder{
 		Facts: f, s: s, hosts: hostsOf(s), views: map[string]*ft.PairView{}, pairs: pairsOf(s), byUUID: map[string][]seen{}, byPair: map[string][]seen{},

@@ -62,7 +62,7 @@ func (c *pairGuest) locate() {
 		g.Name, g.UUID, g.Host = c.own.Name, c.own.UUID, c.own.host.Host
 	} else {
 		last, _ := c.Record.Of(p.Name)
-		g.Host = cmp.Or(last.Primary, c.record.Host, c.record.Guest.Host, peerOf(c.replica))
+		g.Host = cmp.Or(last.Primary, c.record.Host, c.record.Guest.Host, c.replica.metadata().Peer.Host)
 		if g.Host != "" && c.hosts[g.Host] == nil { // it was forgotten, or this leader has never heard of it
 			c.hosts[g.Host] = &ft.HostStatus{Host: ft.Host{Name: g.Host, State: ft.StateDead}}
 		}
@@ -87,16 +87,8 @@ func (c *pairGuest) definition() seen {
 		if d.Pair == nil {
 			return !d.started() && d.host.Host != c.record.Host // an old definition
 		}
-		return d.Pair.Role != ft.RolePrimary || d.Pair.Replication != nil && c.record.Stale(d.host.Host, d.Pair.Replication.Generation)
+		return d.Pair.Role != ft.RolePrimary || c.record.Stale(d.host.Host, d.metadata().Generation)
 	}))
-}
-
-// peerOf returns the host of the other half, as a domain's metadata name it.
-func peerOf(d seen) ft.HostID {
-	if d.Guest == nil || d.Pair == nil || d.Pair.Replication == nil {
-		return ""
-	}
-	return d.Pair.Replication.Peer.Host
 }
 
 // findState finds out whether the guest serves. The first evidence that applies counts.
@@ -152,11 +144,11 @@ func (c *pairGuest) stoppedSince(stop ft.Stop) time.Time {
 func (c *pairGuest) onSilentHost() {
 	g := &c.g
 	c.away(g)
-	if c.replica.Guest == nil || c.replica.Pair.Replication == nil || c.replica.host.State != ft.StateAlive {
+	if c.replica.Guest == nil || c.replica.host.State != ft.StateAlive {
 		return
 	}
 	h := c.replica.health()
-	hears := c.replica.Pair.Replication.Latched || c.p.Mechanism.Has(ft.LockStep)
+	hears := c.replica.metadata().Latched || c.p.Mechanism.Has(ft.LockStep)
 	switch {
 	case hears && h.Protection == ft.ProtectionProtected && !h.NoBeatSeen:
 		g.State, g.Reason = ft.ServiceRunning, fmt.Sprintf("the agent of %s does not answer, but its replica still hears the guest", g.Host)
@@ -225,15 +217,13 @@ func (c *pairGuest) findProtection() {
 		g.Recovery, g.Until = ft.RecoveryResync, c.x.NextAttempt
 	}
 	well := p.Protection == nil || c.x.State == ft.ProtectionProtected || c.x.State == ft.ProtectionMoving
-	switch replica := cmp.Or(g.Replica, peerOf(c.own)); {
+	switch replica := cmp.Or(g.Replica, c.own.metadata().Peer.Host); {
 	case g.Reason != "":
 	case p.Suspended():
 		g.Protection, g.Reason, g.Until = ft.CoverSuspended, c.x.Suspended.String(), c.x.Suspended.Until
 	case c.x.State == ft.ProtectionSeeding && p.Lost == ft.LostNothing:
 		g.Protection, g.Reason = ft.CoverSyncing, cmp.Or(c.x.Reason, "its replica is not in sync yet")
-		if c.own.Guest != nil && c.own.Pair.Replication != nil {
-			g.Replica = cmp.Or(c.own.Pair.Replication.Next, g.Replica)
-		}
+		g.Replica = cmp.Or(c.own.metadata().Next, g.Replica)
 	case p.Status != ft.PairConflict && c.stateOf(replica) == ft.StateDead:
 		g.Reason, g.Cause = fmt.Sprintf("the host of its replica, %s, is dead", replica), replica
 	case !well && p.Status != ft.PairConflict:
