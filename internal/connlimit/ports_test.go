@@ -21,7 +21,7 @@ import (
 )
 
 // quiet is a cluster without hosts.
-type quiet struct{}
+type quiet struct{ page.Source } // nothing else is asked of it
 
 func (quiet) Status(context.Context) (ft.Status, error)         { return ft.Status{}, nil }
 func (quiet) History(context.Context) (wire.History, error)     { return wire.History{}, nil }
