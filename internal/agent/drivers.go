@@ -10,6 +10,8 @@ import (
 	"ftagent/internal/protect/colo"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/mirror/note"
+	"ftagent/internal/protect/mirror/proof"
+	"ftagent/internal/wire"
 )
 
 // This is the only file of the agent that names the drivers.
@@ -35,6 +37,7 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 		})
 		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
 	}
+	a.buildProofs(p, replicas)
 	d := mirror.New(p.engine, mirror.Options{
 		Relay: p.relay, RelayName: relayName, KernelSilent: a.kernelSilent, Upgraded: a.upgraded, WhyReleased: p.latches.Why, Unreachable: p.unreachable,
 		Replicas: replicas, Identity: identity, Agent: clientTLS, MayLeave: p.switchovers.mayLeave, Lease: p.leaseOf, Ask: a.askLeader,
@@ -60,6 +63,22 @@ func (a *Agent) openNotes(p *protection, bootID string) *note.Store {
 		return nil
 	}
 	return notes
+}
+
+// buildProofs builds what verifies and boots replicas, as far as this host's relay and libvirt can. replicas may be nil.
+func (a *Agent) buildProofs(p *protection, replicas *mirror.Replicas) {
+	log := a.component("proof")
+	if r, can := p.relay.(proof.Relay); can {
+		p.proofs.verifier = proof.NewVerifier(proof.VerifierOptions{
+			Engine: p.engine, Relay: r, Bandwidth: int64(a.cfg.Verify.Bandwidth) << 20, Sums: a.peers.replicaSums, Changed: a.reportSoon.kick, Log: log,
+		})
+		p.background = append(p.background, part{"verifications", p.proofs.verifier.Run})
+	}
+	if l, can := p.libvirt.(proof.Libvirt); can && replicas != nil {
+		p.proofs.sums = func(ctx context.Context, r wire.SumsRequest) ([]byte, error) { return proof.Sums(ctx, replicas, r) }
+		p.proofs.booter = proof.NewBooter(proof.BooterOptions{Replicas: replicas, Libvirt: l, Spare: a.info.observer.Spare, Log: log})
+		p.background = append(p.background, part{"test boots", p.proofs.booter.Run})
+	}
 }
 
 func (a *Agent) buildCOLO(p *protection) protect.Driver {

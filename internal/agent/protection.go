@@ -21,6 +21,7 @@ type protection struct {
 	latches     *latch.Latches
 	leases      *lease.Keeper
 	switchovers *switchovers
+	proofs      proofs
 
 	// address is where secondaries listen. If it is empty there can be none, and the following are nil.
 	address     string

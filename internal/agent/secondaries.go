@@ -127,6 +127,7 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 	if err != nil {
 		return err
 	}
+	b.proofs().giveWay(r.Pair)
 	defer time.AfterFunc(protect.UnblockAfter, func() { b.protection.unblock(r) }).Stop()
 	return h.Promote(ctx, r, granted)
 }
@@ -176,6 +177,9 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 	d, err := able[protect.Switcher](b.protection, r.UUID)
 	if err != nil {
 		return wire.SwitchoverTarget{}, err
+	}
+	if !r.Sent { // the guest is not paused yet
+		b.proofs().giveWay(r.Pair)
 	}
 	there, err := d.ReceiveGuest(ctx, r)
 	if r.Back != nil && err == nil {

@@ -83,6 +83,10 @@ type Operator interface {
 	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
 	// Suspend returns when libvirt can work on the guest's disks.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	// Verify and StartTestBoot return when the work has begun. Status and TestBootOn show how it goes.
+	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
+	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)
+	TestBootOn(ctx context.Context, h ft.HostID) (wire.TestBoot, error)
 	// StartFailover returns when the failover is in the ledger, not when it has ended.
 	StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error)
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
@@ -116,6 +120,8 @@ type FromLeader interface {
 	PausePrimary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.SecondaryRef) error
 	SuspendGuest(ctx context.Context, peer ft.HostID, r wire.SuspendReplication) error
+	VerifyGuest(ctx context.Context, peer ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
+	BootReplica(ctx context.Context, peer ft.HostID, o wire.TestBootOrder) (wire.TestBoot, error)
 	// SetGuestPair and SetGuestGroup write the metadata of a guest of this host, live and persistent; nil removes it.
 	SetGuestPair(ctx context.Context, peer ft.HostID, domain string, metadata *ft.PairMark) error
 	SetGuestGroup(ctx context.Context, peer ft.HostID, uuid string, metadata *ft.GroupMark) error
@@ -146,6 +152,7 @@ type FromHost interface {
 	StoreTPM(ctx context.Context, peer ft.HostID, s wire.TPMState) error
 	Medium(ctx context.Context, peer ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	ImageSums(ctx context.Context, peer ft.HostID, r wire.DigestRequest) ([]byte, error)
+	ReplicaSums(ctx context.Context, peer ft.HostID, r wire.SumsRequest) (wire.Digests, error)
 
 	// TakeProbe opens a port for a moment.
 	TakeProbe(ctx context.Context, peer ft.HostID, r wire.ProbeRequest) (wire.ProbeAnswer, error)

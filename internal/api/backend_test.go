@@ -298,6 +298,30 @@ func (b *backend) Suspend(_ context.Context, r wire.SuspendRequest) (ft.Suspensi
 	return ft.Suspension{By: "ann@ws"}, b.got("suspend", "", r)
 }
 
+func (b *backend) Verify(_ context.Context, r wire.VerifyRequest) (ft.Verification, error) {
+	return ft.Verification{TotalBytes: 1}, b.got("verify", "", r)
+}
+
+func (b *backend) StartTestBoot(_ context.Context, r wire.TestBootRequest) (wire.TestBoot, error) {
+	return wire.TestBoot{Pair: "web"}, b.got("test boot", "", r)
+}
+
+func (b *backend) TestBootOn(_ context.Context, r ft.HostID) (wire.TestBoot, error) {
+	return wire.TestBoot{Pair: "web"}, b.got("test boot on", "", r)
+}
+
+func (b *backend) VerifyGuest(_ context.Context, peer ft.HostID, r wire.VerifyOrder) (ft.Verification, error) {
+	return ft.Verification{TotalBytes: 1}, b.got("verify guest", peer, r)
+}
+
+func (b *backend) BootReplica(_ context.Context, peer ft.HostID, r wire.TestBootOrder) (wire.TestBoot, error) {
+	return wire.TestBoot{Pair: "web"}, b.got("boot replica", peer, r)
+}
+
+func (b *backend) ReplicaSums(_ context.Context, peer ft.HostID, r wire.SumsRequest) (wire.Digests, error) {
+	return wire.Digests{Sums: []byte{1}}, b.got("replica sums", peer, r)
+}
+
 func (b *backend) SuspendGuest(_ context.Context, peer ft.HostID, r wire.SuspendReplication) error {
 	return b.got("suspend guest", peer, r)
 }

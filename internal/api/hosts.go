@@ -30,6 +30,9 @@ func leaderRoutes(b FromLeader) map[string]action {
 		"POST /v1/colo/promote": sentBy(noAnswer(b.PromoteSecondary), refBy),
 		"POST /v1/colo/suspend": sentBy(noAnswer(b.SuspendGuest), func(q wire.SuspendReplication) ft.HostID { return q.By }),
 
+		"POST /v1/replicas/verify":   sentBy(b.VerifyGuest, func(q wire.VerifyOrder) ft.HostID { return q.By }),
+		"POST /v1/replicas/testboot": sentBy(b.BootReplica, func(q wire.TestBootOrder) ft.HostID { return q.By }),
+
 		"POST /v1/orders/{id}/abort": withBody(lenient, func(r *http.Request, q wire.OrderAbort) (any, error) {
 			if err := cmp.Or(sameName("the abort of order", q.ID, r.PathValue("id")), callerFrom(r.Context()).prove(q.Leader)); err != nil {
 				return nil, err
@@ -72,6 +75,7 @@ func hostRoutes(b FromHost) map[string]action {
 		"POST /v1/colo/medium":         sentBy(b.Medium, func(q wire.MediumRequest) ft.HostID { return q.By }),
 		"POST /v1/colo/sums":           sentBy(digests, func(q wire.DigestRequest) ft.HostID { return q.By }),
 		"POST /v1/replicas/release":    sentBy(noAnswer(b.ReleaseReplica), refBy),
+		"POST /v1/replicas/sums":       sentBy(b.ReplicaSums, func(q wire.SumsRequest) ft.HostID { return q.By }),
 		"POST /v1/visits":              sentBy(b.TakeProbe, func(q wire.ProbeRequest) ft.HostID { return q.From }),
 
 		"DELETE /v1/reservations/{id...}": hostOnly(func(r *http.Request) (any, error) {

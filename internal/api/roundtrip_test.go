@@ -163,6 +163,42 @@ func calls(by func(says string) string) []struct {
 			},
 		},
 		{
+			name: "verify", want: call{Name: "verify", Arg: wire.VerifyRequest{Pair: "web", By: by("ann@ws")}}, gives: ft.Verification{TotalBytes: 1},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.Verify(ctx, wire.VerifyRequest{Pair: "web", By: "ann@ws"})
+			},
+		},
+		{
+			name: "test boot", want: call{Name: "test boot", Arg: wire.TestBootRequest{Pair: "web", By: by("ann@ws")}}, gives: wire.TestBoot{Pair: "web"},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.StartTestBoot(ctx, wire.TestBootRequest{Pair: "web", By: "ann@ws"})
+			},
+		},
+		{
+			name: "test boot on", want: call{Name: "test boot on", Arg: ft.HostID("host-c")}, gives: wire.TestBoot{Pair: "web"},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.TestBootOn(ctx, "host-c")
+			},
+		},
+		{
+			name: "verify guest", hosts: true, want: call{"verify guest", "host-b", wire.VerifyOrder{SecondaryRef: secondaryRef}}, gives: ft.Verification{TotalBytes: 1},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.VerifyGuest(ctx, wire.VerifyOrder{SecondaryRef: secondaryRef})
+			},
+		},
+		{
+			name: "boot replica", hosts: true, want: call{"boot replica", "host-b", wire.TestBootOrder{SecondaryRef: secondaryRef}}, gives: wire.TestBoot{Pair: "web"},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.BootReplica(ctx, wire.TestBootOrder{SecondaryRef: secondaryRef})
+			},
+		},
+		{
+			name: "replica sums", hosts: true, want: call{"replica sums", "host-b", wire.SumsRequest{SecondaryRef: secondaryRef}}, gives: wire.Digests{Sums: []byte{1}},
+			do: func(ctx context.Context, c *api.Client) (any, error) {
+				return c.ReplicaSums(ctx, wire.SumsRequest{SecondaryRef: secondaryRef})
+			},
+		},
+		{
 			name: "suspend guest", hosts: true, want: call{"suspend guest", "host-b", wire.SuspendReplication{SecondaryRef: secondaryRef}},
 			do: func(ctx context.Context, c *api.Client) (any, error) {
 				return none{}, c.SuspendGuest(ctx, wire.SuspendReplication{SecondaryRef: secondaryRef})

@@ -7,7 +7,7 @@ import (
 
 // sharedTables are what the leader uses, so they must be the same on every host that may lead. [[rules]], [[fence]] and
 // [[notify]] belong to them, too, but name files and secrets of their host.
-var sharedTables = []string{"policy", "auto", "failover"}
+var sharedTables = []string{"policy", "auto", "failover", "verify"}
 
 // alsoShared are what the leader uses of other tables.
 var alsoShared = []string{"protect.restore", "protect.rebuild_after", "protect.warn_unprotected", "protect.ignore"}

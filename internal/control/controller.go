@@ -26,6 +26,7 @@ import (
 // Hosts sends the leader's requests to the agents, including its own.
 type Hosts interface {
 	Agents
+	ProofHosts
 	SetGroup(ctx context.Context, at ft.HostID, uuid string, m *ft.GroupMark) error
 	Preflight(ctx context.Context, o ft.Order) ([]ft.Check, error)
 	ReadGuest(ctx context.Context, at ft.HostID, r wire.SecondaryRef) (ft.GuestSpec, error)
@@ -82,6 +83,8 @@ type Controller struct {
 	wake       signal
 	requests   sync.WaitGroup
 
+	verifications begunByOperators
+
 	// Core.mu guards these.
 	watchers map[chan struct{}]bool          // each has room for one element
 	shown    map[ft.HostID]*x509.Certificate // the certificates that hosts have used for their reports
@@ -104,7 +107,7 @@ func New(o Options) *Controller {
 		Host: l.Host, Raft: l.Voter, Agents: o.Hosts, Settings: l.settings(), FailoverMode: o.Config.Failover.Mode,
 		Inputs: l.gossipInputs, Decide: leader.Step, PowerOff: l.off, Silent: o.Silent, Committed: l.count, DiskFull: o.DiskFull, Now: time.Now, Wake: l.Wake,
 		Go:  func(ctx context.Context, request func(context.Context)) { l.requests.Go(func() { request(ctx) }) },
-		Log: log("leader"),
+		Log: log("leader"), Verify: o.Hosts.Verify,
 	})
 	l.changer = &voterChanger{
 		Cluster: o.Cluster, others: o.Config.TLS.On(), cfg: o.Config, peers: o.Hosts, lead: l,
@@ -206,6 +209,7 @@ func (l *Controller) settings() leader.Settings {
 			ResetAfter:      lease.ResetsAfter(f.FenceAfter, lease.WatchdogTimeout),
 			RequireWatchdog: f.RequireWatchdog, TakeOverAfter: relay.TakeOverAfter, Quiet: lease.QuietAfter,
 		},
+		Verify:   leader.Verify{Every: l.cfg.Verify.Every, Windows: l.cfg.Verify.Windows},
 		Attempts: p.Attempts, Replan: p.Replan, Brake: leader.Brake{Share: a.BrakeShare, Within: a.BrakeWithin},
 		Auto: leader.Auto{On: p.Mode == "auto", After: a.After, MovesPerHour: a.MovesPerHour, Windows: a.Windows, Cooldown: a.Cooldown, Even: a.Even},
 	}

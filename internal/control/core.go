@@ -49,6 +49,8 @@ type CoreOptions struct {
 	PowerOff func(ctx context.Context, h ft.HostID) (by string, err error)
 	// Silent reports whether a connection to a host gets no answer from its kernel. An error means that nothing was found out.
 	Silent func(ctx context.Context, h ft.HostID) (bool, error)
+	// Verify asks a host for a verification. It is needed only if Settings has a schedule for them.
+	Verify func(ctx context.Context, at ft.HostID, o wire.VerifyOrder) (ft.Verification, error)
 	// Committed is called for each entry of a step, with the run as it was before the step.
 	Committed func(ledger.Entry, *ft.Run)
 	// DiskFull returns why this host cannot write to its disk; empty: it can.

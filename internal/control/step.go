@@ -87,6 +87,8 @@ func (c *Core) execute(ctx context.Context, actions []leader.Action) bool {
 			c.o.Go(ctx, func(ctx context.Context) { c.pausePrimary(ctx, *a.Pause) })
 		case a.Probe != "":
 			c.o.Go(ctx, func(ctx context.Context) { c.probe(ctx, a.Probe) })
+		case a.Verify != nil:
+			c.o.Go(ctx, func(ctx context.Context) { c.verify(ctx, *a.Verify) })
 		case a.Restore != nil:
 			c.o.Go(ctx, func(ctx context.Context) { c.restore(ctx, *a.Restore) })
 		}

@@ -11,6 +11,7 @@ import (
 
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
+	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/wire"
 	"ftagent/internal/workflow"
@@ -161,7 +162,14 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 	return exit.New(exit.Failed, phrase.CountOf(len(all)-good(), "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
 }
 
-const drillPairLong = `Tests a failover and the protection afterwards on a healthy COLO pair. The primary is
+const drillPairLong = `For a mirrored guest this is a test boot. The replica's host boots a throw-away guest
+without network from the replica as it is now. It waits until the guest agent answers, or
+for --wait, and removes that guest. Its screen and its console are saved in --dir. The real
+guest is not touched, and stays protected. The exit code is 1 if the test guest fails, or
+has a channel for a guest agent that stays silent. Guests with a disk on shared storage
+are refused.
+
+For a COLO pair it tests a failover and the protection afterwards. The primary is
 paused, and the secondary takes over with its memory, disk and TCP connections. Then the
 old primary is ended, and the pair gets a new secondary.
 
@@ -171,16 +179,23 @@ continues. The drill is refused if the pair is not protected or is being moved.`
 
 func (a *app) drillPairCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:     "pair PAIR",
-		Short:   "Test the failover of a COLO pair with the real guest",
+		Use:     "pair GUEST",
+		Short:   "Boot a replica for a test, or fail a COLO pair over",
 		Long:    drillPairLong,
 		Example: "  ftctl drill pair web\n  ftctl drill pair web --yes",
-		Args:    oneArg("PAIR"),
+		Args:    oneArg("GUEST"),
 
 		ValidArgsFunction: a.complete(pairNames),
 	}
 	a.changeFlags(c)
-	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error { return a.drillPair(ctx, cl, args[0]) })
+	boot := a.testBootFlags(c)
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		s, _ := cl.Status(ctx) // the drill's own request reports what is wrong
+		if p, _ := workflow.Lookup(s, args[0]); p != nil && p.Mechanism.Has(ft.DiskReplica) {
+			return boot.run(ctx, cl, *p)
+		}
+		return a.drillPair(ctx, cl, args[0])
+	})
 }
 
 func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {

@@ -19,7 +19,7 @@ var base = []string{"clock", "enum", "ft", "text"}
 var layers = map[string]string{
 	"cmd/ftagent":             "agent api atomicfile build config fence help pki promote relay relay/server virt wire workflow",
 	"cmd/ftctl":               "build ctl ctl/setup",
-	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo latch leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror protect/mirror/note relay sockdiag virt watchdog wire",
+	"agent":                   "api atomicfile audit checkup config consensus control gossip hostinfo latch leader lease livemigrate membership metrics page pki promote protect protect/colo protect/mirror protect/mirror/note protect/mirror/proof relay sockdiag virt watchdog wire",
 	"api":                     "connlimit ledger snapshot wire",
 	"api/apitest":             "",
 	"atomicfile":              "",
@@ -61,6 +61,7 @@ var layers = map[string]string{
 	"promote":                 "atomicfile",
 	"protect":                 "lease qmp wire",
 	"protect/colo":            "protect qmp wire",
+	"protect/mirror/proof":    "protect protect/mirror protect/mirror/datapath qmp relay wire",
 	"protect/mirror/datapath": "protect qmp relay",
 	"protect/mirror/note":     "atomicfile protect/mirror/datapath relay",
 	"protect/mirror":          "lease nbd protect protect/mirror/datapath protect/mirror/note qmp relay wire",

@@ -66,6 +66,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 		c.explainMissing(&view, all, secondary)
 	}
 	alarms := c.leftOver(superseded, all, secondary, m.Suspended != nil || view.Resync || view.LostMetadata)
+	alarms = append(alarms, c.noteVerification(&view, primary)...)
 	return p, view, append(alarms, c.noLink(primary, secondary)...)
 }
 

@@ -130,6 +130,7 @@ func (d *decision) lostMetadata(w ft.ServeRecord, guest *reportedHalf) (newest i
 func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.GuestNote {
 	n := w.Guest
 	n.Crashes = d.crashesOf(w, guest)
+	n.Verified = verified(n.Verified, guest.guest.Verification)
 	if stop := n.StopOf(guest.guest); stop != n.Stopped || n.Host != guest.host.Host {
 		n.Host, n.Stopped, n.Since = guest.host.Host, stop, d.now.Truncate(time.Second)
 	}
@@ -175,19 +176,23 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 
 // Urgent reports whether a host's report has news that must be in the ledger before that host or the leader is lost: a
 // protected guest has stopped, waits to start, runs again, has a new secondary, or has lost its metadata. A replica that misses
-// its beats cannot wait either, nor a guest that is left without a secondary.
+// its beats cannot wait either, nor a guest that is left without a secondary, nor the result of a verification.
 func Urgent(before, now ft.Report) bool {
 	type news struct {
-		stop       ft.Stop
-		due        bool
-		generation int
-		standalone bool
+		stop               ft.Stop
+		due                bool
+		generation         int
+		standalone         bool
+		verified, differed bool
 	}
 	primaries := func(r ft.Report) map[string]news {
 		all := map[string]news{}
 		for _, g := range r.Guests {
 			if ofOneGuest(g) && g.Pair.Role == ft.RolePrimary {
-				all[g.UUID] = news{g.Stop(), g.Due, generationOf(&g), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected}
+				all[g.UUID] = news{
+					g.Stop(), g.Due, generationOf(&g), g.Health != nil && g.Health.Protection == ft.ProtectionUnprotected,
+					g.Verification.Complete(), g.Verification.Differed(),
+				}
 			}
 		}
 		return all

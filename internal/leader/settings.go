@@ -20,6 +20,7 @@ type Settings struct {
 	Failover       FailoverSettings
 	Reprotect      Reprotection
 	Start          StartSettings
+	Verify         Verify
 }
 
 // Auto is the automatic mode ([auto] in ftagent.toml).

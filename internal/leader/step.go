@@ -80,6 +80,8 @@ type State struct {
 	Wishes map[string]Wish
 	// Restoring is when this leader last asked for a guest's metadata to be written again, by pair.
 	Restoring map[string]time.Time
+	// Verifying is when this leader last asked for a verification of the schedule, by pair.
+	Verifying map[string]time.Time
 	// SplitBrain is since when a guest has been reported as running on several hosts, by UUID. Alarms are those that follow.
 	SplitBrain map[string]time.Time
 	Alarms     []ft.Alarm
@@ -119,6 +121,7 @@ type Action struct {
 	Promote *HalfRequest  // ask a host to promote its secondary; the failover is committed
 	Pause   *HalfRequest  // ask a host to pause its primary for a drill, or to switch it over
 	Restore *Restore      // ask a host to write a guest's metadata again; its replicas are outdated
+	Verify  *VerifyAction // ask a host to verify a guest's replica
 	Probe   ft.HostID     // find out whether the kernel of this host answers
 	// SwitchOff asks for a host to be switched off. An attempt that Step no longer asks for is aborted.
 	SwitchOff *SwitchOff
@@ -171,6 +174,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.auto()
 	d.empty()
 	d.reprotect()
+	d.verify()
 	d.observe()
 	return d.state, d.actions
 }

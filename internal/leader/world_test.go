@@ -195,6 +195,10 @@ func (w *world) step() []string {
 			w.restored = append(w.restored, a.Restore.Metadata)
 			continue
 		}
+		if a.Verify != nil {
+			said = append(said, fmt.Sprintf("verify %s at %s", a.Verify.Order.Pair, a.Verify.At))
+			continue
+		}
 		if a.Pause != nil {
 			said = append(said, fmt.Sprintf("pause %s at %s", a.Pause.Request.Pair, a.Pause.At))
 			continue

@@ -195,6 +195,16 @@ var table = []metric{
 		},
 	},
 	{
+		name: "ftagent_pair_verified_timestamp_seconds", labels: []string{"pair"},
+		help:      "When the last verification of a mirrored guest's replica began that was complete or found a difference. Absent if there was none.",
+		ofCluster: ofVerified(func(v *ft.Verification) float64 { return float64(v.Began.Unix()) }),
+	},
+	{
+		name: "ftagent_pair_verified_different_bytes", labels: []string{"pair"},
+		help:      "How much of the replica differed from the guest's disks at that verification, and was repaired.",
+		ofCluster: ofVerified(func(v *ft.Verification) float64 { return float64(v.DifferentBytes) }),
+	},
+	{
 		name: "ftagent_pair_unprotected_seconds_total", labels: []string{"pair"}, counts: true,
 		help: "Total time that the pair had no secondary.",
 		ofCluster: func(c *Cluster, put put) {
@@ -315,6 +325,17 @@ func waiting(g relay.Guest) (seconds float64) {
 		seconds = max(seconds, r.Waiting.Seconds())
 	}
 	return seconds
+}
+
+// ofVerified provides a value for each pair that has been verified.
+func ofVerified(of func(*ft.Verification) float64) func(*Cluster, put) {
+	return func(c *Cluster, put put) {
+		for i := range c.Status.Pairs {
+			if p := &c.Status.Pairs[i]; p.Protection != nil && p.Protection.Verified != nil {
+				put(of(p.Protection.Verified), p.Name)
+			}
+		}
+	}
 }
 
 // pairs provides a value for each combination of mechanism and status, including zeros.

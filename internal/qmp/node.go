@@ -95,6 +95,7 @@ type NBD struct {
 	ReconnectDelay time.Duration // optional, in whole seconds: how long requests wait for a closed connection
 	TLSCreds       string        // optional
 	Unmap          bool          // zeroes that are written may become holes
+	Verbatim       bool          // zeroes that are written as data are sent as data after all
 }
 
 func (n NBD) options() object {
@@ -107,6 +108,9 @@ func (n NBD) options() object {
 	}
 	if n.Unmap {
 		o["discard"], o["detect-zeroes"] = "unmap", "unmap"
+	}
+	if n.Verbatim {
+		o["detect-zeroes"] = "off"
 	}
 	optional(o, "tls-creds", n.TLSCreds)
 	return o

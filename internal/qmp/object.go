@@ -138,3 +138,21 @@ func (c Client) names(ctx context.Context, command string, args any, key string)
 	}
 	return names, err
 }
+
+// AuthzSubjects returns the subjects that an Authz admits; none if there is no such object.
+func (c Client) AuthzSubjects(ctx context.Context, id string) (subjects []string, err error) {
+	var one string
+	if err := c.QOMGet(ctx, "/objects/"+id, "identity", &one); err == nil {
+		return []string{one}, nil
+	} else if !Refused(err) {
+		return nil, err
+	}
+	var rules []struct {
+		Match string `json:"match"`
+	}
+	err = c.QOMGet(ctx, "/objects/"+id, "rules", &rules)
+	for _, r := range rules {
+		subjects = append(subjects, r.Match)
+	}
+	return subjects, IgnoreRefusal(err)
+}

@@ -50,13 +50,16 @@ type call struct {
 	Attachment Attachment        `json:"attachment,omitzero"`
 	Target     Target            `json:"target,omitzero"`
 	Exports    map[string]string `json:"exports,omitempty"`
+	Check      Check             `json:"check,omitzero"`
+	Step       CheckStep         `json:"step,omitzero"`
 }
 
 type answer struct {
-	Guests []Guest `json:"guests,omitempty"`
-	Guest  Guest   `json:"guest,omitzero"`
-	Error  string  `json:"error,omitempty"`
-	Code   string  `json:"code,omitempty"`
+	Guests []Guest    `json:"guests,omitempty"`
+	Guest  Guest      `json:"guest,omitzero"`
+	Check  CheckState `json:"check,omitzero"`
+	Error  string     `json:"error,omitempty"`
+	Code   string     `json:"code,omitempty"`
 }
 
 // codes names the errors that keep their identity on the socket.
@@ -242,6 +245,8 @@ func (q call) carryOut(ctx context.Context, c Control) (a answer, err error) {
 		err = c.Rely(ctx, q.UUID, q.Generation)
 	case "release":
 		err = c.Release(ctx, q.UUID, q.Generation)
+	case "begin_check", "step_check", "end_check":
+		a.Check, err = q.check(ctx, c)
 	default:
 		err = fmt.Errorf("the relay does not know the call %q: restart it", q.Method)
 	}

@@ -62,3 +62,25 @@ type TestBoot struct {
 	// The end of what it has written to its first console or serial port; left out: nothing, or it was saved to a file.
 	Console []byte `json:"console,omitempty"`
 }
+
+// SumsRequest asks the host of a replica that is in sync for a digest of each block in a part of one of its exports.
+type SumsRequest struct {
+	SecondaryRef
+	Export string `json:"export"`
+	Offset int64  `json:"offset"` // bytes
+	Length int64  `json:"length"`
+}
+
+// TestGuest describes the throw-away guest of a test boot to its own host's libvirt.
+type TestGuest struct {
+	Name, UUID string
+	// Definition is the one with which a failover would start the real guest, and Running that of the replica's process.
+	Definition, Running string
+	// Address and Port are those of the replica's NBD server, and TLSName is in its certificate; empty: it does not encrypt.
+	Address string
+	Port    int
+	TLSName string
+	// Exports has the export for each disk, and Variables is that for the UEFI variables; empty: there are none.
+	Exports   map[string]string
+	Variables string
+}

@@ -36,6 +36,10 @@ type Cluster interface {
 	FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error)
 	// Suspend suspends the mirroring of a guest, extends that, or ends it.
 	Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension, error)
+	// Verify begins or ends a verification, and StartTestBoot a test boot. Status and TestBootOn show how they go.
+	Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error)
+	StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error)
+	TestBootOn(ctx context.Context, h ft.HostID) (wire.TestBoot, error)
 	// Protect makes a guest the primary of a pair, or says what is needed for that.
 	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)
 	// ProtectAll returns which guests can be protected, and where.

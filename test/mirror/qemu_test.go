@@ -38,6 +38,7 @@ type qemu struct {
 	conn    net.Conn
 	in      *json.Decoder
 	pauses  int             // the STOP events that have come
+	events  []qmp.Event     // all that have come
 	said    strings.Builder // on its standard error; complete once it has ended
 }
 
@@ -106,6 +107,7 @@ func (q *qemu) QMP(_ context.Context, command string, args, reply any) error {
 		var answer struct {
 			Return json.RawMessage
 			Event  string
+			Data   json.RawMessage
 			Error  *struct{ Class, Desc string }
 		}
 		err := q.in.Decode(&answer)
@@ -121,6 +123,7 @@ func (q *qemu) QMP(_ context.Context, command string, args, reply any) error {
 		case answer.Event == "STOP":
 			q.pauses++
 		}
+		q.events = append(q.events, qmp.Event{Event: answer.Event, Data: answer.Data})
 	}
 }
 

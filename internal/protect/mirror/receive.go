@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
@@ -172,7 +173,10 @@ func (h *Replicas) listenForMemory(ctx context.Context, a wire.SwitchoverRequest
 		creds, authz = serverCredentials, serverPeer
 	}
 	return h.WithMonitor(ctx, a.UUID, func(m protect.Monitor) error {
-		q := qmp.On(m)
+		q := protect.On(m)
+		if err := datapath.Thaw(ctx, q); err != nil { // the view of a test boot
+			return err
+		}
 		// If somebody has resumed the process, QEMU would start the guest as soon as its memory is here. libvirt cannot undo that
 		// for a guest that it shows as paused.
 		if err := q.Stop(ctx); err != nil {

@@ -94,7 +94,11 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 }
 
 // images returns the disks with the firmware's variables, and the node of each one's image.
+// It ends a test boot's view, which lets nobody else write to them.
 func (s *Secondary) images(ctx context.Context, disks []ft.DiskSpec) (_ []ft.DiskSpec, images []string, err error) {
+	if err := datapath.Thaw(ctx, s.q); err != nil {
+		return nil, nil, err
+	}
 	if disks, err = datapath.WithVariables(ctx, s.q, disks); err != nil {
 		return nil, nil, err
 	}

@@ -44,6 +44,9 @@ func (e *Driver) Switch(ctx context.Context, lease protect.Lease, r wire.Seconda
 		return err
 	}
 	defer func() { t.Session.Close() }()
+	if err := datapath.EndCheck(ctx, t.p.QEMU); err != nil { // a verification gives way
+		return err
+	}
 	return refuseIfPeerReplaced((&switchover{job: t}).run(ctx))
 }
 

@@ -3,6 +3,7 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -73,10 +74,8 @@ func (t *job) update(ctx context.Context, g ft.Guest) error {
 			t.d.setLastSent(g.UUID, "") // its host mends it with the guest's definition, or refuses that
 		}
 	}
-	if len(t.detached) > 0 && t.Metadata.Replication.Latched {
-		if _, err := t.dropDetached(ctx); err != nil {
-			return err
-		}
+	if err := t.followDetach(ctx); err != nil {
+		return err
 	}
 	switch disks := t.newDisks(); {
 	case len(disks) == 0:
@@ -91,6 +90,18 @@ func (t *job) update(ctx context.Context, g ft.Guest) error {
 		return err
 	}
 	return t.checkNextStart(ctx)
+}
+
+// followDetach closes the disks that were detached, if the relay still has one. That ends a verification.
+func (t *job) followDetach(ctx context.Context) error {
+	if len(t.detached) == 0 || !t.Metadata.Replication.Latched {
+		return nil
+	}
+	g, err := t.record(ctx)
+	if slices.ContainsFunc(t.detached, func(disk string) bool { return g.Disks[disk] > 0 }) {
+		_, err = t.dropDetached(ctx)
+	}
+	return err
 }
 
 // sendDefinition sends the guest's definition to the host of its replica, if it has changed since that was last done.

@@ -33,7 +33,7 @@ func (s *Server) Guests(context.Context) ([]relay.Guest, error) {
 
 // Attach implements relay.Control.
 func (s *Server) Attach(_ context.Context, a relay.Attachment) (relay.Guest, error) {
-	if err := check(a); err != nil {
+	if err := checkAttachment(a); err != nil {
 		return relay.Guest{}, fmt.Errorf("attach guest %q: %w", a.UUID, err)
 	}
 	born, alive := birthOf(a.Process)
@@ -59,7 +59,7 @@ func (s *Server) Attach(_ context.Context, a relay.Attachment) (relay.Guest, err
 	return d, nil
 }
 
-func check(a relay.Attachment) error {
+func checkAttachment(a relay.Attachment) error {
 	if !isName(a.UUID) || a.Process <= 0 {
 		return errors.New("it needs a UUID and a process")
 	}

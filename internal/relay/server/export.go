@@ -10,11 +10,12 @@ import (
 	"ftagent/internal/nbd"
 )
 
-// export is what QEMU connects to: a disk of a guest, or the resync of a disk to one replica.
+// export is what QEMU connects to: a disk of a guest, its resync to one replica, or its check.
 type export struct {
 	guest *guest
 	disk  string
-	to    *link // nil, unless it is for a resync
+	to    *link  // nil, unless it is for a resync
+	check *check // nil, unless it is for that
 	// account outlasts a connection, as its requests do.
 	account account
 	session *session // nil: QEMU is not connected
@@ -132,6 +133,8 @@ func (e *export) submit(q *request) {
 	switch {
 	case e.to != nil:
 		e.to.copy(q)
+	case e.check != nil:
+		e.check.take(e.disk, q)
 	case q.changes():
 		e.guest.write(e.disk, q)
 	case q.Command == nbd.Read:
@@ -148,7 +151,7 @@ func (e *export) answer(s *session, q *request) {
 		return
 	}
 	c := &e.guest.counters
-	if e.to == nil && q.changes() {
+	if e.to == nil && e.check == nil && q.changes() {
 		q.errno = 0
 		c.Writes++
 		c.Bytes += uint64(q.bytes())

@@ -33,6 +33,7 @@ type guest struct {
 	left     int                   // the generation of the last latched replica, since it was released
 	gone     bool                  // detached, or the relay has stopped
 	counters relay.Counters
+	check    *check // the newest; nil: there was none
 }
 
 func newGuest(s *Server, uuid string) *guest {
@@ -71,6 +72,7 @@ func (g *guest) suffer(generation int, cause error, fault func(relay.Replica) re
 // adopt is the only writer of the record. The exports go first, so that a disk that is taken away acknowledges nothing.
 func (g *guest) adopt(next record) {
 	g.record = next
+	g.check.follow()
 	for disk, e := range g.exports {
 		if _, ok := g.Disks[disk]; !ok {
 			e.close()
@@ -122,6 +124,9 @@ func (g *guest) export(name string) (*export, uint64) {
 	if !resync {
 		return g.exports[disk], g.Disks[disk]
 	}
+	if e := g.check.export(disk, number); e != nil {
+		return e, g.Disks[disk]
+	}
 	generation, err := strconv.Atoi(number)
 	if l := g.link(generation, disk); err == nil && l != nil && l.resync != nil {
 		return l.resync.export, g.Disks[disk]
@@ -135,6 +140,7 @@ func (g *guest) write(disk string, q *request) {
 	if missed := g.exports[disk].missed; missed != nil && q.writes() {
 		missed.add(q.span())
 	}
+	g.check.wrote(disk, q.span())
 	for _, l := range g.links {
 		if l.disk == disk {
 			l.add(q, q.whole())

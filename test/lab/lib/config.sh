@@ -95,6 +95,12 @@ agent_config() { # HOST -> /etc/ftagent/ftagent.toml of that host, on stdout
   case $voters in *host-e*) ;; *) voters='"host-a"' ;; esac
   [ -z "${FTLAB_VOTERS:-}" ] || voters=\"${FTLAB_VOTERS//,/\", \"}\"
   [ "$host" != "${FTLAB_WITNESS:-}" ] || driver=none
+  local verify=''
+  [ -z "${FTLAB_VERIFY_EVERY:-}${FTLAB_VERIFY_BANDWIDTH:-}" ] || verify="
+
+[verify]
+every = \"${FTLAB_VERIFY_EVERY:-0s}\"
+bandwidth = \"${FTLAB_VERIFY_BANDWIDTH:-50MiB/s}\""
   [ -z "${FTLAB_REPLICATION:-}" ] || replication="
 
 [replication]
@@ -171,7 +177,7 @@ unsafe = true # the hosts share one kernel, and so its cache of the shared folde
 bandwidth = "${FTLAB_COLO_BANDWIDTH:-unlimited}"$replication$protect
 
 [policy.limits]
-cluster = ${FTLAB_AT_ONCE:-5}
+cluster = ${FTLAB_AT_ONCE:-5}$verify
 
 [auto]
 brake_within = "${FTLAB_BRAKE_WITHIN:-30s}"

@@ -1,0 +1,83 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// testBoot is what "drill pair" does for a mirrored guest.
+type testBoot struct {
+	*app
+	wait   time.Duration
+	dir    string
+	reason string
+}
+
+type testBootAnswer struct {
+	Version int `json:"version"`
+	wire.TestBoot
+	ScreenshotFile string `json:"screenshot_file,omitempty"` // where the screen was saved; left out: it had none
+	ConsoleFile    string `json:"console_file,omitempty"`    // where the console was saved; left out: it was empty
+}
+
+func (a *app) testBootFlags(c *cobra.Command) *testBoot {
+	t := &testBoot{app: a}
+	c.Flags().DurationVar(&t.wait, "wait", 2*time.Minute, "test boot: `TIME` to wait for the guest agent, at most 30m")
+	c.Flags().StringVar(&t.dir, "dir", ".", "test boot: `DIRECTORY` for the screenshot and the console")
+	return t
+}
+
+func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairLine) error {
+	name := workflow.NameOf(p)
+	if t.wait < time.Second || t.wait > wire.TestBootMax {
+		return exit.New(exit.Usage, fmt.Sprintf("--wait %v: want 1s to %v", t.wait, wire.TestBootMax), "")
+	}
+	if is, err := os.Stat(t.dir); err != nil || !is.IsDir() {
+		return exit.New(exit.Usage, fmt.Sprintf("--dir %q: no such directory", t.dir), "")
+	}
+	if p.Secondary == nil {
+		return exit.New(exit.Refused, fmt.Sprintf("no test boot of %s: it has no replica", name), "a drill needs a protected guest: see ftctl status")
+	}
+	t.Say("%s boots a throw-away guest from the replica of %s, without network. %s is not touched.", p.Secondary.Host, name, name)
+	if t.dry {
+		return t.Result(testBootAnswer{Version: 1, TestBoot: wire.TestBoot{Pair: p.Name, Host: p.Secondary.Host}}, ui.DryRun)
+	}
+	is, err := t.runner(cl).TestBoot(ctx, p.Name, t.wait, t.reason)
+	if err != nil {
+		return err
+	}
+	answer := testBootAnswer{Version: 1, TestBoot: is}
+	answer.Screenshot, answer.Console = nil, nil
+	base := filepath.Join(t.dir, filepath.Base(p.Name)+"-test-boot-"+time.Now().Format("20060102-150405"))
+	answer.ScreenshotFile, answer.ConsoleFile = t.save(base+".png", is.Screenshot), t.save(base+".txt", is.Console)
+	if err := t.Print(answer, func(page *ui.Page) { page.TestBoot(name, is, answer.ScreenshotFile, answer.ConsoleFile) }); err != nil {
+		return err
+	}
+	if is.Result != wire.TestBootAnswered && is.Result != wire.TestBootRan {
+		return exit.Silent(exit.Failed)
+	}
+	return nil
+}
+
+// save returns the file if there was something to save in it. The result of the test does not depend on that.
+func (t *testBoot) save(file string, content []byte) string {
+	if len(content) == 0 {
+		return ""
+	}
+	if err := os.WriteFile(file, content, 0o600); err != nil {
+		t.Warn("not saved: %v", err)
+		return ""
+	}
+	return file
+}

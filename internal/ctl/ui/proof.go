@@ -1,0 +1,57 @@
+package ui
+
+import (
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+// WouldVerify lists the guests whose verifications would begin, or be stopped.
+func (p *Page) WouldVerify(pairs []ft.PairLine, stop bool) {
+	for _, pair := range pairs {
+		switch x, name := pair.Protection, workflow.NameOf(pair); {
+		case stop:
+			p.Linef("the verification of %s would be stopped", name)
+		case !pair.Mechanism.Has(ft.DiskReplica) || x == nil || x.State != ft.ProtectionProtected || pair.Secondary == nil:
+			p.Linef("%s would not be verified: it has no replica in sync", name)
+		default:
+			p.Linef("%s would be compared with its replica on %s", name, pair.Secondary.Host)
+		}
+	}
+}
+
+// Verified shows the outcomes of verifications.
+func (p *Page) Verified(all []workflow.Verified) {
+	for _, g := range all {
+		if v := g.Verification; v == nil {
+			p.Parf(0, "%s: not verified: %s", g.Guest, g.Refused)
+		} else {
+			p.Parf(0, "%s: %s (%v of disks, %v read, %d KiB sent, in %s)", g.Guest, v.Result(),
+				ft.MiB(v.TotalBytes>>20), ft.MiB(v.ReadBytes>>20), v.SentBytes>>10, phrase.Took(v.Began, v.Ended))
+			if v.Differed() && v.Error != "" {
+				p.Parf(2, "it ended early: %s", v.Error)
+			}
+		}
+	}
+}
+
+// TestBoot shows the outcome of a test boot, and the files that were saved.
+func (p *Page) TestBoot(guest string, is wire.TestBoot, screenshot, console string) {
+	switch is.Result {
+	case wire.TestBootAnswered:
+		p.Parf(0, "%s boots from its replica on %s: its guest agent answered after %.0f s", guest, is.Host, is.RanS)
+	case wire.TestBootRan:
+		p.Parf(0, "%s ran from its replica on %s for %.0f s. It has no guest agent: see for yourself whether it booted", guest, is.Host, is.RanS)
+	case wire.TestBootSilent:
+		p.Parf(0, "%s ran from its replica on %s, but its guest agent did not answer in %.0f s", guest, is.Host, is.RanS)
+	default:
+		p.Parf(0, "the test boot of %s on %s failed: %s", guest, is.Host, is.Error)
+	}
+	if screenshot != "" {
+		p.Linef("screen:   %s", screenshot)
+	}
+	if console != "" {
+		p.Linef("console:  %s", console)
+	}
+}

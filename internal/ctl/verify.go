@@ -1,0 +1,129 @@
+package ctl
+
+import (
+	"context"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"ftagent/internal/ctl/ui"
+	"ftagent/internal/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
+)
+
+const verifyLong = `Compares the replica of a mirrored guest with its disks. The guest runs
+and stays protected meanwhile. Both hosts read at verify.bandwidth, leave holes
+out, and exchange digests. What differs is repaired from the guest's disks, and
+raises an alarm until a verification finds nothing.
+
+A host takes part in one verification at a time. A verification ends early if
+the guest is switched over, failed over or suspended, or its replica is moved.
+With verify.every, the leader does all this on a schedule.
+
+The exit code is 1 if a replica differed, or was not compared to the end.`
+
+type verifiedAnswer struct {
+	Version int                 `json:"version"`
+	Guests  []workflow.Verified `json:"guests"` // the guests that were to be verified
+}
+
+// verify is one run of the command.
+type verify struct {
+	*app
+	all, stop bool
+	reason    string
+}
+
+func (a *app) verifyCommand() *cobra.Command {
+	v := &verify{app: a}
+	c := &cobra.Command{
+		Use:     "verify GUEST | --all",
+		Short:   "Compare a guest's replica with its disks, and repair it",
+		Long:    verifyLong,
+		Example: "  ftctl verify web\n  ftctl verify --all --yes\n  ftctl verify web --stop",
+		Args:    oneOrAll("GUEST", &v.all),
+
+		ValidArgsFunction: a.complete(pairNames),
+	}
+	c.Flags().SortFlags = false
+	c.Flags().BoolVar(&v.all, "all", false, "verify all mirrored guests")
+	c.Flags().BoolVar(&v.stop, "stop", false, "end the verifications that run")
+	a.yesFlag(c)
+	a.dryFlag(c)
+	c.Flags().StringVar(&v.reason, "reason", "", "`WHY`, shown in the audit")
+	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
+		if v.all && len(args) > 0 {
+			return usage(c, "--all takes no arguments: %q", args[0])
+		}
+		return v.run(ctx, cl, args)
+	})
+}
+
+func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
+	pairs, err := v.pairs(ctx, cl, args)
+	if err != nil {
+		return err
+	}
+	all := workflow.ToVerify(pairs)
+	switch {
+	case len(all) == 0 && v.stop:
+		return v.Result(verifiedAnswer{1, all}, "nothing to do: no verification runs")
+	case len(all) == 0:
+		return v.Result(verifiedAnswer{1, all}, "nothing to do: no mirrored guest has disks of its own")
+	case v.dry:
+		v.Show(func(p *ui.Page) { p.WouldVerify(pairs, v.stop) })
+		return v.Result(verifiedAnswer{1, all}, ui.DryRun)
+	case v.stop:
+		return v.stopAll(ctx, cl, all)
+	case v.all:
+		if err := v.ask(ctx, notDone, "Read all disks of %s on both hosts?", phrase.Count(len(all), "guest")); err != nil {
+			return err
+		}
+	}
+	if err := v.runner(cl).Verify(ctx, all, v.reason); err != nil {
+		return err
+	}
+	if !v.all && all[0].Err() != nil {
+		return all[0].Err()
+	}
+	if err := v.Print(verifiedAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }); err != nil {
+		return err
+	}
+	if slices.ContainsFunc(all, func(g workflow.Verified) bool { return g.Verification.Differed() || !g.Verification.Complete() }) {
+		return exit.Silent(exit.Failed)
+	}
+	return nil
+}
+
+// pairs returns those that the command is about.
+func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.PairLine, error) {
+	s, err := cl.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pairs := slices.DeleteFunc(slices.Clone(s.Pairs), func(p ft.PairLine) bool {
+		return !p.Mechanism.Has(ft.DiskReplica) || p.Protection == nil || p.Protection.Shared
+	})
+	if !v.all {
+		p, err := workflow.PairCalled(s, args[0])
+		if err != nil {
+			return nil, err
+		}
+		pairs = []ft.PairLine{*p}
+	}
+	return slices.DeleteFunc(pairs, func(p ft.PairLine) bool { return v.stop && (p.Protection == nil || !p.Protection.Verifying.Running()) }), nil
+}
+
+func (v *verify) stopAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
+	for i := range all {
+		is, err := cl.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: v.runner(cl).By, Reason: v.reason})
+		if err != nil {
+			return err
+		}
+		all[i].Verification = &is
+	}
+	return v.Result(verifiedAnswer{1, all}, "stopped "+phrase.Count(len(all), "verification"))
+}

@@ -1,0 +1,100 @@
+package leader
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ledger"
+)
+
+const week = 7 * 24 * time.Hour
+
+// verifies makes the host of web report a verification; nil: it has forgotten all.
+func (w *world) verifies(v *ft.Verification) {
+	w.putHalf("host-e", ft.RolePrimary, 3, withPeer("host-b"), latched, func(g *ft.Guest) { g.Verification = v })
+}
+
+func (w *world) mirrors(name string, at, replica ft.HostID) {
+	w.namedHalf(name, at, ft.RolePrimary, 3, withPeer(replica), latched)
+	w.namedHalf(name, replica, ft.RoleSecondary, 3, withPeer(at), latched)
+}
+
+func TestVerificationsAreScheduled(t *testing.T) {
+	w := latchedWorld(t)
+	w.with.Verify.Every = week
+	w.want("verify web at host-e")
+	began := w.now
+	w.want()
+
+	w.mirrors("db", "host-b", "host-c")
+	w.mirrors("mail", "host-a", "host-d")
+	w.verifies(&ft.Verification{Began: began})
+	w.after(time.Minute)
+	w.want("verify mail at host-a") // host-b is reading the replica of web
+	w.verifies(&ft.Verification{Began: began, Ended: w.now})
+	w.want("verify db at host-b")
+
+	w.verifies(nil)
+	w.after(verifyAgainAfter)
+	w.want("verify db at host-b", "verify mail at host-a") // these have not succeeded
+	for _, h := range w.hosts {
+		h.drop(uuidOf("db"))
+		h.drop(uuidOf("mail"))
+	}
+	w.after(week - 2*verifyAgainAfter)
+	w.want()
+	w.after(verifyAgainAfter)
+	w.want("verify web at host-e")
+}
+
+func TestNoVerificationIsScheduled(t *testing.T) {
+	for name, prevent := range map[string]func(*world){
+		"without a schedule": func(w *world) { w.with.Verify.Every = 0 },
+		"outside its window": func(w *world) {
+			never, _ := ft.ParseWindow("* * 31 2 *")
+			w.with.Verify.Windows = []ft.Window{never}
+		},
+		"during a pause": func(w *world) { w.commit(ledger.Entry{Kind: ledger.EntryPause}) },
+		"without the relay": func(w *world) {
+			w.verifies(nil)
+			w.hosts["host-e"].guests[len(w.hosts["host-e"].guests)-1].Pair.Replication.Latched = false
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := latchedWorld(t)
+			w.with.Verify.Every = week
+			prevent(w)
+			w.want()
+		})
+	}
+}
+
+func TestADifferenceIsAnAlarmUntilAVerificationFindsNone(t *testing.T) {
+	w := latchedWorld(t)
+	at := func(minutes time.Duration) time.Time { return w.now.Add(minutes * time.Minute) }
+	for _, step := range []struct {
+		name     string
+		reported *ft.Verification
+		want     bool
+	}{
+		{"it runs", &ft.Verification{Began: at(1)}, false},
+		{"it has found one", &ft.Verification{Began: at(1), DifferentBytes: 512}, true},
+		{"the agent was restarted", nil, true},
+		{"an older one is reported", &ft.Verification{Began: at(0), Ended: at(1)}, true},
+		{"the next one ends early", &ft.Verification{Began: at(2), Ended: at(3), Error: "no luck"}, true},
+		{"the next one is complete", &ft.Verification{Began: at(4), Ended: at(5)}, false},
+		{"the agent was restarted again", nil, false},
+	} {
+		w.verifies(step.reported)
+		w.want()
+		if got := slices.ContainsFunc(w.view().Alarms, func(a ft.Alarm) bool { return a.Code == ft.AlarmDiffered }); got != step.want {
+			t.Errorf("%s: got an alarm: %v, want %v", step.name, got, step.want)
+		}
+	}
+	v := w.view()
+	if a, no := VerifyNow(w.now, &v, "web", func(string) bool { return false }); no != nil || !a.Order.Began.After(at(4)) {
+		t.Errorf("got %+v, %v; want it to begin after the last, whose leader's clock was ahead", a, no)
+	}
+}

@@ -1,0 +1,67 @@
+package qmp
+
+import "context"
+
+// The commands for a point-in-time view of a node, and for a guest that boots from it.
+
+// Scratch is a node for a file whose content matters only while the process lives, so it is never flushed.
+type Scratch struct{ Name, File string }
+
+func (n Scratch) options() object {
+	return object{"driver": "file", "node-name": n.Name, "filename": n.File, "cache": object{"no-flush": true}}
+}
+
+// SnapshotAccess is a node that reads what a copy-before-write filter had when it was made. Writes to it fail.
+type SnapshotAccess struct{ Name, Of string }
+
+func (n SnapshotAccess) options() object {
+	return object{"driver": "snapshot-access", "node-name": n.Name, "file": n.Of}
+}
+
+// CopyBeforeWrite is the action that starts a job which copies nothing by itself. It puts a filter of this name above the source,
+// which copies each block to the target before it is first overwritten.
+func (j Copy) CopyBeforeWrite(filter string) Action {
+	args := j.args()
+	args["sync"], args["filter-node-name"] = "none", filter
+	return Action{"blockdev-backup", args}
+}
+
+// InOrder is Backup for a whole node, with one request at a time.
+func (j Copy) InOrder() Action {
+	a := j.Backup("")
+	a.args["x-perf"] = object{"max-workers": 1}
+	return a
+}
+
+// CreateFile starts a job that makes an empty sparse file, also in place of an existing one.
+func (c Client) CreateFile(ctx context.Context, job, file string, bytes uint64) error {
+	return c.run(ctx, "blockdev-create", object{"job-id": job, "options": object{"driver": "file", "filename": file, "size": bytes}})
+}
+
+// BlockExportDel begins to end an export, and its connections.
+func (c Client) BlockExportDel(ctx context.Context, id string) error {
+	return c.run(ctx, "block-export-del", object{"id": id, "mode": "hard"})
+}
+
+// AddOverlay makes a qcow2 file, and puts it above a node as another one. It gets the writes from then on.
+func (c Client) AddOverlay(ctx context.Context, node string, o Overlay) error {
+	return c.run(ctx, "blockdev-snapshot-sync", object{"node-name": node, "snapshot-file": o.File, "snapshot-node-name": o.Name, "format": "qcow2"})
+}
+
+// ChardevToRing makes a character device keep the last bytes that the guest writes to it: a power of two.
+func (c Client) ChardevToRing(ctx context.Context, id string, bytes int) error {
+	return c.run(ctx, "chardev-change", object{"id": id, "backend": object{"type": "ringbuf", "data": object{"size": bytes}}})
+}
+
+// RingRead takes up to this many bytes from such a device.
+func (c Client) RingRead(ctx context.Context, id string, bytes int) ([]byte, error) {
+	return query[[]byte](ctx, c, "ringbuf-read", object{"device": id, "size": bytes, "format": "base64"})
+}
+
+// Screendump writes the guest's screen to a file, as PPM.
+func (c Client) Screendump(ctx context.Context, file string) error {
+	return c.run(ctx, "screendump", object{"filename": file})
+}
+
+// SystemReset resets the guest's machine.
+func (c Client) SystemReset(ctx context.Context) error { return c.run(ctx, "system_reset", nil) }

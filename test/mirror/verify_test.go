@@ -1,0 +1,94 @@
+//go:build lab
+
+package mirror
+
+import (
+	"context"
+	"errors"
+	"os"
+	"testing"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/protect/mirror/proof"
+)
+
+// comparison starts a verification. Its figures are in is.
+func (p *pair) comparison(bandwidth int64, is *ft.Verification) *proof.Comparison {
+	p.Helper()
+	c := &proof.Comparison{
+		QEMU: p.q, Relay: p.relay.Control.(proof.Relay), Generation: p.away.Generation, Bandwidth: bandwidth,
+		Sums: func(ctx context.Context, _ ft.HostID, export string, offset, length int64) ([]byte, error) {
+			return mirror.Exports{Address: p.away.Address}.Sums(ctx, p.away.Port, export, offset, length)
+		},
+		Tell: func(now ft.Verification) { *is = now },
+	}
+	p.must(c.Start(p.Context(), uuid, p.disks))
+	return c
+}
+
+// verify carries a whole verification out.
+func (p *pair) verify() (is ft.Verification) {
+	p.Helper()
+	p.must(p.comparison(1<<30, &is).Await(p.Context()))
+	p.must(datapath.EndCheck(p.Context(), p.q))
+	return is
+}
+
+// damage changes a byte of a raw image behind the back of its QEMU.
+func (p *pair) damage(image string, offset int64) {
+	p.Helper()
+	f, err := os.OpenFile(image, os.O_WRONLY, 0)
+	p.must(err)
+	_, err = f.WriteAt([]byte{0xa5}, offset)
+	p.must(errors.Join(err, f.Close()))
+}
+
+// The writer keeps sixteen writes in flight, all in the first MiB. None of them counts as a difference, and none is overwritten.
+func TestAVerificationUnderLoad(t *testing.T) {
+	t.Parallel()
+	p := loaded(t)
+	p.protect(p.create("b", diskBytes), 0)
+	for n := range 40 {
+		want := uint64(0)
+		if n%8 == 0 {
+			p.damage(p.away.image, diskBytes-1-int64(n)*100_000)
+			want = sectorBytes
+		}
+		if is := p.verify(); is.DifferentBytes != want || is.DoneBytes != diskBytes || is.ReadBytes > 2<<20 || is.SentBytes > 2<<20 {
+			t.Fatalf("round %d: %+v: want %d bytes that differ, and no hole read or sent", n, is, want)
+		}
+	}
+	p.inSync()
+}
+
+// A real guest writes on each kind of device, also in an I/O thread. A verification that is ended leaves nothing behind.
+func TestAVerificationOnEachDevice(t *testing.T) {
+	t.Parallel()
+	for _, d := range devices {
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel()
+			p, ctx := newPair(t), t.Context()
+			p.bootGuest(d.args...)
+			p.must(p.insert(ctx))
+			p.protect(p.create("b", guestBytes), 0)
+			c := p.comparison(1<<20, new(ft.Verification))
+			p.guestWrites()
+			p.must(datapath.EndResync(ctx, p.q, 0))
+			if err := c.Await(ctx); !errors.Is(err, datapath.ErrCheckEnded) {
+				t.Errorf("after the end of all resyncs: %v", err)
+			}
+			p.damage(p.away.image, guestBytes-1)
+			if is := p.verify(); is.DifferentBytes != sectorBytes || p.here.pauses > 0 {
+				t.Errorf("%+v, and %d pauses: want one sector, and none", is, p.here.pauses)
+			}
+			p.guestWrites()
+			p.must(p.q.Stop(ctx))
+			p.equal(p.here.image, p.away.image)
+			p.release()
+			p.must(datapath.Remove(ctx, p.q, p.disks))
+			p.isPlain(libvirts)
+		})
+	}
+}
