@@ -19,9 +19,9 @@ type proofs struct {
 }
 
 // giveWay ends a test boot, because the guest of a pair comes to this host.
-func (p proofs) giveWay(pair string) {
+func (p proofs) giveWay(ctx context.Context, pair string) {
 	if p.booter != nil {
-		p.booter.GiveWay(pair)
+		p.booter.GiveWay(ctx, pair)
 	}
 }
 

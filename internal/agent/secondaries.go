@@ -127,7 +127,7 @@ func (b *guestAPI) PromoteSecondary(ctx context.Context, peer ft.HostID, r wire.
 	if err != nil {
 		return err
 	}
-	b.proofs().giveWay(r.Pair)
+	b.proofs().giveWay(ctx, r.Pair)
 	defer time.AfterFunc(protect.UnblockAfter, func() { b.protection.unblock(r) }).Stop()
 	return h.Promote(ctx, r, granted)
 }
@@ -179,7 +179,7 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 		return wire.SwitchoverTarget{}, err
 	}
 	if !r.Sent { // the guest is not paused yet
-		b.proofs().giveWay(r.Pair)
+		b.proofs().giveWay(ctx, r.Pair)
 	}
 	there, err := d.ReceiveGuest(ctx, r)
 	if r.Back != nil && err == nil {

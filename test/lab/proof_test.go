@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -314,4 +315,14 @@ func (p *proven) isScheduled(t *testing.T) {
 		return nil
 	})
 	p.copied(t, upgradedName, p.replica)
+}
+
+// oneTestBoot lets the rows of TestTakeover take turns: they share their hosts.
+var oneTestBoot sync.Mutex
+
+// prove is an event of TestTakeover.
+func (r *row) prove() error {
+	oneTestBoot.Lock()
+	defer oneTestBoot.Unlock()
+	return errors.Join(typed("drill", "pair", r.name, "--wait", "1s", "--dir", dir), typed("verify", r.name))
 }

@@ -30,6 +30,7 @@ var events = []event{
 	{name: "resize", do: (*row).resize},
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
 	{name: "commit", do: (*row).commit},
+	{name: "proof", do: (*row).prove},
 }
 
 func (r *row) writable() []*model {

@@ -60,6 +60,23 @@ func BenchmarkFio(b *testing.B) {
 		}
 		b.Log(table)
 	})
+	b.Run("verify", func(b *testing.B) {
+		p := on()
+		uri := p.mirroredLarge()
+		table := "\n| 4 KiB, random | Queue depth | Mirrored, IOPS | During a verification at 50 MiB/s |\n| --- | --- | --- | --- |\n"
+		for _, l := range loads[2:] {
+			var all [][]float64
+			for range *rounds {
+				alone := l.once(b, library, uri)
+				end := p.verifying(50 << 20)
+				all = append(all, []float64{alone, l.once(b, library, uri)})
+				end()
+			}
+			share := medianOf(all, func(iops []float64) float64 { return iops[1] / iops[0] })
+			table += fmt.Sprintf("| %s | %d | %.0f | %.2f |\n", l.name, l.depth, medianOf(all, func(iops []float64) float64 { return iops[0] }), share)
+		}
+		b.Log(table)
+	})
 	b.Run("hop", func(b *testing.B) {
 		p := on()
 		direct, relayed := p.hop()
@@ -86,15 +103,19 @@ func (l load) measure(b *testing.B, library string, uris []string) (all [][]floa
 	for range *rounds {
 		var round []float64
 		for _, uri := range uris {
-			iops, err := fio(b.Context(), library, library+".result", append(strings.Fields(l.args), "--uri="+uri, fmt.Sprint("--iodepth=", l.depth)))
-			if err != nil {
-				b.Fatal(err)
-			}
-			round = append(round, iops)
+			round = append(round, l.once(b, library, uri))
 		}
 		all = append(all, round)
 	}
 	return all
+}
+
+func (l load) once(b *testing.B, library, uri string) float64 {
+	iops, err := fio(b.Context(), library, library+".result", append(strings.Fields(l.args), "--uri="+uri, fmt.Sprint("--iodepth=", l.depth)))
+	if err != nil {
+		b.Fatal(err)
+	}
+	return iops
 }
 
 // full makes an image without holes.

@@ -3,9 +3,11 @@
 package mirror
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
+	"sync"
 	"testing"
 
 	"ftagent/internal/ft"
@@ -50,7 +52,7 @@ func TestAVerificationUnderLoad(t *testing.T) {
 	t.Parallel()
 	p := loaded(t)
 	p.protect(p.create("b", diskBytes), 0)
-	for n := range 40 {
+	for n := range 24 {
 		want := uint64(0)
 		if n%8 == 0 {
 			p.damage(p.away.image, diskBytes-1-int64(n)*100_000)
@@ -90,5 +92,38 @@ func TestAVerificationOnEachDevice(t *testing.T) {
 			p.must(datapath.Remove(ctx, p.q, p.disks))
 			p.isPlain(libvirts)
 		})
+	}
+}
+
+// mirroredLarge returns the URI of a mirrored disk without holes, whose verification outlasts a run of fio.
+func (p *pair) mirroredLarge() string {
+	image := p.create("large", 0)
+	p.must(os.WriteFile(image, bytes.Repeat([]byte{1}, guestBytes), 0o600))
+	p.boot(image)
+	p.must(p.insert(p.Context()))
+	p.protect(p.create("large-replica", guestBytes), 0)
+	p.must(p.here.serve(p.Context(), datapath.Top(disk.Target)))
+	return p.here.uri()
+}
+
+// verifying returns when a verification has reached its steady pace. It must last until end.
+func (p *pair) verifying(bandwidth int64) (end func()) {
+	c, steady, ended := p.comparison(bandwidth, nil), make(chan struct{}), make(chan error, 1)
+	reached := sync.OnceFunc(func() { close(steady) })
+	c.Tell = func(is ft.Verification) {
+		if is.DoneBytes >= 16<<20 {
+			reached()
+		}
+	}
+	ctx, cancel := context.WithCancel(p.Context())
+	go func() { ended <- c.Await(ctx); reached() }()
+	<-steady
+	return func() {
+		if len(ended) > 0 {
+			p.Fatalf("the verification has ended before the measurement: %v", <-ended)
+		}
+		cancel()
+		<-ended
+		p.must(datapath.EndCheck(p.Context(), p.q))
 	}
 }

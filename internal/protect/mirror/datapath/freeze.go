@@ -12,7 +12,8 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// A replica's QEMU can offer its images as they were at one instant, while the relay goes on writing to them. DESIGN.md has the graph.
+// A replica's QEMU can offer its images as they were at one instant, while the relay goes on writing to them.
+// ../proof/DESIGN.md has the graph.
 
 // The prefixes of what a frozen image has in QEMU. The disk's name follows.
 const (
@@ -128,6 +129,12 @@ func IsFrozen(ctx context.Context, q protect.QEMU, disk string) (bool, error) {
 	jobs, err := q.QueryJobs(ctx) // a new libvirtd cancels jobs that it does not know
 	j, there := find(jobs, freeze+disk)
 	return there && j.Status != qmp.JobConcluded, err
+}
+
+// HasView reports whether Thaw has something to do.
+func HasView(ctx context.Context, q protect.QEMU) (bool, error) {
+	g, err := q.Graph(ctx)
+	return slices.ContainsFunc(g.Nodes, func(n qmp.Vertex) bool { return strings.HasPrefix(n.Name, scratch) }), err
 }
 
 // Thaw undoes Freeze, also a part of it. Nothing else may write to the images, or flush them, before.

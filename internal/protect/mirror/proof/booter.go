@@ -10,10 +10,12 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -46,7 +48,6 @@ type Booter struct {
 	newest wire.TestBoot
 	since  time.Time // when its guest was started
 	stop   context.CancelCauseFunc
-	gone   chan struct{} // closed when it has ended, and its guest is removed
 }
 
 // NewBooter starts nothing.
@@ -107,7 +108,7 @@ func (b *Booter) begin(ctx context.Context, g ft.Guest, o wire.TestBootOrder) er
 	}
 	t := &testBoot{Booter: b, order: o, uuid: TestUUID(h.Host), result: wire.TestBoot{Pair: o.Pair, Host: h.Host, Domain: "ftagent-test-" + o.Pair}}
 	cancel, stop := context.WithCancelCause(context.Background())
-	b.newest, b.since, b.stop, b.gone = t.result, time.Time{}, stop, make(chan struct{})
+	b.newest, b.since, b.stop = t.result, time.Time{}, stop
 	b.newest.Result = wire.TestBootRunning
 	b.next <- work{uuid: o.UUID, cancel: cancel, do: t.run, ended: func(err error) { b.ended(t.result, err) }}
 	return nil
@@ -144,25 +145,24 @@ func (b *Booter) ended(is wire.TestBoot, err error) {
 	defer b.mu.Unlock()
 	b.newest = is
 	b.stop(nil)
-	close(b.gone)
 }
 
 // giveWayWithin is how long a guest that comes to this host waits for the memory of a test guest. It is not needed as a rule.
 const giveWayWithin = 2 * time.Second
 
 // GiveWay ends the test boot that runs, because the guest of a pair comes to this host.
-func (b *Booter) GiveWay(pair string) {
+func (b *Booter) GiveWay(ctx context.Context, pair string) {
 	b.mu.Lock()
-	runs, stop, gone := b.newest.Result == wire.TestBootRunning, b.stop, b.gone
+	runs, stop := b.newest.Result == wire.TestBootRunning, b.stop
 	b.mu.Unlock()
 	if !runs {
 		return
 	}
-	stop(fmt.Errorf("it has given way to %s, which comes to %s", pair, b.o.Replicas.Host))
-	select {
-	case <-gone:
-	case <-time.After(giveWayWithin):
-	}
+	h := b.o.Replicas
+	stop(fmt.Errorf("it has given way to %s, which comes to %s", pair, h.Host))
+	ctx, cancel := clock.WithTimeout(ctx, giveWayWithin)
+	defer cancel()
+	_ = h.Hypervisor.Destroy(ctx, TestUUID(h.Host)) // the sweep repeats it
 }
 
 // replicas returns the test guest and the replicas of this host.
@@ -199,7 +199,32 @@ func (b *Booter) thaw(ctx context.Context, uuid string) error {
 	if err := protect.CheckMonitor(ctx, h.Hypervisor, uuid); err != nil {
 		return err
 	}
-	return h.Locked(ctx, uuid, func(ctx context.Context) error {
-		return h.WithMonitor(ctx, uuid, func(m protect.Monitor) error { return datapath.Thaw(ctx, protect.On(m)) })
+	return h.WithMonitor(ctx, uuid, func(m protect.Monitor) error {
+		q := protect.On(m)
+		if has, err := datapath.HasView(ctx, q); err != nil || !has {
+			return err
+		}
+		return b.whileHeard(ctx, uuid, q, func(ctx context.Context) error { return datapath.Thaw(ctx, q) })
 	})
+}
+
+// whileHeard changes the graph of a locked replica right after a beat of its guest. QEMU first waits for the relay's requests, and
+// would wait for ever for the rest of one whose host has died. It could then not take the guest over.
+func (b *Booter) whileHeard(ctx context.Context, uuid string, q protect.QEMU, change func(context.Context) error) error {
+	h := b.o.Replicas
+	_, err := h.Beats(ctx, uuid, q.Monitor) // those up to now
+	for began := clock.Now(ctx); err == nil; {
+		var last mirror.Beats
+		if err = clock.Sleep(ctx, relay.BeatEvery/5); err != nil {
+			break
+		}
+		waited := clock.Now(ctx).Sub(began)
+		switch last, err = h.Beats(ctx, uuid, q.Monitor); {
+		case err == nil && last.Since < waited:
+			return h.Locked(ctx, uuid, change)
+		case waited > relay.SilentAfter:
+			return errors.New("the guest's host is silent")
+		}
+	}
+	return err
 }

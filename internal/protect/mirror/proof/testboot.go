@@ -55,7 +55,8 @@ func (t *testBoot) run(ctx context.Context) error {
 	}
 	var spec wire.TestGuest
 	tpm := ""
-	if err := h.Locked(ctx, t.order.UUID, func(ctx context.Context) (err error) { spec, tpm, err = t.freeze(ctx); return err }); err != nil {
+	freeze := func(ctx context.Context) (err error) { spec, tpm, err = t.freeze(ctx); return err }
+	if err := t.whileHeard(ctx, t.order.UUID, t.replica, freeze); err != nil {
 		return fmt.Errorf("the view of the replica: %w", err)
 	}
 	hasAgent, err := t.o.Libvirt.StartTestGuest(context.WithoutCancel(ctx), spec) // otherwise it might start after the sweep
