@@ -46,6 +46,17 @@ var commands = []struct {
 }{
 	{method: "Stop", want: `stop`},
 	{method: "Cont", want: `cont`},
+	{method: "SystemReset", want: `system_reset`},
+	{method: "Screendump", args: list{"/f"}, want: `screendump {"filename":"/f"}`},
+	{method: "BlockExportDel", args: list{"e"}, want: `block-export-del {"id":"e","mode":"hard"}`},
+	{method: "CreateFile", args: list{"j", "/f", uint64(512)}, want: `blockdev-create {"job-id":"j","options":{"driver":"file","filename":"/f","size":512}}`},
+	{
+		method: "AddOverlay", args: list{"n", qmp.Overlay{Name: "o", File: "/f"}},
+		want: `blockdev-snapshot-sync {"format":"qcow2","node-name":"n","snapshot-file":"/f","snapshot-node-name":"o"}`,
+	},
+	{method: "ChardevToRing", args: list{"c", 8}, want: `chardev-change {"backend":{"data":{"size":8},"type":"ringbuf"},"id":"c"}`},
+	{method: "RingRead", args: list{"c", 8}, want: `ringbuf-read {"device":"c","format":"base64","size":8}`, answer: `"AQI="`, result: `[1 2]`},
+	{method: "AuthzSubjects", args: list{"a"}, want: `qom-get {"path":"/objects/a","property":"identity"}`, answer: `"CN=b"`, result: `[CN=b]`},
 	{method: "SystemPowerdown", want: `system_powerdown`},
 	{method: "AnnounceSelf", want: `announce-self {"initial":50,"max":550,"rounds":5,"step":100}`},
 	{method: "QueryVersion", want: `query-version`, answer: `{"qemu":{"major":9,"minor":2,"micro":1},"package":""}`, result: `9002001`},

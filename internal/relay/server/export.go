@@ -26,6 +26,9 @@ type export struct {
 	missed *backlog
 }
 
+// isDisk reports whether it is the guest that writes to the export.
+func (e *export) isDisk() bool { return e.to == nil && e.check == nil }
+
 // session is one connection of QEMU. It counts only while it is that of its export.
 type session struct {
 	conn *nbd.Conn
@@ -60,7 +63,7 @@ func (e *export) serve(ctx context.Context, conn *nbd.Conn) {
 	if e.session != s {
 		return
 	}
-	if e.hangUp(); errors.Is(err, errParted) && e.to == nil {
+	if e.hangUp(); errors.Is(err, errParted) && e.isDisk() {
 		g.part(e)
 	}
 }
@@ -151,7 +154,7 @@ func (e *export) answer(s *session, q *request) {
 		return
 	}
 	c := &e.guest.counters
-	if e.to == nil && e.check == nil && q.changes() {
+	if e.isDisk() && q.changes() {
 		q.errno = 0
 		c.Writes++
 		c.Bytes += uint64(q.bytes())
