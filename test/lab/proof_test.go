@@ -205,16 +205,19 @@ func TestTheReplicaIsProven(t *testing.T) {
 		{"UEFI and a TPM", p.hasFirmware},
 		{"the schedule", p.isScheduled},
 	} {
-		t.Run(step.name, step.do)
+		if !t.Run(step.name, step.do) {
+			return
+		}
 	}
 	if now := p.line(t, upgradedName).Protection; now.Generation != generation || now.State != ft.ProtectionProtected {
 		t.Fatalf("%+v: want the replica of generation %d", now, generation)
 	}
 	t.Run("a failover", func(t *testing.T) {
-		p.write(t, p.host)
+		p.io(t, p.host, "write -P 7 1M 1M", "flush")
 		booting := p.booting(t, upgradedName)
 		lab(t, "crash", string(p.host))
 		p.startsOnReplica(t, time.Now())
+		p.io(t, p.replica, "read -P 7 1M 1M")
 		ends(t, booting, "has given way")
 		p.hasTestGuest(t, false)
 	})
@@ -256,7 +259,7 @@ func (p *proven) losesItsAgents(t *testing.T) {
 	for _, action := range []string{"kill", "start"} {
 		lab(t, "agent", string(p.host), action)
 		lab(t, "agent", string(p.replica), action)
-		p.write(t, p.host)
+		p.io(t, p.host, "write -P 6 1M 1M", "flush") // with "write -z", QEMU 7.2 would abort in an I/O thread
 	}
 	p.hasTestGuest(t, false)
 	p.hasJob(t, p.replica, false)
