@@ -53,6 +53,9 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	if no != nil {
 		return ft.Verification{}, no
 	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return ft.Verification{}, err
+	}
 	a.Order.Stop = r.Stop
 	is, err := l.peers.Verify(ctx, a.At, a.Order)
 	if err != nil {
@@ -91,6 +94,9 @@ func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.Te
 	p, ref, no := leader.Provable(&v, r.Pair)
 	if no != nil {
 		return wire.TestBoot{}, no
+	}
+	if err := api.StopDryRun(ctx); err != nil {
+		return wire.TestBoot{}, err
 	}
 	is, err := l.peers.TestBoot(ctx, p.Secondary.Host, wire.TestBootOrder{SecondaryRef: ref, Wait: time.Duration(r.WaitS) * time.Second})
 	if err != nil {

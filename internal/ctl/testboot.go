@@ -19,9 +19,8 @@ import (
 // testBoot is what "drill pair" does for a mirrored guest.
 type testBoot struct {
 	*app
-	wait   time.Duration
-	dir    string
-	reason string
+	wait time.Duration
+	dir  string
 }
 
 type testBootAnswer struct {
@@ -46,6 +45,9 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairLine) error {
 	if is, err := os.Stat(t.dir); err != nil || !is.IsDir() {
 		return exit.New(exit.Usage, fmt.Sprintf("--dir %q: no such directory", t.dir), "")
 	}
+	if err := t.tryOut(ctx, errorOf(cl.StartTestBoot, wire.TestBootRequest{Pair: p.Name, WaitS: int64(t.wait / time.Second)})); err != nil {
+		return err
+	}
 	if p.Secondary == nil {
 		return exit.New(exit.Refused, fmt.Sprintf("no test boot of %s: it has no replica", name), "a drill needs a protected guest: see ftctl status")
 	}
@@ -53,7 +55,7 @@ func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairLine) error {
 	if t.dry {
 		return t.Result(testBootAnswer{Version: 1, TestBoot: wire.TestBoot{Pair: p.Name, Host: p.Secondary.Host}}, ui.DryRun)
 	}
-	is, err := t.runner(cl).TestBoot(ctx, p.Name, t.wait, t.reason)
+	is, err := t.runner(cl).TestBoot(ctx, p.Name, t.wait, t.target.Reason)
 	if err != nil {
 		return err
 	}

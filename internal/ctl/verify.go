@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -34,7 +35,6 @@ type verifiedAnswer struct {
 type verify struct {
 	*app
 	all, stop bool
-	reason    string
 }
 
 func (a *app) verifyCommand() *cobra.Command {
@@ -51,9 +51,7 @@ func (a *app) verifyCommand() *cobra.Command {
 	c.Flags().SortFlags = false
 	c.Flags().BoolVar(&v.all, "all", false, "verify all mirrored guests")
 	c.Flags().BoolVar(&v.stop, "stop", false, "end the verifications that run")
-	a.yesFlag(c)
-	a.dryFlag(c)
-	c.Flags().StringVar(&v.reason, "reason", "", "`WHY`, shown in the audit")
+	a.changeFlags(c)
 	return a.online(c, func(ctx context.Context, cl Cluster, args []string) error {
 		if v.all && len(args) > 0 {
 			return usage(c, "--all takes no arguments: %q", args[0])
@@ -74,8 +72,7 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 	case len(all) == 0:
 		return v.Result(verifiedAnswer{1, all}, "nothing to do: no mirrored guest has disks of its own")
 	case v.dry:
-		v.Show(func(p *ui.Page) { p.WouldVerify(pairs, v.stop) })
-		return v.Result(verifiedAnswer{1, all}, ui.DryRun)
+		return v.tryAll(ctx, cl, all)
 	case v.stop:
 		return v.stopAll(ctx, cl, all)
 	case v.all:
@@ -83,7 +80,7 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 			return err
 		}
 	}
-	if err := v.runner(cl).Verify(ctx, all, v.reason); err != nil {
+	if err := v.runner(cl).Verify(ctx, all, v.target.Reason); err != nil {
 		return err
 	}
 	if !v.all && all[0].Err() != nil {
@@ -117,9 +114,25 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 	return slices.DeleteFunc(pairs, func(p ft.PairLine) bool { return v.stop && (p.Protection == nil || !p.Protection.Verifying.Running()) }), nil
 }
 
+// tryAll is the dry run. A guest whose host is busy would only wait.
+func (v *verify) tryAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
+	for i := range all {
+		err := v.tryOut(ctx, errorOf(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Stop: v.stop}))
+		switch no, refused := errors.AsType[*ft.Refusal](err); {
+		case err == nil || refused && no.Code == ft.RefusedBusy:
+		case !v.all:
+			return err
+		default:
+			all[i].Refused = err.Error()
+		}
+	}
+	v.Show(func(p *ui.Page) { p.WouldVerify(all, v.stop) })
+	return v.Result(verifiedAnswer{1, all}, ui.DryRun)
+}
+
 func (v *verify) stopAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
 	for i := range all {
-		is, err := cl.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: v.runner(cl).By, Reason: v.reason})
+		is, err := cl.Verify(ctx, wire.VerifyRequest{Pair: all[i].Pair, Stop: true, By: v.runner(cl).By, Reason: v.target.Reason})
 		if err != nil {
 			return err
 		}

@@ -8,15 +8,15 @@ import (
 )
 
 // WouldVerify lists the guests whose verifications would begin, or be stopped.
-func (p *Page) WouldVerify(pairs []ft.PairLine, stop bool) {
-	for _, pair := range pairs {
-		switch x, name := pair.Protection, workflow.NameOf(pair); {
+func (p *Page) WouldVerify(all []workflow.Verified, stop bool) {
+	for _, g := range all {
+		switch {
+		case g.Refused != "":
+			p.Parf(0, "%s would not be verified: %s", g.Guest, g.Refused)
 		case stop:
-			p.Linef("the verification of %s would be stopped", name)
-		case !pair.Mechanism.Has(ft.DiskReplica) || x == nil || x.State != ft.ProtectionProtected || pair.Secondary == nil:
-			p.Linef("%s would not be verified: it has no replica in sync", name)
+			p.Linef("the verification of %s would be stopped", g.Guest)
 		default:
-			p.Linef("%s would be compared with its replica on %s", name, pair.Secondary.Host)
+			p.Linef("%s would be compared with its replica", g.Guest)
 		}
 	}
 }
