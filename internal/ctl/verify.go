@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -118,8 +117,8 @@ func (v *verify) pairs(ctx context.Context, cl Cluster, args []string) ([]ft.Pai
 func (v *verify) tryAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
 	for i := range all {
 		err := v.tryOut(ctx, errorOf(cl.Verify, wire.VerifyRequest{Pair: all[i].Pair, Stop: v.stop}))
-		switch no, refused := errors.AsType[*ft.Refusal](err); {
-		case err == nil || refused && no.Code == ft.RefusedBusy:
+		switch {
+		case err == nil || workflow.Busy(err):
 		case !v.all:
 			return err
 		default:

@@ -118,7 +118,7 @@ func (r *Runner) beginVerifications(ctx context.Context, s ft.Status, all []Veri
 			v.Verification, v.seen = &is, time.Now()
 			take(p)
 			r.Report.Say("%s is compared with its replica", v.Guest)
-		case !busy(err):
+		case !Busy(err):
 			v.err, v.Refused = err, err.Error()
 		}
 	}

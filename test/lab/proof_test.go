@@ -68,7 +68,9 @@ func (p *proven) start(t *testing.T, name, elements string) {
 	t.Helper()
 	definition := `<domain type="qemu"><name>` + name + `</name><memory unit="MiB">32</memory><features><acpi/></features>` + elements + `</domain>`
 	lab(t, "exec", string(p.host), "sh", "-ec", `virsh -q pool-refresh default; echo "$1" >/run/$0.xml; virsh -q define /run/$0.xml; virsh -q start $0`, name, definition)
-	p.ftctl(t, "protect", name, "--kind", "mirror", "--to", string(p.replica), "--yes")
+	protect := []string{"protect", name, "--kind", "mirror", "--to", string(p.replica), "--yes"}
+	eventually(t, time.Minute, "the leader sees "+name, func() error { return typed(append(protect, "--dry-run")...) })
+	p.ftctl(t, protect...)
 	p.copied(t, name, p.replica)
 }
 
