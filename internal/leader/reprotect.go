@@ -83,7 +83,7 @@ func (d *decision) waitsFor(pair string, w Wish, held string) (string, time.Time
 	rebuild := w.AwaySince.Add(d.state.Settings.Reprotect.RebuildAfter)
 	switch {
 	case d.inRun(pair):
-		return cmp.Or(held, "it waits for its turn in plan "+d.run.Plan.ID), time.Time{}
+		return cmp.Or(held, "it gets a secondary in plan "+d.run.Plan.ID), time.Time{}
 	case !w.AwaySince.IsZero() && d.now.Before(rebuild):
 		return fmt.Sprintf("it waits for %s until %s, and then gets a replica on another host", d.awaited(pair), d.clock(rebuild)), rebuild
 	case held != "":

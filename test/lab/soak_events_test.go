@@ -34,6 +34,11 @@ var soakEvents = []soakEvent{
 	{"replica's QEMU is killed", func(s *soak, w *soakGuest) { s.killQEMU(w.replica, w) }},
 	{"owner shuts down and starts", ownerRestarts},
 	{"trim", trims},
+	{"guest's own disk fails", ownDiskFails},
+	{"verify", func(s *soak, w *soakGuest) { s.must("verify "+w.name, typed("verify", w.name)) }}, // it fails if anything differs
+	{"test boot", func(s *soak, w *soakGuest) {
+		s.must("test boot of "+w.name, typed("drill", "pair", w.name, "--wait", "3s", "--dir", s.t.TempDir()))
+	}},
 	{"switch", func(s *soak, w *soakGuest) { s.must("switch "+w.name, typed("switch", w.name, "--yes")) }},
 }
 
@@ -112,4 +117,17 @@ func trims(s *soak, w *soakGuest) {
 		err = errors.New(out)
 	}
 	s.must("trim "+w.name, err)
+}
+
+// ownDiskFails limits the size of the files that the guest's QEMU may write to less than the first data in its image.
+func ownDiskFails(s *soak, w *soakGuest) {
+	lab(s.t, "exec", string(w.host), "sh", "-ec", "p=$(cat /run/libvirt/qemu/"+w.name+".pid); "+
+		"setpriv --reuid $(stat -c %u /proc/$p) --regid $(stat -c %g /proc/$p) --clear-groups prlimit --pid $p --fsize=300000")
+	s.must(w.name+" leaves its disk", soon(func() error {
+		l, err := w.pair()
+		if err == nil && l.Primary.Host == w.host {
+			err = fmt.Errorf("it is still on %s: %+v", w.host, *l.Protection)
+		}
+		return err
+	}))
 }

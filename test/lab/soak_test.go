@@ -60,7 +60,8 @@ func TestSoak(t *testing.T) {
 		if n%len(deck) == 0 { // so each happens about as often as the others
 			s.rng.Shuffle(len(deck), func(i, j int) { deck[i], deck[j] = deck[j], deck[i] })
 		}
-		s.happen(deck[n%len(deck)], s.guests[s.rng.IntN(len(s.guests))])
+		e := deck[n%len(deck)] // to one guest after the other: the leader gives up one that crashes too often
+		s.happen(e, s.guests[(seed+len(e.name)+len(s.took[e.name]))%len(s.guests)])
 	}
 	for _, w := range s.guests { // so that each reads back all that its last replica has
 		s.must("switch "+w.name, typed("switch", w.name, "--yes"))

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 
 	"ftagent/internal/ft"
@@ -66,6 +67,8 @@ func newSoakGuest(name string, at ft.HostID, bootSector string) (*soakGuest, err
 		return nil, err
 	}
 	doc, _ := plainXML(r) // it has no error
+	// With the default policy it would get the first error of a disk that fails.
+	doc = strings.Replace(doc, "<driver ", "<driver error_policy='stop' ", 1)
 	return w, errors.Join(r.define(doc), r.do([]string{"autostart", name}, []string{"start", name}))
 }
 
