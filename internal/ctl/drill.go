@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 )
 
@@ -111,6 +112,15 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 		return err
 	}
 	addOutages(v.Drills, &is)
+	var stranding []string
+	for i := range v.Drills {
+		if v.Drills[i].Stranded() > 0 {
+			stranding = append(stranding, v.Drills[i].Domains[0])
+		}
+	}
+	if len(stranding) > 0 {
+		v.NPlusOne, v.Why = false, append(v.Why, "guests stay down, for lack of a replica in sync or of a majority of voters, with the loss of "+phrase.SomeOf(stranding))
+	}
 	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
 }
 

@@ -8,7 +8,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"ftagent/internal/ctl/ui"
 	"ftagent/internal/ft"
+	"ftagent/internal/planner"
 )
 
 // cluster returns a status with n pairs, the first of them not compliant, in this many racks.
@@ -119,5 +121,20 @@ func TestStatusOfAHostThatIsBeingSwitchedOff(t *testing.T) {
 	c.status.Controls.SwitchOffs[0].Detail = "fence_x: no answer"
 	if got := ftctl(t.Context(), c, "status").stdout; !strings.Contains(got, line+"; it may be on: fence_x: no answer\n") {
 		t.Errorf("%s\nwant why it may be on", got)
+	}
+}
+
+// The places of the halves are not all: the verdict of a drill is no better than what it says of the guests.
+func TestADrillIsNoBetterThanItsGuests(t *testing.T) {
+	for want, o := range map[string]ft.Outage{
+		"NO SERVICE IS LOST":              {StartAgain: 1, Unpaired: new(0)},
+		"ONLY GUESTS IN NO PAIR ARE LOST": {StartAgain: 1, Unpaired: new(2)},
+		"SERVICE IS LOST":                 {StartAgain: 1, NoQuorum: true},
+	} {
+		v := planner.DrillResult{Summary: planner.DrillSummary{Pairs: 1, LosePrimary: 1}, Outage: &o}
+		var p ui.Page
+		if p.Drill(&v, &ft.FailoverTerms{}); !strings.Contains(p.String(), "\n"+want+"\n") || v.OK() == o.NoQuorum {
+			t.Errorf("%+v: OK is %v, want %q in\n%s", o, v.OK(), want, p.String())
+		}
 	}
 }

@@ -107,7 +107,21 @@ func (d *drill) groups(failed []int) (out []DrillGroup) {
 // OK reports whether no service is lost, every pair can be protected again, and enough members of each group
 // keep running, and whether that is sure.
 func (d *DrillResult) OK() bool {
-	return len(d.Unsure) == 0 && d.Summary.Lost == 0 && d.Summary.NotProtected == 0 && d.Summary.Unclear == 0 && len(d.Groups) == 0
+	return len(d.Unsure)+len(d.Groups) == 0 && d.Summary.Lost+d.Summary.NotProtected+d.Summary.Unclear+d.Stranded() == 0
+}
+
+// Stranded returns how many more pairs stay down than the places of their halves show, as far as Outage tells: their secondaries
+// could not take over, or no majority of voters is left.
+func (d *DrillResult) Stranded() int {
+	o := d.Outage
+	if o == nil {
+		return 0
+	}
+	n := max(0, o.Down-d.Summary.Lost)
+	if o.NoQuorum {
+		n += o.StartAgain + o.Continue + o.Promote + o.Paused
+	}
+	return n
 }
 
 // DrillSummary counts pairs.

@@ -27,7 +27,7 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	}
 	if s.Pairs == s.Unharmed {
 		if len(v.Groups) == 0 {
-			p.Parf(4, "%s: no pair has a half there", p.paint(styleGood, "NOTHING IS LOST"))
+			p.Parf(4, "%s: no pair has a half there", p.service(v, "NOTHING IS LOST"))
 		}
 		p.afterwards(v.Outage, f)
 		return
@@ -41,7 +41,7 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 		}
 		p.Parf(4, "%s: %s: %s", p.paint(styleLoud, "SERVICE IS LOST"), phrase.Count(s.Lost, "pair"), text)
 	} else {
-		p.Parf(4, "%s", p.paint(styleGood, "NO SERVICE IS LOST"))
+		p.Parf(4, "%s", p.service(v, "NO SERVICE IS LOST"))
 	}
 	p.Parf(4, "%s over to the secondary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair goes", "pairs go"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
 	p.afterwards(v.Outage, f)
@@ -54,6 +54,17 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	p.Parf(8, "    assumed: %s", v.Assumed)
 	p.Linef("")
 	p.drillPairs(v.Pairs)
+}
+
+// service returns the verdict of a drill in which no pair loses both halves. It is well only if no guest stays down either.
+func (p *Page) service(v *planner.DrillResult, well string) string {
+	switch o := v.Outage; {
+	case v.Stranded() > 0 || len(v.Groups) > 0:
+		return p.paint(styleLoud, "SERVICE IS LOST")
+	case o != nil && o.Unpaired != nil && *o.Unpaired > 0:
+		return p.paint(styleWarn, "ONLY GUESTS IN NO PAIR ARE LOST")
+	}
+	return p.paint(styleGood, well)
 }
 
 // missing says where more room would let all pairs be protected again.
