@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"time"
 )
@@ -51,7 +52,7 @@ func stay(ctx context.Context, s story, r *room, socket string) error {
 		return err
 	}
 	ftctl, err := beside("ftctl")
-	self, err2 := beside("demo")
+	self, err2 := os.Executable()
 	ln, err3 := net.Listen("unix", socket)
 	if err := errors.Join(err, err2, err3); err != nil {
 		return err
@@ -63,7 +64,7 @@ func stay(ctx context.Context, s story, r *room, socket string) error {
 	}
 	for {
 		conn, err := ln.Accept()
-		if ctx.Err() != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
 		if err != nil {

@@ -37,6 +37,7 @@ type room struct {
 	agents []*poweredAgent
 
 	switching sync.Mutex
+	asked     *poweredAgent // to which socket leads
 }
 
 func newRoom(dir string, sim *virtsim.Cluster) (r *room, err error) {
@@ -140,14 +141,15 @@ func hostFiles(paths ...string) (fstest.MapFS, error) {
 // socket returns a link to the socket of an agent that has power.
 func (r *room) socket() string { return r.file("ftagent.sock") }
 
+// pointSocket changes that link only if it must: an agent that has just started knows no leader yet.
 func (r *room) pointSocket() error {
-	for _, a := range slices.Backward(r.agents) {
-		if !a.off {
-			next := r.socket() + ".next"
-			return errors.Join(os.Symlink(a.config.API.Socket, next), os.Rename(next, r.socket()))
-		}
+	i := slices.IndexFunc(r.agents, func(a *poweredAgent) bool { return !a.off })
+	if i < 0 || r.asked != nil && !r.asked.off {
+		return nil
 	}
-	return nil
+	r.asked = r.agents[i]
+	next := r.socket() + ".next"
+	return errors.Join(os.Symlink(r.asked.config.API.Socket, next), os.Rename(next, r.socket()))
 }
 
 // power switches a host, or all hosts of rack=NAME, at the same moment. It returns when their agents have ended or started.
