@@ -57,7 +57,11 @@ func (b *guestAPI) mayProve(peer ft.HostID, term ft.Term, can bool) error {
 }
 
 func (b *guestAPI) noProofs() error {
-	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can neither verify nor boot a replica", b.Host)}
+	why := fmt.Sprintf("%s can neither verify nor boot a replica", b.Host)
+	if b.hypervisor.Driver() == "sim" {
+		why += ": its guests are simulated, and their disks have no bytes"
+	}
+	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}
 }
 
 // VerifyGuest begins or ends the verification of a guest of this host, for the leader.

@@ -85,6 +85,9 @@ func trySuggestions(t *testing.T, said string) {
 	if len(effects) > 0 {
 		t.Errorf("it does not suggest all of %q", effects)
 	}
+	if out, err := run("ftctl verify shop"); err == nil || !strings.Contains(out, "its guests are simulated") {
+		t.Errorf("ftctl status suggests what needs real disks: %v: %s", err, out)
+	}
 	if out, err := run("power off host-a && ftctl version"); err != nil {
 		t.Errorf("the host whose agent ftctl has asked is off: %v: %s", err, out)
 	}

@@ -67,7 +67,7 @@ func (r *room) close() { _ = r.page.Close() }
 
 func (r *room) file(name string) string { return filepath.Join(r.dir, name) }
 
-// settings are those of a new cluster, with two shorter times.
+// settings mirror guests and fail them over, as a new cluster does, but have two shorter times.
 const settings = `
 [host]
 name = %q
