@@ -53,7 +53,7 @@ func (d *decision) failoverComeback(j *evidence, p Verdict) ft.Comeback {
 	case p.Look != "":
 		is.Recovery, is.Detail = ft.RecoveryCheck, p.Look
 	case mode == FailoverAuto:
-		is.Detail = d.paused()
+		is.Detail = "the leader starts no guest while the cluster is paused"
 	}
 	return is
 }
