@@ -128,6 +128,10 @@ func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
 	f.Refused, f.Ended = e.Failover.Refused, e.At
 	w.Failover = &f
 	w.Count++
+	ev := failoverEvent(f)
+	if end == ft.EndSwapped && w.Diskless {
+		ev.Text = fmt.Sprintf("%s continues on %s without a restart, after its disk on %s has failed", f.Pair, f.To, f.From)
+	}
 	switch end {
 	case ft.EndPromoted:
 		l.outdate(&w, f.Generation, e.At)
@@ -140,7 +144,7 @@ func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
 	case ft.EndVoid, ft.EndOpen:
 	}
 	l.setRecord(w)
-	l.event(e, failoverEvent(f))
+	l.event(e, ev)
 }
 
 // servesOn makes the target of a failover the pair's host, and its source a former primary.

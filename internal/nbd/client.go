@@ -16,10 +16,13 @@ const defaultMaxLength = 32 << 20
 // When the connection is closed, or this process dies, the kernel drops what it has not sent yet. Otherwise a write that was given up
 // could arrive minutes later.
 func Dial(ctx context.Context, address, name string, config *tls.Config) (*Conn, error) {
-	return dial(ctx, address, name, config, false)
+	return dial(ctx, address, name, config, nil)
 }
 
-func dial(ctx context.Context, address, name string, config *tls.Config, structured bool) (*Conn, error) {
+// negotiation asks for further options of a connection, before its export is opened.
+type negotiation func(stream net.Conn, export string) error
+
+func dial(ctx context.Context, address, name string, config *tls.Config, more negotiation) (*Conn, error) {
 	socket, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
@@ -28,7 +31,7 @@ func dial(ctx context.Context, address, name string, config *tls.Config, structu
 	stop := context.AfterFunc(ctx, hangUp)
 	var c *Conn
 	if err = socket.(*net.TCPConn).SetLinger(0); err == nil {
-		c, err = open(socket, name, config, structured)
+		c, err = open(socket, name, config, more)
 	}
 	if !stop() {
 		err = ctx.Err()
@@ -42,10 +45,10 @@ func dial(ctx context.Context, address, name string, config *tls.Config, structu
 
 // Open makes a client's handshake. The caller limits the time, and closes the socket after an error.
 func Open(socket net.Conn, name string, config *tls.Config) (*Conn, error) {
-	return open(socket, name, config, false)
+	return open(socket, name, config, nil)
 }
 
-func open(socket net.Conn, name string, config *tls.Config, structured bool) (*Conn, error) {
+func open(socket net.Conn, name string, config *tls.Config, more negotiation) (*Conn, error) {
 	b, err := readBytes(socket, 18)
 	if err != nil {
 		return nil, err
@@ -63,8 +66,8 @@ func open(socket net.Conn, name string, config *tls.Config, structured bool) (*C
 		}
 		stream = tls.Client(socket, config)
 	}
-	if structured { // a server that refuses sends simple replies
-		if _, err := ask(stream, optStructured, nil); err != nil && !errors.Is(err, errRefused) {
+	if more != nil {
+		if err := more(stream, name); err != nil {
 			return nil, err
 		}
 	}
@@ -94,7 +97,7 @@ func ask(stream net.Conn, option uint32, data []byte) (infos [][]byte, err error
 			return nil, err
 		case kind == repAck:
 			return infos, nil
-		case kind != repInfo:
+		case kind != repInfo && kind != repContext:
 			return nil, fmt.Errorf("%w with error %d: %q", errRefused, kind&^repError, data)
 		}
 		infos = append(infos, data)

@@ -20,9 +20,11 @@ const (
 	optInfo       = 6
 	optGo         = 7
 	optStructured = 8
+	optSetContext = 10
 
 	repAck         = 1
 	repInfo        = 3
+	repContext     = 4
 	repError       = 1 << 31
 	repUnsupported = repError | 1
 	repInvalid     = repError | 3

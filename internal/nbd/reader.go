@@ -3,7 +3,9 @@ package nbd
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"net"
 )
 
 // Reader reads an export. It asks for structured replies, with which a server describes a hole instead of reading and sending it.
@@ -26,7 +28,12 @@ const (
 
 // DialReader is Dial for a Reader.
 func DialReader(ctx context.Context, address, name string, config *tls.Config) (*Reader, error) {
-	c, err := dial(ctx, address, name, config, true)
+	c, err := dial(ctx, address, name, config, func(stream net.Conn, _ string) error {
+		if _, err := ask(stream, optStructured, nil); !errors.Is(err, errRefused) { // a server that refuses sends simple replies
+			return err
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}

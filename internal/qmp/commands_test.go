@@ -239,6 +239,15 @@ var commands = []struct {
 	},
 	{method: "QueryBlockJobs", want: `query-block-jobs`, answer: `[{"device":"j","type":"commit","io-status":"ok"}]`, result: `[{ID:j Type:commit IOStatus:ok}]`},
 
+	{
+		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Bitmap: bitmap}},
+		want: `block-export-add {"bitmaps":[{"name":"b","node":"n"}],"id":"i","name":"e","node-name":"n","type":"nbd"}`,
+	},
+	{method: "BlockLatencyHistogramSet", args: list{"d", time.Second}, want: `block-latency-histogram-set {"boundaries-write":[1000000000],"id":"d"}`},
+	{
+		method: "QuerySlowWrites", args: list{"d", 20 * time.Nanosecond}, want: `query-blockstats`,
+		answer: `[{"qdev":"d","stats":{"wr_latency_histogram":{"boundaries":[10,20,30],"bins":[1,2,4,8]}}},{"qdev":"e"}]`, result: `12`,
+	},
 	{method: "Do", args: list{bitmap.AddWithGranularity(512)}, want: `block-dirty-bitmap-add {"granularity":512,"name":"b","node":"n"}`},
 	{method: "Do", args: list{bitmap.Merge(qmp.Bitmap{Node: "m", Name: "c"})}, want: `block-dirty-bitmap-merge {"bitmaps":[{"name":"c","node":"m"}],"node":"n","target":"b"}`},
 	{

@@ -86,12 +86,16 @@ type Export struct {
 	Node     string `json:"node-name"`
 	Name     string `json:"-"` // for which clients ask
 	Writable bool   `json:"-"`
+	Bitmap   Bitmap `json:"-"` // optional: clients may ask for it, also while it records. It cannot be removed meanwhile
 }
 
 // BlockExportAdd adds an export to the NBD server.
 func (c Client) BlockExportAdd(ctx context.Context, e Export) error {
 	args := object{"type": "nbd", "id": e.ID, "node-name": e.Node, "name": e.Name}
 	optional(args, "writable", e.Writable)
+	if e.Bitmap.Name != "" {
+		args["bitmaps"] = []object{e.Bitmap.args()}
+	}
 	return c.run(ctx, "block-export-add", args)
 }
 

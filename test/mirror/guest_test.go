@@ -50,7 +50,7 @@ func (p *pair) stats() qmp.BlockStats {
 	p.Helper()
 	all, err := p.q.QueryBlockstats(p.Context())
 	p.must(err)
-	if n := all[0].Stats.FailedWrites; n > 0 {
+	if n := all[0].Stats.FailedWrites; n > p.repeated {
 		p.Fatalf("%d writes of the guest have failed", n)
 	}
 	return all[0]

@@ -3,14 +3,18 @@
 package mirror
 
 import (
+	"errors"
 	"net"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 
 	"ftagent/internal/nbd"
+	"ftagent/internal/protect/mirror/datapath"
 )
 
-// A guest whose own disk is full gets the error that it would get without a replica. It can still read every acknowledged write,
+// Until it is rescued, a guest whose own disk is full gets the error that it would get without a replica. It can still read every acknowledged write,
 // and its replica has them, too.
 func TestItsOwnDiskFails(t *testing.T) {
 	t.Parallel()
@@ -39,4 +43,39 @@ func TestItsOwnDiskFails(t *testing.T) {
 		p.must(err)
 	}
 	p.must(p.writer.check(got))
+}
+
+// A real guest's disk fails for good, on each kind of device. The guest goes on from its replica, and sees no error.
+func TestItGoesOnFromItsReplica(t *testing.T) {
+	t.Parallel()
+	for _, device := range devices {
+		t.Run(device.name, func(t *testing.T) {
+			t.Parallel()
+			p, ctx, args := newPair(t), t.Context(), slices.Clone(device.args)
+			args[len(args)-1] += ",werror=stop"
+			fill, _ := p.smallDisk("small")
+			image := p.create("small/a", 0)
+			p.must(errors.Join(os.WriteFile(image, bootSector, 0o600), os.Truncate(image, guestBytes)))
+			p.boot(image, args...)
+			p.must(p.insert(ctx))
+			p.protect(p.create("b", guestBytes), 0)
+			p.must(p.q.Cont(ctx))
+			p.guestWrites()
+			fill()
+			p.until("the guest is paused", func() bool { return p.state().Fault != "" })
+			p.repeated = 1
+			p.must(p.relay.Rely(ctx, uuid, p.away.Generation))
+			for range 2 { // each may be repeated
+				p.must(datapath.Rescue(ctx, p.q, p.guest, p.disks))
+				p.must(p.q.Cont(ctx))
+				p.must(datapath.CloseStale(ctx, p.q, p.disks))
+				p.guestWrites()
+			}
+			if nodes, err := p.q.QueryNamedBlockNodes(ctx); err != nil || len(nodes) != 1 || p.state().State != datapath.Diskless {
+				t.Errorf("QEMU has %+v, %v: want only a connection to the relay", nodes, err)
+			}
+			p.must(p.q.Stop(ctx))
+			p.hasGuests(p.away.image)
+		})
+	}
 }

@@ -36,6 +36,8 @@ type pair struct {
 	away   *replica
 	writer *writer
 	folder string
+	// repeated is how many failed writes QEMU may count that it has repeated, unseen by the guest.
+	repeated int64
 }
 
 // newPair returns a pair that has only its relay so far.

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/datapath"
+	"ftagent/internal/protect/mirror/trim"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
 )
@@ -190,10 +191,13 @@ func (p *Primary) exportDisk(ctx context.Context, d datapath.Disk, disk, generat
 	return p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: compared + node, Node: node, Name: node, Writable: true})
 }
 
-// endCompare removes the exports and nodes of a comparison, also those of an earlier agent.
+// endCompare removes the exports and nodes of a comparison or a replay of discards, also those of an earlier agent.
 func (p *Primary) endCompare(ctx context.Context) error {
 	offered, err := p.QEMU.QueryBlockExports(ctx)
-	if err != nil || !slices.ContainsFunc(offered, func(e qmp.Export) bool { return strings.HasPrefix(e.ID, compared) }) {
+	ours := func(e qmp.Export) bool {
+		return strings.HasPrefix(e.ID, compared) || strings.HasPrefix(e.ID, trim.ExportIDs)
+	}
+	if err != nil || !slices.ContainsFunc(offered, ours) {
 		return err
 	}
 	if err := p.QEMU.NBDServerStop(ctx); err != nil { // ends the exports, too

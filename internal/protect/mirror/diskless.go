@@ -131,6 +131,10 @@ func (h *Replicas) endDiskless(ctx context.Context, g ft.Guest) error {
 	if err := h.prepareEnd(ctx, g); err != nil {
 		return err
 	}
+	if g.State.Active() {
+		// Otherwise it waits for its last flush, until libvirt kills it.
+		_ = h.WithMonitor(ctx, g.UUID, func(m protect.Monitor) error { return datapath.Sever(ctx, protect.On(m)) })
+	}
 	return h.Hypervisor.Destroy(ctx, g.UUID)
 }
 

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,7 +23,8 @@ type probe struct {
 
 	failed  string // which of the guest's own disks has failed a request, and how, until Tend has dealt with that
 	rescued bool   // the last Driver.Rescue has succeeded, with a replica that is sole
-	warned  string // why the last one has failed
+	warned  string // the last error of Tend
+	trims   trims
 }
 
 // NewProbe returns the probe of a guest or a replica.
@@ -63,23 +65,35 @@ func (w *probe) Event(ctx context.Context, _ protect.Session, e qmp.Event) (urge
 	return true
 }
 
-// Tend has a guest whose own disk has failed go on from its replica.
-func (w *probe) Tend(ctx context.Context, _ protect.Session) {
+// Tend has a guest whose own disk has failed go on from its replica, and frees what any other has discarded.
+func (w *probe) Tend(ctx context.Context, s protect.Session) {
 	r, latched := w.v.replica()
-	due := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError || r.Sole && !w.rescued
-	if !latched || !due || w.d.Engine == nil {
+	switch failed := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError; {
+	case w.d.Engine == nil || w.v.Role != ft.RolePrimary:
+	case latched && (failed || r.Sole && !w.rescued):
+		w.warn(w.rescue(ctx, r), "a disk has failed, and the guest cannot go on from its replica yet: trying again")
+	case !r.Sole:
 		w.failed = ""
-		return
+		w.warn(w.tendTrims(ctx, s), "blocks that the guest has discarded may stay allocated")
 	}
+}
+
+func (w *probe) rescue(ctx context.Context, r relay.Replica) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
 	err := w.d.Rescue(ctx, w.d.Lease(w.UUID), w.UUID, w.failed)
 	if w.rescued = err == nil && r.Sole; err == nil {
-		w.failed, w.warned = "", ""
-	} else if err.Error() != w.warned {
-		w.warned = err.Error()
-		w.Log.Warn().Err(err).Msg("a disk has failed, and the guest cannot go on from its replica yet: trying again")
+		w.failed = ""
 	}
+	return err
+}
+
+// warn logs an error of Tend, unless it is the same as the last time.
+func (w *probe) warn(err error, what string) {
+	if err != nil && err.Error() != w.warned {
+		w.Log.Warn().Err(err).Msg(what)
+	}
+	w.warned = fmt.Sprint(err)
 }
 
 func (w *probe) Poll(ctx context.Context, s protect.Session) error {

@@ -36,6 +36,9 @@ func nodesOf(disk string) []string {
 // Top names the node that the device of a relayed disk uses.
 func Top(disk string) string { return top + disk }
 
+// Both names the quorum of a relayed disk, which gets each write and no discard.
+func Both(disk string) string { return both + disk }
+
 // Local names the node from which a relayed disk can be read without the relay, whichever node libvirt has for it.
 func Local(disk string) string { return foot + disk }
 
@@ -67,8 +70,8 @@ type Disk struct {
 	Image string // libvirt's present node, unless it is Diskless
 	// Fault is why a request to it has paused the guest; empty: none has.
 	Fault string
+	Drive string // as QEMU names it
 
-	drive  string // as QEMU names it
 	device string // its path in the QOM tree
 	node   string // that the device uses
 }
@@ -111,7 +114,7 @@ func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, 
 			return nil, g, fmt.Errorf("QEMU has no disk %s (%s)", k.Device, k.Target)
 		}
 		b := drives[i]
-		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), drive: b.QDev, device: pathOf(b.QDev), node: b.Inserted.Name}
+		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), Drive: b.QDev, device: pathOf(b.QDev), node: b.Inserted.Name}
 		d.State, d.Image = stateOf(g, d.Name, d.node)
 		all = append(all, d)
 	}
