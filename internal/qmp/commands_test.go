@@ -153,7 +153,7 @@ var commands = []struct {
 		method: "BlockExportAdd", args: list{qmp.Export{ID: "i", Node: "n", Name: "e", Writable: true}},
 		want: `block-export-add {"id":"i","name":"e","node-name":"n","type":"nbd","writable":true}`,
 	},
-	{method: "QueryBlockExports", want: `query-block-exports`, answer: `[{"id":"i","node-name":"n"}]`, result: `[{ID:i Node:n Name: Writable:false}]`},
+	{method: "QueryBlockExports", want: `query-block-exports`, answer: `[{"id":"i","node-name":"n"}]`, result: `[{ID:i Node:n Name: Writable:false Bitmap:{Node: Name:}}]`},
 
 	{method: "BlockdevAdd", args: list{qmp.Null{Name: "n", Bytes: 1}}, want: `blockdev-add {"driver":"null-co","node-name":"n","size":1}`},
 	{method: "BlockdevAdd", args: list{qmp.Null{Name: "n", ReadZeroes: true}}, want: `blockdev-add {"driver":"null-co","node-name":"n","read-zeroes":true,"size":0}`},

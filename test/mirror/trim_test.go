@@ -33,6 +33,7 @@ type trimmer struct {
 	mayZero []bool // by sector: it was discarded, and not written since
 	busy    bool   // the guest makes a request before each command, unless it is paused
 	paused  bool
+	loses   string // the command whose answer is lost
 	freed   uint64
 }
 
@@ -54,7 +55,11 @@ func (m *trimmer) QMP(ctx context.Context, command string, args, reply any) erro
 		m.request()
 	}
 	m.paused = command == "stop" || m.paused && !qmp.IsCont(command)
-	return m.here.QMP(ctx, command, args, reply)
+	err := m.here.QMP(ctx, command, args, reply)
+	if command == m.loses {
+		return errors.New("no answer")
+	}
+	return err
 }
 
 func (m *trimmer) Start(ctx context.Context) (err error) {
@@ -217,4 +222,20 @@ func TestASlowWriteIsNoDiscard(t *testing.T) {
 		t.Errorf("got %+v, %v: want nothing freed, and the guest running", pause, err)
 	}
 	m.check()
+}
+
+// Zeroes that QEMU has not answered may still be on their way, so the guest is not resumed before them. After any other fault it is.
+func TestAReplayGetsNoAnswer(t *testing.T) {
+	t.Parallel()
+	for command, open := range map[string]bool{"human-monitor-command": true, "query-blockstats": false} {
+		m := newTrimmer(t, "a", "b", 0)
+		m.turn()
+		m.discard(0, diskBytes)
+		m.turn()
+		m.loses = command
+		if pause, err := m.disk.Replay(t.Context(), protect.On(m), m); err == nil || pause.Open != open || m.paused != open {
+			t.Errorf("without an answer to %s: got %+v, %v, and the guest is paused: %v", command, pause, err, m.paused)
+		}
+		m.check()
+	}
 }
