@@ -27,6 +27,16 @@ func (a *asked) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspensi
 	return a.fake.Suspend(ctx, r)
 }
 
+func (a *asked) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification, error) {
+	a.pairs = append(a.pairs, r.Pair)
+	return a.fake.Verify(ctx, r)
+}
+
+func (a *asked) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.TestBoot, error) {
+	a.pairs = append(a.pairs, r.Pair)
+	return a.fake.StartTestBoot(ctx, r)
+}
+
 func (a *asked) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
 	a.pairs = append(a.pairs, pair)
 	return a.fake.FailoverStatus(ctx, pair)
@@ -49,7 +59,7 @@ func (a *asked) UnsetPair(_ context.Context, pair string) error {
 
 func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 	for _, command := range []string{
-		"backup X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "drill pair X",
+		"backup X -- true", "switch X --dry-run", "unprotect X --dry-run", "failover X --dry-run", "drill pair X", "verify X --dry-run",
 		"preflight X host-c", "pair unset X --yes", "pairs X", "explain X", "history X",
 	} {
 		run := func(pairs ...ft.PairLine) (code int, said string, named []string) {
