@@ -52,19 +52,20 @@ func TestACleanEndCostsNothing(t *testing.T) {
 		b = append(b, &row{shape: &shape{drives: []drive{vda(format)}}, number: i, name: "clean-" + format, host: firstHost})
 	}
 	b.each(t, "create", (*row).createFull)
+	if err := errors.Join(b[0].err, b[1].err); err != nil {
+		t.Fatal(err)
+	}
 	step := func(name string, want cost, some batch, event func(t *testing.T)) {
-		ok := t.Run(name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			event(t)
 			some.each(t, "protected", func(r *row) error { return r.costs(t, want) })
 			for _, r := range b {
 				if r.err != nil {
-					t.Fatalf("%s: %v\n%s", r.name, r.err, r.logs())
+					t.Errorf("%s: %v\n%s", r.name, r.err, r.logs())
 				}
+				r.err = nil
 			}
 		})
-		if !ok {
-			t.FailNow()
-		}
 	}
 	all := func(some batch, steps ...func(*row) error) func(*testing.T) {
 		return func(t *testing.T) { some.each(t, "the event", inTurn(steps...)) }

@@ -31,6 +31,7 @@ var events = []event{
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
 	{name: "commit", do: (*row).commit},
 	{name: "proof", do: (*row).prove},
+	{name: "clean-end", do: (*row).endCleanly},
 }
 
 func (r *row) writable() []*model {
@@ -87,6 +88,14 @@ func (r *row) restartUnprotected() error {
 		}
 	}
 	return nil
+}
+
+// endCleanly gives the guest a new QEMU, which writes before or while it gets its replica again. Nothing is typed.
+func (r *row) endCleanly() error {
+	if err := inTurn((*row).destroy, (*row).start, (*row).write)(r); err != nil {
+		return err
+	}
+	return r.inSync(r.generation)
 }
 
 // rebootReplicas cuts the power of the replicas' host, and restores it. The guests write meanwhile.
