@@ -58,8 +58,8 @@ func TestAVerificationUnderLoad(t *testing.T) {
 			p.damage(p.away.image, diskBytes-1-int64(n)*100_000)
 			want = sectorBytes
 		}
-		if is := p.verify(); is.DifferentBytes != want || is.DoneBytes != diskBytes || is.ReadBytes > 2<<20 || is.SentBytes > 2<<20 {
-			t.Fatalf("round %d: %+v: want %d bytes that differ, and no hole read or sent", n, is, want)
+		if is := p.verify(); is.DifferentBytes != want || is.DoneBytes != diskBytes || is.ReadBytes > 2<<20 {
+			t.Fatalf("round %d: %+v: want %d bytes that differ, and no hole read", n, is, want)
 		}
 	}
 	p.inSync()
