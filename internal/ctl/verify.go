@@ -25,7 +25,7 @@ With verify.every, the leader does all this on a schedule.
 
 The exit code is 1 if a replica differed, or was not compared to the end.`
 
-type verifiedAnswer struct {
+type verificationsAnswer struct {
 	Version int                 `json:"version"`
 	Guests  []workflow.Verified `json:"guests"` // the guests that were to be verified
 }
@@ -67,9 +67,9 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 	all := workflow.ToVerify(pairs)
 	switch {
 	case len(all) == 0 && v.stop:
-		return v.Result(verifiedAnswer{1, all}, "nothing to do: no verification runs")
+		return v.Result(verificationsAnswer{1, all}, "nothing to do: no verification runs")
 	case len(all) == 0:
-		return v.Result(verifiedAnswer{1, all}, "nothing to do: no mirrored guest has disks of its own")
+		return v.Result(verificationsAnswer{1, all}, "nothing to do: no mirrored guest has disks of its own")
 	case v.dry:
 		return v.tryAll(ctx, cl, all)
 	case v.stop:
@@ -85,7 +85,7 @@ func (v *verify) run(ctx context.Context, cl Cluster, args []string) error {
 	if !v.all && all[0].Err() != nil {
 		return all[0].Err()
 	}
-	if err := v.Print(verifiedAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }); err != nil {
+	if err := v.Print(verificationsAnswer{1, all}, func(p *ui.Page) { p.Verified(all) }); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(all, func(g workflow.Verified) bool { return g.Verification.Differed() || !g.Verification.Complete() }) {
@@ -126,7 +126,7 @@ func (v *verify) tryAll(ctx context.Context, cl Cluster, all []workflow.Verified
 		}
 	}
 	v.Show(func(p *ui.Page) { p.WouldVerify(all, v.stop) })
-	return v.Result(verifiedAnswer{1, all}, ui.DryRun)
+	return v.Result(verificationsAnswer{1, all}, ui.DryRun)
 }
 
 func (v *verify) stopAll(ctx context.Context, cl Cluster, all []workflow.Verified) error {
@@ -137,5 +137,5 @@ func (v *verify) stopAll(ctx context.Context, cl Cluster, all []workflow.Verifie
 		}
 		all[i].Verification = &is
 	}
-	return v.Result(verifiedAnswer{1, all}, "stopped "+phrase.Count(len(all), "verification"))
+	return v.Result(verificationsAnswer{1, all}, "stopped "+phrase.Count(len(all), "verification"))
 }

@@ -56,7 +56,7 @@ var outputs = []output{
 	{"Operation", "`ftctl pause`, `resume`, `cordon`, `uncordon`, `cancel`, `forget`, `drain --abort`", "wire.Operated"},
 	{"Failover", "`ftctl failover PAIR`, `ftctl drill pair PAIR`", "wire.FailoverView"},
 	{"Failovers", "`ftctl failover --all`", "ctl.takeoversAnswer"},
-	{"Verified", "`ftctl verify`", "ctl.verifiedAnswer"},
+	{"Verifications", "`ftctl verify`", "ctl.verificationsAnswer"},
 	{"Test boot", "`ftctl drill pair GUEST` of a mirrored guest", "ctl.testBootAnswer"},
 	{"Standalone", "`ftctl standalone GUEST`", "wire.StandaloneView"},
 	{"Fence", "`ftctl fence HOST`", "wire.FenceView"},
