@@ -32,7 +32,8 @@ Nothing else is moved to make room. Dead hosts count as failed. Times assume syn
 guests in no pair are unknown.
 
 --all tries each fault domain of a level on its own, and says which loss would be worst,
-and whether the cluster survives any of them with all pairs protected again (N+1).`
+and whether the cluster survives any of them with all pairs protected again (N+1). It gives up
+if the secondaries without a place, times the hosts, are more than 50 million.`
 
 func (a *app) drillCommand() *cobra.Command {
 	d := &drill{app: a}

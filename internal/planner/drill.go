@@ -25,6 +25,8 @@ type DrillOptions struct {
 	Key string
 	// brief makes DrillAll stop after the first loss that the cluster does not survive: the survey says no more than that.
 	brief bool
+	// looksMax replaces surveyLooksMax in tests.
+	looksMax int
 }
 
 // Loss says what a pair loses in a failure.

@@ -30,6 +30,10 @@ type Survey struct {
 	Assumed   string     `json:"assumed"` // the assumptions behind the times
 }
 
+// surveyLooksMax limits DrillAll, whose time is otherwise linear: a new secondary without a place is tried on every host, in some 0.3 µs
+// each. 1,000 full hosts with 20,000 pairs are within it.
+const surveyLooksMax = 50_000_000
+
 // DrillAll simulates the failure of each fault domain on its own: the domains of a level, or of
 // DrillOptions.Key. Without either, it uses everything that the policy asks to separate by. A host that lacks
 // a label is in no domain, and the cluster is not N+1 if it has guests of pairs.
@@ -74,11 +78,15 @@ func DrillAll(s ft.Snapshot, level ft.Level, o DrillOptions) (Survey, error) {
 		}
 	}
 	missing := map[ft.HostID]ft.Resources{}
-	worst := -1
+	worst, homeless := -1, 0
 	for i := range losses {
+		if homeless*len(d.at) > cmp.Or(o.looksMax, surveyLooksMax) {
+			return Survey{}, fmt.Errorf("drill: the cluster is not N+1: after the loss of %d of %d fault domains in turn, %d new secondaries had no place. "+
+				"That is too many to go on with %d hosts: drill single ones, such as %s", i, len(losses), homeless, len(d.at), losses[0].domain)
+		}
 		result := d.run([]string{losses[i].domain}, losses[i].hosts)
 		result.Unsure = d.unsure(losses[i].domain, losses[i].hosts[0])
-		out.Drills = append(out.Drills, result)
+		out.Drills, homeless = append(out.Drills, result), homeless+result.Summary.NotProtected
 		out.Assumed = result.Assumed
 		atMost(missing, result.MissingOn)
 		if worst < 0 || worse(&result, &out.Drills[worst]) {
