@@ -154,7 +154,9 @@ func (r *row) createFull() error {
 	if err := errors.Join(err, err2, err3, r.define(doc), r.do([]string{"autostart", r.name}), r.start()); err != nil {
 		return err
 	}
-	protect := func() error { return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes") }
+	protect := func() error {
+		return typed("protect", r.name, "--kind", "mirror", "--to", string(replicaHost), "--yes")
+	}
 	if err := soon(protect); err != nil { // the leader may not have seen its start yet
 		return err
 	}

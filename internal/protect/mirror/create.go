@@ -224,7 +224,7 @@ func (h *Replicas) reuseOrRemove(ctx context.Context, b wire.CreateSecondary, de
 	if err != nil {
 		return reusedImages{}, err
 	}
-	kept := !def.InArguments()
+	kept := !def.InArguments() && g.Name == def.Guest().Name // libvirt does not define a UUID again under another name
 	for _, d := range def.Guest().Disks {
 		there, err := hv.HasImage(ctx, d.Image)
 		if err != nil {

@@ -99,6 +99,25 @@ func TestAReplicaIsBroughtUpToDate(t *testing.T) {
 	}
 }
 
+// The old replica of a guest that was renamed is replaced by one with the new name.
+func TestARenamedGuestGetsAReplica(t *testing.T) {
+	for name, d := range protecttest.MirrorShapes {
+		synctest.Test(t, func(t *testing.T) {
+			w := withReplica(t, d)
+			loseCopy(t, w)
+			guest := w.Hosts["p"].Dom()
+			guest.Config.Name, guest.Live.Name = "数据库", "数据库"
+			if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			wantMirror(t, w, "x", len(d.Disks), name)
+			if got := w.Hosts["x"].Dom().Config.Name; got != "数据库" {
+				t.Errorf("%s: its replica is called %s", name, got)
+			}
+		})
+	}
+}
+
 // While only the replication network is cut, an order leaves the outdated replica as it is.
 func TestNoResyncOverACutNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -516,6 +516,9 @@ func (h *Host) Define(ctx context.Context, doc string) error {
 		d = &Domain{data: map[string]Content{}}
 		h.domains[def.UUID] = d
 	}
+	if d.Config != nil && d.Config.Name != def.Name {
+		return fmt.Errorf("domain '%s' is already defined with uuid %s", d.Config.Name, def.UUID)
+	}
 	d.Config = &def
 	h.changed()
 	return nil
