@@ -124,7 +124,7 @@ func half(s string) (ft.Half, error) {
 
 // unsetAnswer is what programs get when a pair or a group is removed.
 type unsetAnswer struct {
-	Unset string `json:"unset"`
+	Unset string `json:"unset"` // the name of the pair or group
 }
 
 func (a *app) pairUnsetCommand() *cobra.Command {

@@ -85,6 +85,7 @@ var tables = map[string]string{
 	"libvirt":        "How the agent and other hosts reach this host's libvirt.",
 	"migration":      "How guests are moved. Five of these settings can be changed for a single pair: see `ftctl pair set`.",
 	"protect":        "What `ftctl protect` does.",
+	"verify":         "The comparison of mirrored guests with their replicas, as by `ftctl verify`. Use the same values on all voters.",
 	"colo":           "COLO pairs, which QEMU runs in lock-step; `ports` and `bandwidth` also apply to mirrored guests.",
 	"replication":    "The network over which mirrored guests and COLO pairs reach their secondaries on this host.",
 	"failover":       "What happens when the host of a primary is lost. Use the same values on all hosts.",

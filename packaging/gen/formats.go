@@ -65,6 +65,7 @@ var outputs = []output{
 	{"All guests", "`ftctl protect --all`", "wire.ProtectAll"},
 	{"Pair set", "`ftctl pair set`", "wire.PairSet"},
 	{"Group set", "`ftctl group set`", "ft.GroupSet"},
+	{"Unset", "`ftctl pair unset`, `ftctl group unset`", "ctl.unsetAnswer"},
 	{"Version", "`ftctl version`", "ctl.versionAnswer"},
 }
 
