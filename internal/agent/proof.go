@@ -21,7 +21,18 @@ type proofs struct {
 // giveWay ends a test boot, because the guest of a pair comes to this host.
 func (p proofs) giveWay(ctx context.Context, pair string) {
 	if p.booter != nil {
-		p.booter.GiveWay(ctx, pair)
+		p.booter.GiveWay(ctx, pair+", which comes to its host")
+	}
+}
+
+// shutDown ends both. libvirt-guests would wait for a test guest, and a block job can keep it from saving a real one.
+func (p proofs) shutDown(ctx context.Context) {
+	const to = "the shutdown of its host"
+	if p.verifier != nil {
+		p.verifier.GiveWay(to)
+	}
+	if p.booter != nil {
+		p.booter.GiveWay(ctx, to)
 	}
 }
 
@@ -46,12 +57,15 @@ func (b *guestAPI) withProofs(guests []ft.Guest) []ft.Guest {
 }
 
 // mayProve checks the leader's request for something that this host can do, or not.
-func (b *guestAPI) mayProve(peer ft.HostID, term ft.Term, can bool) error {
+func (b *guestAPI) mayProve(peer ft.HostID, term ft.Term, can, begins bool) error {
 	if !can {
 		return b.noProofs()
 	}
 	if err := b.terms.Admit(term); err != nil {
 		return err
+	}
+	if begins && b.ShutsDown() {
+		return &ft.Refusal{Code: ft.RefusedDestination, Detail: fmt.Sprintf("%s shuts down", b.Host)}
 	}
 	return b.OnlyLeader(peer, "has a replica verified or booted")
 }
@@ -67,7 +81,7 @@ func (b *guestAPI) noProofs() error {
 // VerifyGuest begins or ends the verification of a guest of this host, for the leader.
 func (b *guestAPI) VerifyGuest(_ context.Context, peer ft.HostID, o wire.VerifyOrder) (ft.Verification, error) {
 	v := b.proofs().verifier
-	if err := b.mayProve(peer, o.Term, v != nil); err != nil {
+	if err := b.mayProve(peer, o.Term, v != nil, !o.Stop); err != nil {
 		return ft.Verification{}, err
 	}
 	return v.Verify(o)
@@ -76,7 +90,7 @@ func (b *guestAPI) VerifyGuest(_ context.Context, peer ft.HostID, o wire.VerifyO
 // BootReplica begins, ends or describes the test boot on this host, for the leader.
 func (b *guestAPI) BootReplica(ctx context.Context, peer ft.HostID, o wire.TestBootOrder) (wire.TestBoot, error) {
 	booter := b.proofs().booter
-	if err := b.mayProve(peer, o.Term, booter != nil); err != nil {
+	if err := b.mayProve(peer, o.Term, booter != nil, o.Wait > 0); err != nil {
 		return wire.TestBoot{}, err
 	}
 	return booter.TestBoot(ctx, o)

@@ -31,6 +31,7 @@ func (b shutdownAPI) PrepareShutdown(ctx context.Context) error {
 	b.guests.log.Info().Msg("this host shuts down")
 	b.guests.BeginShutdown()
 	b.guests.reportSoon.kick()
+	b.guests.proofs().shutDown(ctx)
 	return errors.Join(b.noteRunning(ctx), b.withdrawVote(ctx), b.withdrawReplicas(ctx), b.noteImages(ctx))
 }
 

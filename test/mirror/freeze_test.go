@@ -71,6 +71,9 @@ func TestTheViewOfAReplica(t *testing.T) {
 				then := filepath.Join(p.folder, "then")
 				p.run("cp", p.here.image, then)
 				q := p.freeze(p.folder)
+				if all, err := datapath.Observe(t.Context(), q, p.disks); err != nil || all[0].Image != libvirts {
+					t.Errorf("the replica's disks are %+v: %v", all, err)
+				}
 				p.writer.span.Store(0)
 				p.loadOn(datapath.Top(disk.Target))
 				p.run("qemu-img", "compare", "-f", "raw", "-F", "raw", then, p.frozen())

@@ -86,6 +86,9 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	if err := s.listen(ctx, o); err != nil {
 		return err
 	}
+	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
+		return err
+	}
 	disks, images, err := s.images(ctx, disks)
 	if err != nil {
 		return err
@@ -94,11 +97,7 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 }
 
 // images returns the disks with the firmware's variables, and the node of each one's image.
-// It ends a test boot's view, which lets nobody else write to them.
 func (s *Secondary) images(ctx context.Context, disks []ft.DiskSpec) (_ []ft.DiskSpec, images []string, err error) {
-	if err := datapath.Thaw(ctx, s.q); err != nil {
-		return nil, nil, err
-	}
 	if disks, err = datapath.WithVariables(ctx, s.q, disks); err != nil {
 		return nil, nil, err
 	}
@@ -123,6 +122,9 @@ func (s *Secondary) flush(ctx context.Context, disks []ft.DiskSpec) error {
 	}
 	if open, err := isExporting(ctx, s.q); err != nil || open {
 		return cmp.Or(err, errors.New("QEMU has not closed the exports"))
+	}
+	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
+		return err
 	}
 	_, images, err := s.images(ctx, disks)
 	if err != nil {

@@ -136,6 +136,8 @@ func stateOf(g protect.Graph, disk, node string) (State, string) {
 	}
 	below := childOf(g, foot+disk)
 	switch {
+	case node == before+disk: // a replica during a test boot
+		return Plain, childOf(g, node)
 	case node == sole+disk:
 		return Diskless, ""
 	case node != top+disk && slices.ContainsFunc(nodesOf(disk), g.Has):

@@ -150,8 +150,8 @@ func (b *Booter) ended(is wire.TestBoot, err error) {
 // giveWayWithin is how long a guest that comes to this host waits for the memory of a test guest. It is not needed as a rule.
 const giveWayWithin = 2 * time.Second
 
-// GiveWay ends the test boot that runs, because the guest of a pair comes to this host.
-func (b *Booter) GiveWay(ctx context.Context, pair string) {
+// GiveWay ends the test boot that runs. to is what needs this host.
+func (b *Booter) GiveWay(ctx context.Context, to string) {
 	b.mu.Lock()
 	runs, stop := b.newest.Result == wire.TestBootRunning, b.stop
 	b.mu.Unlock()
@@ -159,7 +159,7 @@ func (b *Booter) GiveWay(ctx context.Context, pair string) {
 		return
 	}
 	h := b.o.Replicas
-	stop(fmt.Errorf("it has given way to %s, which comes to %s", pair, h.Host))
+	stop(errors.New("it has given way to " + to))
 	ctx, cancel := clock.WithTimeout(ctx, giveWayWithin)
 	defer cancel()
 	_ = h.Hypervisor.Destroy(ctx, TestUUID(h.Host)) // the sweep repeats it

@@ -94,6 +94,15 @@ func (v *Verifier) Verify(o wire.VerifyOrder) (ft.Verification, error) {
 	return v.newest[o.UUID], nil
 }
 
+// GiveWay ends the verification that runs. to is what needs its guest.
+func (v *Verifier) GiveWay(to string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.running.UUID != "" {
+		v.stop(errors.New("it has given way to " + to))
+	}
+}
+
 func (v *Verifier) ended(r wire.SecondaryRef, took time.Duration, err error) {
 	defer v.o.Changed()
 	v.mu.Lock()
