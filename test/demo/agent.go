@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"os"
 
 	"github.com/rs/zerolog"
+	"golang.org/x/sys/unix"
 
 	"ftagent/internal/agent"
 	"ftagent/internal/config"
@@ -99,12 +101,18 @@ func (p *poweredAgent) build(boot uint64) (*agent.Agent, error) {
 	})
 }
 
-// duplicate returns another listener on the same socket.
+// duplicate returns another listener on the same socket. ln.File would make that block for a moment, and an accept of that moment could
+// not be ended.
 func duplicate(ln *net.TCPListener) (net.Listener, error) {
-	f, err := ln.File()
+	raw, err := ln.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
+	var second int
+	if failed := raw.Control(func(fd uintptr) { second, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }); failed != nil || err != nil {
+		return nil, errors.Join(failed, err)
+	}
+	f := os.NewFile(uintptr(second), ln.Addr().String())
 	same, err := net.FileListener(f)
 	return same, errors.Join(err, f.Close())
 }
