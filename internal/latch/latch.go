@@ -46,6 +46,7 @@ type Latches struct {
 	seen    time.Time         // when the relay was asked for its newest answer; zero: it has given none
 	down    bool              // it has not answered since
 	debts   debts
+	kept    map[string]int // see KeepSole
 	running map[taskKey]*task
 }
 
@@ -59,7 +60,7 @@ type guest struct {
 
 // New returns Latches that know no guest yet.
 func New(o Options) *Latches {
-	return &Latches{o: o, guests: map[string]*guest{}, debts: readDebts(o.Store, o.Log), running: map[taskKey]*task{}}
+	return &Latches{o: o, guests: map[string]*guest{}, debts: readDebts(o.Store, o.Log), kept: readSole(o.Store, o.Log), running: map[taskKey]*task{}}
 }
 
 // Run looks after the replicas until ctx ends.

@@ -274,3 +274,20 @@ func TestASoleReplicaIsKept(t *testing.T) {
 		w.after(time.Minute, 0, r)
 	})
 }
+
+// After a boot nothing else may know that the guest's images are stale.
+func TestASoleReplicaIsKeptByTheNextAgent(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.after(time.Second, 0, r)
+		if err := w.KeepSole("web", 1); err != nil {
+			t.Fatal(err)
+		}
+		all := w.Status("web").Latched
+		w.stop()
+		w.do(func() { w.leader = absent })
+		w.start()
+		if err := w.Outdate(t.Context(), all); !errors.Is(err, relay.ErrSole) {
+			t.Errorf("got %v, want %v", err, relay.ErrSole)
+		}
+	})
+}

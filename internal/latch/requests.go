@@ -164,12 +164,6 @@ func (l *Latches) askHost(ctx context.Context, h Replica) error {
 	return l.o.Resign(ctx, h.Host, l.ref(h))
 }
 
-// sole reports whether the guest has no data but those of a replica.
-func (l *Latches) sole(h Replica) (is bool) {
-	l.withReplica(h, func(r *replica) { is = r.Sole })
-	return is
-}
-
 // without releases a replica that the ledger has not outdated.
 func (l *Latches) without(ctx context.Context, h Replica) {
 	l.owe(h)

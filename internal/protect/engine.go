@@ -60,6 +60,8 @@ type EngineOptions struct {
 type Engine struct {
 	EngineOptions
 	guestLocks
+	// Still is locked by work that relies on a pause of its own. ResumePrimary and RestorePrimary wait for it.
+	Still guestLocks
 
 	mu      sync.Mutex
 	targets map[string]Target    // by UUID: see setTarget

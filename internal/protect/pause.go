@@ -211,6 +211,10 @@ type ownPause struct{ Session }
 func (ownPause) Suspended(context.Context) (bool, error) { return false, nil }
 
 func (e *Engine) resume(ctx context.Context, uuid string, as func(Session) Session) error {
+	if err := e.Still.Lock(ctx, uuid); err != nil {
+		return err
+	}
+	defer e.Still.Unlock(uuid)
 	g, s, err := e.openUnblocked(ctx, uuid)
 	if err != nil {
 		return err

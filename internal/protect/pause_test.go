@@ -104,3 +104,26 @@ func TestAnInterruptedOrderDoesNotResumeAPausedGuest(t *testing.T) {
 		})
 	}
 }
+
+// A guest that is resumed while zeroes are written for what it has discarded could lose a write.
+func TestAResumeWaitsForWorkThatReliesOnAPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["one disk"])
+		if _, err := w.Execute(t.Context(), t, protecttest.MirrorOrder("", "x"), false); err != nil {
+			t.Fatal(err)
+		}
+		e := w.Engine(t, "p")
+		if err := e.PausePrimary(t.Context(), protecttest.GuestUUID); err != nil || !e.Still.TryLock(protecttest.GuestUUID) {
+			t.Fatal(err)
+		}
+		soon, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if err := e.ResumePrimary(soon, protecttest.GuestUUID); err == nil || w.Primary().Run == "running" {
+			t.Errorf("got %v, and the guest is %s: want it to stay paused", err, w.Primary().Run)
+		}
+		e.Still.Unlock(protecttest.GuestUUID)
+		if err := e.ResumePrimary(t.Context(), protecttest.GuestUUID); err != nil || w.Primary().Run != "running" {
+			t.Errorf("afterwards: got %v, and the guest is %s", err, w.Primary().Run)
+		}
+	})
+}

@@ -4,6 +4,7 @@ package mirror
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type trimmer struct {
 	busy    bool   // the guest makes a request before each command, unless it is paused
 	paused  bool
 	loses   string // the command whose answer is lost
+	atPause func() // may be nil
 	freed   uint64
 }
 
@@ -56,10 +58,13 @@ func (m *trimmer) QMP(ctx context.Context, command string, args, reply any) erro
 	}
 	m.paused = command == "stop" || m.paused && !qmp.IsCont(command)
 	err := m.here.QMP(ctx, command, args, reply)
+	if command == "stop" && m.atPause != nil {
+		m.atPause()
+	}
 	if command == m.loses {
 		return errors.New("no answer")
 	}
-	return err
+	return cmp.Or(ctx.Err(), err)
 }
 
 func (m *trimmer) Start(ctx context.Context) (err error) {
@@ -237,5 +242,35 @@ func TestAReplayGetsNoAnswer(t *testing.T) {
 			t.Errorf("without an answer to %s: got %+v, %v, and the guest is paused: %v", command, pause, err, m.paused)
 		}
 		m.check()
+	}
+}
+
+func TestAnAgentIsStoppedDuringAReplay(t *testing.T) {
+	t.Parallel()
+	m := newTrimmer(t, "a", "b", 0)
+	m.turn()
+	m.discard(0, diskBytes)
+	m.turn()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	m.atPause = stop
+	if pause, _ := m.disk.Replay(ctx, protect.On(m), m); pause.For == 0 || pause.Open || m.paused { // it may fail
+		t.Errorf("got %+v, and the guest is paused: %v", pause, m.paused)
+	}
+	m.check()
+}
+
+// datapath.Remove has stopped after its first command. From then on the guest's writes pass the same nodes as discards.
+func TestWritesBesideTheQuorumAreNoDiscards(t *testing.T) {
+	t.Parallel()
+	m := newTrimmer(t, "a", "b", 0)
+	m.turn()
+	m.must(m.q.BlockdevReopen(t.Context(), qmp.Raw{Name: datapath.Top(disk.Target), Of: libvirts}, qmp.Raw{Name: datapath.Local(disk.Target), Of: "relay-" + disk.Target}))
+	m.write("-P 5", 0, 8<<20, 5)
+	if m.turn(); !m.disk.Due() {
+		t.Fatal("the write has passed the quorum")
+	}
+	if pause, err := m.disk.Replay(t.Context(), protect.On(m), m); !errors.Is(err, trim.ErrReplaced) || pause.For > 0 {
+		t.Errorf("got %+v, %v: want %v", pause, err, trim.ErrReplaced)
 	}
 }

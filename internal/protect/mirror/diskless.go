@@ -80,7 +80,9 @@ func (t *job) leaveImages(ctx context.Context, why string) error {
 	if err == nil && t.Metadata.State() != ft.Diskless {
 		why = cmp.Or(why, faultOf(all), "it is not known which")
 		t.Log.Error().Str("why", why).Msg("a disk has failed: the guest goes on from its replica alone")
-		err = t.Apply(ctx, ft.LoseDisks{Why: why})
+		if err = t.d.KeepSole(g.UUID, t.Metadata.Replication.Generation); err == nil {
+			err = t.Apply(ctx, ft.LoseDisks{Why: why})
+		}
 	}
 	if err == nil { // its jobs read the images
 		err = datapath.EndResync(ctx, t.p.QEMU, 0)

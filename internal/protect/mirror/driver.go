@@ -33,6 +33,8 @@ type Options struct {
 	Lease func(uuid string) protect.Lease
 	// Ask sends a request to the leader. Nil: no guest goes on from its replica when its own disk fails.
 	Ask func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error)
+	// KeepSole stores that such a guest's replica must never be asked to resign. It may be nil.
+	KeepSole func(uuid string, generation int) error
 	// Identity returns the name in the certificate of this host's QEMUs. Nil means that the replication is not
 	// encrypted.
 	Identity func() (string, error)
@@ -92,6 +94,9 @@ func New(e *protect.Engine, o Options) *Driver {
 	}
 	if o.Ask == nil {
 		o.Ask = func(context.Context, wire.LeaseRequest) (wire.LeaseAnswer, error) { return wire.LeaseAnswer{}, nil }
+	}
+	if o.KeepSole == nil {
+		o.KeepSole = func(string, int) error { return nil }
 	}
 	if o.WhyReleased == nil {
 		o.WhyReleased = func(string, int) string { return "" }

@@ -25,30 +25,24 @@ type trims struct {
 	next  time.Time // no replay begins before
 	// paused says that a replay may have left the guest paused. A new agent does not know that, but its lease keeper resumes such a guest.
 	paused bool
+	began  time.Time // of the last replay
 }
 
 const (
 	// restFactor is how many times as long as its pause the guest runs before the next one.
 	restFactor = 10
-	// replayWithin limits a replay, whose writes may wait for a lost replica.
+	// replayWithin limits a replay, whose flush may be long.
 	replayWithin = 30 * time.Second
 )
 
 // tendTrims takes the next step for each disk that the guest may trim. QEMU has just answered.
 func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	t, attached := &w.trims, w.v.relayed
-	if attached == nil || attached.UUID == "" || w.d.Replicas == nil {
+	if t.paused || attached == nil || attached.UUID == "" || w.d.Replicas == nil {
 		return nil
 	}
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
-	if t.paused {
-		return w.withJob(ask, func(j *job) (err error) {
-			err = j.p.QEMU.Resume(ask)
-			t.paused = err != nil
-			return err
-		})
-	}
 	if t.of.Process != attached.Process || !maps.Equal(t.of.Disks, attached.Disks) {
 		disks, err := w.trimmable(ask, protect.On(s))
 		if err != nil {
@@ -68,6 +62,17 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	ctx, cancel = clock.WithTimeout(ctx, replayWithin)
 	defer cancel()
 	return w.withJob(ctx, func(j *job) error { return t.replay(ctx, j, i) })
+}
+
+// endTrimPause resumes a guest that a replay has left paused. QEMU has just answered.
+func (w *probe) endTrimPause(ctx context.Context) error {
+	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
+	defer cancel()
+	return w.withJob(ctx, func(j *job) error {
+		err := j.p.QEMU.Resume(ctx)
+		w.trims.paused = err != nil
+		return err
+	})
 }
 
 // trimmable returns the disks whose owner lets the guest trim them. The process that has taken over in a switchover allows it for more.
@@ -115,15 +120,23 @@ func (t *trims) replay(ctx context.Context, j *job, disk int) error {
 	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
 		return err
 	}
+	if !j.Still.TryLock(j.Order.GuestUUID()) {
+		return nil
+	}
+	defer j.Still.Unlock(j.Order.GuestUUID())
 	d := t.disks[disk]
+	t.began = clock.Now(ctx)
 	pause, err := d.Replay(ctx, j.p.QEMU, &ownServer{job: j})
 	t.paused, t.next = pause.Open, clock.Now(ctx).Add(restFactor*pause.For)
 	if pause.For > 0 {
 		j.Log.Debug().Str("disk", d.Spec.Target).Uint64("bytes", pause.Bytes).Dur("paused_ms", pause.For).Msg("discarded blocks were freed")
 	}
-	if errors.Is(err, trim.ErrNoHoles) {
+	switch {
+	case errors.Is(err, trim.ErrReplaced):
+		return nil
+	case errors.Is(err, trim.ErrNoHoles):
 		t.disks = slices.Delete(t.disks, disk, disk+1)
-		err = errors.Join(err, d.Forget(ctx, j.p.QEMU))
+		return errors.Join(err, d.Forget(ctx, j.p.QEMU))
 	}
 	return err
 }

@@ -1,12 +1,14 @@
 package trim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
 	"ftagent/internal/clock"
+	"ftagent/internal/ft"
 	"ftagent/internal/nbd"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/datapath"
@@ -17,6 +19,8 @@ const (
 	// pauseFor is how long after its beginning a pause begins no further write, and pieceBytes the length of one write.
 	pauseFor   = 50 * time.Millisecond
 	pieceBytes = 32 << 20
+	// answerWithin limits the commands of a pause, which may wait for a lost replica.
+	answerWithin = 20 * time.Second
 	// holeBytes is how many zeroes must make a hole, whatever the size of a cluster.
 	holeBytes = 4 << 20
 	// windowBytes is how much of the disk is searched at once, and searchFor how long one Replay searches.
@@ -81,6 +85,10 @@ func (d *Disk) Replay(ctx context.Context, q protect.QEMU, s Server) (Pause, err
 
 // run reports whether the period has no more to free.
 func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
+	all, err := datapath.Observe(ctx, r.q, []ft.DiskSpec{r.Spec})
+	if err != nil || all[0].State != datapath.Relayed { // then its writes pass only one of the two nodes, like discards
+		return false, cmp.Or(err, ErrReplaced)
+	}
 	connected, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	if err := r.connect(connected, s); err != nil {
@@ -112,7 +120,7 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 	if st, err := r.q.QueryStatus(ctx); err != nil || !st.Running {
 		return false, err
 	}
-	return false, r.paused(ctx, func() error { return r.free(ctx, blocks) })
+	return false, r.paused(ctx, func(ctx context.Context) error { return r.free(ctx, blocks) })
 }
 
 // connect exports the two bitmaps of the current period and the guest's image, and connects to them until ctx ends.
@@ -160,19 +168,22 @@ func (r *replay) unwritten(blocks []nbd.Range) ([]nbd.Range, error) {
 
 func span(all []nbd.Range) nbd.Range { return nbd.Range{From: all[0].From, To: all[len(all)-1].To} }
 
-// paused does something while the guest is paused, and has no request in flight.
-func (r *replay) paused(ctx context.Context, do func() error) error {
+// paused does something while the guest is paused, and has no request in flight. It goes on if the agent is told to stop.
+func (r *replay) paused(ctx context.Context, do func(context.Context) error) error {
+	ctx = context.WithoutCancel(ctx)
+	limited, cancel := clock.WithTimeout(ctx, answerWithin)
+	defer cancel()
 	began := clock.Now(ctx)
 	defer func() { r.For = clock.Now(ctx).Sub(began) }()
 	r.Open = true
-	err := pending(r.q.Stop(ctx))
+	err := pending(r.q.Stop(limited))
 	if err == nil {
-		err = do()
+		err = do(limited)
 	}
 	if errors.As(err, new(unanswered)) {
 		return err
 	}
-	ctx, cancel := clock.WithTimeout(context.WithoutCancel(ctx), protect.AskWithin)
+	ctx, cancel = clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
 	resumed := r.q.Resume(ctx)
 	r.Open = resumed != nil

@@ -160,7 +160,7 @@ func (d *Disk) count(ctx context.Context, q protect.QEMU) (map[qmp.Bitmap]int64,
 	return all, nil
 }
 
-// ErrReplaced says that the disk's nodes were deleted with their bitmaps, as for a backup. Nothing is wrong.
+// ErrReplaced says that the disk is not Relayed any more, or has other nodes, as after a backup. Nothing is wrong.
 var ErrReplaced = errors.New("the relay was taken out")
 
 // end ends the current period.

@@ -1,0 +1,50 @@
+package latch
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+
+	"github.com/rs/zerolog"
+)
+
+// A replica is sole when its guest's own disk has failed. The relay forgets that with a boot, and a power cut may undo the guest's metadata.
+// Without a leader, a guest that is then started from its stale images would have that replica resign. So it is stored here, too.
+
+const soleFile = "sole-replicas.json"
+
+// readSole returns the generation of each guest's last sole replica, by UUID. No later replica has that generation.
+func readSole(s Store, log zerolog.Logger) map[string]int {
+	var all map[string]int
+	text, err := s.Read(soleFile)
+	if err == nil {
+		err = json.Unmarshal(text, &all)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		log.Error().Err(err).Msg("it is not known which guests have left their images for their replicas")
+	}
+	if all == nil {
+		return map[string]int{}
+	}
+	return all
+}
+
+// KeepSole makes sure that this host never asks a replica to resign, also after a power cut.
+func (l *Latches) KeepSole(uuid string, generation int) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.kept[uuid] = generation
+	text, err := json.Marshal(l.kept)
+	if err != nil {
+		return err
+	}
+	return l.o.Store.Write(soleFile, text)
+}
+
+// sole reports whether the guest has no data but those of a replica.
+func (l *Latches) sole(h Replica) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.guests[h.UUID].replica(h.Generation)
+	return r != nil && r.Sole || h.Generation > 0 && l.kept[h.UUID] == h.Generation
+}
