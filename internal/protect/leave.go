@@ -62,6 +62,9 @@ func (w *Watch) goStandalone(ctx context.Context, uuid string, s Session, p Prob
 		log.Error().Err(err).Msg("the primary could not go standalone: trying again")
 		return
 	}
+	if now, same, err := w.same(ctx, uuid); err == nil && (!same || now.State() != mark.State()) {
+		return // the leader's order for the next secondary was quicker than its answer, and the metadata are that order's now
+	}
 	if _, err := Apply(ctx, w.o.Hypervisor, uuid, mark, ft.GoStandalone{Generation: left.Newest, Resync: left.Resync}); err != nil {
 		log.Error().Err(err).Msg("metadata still say that the pair is protected")
 	}
