@@ -69,6 +69,9 @@ func (f *injector) draw(s *Sim) {
 	if s.shape.protects {
 		kinds = slices.Concat(kinds, pairFaults(), mirrorFaults())
 	}
+	if s.shape.operations {
+		kinds = append(kinds, lifeFaults()...)
+	}
 	if s.shape.changesVoters || s.shape.mixed {
 		kinds = append(kinds, voterFaults()...)
 		f.midVoters = 0.5 * s.rng.Float64()
@@ -101,6 +104,9 @@ func (f *injector) draw(s *Sim) {
 		}
 		if s.o.Mutants.Without != "" || s.o.Mutants.Nothing {
 			f.kinds = slices.Concat(f.kinds, mirrorFaults(), []faultKind{{"majority lost", loseMajority}})
+		}
+		if s.shape.operations {
+			f.kinds = append(f.kinds, lifeFaults()...)
 		}
 	}
 	if s.o.Mutants.voters() {

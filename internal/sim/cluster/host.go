@@ -171,6 +171,9 @@ func (d *domain) guest() ft.Guest {
 		if g.Pair != nil && g.Pair.Role == ft.RolePrimary && (g.State == ft.GuestPaused) == (d.half.stopped == ft.StopPaused) {
 			g.Stopped = d.half.stopped
 		}
+		if d.half.qemu() == nil && d.half.dom.Killed && g.Pair != nil && g.Pair.Role == ft.RolePrimary {
+			g.Stopped = ft.StopCrashed
+		}
 		if q := d.half.qemu(); q != nil && q.ByOwner && g.Pair != nil && g.Pair.Role == ft.RolePrimary { // or by its agent, through libvirt
 			g.Stopped = ft.StopPaused
 		}
@@ -223,6 +226,8 @@ type agent struct {
 	planned  time.Duration // time of the next report; 0: none
 	told     ft.Leadership
 	last     *ft.Report // from libvirt's last answer
+
+	shutsDown bool // its host does
 
 	lead *lead // of a voter
 	protection

@@ -23,7 +23,7 @@ func (a *agent) newKeeper() *lease.Keeper {
 	}
 	o := lease.Options{
 		Name: a.name, Host: leaseHost{a}, FenceAfter: s.o.Mutants.fenceAfter(s.shape.settings.Failover.FenceAfter),
-		Latches: a.latches, Notes: a.tmpfs, Ask: a.ask, Report: a.kick, Boot: boot, Peer: a.guestOn, Log: a.log(),
+		Latches: a.latches, Notes: a.tmpfs, Ask: a.ask, Report: a.kick, Boot: boot, ShutsDown: func() bool { return a.shutsDown }, Peer: a.guestOn, Log: a.log(),
 		LastContact: lease.LastContact{Store: a.tmpfs, Uptime: func() time.Duration { return a.rate.Own(s.now) }},
 	}
 	return lease.NewKeeper(o)
@@ -134,6 +134,7 @@ func (h leaseHost) Start(ctx context.Context, uuid string) error {
 }
 
 func (h leaseHost) StartPaused(ctx context.Context, uuid string) error {
+	h.a.s.fig.count(countRestarted)
 	return h.a.kvm.StartWaiting(ctx, uuid)
 }
 

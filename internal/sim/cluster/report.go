@@ -74,7 +74,7 @@ func (a *agent) observe() ft.Report {
 	a.seq++
 	r := ft.Report{
 		Availability: ft.Availability{Host: h.name, Stamp: ft.Stamp{Epoch: h.epoch, Seq: a.seq}, Relay: !h.old && a.s.upgraded(), ResetAfter: a.watchdog.ResetAfter()},
-		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
+		Labels:       h.labelsNow(), HighestTerm: a.terms.Highest(), Cordoned: h.cordoned || a.shutsDown, ShutsDown: a.shutsDown, Version: "sim", HugeApart: true, Ledger: a.ledgerOf(), ResetAfter: a.watchdog.ResetAfter(),
 	}
 	if h.frozen {
 		r.Availability.Hypervisor = "libvirt does not answer within 5s"

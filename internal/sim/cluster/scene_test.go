@@ -34,6 +34,7 @@ import (
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
 //	at 45s virsh web suspend h000     by its owner (virshVerbs); without command and host, the seed chooses them
 //	at 45s..50s fault                 the seed chooses one of the faults of pairs, and the time
+//	at 45s..50s life                  the same with the events of a guest's life (lifeFaults)
 //	at 45s strike                     from then on, faults hit half of the stages of moves, and of the promotions
 //	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
@@ -191,6 +192,10 @@ func (s *Sim) act(f []string) string {
 		k, _ := pick(s, slices.Concat(pairFaults(), mirrorFaults(), []faultKind{{"leader lost", crashLeader}, {"majority lost", loseMajority}}))
 		s.trace.add("FAULT %s", k.name)
 		k.do(s)
+	case f[0] == "life":
+		if k, _ := pick(s, lifeFaults()); k.do(s) {
+			s.fig.count(k.name)
+		}
 	case f[0] == "strike":
 		s.faults.midMove, s.faults.midPromotion = 0.5, 0.5
 	case f[0] == "drain" && len(at) == 1 && leader != nil:

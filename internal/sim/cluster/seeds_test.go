@@ -63,7 +63,7 @@ func TestSeeds(t *testing.T) {
 		for _, verb := range virshVerbs {
 			reaches(t, all, countVirsh+verb)
 		}
-		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name)
+		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name, countCrashed, countRestarted, countShutDown, countCycled, countOwnDisk)
 		reaches(t, all, countSuspended, countResumed, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
 	}
 	if *table {

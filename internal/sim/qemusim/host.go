@@ -537,8 +537,9 @@ func (h *Host) boot(ctx context.Context, uuid string, paused bool) error {
 				return fmt.Errorf("cannot access storage file '%s'", k.Image)
 			}
 		}
-		if h.start(d); paused {
-			d.QEMU.Pause()
+		if h.start(d); paused && d.QEMU.Run == "running" {
+			d.QEMU.ByOwner = true
+			d.QEMU.become("paused") // Pause would let it write first
 		}
 		return nil
 	})

@@ -1,0 +1,130 @@
+package cluster
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/latch"
+	"ftagent/internal/lease"
+)
+
+const (
+	countCrashed   = "life: a guest's QEMU crashes"
+	countRestarted = "(guests restarted after a crash)"
+	countShutDown  = "life: a host shuts down in order"
+	countCycled    = "life: an owner shuts a guest down, and starts it"
+	countOwnDisk   = "life: a guest's own disk fails"
+)
+
+// lifeFaults returns the ordinary events in the years of a mirrored guest.
+func lifeFaults() []faultKind {
+	return []faultKind{
+		{countCrashed, func(s *Sim) bool { return crashQEMU(s, s.someMirrored()) }},
+		{countShutDown, func(s *Sim) bool { return shutDown(s, s.some(running)) }},
+		{"life: all hosts shut down in order", shutDownAll},
+		{countCycled, func(s *Sim) bool { return cycle(s, s.someMirrored()) }},
+		{countOwnDisk, func(s *Sim) bool { return failOwnDisk(s, s.someMirrored()) }},
+	}
+}
+
+// crashQEMU ends a guest so that libvirt knows that nobody has wanted it.
+func crashQEMU(s *Sim, x *half) bool {
+	if x == nil || x.qemu() == nil {
+		return false
+	}
+	s.trace.add("the QEMU of %s on %s crashes", x.d.g.name, x.at.name)
+	s.others(x.d.g, x.at)
+	x.dom.Killed = true
+	x.kill()
+	return true
+}
+
+// cycle lets the owner shut a guest down, and start it a little later. The seeds with wrong clocks have no owners.
+func cycle(s *Sim, x *half) bool {
+	if x == nil || s.shape.wrongClocks || s.shape.upgradeAt > 0 || !s.virsh(x, "shutdown") {
+		return false
+	}
+	s.after(s.between(100*time.Millisecond, 15*time.Second), "owner starts", func() {
+		if !s.calm && x.at.half(x.d.g.uuid) == x {
+			s.virsh(x, "start")
+		}
+	})
+	return true
+}
+
+// failOwnDisk makes the images of a guest fail for as long as its process lives.
+func failOwnDisk(s *Sim, x *half) bool {
+	if x == nil || x.qemu() == nil || x.qemu().Run != "running" || x.d.g.protected.shared || x.failsOpen() {
+		return false
+	}
+	s.trace.add("the own disk of %s on %s fails", x.d.g.name, x.at.name)
+	s.others(x.d.g, x.at)
+	x.qemu().FailDisks()
+	s.lockSteps()
+	return true
+}
+
+func shutDownAll(s *Sim) (some bool) {
+	if !s.chance(0.3) { // nothing else can happen for a minute
+		return false
+	}
+	for _, h := range s.hosts {
+		some = shutDown(s, h) || some
+	}
+	return some
+}
+
+// shutDown ends a host in the order of the packages' units, and boots it again.
+func shutDown(s *Sim, h *host) bool {
+	if !running(h) || h.agent.shutsDown || h.frozen {
+		return false
+	}
+	s.trace.add("%s shuts down", h.name)
+	a := h.agent
+	a.shutsDown = true
+	a.kick()
+	a.run(context.Background(), "prepare-shutdown", func(ctx context.Context) {
+		a.prepareShutdown(ctx)
+		a.after(s.between(0, 2*time.Second), "guests are shut down", func() {
+			for _, x := range h.mirroredHalves() {
+				if q := x.qemu(); q != nil && q.Run == "running" && !x.deaf() {
+					s.others(x.d.g, h)
+					x.stopped, _ = ft.StopShutOff, h.kvm.Quit(context.Background(), x.d.g.uuid) // it runs
+				}
+			}
+			a.after(s.between(0, time.Second), "agent is stopped", func() { h.quit(h.powerOff) })
+		})
+	})
+	return true
+}
+
+func (h *host) powerOff() {
+	h.crash()
+	h.left = true
+	h.bootLater(h.s.between(3*time.Second, 40*time.Second))
+}
+
+func (h *host) mirroredHalves() (all []*half) {
+	for _, d := range h.domains {
+		if d.half != nil && d.half.mirrored() {
+			all = append(all, d.half)
+		}
+	}
+	return all
+}
+
+// prepareShutdown notes which guests run, and has the guests of its replicas go on without them, as the agent does.
+func (a *agent) prepareShutdown(ctx context.Context) {
+	a.leases.NoteRunning(a.guests())
+	for _, x := range a.mirroredHalves() {
+		m := x.metadata()
+		if x.qemu() == nil || !isReplica(m) || !m.Replication.Latched {
+			continue
+		}
+		r := latch.Replica{Pair: m.Name, UUID: x.d.g.uuid, Generation: m.Replication.Generation, Host: a.name}
+		_, _ = request(ctx, a, m.Replication.Peer.Host, "release", lease.CallTimeout, func(b *agent, reply func(struct{}, error)) { // it shuts down anyway
+			b.run(context.Background(), "release", func(ctx context.Context) { reply(struct{}{}, b.latches.Dismiss(ctx, r, "it shuts down")) })
+		})
+	}
+}
