@@ -14,8 +14,9 @@ func (c *cluster) says(command string, texts ...string) {
 	c.t.Helper()
 	c.within(time.Minute, "ftctl "+command, func() error {
 		out := c.ftctl(c.nodes["a"], strings.Fields(command)...)
-		rest, found := out, false
+		rest := out
 		for _, text := range texts {
+			var found bool
 			if _, rest, found = strings.Cut(rest, text); !found {
 				return fmt.Errorf("no %q in\n%s", text, out)
 			}

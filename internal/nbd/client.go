@@ -130,7 +130,7 @@ func (c *Conn) Do(r Request, data []byte) error {
 		out, r.Length = data, uint32(len(data))
 	case Read:
 		in, r.Length = data, uint32(len(data))
-	case Disconnect, Flush, WriteZeroes:
+	case Disconnect, Flush, WriteZeroes, blockStatus:
 	}
 	if err := c.WriteRequest(r, out); err != nil {
 		return err

@@ -22,9 +22,11 @@ func Bitmap(name string) string { return "qemu:dirty-bitmap:" + name }
 // Range is the bytes of an export from one offset up to, and without, another.
 type Range struct{ From, To uint64 }
 
+// blockStatus is the command that only a Map sends.
+const blockStatus Command = 7
+
 const (
-	blockStatus Command = 7
-	chunkStatus         = 5
+	chunkStatus = 5
 	// statusBytes is how much is asked about at once, and maxStatusBytes the longest answer: QEMU's has up to 1 MiB.
 	statusBytes    = 1 << 30
 	maxStatusBytes = 4 << 20

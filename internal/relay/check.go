@@ -52,9 +52,10 @@ type CheckState struct {
 }
 
 const (
-	// BlockBytes is the size of a block that has a digest, and SumBytes that of the digest.
+	// BlockBytes is the size of a block that has a digest.
 	BlockBytes = 64 << 10
-	SumBytes   = 16
+	// SumBytes is the size of that digest.
+	SumBytes = 16
 	// CheckIdleFor is how long a check lasts without a step.
 	CheckIdleFor = time.Minute
 )
