@@ -79,7 +79,12 @@ func (s *silentGuests) look(ctx context.Context) {
 		case began.Sub(since) < s.after || !s.automatic(ctx, g.Guest):
 			s.since[g.UUID] = since
 		default:
-			s.log.Error().Err(s.reset(ctx, g.UUID)).Str("guest", g.Name).Dur("silent_ms", began.Sub(since)).Msg("its guest agent does not answer: the guest is reset")
+			what := "its guest agent does not answer: the guest is reset"
+			err := s.reset(ctx, g.UUID)
+			if err != nil {
+				what = "its guest agent does not answer, and the guest could not be reset"
+			}
+			s.log.Error().Err(err).Str("guest", g.Name).Dur("silent_ms", began.Sub(since)).Msg(what)
 		}
 	}
 }
@@ -90,5 +95,5 @@ func mustAnswer(g ft.Guest) bool {
 	if !lease.Needed(g) || !g.Pair.Mechanism.Has(ft.DiskReplica) || !g.AgentConnected {
 		return false
 	}
-	return g.State == ft.GuestRunning && g.Health != nil && g.Health.Protection != ft.ProtectionDegraded
+	return g.State == ft.GuestRunning && g.Health != nil && g.Health.Protection != ft.ProtectionDegraded && !g.Health.RelayDown
 }

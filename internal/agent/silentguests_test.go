@@ -26,6 +26,7 @@ func TestWhichSilentGuestsAreReset(t *testing.T) {
 		{name: "its agent is not connected", set: func(g *ft.Guest) { g.AgentConnected = false }},
 		{name: "it is paused", set: func(g *ft.Guest) { g.State = ft.GuestPaused }},
 		{name: "its writes wait", set: func(g *ft.Guest) { g.Health.Protection = ft.ProtectionDegraded }},
+		{name: "its relay is down", set: func(g *ft.Guest) { g.Health.RelayDown = true }},
 		{name: "it is not protected", set: func(g *ft.Guest) { g.Pair = nil }},
 	} {
 		synctest.Test(t, func(t *testing.T) {

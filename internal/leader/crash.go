@@ -71,12 +71,26 @@ func (d *decision) remedy(w ft.ServeRecord, guest *reportedHalf) (r ft.Remedy, a
 		return c.Remedy, false
 	case repeated && c.Host != guest.host.Host:
 		return ft.RemedyGivenUp, true
-	case (repeated || d.crowds(w, guest)) && c.Remedy != ft.RemedyFailover && d.evidence(w.Pair).replicaCanStart():
+	case c.Remedy != ft.RemedyFailover && d.triesReplica(w, guest, repeated):
 		return ft.RemedyFailover, true
 	case c.Restarts >= restartsMax:
 		return ft.RemedyGivenUp, true
 	}
 	return ft.RemedyRestart, true
+}
+
+// triesReplica reports whether a crashed guest is better off on its replica's host. A restart outdates the replica, so after repeated
+// failures one that may be current gets remedyWithin to show that: the last report of its host may be older than the crash.
+func (d *decision) triesReplica(w ft.ServeRecord, guest *reportedHalf, repeated bool) bool {
+	if repeated {
+		return guest.stored().HasReplica() && guest.generation() > w.Generation && !onSharedStorage(&guest.guest)
+	}
+	return d.crowds(w, guest) && d.evidence(w.Pair).replicaCanStart()
+}
+
+// stays reports whether the leader leaves a crashed guest where it is, although an operator could fail it over.
+func (j *evidence) stays() bool {
+	return j.crashed() && (j.record.Guest.Crashes.Remedy != ft.RemedyFailover || !j.replicaCanStart())
 }
 
 // crowds reports whether a guest would take memory on its host that one with a higher priority has, or needs for its own restart.

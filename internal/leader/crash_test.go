@@ -84,14 +84,30 @@ func TestACrashedGuestStaysIfItsReplicaCannotTakeOver(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := crashWorld(t)
 			become(w)
-			for n := 1; n <= restartsMax; n++ {
-				w.shows(crashed)
-				w.wantRemedy(ft.RemedyRestart, n)
+			for range 3 * restartsMax {
+				if said := w.shows(crashed); len(said) > 0 {
+					t.Errorf("the leader does %q", said)
+				}
 				w.after(remedyWithin)
 			}
-			w.shows(crashed)
 			w.wantRemedy(ft.RemedyGivenUp, restartsMax)
 		})
+	}
+}
+
+// The guest crashes for the third time just after its resync, of which the replica's host has yet to report.
+func TestACrashedGuestWaitsForTheReportOfItsReplica(t *testing.T) {
+	w := crashWorld(t)
+	for range restartsHere {
+		w.shows(crashed)
+		w.shows()
+	}
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, seeding)
+	w.shows(crashed)
+	w.wantRemedy(ft.RemedyFailover, restartsHere)
+	w.putHalf("host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, noBeats)
+	if said := w.shows(crashed); !slices.Contains(said, begins) {
+		t.Errorf("the leader does %q", said)
 	}
 }
 

@@ -119,8 +119,7 @@ func (d *decision) noteGone(replicated []*ft.Pair) {
 // offer starts a failover or offers it to the operators, depending on the mode.
 func (d *decision) offer(p Verdict, record ft.ServeRecord) {
 	possible := p.Failover.To != "" && p.Unsafe == "" && p.Wait <= 0
-	stays := p.Crashed && record.Guest.Crashes.Remedy != ft.RemedyFailover
-	if !possible || p.Alive || p.Deleted || stays {
+	if !possible || p.Alive || p.Deleted || p.Stays {
 		return
 	}
 	p.Failover.Detail = p.Insist

@@ -36,8 +36,8 @@ type Verdict struct {
 	Ended bool
 	// Deleted says that the guest was deleted on its host, perhaps on purpose. So nobody is told, either.
 	Deleted bool
-	// Crashed says that a mirrored guest is down after a crash on a host that is alive. Its note says whether it is failed over.
-	Crashed bool
+	// Stays says that a mirrored guest has crashed on a host that is alive, and is failed over only if an operator asks for it.
+	Stays bool
 }
 
 // Judge says whether a pair can be failed over. Two halves must never serve at the same time.
@@ -82,7 +82,7 @@ func (j *evidence) judge() (p Verdict) {
 	if j.latched() && (j.lost() || j.kernelSilent()) {
 		return j.judgeLatched(p)
 	}
-	p.Unsafe, p.Crashed = cmp.Or(j.notNow(), j.serving()), j.crashed()
+	p.Unsafe, p.Stays = cmp.Or(j.notNow(), j.serving()), j.stays()
 	byClock := !j.bound() && j.lost() // only the time that has passed says that the primary is paused
 	if p.Unsafe == "" && byClock {
 		p.Unsafe, p.Insist, p.Wait = j.tooEarly()

@@ -2,10 +2,13 @@ package virt
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/qmp"
 )
 
 // agentSeconds is how long libvirt waits for a guest's agent. It is shorter than the timeout for a call to libvirt.
@@ -60,10 +63,26 @@ func (c *Client) AskGuestAgent(ctx context.Context, uuid, command string, args, 
 
 // Reset restarts a guest in its process, as its reset button would.
 func (c *Client) Reset(ctx context.Context, uuid string) error {
+	doc, err := c.RunningXML(ctx, uuid)
+	if err == nil {
+		err = checkResettable(doc)
+	}
+	if err != nil {
+		return err
+	}
 	m, err := c.OpenMonitor(ctx, uuid)
 	if err != nil {
 		return err
 	}
 	defer m.Close()
-	return m.QMP(ctx, "system_reset", nil, nil)
+	return qmp.On(m).SystemReset(ctx)
+}
+
+// checkResettable refuses a guest whose QEMU takes a reset for a shutdown.
+func checkResettable(doc string) error {
+	d, err := readDomain(doc)
+	if err == nil && d.OnReboot == "destroy" {
+		return errors.New("with <on_reboot>destroy</on_reboot> a reset would switch it off")
+	}
+	return err
 }

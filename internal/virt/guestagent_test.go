@@ -65,3 +65,11 @@ func TestAConnectedGuestAgentIsSeenInTheDefinition(t *testing.T) {
 		}
 	}
 }
+
+func TestAGuestThatAResetWouldEndIsNotReset(t *testing.T) {
+	for action, refused := range map[string]bool{"restart": false, "destroy": true} {
+		if err := checkResettable(`<domain><name>a</name><uuid>u</uuid><on_reboot>` + action + `</on_reboot><devices/></domain>`); (err != nil) != refused {
+			t.Errorf("%s: %v", action, err)
+		}
+	}
+}
