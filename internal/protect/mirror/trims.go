@@ -81,7 +81,8 @@ func (w *probe) trimmable(ctx context.Context, q protect.QEMU) (all []*trim.Disk
 	if err != nil || !slices.ContainsFunc(runs.Guest().Disks, func(k ft.DiskSpec) bool { return k.Discard }) {
 		return nil, err
 	}
-	if clash, err := threadsClash(ctx, q); err != nil || clash {
+	// With an I/O thread a replay aborts QEMU 7.2, and on 10.0 each pause can lose an interrupt of the disk.
+	if has, err := q.HasThreads(ctx); err != nil || has {
 		return nil, err
 	}
 	home, err := w.Hypervisor.Home(ctx, w.UUID)
