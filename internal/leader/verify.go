@@ -52,10 +52,11 @@ func (d *decision) verify() {
 	}
 }
 
-// verificationsDue returns the pairs whose last complete verification is too old, the oldest first.
+// verificationsDue returns the pairs whose last complete verification is too old or was of another host's replica, the oldest first.
 func (d *decision) verificationsDue() []ft.PairView {
 	last := func(c ft.PairView) time.Time {
-		if v := c.Protection.Verified; v.Complete() {
+		p := ft.PairByName(d.view.Snapshot.Pairs, c.Pair)
+		if v := c.Protection.Verified; v.Complete() && p != nil && p.Secondary != nil && p.Secondary.Host == v.Replica {
 			return v.Began
 		}
 		return time.Time{}

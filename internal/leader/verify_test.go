@@ -33,7 +33,7 @@ func TestVerificationsAreScheduled(t *testing.T) {
 	w.verifies(&ft.Verification{Began: began})
 	w.after(time.Minute)
 	w.want("verify mail at host-a") // host-b is reading the replica of web
-	w.verifies(&ft.Verification{Began: began, Ended: w.now})
+	w.verifies(&ft.Verification{Began: began, Ended: w.now, Replica: "host-b"})
 	w.want("verify db at host-b")
 
 	w.verifies(nil)
@@ -46,6 +46,13 @@ func TestVerificationsAreScheduled(t *testing.T) {
 	w.after(week - 2*verifyAgainAfter)
 	w.want()
 	w.after(verifyAgainAfter)
+	w.want("verify web at host-e")
+}
+
+func TestAReplicaOnAnotherHostIsDueAtOnce(t *testing.T) {
+	w := latchedWorld(t)
+	w.with.Verify.Every = week
+	w.verifies(&ft.Verification{Began: w.now, Ended: w.now, Replica: "host-d"})
 	w.want("verify web at host-e")
 }
 

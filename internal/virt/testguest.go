@@ -63,10 +63,16 @@ func testDomain(g wire.TestGuest) (*libvirtxml.Domain, error) {
 		d.OS.Firmware, d.OS.FirmwareInfo, d.OS.Loader, d.Features = "", nil, runs.OS.Loader, runs.Features
 		d.OS.NVRam = &libvirtxml.DomainNVRam{Source: exported(g, g.Variables)}
 	}
+	if l := d.OS.Loader; l != nil && l.Type == "pflash" {
+		l.Readonly = "yes"
+	}
 	for _, x := range is.Devices.Disks {
 		switch {
 		case isMedium(&x):
 			x.Driver = &libvirtxml.DomainDiskDriver{Name: "qemu", Type: formatOf(&x)}
+			if x.Device == "floppy" && x.ReadOnly == nil { // it may be the real guest's, on shared storage
+				x.Source, x.BackingStore = nil, nil
+			}
 		case x.Target == nil || g.Exports[x.Target.Dev] == "":
 			return nil, fmt.Errorf("a disk of %s has no replica on this host", is.Name)
 		default:

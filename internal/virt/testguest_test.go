@@ -9,9 +9,10 @@ import (
 
 func TestATestGuestSharesNothingWithTheRealOne(t *testing.T) {
 	const doc = `<domain type="kvm"><name>web</name><uuid>real-uuid</uuid><metadata><pair xmlns="real">x</pair></metadata>
-		<memory>1024</memory><vcpu cpuset="1">2</vcpu><os><type>hvm</type><nvram>/real/vars</nvram></os><devices>
+		<memory>1024</memory><vcpu cpuset="1">2</vcpu><os><type>hvm</type><loader type="pflash">/code</loader><nvram>/real/vars</nvram></os><devices>
 		<disk type="file"><source file="/real/image"/><backingStore type="file"><source file="/real/base"/></backingStore><target dev="vda"/></disk>
 		<disk type="file" device="cdrom"><source file="/media/seed.iso"/><target dev="hdc"/><readonly/></disk>
+		<disk type="file" device="floppy"><source file="/real/floppy"/><target dev="fda"/></disk>
 		<interface type="bridge"><source bridge="real0"/></interface>
 		<filesystem type="mount"><source dir="/real/share"/><target dir="share"/></filesystem>
 		<serial type="file"><source path="/real/serial"/><log file="/real/log"/></serial>
@@ -24,7 +25,7 @@ func TestATestGuestSharesNothingWithTheRealOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := d.Marshal()
-	for text, want := range map[string]bool{"real": false, "cpuset": false, "view-a": true, "view-vars": true, "seed.iso": true, guestAgentPort: true} {
+	for text, want := range map[string]bool{"real": false, "cpuset": false, `readonly="yes"`: true, "view-a": true, "view-vars": true, "seed.iso": true, guestAgentPort: true} {
 		if strings.Contains(got, text) != want {
 			t.Errorf("want %q: %v, in:\n%s", text, want, got)
 		}
