@@ -40,31 +40,37 @@ func (d *decision) verify() {
 	maps.DeleteFunc(asked, func(_ string, at time.Time) bool { return d.ago(at) >= min(s.Every, verifyAgainAfter) })
 	d.state.Verifying = asked
 	busy := verifyingHosts(d.view, func(pair string) bool { return d.ago(asked[pair]) < lostTimeout })
-	for _, c := range d.verificationsDue() {
-		p := ft.PairByName(d.view.Snapshot.Pairs, c.Pair)
-		if _, was := asked[c.Pair]; was || openMove(d.run, c.Pair) != nil {
+	for _, p := range d.verificationsDue() {
+		_, was := asked[p.Name]
+		if was || busy[p.Primary.Host] != "" || busy[p.Secondary.Host] != "" || openMove(d.run, p.Name) != nil {
 			continue
 		}
-		if a, no := verifyAction(d.now, d.view, c.Pair, busy); no == nil {
-			asked[c.Pair], busy[p.Primary.Host], busy[p.Secondary.Host] = d.now, c.Pair, c.Pair
+		if a, no := verifyAction(d.now, d.view, p.Name, busy); no == nil {
+			asked[p.Name], busy[p.Primary.Host], busy[p.Secondary.Host] = d.now, p.Name, p.Name
 			d.actions = append(d.actions, Action{Verify: &a})
 		}
 	}
 }
 
-// verificationsDue returns the pairs whose last complete verification is too old or was of another host's replica, the oldest first.
-func (d *decision) verificationsDue() []ft.PairView {
-	last := func(c ft.PairView) time.Time {
-		p := ft.PairByName(d.view.Snapshot.Pairs, c.Pair)
-		if v := c.Protection.Verified; v.Complete() && p != nil && p.Secondary != nil && p.Secondary.Host == v.Replica {
-			return v.Began
-		}
-		return time.Time{}
+// verificationsDue returns the mirrored pairs whose last complete verification is too old, or was of a replica on another host. The
+// oldest come first.
+func (d *decision) verificationsDue() (due []ft.Pair) {
+	noted, last := map[string]*ft.Verification{}, map[string]time.Time{}
+	for _, c := range d.view.Protected {
+		noted[c.Pair] = c.Protection.Verified
 	}
-	due := slices.DeleteFunc(slices.Clone(d.view.Protected), func(c ft.PairView) bool {
-		return !last(c).IsZero() && d.ago(last(c)) < d.state.Settings.Verify.Every
-	})
-	slices.SortStableFunc(due, func(a, b ft.PairView) int { return last(a).Compare(last(b)) })
+	for _, p := range d.view.Snapshot.Pairs {
+		if !p.Mechanism.Has(ft.DiskReplica) || p.Primary == nil || p.Secondary == nil {
+			continue
+		}
+		if v := noted[p.Name]; v.Complete() && v.Replica == p.Secondary.Host {
+			last[p.Name] = v.Began
+		}
+		if at, is := last[p.Name]; !is || d.ago(at) >= d.state.Settings.Verify.Every {
+			due = append(due, p)
+		}
+	}
+	slices.SortStableFunc(due, func(a, b ft.Pair) int { return last[a.Name].Compare(last[b.Name]) })
 	return due
 }
 
