@@ -127,3 +127,23 @@ func (p *pair) verifying(bandwidth int64) (end func()) {
 		p.must(datapath.EndCheck(p.Context(), p.q))
 	}
 }
+
+// The agent of the replica's host is restarted.
+func TestAVerificationOutlastsMissingDigests(t *testing.T) {
+	t.Parallel()
+	p := loaded(t)
+	p.protect(p.create("b", diskBytes), 0)
+	p.damage(p.away.image, diskBytes-1)
+	var is ft.Verification
+	c := p.comparison(1<<30, &is)
+	sums, asked := c.Sums, 0
+	c.Sums = func(ctx context.Context, at ft.HostID, export string, offset, length int64) ([]byte, error) {
+		if asked++; asked <= 2 {
+			return nil, errors.New("no answer")
+		}
+		return sums(ctx, at, export, offset, length)
+	}
+	if err := c.Await(t.Context()); err != nil || is.DifferentBytes != sectorBytes {
+		t.Errorf("%+v, %v: want one sector", is, err)
+	}
+}

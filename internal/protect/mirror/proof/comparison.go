@@ -23,6 +23,8 @@ const (
 	sumsAhead = 2 * sumsPart
 	// feedEvery is how often that is looked at.
 	feedEvery = 25 * time.Millisecond
+	// sumsTries is how often in a row the digests may fail, a second apart: agents restart. The relay reads the replica meanwhile.
+	sumsTries = 10
 )
 
 // Comparison is one check of a relay, with its jobs in the guest's QEMU. All exported fields are required. When it has ended, the caller
@@ -44,6 +46,7 @@ type Comparison struct {
 	state   relay.CheckState
 	fed     map[string]uint64 // up to where the relay was given the digests of each disk
 	sums    uint64            // their size
+	failed  int               // requests for them, in a row
 }
 
 // Start starts to compare all disks of a guest. Nothing else changes its graph meanwhile.
@@ -96,15 +99,18 @@ func (c *Comparison) feed(ctx context.Context) (bool, error) {
 			next.Disk, next.Offset, lead = k.Target, from, from-done
 		}
 	}
-	if next.Disk != "" {
-		var err error
-		if next.Sums, err = c.Sums(ctx, ft.HostID(c.replica.Host), c.replica.Exports[next.Disk], int64(next.Offset), sumsPart); err != nil {
-			return false, fmt.Errorf("the replica on %s cannot be read: %w", c.replica.Host, err)
-		}
-		c.fed[next.Disk] = next.Offset + sumsPart
-		c.sums += uint64(len(next.Sums))
+	if next.Disk == "" {
+		return false, c.step(ctx, next)
 	}
-	return next.Disk != "", c.step(ctx, next)
+	var err error
+	next.Sums, err = c.Sums(ctx, ft.HostID(c.replica.Host), c.replica.Exports[next.Disk], int64(next.Offset), sumsPart)
+	if err == nil {
+		c.fed[next.Disk], c.failed = next.Offset+sumsPart, 0
+		c.sums += uint64(len(next.Sums))
+	} else if c.failed++; c.failed == sumsTries || clock.Sleep(ctx, lookEvery) != nil {
+		return false, fmt.Errorf("the replica on %s cannot be read: %w", c.replica.Host, err)
+	}
+	return true, c.step(ctx, next)
 }
 
 // look settles the repairs so far, and reports whether these are all.
