@@ -34,6 +34,7 @@ const (
 // Guests end and start in all ways, and nobody types protect. Each time their replicas are equal to their disks afterwards. After an
 // orderly end, neither host has read the disks.
 //
+//test:long
 //test:long-debian13
 func TestACleanEndCostsNothing(t *testing.T) {
 	clearProtected()

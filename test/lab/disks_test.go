@@ -17,6 +17,7 @@ const imagesFolder = "/var/lib/libvirt/images"
 
 // A guest trims its disk, and the disk of its host runs full. Nobody has to type anything.
 //
+//test:long
 //test:long-debian13
 func TestTrimsAndFullDisks(t *testing.T) {
 	withSettings(t)

@@ -14,6 +14,7 @@ import (
 
 // A guest is renamed, and answers to its new name on both hosts. The chain of images that it leaves behind is named as a whole.
 //
+//test:long
 //test:long-debian13
 func TestARenamedGuest(t *testing.T) {
 	const name = "web für 数据库"

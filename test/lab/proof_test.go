@@ -190,6 +190,7 @@ func ends(t *testing.T, wait func() (string, int), words string) {
 
 // "Is the replica really equal? Would it boot?" has one command each, and a schedule. The guest keeps its replica through all of it.
 //
+//test:long
 //test:long-debian13
 func TestTheReplicaIsProven(t *testing.T) {
 	withSettings(t, "FTLAB_FAILOVER=auto", "FTLAB_VERIFY_BANDWIDTH=8MiB/s")
