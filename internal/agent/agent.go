@@ -263,7 +263,7 @@ func (a *Agent) buildMoves() error {
 
 // buildProbePorts builds the ports for the checkups of other hosts, if there is a real network to probe.
 func (a *Agent) buildProbePorts() {
-	if a.o.Net != nil || a.o.Hypervisor.Driver() == "sim" || a.witness() {
+	if a.o.Net != nil || a.o.Hypervisor.Driver() == ft.DriverSimulated || a.witness() {
 		return
 	}
 	var secondaries checkup.PortRange

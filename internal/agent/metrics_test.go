@@ -22,6 +22,7 @@ import (
 
 	"ftagent/internal/ctl"
 	"ftagent/internal/ft"
+	"ftagent/internal/planner"
 	"ftagent/internal/wire"
 )
 
@@ -160,18 +161,13 @@ func TestMetricsSayWhatStatusAndCheckSay(t *testing.T) {
 		if s := is.Matrix; got[`ftagent_pairs_in_one_domain{by="rack"}`] != float64(s.Cells[0][0]+s.Cells[1][1]+s.Cells[2][2]) {
 			t.Errorf("%v pairs in one rack, the matrix says %v", got[`ftagent_pairs_in_one_domain{by="rack"}`], s.Cells)
 		}
-		var drills struct {
-			Drills []struct {
-				Domains []string
-				Summary struct{ Lost, Unclear, NotProtected int }
-			}
-		}
-		if err := json.Unmarshal([]byte(strings.ReplaceAll(c.ftctl(c.nodes["b"], "drill", "--all", "-o", "json"), "not_protected", "NotProtected")), &drills); err != nil || len(drills.Drills) != 3 {
+		var drills planner.Survey
+		if err := json.Unmarshal([]byte(c.ftctl(c.nodes["b"], "drill", "--all", "-o", "json")), &drills); err != nil || len(drills.Drills) != 3 {
 			t.Fatal(drills, err)
 		}
 		for _, d := range drills.Drills {
 			want := 0.0
-			if d.Summary.Lost+d.Summary.Unclear+d.Summary.NotProtected == 0 {
+			if d.OK() {
 				want = 1
 			}
 			if k := fmt.Sprintf("ftagent_fault_domain_expendable{fault_domain=%q}", d.Domains[0]); got[k] != want {

@@ -71,11 +71,7 @@ func (b *guestAPI) mayProve(peer ft.HostID, term ft.Term, can, begins bool) erro
 }
 
 func (b *guestAPI) noProofs() error {
-	why := fmt.Sprintf("%s can neither verify nor boot a replica", b.Host)
-	if b.hypervisor.Driver() == "sim" {
-		why += ": its guests are simulated, and their disks have no bytes"
-	}
-	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}
+	return &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("%s can neither verify nor boot a replica", b.Host)}
 }
 
 // VerifyGuest begins or ends the verification of a guest of this host, for the leader.

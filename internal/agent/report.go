@@ -173,12 +173,13 @@ func (r *reporter) observe(ctx context.Context) (ft.Report, error) {
 	}
 	r.seq++
 	at, resetAfter := r.place.get(), r.watchdog.ResetAfter()
+	guests := r.guests.withPromotions(r.guests.withProofs(r.guests.withHealth(seen.Guests)))
 	return ft.Report{
 		Availability: ft.Availability{
 			Host: r.Host, Stamp: ft.Stamp{Epoch: r.epoch, Seq: r.seq},
-			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter, Relay: true,
+			Capacity: seen.Capacity, Free: seen.Free, Hypervisor: seen.Detail, ResetAfter: resetAfter, Relay: true, Ordinary: ft.CountOrdinary(guests),
 		},
-		Labels: at.labels, Guests: r.guests.withPromotions(r.guests.withProofs(r.guests.withHealth(seen.Guests))), GuestsKnown: seen.GuestsKnown, Orders: orders,
+		Labels: at.labels, Guests: guests, GuestsKnown: seen.GuestsKnown, Orders: orders,
 		HighestTerm: highest, Cordoned: at.cordoned, ShutsDown: r.ShutsDown(), Version: r.version,
 		Driver: r.hypervisor.Driver(), HugeApart: true, Metrics: r.metrics,
 		Full: r.full(), ResetAfter: resetAfter, Ledger: r.LedgerState(), Unable: seen.Unable,

@@ -24,6 +24,7 @@ func (l *Controller) Sample() *metrics.Cluster {
 	}
 	lags(c.Lags, &v)
 	if survey, err := planner.DrillAll(v.Snapshot, ft.LevelUnset, planner.DrillOptions{}); err == nil { // on an error, ftctl drill says why
+		planner.AddOutages(survey.Drills, &c.Status)
 		for i := range survey.Drills {
 			c.NPlusOne[survey.Drills[i].Domains[0]] = survey.Drills[i].OK()
 		}

@@ -53,6 +53,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 	}
 	s.CountOthers(&v)
 	newest := l.Newest()
+	s.Brake = newest.Braking(time.Now())
 	for i := range s.Pairs {
 		if c := v.ProtectedPair(s.Pairs[i].Name); c != nil {
 			s.Pairs[i].Protection = new(newest.Explain(c.Pair, c.Protection))

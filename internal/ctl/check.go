@@ -44,8 +44,9 @@ is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.
             critical alarm; there is no leader
   WARNING   a pair could be lost with one fault domain, breaks a rule or was
             not seen; a host is dead; a group could lose too many members at
-            once; another alarm; the leader's data is incomplete or old; with
-            protect.warn_unprotected, a guest runs without protection
+            once; another alarm; the leader's data is incomplete or old; a
+            guest without protection has crashed or, with
+            protect.warn_unprotected, runs
   UNKNOWN   the agent does not answer, or the command line is wrong
 Pauses, drains, cordons and guests that their owners have shut off are shown
 but do not change the state.`
@@ -130,6 +131,7 @@ func (a *app) withoutStatus(ctx context.Context, err error) error {
 // tally counts the pairs by what the check says about them.
 type tally struct {
 	down                                                                               []string // the names of their guests
+	crashed                                                                            int      // guests in no pair
 	off, conflicts, half, away, suspended, exposed, unprotected, nonCompliant, unknown int
 }
 
@@ -139,6 +141,8 @@ func tallyOf(s *ft.Status) (n tally) {
 		g := &s.Guests[i]
 		if words[g.Pair] = roster.WordOf(g); roster.Critical(g) {
 			n.down = append(n.down, g.Name)
+		} else if g.State == ft.ServiceDown && g.Cause == "" {
+			n.crashed++
 		}
 	}
 	for _, p := range s.Pairs {
@@ -193,6 +197,7 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	found(checkWarning, n.unknown > 0, "%s unknown", phrase.Count(n.unknown, "pair"))
 	found(checkWarning, n.exposed > 0, "%s not protected now", phrase.Count(n.exposed, "compliant pair"))
 	found(checkWarning, n.half == 0 && s.Losses.DeadHosts > 0, "%s", phrase.Count(s.Losses.DeadHosts, "dead host"))
+	found(checkWarning, n.crashed > 0, "%s crashed", phrase.CountOf(n.crashed, "unprotected guest has", "unprotected guests have"))
 	found(checkWarning, n.away > 0, "%s with a half on a host that is not alive", phrase.Count(n.away, "compliant pair"))
 	groups := map[ft.PairStatus]int{}
 	for i := range s.Groups {

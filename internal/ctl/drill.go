@@ -112,7 +112,7 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 	if err != nil {
 		return err
 	}
-	addOutages(v.Drills, &is)
+	planner.AddOutages(v.Drills, &is)
 	var stranding []string
 	for i := range v.Drills {
 		if v.Drills[i].Stranded() > 0 {
@@ -123,25 +123,4 @@ func (d *drill) run(ctx context.Context, c *cobra.Command, args []string) error 
 		v.NPlusOne, v.Why = false, append(v.Why, "guests stay down, for lack of a replica in sync or of a majority of voters, with the loss of "+phrase.SomeOf(stranding))
 	}
 	return d.answer(v, !v.NPlusOne, func(p *ui.Page) { p.Survey(&v) })
-}
-
-// addOutages adds to many drills what becomes of the guests, without going through all pairs for each.
-func addOutages(drills []planner.DrillResult, s *ft.Status) {
-	serving := map[ft.HostID][]ft.PairLine{}
-	for _, p := range s.Pairs {
-		if p.Primary != nil && p.Protection != nil {
-			serving[p.Primary.Host] = append(serving[p.Primary.Host], p)
-		}
-	}
-	losses := make([][]ft.HostID, len(drills))
-	for i := range drills {
-		var there ft.Status
-		for _, h := range drills[i].Hosts {
-			there.Pairs = append(there.Pairs, serving[h]...)
-		}
-		losses[i], drills[i].Starts = drills[i].Hosts, there.StartsAfterLossOf(drills[i].Hosts)
-	}
-	for i, outage := range s.OutagesOf(losses) {
-		drills[i].Outage = &outage
-	}
 }

@@ -63,33 +63,39 @@ func (a *app) guestsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		chosen, err := chooseGuests(s, args, only)
+		chosen, unnamed, err := chooseGuests(s, args, only)
 		if err != nil {
 			return err
 		}
-		bad := slices.ContainsFunc(chosen, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
+		bad := unnamed > 0 || slices.ContainsFunc(chosen, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
 		return a.answer(guestsAnswer{s.Version, *s.GuestCount, chosen}, bad, func(p *ui.Page) { p.Guests(&s, chosen) })
 	})
 }
 
-// chooseGuests selects guests by their place, if one is given, and by filters, if any is given.
-func chooseGuests(s ft.Status, place, only []string) ([]ft.GuestLine, error) {
+// chooseGuests selects guests by their place, if one is given, and by filters, if any is given. It counts those that the leader cannot name.
+func chooseGuests(s ft.Status, place, only []string) (chosen []ft.GuestLine, unnamed int, err error) {
 	there := map[ft.HostID]bool{}
 	if len(place) > 0 {
 		in, err := hostsIn(s, place[0])
 		if err != nil && len(roster.Find(&s, place[0])) > 0 {
-			return nil, exit.New(exit.Usage, fmt.Sprintf("guests: %q is a guest, not a host", place[0]), "ftctl status "+text.Shell(place[0]))
+			return nil, 0, exit.New(exit.Usage, fmt.Sprintf("guests: %q is a guest, not a host", place[0]), "ftctl status "+text.Shell(place[0]))
 		} else if err != nil {
-			return nil, exit.New(exit.Usage, "guests: "+err.Error(), "")
+			return nil, 0, exit.New(exit.Usage, "guests: "+err.Error(), "")
 		}
 		for _, h := range in {
 			there[h.Name] = true
 		}
 	}
-	return slices.DeleteFunc(append([]ft.GuestLine{}, s.Guests...), func(g ft.GuestLine) bool {
+	unwanted := func(g ft.GuestLine) bool {
 		wanted := len(only) == 0 || slices.ContainsFunc(only, func(word string) bool { return roster.Matches(&g, word) })
 		return !wanted || len(place) > 0 && !there[g.Host]
-	}), nil
+	}
+	for _, u := range s.GuestCount.Unheard {
+		if !unwanted(ft.GuestLine{Host: u.Host, State: u.State}) {
+			unnamed += u.Guests
+		}
+	}
+	return slices.DeleteFunc(append([]ft.GuestLine{}, s.Guests...), unwanted), unnamed, nil
 }
 
 // guestAnswer is `ftctl status GUEST -o json`.
@@ -116,7 +122,7 @@ func guestNamed(s *ft.Status, name string) (*ft.GuestLine, error) {
 	switch found := roster.Find(s, name); len(found) {
 	case 0:
 		names := workflow.GuestNames(*s)
-		if why := s.GuestCount.Partial; why != "" {
+		if why := roster.Incomplete(s.GuestCount); why != "" {
 			return nil, exit.New(exit.Usage, fmt.Sprintf("no guest %q is known: %s", name, why), text.Suggest(name, names, "ftctl guests lists them"))
 		}
 		return nil, exit.New(exit.Usage, fmt.Sprintf("there is no guest %q", name), text.Suggest(name, names, "ftctl guests lists them"))

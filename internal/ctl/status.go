@@ -49,7 +49,7 @@ is, and what would happen if its host died now.`,
 
 // wanting reports whether a status is a reason for --exit-code.
 func wanting(s *ft.Status) bool {
-	troubled := slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
+	troubled := s.GuestCount.Down+s.GuestCount.Unknown > 0 || slices.ContainsFunc(s.Guests, func(g ft.GuestLine) bool { return roster.Troubled(&g, s.GuestCount.Warn) })
 	alarmed := slices.ContainsFunc(s.Alarms, func(a ft.Alarm) bool { return a.Severity() == ft.SeverityCritical })
 	return troubled || alarmed || s.Summary.Compliant != s.Summary.Pairs || len(ui.BadGroups(s.Groups)) > 0
 }

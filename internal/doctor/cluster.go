@@ -185,7 +185,9 @@ func operators(r *round) (all []Finding) {
 			all = append(all, Finding{"draining", Note, "", d.Target + r.drained(d) + said(d), "No secondary is moved to it. ftctl status says what is left, and why.", "ftctl drain " + d.Target + " --abort, when the work on it is done"})
 		}
 	}
-	if a := r.Status.Auto; a != nil && a.Held != "" && (r.Status.Controls == nil || r.Status.Controls.Pause == nil) {
+	if b := r.Status.Brake; b != "" {
+		all = append(all, Finding{"held", Warning, "", "moves are held: " + b, "Guests that have lost their replicas get no new ones meanwhile.", "bring the hosts back; if they are really lost, ftctl resume"})
+	} else if a := r.Status.Auto; a != nil && a.Held != "" && (r.Status.Controls == nil || r.Status.Controls.Pause == nil) {
 		all = append(all, Finding{"held", Warning, "", "automatic mode is held: " + a.Held, "Non-compliant pairs are not fixed automatically.", "ftctl status shows the reason; ftctl resume lets automatic plans continue"})
 	}
 	if u := r.Status.Unsettled; u != "" {

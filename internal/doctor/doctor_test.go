@@ -530,6 +530,10 @@ func TestFindings(t *testing.T) {
 			want: []string{"warning held", "warning unsettled"},
 		},
 		{
+			name: "a brake in manual mode", do: func(r *wire.Round, _ func(int) *wire.Checkup) { r.Status.Brake = "2 of 6 hosts lost" },
+			want: []string{"warning held"}, text: "moves are held: 2 of 6 hosts lost",
+		},
+		{
 			name: "a rule with an unknown member", do: func(r *wire.Round, _ func(int) *wire.Checkup) {
 				r.Status.Alarms = []ft.Alarm{{Code: ft.AlarmRule, Text: "rule db-apart: no such pair now: vm-77"}, {Code: ft.AlarmUnlabelled, Text: "told by label-none"}}
 			},

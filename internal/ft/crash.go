@@ -47,10 +47,14 @@ func (c Crashes) Text(on HostID) string {
 	return ""
 }
 
-// StopOf returns why a guest does not run on the host of the note. A crash outlasts libvirt's memory of it, and a start that fails.
+// StopOf returns why a guest does not run on the host of the note. The note outlasts libvirt's memory, and a start that fails.
 func (n GuestNote) StopOf(g Guest) Stop {
-	if n.Stopped == StopCrashed && (g.StopUnknown || g.State == GuestIncoming) {
+	ran := n.Host != "" && n.Stopped == StopNone
+	switch {
+	case n.Stopped == StopCrashed && (g.StopUnknown || g.State == GuestIncoming):
 		return StopCrashed
+	case g.StopUnknown && (ran || n.Stopped == StopFoundOff):
+		return StopFoundOff
 	}
 	return g.Stop()
 }

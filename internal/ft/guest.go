@@ -110,7 +110,7 @@ type Guest struct {
 	// QEMU was queried.
 	Health *ReplicationHealth `json:"colo,omitempty"`
 	// Stopped is why the primary of a mirrored or COLO pair does not run: `shut off`, `destroyed`, `saved`, `paused`, `suspended`
-	// or `crashed`. Left out: it runs, or an agent or a disk error has paused it.
+	// or `crashed`. Left out: it runs, or an agent or a disk error has paused it. Of another guest, only `crashed` is told.
 	Stopped Stop `json:"stopped,omitempty"`
 	// StopUnknown says that libvirt has no reason for `shut off`: it was restarted since, or a start has failed.
 	StopUnknown bool `json:"stop_unknown,omitempty"`

@@ -156,4 +156,15 @@ type GuestCount struct {
 	Warn bool `json:"warn_unprotected,omitempty"`
 	// Why `guests` has only those in pairs and groups: the data are a snapshot, or a released leader's; left out: it has all.
 	Partial string `json:"partial,omitempty"`
+	// The hosts that have not reported to this leader, as when they were lost together with the last one. Of their guests, `guests` has only
+	// those in pairs; left out: there is no such host.
+	Unheard []UnheardHost `json:"unheard,omitempty"`
+}
+
+// UnheardHost is a host whose guests the leader cannot name.
+type UnheardHost struct {
+	Host  HostID  `json:"host"`  // its name
+	State Service `json:"state"` // under which its guests are counted: `down` if it is dead, otherwise `unknown`
+	// How many guests ran there without protection, as it has last told all hosts; left out: none, or that is not known.
+	Guests int `json:"guests,omitempty"`
 }

@@ -14,9 +14,12 @@ const (
 	StopPaused    Stop = "paused"
 	StopSuspended Stop = "suspended" // by its own power management
 	StopCrashed   Stop = "crashed"
+	// StopFoundOff is only in notes: the guest ran when it was last heard of, and libvirt does not know what has ended it, as after
+	// a power cut. Its owner may have, unseen, so the leader treats it as wanted, and people are told that it is down.
+	StopFoundOff Stop = "found off"
 )
 
-// Wanted reports whether the guest was stopped on purpose, so that only a person may start it.
+// Wanted reports whether the guest was stopped on purpose, or may have been, so that only a person may start it.
 func (s Stop) Wanted() bool { return s != StopNone && s != StopCrashed }
 
 // Stop returns why the guest does not run. Older agents do not say.

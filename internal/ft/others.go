@@ -30,3 +30,12 @@ func (s *Status) CountOthers(v *View) {
 		s.Hosts[i].Others = &n
 	}
 }
+
+// CountOrdinary returns Availability.Ordinary for the guests of a host.
+func CountOrdinary(guests []Guest) (n int) {
+	for i := range guests {
+		g := &guests[i]
+		n += btoi(g.Pair == nil && g.Group == nil && g.State == GuestRunning)
+	}
+	return n
+}

@@ -27,6 +27,9 @@ type Availability struct {
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
 	// Relay says that the agent mirrors guests through the relay. Older agents do not.
 	Relay bool `json:"relay,omitempty"`
+	// Ordinary is how many guests run there that are in no pair or group. It is all that a new leader learns of them if the host was
+	// lost together with the last one. 0: none, or an older agent has sent this or passed it on.
+	Ordinary int `json:"ordinary,omitempty"`
 }
 
 // Report is what a host sends directly to the leader: its guests and its orders.
@@ -63,6 +66,9 @@ type Report struct {
 	ResetAfter time.Duration `json:"reset_after,omitempty"`
 	Ledger     LedgerOf      `json:"ledger,omitzero"`
 }
+
+// DriverSimulated is the driver of a host whose guests are simulated, as in the demo. Their disks have no bytes.
+const DriverSimulated = "sim"
 
 // Member is a host as seen by the membership protocol.
 type Member struct {

@@ -90,6 +90,8 @@ type Status struct {
 	Controls *Controls   `json:"switches,omitempty"` // what operators have set; a pause that has expired is left out
 	// The automatic mode, and what prevents it from acting; left out with --snapshot.
 	Auto *AutoStatus `json:"auto,omitempty"`
+	// Why no move starts and no guest gets a new replica after many hosts were lost at once, and what ends that; left out: it is not so.
+	Brake string `json:"brake,omitempty"`
 	// What the leader does when a host is lost; left out with --snapshot.
 	Failover *FailoverTerms `json:"failover,omitempty"`
 	// WorstLoss is the effect of losing the fault domain whose loss would be worst; nil: no guest would

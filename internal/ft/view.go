@@ -61,6 +61,7 @@ type HostView struct {
 	Older      bool // its agent has no relay
 	ShutsDown  bool
 	Guests     []Guest
+	Ordinary   int // see Availability; it is there even if the host has not reported
 	Orders     []OrderStatus
 	Detail     string // the problem with its hypervisor
 	Driver     string // how its agent talks to libvirt; empty: not known

@@ -30,6 +30,7 @@ const (
 	stateMax      = 4 << 20 // bytes of a push/pull: hostsMax of the longest availabilities
 	hostsMax      = 4096    // hosts in a state, and in memory
 	hypervisorMax = 256     // bytes of Availability.Hypervisor; the rest is cut off
+	ordinaryMax   = 100_000 // for Availability.Ordinary, so that sums of it stay in range
 	versionMax    = 64      // bytes of the agent's version
 	amountMax     = 1 << 53 // of a resource: larger numbers are not exact in JSON
 	ageMax        = rememberFor
@@ -51,6 +52,7 @@ type wireAvailability struct {
 	// ResetAfterMS is left out if no watchdog is armed. Older agents never have it.
 	ResetAfterMS int64 `json:"r,omitempty"`
 	Relay        bool  `json:"y,omitempty"`
+	Ordinary     int   `json:"o,omitempty"`
 }
 
 type wireLeadership struct {
@@ -93,6 +95,7 @@ func encode(kind byte, v any) ([]byte, error) {
 
 func toWire(a ft.Availability, age time.Duration) wireAvailability {
 	w := wireAvailability{Host: a.Host, Epoch: a.Stamp.Epoch, Seq: a.Stamp.Seq, Hypervisor: a.Hypervisor, AgeMS: max(0, age.Milliseconds()), ResetAfterMS: a.ResetAfter.Milliseconds(), Relay: a.Relay}
+	w.Ordinary = a.Ordinary
 	if a.Capacity.HugeMiB > 0 {
 		w.Huge = []int64{a.Capacity.HugeMiB, a.Free.HugeMiB}
 	}
@@ -212,6 +215,7 @@ func (w wireAvailability) check() (heard, error) {
 		Availability: ft.Availability{
 			Host: w.Host, Stamp: ft.Stamp{Epoch: w.Epoch, Seq: w.Seq},
 			Capacity: capacity, Free: free, Hypervisor: w.Hypervisor, ResetAfter: duration(w.ResetAfterMS), Relay: w.Relay,
+			Ordinary: max(0, min(w.Ordinary, ordinaryMax)),
 		},
 		age: duration(w.AgeMS),
 	}, nil

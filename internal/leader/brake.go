@@ -140,10 +140,19 @@ func (d *decision) massLoss(first bool) *Braked {
 
 // braked returns why a running plan starts no moves. A person asked for the plan, and each start is
 // checked again, so it only waits until no more hosts are lost.
-func (d *decision) braked() string {
-	b, within := d.state.Brake, d.state.Settings.Brake.within()
-	if b == nil || d.now.Sub(b.Last) >= within {
+func (s State) braked(now time.Time) string {
+	b, within := s.Brake, s.Settings.Brake.within()
+	if b == nil || now.Sub(b.Last) >= within {
 		return ""
 	}
 	return fmt.Sprintf("%s: moves start again after %v without another loss", b.Text, within)
+}
+
+// Braking returns why the brake keeps guests from getting their secondaries back, and what ends that, or "". If the leader always
+// restores protection, they wait only like a running plan.
+func (s State) Braking(now time.Time) string {
+	if s.Brake == nil || s.Settings.Reprotect.Always {
+		return s.braked(now)
+	}
+	return s.Brake.Text + "; ftctl resume confirms that"
 }

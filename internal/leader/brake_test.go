@@ -173,3 +173,17 @@ func TestBrakeHoldsTheRunningPlan(t *testing.T) {
 	w.state = w.state.Confirmed()
 	w.want("result 2 skipped fault-domain", "end partly")
 }
+
+func TestBraking(t *testing.T) {
+	lost := time.Now()
+	for _, tt := range []struct {
+		always bool
+		after  time.Duration
+		want   string
+	}{{true, 0, "moves start again after"}, {true, time.Hour, ""}, {false, time.Hour, "ftctl resume"}} {
+		s := State{Brake: &Braked{Last: lost}, Settings: Settings{Reprotect: Reprotection{Always: tt.always}}}
+		if got := s.Braking(lost.Add(tt.after)); !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") {
+			t.Errorf("%+v: got %q", tt, got)
+		}
+	}
+}

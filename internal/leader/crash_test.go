@@ -139,6 +139,18 @@ func TestWhichEndsAreCrashes(t *testing.T) {
 	}
 }
 
+func TestAPowerCutIsNotTakenForTheOwnersWish(t *testing.T) {
+	w := crashWorld(t)
+	for range 2 {
+		if said := w.shows(noReason); len(said) > 0 {
+			t.Errorf("the leader does %q", said)
+		}
+		if got := w.ledger.ServeRecord("web").Guest.Stopped; got != ft.StopFoundOff {
+			t.Errorf("got %q, want %q", got, ft.StopFoundOff)
+		}
+	}
+}
+
 func TestAPauseHoldsARestartButNotAnOperatorsFailover(t *testing.T) {
 	w := crashWorld(t)
 	w.commit(ledger.Entry{Kind: ledger.EntryPause})

@@ -103,6 +103,18 @@ func TestViewOfCOLOPairs(t *testing.T) {
 			s.colo("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
 			s.in.Records = over
 		}, []string{"left-over host-aweb: web on host-a is an old primary of web (generation 3): host-b serves it since; its agent stops it", "web host-b -"}, ft.ProtectionUnprotected},
+		{"promoted, and the host of the old primary is dead", func(s *scene) {
+			primary(s)
+			s.colo("host-b", ft.RolePrimary, 3, is(ft.ProtectionUnprotected, "none"))
+			s.in.Records, s.member("host-a").State = over, ft.StateDead
+		}, []string{"web host-b -"}, ft.ProtectionUnprotected},
+		{"promoted, and no host has reported since", func(s *scene) {
+			primary(s)
+			s.colo("host-b", ft.RoleSecondary, 3)
+			s.in.Now = s.in.Now.Add(time.Second)
+			s.in.Records = []ft.ServeRecord{over[0]}
+			s.in.Records[0].Failover = &ft.Failover{Pair: "web", From: "host-a", To: "host-b", Generation: 3, Phase: ft.FailoverDone, Ended: s.in.Now}
+		}, []string{"web - -"}, ft.ProtectionUnknown},
 		{"promoted, and protected by the next", func(s *scene) {
 			s.colo("host-b", ft.RolePrimary, 4, withPeer("host-c"))
 			s.colo("host-c", ft.RoleSecondary, 4)

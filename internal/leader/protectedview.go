@@ -33,7 +33,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	if len(all) > 0 {
 		view.UUID = all[len(all)-1].guest.UUID
 	}
-	primaries, superseded := c.primaries(all)
+	primaries, _ := c.primaries(all)
 	p.Conflict, p.SplitBrain = conflict(primaries, nil)
 	var primary *reportedHalf
 	if len(primaries) > 0 {
@@ -65,7 +65,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	if primary == nil {
 		c.explainMissing(&view, all, secondary)
 	}
-	alarms := c.leftOver(superseded, all, secondary, m.Suspended != nil || view.Resync || view.LostMetadata)
+	alarms := c.leftOver(c.heardSince(view.Protection.Since, all), secondary, m.Suspended != nil || view.Resync || view.LostMetadata)
 	alarms = append(alarms, c.noteVerification(&view, primary)...)
 	return p, view, append(alarms, c.noLink(primary, secondary)...)
 }
@@ -302,9 +302,18 @@ func (c pairMaker) protection(p ft.Pair, primary, secondary *reportedHalf) (out 
 	return out
 }
 
+// heardSince returns the halves whose hosts are alive, and have reported since a time and since the pair's last failover. An earlier
+// report does not show that a half is still there: a host that has just died counts as alive for some seconds.
+func (c pairMaker) heardSince(at time.Time, all []reportedHalf) []reportedHalf {
+	if f := c.record.Failover; f != nil && f.Ended.After(at) && !f.Ended.After(c.in.Now) { // the clock of another leader may be ahead
+		at = f.Ended
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(s reportedHalf) bool { return !s.alive() || c.in.Now.Add(-s.host.Age).Before(at) })
+}
+
 // leftOver returns alarms for halves that are superseded or outdated. During a move, and while the pair waits for its next
 // secondary, some are normal.
-func (c pairMaker) leftOver(superseded, all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
+func (c pairMaker) leftOver(all []reportedHalf, secondary *reportedHalf, waits bool) []ft.Alarm {
 	var out []ft.Alarm
 	add := func(s reportedHalf, why string) {
 		out = append(out, ft.Alarm{
@@ -312,6 +321,7 @@ func (c pairMaker) leftOver(superseded, all []reportedHalf, secondary *reportedH
 			Text: fmt.Sprintf("%s on %s is an old %v of %s (generation %d): %s", s.guest.Name, s.host.Host, s.guest.Pair.Role, c.name, s.generation(), why),
 		})
 	}
+	_, superseded := c.primaries(all)
 	for _, s := range superseded {
 		add(s, fmt.Sprintf("%s serves it since; its agent stops it", c.record.Host))
 	}

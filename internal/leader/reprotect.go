@@ -103,8 +103,8 @@ func (d *decision) reprotectionHeld() string {
 	switch {
 	case d.state.Held != "":
 		return later + d.state.Held
-	case d.state.Brake != nil && !d.state.Settings.Reprotect.Always: // otherwise it waits like a running plan: see braked
-		return later + d.state.Brake.Text + "; ftctl resume confirms that"
+	case d.state.Braking(d.now) != "":
+		return later + d.state.Braking(d.now)
 	case d.missesHost():
 		return later + "a host does not answer, and is not known to be lost yet"
 	case d.run != nil && (d.run.Cancel != nil || slices.ContainsFunc(d.view.Hosts, older)):

@@ -164,7 +164,7 @@ func Step(now time.Time, s State, v ft.View) (State, []Action) {
 	d.failovers()
 	d.moveDiskless()
 	d.waits()
-	d.state.Held = cmp.Or(d.paused(), d.view.Unsettled, d.braked())
+	d.state.Held = cmp.Or(d.paused(), d.view.Unsettled, d.state.braked(d.now))
 	if d.run != nil {
 		d.state.FollowNext, d.state.EmptyNext = time.Time{}, time.Time{}
 		d.advance()

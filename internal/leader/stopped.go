@@ -40,7 +40,7 @@ func (j *evidence) stopped() string {
 	switch {
 	case !j.fromDisks():
 		return text + ", and a failover makes it run"
-	case stop == ft.StopShutOff || stop == ft.StopDestroyed:
+	case stop == ft.StopShutOff, stop == ft.StopDestroyed, stop == ft.StopFoundOff:
 		return text + ", and a failover starts it"
 	}
 	return text + ", and a failover boots it without what it had in memory"

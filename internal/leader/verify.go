@@ -124,6 +124,8 @@ func Provable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal
 		return refuse(ft.RefusedMechanism, "is not a mirrored guest")
 	case p.Primary == nil || p.Secondary == nil || c.Protection.State != ft.ProtectionProtected:
 		return refuse(ft.RefusedNotSecondary, "has no replica in sync: it is "+c.Protection.State.String())
+	case simulated(v, p.Primary.Host):
+		return refuse(ft.RefusedMechanism, fmt.Sprintf("runs on %s: its guests are simulated, and their disks have no bytes to compare or to boot", p.Primary.Host))
 	case c.Protection.Shared:
 		return refuse(ft.RefusedDisk, "has no replica: all its disks are on shared storage")
 	case !c.Protection.Latched:
@@ -132,6 +134,11 @@ func Provable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal
 	return p, wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: pair, UUID: p.Primary.UUID, Generation: c.Protection.Generation,
 	}, nil
+}
+
+func simulated(v *ft.View, h ft.HostID) bool {
+	hv := v.Host(h)
+	return hv != nil && hv.Driver == ft.DriverSimulated
 }
 
 // verified returns the verification that the ledger should have: the newest that was complete or has found a difference. A

@@ -239,7 +239,7 @@ func hostOf(m ft.Member, gossiped ft.Availability, r Received, now time.Time) (f
 		h.State = ft.StateSuspect // its agent is gone, but its guests may still be running
 	}
 	hv := ft.HostView{Host: m.Host, State: h.State, Left: m.Left, ShutsDown: r.Report.ShutsDown, Detail: a.Hypervisor, ResetAfter: gossiped.ResetAfter}
-	hv.Older = isOlder(gossiped, r.Report.Availability)
+	hv.Older, hv.Ordinary = isOlder(gossiped, r.Report.Availability), a.Ordinary
 	h.Unable.Older = hv.Older
 	switch {
 	case a.Hypervisor != "" && h.State == ft.StateAlive:

@@ -195,6 +195,15 @@ var table = []metric{
 		},
 	},
 	{
+		name: "ftagent_pair_off", labels: []string{"pair"},
+		help: "1 if the guest of the pair was shut off, saved or paused on purpose. The status of the pair is then no reason for an alert.",
+		ofCluster: func(c *Cluster, put put) {
+			for i := range c.Status.Pairs {
+				put(one(c.Status.Pairs[i].Stopped == ft.ServiceOff), c.Status.Pairs[i].Name)
+			}
+		},
+	},
+	{
 		name: "ftagent_pair_verified_timestamp_seconds", labels: []string{"pair"},
 		help:      "When the last verification of a mirrored guest's replica began that was complete or found a difference. Absent if there was none.",
 		ofCluster: ofVerified(func(v *ft.Verification) float64 { return float64(v.Began.Unix()) }),

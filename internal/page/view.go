@@ -61,7 +61,7 @@ const conditionsShown = 8
 
 var functions = template.FuncMap{
 	"percent": percent, "word": roster.WordOf, "why": roster.Why, "protection": roster.Protection, "verified": roster.VerifiedOn,
-	"verdict": roster.Verdict, "critical": roster.Critical, "count": phrase.Count, "clock": clock,
+	"verdict": roster.Verdict, "critical": roster.Critical, "incomplete": roster.Incomplete, "count": phrase.Count, "clock": clock,
 	"command": func(line string) ft.Command { return ft.Command{Line: line} },
 }
 

@@ -231,3 +231,24 @@ func isOr(n int, noun string) string {
 	}
 	return counted(n, noun) + " are"
 }
+
+// AddOutages adds to many drills what becomes of the guests, without going through all pairs for each.
+func AddOutages(drills []DrillResult, s *ft.Status) {
+	serving := map[ft.HostID][]ft.PairLine{}
+	for _, p := range s.Pairs {
+		if p.Primary != nil && p.Protection != nil {
+			serving[p.Primary.Host] = append(serving[p.Primary.Host], p)
+		}
+	}
+	losses := make([][]ft.HostID, len(drills))
+	for i := range drills {
+		var there ft.Status
+		for _, h := range drills[i].Hosts {
+			there.Pairs = append(there.Pairs, serving[h]...)
+		}
+		losses[i], drills[i].Starts = drills[i].Hosts, there.StartsAfterLossOf(drills[i].Hosts)
+	}
+	for i, outage := range s.OutagesOf(losses) {
+		drills[i].Outage = &outage
+	}
+}

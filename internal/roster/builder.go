@@ -33,13 +33,18 @@ type seen struct {
 // started reports whether it has a process, which is not waiting for a migration.
 func (d seen) started() bool { return d.State.Active() && d.State != ft.GuestIncoming }
 
-// weight says which of several domains of one guest counts: one that runs, and first of all on a host that is alive.
+func (d seen) crashed() bool { return d.Guest != nil && d.Stopped == ft.StopCrashed }
+
+// weight says which of several domains of one guest counts: one that runs, and first of all on a host that is alive. A crash
+// tells the guest from its old definitions.
 func (d seen) weight() (n int) {
 	if d.started() {
-		n += 2
+		n += 4
+	} else if d.crashed() {
+		n++
 	}
 	if d.host.State == ft.StateAlive {
-		n++
+		n += 2
 	}
 	return n
 }
@@ -125,6 +130,12 @@ func (b *builder) away(g *ft.GuestLine) bool {
 	return true
 }
 
+// crash marks a guest that is in no pair as down after a crash.
+func crash(g *ft.GuestLine) {
+	g.State, g.Reason = ft.ServiceDown, fmt.Sprintf("it has crashed on %s", g.Host)
+	g.Recovery, g.Help = ft.RecoveryRepair, virsh("start", g)
+}
+
 // members returns the guests of groups that are in no pair. Their protection is that of their group.
 func (b *builder) members() (all []ft.GuestLine) {
 	for i := range b.s.Groups {
@@ -141,6 +152,8 @@ func (b *builder) members() (all []ft.GuestLine) {
 			case m.Host == "":
 				g.State, g.Reason = ft.ServiceUnknown, m.Why
 			case b.away(&g):
+			case b.at(m.Host, m.UUID).crashed():
+				crash(&g)
 			case !m.Runs:
 				g.State, g.Reason = ft.ServiceOff, m.Why
 			case group.Running > group.Keep:
@@ -175,9 +188,11 @@ func (b *builder) others() (all []ft.GuestLine) {
 			}
 			g := ft.GuestLine{Name: d.Name, UUID: uuid, Host: d.host.Host, State: ft.ServiceRunning, Protection: ft.CoverNone, Ignored: ignore[d.Name]}
 			switch {
-			case !d.State.Active():
+			case !d.State.Active() && !d.crashed():
 				g.State = ft.ServiceOff
 			case b.away(&g):
+			case d.crashed():
+				crash(&g)
 			case d.State == ft.GuestPaused:
 				g.State, g.Reason = ft.ServiceOff, "it is paused"
 			default:

@@ -37,7 +37,7 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		{"kind", joined(g.Kind, " ", g.Group)},
 		{"host", placeOf(s, g.Host)},
 		{"replica", joined(placeOf(s, g.Replica), ": ", Replica(g))},
-		{"last verified", verified(g)},
+		{"last verified", verified(s, g, p)},
 	}
 	all = append(all, losses(s, g)...)
 	if p != nil && p.Name != g.Name {
@@ -119,12 +119,21 @@ func VerifiedOn(g *ft.GuestLine) string {
 	return ""
 }
 
-func verified(g *ft.GuestLine) string {
+func verified(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) string {
 	if v := g.Verified; v != nil {
 		return phrase.Clock(cmp.Or(v.Ended, v.Began)) + ": " + v.Result()
 	}
-	if VerifiedOn(g) == "" {
-		return ""
+	if never := VerifiedOn(g); never == "" || !verifiable(s, g, p) {
+		return never
 	}
 	return fmt.Sprintf("never; %s compares the replica with the disks", command("ftctl verify", g.Name, ""))
+}
+
+// verifiable reports whether nothing in a status says that ftctl verify would refuse a mirrored guest.
+func verifiable(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) bool {
+	if h := hostsOf(s)[g.Host]; g.State != ft.ServiceRunning || h != nil && h.Driver == ft.DriverSimulated {
+		return false
+	}
+	x := cmp.Or(p, &ft.PairLine{}).Protection
+	return x == nil || x.State == ft.ProtectionProtected && x.Latched && !x.Shared
 }

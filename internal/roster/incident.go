@@ -10,8 +10,8 @@ import (
 	"ftagent/internal/text"
 )
 
-// Incident is one cause with the guests that it has hit: a dead host or fault domain, a relay that does not answer, or a protected
-// guest that is down by itself.
+// Incident is one cause with the guests that it has hit: a dead host or fault domain, a relay that does not answer, or a guest
+// that is down by itself.
 type Incident struct {
 	Severity ft.Severity // critical: a protected guest is down, or has no replica
 	Text     string
@@ -23,7 +23,7 @@ type Incident struct {
 
 // Part are the guests of an incident that are in the same plight.
 type Part struct {
-	What    string // such as "down"; empty: the incident is about this one guest
+	What    string // such as "down"; empty: the incident is about this one guest, or Outlook says it all
 	Guests  []*ft.GuestLine
 	Outlook string
 	Help    ft.Command
@@ -57,7 +57,7 @@ func (in Incident) String() string {
 
 // Incidents returns the incidents of a status, the critical ones first.
 func Incidents(s *ft.Status) []Incident {
-	all, pairs := deadHosts(s), pairsOf(s)
+	all, pairs, count := deadHosts(s), pairsOf(s), cmp.Or(s.GuestCount, &ft.GuestCount{})
 	for _, a := range s.Alarms {
 		if a.Code == ft.AlarmRelay {
 			all = append(all, Incident{Text: fmt.Sprintf("the relay on %s does not answer, so writes wait", a.Host), Hosts: []ft.HostID{a.Host}, key: alarmKey(a)})
@@ -78,18 +78,19 @@ func Incidents(s *ft.Status) []Incident {
 			all[n].add(g)
 		case caused:
 			all[n].add(g)
-		case Critical(g):
+		case g.State == ft.ServiceDown:
 			all = append(all, alone(g))
 		}
 	}
 	for _, a := range s.Alarms {
-		if n, hit := at[a.Host]; hit && aboutLostHost(a) {
+		if n, hit := at[a.Host]; hit && aboutLostHost(a) && (a.Code != ft.AlarmSilent || len(count.Unheard) == 0) { // else a part says it
 			all[n].Note = cmp.Or(all[n].Note, a.Text)
 		}
 	}
 	domains := domainsOf(s)
 	for i := range all {
 		all[i].advise(s.Level, domains)
+		all[i].addUnheard(count)
 	}
 	slices.SortStableFunc(all, func(a, b Incident) int { return cmp.Compare(b.Severity, a.Severity) })
 	return all
@@ -97,9 +98,11 @@ func Incidents(s *ft.Status) []Incident {
 
 // alone is the incident of a guest that is down by itself.
 func alone(g *ft.GuestLine) Incident {
-	return Incident{
-		Severity: ft.SeverityCritical, Text: joined(g.Name+" is down", ": ", g.Reason), key: downKey(g), Parts: []Part{{Guests: []*ft.GuestLine{g}}},
+	in := Incident{Text: joined(g.Name+" is down", ": ", g.Reason), key: downKey(g), Parts: []Part{{Guests: []*ft.GuestLine{g}}}}
+	if Critical(g) {
+		in.Severity = ft.SeverityCritical
 	}
+	return in
 }
 
 func aboutLostHost(a ft.Alarm) bool {

@@ -48,7 +48,7 @@ func (b *builder) ofPair(p *ft.PairLine) ft.GuestLine {
 func (c *pairGuest) locate() {
 	g, p := &c.g, c.p
 	if h := p.Secondary; h != nil {
-		g.Replica, c.replica, c.listed[h.UUID] = h.Host, c.at(h), true
+		g.Replica, c.replica, c.listed[h.UUID] = h.Host, c.at(h.Host, h.UUID), true
 		if p.Mechanism.OneGuest() {
 			g.Name, g.UUID = h.Domain, h.UUID
 		}
@@ -57,7 +57,7 @@ func (c *pairGuest) locate() {
 		g.UUID = view.UUID
 	}
 	if h := p.Primary; h != nil {
-		g.Name, g.UUID, g.Host, c.own = h.Domain, h.UUID, h.Host, c.at(h)
+		g.Name, g.UUID, g.Host, c.own = h.Domain, h.UUID, h.Host, c.at(h.Host, h.UUID)
 	} else if c.own = c.definition(); c.own.Guest != nil {
 		g.Name, g.UUID, g.Host = c.own.Name, c.own.UUID, c.own.host.Host
 	} else {
@@ -70,9 +70,9 @@ func (c *pairGuest) locate() {
 	c.listed[g.UUID] = true
 }
 
-func (b *builder) at(h *ft.HalfStatus) seen {
-	if i := slices.IndexFunc(b.byUUID[h.UUID], func(d seen) bool { return d.host.Host == h.Host }); i >= 0 {
-		return b.byUUID[h.UUID][i]
+func (b *builder) at(host ft.HostID, uuid string) seen {
+	if i := slices.IndexFunc(b.byUUID[uuid], func(d seen) bool { return d.host.Host == host }); i >= 0 {
+		return b.byUUID[uuid][i]
 	}
 	return seen{}
 }
@@ -102,7 +102,7 @@ func (c *pairGuest) findState() {
 		if c.stateOf(f.From) == ft.StateDead {
 			g.Cause = f.From
 		}
-	case stop.Wanted():
+	case stop.Wanted() && stop != ft.StopFoundOff && !c.due():
 		g.State, g.Reason, g.Since = ft.ServiceOff, fmt.Sprintf("it was %s on %s", stop, g.Host), c.stoppedSince(stop)
 	case g.Host == "" && c.p.Primary == nil:
 		g.State, g.Reason = ft.ServiceUnknown, cmp.Or(c.x.Reason, c.p.Reason)
@@ -127,11 +127,16 @@ func (c *pairGuest) stop() ft.Stop {
 		return ft.StopNone
 	case c.x.Crashes.Remedy != ft.RemedyNone && !c.own.started():
 		return ft.StopCrashed // libvirt may have forgotten it
+	case c.own.StopUnknown:
+		return note.StopOf(*c.own.Guest)
 	case c.p.Mechanism.Has(ft.DiskReplica) || c.p.Secondary == nil:
 		return c.own.Stop()
 	}
 	return c.own.Stopped // a secondary that runs must take over, unless the host says that the end was wanted
 }
+
+// due reports whether the guest is to start because its host has booted, whatever has stopped it.
+func (c *pairGuest) due() bool { return c.own.Guest != nil && c.own.Due }
 
 func (c *pairGuest) stoppedSince(stop ft.Stop) time.Time {
 	if c.record.Guest.Stopped != stop {
@@ -167,6 +172,10 @@ func (c *pairGuest) onLivingHost(stop ft.Stop) {
 	g, h := &c.g, c.own.health()
 	copied := c.x.State == ft.ProtectionSeeding || c.x.State == ft.ProtectionMoving // a COLO guest is paused for that
 	switch {
+	case c.due():
+		g.Reason, g.Recovery = fmt.Sprintf("it has not started yet since %s has booted", g.Host), ft.RecoveryAutomatic
+	case stop == ft.StopFoundOff:
+		g.Reason, g.Since = fmt.Sprintf("it was found off on %s, as after a power cut: nobody was seen to stop it", g.Host), c.stoppedSince(stop)
 	case stop == ft.StopCrashed:
 		g.Reason, g.Since = cmp.Or(c.x.Crashes.Text(g.Host), fmt.Sprintf("it has crashed on %s", g.Host)), c.stoppedSince(stop)
 	case !c.own.State.Active():

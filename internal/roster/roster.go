@@ -44,6 +44,7 @@ func Fill(s *ft.Status, f Facts) {
 		}
 		*counter(s.GuestCount, WordOf(g))++
 	}
+	b.countUnheard(s.GuestCount)
 	slices.SortFunc(s.Guests, func(a, b ft.GuestLine) int {
 		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), text.CompareNatural(a.Name, b.Name), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Pair, b.Pair))
 	})

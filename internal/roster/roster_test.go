@@ -24,6 +24,8 @@ type world struct {
 	silent  time.Duration           // for how long they have been
 	state   leader.State
 	voters  []ft.HostID
+	unheard []ft.HostID // the leader has only what they have told all hosts
+	driver  string
 	facts   roster.Facts
 }
 
@@ -81,13 +83,20 @@ func (w *world) released() (ft.Status, ft.View) {
 		for _, g := range w.guests[h] {
 			r.Report.Guests = append(r.Report.Guests, *g)
 		}
-		in.Members, in.Reports = append(in.Members, m), append(in.Reports, r)
+		r.Report.Availability.Ordinary = ft.CountOrdinary(r.Report.Guests)
+		in.Members, in.Availabilities = append(in.Members, m), append(in.Availabilities, r.Report.Availability)
+		if !slices.Contains(w.unheard, h) {
+			in.Reports = append(in.Reports, r)
+		}
 	}
 	v := leader.BuildView(in)
 	s := fdmatrix.Status(v.Snapshot)
 	s.Leader, s.Alarms = new(ft.HostID("e")), v.Alarms
 	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
 	s.CountOthers(&v)
+	for i := range s.Hosts {
+		s.Hosts[i].Driver = w.driver
+	}
 	for i := range s.Pairs {
 		s.Pairs[i].Protection = &v.ProtectedPair(s.Pairs[i].Name).Protection
 	}
@@ -103,6 +112,12 @@ func (w *world) status() *ft.Status {
 }
 
 func stopped(g *ft.Guest, why ft.Stop) { g.State, g.Stopped, g.Health = ft.GuestShutOff, why, nil }
+
+// forgotten makes a guest one that libvirt shows as shut off without a reason, and of which the ledger has a note.
+func (w *world) forgotten(g *ft.Guest, noted ft.Stop) {
+	stopped(g, ft.StopShutOff)
+	g.StopUnknown, w.state.Ledger.Records[0].Guest = true, ft.GuestNote{Host: "b", Generation: 1, Stopped: noted}
+}
 
 func standalone(own, replica *ft.Guest) {
 	own.Pair.Replication.State, own.Health = ft.ProtectionUnprotected, &ft.ReplicationHealth{Mode: "none", Protection: ft.ProtectionUnprotected, Reason: "it runs standalone"}
@@ -185,6 +200,22 @@ func TestAProtectedGuest(t *testing.T) {
 		{
 			name: "it has crashed", change: func(_ *world, own, _ *ft.Guest) { stopped(own, ft.StopCrashed) },
 			want: "down degraded repair on b: virsh start web", why: "crashed on b", keys: "pair/web/down!",
+		},
+		{
+			name: "its host is back from a power cut", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopNone) },
+			want: "down degraded repair on b: virsh start web", why: "found off on b", keys: "pair/web/down!",
+		},
+		{
+			name: "the leader has noted that", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopFoundOff) },
+			want: "down degraded repair on b: virsh start web", why: "found off on b", keys: "pair/web/down!",
+		},
+		{
+			name: "it was off before the power cut", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopShutOff) },
+			want: "off protected", why: "it was shut off on b",
+		},
+		{
+			name: "it waits to start with its host", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopShutOff); own.Due = true },
+			want: "down degraded automatic", why: "not started yet since b has booted", keys: "pair/web/down!",
 		},
 		{
 			name: "its relay is stopped, and it is standalone", change: func(_ *world, own, replica *ft.Guest) { standalone(own, replica); own.Health.RelayDown = true },
@@ -388,5 +419,50 @@ func TestAWaitForTheRelayIsShown(t *testing.T) {
 	s := ft.Status{Pairs: []ft.PairLine{{Name: "web", Protection: &ft.PairProtection{AwaitsRelay: &ft.RelayWait{}}}}}
 	if got := roster.Conditions(&s, now); len(got) != 1 || got[0].Kind != ft.ConditionUpgrade || got[0].Text != s.AwaitingRelay() {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestARackThatDiedWithTheLeader(t *testing.T) {
+	w := rack()
+	w.plain("wiki", "b")
+	w.kill("a", "b")
+	want := *w.status().GuestCount
+	w.unheard, want.Unheard = []ft.HostID{"a", "b"}, []ft.UnheardHost{{Host: "a", State: ft.ServiceDown, Guests: 1}, {Host: "b", State: ft.ServiceDown, Guests: 1}}
+	want.Guests, want.Off = want.Guests+1, want.Off+1 // the old definition of build
+	s := w.status()
+	if d := cmp.Diff(&want, s.GuestCount); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+	all := roster.Incidents(s)
+	if len(all) != 1 || !strings.Contains(all[0].String(), "down, without protection: 2 guests that") || len(roster.OtherAlarms(s, all)) > 0 {
+		t.Errorf("got %v, and the alarms %v", all, roster.OtherAlarms(s, all))
+	}
+	if got := roster.Incomplete(s.GuestCount); !strings.Contains(got, "no report from a, b") || !strings.Contains(got, "2 other guests") {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestACrashWithoutProtectionIsAWarning(t *testing.T) {
+	w := newWorld()
+	stopped(w.plain("build", "a"), "") // an old definition
+	stopped(w.plain("build", "b"), ft.StopCrashed)
+	all := roster.Incidents(w.status())
+	if want := "build is down: it has crashed on b; on b: virsh start build"; len(all) != 1 || all[0].String() != want || all[0].Severity != ft.SeverityWarning {
+		t.Errorf("got %v, want the warning %q", all, want)
+	}
+}
+
+func TestVerifyIsSuggestedOnlyWhereItWorks(t *testing.T) {
+	for _, tt := range []struct {
+		driver        string
+		latched, want bool
+	}{{"rpc", true, true}, {"rpc", false, false}, {ft.DriverSimulated, true, false}} {
+		w := newWorld()
+		own, _ := w.mirror("web", "b", "d")
+		w.driver, own.Pair.Replication.Latched = tt.driver, tt.latched
+		s := w.status()
+		if got := fmt.Sprint(roster.Details(s, &s.Guests[0])); strings.Contains(got, "ftctl verify") != tt.want {
+			t.Errorf("%+v: got %s", tt, got)
+		}
 	}
 }

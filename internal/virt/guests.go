@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"ftagent/internal/ft"
-
 	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
 )
 
 // libvirt's states, for guestState.
@@ -215,6 +215,8 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 	}
 	if half && d.mark.pair.Role == ft.RolePrimary {
 		g.Stopped, g.StopUnknown, g.AgentConnected = s.stopped(), s.stopUnknown(), d.agent
+	} else if !half && s.stopped() == ft.StopCrashed {
+		g.Stopped = ft.StopCrashed
 	}
 	if d.markErr != nil {
 		g.PairError = d.markErr.Error()

@@ -31,7 +31,9 @@ groups:
           description: It is protected, and should serve, but does not. ftctl status shows why, and the command that helps.
 
       - alert: FtagentPairLost
-        expr: max by (cluster, pair) (ftagent_pair_lost{half="both"}) == 1
+        expr: |
+          max by (cluster, pair) (ftagent_pair_lost{half="both"}) == 1
+          unless on (cluster, pair) ftagent_pair_off == 1
         for: 1m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -52,6 +54,7 @@ groups:
         expr: |
           max by (cluster, pair) (ftagent_pair_status{status="unprotected"}) == 1
           unless on (cluster, pair) max by (cluster, pair) (ftagent_pair_suspended) == 1
+          unless on (cluster, pair) ftagent_pair_off == 1
         for: 5m
         keep_firing_for: 2m
         labels: {severity: critical}
@@ -60,7 +63,9 @@ groups:
           description: If the guest's host fails, the guest stops. ftctl explain {{ $labels.pair }} says why no host takes a secondary.
 
       - alert: FtagentPairExposed
-        expr: max by (cluster, pair) (ftagent_pair_exposed) == 1
+        expr: |
+          max by (cluster, pair) (ftagent_pair_exposed) == 1
+          unless on (cluster, pair) ftagent_pair_off == 1
         for: 15m
         keep_firing_for: 2m
         labels: {severity: warning}
@@ -73,6 +78,7 @@ groups:
           count by (cluster) (
             max by (cluster, pair) (ftagent_pair_status{status=~"non-compliant|unknown"})
             unless on (cluster, pair) ftagent_pair_lost{half="both"}
+            unless on (cluster, pair) ftagent_pair_off == 1
           )
         for: 15m
         keep_firing_for: 2m

@@ -105,7 +105,7 @@ func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	if unprotected {
 		p.command(9, ft.Command{Line: "ftctl protect --all"})
 	}
-	if why := s.GuestCount.Partial; why != "" {
+	if why := roster.Incomplete(s.GuestCount); why != "" {
 		p.Linef("")
 		p.Parf(0, "this list may be incomplete: %s", why)
 	}

@@ -13,6 +13,14 @@ tests:
       - {series: 'ftagent_pair_suspended{pair="vm-1"}', values: '0x60'}
       - {series: 'ftagent_pair_status{pair="vm-2",status="unprotected"}', values: '1x60'} # during its backup
       - {series: 'ftagent_pair_suspended{pair="vm-2"}', values: '1x60'}
+      - {series: 'ftagent_pair_status{pair="vm-3",status="unknown"}', values: '1x60'} # their owners have stopped these
+      - {series: 'ftagent_pair_off{pair="vm-3"}', values: '1x60'}
+      - {series: 'ftagent_pair_status{pair="vm-4",status="unprotected"}', values: '1x60'}
+      - {series: 'ftagent_pair_off{pair="vm-4"}', values: '1x60'}
+      - {series: 'ftagent_pair_lost{pair="vm-5",half="both"}', values: '1x60'}
+      - {series: 'ftagent_pair_off{pair="vm-5"}', values: '1x60'}
+      - {series: 'ftagent_pair_exposed{pair="vm-6"}', values: '1x60'}
+      - {series: 'ftagent_pair_off{pair="vm-6"}', values: '1x60'}
       - {series: 'ftagent_group_status{group="db",status="compliant"}', values: '1x60'}
       - {series: 'ftagent_fault_domain_expendable{fault_domain="rack=fd1"}', values: '1x60'}
       - {series: 'ftagent_plan_held', values: '0x60'}
@@ -39,6 +47,7 @@ tests:
       - {series: 'ftagent_host_state{host="b",state="dead"}', values: '1x30 stale'}
       - {series: 'ftagent_pair_status{pair="vm-1",status="unprotected"}', values: '1x30 stale'}
       - {series: 'ftagent_pair_suspended{pair="vm-1"}', values: '0x30 stale'}
+      - {series: 'ftagent_pair_off{pair="vm-1"}', values: '0x30 stale'}
       - {series: 'ftagent_pair_status{pair="vm-2",status="non-compliant"}', values: '1x20 stale'}
       - {series: 'ftagent_pair_status{pair="vm-3",status="unknown"}', values: '1x20 stale'}
       - {series: 'ftagent_pair_lost{pair="vm-3",half="secondary"}', values: '1x20 stale'}
