@@ -117,6 +117,7 @@ func TestMirrorStory(t *testing.T) {
 	last := lastState(w)
 	lab(t, "crash", "host-b")
 	p.failsOver(t, at, last)
+	p.mirrored(t, "") // before host-b is back, so that the guest there does not become the replica
 	lab(t, "hostup", "host-b")
 	lab(t, "agent", "host-b", "start")
 	p.settled(t)

@@ -326,9 +326,21 @@ func (p *proven) isScheduled(t *testing.T) {
 // oneTestBoot lets the rows of TestTakeover take turns: they share their hosts.
 var oneTestBoot sync.Mutex
 
-// prove is an event of TestTakeover.
+// prove is an event of TestTakeover. Its guests have no system, so one with a channel for a guest agent must fail its test boot.
 func (r *row) prove() error {
+	doc, err := r.virsh("dumpxml", r.name)
+	if err != nil {
+		return err
+	}
+	want := wire.TestBootRan
+	if strings.Contains(doc, "org.qemu.guest_agent.0") {
+		want = wire.TestBootSilent
+	}
 	oneTestBoot.Lock()
 	defer oneTestBoot.Unlock()
-	return errors.Join(typed("drill", "pair", r.name, "--wait", "1s", "--dir", dir), typed("verify", r.name))
+	out, err := answerTo("drill", "pair", r.name, "--wait", "1s", "--dir", dir, "-o", "json")
+	if !strings.Contains(out, `"result": "`+want+`"`) || (err == nil) != (want == wire.TestBootRan) {
+		return errors.Join(fmt.Errorf("the test boot: want %q: %s", want, out), err)
+	}
+	return typed("verify", r.name)
 }

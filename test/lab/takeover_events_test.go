@@ -25,13 +25,13 @@ var events = []event{
 	{name: "revert", before: (*row).snapshot, do: (*row).revertUnprotected},
 	{name: "none"},
 	{name: "restart", do: (*row).restartUnprotected},
-	{name: "qemu-killed", do: (*row).killed},
 	{name: "snapshot", do: func(r *row) error { return r.overlay() }},
 	{name: "resize", do: (*row).resize},
 	{name: "replica-reboot", replica: rebootedHost, toAll: rebootReplicas},
 	{name: "commit", do: (*row).commit},
-	{name: "proof", do: (*row).prove},
 	{name: "clean-end", do: (*row).endCleanly},
+	{name: "qemu-killed", do: (*row).killed},
+	{name: "proof", do: (*row).prove},
 }
 
 func (r *row) writable() []*model {

@@ -93,17 +93,23 @@ var operator sync.Mutex
 
 // typed runs ftctl. It asks again while the leader refuses (exit code 5), which changes nothing: the leader may not have
 // heard yet what the test has just done. A command that fails is not repeated.
-func typed(args ...string) (err error) {
+func typed(args ...string) error {
+	_, err := answerTo(args...)
+	return err
+}
+
+// answerTo is typed, and also returns what ftctl has printed.
+func answerTo(args ...string) (out string, err error) {
 	_ = soon(func() error { // its result is err
 		operator.Lock()
 		defer operator.Unlock()
-		_, err = outputOf(bin("ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)
+		out, err = outputOf(bin("ftctl"), append([]string{"--socket", socket("host-a")}, args...)...)
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 5 {
 			return err
 		}
 		return nil
 	})
-	return err
+	return out, err
 }
 
 // pair returns the guest's line in ftctl status.
