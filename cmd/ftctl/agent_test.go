@@ -201,7 +201,7 @@ func (a *agent) Status(context.Context) (ft.Status, error) {
 	for _, g := range a.guests {
 		name, where, _ := strings.Cut(g, "@")
 		if where, _, _ = strings.Cut(where, "+"); ft.PairByName(a.snapshot.Pairs, ft.PairName(name)) == nil {
-			v.Hosts = append(v.Hosts, ft.HostView{Host: ft.HostID(where), Guests: []ft.Guest{{Name: name, UUID: "uuid-" + name, State: ft.GuestRunning}}})
+			v.Hosts = append(v.Hosts, ft.HostView{Host: ft.HostID(where), Known: true, Guests: []ft.Guest{{Name: name, UUID: "uuid-" + name, State: ft.GuestRunning}}})
 		}
 	}
 	roster.Fill(&s, roster.Facts{View: &v})

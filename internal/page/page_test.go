@@ -84,7 +84,7 @@ var today = time.Unix(1_800_000_000, 0).UTC()
 func guests(hosts, racks, n int) made {
 	m := cluster(hosts, racks, 0)
 	for _, h := range m.s.Hosts {
-		m.bare = append(m.bare, ft.HostView{Host: h.Name})
+		m.bare = append(m.bare, ft.HostView{Host: h.Name, Known: true})
 	}
 	names := []string{"web", "müller-db", "mail", "build-1", "Windows 10", "база", "ldap", "scratch", "shop", "git", "wiki", "template"}
 	for i := range n {
