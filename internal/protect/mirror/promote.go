@@ -92,6 +92,10 @@ func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, granted protec
 			return err
 		}
 	}
+	// By a slow clock the confirmation may still be valid, although the leader has given the failover up and this host knows it.
+	if g, err := h.Hypervisor.Guest(ctx, r.UUID); err == nil && g.Pair != nil && g.Pair.State() == ft.FormerPrimary {
+		return protect.Refuse(ft.RefusedOutdated, "the failover of %s to %s was given up meanwhile", g.Name, h.Host)
+	}
 	return h.Leased(granted).Start(ctx, r.UUID)
 }
 
