@@ -206,7 +206,7 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
 			wait = true
 		case q != nil && q.ByOwner && x.stopped != ft.StopPaused: // its agent has paused it, and must resume it
-		case q != nil && q.Run == "paused" && x.dom.State() == ft.GuestPaused && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
+		case q != nil && x.resumable() && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
 			if !q.ByOwner {
 				s.fig.count("(guests that a switchover has left paused)")
 			}
@@ -216,6 +216,13 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 		}
 	}
 	return wait
+}
+
+// resumable reports whether virsh resume continues a process. One that its owner has paused during a switchover that failed has sent
+// its memory, and waits for him all the same.
+func (x *half) resumable() bool {
+	q := x.qemu()
+	return x.dom.State() == ft.GuestPaused && (q.Run == "paused" || q.Run == "postmigrate" && x.stopped == ft.StopPaused)
 }
 
 // alarmsSplitBrain reports whether ftctl status shows a split brain.
