@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
@@ -103,6 +104,30 @@ func TestAWriteBeforeTheBitmap(t *testing.T) {
 	p.deviceDoes("write -z 0 64k")
 	if err := datapath.TrackFromStart(t.Context(), p.q, []datapath.Disk{p.state()}); !errors.Is(err, datapath.ErrTooLate) {
 		t.Errorf("got %v, want %v", err, datapath.ErrTooLate)
+	}
+}
+
+// So does a discard of what a backing file has, and QEMU does not count it. The note must not fit afterwards. The disk is in an I/O thread.
+func TestADiscardBeforeTheBitmap(t *testing.T) {
+	t.Parallel()
+	p, old := newPair(t), time.Unix(1, 0)
+	base := p.create("base", diskBytes)
+	image := base + ".qcow2"
+	p.run("qemu-img", "create", "-f", "qcow2", "-F", "raw", "-b", base, image)
+	p.run("qemu-io", "-f", "qcow2", "-c", "write 0 64k", image) // so that the table exists
+	p.must(os.Chtimes(image, old, old))
+	p.boot(image, withThreads("-device", "virtio-scsi-pci,iothread=iothread2", "-device", "scsi-hd")...)
+	for _, discards := range []bool{false, true} {
+		if discards {
+			p.pathDoes(disk.Device, "discard 1M 64k")
+		}
+		disks := []datapath.Disk{{Name: disk.Target, Image: libvirts}}
+		p.must(datapath.TrackFromStart(t.Context(), p.q, disks))
+		now, err := os.Stat(image)
+		if p.must(err); now.ModTime().After(old) != discards {
+			t.Errorf("with a discard: %v, the image has the time %v", discards, now.ModTime())
+		}
+		p.must(datapath.Forget(t.Context(), p.q, 0))
 	}
 }
 

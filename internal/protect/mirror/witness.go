@@ -27,7 +27,8 @@ type testimony struct {
 	heard   time.Time // no event was missed until then
 }
 
-// lookEvery is how often the layouts are read. One that is out of date only fits no later process.
+// lookEvery is how often the layouts are read. One that is out of date fits no later process, unless the owner has undone the change
+// by hand: see docs/limits.md.
 const lookEvery = 5 * time.Second
 
 // witness has the testimony for each guest, by UUID.

@@ -20,7 +20,8 @@ func atStart(d Disk) qmp.Bitmap { return qmp.Bitmap{Node: d.Image, Name: since +
 // ErrTooLate reports that a guest has written before its changes were recorded.
 var ErrTooLate = errors.New("the guest has written before the agent saw its start")
 
-// TrackFromStart makes QEMU record the changes of Plain disks, and fails unless there were none before. Then call AdoptStart or Forget.
+// TrackFromStart makes QEMU record the changes of Plain disks, and fails if they were written to before. An earlier discard shows in
+// the times of their files afterwards, which the caller checks. Then call AdoptStart or Forget.
 func TrackFromStart(ctx context.Context, q protect.QEMU, disks []Disk) error {
 	var actions []qmp.Action
 	for _, d := range disks {
@@ -36,6 +37,10 @@ func TrackFromStart(ctx context.Context, q protect.QEMU, disks []Disk) error {
 		}
 		if highest > 0 || !there {
 			return ErrTooLate
+		}
+		// QEMU counts no discards of virtio-blk, and one may have changed only the tables of a qcow2 image in its memory.
+		if _, err := q.HumanMonitorCommand(ctx, "qemu-io "+d.Image+" flush"); err != nil {
+			return err
 		}
 	}
 	all, err := q.QueryBlockstats(ctx)
