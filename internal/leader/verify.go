@@ -53,7 +53,7 @@ func (d *decision) verify() {
 }
 
 // verificationsDue returns the mirrored pairs whose last complete verification is too old, or was of a replica on another host. The
-// oldest come first.
+// oldest come first. One that has found a difference counts in any case: the next would find that repaired, and end the alarm.
 func (d *decision) verificationsDue() (due []ft.Pair) {
 	noted, last := map[string]*ft.Verification{}, map[string]time.Time{}
 	for _, c := range d.view.Protected {
@@ -63,7 +63,7 @@ func (d *decision) verificationsDue() (due []ft.Pair) {
 		if !p.Mechanism.Has(ft.DiskReplica) || p.Primary == nil || p.Secondary == nil {
 			continue
 		}
-		if v := noted[p.Name]; v.Complete() && v.Replica == p.Secondary.Host {
+		if v := noted[p.Name]; v.Differed() || v.Complete() && v.Replica == p.Secondary.Host {
 			last[p.Name] = v.Began
 		}
 		if at, is := last[p.Name]; !is || d.ago(at) >= d.state.Settings.Verify.Every {

@@ -56,6 +56,17 @@ func TestAReplicaOnAnotherHostIsDueAtOnce(t *testing.T) {
 	w.want("verify web at host-e")
 }
 
+func TestTheScheduleLeavesADifferenceToTheOperator(t *testing.T) {
+	w := latchedWorld(t)
+	w.with.Verify.Every = week
+	w.verifies(&ft.Verification{Began: w.now, Ended: w.now, Replica: "host-d", DifferentBytes: 512, Error: "it gave way"})
+	w.want()
+	w.after(verifyAgainAfter)
+	w.want()
+	w.after(week)
+	w.want("verify web at host-e")
+}
+
 func TestNoVerificationIsScheduled(t *testing.T) {
 	for name, prevent := range map[string]func(*world){
 		"without a schedule": func(w *world) { w.with.Verify.Every = 0 },

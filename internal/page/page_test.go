@@ -62,6 +62,9 @@ func (m made) fill(s *ft.Status) {
 		p.StartsAfterS, p.Protection = 5, &ft.PairProtection{State: ft.ProtectionProtected}
 		if p.Name != "ldap" && p.Name != "mail" {
 			p.Protection.Verified = &ft.Verification{Ended: today.Add(-time.Duration(i%7) * 24 * time.Hour)}
+			if p.Secondary != nil {
+				p.Protection.Verified.Replica = p.Secondary.Host
+			}
 		}
 		if p.Name == "mail" {
 			p.Protection = &ft.PairProtection{State: ft.ProtectionSeeding, Reason: "its replica is not in sync yet"}

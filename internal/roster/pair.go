@@ -25,9 +25,13 @@ func (b *builder) ofPair(p *ft.PairLine) ft.GuestLine {
 	c := &pairGuest{builder: b, p: p, record: ft.ServeRecordOf(b.Records, p.Name)}
 	c.g = ft.GuestLine{Name: p.Name, Pair: p.Name, Kind: p.Mechanism.String(), State: ft.ServiceRunning, Protection: ft.CoverDegraded}
 	if p.Protection != nil {
-		c.x, c.g.Verified = *p.Protection, p.Protection.Verified
+		c.x = *p.Protection
 	}
 	c.locate()
+	// That a replica on another host was equal says nothing of this one.
+	if v := c.x.Verified; v != nil && (v.Differed() || c.g.Replica == "" || c.g.Replica == v.Replica) {
+		c.g.Verified = v
+	}
 	c.findState()
 	switch c.g.State {
 	case ft.ServiceRunning:

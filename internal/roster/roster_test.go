@@ -466,3 +466,15 @@ func TestVerifyIsSuggestedOnlyWhereItWorks(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyThePresentReplicaIsShownAsEqual(t *testing.T) {
+	for v, want := range map[ft.Verification]bool{{Replica: "d"}: true, {Replica: "f"}: false, {Replica: "f", DifferentBytes: 512}: true} {
+		w := newWorld()
+		w.mirror("web", "b", "d")
+		v.Began, v.Ended = now, now
+		w.state.Ledger.Records[0].Guest.Verified = v
+		if got := w.status().Guests[0].Verified != nil; got != want {
+			t.Errorf("%+v is shown: got %v, want %v", v, got, want)
+		}
+	}
+}
