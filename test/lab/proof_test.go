@@ -292,7 +292,7 @@ func (p *proven) hasFirmware(t *testing.T) {
 		<channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
 		<disk type="file"><driver type="qcow2"/><source file="/var/lib/libvirt/images/`+name+`.qcow2"/><target dev="vda"/></disk></devices>`)
 	defer p.ftctl(t, "unprotect", name, "--yes")
-	booting := inBackground(t, "drill", "pair", name, "--wait", "10s", "--dir", t.TempDir())
+	booting := inBackground(t, "drill", "pair", name, "--wait", "20s", "--dir", t.TempDir())
 	p.hasTestGuest(t, true)
 	if err := (&row{shape: &shape{uefi: true}, name: "ftagent-test-" + name, host: p.replica, boots: 2}).hasVariables(); err != nil {
 		t.Error(err)

@@ -86,9 +86,6 @@ func (s *Secondary) Offer(ctx context.Context, o Offering, disks []ft.DiskSpec) 
 	if err := s.listen(ctx, o); err != nil {
 		return err
 	}
-	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
-		return err
-	}
 	disks, images, err := s.images(ctx, disks)
 	if err != nil {
 		return err
@@ -193,6 +190,9 @@ func (s *Secondary) listen(ctx context.Context, o Offering) error {
 // serve starts the NBD server for a primary.
 func (s *Secondary) serve(ctx context.Context, o Offering) error {
 	if err := qmp.IgnoreRefusal(s.q.NBDServerStop(ctx)); err != nil {
+		return err
+	}
+	if err := datapath.Thaw(ctx, s.q); err != nil { // a test boot's view lets nobody else write to the images
 		return err
 	}
 	return startNBDServer(ctx, s.q, qmp.TCP(o.Address, o.Port), o.Peers...)
