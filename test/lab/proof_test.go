@@ -310,12 +310,12 @@ func (p *proven) hasFirmware(t *testing.T) {
 }
 
 func (p *proven) isScheduled(t *testing.T) {
-	last := p.line(t, upgradedName).Protection.Verified
+	since := time.Now() // the lab has one clock
 	t.Setenv("FTLAB_VERIFY_EVERY", "30s")
 	lab(t, "configure")
 	p.settled(t)
 	eventually(t, 3*time.Minute, "a verification that nobody has asked for", func() error {
-		if is := p.line(t, upgradedName).Protection; is == nil || !is.Verified.Complete() || !is.Verified.Began.After(last.Began) {
+		if is := p.line(t, upgradedName).Protection; is == nil || !is.Verified.Complete() || !is.Verified.Began.After(since) {
 			return fmt.Errorf("%+v", is)
 		}
 		return nil
