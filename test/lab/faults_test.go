@@ -324,6 +324,9 @@ func swapped(t *testing.T) {
 // Runs the tests of package virt against a real libvirtd.
 func TestVirtOnRealLibvirt(t *testing.T) {
 	lab(t, "mend")
+	t.Cleanup(func() { lab(t, "configure") }) // without the setting below
+	t.Setenv("FTLAB_RESTORE", "false")        // or the leader would give their guests secondaries
+	lab(t, "configure")
 	// a second bridge, to connect a guest to; the agent may have made it for a secondary
 	if labErr("exec", "host-a", "ip", "link", "add", ft.COLOBridge, "up", "type", "bridge") == nil {
 		t.Cleanup(func() { _ = labErr("exec", "host-a", "ip", "link", "del", ft.COLOBridge) })
