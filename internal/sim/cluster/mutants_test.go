@@ -22,7 +22,7 @@ func TestMutants(t *testing.T) {
 		{name: "the source checks nothing again", broken: Mutants{Recheck: true}, want: []Check{checkApart, checkRole}},
 		{name: "the destination grants whatever is asked", broken: Mutants{Destination: true}, want: []Check{checkRoom, checkApart}},
 		{name: "a promotion asks no generation", broken: Mutants{Generation: true}, want: []Check{checkStale, checkServe}},
-		{name: "a failover waits for no clock", broken: Mutants{Wait: true}, want: []Check{checkServe, checkStale}, from: 72},
+		{name: "a failover waits for no clock", broken: Mutants{Wait: true}, want: []Check{checkServe, checkStale}, from: 39},
 		{name: "a promotion leaves before its failover is committed", broken: Mutants{Promotion: true}, want: []Check{checkWritten}},
 		{name: "a primary leaves its secondary without the leader's permission", broken: Mutants{Unconfirmed: true}, want: []Check{checkServe}},
 		{name: "a primary pauses before its time", broken: Mutants{Heard: true}, want: []Check{checkPaused}},
