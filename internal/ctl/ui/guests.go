@@ -41,12 +41,9 @@ func wordStyle(w roster.Word, warn bool) style {
 	}
 }
 
-// incidentsMax is how many incidents are printed without -o wide.
-const incidentsMax = 8
-
 // incidents prints each cause, and below it the guests that it has hit. A command has a line of its own, for pasting.
 func (p *Page) incidents(all []roster.Incident) {
-	shown, more := first(p, all, incidentsMax)
+	shown, more := first(p, all, causesMax)
 	for _, in := range shown {
 		label := p.paint(styleWarn, "WARNING")
 		if in.Severity == ft.SeverityCritical {
