@@ -293,7 +293,7 @@ func (a *Agent) buildServer() (err error) {
 	c := a.cfg.API
 	a.server, err = api.NewServer(api.ServerOptions{
 		Host: a.Host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record,
-		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
+		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.waiting, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	return err
 }
@@ -407,13 +407,6 @@ func (a *Agent) leaderless() error {
 
 // leaderAddress implements api.ServerOptions.Leader.
 func (a *Agent) leaderAddress(context.Context) (addr string, host ft.HostID, self bool, err error) {
-	if addr, host, self, err = a.findLeader(); host == "" {
-		err = a.withWaiting(err)
-	}
-	return addr, host, self, err
-}
-
-func (a *Agent) findLeader() (addr string, host ft.HostID, self bool, err error) {
 	l := a.Leadership()
 	if l.Leader == "" {
 		return "", "", false, cmp.Or(a.leaderless(), a.NoLeader())

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,19 +76,4 @@ func (a *Agent) waiting() string {
 		return ""
 	}
 	return fmt.Sprintf("waiting on %s for a lost replica: %s; see ftctl standalone", a.Host, strings.Join(names, ", "))
-}
-
-// withWaiting adds the guests that wait to the reason why there is no leader, which may be nil. Without a leader there is no status to
-// show them.
-func (a *Agent) withWaiting(noLeader error) error {
-	waiting := a.waiting()
-	if waiting == "" {
-		return noLeader
-	}
-	f := ft.Fault{Code: ft.FaultUnavailable, Text: "no leader is known; retry", NotApplied: true}
-	if is, ok := errors.AsType[*ft.Fault](noLeader); ok {
-		f = *is
-	}
-	f.Hint = strings.TrimPrefix(f.Hint+"; "+waiting, "; ")
-	return &f
 }

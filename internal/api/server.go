@@ -26,6 +26,8 @@ type ServerOptions struct {
 	// Leader returns who leads, as far as this host knows; self if it is this host. No host and no error mean that no
 	// leader is known.
 	Leader func(ctx context.Context) (addr string, host ft.HostID, self bool, err error)
+	// Waiting says what waits on this host for a leader; nil or empty: nothing. It is the hint of an answer that there is none.
+	Waiting func() string
 	// Cluster returns this host's cluster id; nil: it has none.
 	Cluster func() ft.ClusterID
 	// Groups define the roles of users on the unix socket.
