@@ -161,7 +161,12 @@ func TestMetricsSayWhatStatusAndCheckSay(t *testing.T) {
 		if s := is.Matrix; got[`ftagent_pairs_in_one_domain{by="rack"}`] != float64(s.Cells[0][0]+s.Cells[1][1]+s.Cells[2][2]) {
 			t.Errorf("%v pairs in one rack, the matrix says %v", got[`ftagent_pairs_in_one_domain{by="rack"}`], s.Cells)
 		}
-		var drills planner.Survey
+		var drills struct {
+			Drills []struct {
+				planner.DrillResult
+				Pairs json.RawMessage `json:"pairs"` // they are only ever written
+			}
+		}
 		if err := json.Unmarshal([]byte(c.ftctl(c.nodes["b"], "drill", "--all", "-o", "json")), &drills); err != nil || len(drills.Drills) != 3 {
 			t.Fatal(drills, err)
 		}
