@@ -206,7 +206,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 // tenths of a second, and a report may be made just then.
 const shortPause = 3 * time.Second
 
-// viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back, it first waits for that to pass.
+// viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back or to lose them, it first waits for that to pass.
 func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) ft.View {
 	changed, done := l.watch()
 	defer done()
@@ -214,7 +214,7 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 	for {
 		v := l.View()
 		c := protectedAs(&v, r.Guest)
-		if (c == nil || !c.LostMetadata) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+		if (c == nil || !c.LostMetadata && !l.hasEnded(c.Pair)) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
 			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
 				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
 			})
@@ -229,6 +229,13 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 			return v
 		}
 	}
+}
+
+// hasEnded reports whether the ledger has the end of a pair, and no new beginning. The last report of its host may be older.
+func (l *Controller) hasEnded(pair string) bool {
+	committed := l.Voter.Ledger()
+	note := committed.ServeRecord(pair).Guest
+	return note.Ended > note.Began && !note.Protected()
 }
 
 // found returns the only running guest with that name that is in no pair.
