@@ -11,18 +11,23 @@ import (
 	"ftagent/internal/qmp"
 )
 
-// devices has the arguments for a disk on each bus that a guest may have.
-var devices = []struct {
+// A device has the arguments for a disk on a bus.
+type device struct {
 	name string
 	args []string
-}{
+}
+
+// devices has each bus that a guest may have. The BIOS polls IDE, and QEMU shows it a failed write as done before it pauses the guest
+// (ide_sector_write_cb). So with or without a replica, only the others can go on after an error.
+var devices = append(slices.Clip(devicesWithDMA), device{"ide", []string{"-device", "ide-hd,bus=ide.0"}})
+
+var devicesWithDMA = []device{
 	{"virtio", []string{"-device", "virtio-blk-pci"}},
 	{"virtio with an IO thread", withThreads("-device", "virtio-blk-pci,iothread=iothread2")},
 	{"virtio beside an IO thread", withThreads("-device", "virtio-blk-pci")},
 	{"virtio-scsi", []string{"-device", "virtio-scsi-pci", "-device", "scsi-hd"}},
 	{"virtio-scsi with an IO thread", withThreads("-device", "virtio-scsi-pci,iothread=iothread2", "-device", "scsi-hd")},
 	{"sata", []string{"-device", "ich9-ahci,id=sata0", "-device", "ide-hd,bus=sata0.0"}},
-	{"ide", []string{"-device", "ide-hd,bus=ide.0"}},
 }
 
 func withThreads(args ...string) []string {

@@ -45,10 +45,10 @@ func TestItsOwnDiskFails(t *testing.T) {
 	p.must(p.writer.check(got))
 }
 
-// A real guest's disk fails for good, on each kind of device. The guest goes on from its replica, and sees no error.
+// A real guest's disk fails for good, on each kind of device that uses DMA. The guest goes on from its replica, and sees no error.
 func TestItGoesOnFromItsReplica(t *testing.T) {
 	t.Parallel()
-	for _, device := range devices {
+	for _, device := range devicesWithDMA {
 		t.Run(device.name, func(t *testing.T) {
 			t.Parallel()
 			p, ctx, args := newPair(t), t.Context(), slices.Clone(device.args)
