@@ -29,7 +29,7 @@ func full(context.Context) Sample {
 				Level: ft.LevelRack, Matrix: ft.StatusMatrix{Cells: [][]int{{1}}}, Keys: []ft.KeyStatus{{Key: "power", Shared: 1}},
 				Hosts: []ft.HostStatus{{Host: ft.Host{Name: "h1", Labels: ft.Labels{Rack: "r1"}, Free: ft.Resources{CPU: 1, MemoryMiB: 2, DiskGiB: 3, NICMbps: 4}}, FaultDomain: "r1"}},
 				Pairs: []ft.PairLine{
-					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{DifferentBytes: 512}}},
+					{Name: "a\"b\n\xff", Status: ft.PairCompliant, Protection: &ft.PairProtection{State: ft.ProtectionSeeding, Verified: &ft.Verification{Began: time.Unix(2e9, 0), Ended: time.Unix(3e9, 0), DifferentBytes: 512}}},
 					{Name: "gone", Lost: ft.LostBoth},
 					{Name: "backup", Status: ft.PairUnprotected, Protection: &ft.PairProtection{Suspended: &ft.Suspension{}}},
 				},
@@ -76,6 +76,7 @@ func TestUnits(t *testing.T) {
 		`ftagent_pair_status{pair="a\"b\n` + "\uFFFD" + `",status="compliant"} 1`,
 		`ftagent_pair_exposed{pair="a\"b\n` + "\uFFFD" + `"} 1`,
 		`ftagent_pair_exposed{pair="gone"} 0`,
+		`ftagent_pair_verified_timestamp_seconds{pair="a\"b\n` + "\uFFFD" + `"} 2e+09`,
 		`ftagent_pair_verified_different_bytes{pair="a\"b\n` + "\uFFFD" + `"} 512`,
 		`ftagent_pair_lost{half="both",pair="gone"} 1`,
 		`ftagent_pair_suspended{pair="backup"} 1`,
