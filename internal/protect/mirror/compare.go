@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/protect/mirror/trim"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 	"ftagent/internal/wire"
 )
 
@@ -175,14 +176,14 @@ func (p *Primary) exportDisk(ctx context.Context, d datapath.Disk, disk, generat
 	if err := qmp.IgnoreRefusal(p.QEMU.Do(ctx, changes.Remove())); err != nil {
 		return err
 	}
-	if err := p.QEMU.Do(ctx, changes.AddWithGranularity(compareBlock)); err != nil {
+	if err := p.QEMU.Do(ctx, changes.AddWithGranularity(relay.BlockBytes)); err != nil {
 		return err
 	}
 	node := marksOf(disk)
 	if err := p.QEMU.BlockdevAdd(ctx, qmp.Null{Name: node, Bytes: d.Bytes, ReadZeroes: true}); err != nil {
 		return err
 	}
-	if err := p.QEMU.Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(compareBlock)); err != nil {
+	if err := p.QEMU.Do(ctx, qmp.Bitmap{Node: node, Name: marks}.AddWithGranularity(relay.BlockBytes)); err != nil {
 		return err
 	}
 	if err := p.QEMU.BlockExportAdd(ctx, qmp.Export{ID: comparedOf(disk), Node: datapath.Local(d.Name), Name: comparedOf(disk)}); err != nil {
@@ -242,12 +243,12 @@ func (c Comparison) part(ctx context.Context, disk int, offset int64) (int64, er
 		return 0, err
 	}
 	different := int64(0)
-	for i := 0; i < len(here); i += sumBytes {
-		if bytes.Equal(here[i:i+sumBytes], other.sums[i:i+sumBytes]) {
+	for i := 0; i < len(here); i += relay.SumBytes {
+		if bytes.Equal(here[i:i+relay.SumBytes], other.sums[i:i+relay.SumBytes]) {
 			continue
 		}
-		different += compareBlock
-		if _, err := conn.WriteAt(make([]byte, sectorBytes), offset+int64(i/sumBytes)*compareBlock); err != nil {
+		different += relay.BlockBytes
+		if _, err := conn.WriteAt(make([]byte, sectorBytes), offset+int64(i/relay.SumBytes)*relay.BlockBytes); err != nil {
 			return 0, err
 		}
 	}

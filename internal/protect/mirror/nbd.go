@@ -3,7 +3,6 @@ package mirror
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"strconv"
 
 	"ftagent/internal/nbd"
+	"ftagent/internal/relay"
 )
 
 // Exports reads what this host's QEMUs export over NBD.
@@ -21,14 +21,8 @@ type Exports struct {
 	Name string
 }
 
-const (
-	// compareBlock is the unit in which disks are compared, and in which QEMU records changes.
-	compareBlock = 64 << 10
-	// sumBytes is the length of the digest of a block.
-	sumBytes = 16
-	// readBytes is how much is read at once.
-	readBytes = 2 << 20
-)
+// readBytes is how much is read at once.
+const readBytes = 2 << 20
 
 // config returns this agent's side of a connection to QEMU.
 func (e Exports) config() *tls.Config {
@@ -58,20 +52,20 @@ func (e Exports) Sums(ctx context.Context, port int, export string, offset, leng
 	}
 	defer r.Close()
 	defer context.AfterFunc(ctx, r.Close)()
-	data, zeroes := make([]byte, readBytes), make([]byte, compareBlock)
-	ofZeroes := sha256.Sum256(zeroes)
+	data, zeroes := make([]byte, readBytes), make([]byte, relay.BlockBytes)
+	ofZeroes := relay.Sum(zeroes)
 	for end := min(int64(r.Size), offset+length); offset < end; {
 		part := data[:min(int64(len(data)), end-offset)]
 		if err := r.Read(part, uint64(offset)); err != nil {
 			return nil, fmt.Errorf("export %s of this host: %w", export, err)
 		}
 		offset += int64(len(part))
-		for block := range slices.Chunk(part, compareBlock) {
+		for block := range slices.Chunk(part, relay.BlockBytes) {
 			sum := ofZeroes
 			if !bytes.Equal(block, zeroes) {
-				sum = sha256.Sum256(block)
+				sum = relay.Sum(block)
 			}
-			sums = append(sums, sum[:sumBytes]...)
+			sums = append(sums, sum[:]...)
 		}
 	}
 	return sums, nil

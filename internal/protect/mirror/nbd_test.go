@@ -10,6 +10,7 @@ import (
 )
 
 func TestSumsEndWithTheExport(t *testing.T) {
+	const compareBlock, sumBytes = 64 << 10, 16 // as released agents have them
 	s := nbdtest.Serve(t)
 	s.Export("disk", 2*compareBlock+512)
 	e := Exports{Address: "127.0.0.1"}

@@ -31,20 +31,9 @@ func StartCheck(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.
 		if d.State != Relayed {
 			return fmt.Errorf("it cannot be checked in the state %q", d.State)
 		}
-		name := func(prefix string) string { return resyncID(prefix, checking, d.Name) }
-		jobs = append(jobs, qmp.Copy{Job: name(job), Source: name(view), Target: name(target)}.InOrder())
-		err := addNodes(ctx, q,
-			qmp.NBD{Name: name(target), Host: to.Address, Port: to.Port, Export: to.CheckExport(d.Name, id), Verbatim: true},
-			qmp.Raw{Name: name(lens), Of: name(target)},
-			qmp.View{Name: name(view), Of: name(lens)},
-		)
-		if err == nil {
-			err = follow(ctx, q, name(lens), top+d.Name)
-		}
-		if err != nil {
-			return err
-		}
-		return q.BlockdevReopen(ctx, qmp.Raw{Name: name(lens), Of: d.Image})
+		r := Resync{Generation: checking}
+		jobs = append(jobs, qmp.Copy{Job: r.id(job, d), Source: r.id(view, d), Target: r.id(target, d)}.InOrder())
+		return r.addEnds(ctx, q, d, d.Image, qmp.NBD{Host: to.Address, Port: to.Port, Export: to.CheckExport(d.Name, id), Verbatim: true})
 	})
 	if err != nil {
 		return err

@@ -68,24 +68,27 @@ func StartResync(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft
 
 func (r Resync) id(prefix string, d Disk) string { return resyncID(prefix, r.Generation, d.Name) }
 
-// connect makes the source and the target of a disk's job. The view begins above the target, because QEMU 7.2 can open a node only
-// in the main thread.
+// connect makes the source and the target of a disk's job.
 func (r Resync) connect(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
 	if d.State != Relayed {
 		return fmt.Errorf("it cannot be resynced in the state %q", d.State)
 	}
-	err := addNodes(ctx, q,
-		qmp.NBD{Name: r.id(target, d), Host: to.Address, Port: to.Port, Export: to.ResyncExport(d.Name, r.Generation), Unmap: true},
-		qmp.Raw{Name: r.id(lens, d), Of: r.id(target, d)},
-		qmp.View{Name: r.id(view, d), Of: r.id(lens, d)},
-	)
+	export := qmp.NBD{Host: to.Address, Port: to.Port, Export: to.ResyncExport(d.Name, r.Generation), Unmap: true}
+	return r.addEnds(ctx, q, d, foot+d.Name, export)
+}
+
+// addEnds adds the nodes of a disk's job: a view of the node from, and the target, which it names. The view begins above the target,
+// because QEMU 7.2 can open a node only in the main thread.
+func (r Resync) addEnds(ctx context.Context, q protect.QEMU, d Disk, from string, to qmp.NBD) error {
+	to.Name = r.id(target, d)
+	err := addNodes(ctx, q, to, qmp.Raw{Name: r.id(lens, d), Of: to.Name}, qmp.View{Name: r.id(view, d), Of: r.id(lens, d)})
 	if err != nil {
 		return err
 	}
 	if err := follow(ctx, q, r.id(lens, d), top+d.Name); err != nil {
 		return err
 	}
-	return q.BlockdevReopen(ctx, qmp.Raw{Name: r.id(lens, d), Of: foot + d.Name})
+	return q.BlockdevReopen(ctx, qmp.Raw{Name: r.id(lens, d), Of: from})
 }
 
 // share divides the bandwidth among the disks by their sizes: then they are complete at about the same time.
