@@ -106,6 +106,12 @@ func TestDryRunsAndRefusalsChangeNothing(t *testing.T) {
 				t.Errorf("%s in a pause: exit %d, %d in a dry run: %s", line, code, dry, said)
 			}
 		}
+		for _, line := range []string{"rebalance", "drain host-c", "drain host-f --primaries"} { // their dry runs show the plan
+			_, dry := c.types(line + " --dry-run")
+			if code, said := c.types(line + " --yes"); code != exit.Refused || !strings.Contains(dry, "would be refused") || c.state() != before {
+				t.Errorf("%s in a pause: exit %d: %s--dry-run: %s", line, code, said, dry)
+			}
+		}
 	})
 }
 
@@ -133,6 +139,13 @@ func TestAGuestIsCalledByItsName(t *testing.T) {
 			must("switch "+word+" --dry-run", name+" moves from host-f")
 			must("backup "+word+" --begin --dry-run", name+" would be unprotected")
 			must("unprotect "+word+" --dry-run", "delete the replica of "+name+" on host-")
+		}
+		must("drain host-f --primaries --dry-run", "Windows 10 moves from host-f")
+		must("drain host-f --dry-run -o wide", "ftctl switch 'Windows 10'")
+		must("drill host=host-f", "müller-db")
+		must("events --kind pair", "müller-db is compliant")
+		if _, said := c.types("failover Windows_10 --yes"); !strings.Contains(said, "Windows 10 is not failed over") || !strings.Contains(said, "ftctl switch 'Windows 10'") {
+			t.Errorf("failover of a guest that runs: %s", said)
 		}
 		must("unprotect Windows_10 --yes --reason it_is_100%_off", "Windows 10 unprotected")
 		must("unprotect Windows_10 --yes", "Windows 10 is not protected (already)")

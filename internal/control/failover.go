@@ -38,7 +38,7 @@ func (b API) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.Fa
 	}
 	if r.Switch {
 		if j.Status = l.withOwned(ctx, &j.View, j.Status); j.Status.Job != "" {
-			return j.Status, ft.BusyWith(r.Pair, j.Status.Job)
+			return j.Status, ft.BusyWith(j.View.Snapshot.Called(r.Pair), j.Status.Job)
 		}
 	}
 	if err := l.BeginFailover(ctx, j, r); err != nil {
@@ -89,7 +89,7 @@ func (c *Core) BeginFailover(ctx context.Context, j Judgement, r wire.FailoverRe
 	if planned {
 		f, err = c.plannedFailover(j, r.Switch)
 	} else {
-		err = j.Status.Refusal(r)
+		err = j.Status.Refusal(j.View.Snapshot.Called(r.Pair), r)
 	}
 	if err != nil {
 		return err
@@ -153,7 +153,7 @@ func drilled(v *ft.View, f ft.Failover, p leader.Verdict, is wire.FailoverView) 
 		why, cause = "its secondary is being moved", ft.CauseInPlan
 	}
 	if why != "" {
-		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("no %s of %s: %s", what, is.Pair, why), Hint: "a " + what + " needs a protected pair: see ftctl status"}
+		return f, &ft.Fault{Code: ft.FaultRefused, Cause: cause, Text: fmt.Sprintf("no %s of %s: %s", what, v.Snapshot.Called(is.Pair), why), Hint: "a " + what + " needs a protected pair: see ftctl status"}
 	}
 	return f, nil
 }

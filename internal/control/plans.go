@@ -74,7 +74,7 @@ func deleted(v *ft.View, pair string) error {
 	at, name := p.Secondary.Host, p.Secondary.Domain
 	return &ft.Fault{
 		Code: ft.FaultInput, Text: fmt.Sprintf("%s was deleted on %s, and its replica is left on %s", name, c.DeletedOn, at),
-		Hint: fmt.Sprintf("to start the guest from it, type ftctl failover %s --force; to delete it, too, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", pair, at, text.Shell(name), text.Shell(name)),
+		Hint: fmt.Sprintf("to start the guest from it, type ftctl failover %s --force; to delete it, too, type on %s: virsh destroy %s; virsh undefine %s --nvram --remove-all-storage", text.Shell(name), at, text.Shell(name), text.Shell(name)),
 	}
 }
 

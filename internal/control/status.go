@@ -11,6 +11,7 @@ import (
 	"ftagent/internal/leader"
 	"ftagent/internal/ledger"
 	"ftagent/internal/roster"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -60,7 +61,7 @@ func (l *Controller) status(v ft.View, ledger ledger.Ledger) ft.Status {
 		}
 	}
 	takeovers(s.Pairs, &v, settings)
-	s.Alarms = append(append(s.Alarms, l.failoverAlarms()...), l.olderVoters()...)
+	s.Alarms = append(append(s.Alarms, l.failoverAlarms(&v.Snapshot)...), l.olderVoters()...)
 	s.Alarms = append(s.Alarms, l.hurtVoters()...)
 	s.Alarms = append(s.Alarms, orphaned(ledger.Run, &v)...)
 	if run := ledger.Run; run != nil {
@@ -165,32 +166,32 @@ func (b API) TakeReport(ctx context.Context, peer ft.HostID, r ft.Report) error 
 }
 
 // failoverAlarms returns alarms for pairs that can be failed over, or whose failover does not succeed, and for a split brain.
-func (c *Core) failoverAlarms() []ft.Alarm {
+func (c *Core) failoverAlarms(s *ft.Snapshot) []ft.Alarm {
 	var out []ft.Alarm
 	for _, w := range c.o.Raft.Ledger().Records {
 		f := w.Failover
 		if why := c.Newest().Attempt(w).Waits; why != "" {
 			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.To, Pair: w.Pair, Text: why})
 		} else if why := c.trouble(w); why != "" {
-			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: w.Pair, Text: fmt.Sprintf("%s does not start on %s: %s; repair the cause there, and the leader starts it", w.Pair, f.To, why)})
+			out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: w.Pair, Text: fmt.Sprintf("%s does not start on %s: %s; repair the cause there, and the leader starts it", s.Called(w.Pair), f.To, why)})
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.newest.Offers {
-		f := p.Failover
-		text := fmt.Sprintf("%s is lost with the primary of %s", f.From, f.Pair)
+		f, guest := p.Failover, s.Called(p.Failover.Pair)
+		says := fmt.Sprintf("%s is lost with the primary of %s", f.From, guest)
 		if p.Ended {
-			text = fmt.Sprintf("the primary of %s has ended on %s", f.Pair, f.From)
+			says = fmt.Sprintf("the primary of %s has ended on %s", guest, f.From)
 		}
-		text += fmt.Sprintf(": it can be failed over to %s: ftctl failover %s", f.To, f.Pair)
+		says += fmt.Sprintf(": it can be failed over to %s: ftctl failover %s", f.To, text.Shell(guest))
 		if p.Insist != "" {
-			text += " --force (" + p.Insist + ")"
+			says += " --force (" + p.Insist + ")"
 		}
 		if p.Look != "" {
-			text += ". " + p.Look
+			says += ". " + p.Look
 		}
-		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: text})
+		out = append(out, ft.Alarm{Code: ft.AlarmFailover, Host: f.From, Pair: f.Pair, Text: says})
 	}
 	out = append(out, c.newest.Alarms...)
 	for _, w := range c.newest.Waiting {

@@ -21,7 +21,9 @@ const backupLong = `QEMU refuses some of libvirt's work on the disks of a mirror
 which many backup tools end, blockcopy and blockresize. This command suspends the
 mirroring, runs COMMAND on this machine, and returns its exit code. The guest keeps
 running, but is not protected meanwhile. Afterwards its replica is resynced, even
-if COMMAND fails or is interrupted, or this machine is lost.
+if COMMAND fails or is interrupted, or this machine is lost. After Ctrl-C, COMMAND gets
+SIGTERM. If it has not ended 3 s later, it is left running, and the resync begins within
+15 minutes, or with --end.
 
 Backup tools that run a script before and after their work can use --begin and --end.
 
@@ -108,9 +110,9 @@ func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairLine, command []
 	case a.dry:
 		return a.preview(ctx, request, ft.Suspension{}, "the resync of %s would begin", name)
 	case len(command) > 0:
-		return r.Backup(ctx, p.Name, command[0], func() error { return a.runCommand(ctx, command) })
+		return r.Backup(ctx, p, command[0], func() error { return a.runCommand(ctx, command) })
 	}
-	held, err := r.Suspend(ctx, p.Name, hold)
+	held, err := r.Suspend(ctx, p, hold)
 	if err != nil {
 		return err
 	}
@@ -120,14 +122,21 @@ func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairLine, command []
 	return a.Result(held, fmt.Sprintf("%s: %v", name, held))
 }
 
-// runCommand runs the operator's command to its end, and returns its exit code.
+// runCommand runs the operator's command to its end, and returns its exit code. After an interrupt it is asked to end, but never killed: it may
+// be in the middle of a change to the disks.
 func (a *app) runCommand(ctx context.Context, command []string) error {
 	c := exec.CommandContext(ctx, command[0], command[1:]...)
 	c.Stdin, c.Stdout, c.Stderr = a.Stdin, a.Stdout, a.Stderr
 	c.Cancel = func() error { return c.Process.Signal(syscall.SIGTERM) }
-	err := c.Run()
+	err := c.Start()
+	if err == nil {
+		err = abandonable(ctx, workflow.TidyWithin, c.Wait)
+	}
 	ended, exited := errors.AsType[*exec.ExitError](err)
 	switch {
+	case errors.Is(err, workflow.ErrStillRuns):
+		a.Warn("%s (process %d) was asked to end, and still runs", command[0], c.Process.Pid)
+		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case exited && ended.ExitCode() > 0:

@@ -7,10 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
+	"ftagent/internal/wire"
+	"ftagent/internal/workflow"
 )
 
 func mirroredWeb(kind ft.Mechanism) *fake {
@@ -80,4 +84,61 @@ func TestBackupIsInterrupted(t *testing.T) {
 	if b, _ := os.ReadFile(file); got.code != exit.Interrupted || string(b) != "ended\n" || len(c.suspended) != 2 || c.suspended[1] != 0 {
 		t.Errorf("%+v, the command has %s, suspended for %v s", got, b, c.suspended)
 	}
+}
+
+// A command that does not end is left running, with the mirroring suspended, and ftctl says how that ends.
+//
+//test:long
+func TestBackupDoesNotWaitForItsCommand(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "runs") // it ends when that is removed
+	ctx, interrupt := context.WithCancel(t.Context())
+	go func() {
+		for _, err := os.Stat(file); err != nil; _, err = os.Stat(file) {
+			time.Sleep(time.Millisecond)
+		}
+		interrupt()
+	}()
+	c := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("my-vm", "my vm")}}}
+	got := ftctl(ctx, c, "backup", "my vm", "--", "sh", "-c", `exec >&- 2>&-; trap '' TERM; : >"$0"; while [ -e "$0" ]; do sleep 0.1; done`, file)
+	if got.code != exit.Interrupted || len(c.suspended) != 1 || !strings.Contains(got.stderr, "still runs") || !strings.Contains(got.stderr, "ftctl backup 'my vm' --end") {
+		t.Errorf("%+v, suspended for %v s", got, c.suspended)
+	}
+}
+
+// leaderless answers no suspension.
+type leaderless struct{ *fake }
+
+func (leaderless) Suspend(ctx context.Context, _ wire.SuspendRequest) (ft.Suspension, error) {
+	<-ctx.Done()
+	return ft.Suspension{}, noLeader
+}
+
+// After an interrupt ftctl does not wait for a leader to resume the mirroring.
+func TestBackupDoesNotWaitForALeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, interrupt)
+		ended := make(chan result, 1)
+		go func() {
+			ended <- ftctl(ctx, leaderless{mirroredWeb(ft.MechanismMirror)}, "backup", "web", "--", "true")
+		}()
+		select {
+		case got := <-ended:
+			if got.code != exit.Interrupted || !strings.Contains(got.stderr, "ftctl backup web --end") {
+				t.Errorf("%+v", got)
+			}
+		case <-time.After(2 * workflow.TidyWithin):
+			t.Errorf("it has waited: %+v", <-ended)
+		}
+	})
+}
+
+func TestBackupSaysUntilWhenItWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, until := mirroredWeb(ft.MechanismMirror), phrase.Clock(time.Now().Add(30*time.Minute))
+		c.suspendErr = ft.BusyWith("web", "a backup")
+		if got := ftctl(t.Context(), c, "backup", "web", "--", "true"); got.code == exit.Done || strings.Count(got.stderr, "true waits, at most until "+until) != 1 {
+			t.Errorf("%+v", got)
+		}
+	})
 }

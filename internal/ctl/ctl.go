@@ -18,6 +18,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/help"
 	"ftagent/internal/text"
+	"ftagent/internal/workflow"
 )
 
 // Options are what the process passes to a run of ftctl.
@@ -76,6 +77,7 @@ type app struct {
 	snapshot string
 	read     *ft.Snapshot // the content of --snapshot; nil: not read yet
 	target   Target
+	names    libvirtNames
 
 	// Flags that several commands have.
 	exitCode, dry, wait bool
@@ -84,7 +86,9 @@ type app struct {
 }
 
 func newApp(o Options) *app {
-	return &app{o: o, Console: &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv}}
+	a := &app{o: o}
+	a.Console = &ui.Console{Stdin: o.Stdin, Stdout: o.Stdout, Stderr: o.Stderr, Getenv: o.Getenv, Called: a.called}
+	return a
 }
 
 const rootLong = `ftctl shows which guests would survive the loss of a host or a whole rack, plans the
@@ -211,7 +215,7 @@ func (a *app) runs(c *cobra.Command, f func(ctx context.Context, args []string) 
 		if c.Flags().Lookup("dry-run") != nil && !a.dry { // it must say, or undo, what it leaves half done
 			return run()
 		}
-		return abandonable(c.Context(), run)
+		return abandonable(c.Context(), lastWords, run)
 	}
 	return c
 }
@@ -219,9 +223,9 @@ func (a *app) runs(c *cobra.Command, f func(ctx context.Context, args []string) 
 // lastWords is how long an interrupted command may take to end by itself.
 const lastWords = 100 * time.Millisecond
 
-// abandonable runs work that changes nothing. After an interrupt it does not wait for it: a calculation or a read from a pipe does not
-// notice that ctx has ended, and ends with the process.
-func abandonable(ctx context.Context, work func() error) error {
+// abandonable runs work that may not notice that ctx has ended, such as a calculation or a read from a pipe. After an interrupt it waits
+// only for grace, and then returns workflow.ErrStillRuns.
+func abandonable(ctx context.Context, grace time.Duration, work func() error) error {
 	ended := make(chan error, 1)
 	go func() { ended <- work() }()
 	select {
@@ -232,8 +236,8 @@ func abandonable(ctx context.Context, work func() error) error {
 	select {
 	case err := <-ended:
 		return err
-	case <-time.After(lastWords):
-		return ctx.Err()
+	case <-time.After(grace):
+		return errors.Join(ctx.Err(), workflow.ErrStillRuns)
 	}
 }
 

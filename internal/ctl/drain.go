@@ -19,9 +19,10 @@ leave without stopping, as far as possible: mirrored and COLO guests move to the
 their secondaries (see "ftctl switch"). Others, whether they are in a pair or not, are
 migrated live if their disks are on shared storage.
 
-If no plan can start now, the hosts are closed anyway and the exit code is 5. The leader
-moves the secondaries as soon as it can. "ftctl status" shows what is left, and when the
-hosts may be switched off.
+During a pause it is refused with exit code 5, and changes nothing. If its plan only has
+to wait, as for another plan, the drain is postponed: the hosts are closed, the exit code
+is 5, too, and the leader moves the secondaries as soon as it can. "ftctl status" shows
+what is left, and when the hosts may be switched off.
 
 --abort opens the hosts again and cancels the drain's plan. Running migrations finish.`
 
@@ -80,8 +81,7 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, primaries, preflight
 			return err
 		}
 	}
-	switch {
-	case a.dry:
+	if a.dry {
 		s, err := a.now(ctx)
 		if err != nil {
 			return err
@@ -90,8 +90,12 @@ func (a *app) drain(ctx context.Context, d *workflow.Drain, primaries, preflight
 		if err != nil {
 			return err
 		}
-		return a.dryRun(ctx, request, preflight, primaries)
-	case !primaries:
+		return a.dryRun(ctx, request, preflight, d.Serving)
+	}
+	if err := d.MayBegin(ctx); err != nil {
+		return err
+	}
+	if !primaries {
 		return d.Secondaries(ctx)
 	}
 	if err := a.ask(ctx, notDone, "Move them, and all secondaries?"); err != nil {

@@ -97,14 +97,14 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, r wire.Fail
 	switch {
 	case err != nil:
 		return err
-	case a.dry && v.Refusal(r) != nil:
-		return v.Refusal(r)
+	case a.dry && v.Refusal(name, r) != nil:
+		return v.Refusal(name, r)
 	case a.dry:
 		if err := a.tryOut(ctx, errorOf(cl.StartFailover, r)); err != nil {
 			return err
 		}
 		return a.Print(v, func(p *ui.Page) { p.WouldFailOver(name, v, r) })
-	case !v.Record.Failing() && v.Refusal(r) == nil: // if it is refused, the leader says why
+	case !v.Record.Failing() && v.Refusal(name, r) == nil: // if it is refused, the leader says why
 		asks, is := !a.Yes && ui.Terminal(a.Stdin), v.For(r)
 		for _, text := range ui.Cautions(name, is, asks) {
 			a.Say("%s.", text)
@@ -114,7 +114,7 @@ func (a *app) failover(ctx context.Context, cl Cluster, name string, r wire.Fail
 			return err
 		}
 	}
-	if v, err = a.runner(cl).Failover(ctx, r); err != nil {
+	if v, err = a.runner(cl).Failover(ctx, name, r); err != nil {
 		return err
 	}
 	return a.Print(v, func(p *ui.Page) { p.FailedOver(name, v) })
@@ -134,11 +134,11 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		return a.Result(takeoversAnswer{1, []workflow.Takeover{}}, "nothing to do: no pair has lost its primary's host")
 	}
 	a.Show(func(p *ui.Page) { p.Takeovers(all) })
-	if a.dry {
-		return a.Result(takeoversAnswer{1, all}, ui.DryRun)
-	}
 	good := func() int {
 		return len(slices.DeleteFunc(slices.Clone(all), func(t workflow.Takeover) bool { return t.Why != "" }))
+	}
+	if a.dry {
+		return cmp.Or(a.Result(takeoversAnswer{1, all}, ui.DryRun), notFailedOver(len(all)-good()))
 	}
 	if good() > 0 {
 		if err := a.ask(ctx, notDone, "Fail %s over?", phrase.Count(good(), "pair")); err != nil {
@@ -156,10 +156,15 @@ func (a *app) failoverAll(ctx context.Context, r *workflow.Runner, target string
 		}
 		p.Linef("%d of %s failed over; they have no secondaries yet: see ftctl status", good(), phrase.Count(len(all), "pair"))
 	})
-	if err = cmp.Or(err, ctx.Err()); err != nil || good() == len(all) {
-		return err
+	return cmp.Or(err, ctx.Err(), notFailedOver(len(all)-good()))
+}
+
+// notFailedOver returns the error for a number of pairs that stay down; nil for none.
+func notFailedOver(n int) error {
+	if n == 0 {
+		return nil
 	}
-	return exit.New(exit.Failed, phrase.CountOf(len(all)-good(), "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
+	return exit.New(exit.Failed, phrase.CountOf(n, "pair is", "pairs are")+" not failed over", "pairs that only have to wait can be tried again: ftctl failover --all")
 }
 
 const drillPairLong = `For a mirrored guest this is a test boot. The replica's host boots a throw-away guest
@@ -203,7 +208,7 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 	if err != nil {
 		return err
 	}
-	pair := p.Name
+	pair, name := p.Name, workflow.NameOf(p)
 	v, err := cl.FailoverStatus(ctx, pair)
 	if err != nil {
 		return err
@@ -213,13 +218,13 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 		to = v.Record.Failover.To
 	}
 	if to == "" {
-		return exit.New(exit.Refused, fmt.Sprintf("no drill of %s: %s", pair, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair: see ftctl status")
+		return exit.New(exit.Refused, fmt.Sprintf("no drill of %s: %s", name, cmp.Or(v.Unsafe, "it has no secondary")), "a drill needs a protected pair: see ftctl status")
 	}
 	request := wire.FailoverRequest{Pair: pair, Drill: true, Reason: cmp.Or(a.target.Reason, "drill")}
 	if err := a.tryOut(ctx, errorOf(cl.StartFailover, request)); err != nil {
 		return err
 	}
-	a.Say("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.", pair, cmp.Or(v.Record.Host, "its host"), to)
+	a.Say("%s serves on %s. It is paused there, continues on %s, and gets a new secondary.", name, cmp.Or(v.Record.Host, "its host"), to)
 	a.Say("It pauses for a moment, and is unprotected until the new secondary is ready.")
 	if a.dry {
 		return a.Result(v, ui.DryRun)
@@ -228,9 +233,9 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 		return err
 	}
 	r := a.runner(cl)
-	if v, err = r.Failover(ctx, request); err != nil {
+	if v, err = r.Failover(ctx, name, request); err != nil {
 		return err
 	}
-	a.Say("%s serves on %s", pair, v.Record.Failover.To)
+	a.Say("%s serves on %s", name, v.Record.Failover.To)
 	return r.AddSecondary(ctx, wire.ProtectWish{Pair: pair})
 }

@@ -46,7 +46,7 @@ func (a *app) labelsCommand() *cobra.Command {
 	c.Flags().BoolVar(&a.exitCode, "exit-code", false, "exit with 3 if a label differs")
 	return a.runs(a.changeFlags(c), func(ctx context.Context, args []string) error {
 		var file []byte
-		switch err := abandonable(ctx, func() (err error) { file, err = text.ReadFile(args[0]); return err }); {
+		switch err := abandonable(ctx, lastWords, func() (err error) { file, err = text.ReadFile(args[0]); return err }); {
 		case ctx.Err() != nil:
 			return ctx.Err()
 		case err != nil:

@@ -7,9 +7,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ftagent/internal/api"
 	"ftagent/internal/ctl/ui"
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
+	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
 	"ftagent/internal/wire"
 )
@@ -17,7 +19,8 @@ import (
 const rebalanceLong = `Plans the live migrations that put the halves of every pair into different fault
 domains. Shows each move with its reason, and what cannot be solved. Then it asks,
 carries the plan out and shows the progress. Only secondaries are moved. --dry-run stops
-after the plan.
+after the plan, which it also shows during a pause: it then says that the real command
+would be refused, and its exit code stays 0.
 
 The cluster carries out the plan, so interrupting ftctl stops nothing. "ftctl plan show
 --follow" watches it again, "ftctl cancel" ends it, and "ftctl plan apply ID" carries
@@ -122,6 +125,8 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 	}
 	if primariesLeave {
 		d.plan.Staying = nil
+	} else if len(d.plan.Moves) == 0 {
+		d.pause = nil // it holds nothing
 	}
 	refused := slices.ContainsFunc(d.plan.Preflight, func(f ft.Preflight) bool { return f.Fails() })
 	err = a.answer(d.plan, len(d.plan.Moves) > 0 && !refused, func(p *ui.Page) {
@@ -133,6 +138,11 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 			p.Linef("dry run: nothing was moved")
 		}
 	})
+	if d.pause != nil {
+		a.Warn("without --dry-run it would be refused: paused%s", phrase.PausedBy(d.pause))
+	} else if d.waits != nil {
+		a.Warn("this plan could not start now: %v", d.waits)
+	}
 	if err == nil && refused {
 		return exit.Silent(exit.Refused)
 	}
@@ -143,7 +153,8 @@ func (a *app) dryRun(ctx context.Context, request wire.PlanRequest, preflight, p
 type draft struct {
 	plan  ft.Plan
 	hosts []ft.HostStatus
-	pause *ft.Pause // that would hold its moves
+	pause *ft.Pause // the operator's
+	waits error     // why the leader would not start it now
 }
 
 // draft returns the leader's plan, or the one for --snapshot.
@@ -159,9 +170,9 @@ func (a *app) draft(ctx context.Context, request wire.PlanRequest, preflight boo
 	if d.plan, err = r.Propose(ctx, request); err != nil {
 		return d, err
 	}
-	if a.Format.ForPeople() {
-		if d.hosts, d.pause = r.Surroundings(ctx); len(d.plan.Moves) == 0 {
-			d.pause = nil
+	if d.hosts, d.pause = r.Surroundings(ctx); len(d.plan.Moves) > 0 {
+		if err := applying(cl, d.plan)(api.DryRun(ctx)); ft.HasCode(err, ft.FaultRefused) {
+			d.waits = err
 		}
 	}
 	if preflight {

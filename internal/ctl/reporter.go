@@ -37,6 +37,10 @@ func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 	return r.Confirm(ctx, r.question(ctx, plan), "nothing was moved", "--yes carries the plan out without asking")
 }
 
+func (r reporter) ConfirmLater(ctx context.Context, target string, why error) error {
+	return r.ask(ctx, notChanged, "%v. Close %s now, and let the leader move its secondaries later, which deletes their old replicas?", why, target)
+}
+
 // question returns the question before a plan starts. A replica is not migrated: a new one is made, and the old one deleted.
 func (r reporter) question(ctx context.Context, plan ft.Plan) string {
 	question := "Carry out " + phrase.Count(len(plan.Moves), "move")

@@ -58,6 +58,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		is := fdmatrix.Status(s)
 		is.WorstLoss = is.WorstOutage()
 		roster.Complete(&is)
+		a.names.learn(&is)
 		return is, nil
 	}
 	c, err := a.cluster()
@@ -67,7 +68,9 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 	s, err := c.Status(ctx)
 	s.CountHalves() // an older leader does not
 	s.WorstLoss = s.WorstOutage()
-	roster.Complete(&s)
+	if roster.Complete(&s); err == nil {
+		a.names.learn(&s)
+	}
 	return s, err
 }
 

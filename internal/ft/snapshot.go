@@ -1,6 +1,7 @@
 package ft
 
 import (
+	"cmp"
 	"slices"
 
 	"ftagent/internal/enum"
@@ -202,6 +203,19 @@ func PairByName(pairs []Pair, name string) *Pair {
 		return nil
 	}
 	return &pairs[i]
+}
+
+// Called returns what people call a pair: a mirrored or COLO guest by its name in libvirt, two guests by the name of their pair.
+func (p *Pair) Called() string {
+	if h := cmp.Or(p.Primary, p.Secondary); h != nil && p.Mechanism.OneGuest() {
+		return cmp.Or(h.Domain, p.Name)
+	}
+	return p.Name
+}
+
+// Called is Pair.Called by the name of a pair, which need not exist.
+func (s *Snapshot) Called(pair string) string {
+	return cmp.Or(PairByName(s.Pairs, pair), &Pair{Name: pair}).Called()
 }
 
 // GuestMiB returns the memory of the pair's guest.

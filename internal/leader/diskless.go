@@ -67,12 +67,12 @@ func diskTrouble(at ft.HostID, g ft.Guest) string {
 	case failed != "" && g.Pair.Role == ft.RoleSecondary:
 		return fmt.Sprintf("%s: the guest has left that host with all its data. Repair the disk, then type virsh undefine %s there, and delete its stale images", what, text.Shell(g.Name))
 	case failed != "" && g.State.Active():
-		return fmt.Sprintf("%s: the guest depends on its replica on %s until it is switched there: ftctl switch %s", what, g.Pair.Replication.Peer.Host, g.Pair.Name)
+		return fmt.Sprintf("%s: the guest depends on its replica on %s until it is switched there: ftctl switch %s", what, g.Pair.Replication.Peer.Host, text.Shell(g.Name))
 	case failed != "":
-		return fmt.Sprintf("%s: its images there are stale, so start it from its replica: ftctl failover %s", what, g.Pair.Name)
+		return fmt.Sprintf("%s: its images there are stale, so start it from its replica: ftctl failover %s", what, text.Shell(g.Name))
 	case g.Health != nil && g.Health.OwnDisk != "":
 		return fmt.Sprintf("the disk of %s on %s accepts no writes (%s): the guest is paused, or sees errors. Make room there and type virsh resume %s, or continue from its replica: ftctl switch %s",
-			g.Name, at, g.Health.OwnDisk, text.Shell(g.Name), g.Pair.Name)
+			g.Name, at, g.Health.OwnDisk, text.Shell(g.Name), text.Shell(g.Name))
 	}
 	return ""
 }

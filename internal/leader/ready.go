@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // unready returns why the host of a secondary could not make the guest serve now, or "".
@@ -70,9 +71,9 @@ func (c pairMaker) noLink(primary, secondary *reportedHalf) []ft.Alarm {
 	if primary == nil || primary.host.State != ft.StateAlive || len(primary.guest.NoLink) == 0 {
 		return nil
 	}
-	text := fmt.Sprintf("no client reaches %s on %s: no link on %s; check the cable and the switch", primary.guest.Name, primary.host.Host, strings.Join(primary.guest.NoLink, ", "))
+	says := fmt.Sprintf("no client reaches %s on %s: no link on %s; check the cable and the switch", primary.guest.Name, primary.host.Host, strings.Join(primary.guest.NoLink, ", "))
 	if secondary != nil && secondary.ready() {
-		text += fmt.Sprintf(", or move the guest to %s: ftctl switch %s", secondary.host.Host, c.name)
+		says += fmt.Sprintf(", or move the guest to %s: ftctl switch %s", secondary.host.Host, text.Shell(primary.guest.Name))
 	}
-	return []ft.Alarm{{Code: ft.AlarmLink, Host: primary.host.Host, Pair: c.name, Text: text}}
+	return []ft.Alarm{{Code: ft.AlarmLink, Host: primary.host.Host, Pair: c.name, Text: says}}
 }

@@ -169,7 +169,11 @@ func (c pairMaker) noteVerification(view *ft.PairView, primary *reportedHalf) []
 	if !last.Differed() {
 		return nil
 	}
+	name := c.name
+	if primary != nil {
+		name = primary.guest.Name
+	}
 	return []ft.Alarm{{Code: ft.AlarmDiffered, Pair: c.name, Text: fmt.Sprintf(
 		"the replica of %s on %s was not equal to its disks: %s; check the disks and the memory of both hosts, then: ftctl verify %s",
-		c.name, last.Replica, last.Result(), text.Shell(c.name))}}
+		name, last.Replica, last.Result(), text.Shell(name))}}
 }

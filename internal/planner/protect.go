@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // ProtectOptions says which protected guests without a secondary get one. The zero value means all pairs that can.
@@ -102,7 +103,7 @@ func (w *world) sceneWith(left []amounts) *scene {
 
 func (x *protection) assign(p int, all []int) {
 	if why := x.w.s.Pairs[p].Suspended; why != "" {
-		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl backup %s --end ends that", x.w.s.Pairs[p].Name)}
+		x.whyNot[p] = ft.Problem{Code: ft.ProblemUnprotected, Reason: why, Remedy: fmt.Sprintf("ftctl backup %s --end ends that", text.Shell(x.w.s.Pairs[p].Called()))}
 		return
 	}
 	if why := x.w.s.Pairs[p].Waits; why != "" {

@@ -191,7 +191,7 @@ func (w *world) remedyOfStaying(p int) string {
 	case at.Draining:
 		return fmt.Sprintf("move %s by hand: its secondary is on %s, which is draining too", pair.Primary.Domain, at.Name)
 	case pair.Mechanism.OneGuest():
-		return fmt.Sprintf("ftctl switch %s moves it to %s without stopping it", pair.Name, at.Name)
+		return fmt.Sprintf("ftctl switch %s moves it to %s without stopping it", text.Shell(pair.Called()), at.Name)
 	default:
 		return fmt.Sprintf("fail over to %s on %s, or move %s by hand", pair.Secondary.Domain, at.Name, pair.Primary.Domain)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/fdmatrix"
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // unresolved lists the pairs that still have a problem after the plan, by name, each with the reason and what
@@ -122,7 +123,7 @@ func (w *world) explainFixed(p int, code ft.ProblemCode, reason string, a ft.App
 		return ft.Problem{Code: code, Reason: reason, Remedy: "find out which guest is right, then remove or unset the other"}
 	case ft.ProblemUnprotected:
 		if w.s.Pairs[p].Mechanism.OneGuest() {
-			return ft.Problem{Code: code, Reason: reason, Remedy: fmt.Sprintf("ftctl protect %s makes one", w.s.Pairs[p].Name)}
+			return ft.Problem{Code: code, Reason: reason, Remedy: fmt.Sprintf("ftctl protect %s makes one", text.Shell(w.s.Pairs[p].Called()))}
 		}
 		return ft.Problem{Code: code, Reason: reason, Remedy: "create a secondary and name it with ftctl pair set"}
 	case ft.ProblemUnlabelled:

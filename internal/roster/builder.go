@@ -131,9 +131,9 @@ func (b *builder) away(g *ft.GuestLine) bool {
 }
 
 // crash marks a guest that is in no pair as down after a crash.
-func crash(g *ft.GuestLine) {
+func crash(g *ft.GuestLine, d seen) {
 	g.State, g.Reason = ft.ServiceDown, fmt.Sprintf("it has crashed on %s", g.Host)
-	g.Recovery, g.Help = ft.RecoveryRepair, virsh("start", g)
+	g.Recovery, g.Help = ft.RecoveryRepair, start(g, d)
 }
 
 // members returns the guests of groups that are in no pair. Their protection is that of their group.
@@ -153,7 +153,7 @@ func (b *builder) members() (all []ft.GuestLine) {
 				g.State, g.Reason = ft.ServiceUnknown, m.Why
 			case b.away(&g):
 			case b.at(m.Host, m.UUID).crashed():
-				crash(&g)
+				crash(&g, b.at(m.Host, m.UUID))
 			case !m.Runs:
 				g.State, g.Reason = ft.ServiceOff, m.Why
 			case group.Running > group.Keep:
@@ -192,7 +192,7 @@ func (b *builder) others() (all []ft.GuestLine) {
 				g.State = ft.ServiceOff
 			case b.away(&g):
 			case d.crashed():
-				crash(&g)
+				crash(&g, d)
 			case d.State == ft.GuestPaused:
 				g.State, g.Reason = ft.ServiceOff, "it is paused"
 			default:

@@ -211,7 +211,7 @@ func (c *pairGuest) findComeback() {
 	case ended && c.x.Crashes.Remedy != ft.RemedyNone && !c.x.Crashes.NeedsOperator():
 		g.Recovery = ft.RecoveryAutomatic
 	case ended && (c.p.Mechanism.Has(ft.DiskReplica) || c.p.Secondary == nil):
-		g.Recovery, g.Help = ft.RecoveryRepair, virsh("start", g)
+		g.Recovery, g.Help = ft.RecoveryRepair, start(g, c.own)
 	case c.Comeback != nil:
 		g.Comeback = c.Comeback(g.Pair)
 	case g.Replica == "" || c.stateOf(g.Replica) == ft.StateDead:

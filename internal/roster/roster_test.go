@@ -202,6 +202,10 @@ func TestAProtectedGuest(t *testing.T) {
 			want: "down degraded repair on b: virsh start web", why: "crashed on b", keys: "pair/web/down!",
 		},
 		{
+			name: "it is preserved after a crash", change: func(_ *world, own, _ *ft.Guest) { own.State, own.Stopped = ft.GuestPaused, ft.StopCrashed },
+			want: "down degraded repair on b: virsh destroy web && virsh start web", why: "crashed on b", keys: "pair/web/down!",
+		},
+		{
 			name: "its host is back from a power cut", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopNone) },
 			want: "down degraded repair on b: virsh start web", why: "found off on b", keys: "pair/web/down!",
 		},
@@ -476,5 +480,15 @@ func TestOnlyThePresentReplicaIsShownAsEqual(t *testing.T) {
 		if got := w.status().Guests[0].Verified != nil; got != want {
 			t.Errorf("%+v is shown: got %v, want %v", v, got, want)
 		}
+	}
+}
+
+// With on_crash=preserve the process is still there, and virsh start alone is refused.
+func TestAPreservedGuestIsEndedFirst(t *testing.T) {
+	w := newWorld()
+	g := w.plain("my build", "b")
+	g.State, g.Stopped = ft.GuestPaused, ft.StopCrashed
+	if got, want := roster.Typed(w.status().Guests[0].Help), "on b: virsh destroy 'my build' && virsh start 'my build'"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

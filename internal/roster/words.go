@@ -58,6 +58,15 @@ func virsh(verb string, g *ft.GuestLine) ft.Command {
 	return ft.Command{Line: command("virsh "+verb, g.Name, ""), On: g.Host}
 }
 
+// start returns the command that starts a guest again. With on_crash=preserve its process is still there, and must end first.
+func start(g *ft.GuestLine, d seen) ft.Command {
+	c := virsh("start", g)
+	if d.crashed() && d.State.Active() {
+		c.Line = virsh("destroy", g).Line + " && " + c.Line
+	}
+	return c
+}
+
 // Typed returns a command for a sentence, with the host on which to type it; empty if there is none.
 func Typed(c ft.Command) string {
 	if c.On == "" {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // UsesOutdated reports whether a request starts the guest from an outdated replica. A current one always comes first.
@@ -18,10 +19,11 @@ func (v FailoverView) For(r FailoverRequest) FailoverView {
 	return v
 }
 
-// Refusal returns why the failover of a lost primary must not begin, or nil. The leader and a dry run both ask it.
-func (v FailoverView) Refusal(r FailoverRequest) error {
+// Refusal returns why the failover of a lost primary must not begin, or nil. The leader and a dry run both ask it. guest is
+// what people call the pair.
+func (v FailoverView) Refusal(guest string, r FailoverRequest) error {
 	refused := func(why, hint string) error {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not failed over: %s", r.Pair, why), Hint: hint}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not failed over: %s", guest, why), Hint: hint}
 	}
 	force := "use --force to do it anyway"
 	if v.UsesOutdated(r) {
@@ -33,9 +35,9 @@ func (v FailoverView) Refusal(r FailoverRequest) error {
 	case v.Unsafe != "" && v.Protection == nil:
 		return refused(v.Unsafe, "--force does not help here")
 	case v.Unsafe != "" && v.Alive:
-		return refused(v.Unsafe, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in some seconds", r.Pair))
+		return refused(v.Unsafe, fmt.Sprintf("ftctl switch %s moves a guest whose host is alive; if the host has just failed, try again in some seconds", text.Shell(guest)))
 	case v.Unsafe != "" && v.Outdated != nil && v.Outdated.Unsafe == "":
-		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", r.Pair, v.Outdated.Loses))
+		return refused(v.Unsafe, fmt.Sprintf("as the last resort, ftctl failover %s --outdated starts it; %s", text.Shell(guest), v.Outdated.Loses))
 	case v.Unsafe != "":
 		return refused(v.Unsafe, "--force does not help: it could cause a split brain, or the only replica is incomplete")
 	case r.Force:

@@ -18,6 +18,8 @@ type Drain struct {
 	*Runner
 	Target string // HOST or LEVEL=NAME
 	Reason string
+	// Serving is set by Announce if guests that serve would leave.
+	Serving bool
 
 	hosts   []ft.HostID   // those of Target
 	first   []ft.PairLine // the pairs whose primaries can be switched over now
@@ -35,6 +37,26 @@ func DrainRequest(s ft.Snapshot, target string) (wire.PlanRequest, []ft.HostID, 
 	return request, hosts, err
 }
 
+// MayBegin returns an error if a pause would hold the moves of the drain, with those that Announce has found. It changes nothing.
+func (d *Drain) MayBegin(ctx context.Context) error {
+	_, pause := d.Surroundings(ctx)
+	if pause == nil {
+		return nil
+	}
+	s, err := d.Cluster.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	request, _, err := DrainRequest(s, d.Target)
+	if err != nil {
+		return err
+	}
+	if plan, err := d.Propose(ctx, request); err == nil && len(plan.Moves) == 0 && !d.Serving {
+		return nil
+	}
+	return exit.New(exit.Refused, "nothing was changed: paused"+phrase.PausedBy(pause), "ftctl resume ends the pause; ftctl cordon only closes a host")
+}
+
 // Secondaries closes the hosts, and moves away the secondaries and the members of groups. If no plan can start now, the
 // hosts are closed all the same, and the leader moves them as soon as it can.
 func (d *Drain) Secondaries(ctx context.Context) error {
@@ -50,7 +72,10 @@ func (d *Drain) Secondaries(ctx context.Context) error {
 	if err == nil {
 		err = d.Preview(ctx, plan)
 	}
-	if refused(err) || exit.Is(err, exit.Refused) { // the view is not settled, or there is a pause
+	if refused(err) || exit.Is(err, exit.Refused) { // the view is not settled, or a pause has begun
+		if no := d.Report.ConfirmLater(ctx, d.Target, err); no != nil {
+			return no
+		}
 		return cmp.Or(d.close(ctx), d.postpone(err))
 	}
 	if err != nil {

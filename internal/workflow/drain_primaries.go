@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -31,12 +32,13 @@ func (d *Drain) Announce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.Serving = len(d.first)+len(d.later) > 0 || others != nil && len(others.Moves) > 0
 	for i, p := range slices.Concat(d.first, d.later) {
 		to := "the host of its secondary"
 		if i < len(d.first) {
 			to = string(p.Secondary.Host)
 		}
-		d.Report.Say("%s moves from %s to %s without stopping", p.Name, p.Primary.Host, to)
+		d.Report.Say("%s moves from %s to %s without stopping", NameOf(p), p.Primary.Host, to)
 		p.Protection = cmp.Or(d.diskState(ctx, p).Protection, p.Protection)
 		d.NoteEmptying(p, d.hosts)
 	}
@@ -77,8 +79,8 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 	if err := cmp.Or(switched, d.secondariesAfterPlan(ctx)); err != nil || len(d.later) == 0 {
 		return err
 	}
-	name := d.later[0].Name
-	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its secondary is there, too", name, d.Target), "ftctl explain "+name)
+	name := NameOf(d.later[0])
+	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its secondary is there, too", name, d.Target), "ftctl explain "+text.Shell(name))
 }
 
 // findPrimaries sets first and later.

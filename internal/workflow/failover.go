@@ -18,8 +18,8 @@ import (
 // failover ends by itself if its host is lost.
 const failoverWithin = 2 * time.Minute
 
-// Failover starts a failover, and waits for its end.
-func (r *Runner) Failover(ctx context.Context, request wire.FailoverRequest) (wire.FailoverView, error) {
+// Failover starts the failover of the pair that people call name, and waits for its end.
+func (r *Runner) Failover(ctx context.Context, name string, request wire.FailoverRequest) (wire.FailoverView, error) {
 	request.By = r.By
 	v, err := r.Cluster.StartFailover(ctx, request)
 	if ft.UnknownField(err) == "outdated" {
@@ -28,12 +28,12 @@ func (r *Runner) Failover(ctx context.Context, request wire.FailoverRequest) (wi
 	if err != nil {
 		return v, err
 	}
-	return r.awaitFailover(ctx, v)
+	return r.awaitFailover(ctx, name, v)
 }
 
 // awaitFailover waits until a failover has ended. The promotion of a replicated pair has a timeout on its host, and a
 // switchover takes as long as the guest's memory needs, so neither has a limit here.
-func (r *Runner) awaitFailover(ctx context.Context, v wire.FailoverView) (wire.FailoverView, error) {
+func (r *Runner) awaitFailover(ctx context.Context, name string, v wire.FailoverView) (wire.FailoverView, error) {
 	if f := v.Record.Failover; f == nil || !f.Replicated && !f.Switch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, failoverWithin)
@@ -42,9 +42,9 @@ func (r *Runner) awaitFailover(ctx context.Context, v wire.FailoverView) (wire.F
 	for v.Record.Failover == nil || v.Record.Failover.Phase == ft.FailoverIntent {
 		if clock.Sleep(ctx, pollFast) != nil {
 			if v.Trouble != "" {
-				return v, exit.New(exit.Unavailable, fmt.Sprintf("%s does not start on %s: %s", v.Pair, v.Record.Failover.To, v.Trouble), "repair the cause there: the leader keeps trying")
+				return v, exit.New(exit.Unavailable, fmt.Sprintf("%s does not start on %s: %s", name, v.Record.Failover.To, v.Trouble), "repair the cause there: the leader keeps trying")
 			}
-			return v, exit.New(exit.Unavailable, fmt.Sprintf("the failover of %s has begun; its result is not known", v.Pair), "ftctl events --kind failover")
+			return v, exit.New(exit.Unavailable, fmt.Sprintf("the failover of %s has begun; its result is not known", name), "ftctl events --kind failover")
 		}
 		if next, err := r.Cluster.FailoverStatus(ctx, v.Pair); err == nil {
 			v = next
@@ -56,9 +56,9 @@ func (r *Runner) awaitFailover(ctx context.Context, v wire.FailoverView) (wire.F
 	if f == nil {
 		return v, nil
 	}
-	text := fmt.Sprintf("the failover of %s to %s failed: %s", v.Pair, f.To, f.Detail)
+	text := fmt.Sprintf("the failover of %s to %s failed: %s", name, f.To, f.Detail)
 	if f.Switch {
-		text = fmt.Sprintf("%s stays on %s: %s", v.Pair, f.From, f.Detail)
+		text = fmt.Sprintf("%s stays on %s: %s", name, f.From, f.Detail)
 	}
 	code := exit.Failed
 	if f.Switch && slices.Contains(refusedAtOnce, f.Refused) {
@@ -176,7 +176,7 @@ func (r *Runner) FailoverAll(ctx context.Context, all []Takeover, request wire.F
 			return
 		}
 		request.Pair = t.Pair
-		if v, err := r.Failover(ctx, request); err != nil {
+		if v, err := r.Failover(ctx, t.Name, request); err != nil {
 			t.Why = err.Error()
 		} else {
 			t.To = v.Record.Failover.To

@@ -1,6 +1,8 @@
 package workflow
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -18,6 +20,12 @@ func NameOf(p ft.PairLine) string {
 		}
 	}
 	return p.Name
+}
+
+// called is NameOf for an operation that knows only the name of the pair. Without an answer it returns that.
+func (r *Runner) called(ctx context.Context, pair string) string {
+	s, _ := r.Cluster.Status(ctx)
+	return NameOf(*cmp.Or(PairOf(s, pair), &ft.PairLine{Name: pair}))
 }
 
 // Lookup returns the pair that a name means; nil: it is that of a guest in no pair, or the status does not list such guests. The name of a

@@ -23,8 +23,6 @@ const (
 	MaintainWait = 30 * time.Minute
 	// healthyFor is how long a host must have been healthy. A host that is restarting leaves the cluster within that time.
 	healthyFor = 20 * time.Second
-	// stopWithin is how long an interrupted ftctl tries to tell the cluster.
-	stopWithin = 20 * time.Second
 )
 
 // Run continues the round from its present phase, until it is complete or needs a person.
@@ -99,7 +97,7 @@ func (m *Round) stop(ctx context.Context, on string, why error) error {
 
 // interrupt stops the round after Ctrl-C, so that ftctl maintain resume can continue it anywhere.
 func (m *Round) interrupt(ctx context.Context, on string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopWithin)
+	ctx, cancel := tidying(ctx)
 	defer cancel()
 	resume := "resume"
 	if m.stop(ctx, on, errors.New("ftctl was interrupted")) != nil {

@@ -165,11 +165,11 @@ func pairsOn(s *ft.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
 		p := &s.Pairs[i]
 		switch serves := on(p.Primary, hosts) && runs(p.Primary); {
 		case serves && restart && p.Mechanism.OneGuest() && p.Secondary != nil:
-			out.movable = append(out.movable, p.Name)
+			out.movable = append(out.movable, NameOf(*p))
 		case serves:
-			out.serving = append(out.serving, p.Name)
+			out.serving = append(out.serving, NameOf(*p))
 		case on(p.Secondary, hosts) && runs(p.Secondary) && !runs(p.Primary):
-			out.lastHalf = append(out.lastHalf, p.Name)
+			out.lastHalf = append(out.lastHalf, NameOf(*p))
 		case on(p.Secondary, hosts):
 			out.secondaries++
 		}

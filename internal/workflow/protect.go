@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"ftagent/internal/clock"
 	"ftagent/internal/exit"
@@ -40,7 +39,9 @@ func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, wish 
 	pair, err := r.protect(ctx, request, wish)
 	_, nowhere := errors.AsType[*noPlace](err)
 	if pair != "" && (nowhere || Final(err)) && unknown == nil && PairOf(before, pair) == nil {
-		r.rollBack(context.WithoutCancel(ctx), pair)
+		finish, done := tidying(ctx)
+		defer done()
+		r.rollBack(finish, pair, request.Guest)
 	}
 	return err
 }
@@ -57,11 +58,11 @@ func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, wish 
 	return is.Pair, r.AddSecondary(ctx, wish)
 }
 
-// rollBack ends a new pair whose sync has not begun. The leader may not have seen the pair yet. If this fails, the status shows a pair
-// without a secondary. ctx must not end.
-func (r *Runner) rollBack(ctx context.Context, pair string) {
-	for since := time.Now(); r.Cluster.UnsetPair(ctx, pair) != nil && time.Since(since) < pairWithin; {
-		_ = clock.Sleep(ctx, pollFast) // see above
+// rollBack ends the new pair of a guest whose sync has not begun. The leader may not have seen the pair yet.
+func (r *Runner) rollBack(ctx context.Context, pair, guest string) {
+	always := func(error) bool { return true }
+	if _, err := retry(ctx, pollFast, pairWithin, always, func() (any, error) { return nil, r.Cluster.UnsetPair(ctx, pair) }); err != nil {
+		r.Report.Warn("%s may still be a pair without a secondary: %v; to end that, type ftctl unprotect %s", guest, err, text.Shell(guest))
 	}
 }
 
@@ -87,14 +88,14 @@ func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error 
 			}
 		case len(plan.Unresolved) > 0:
 			u := plan.Unresolved[0]
-			return &noPlace{exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", wish.Pair, u.Reason), u.Remedy)}
+			return &noPlace{exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", r.called(ctx, wish.Pair), u.Reason), u.Remedy)}
 		case r.hasSecondary(ctx, wish.Pair) && r.leadersPlan(ctx, wish) == "":
-			return r.Report.Result(wish, wish.Pair+" has its secondary (already)")
+			return r.Report.Result(wish, r.called(ctx, wish.Pair)+" has its secondary (already)")
 		default:
 			err = fmt.Errorf("the leader does not see %s yet", wish.Pair)
 		}
 		if clock.Sleep(wait, pollFast) != nil {
-			return exit.New(exit.Unavailable, err.Error(), "run it again: ftctl protect "+wish.Pair)
+			return exit.New(exit.Unavailable, err.Error(), "run it again: ftctl protect "+text.Shell(r.called(ctx, wish.Pair)))
 		}
 	}
 }

@@ -173,10 +173,14 @@ func (p *ProtectAll) Run(ctx context.Context) (err error) {
 }
 
 func (p *ProtectAll) protect(ctx context.Context, batch []*wire.Protectable) error {
-	finish := context.WithoutCancel(ctx)
+	finish, done := tidying(ctx)
+	defer done()
 	byPair := map[string]*wire.Protectable{}
 	var wishes []wire.ProtectWish
 	for _, g := range batch {
+		if ctx.Err() != nil {
+			break
+		}
 		switch is, err := p.Cluster.Protect(finish, p.requestFor(g, false)); {
 		case err != nil:
 			g.State = wire.ProspectFailed
@@ -199,7 +203,7 @@ func (p *ProtectAll) protect(ctx context.Context, batch []*wire.Protectable) err
 	}
 	for pair, g := range byPair {
 		if !g.Paired && (plan.ID == "" || g.State == wire.ProspectFailed) {
-			p.rollBack(finish, pair)
+			p.rollBack(finish, pair, g.Guest)
 		}
 	}
 	if err != nil || len(plan.Moves) == 0 {

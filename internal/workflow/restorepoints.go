@@ -74,7 +74,7 @@ func (r *Runner) noteNewReplica(s ft.Status, pair string, to ft.HostID) {
 		r.NoteRemoval(*p, ft.Move{To: to})
 	default:
 		for _, h := range phrase.InOrder(slices.Collect(maps.Keys(p.Protection.Left))) {
-			r.noteRemoved(pair, h, p.Protection.Left[h], unlessResynced(h))
+			r.noteRemoved(NameOf(*p), h, p.Protection.Left[h], unlessResynced(h))
 		}
 	}
 }
@@ -122,10 +122,10 @@ func (r *Runner) awaitJob(ctx context.Context, p ft.PairLine) (waited bool, err 
 		case job == "":
 			return told != "", ctx.Err()
 		case time.Since(began) > jobWithin:
-			return true, ft.BusyWith(p.Name, job)
+			return true, ft.BusyWith(NameOf(p), job)
 		case job != told:
 			told = job
-			r.Note(NameOf(p), "waiting for the end of "+job)
+			r.Note(NameOf(p), "waiting for the end of "+job+", at most until "+phrase.Clock(began.Add(jobWithin)))
 		}
 		if err := clock.Sleep(ctx, pollSlow); err != nil {
 			return true, err

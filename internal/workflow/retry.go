@@ -84,3 +84,16 @@ func Busy(err error) bool {
 
 // interrupted reports whether the operator has pressed Ctrl-C.
 func interrupted(ctx context.Context) bool { return errors.Is(ctx.Err(), context.Canceled) }
+
+// TidyWithin is how long after an interrupt an operation may go on undoing what it has begun. It then says what is left to do.
+const TidyWithin = 3 * time.Second
+
+// tidying returns a context that ends TidyWithin after ctx.
+func tidying(ctx context.Context) (context.Context, context.CancelFunc) {
+	later, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		_ = clock.Sleep(later, TidyWithin) // an error: it has ended sooner
+		cancel()
+	})
+	return later, func() { stop(); cancel() }
+}

@@ -172,7 +172,7 @@ func (r *Runner) switchOnce(ctx context.Context, p ft.PairLine) (v wire.Failover
 		return err
 	})
 	if err == nil {
-		return r.awaitFailover(ctx, v)
+		return r.awaitFailover(ctx, NameOf(p), v)
 	}
 	if ft.UnknownField(err) != "" {
 		err = &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for this: upgrade it"}

@@ -62,6 +62,8 @@ type Reporter interface {
 	ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause)
 	// ConfirmPlan returns an error unless the plan may be started.
 	ConfirmPlan(ctx context.Context, plan ft.Plan) error
+	// ConfirmLater returns an error unless the leader may empty a target later, because no plan can start now.
+	ConfirmLater(ctx context.Context, target string, why error) error
 	// Progress returns the display for one run.
 	Progress() Progress
 	// Detached reports that a plan was started, and is not waited for.
@@ -106,16 +108,17 @@ func (r *Runner) Note(guest string, notes ...string) {
 // silent is the Reporter of a step that is part of a confirmed operation, and the Progress of a run that nobody watches.
 type silent struct{}
 
-func (silent) Say(string, ...any)                           {}
-func (silent) Warn(string, ...any)                          {}
-func (silent) ShowPlan(ft.Plan, []ft.HostStatus, *ft.Pause) {}
-func (silent) ConfirmPlan(context.Context, ft.Plan) error   { return nil }
-func (silent) Progress() Progress                           { return silent{} }
-func (silent) Detached(context.Context, string) error       { return nil }
-func (silent) ShowDrains(context.Context, ft.Status)        {}
-func (silent) Result(any, string) error                     { return nil }
-func (silent) Show(wire.RunView) error                      { return nil }
-func (silent) Close() error                                 { return nil }
+func (silent) Say(string, ...any)                                {}
+func (silent) Warn(string, ...any)                               {}
+func (silent) ShowPlan(ft.Plan, []ft.HostStatus, *ft.Pause)      {}
+func (silent) ConfirmPlan(context.Context, ft.Plan) error        { return nil }
+func (silent) ConfirmLater(context.Context, string, error) error { return nil }
+func (silent) Progress() Progress                                { return silent{} }
+func (silent) Detached(context.Context, string) error            { return nil }
+func (silent) ShowDrains(context.Context, ft.Status)             {}
+func (silent) Result(any, string) error                          { return nil }
+func (silent) Show(wire.RunView) error                           { return nil }
+func (silent) Close() error                                      { return nil }
 
 // Operate has the leader write an operator's request to the ledger. Without an answer the outcome is unknown, not
 // failed, and the error says so.

@@ -22,6 +22,7 @@ type Console struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(string) string
+	Called         func(pair string) string // what people call a pair; nil: its own name
 	Format         Format
 	NoColor        bool
 	// Yes means that every question is confirmed: by --yes, or because a person has confirmed one of this command.
@@ -121,7 +122,7 @@ const columnsMin = 80
 
 // page returns an empty page for a stream.
 func (c *Console) page(to io.Writer) *Page {
-	p := &Page{wide: c.Format == FormatWide, columns: cmp.Or(columns(to), columnsMin), wraps: Terminal(to)}
+	p := &Page{wide: c.Format == FormatWide, columns: cmp.Or(columns(to), columnsMin), wraps: Terminal(to), names: c.Called}
 	p.color = c.redraws(to) && !c.NoColor && c.Getenv("NO_COLOR") == ""
 	if n, err := strconv.Atoi(c.Getenv("COLUMNS")); err == nil && n > 0 {
 		p.columns, p.wraps = n, true

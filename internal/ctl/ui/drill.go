@@ -119,13 +119,13 @@ func (p *Page) drillPairs(all []planner.DrillPair) {
 	for _, d := range sorted {
 		switch rank(d) {
 		case 0:
-			g.row(d.Pair, p.paint(styleLoud, d.Loses.String()), p.paint(styleLoud, "nowhere"), "-", "-", "")
+			g.row(p.called(d.Pair), p.paint(styleLoud, d.Loses.String()), p.paint(styleLoud, "nowhere"), "-", "-", "")
 		case 1:
-			g.row(d.Pair, p.paint(styleWarn, d.Loses.String()), "?", "-", "-", "")
+			g.row(p.called(d.Pair), p.paint(styleWarn, d.Loses.String()), "?", "-", "-", "")
 		case 2:
-			g.row(d.Pair, d.Loses.String(), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
+			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), p.paint(styleBad, "none"), "-", d.Why)
 		default:
-			g.row(d.Pair, d.Loses.String(), string(d.RunsOn), string(d.NewSecondary), seconds(d.ProtectedAfterS), "")
+			g.row(p.called(d.Pair), d.Loses.String(), string(d.RunsOn), string(d.NewSecondary), seconds(d.ProtectedAfterS), "")
 		}
 	}
 	g.end()

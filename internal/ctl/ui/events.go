@@ -7,12 +7,13 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
 // Event prints one event as a line.
 func (p *Page) Event(e ft.Event) {
-	text := e.Text
+	text := roster.EventText(e, p.called(e.Pair))
 	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
 		text += whoAndWhy(e)
 	}

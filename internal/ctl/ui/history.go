@@ -127,7 +127,7 @@ func (p *Page) exposures(what string, all []ft.PairExposure) {
 	g := p.grid(what, "NOW", "UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
 	g.rights("UNPROTECTED FOR", "NON-COMPLIANT FOR", "UNKNOWN FOR")
 	for _, x := range shown {
-		g.row(x.Pair, p.paint(statusStyle(x.Status), x.Status.String()), long(x.UnprotectedS), long(x.NonCompliantS), long(x.UnknownS))
+		g.row(p.called(x.Pair), p.paint(statusStyle(x.Status), x.Status.String()), long(x.UnprotectedS), long(x.NonCompliantS), long(x.UnknownS))
 	}
 	g.end()
 	p.more(rest, "")

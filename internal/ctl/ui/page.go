@@ -69,6 +69,15 @@ type Page struct {
 	columns int  // width for the layout; 0: unlimited
 	wraps   bool // longer lines are wrapped; in a pipe they stay whole, for grep
 	drained drained
+	names   func(pair string) string // see Console.Called
+}
+
+// called returns what people call a pair.
+func (p *Page) called(pair string) string {
+	if p.names == nil {
+		return pair
+	}
+	return p.names(pair)
 }
 
 // Bytes is String as bytes.

@@ -161,7 +161,7 @@ func (p *Page) problems(all []ft.Problem) {
 	}
 	p.Linef("\n%s", p.paint(styleWarn, fmt.Sprintf("NOT SOLVED: %s", phrase.Count(len(all), "pair"))))
 	type cause struct{ rule, reason, remedy string } // for a rule, the reason differs for each pair
-	name := func(u *ft.Problem) string { return u.Pair }
+	name := func(u *ft.Problem) string { return p.called(u.Pair) }
 	causes := byCause(phrase.ByName(all, name), name, func(u *ft.Problem) cause {
 		if u.Rule != "" {
 			return cause{rule: u.Rule, remedy: u.Remedy}
@@ -178,7 +178,7 @@ func (p *Page) problems(all []ft.Problem) {
 		u := &c.first
 		what := u.Code.String()
 		if u.Rule != "" && len(c.names) > 1 {
-			what = fmt.Sprintf("rule %s: %s", u.Rule, u.Pair)
+			what = fmt.Sprintf("rule %s: %s", u.Rule, name(u))
 		}
 		p.Parf(4, "%s: %s: %s", p.paint(styleHead, phrase.SomeOf(c.names)), what, u.Reason)
 		if u.Remedy != "" {
