@@ -147,6 +147,12 @@ func (l *Latches) withReplica(h Replica, f func(*replica)) {
 	})
 }
 
+// Ended says that a guest has no process, which a relay that is down cannot tell. Its last answer then grants the next process no lease,
+// and this agent sends no more beats. It does not block.
+func (l *Latches) Ended(uuid string) {
+	l.with(uuid, func(g *guest) { g.Ended = true })
+}
+
 // Why returns why this agent has released a replica; empty: it has not.
 func (l *Latches) Why(uuid string, generation int) (why string) {
 	l.with(uuid, func(g *guest) { why = g.released[generation] })

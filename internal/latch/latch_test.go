@@ -152,6 +152,18 @@ func TestTheReplicaOfAGuestThatHasEndedStays(t *testing.T) {
 	})
 }
 
+func TestAGuestEndsWhileTheRelayIsDown(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world, r *copyOf) {
+		w.do(func() { w.down = true; r.disconnects() })
+		w.after(time.Second, 0, r)
+		w.Ended("web")
+		w.after(time.Minute, 0, r)
+		if s := w.Status("web"); len(s.Latched) > 0 || !s.Until.IsZero() {
+			t.Errorf("%+v: want no lease for the guest's next process", s)
+		}
+	})
+}
+
 // Meanwhile the replica's agent grants the lease.
 func TestARestartOfTheRelayCostsNothing(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world, r *copyOf) {

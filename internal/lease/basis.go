@@ -25,9 +25,6 @@ func (l *Lease) followLatch(o Observation) {
 	case !r.Latched:
 	case len(s.Latched) > 0: // generations begin again with each pair
 		l.outdated = min(l.outdated, s.Latched[0].Generation-1)
-		if s.Fresh {
-			l.startedWithout = 0
-		}
 	case s.Released >= r.Generation:
 		l.outdated = max(l.outdated, r.Generation)
 	}
@@ -36,7 +33,7 @@ func (l *Lease) followLatch(o Observation) {
 // basis returns the basis of a guest that has a process.
 func (l *Lease) basis(o Observation) basis {
 	r, s := o.Guest.Pair.Replication, o.Latch
-	switch unknown := !s.Fresh && !o.plain() && !l.bare(o); {
+	switch unknown := !s.Fresh && !o.plain(); {
 	case !r.Latched:
 		return onLeader
 	case s.Fresh && len(s.Latched) > 0, unknown && (len(s.Latched) > 0 || o.syncing()):
@@ -51,11 +48,6 @@ func (l *Lease) basis(o Observation) basis {
 		return onLeader
 	}
 	return onNothing
-}
-
-// bare reports whether this agent has started the process itself, and so knows without the relay that it lacks its replica.
-func (l *Lease) bare(o Observation) bool {
-	return l.startedWithout == o.Guest.Pair.Replication.Generation && !o.syncing()
 }
 
 // plain reports whether QEMU says that the guest writes to no replica.

@@ -29,6 +29,7 @@ type relayed struct {
 	silent    time.Time // since when the replica answers no beat; zero: it does
 	lastTry   bool      // it answers one that is sent now
 	unlatched bool      // the relay does not know the guest's process
+	relayDown bool      // it cannot tell of an end
 	exiting   bool      // that has ended, and libvirt has not noticed
 	resigns   bool
 	delay     time.Duration // of that answer
@@ -154,9 +155,13 @@ func (latchesOf) Look(context.Context)     {}
 func (latchesOf) Guests() []string         { return []string{"u-1"} }
 func (latchesOf) Lose(string, int, string) {}
 
+func (l latchesOf) Ended(string) { l.h.do(func() { l.h.unlatched = true }) }
+
 func (l latchesOf) Status(string) (s latch.Status) {
 	l.h.do(func() {
-		s = latch.Status{Seen: time.Now(), Fresh: true}
+		if !l.h.relayDown {
+			s = latch.Status{Seen: time.Now(), Fresh: true}
+		}
 		if l.h.unlatched {
 			return
 		}
@@ -310,6 +315,16 @@ func TestAGuestWithoutItsLatch(t *testing.T) {
 				t.Fatal(err)
 			}
 			h.after(time.Second, ft.GuestRunning)
+		})
+	})
+	t.Run("it is restarted while the relay is down", func(t *testing.T) {
+		withRelayed(t, func(_ *testing.T, h *relayed) {
+			h.do(func() { h.relayDown = true })
+			h.after(time.Minute, ft.GuestRunning) // on the agent's beats
+			h.do(func() { h.guest.State = ft.GuestShutOff })
+			h.after(CallTimeout+2*CheckEvery, ft.GuestShutOff)
+			h.do(func() { h.guest.State = ft.GuestRunning })
+			h.after(CallTimeout+3*CheckEvery, ft.GuestPaused)
 		})
 	})
 	t.Run("it is restarted on a host that is cut off", func(t *testing.T) {

@@ -49,6 +49,7 @@ type Latches interface {
 	Look(ctx context.Context)
 	Guests() []string
 	Status(uuid string) latch.Status
+	Ended(uuid string)
 	Renew(ctx context.Context, uuid string)
 	Lose(uuid string, generation int, why string)
 	Outdate(ctx context.Context, all []latch.Replica) error
@@ -296,6 +297,9 @@ func (k *Keeper) prepare(ctx context.Context, guests []ft.Guest) {
 
 // next takes a new description of a primary, gives it a guard if it needs one, and returns what to do about it.
 func (k *Keeper) next(ctx context.Context, g ft.Guest) (action Action, needsLeader bool) {
+	if latched(g) && !g.State.Active() {
+		k.o.Latches.Ended(g.UUID)
+	}
 	guarded := false
 	k.with(g.UUID, func(p *primary) {
 		p.listed, guarded = g, p.unguard != nil

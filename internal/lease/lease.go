@@ -33,8 +33,6 @@ type Lease struct {
 	pausedChecks int // how often the guest was checked in state Unknown
 	sentChecks   int // in how many checks in a row an abandoned switchover has kept it paused
 	drills       int
-	// startedWithout is the generation of the replica that the guest had when it crashed, once this agent has restarted it.
-	startedWithout int
 }
 
 // State is the state of a Lease.

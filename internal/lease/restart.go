@@ -47,7 +47,6 @@ func (k *Keeper) beginRestart(ctx context.Context, guests []ft.Guest, outcomes [
 	g := slices.MinFunc(wanted, func(a, b ft.Guest) int { return orders.Compare(a.UUID, b.UUID) })
 	k.with(g.UUID, func(p *primary) {
 		p.restartedFor, p.own, p.stands = p.told.Record.Guest.Crashes.At, true, true
-		p.startedWithout = g.Pair.Replication.Generation
 		p.Expire()
 	})
 	r := &restart{uuid: g.UUID}
