@@ -96,3 +96,24 @@ func TestAnOldReplicaComesBackToAnOrdinaryGuest(t *testing.T) {
 		})
 	}
 }
+
+// The ledger has the end of a pair, and its guest keeps its metadata. It gets no new secondary, whose generation may have been used.
+func TestAPairThatIsBeingEndedIsNotProtected(t *testing.T) {
+	withWebAnd(t, byHand, func(t *testing.T, c *cluster) {
+		ask, home := c.nodes["a"].client, c.nodes["f"]
+		protect := func() error {
+			_, err := ask.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO})
+			return err
+		}
+		c.kill(home)
+		if err := ask.UnsetPair(t.Context(), "web"); err == nil {
+			t.Fatal("the pair was ended without the agent of its guest")
+		}
+		wantFault(t, "protect", protect(), ft.FaultRefused, "is being ended")
+		c.isolate(home, false)
+		c.run(home)
+		c.settled("a", 6)
+		c.within(time.Minute, "the pair is ended", func() error { return ask.UnsetPair(t.Context(), "web") })
+		c.within(time.Minute, "web can be protected", protect)
+	})
+}

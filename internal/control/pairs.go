@@ -176,6 +176,9 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 		if f := new(ft.Fault); i > 0 && errors.As(err, &f) && f.Code == ft.FaultInput {
 			continue // it was removed with its primary
 		}
+		if err != nil && i == 0 && v.ProtectedPair(name) != nil { // its secondary would become a second guest
+			return err
+		}
 		errs = append(errs, err)
 	}
 	err = errors.Join(errs...)

@@ -31,6 +31,11 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	case c == nil:
 	case c.LostMetadata: // somebody has replaced its definition: the pair begins again
 		r.Guest = cmp.Or(nameOf(&v, c.UUID), r.Guest)
+	case l.hasEnded(c.Pair): // a new secondary might get the generation of a lost one
+		return wire.Protecting{}, &ft.Fault{
+			Code: ft.FaultRefused, Text: fmt.Sprintf("the protection of %s is being ended, and its host has yet to report that", r.Guest),
+			Hint: "try again; if ftctl unprotect " + text.Shell(r.Guest) + " has failed, repeat that first",
+		}
 	case r.Start != (wire.StartWish{}):
 		return l.reorder(ctx, &v, c.Pair, r)
 	default:
@@ -206,19 +211,14 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 // tenths of a second, and a report may be made just then.
 const shortPause = 3 * time.Second
 
-// viewOfRunning returns the view. If the guest is paused there, or is about to get its metadata back or to lose them, it first waits for that to pass.
+// viewOfRunning returns the view. If the guest is in a passing state there, it first waits for that to end.
 func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) ft.View {
 	changed, done := l.watch()
 	defer done()
 	late := time.After(shortPause)
 	for {
 		v := l.View()
-		c := protectedAs(&v, r.Guest)
-		if (c == nil || !c.LostMetadata && !l.hasEnded(c.Pair)) && !slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
-			return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, func(g ft.Guest) bool {
-				return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused
-			})
-		}) {
+		if !l.inPassing(&v, r) {
 			return v
 		}
 		select {
@@ -229,6 +229,17 @@ func (l *Controller) viewOfRunning(ctx context.Context, r wire.ProtectRequest) f
 			return v
 		}
 	}
+}
+
+// inPassing reports whether a guest is about to get its metadata back or to lose them, or is paused and in no pair.
+func (l *Controller) inPassing(v *ft.View, r wire.ProtectRequest) bool {
+	if c := protectedAs(v, r.Guest); c != nil && (c.LostMetadata || l.hasEnded(c.Pair)) {
+		return true
+	}
+	paused := func(g ft.Guest) bool { return g.Name == r.Guest && g.Pair == nil && g.State == ft.GuestPaused }
+	return slices.ContainsFunc(v.Hosts, func(hv ft.HostView) bool {
+		return (r.Host == "" || hv.Host == r.Host) && slices.ContainsFunc(hv.Guests, paused)
+	})
 }
 
 // hasEnded reports whether the ledger has the end of a pair, and no new beginning. The last report of its host may be older.
