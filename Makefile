@@ -17,7 +17,7 @@ endif
 # $(call marked,KIND,DIR) is a regular expression for the tests that have the line //test:KIND above them.
 marked = $(shell test/marked $1 $2)
 
-.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos soak kills help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
+.PHONY: takeover unraced race-real race-virtual page-test scale mixed chaos soak kills kills-qemu help docs build install uninstall sim native packages packages-check fmt lint test race demo lab-demo lab lab-test lab-systems lab-test-long lab-down lab-tree bench bench-mirror check unit bench-plan acceptance machines vagrant-box vagrant-check
 
 help: ## list the targets
 	@awk -F':.*## ' '/^[a-z-]+:.*## /{printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -59,7 +59,7 @@ lint: ## check the format, vet and lint, changing nothing
 	else echo 'make lint: SKIPPED: pyflakes is not installed: apt-get install pyflakes3'; fi
 
 test: unit ## run all tests that need no root; as root, also the lab tests
-	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory kills lab-test; \
+	@if [ "$$(id -u)" = 0 ]; then $(MAKE) --no-print-directory kills-qemu lab-test; \
 	else echo 'SKIPPED: the lab tests (real libvirt, QEMU and network namespaces) need root: sudo make lab-test'; fi
 ifndef RACED
 	@if [ "$$(id -u)" = 0 ] || command -v chromium >/dev/null; then $(MAKE) --no-print-directory page-test; \
@@ -77,8 +77,8 @@ page-test: ## test the web page in headless Chromium: make page-test [RUN=regexp
 
 SEEDS ?= 1000
 FROM ?= 1
-sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1]
-	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 30m -seeds $(SEEDS) -from $(FROM) -table
+sim: ## simulate clusters in virtual time under random faults: make sim [SEEDS=1000] [FROM=1] [WRONG_CLOCKS=1]
+	$(GO) test ./internal/sim/cluster -run 'TestSeeds$$' -count=1 -v -timeout 60m -seeds $(SEEDS) -from $(FROM) -table $(if $(WRONG_CLOCKS),-wrong-clocks)
 
 # race leaves out packages that start no goroutine, and long tests, which it makes five times slower. unraced runs both.
 RACELESS := $(addprefix ./internal/,atomicfile config doctor enum fdmatrix ft hostinfo leader ledger planner sim/cluster snapshot text wire) ./packaging/...
@@ -136,7 +136,11 @@ lab-test: build ## run the lab tests: make lab-test [RUN=regexp]; without RUN, s
 	@test/lab/setup
 	$(LAB_GO_TEST) -timeout 45m -run '$(RUN)' $(if $(RUN),,-skip '$(call lab,long)|$(call lab,only-mixed)|$(call lab,only-backports)')
 
-kills: ## kill a mirrored guest's QEMU, relay and replica under load, and check that the replica has every acknowledged write (root)
+kills: kills-qemu ## kill a mirrored guest's QEMU, relay, replica and agents under load, and check that no acknowledged write is lost (root)
+	@$(MAKE) --no-print-directory soak MINUTES=4 EVENTS='is killed'
+
+# The part that needs no libvirt. The tests play the agent, and end it between any two of its commands.
+kills-qemu:
 	@test/lab/setup
 	$(GO) test -tags lab -count=1 -run '$(call marked,interop,./internal/relay)' ./internal/relay/server
 	$(GO) test -tags lab -v -count=1 -timeout 30m -parallel 4 ./test/mirror

@@ -119,10 +119,8 @@ func trims(s *soak, w *soakGuest) {
 	s.must("trim "+w.name, err)
 }
 
-// ownDiskFails limits the size of the files that the guest's QEMU may write to less than the first data in its image.
 func ownDiskFails(s *soak, w *soakGuest) {
-	lab(s.t, "exec", string(w.host), "sh", "-ec", "p=$(cat /run/libvirt/qemu/"+w.name+".pid); "+
-		"setpriv --reuid $(stat -c %u /proc/$p) --regid $(stat -c %g /proc/$p) --clear-groups prlimit --pid $p --fsize=300000")
+	s.must("the disks of "+w.name+" fail", w.failDisks())
 	s.must(w.name+" leaves its disk", soon(func() error {
 		l, err := w.pair()
 		if err == nil && l.Primary.Host == w.host {

@@ -184,16 +184,3 @@ func (g *latchedGuest) startsAfterAnother(t *testing.T) {
 	awaitRunning(t, g.replica, upgradedName)
 	g.check(t, g.replica)
 }
-
-// killed ends the guest's QEMU, and starts the guest as the alarm says.
-func (r *row) killed() error {
-	if err := labErr("exec", string(r.host), "sh", "-ec", `file=/run/libvirt/qemu/$0.pid; kill -KILL $(cat $file); while [ -e $file ]; do sleep 0.02; done`, r.name); err != nil {
-		return err
-	}
-	for _, step := range []func() error{r.start, r.write, r.unprotected, r.protectAgain} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	return nil
-}

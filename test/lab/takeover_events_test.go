@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"ftagent/internal/ft"
 )
@@ -32,6 +34,8 @@ var events = []event{
 	{name: "clean-end", do: (*row).endCleanly},
 	{name: "qemu-killed", do: (*row).killed},
 	{name: "proof", do: (*row).prove},
+	{name: "trim", do: (*row).trim},
+	{name: "disk-fails", do: (*row).loseDisk},
 }
 
 func (r *row) writable() []*model {
@@ -82,12 +86,55 @@ func (r *row) resize() error {
 
 // restartUnprotected gives the guest a new QEMU, which writes without the replica at first.
 func (r *row) restartUnprotected() error {
-	for _, step := range []func() error{r.restart, r.write, r.unprotected, r.protectAgain} {
-		if err := step(); err != nil {
+	return inTurn((*row).restart, (*row).write, (*row).unprotected, (*row).protectAgain)(r)
+}
+
+// killed ends the guest's QEMU, and starts the guest as the alarm says.
+func (r *row) killed() error {
+	return inTurn((*row).kill, (*row).start, (*row).write, (*row).unprotected, (*row).protectAgain)(r)
+}
+
+// trim fills a part of each disk that no round writes to, and discards it. That is enough for the agent to make zeros of it.
+func (r *row) trim() error {
+	full, hole := extent{5 * mib, 2 * mib, r.value(0)}, extent{at: 5 * mib, length: 2 * mib}
+	for _, m := range r.writable() {
+		if _, err := r.qemuIO(m, "write "+full.String()); err != nil {
+			return err
+		}
+		m.fill(hole)
+		err := soon(func() error { // the discard of a block that was just written is not repeated
+			if _, err := r.qemuIO(m, fmt.Sprintf("discard %d %d", hole.at, hole.length)); err != nil {
+				return err
+			}
+			<-time.After(3 * time.Second)
+			return r.compareDisk(m)
+		})
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// failDisks limits the size of the files that the guest's QEMU may write to less than the first data in its images.
+func (r *row) failDisks() error {
+	return labErr("exec", string(r.host), "sh", "-ec", "p=$(cat /run/libvirt/qemu/"+r.name+".pid); "+
+		"setpriv --reuid $(stat -c %u /proc/$p) --regid $(stat -c %g /proc/$p) --clear-groups prlimit --pid $p --fsize=300000")
+}
+
+// loseDisk switches the guest to its replica's host, where its disk fails. Nothing more is typed: it returns to its first host,
+// and gets a new replica. The write that fails would change nothing.
+func (r *row) loseDisk() error {
+	if err := inTurn((*row).switchOver, (*row).protectAgain, (*row).failDisks)(r); err != nil {
+		return err
+	}
+	m := r.disks[0]
+	last := extent{m.size() - sector, sector, m.sectors[len(m.sectors)-1]}
+	if out, err := r.qemuIO(m, "write "+last.String()); err != nil || strings.Contains(out, last.done("wrote")) {
+		return errors.Join(errors.New("want a write that fails: "+out), err)
+	}
+	r.host = r.replica
+	return errors.Join(r.protectAgain(), r.compare())
 }
 
 // endCleanly gives the guest a new QEMU, which writes before or while it gets its replica again. Nothing is typed.

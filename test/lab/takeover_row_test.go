@@ -180,6 +180,12 @@ func (r *row) restart() error {
 	return r.start()
 }
 
+// switchOver moves the running guest to the host of its replica.
+func (r *row) switchOver() error {
+	r.host, r.replica = r.replica, r.host
+	return typed("switch", r.name, "--yes")
+}
+
 // define defines the guest on its host.
 func (r *row) define(doc string) error {
 	file := filepath.Join(dir, r.name+".xml")

@@ -164,7 +164,7 @@ func virtInstallXML(r *row) (string, error) {
 		"--virt-type", "qemu", "--graphics", "none", "--network", "bridge=br0",
 	}
 	for _, d := range r.shape.drives {
-		args = append(args, "--disk", r.image(d, d.format)+",bus="+d.bus)
+		args = append(args, "--disk", r.image(d, d.format)+",discard=unmap,bus="+d.bus)
 	}
 	out, err := outputOf("virt-install", args...)
 	return out[max(0, strings.Index(out, "<domain")):], err // after its warnings

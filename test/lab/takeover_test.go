@@ -182,16 +182,7 @@ func (b batch) each(t *testing.T, step string, do func(*row) error) {
 // bySwitch moves the running guests to their replicas. Then they are started anew there, because only that shows whether
 // their definitions fit their images.
 func bySwitch(t *testing.T, b batch) {
-	b.each(t, "switch", func(r *row) error {
-		if err := r.leaves(); err != nil {
-			return err
-		}
-		if err := typed("switch", r.name, "--yes"); err != nil {
-			return err
-		}
-		r.host, r.replica = r.replica, r.host
-		return nil
-	})
+	b.each(t, "switch", inTurn((*row).leaves, (*row).switchOver))
 	b.each(t, "after the switch", func(r *row) error {
 		if err := errors.Join(r.arrived(), r.inSync(0)); err != nil {
 			return err

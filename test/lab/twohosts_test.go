@@ -117,6 +117,7 @@ func TestTwoHostsAndAWitness(t *testing.T) {
 //
 //test:long
 func TestTwoHostsAlone(t *testing.T) {
+	t.Setenv("FTLAB_ON_SHUTDOWN", "move")
 	p := withHosts(t, 2)
 	w := probe(t)
 	for _, h := range []string{"host-a", "host-b"} {
@@ -133,6 +134,14 @@ func TestTwoHostsAlone(t *testing.T) {
 	p.alone(t) // host-a leads
 	t.Logf("host-b shuts down: longest silence %d ms", silence(w, began))
 	p.returns(t, "host-b")
+
+	lab(t, "shutdown", "host-a") // the guest leaves it first
+	p.at = "host-b"
+	w.goesOn(t)
+	p.alone(t)
+	p.returns(t, "host-a")
+	p.at = "host-a"
+	p.switches(t, w, "host-a")
 
 	lab(t, "crash", "host-b")
 	recoverOn(t, "host-a")
