@@ -23,6 +23,13 @@ func (b Bitmap) AddWithGranularity(bytes int) Action {
 	return a
 }
 
+// AddDisabled is AddWithGranularity for a bitmap that records no writes: only Merge sets its bits.
+func (b Bitmap) AddDisabled(bytes int) Action {
+	a := b.AddWithGranularity(bytes)
+	a.args["disabled"] = true
+	return a
+}
+
 // Remove deletes the bitmap.
 func (b Bitmap) Remove() Action { return Action{"block-dirty-bitmap-remove", b.args()} }
 

@@ -249,6 +249,7 @@ var commands = []struct {
 		answer: `[{"qdev":"d","stats":{"wr_latency_histogram":{"boundaries":[10,20,30],"bins":[1,2,4,8]}}},{"qdev":"e"}]`, result: `12`,
 	},
 	{method: "Do", args: list{bitmap.AddWithGranularity(512)}, want: `block-dirty-bitmap-add {"granularity":512,"name":"b","node":"n"}`},
+	{method: "Do", args: list{bitmap.AddDisabled(512)}, want: `block-dirty-bitmap-add {"disabled":true,"granularity":512,"name":"b","node":"n"}`},
 	{method: "Do", args: list{bitmap.Merge(qmp.Bitmap{Node: "m", Name: "c"})}, want: `block-dirty-bitmap-merge {"bitmaps":[{"name":"c","node":"m"}],"node":"n","target":"b"}`},
 	{
 		method: "Transaction", args: list{bitmap.Add(), bitmap.Remove()},

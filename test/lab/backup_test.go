@@ -15,12 +15,12 @@ import (
 )
 
 // What backup tools do with a guest's disks works on a mirrored guest, too: some of it at any time, the rest by ftctl
-// backup. The guest writes all the time, and its replica is equal to its disk afterwards.
+// backup. The guest is not paused and writes all the time, and its replica is equal to its disk afterwards.
 //
 //test:long
 func TestMirrorAndBackups(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", true)
-	w := probe(t)
+	w, paused := probe(t), pausesOf(t, "host-b", "web")
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 
@@ -35,19 +35,21 @@ func TestMirrorAndBackups(t *testing.T) {
 		t.Errorf("backup-begin: %s", out)
 	}
 	p.mirrored(t, "host-c")
+	neverPaused(t, paused)
 
 	for _, tt := range []struct {
 		name string
 		work []string
 		size string // of the replica afterwards
-		some bool   // only what has changed is copied
+		some bool   // only what has changed is copied, and the disks are not compared
 	}{
 		{name: "blockcommit", work: []string{"blockcommit", "web", "vda", "--active", "--pivot", "--wait"}, size: "64 MiB", some: true},
 		{name: "blockcopy that is aborted", work: []string{"blockcopy", "web", "vda", "--dest", "/var/lib/libvirt/images/web-1.qcow2", "--transient-job", "--wait", "--finish"}, size: "64 MiB", some: true},
 		{name: "blockcopy", work: []string{"blockcopy", "web", "vda", "--dest", "/var/lib/libvirt/images/web-2.qcow2", "--transient-job", "--wait", "--pivot"}, size: "64 MiB"},
-		{name: "blockresize", work: []string{"blockresize", "web", "vda", "96MiB"}, size: "96 MiB"},
+		{name: "blockresize", work: []string{"blockresize", "web", "vda", "96MiB"}, size: "96 MiB", some: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			paused := pausesOf(t, "host-b", "web")
 			if tt.name == "blockcommit" {
 				lab(t, "virsh", "host-b", "snapshot-create-as", "web", "night", "--disk-only", "--no-metadata",
 					"--diskspec", "vda,file=/var/lib/libvirt/images/web.night", "--diskspec", "sdb,snapshot=no")
@@ -56,22 +58,33 @@ func TestMirrorAndBackups(t *testing.T) {
 			if err := labErr(append([]string{"virsh", "host-b"}, tt.work...)...); err == nil {
 				t.Error("it works without ftctl backup")
 			}
-			before := resyncs(t)
+			before := resyncsByBitmap(t)
 			began := time.Now()
 			p.ftctl(t, append([]string{"backup", "web", "--", "./lab", "virsh", "host-b"}, tt.work...)...)
 			worked := time.Since(began)
 			p.mirrored(t, "host-c")
 			t.Logf("%v, protected again after %v; longest silence %d ms", worked.Round(10*time.Millisecond), time.Since(began).Round(10*time.Millisecond), silence(w, began))
-			if some := resyncs(t) > before; some != tt.some {
+			if some := resyncsByBitmap(t) > before; some != tt.some {
 				t.Errorf("only what has changed was copied: %v, want %v", some, tt.some)
 			}
+			neverPaused(t, paused) // alike pauses it
 			p.alike(t, "host-b", "host-c", tt.size)
 			w.goesOn(t)
 		})
 	}
+	paused = pausesOf(t, "host-b", "web")
 	p.nightly(t)
 	p.mirrored(t, "host-c")
+	neverPaused(t, paused)
 	steady(t, w.stop())
+}
+
+// neverPaused ends a pausesOf that must have seen none.
+func neverPaused(t *testing.T, end func() []time.Duration) {
+	t.Helper()
+	if all := end(); len(all) > 0 {
+		t.Errorf("the guest was paused: %v", all)
+	}
 }
 
 // nightly runs the script of docs/guests.md on the guest's host.
@@ -98,6 +111,12 @@ func (p *protectedGuest) nightly(t *testing.T) {
 func resyncs(t *testing.T) int {
 	t.Helper()
 	return strings.Count(lab(t, "exec", "host-b", "cat", "/var/log/ftagent.log"), "gets what has changed since")
+}
+
+// resyncsByBitmap counts those of the resyncs before which no disk was compared.
+func resyncsByBitmap(t *testing.T) int {
+	t.Helper()
+	return resyncs(t) - strings.Count(lab(t, "exec", "host-b", "cat", "/var/log/ftagent.log"), "were compared with the old images")
 }
 
 // alike compares the first disk of the guest, of this size, with its replica on another host, while the guest is paused.

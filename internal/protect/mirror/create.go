@@ -58,7 +58,7 @@ func (h *Replicas) create(ctx context.Context, c protect.Creation) (place wire.E
 		}
 	}
 	place, err = h.make(ctx, c, images)
-	if err != nil && images.old && !unanswered(err) { // such as because a volume has another size
+	if err != nil && images != (reusedImages{}) && !unanswered(err) { // such as because a volume has another size
 		h.Log.Warn().Err(err).Str("guest", b.Mark.Name).Msg("the old images are of no use, and were deleted")
 		return h.make(ctx, c, reusedImages{})
 	}
@@ -153,6 +153,8 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 			if err := checkNoBacking(ctx, protect.On(q)); err != nil {
 				return err
 			}
+		}
+		if kept != (reusedImages{}) {
 			if err := NewSecondary(q).Resize(ctx, o, g.Disks, b.Sizes); err != nil {
 				return err
 			}
@@ -164,7 +166,7 @@ func (h *Replicas) open(ctx context.Context, uuid string, b wire.CreateSecondary
 	})
 }
 
-// Resize gives old images the sizes that the guest's disks have now, before they are offered and compared. QEMU cannot resize an image
+// Resize gives old images the sizes that the guest's disks have now, before they are offered. QEMU cannot resize an image
 // while it waits for a migration, until an export has activated that, nor while it is exported.
 func (s *Secondary) Resize(ctx context.Context, o Offering, disks []ft.DiskSpec, sizes []uint64) error {
 	all, err := datapath.Observe(ctx, s.q, disks)

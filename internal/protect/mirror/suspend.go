@@ -71,6 +71,9 @@ func (t *job) suspend(ctx context.Context, s ft.Suspension) error {
 	if err := t.leaveAll(ctx); err != nil {
 		return err
 	}
+	if err := datapath.MarkEnds(ctx, t.p.QEMU, t.Definition.Guest().Disks, generation); err != nil {
+		return err
+	}
 	if err := datapath.TrackBelow(ctx, t.p.QEMU, t.Definition.Guest().Disks, generation); err != nil {
 		return err
 	}

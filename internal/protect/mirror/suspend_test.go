@@ -43,7 +43,7 @@ func TestLibvirtsWorkOnAMirroredGuest(t *testing.T) {
 			{name: "snapshot and blockcommit", work: func(q *qemusim.QEMU, disk int) { q.Snapshot(disk); q.Commit(disk) }},
 			{name: "a snapshot that stays", work: (*qemusim.QEMU).Snapshot, whole: true},
 			{name: "blockcopy", work: (*qemusim.QEMU).Copy, whole: true},
-			{name: "blockresize", work: func(q *qemusim.QEMU, disk int) { q.Resize(disk, 2<<20) }, whole: true},
+			{name: "blockresize that the replica cannot follow", work: func(q *qemusim.QEMU, disk int) { q.Resize(disk, 2<<20) }, whole: true},
 		} {
 			t.Run(shape+", "+tt.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {

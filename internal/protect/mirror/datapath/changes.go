@@ -10,6 +10,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
+	"ftagent/internal/relay"
 )
 
 // A replica that was released only needs what it has not flushed, and what has changed since. A dirty bitmap on each disk's quorum
@@ -51,6 +52,9 @@ func Changed(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generatio
 	dirty, err := bitmaps(ctx, q)
 	for _, d := range all {
 		versions, most := dirty.versions(d.changes(generation)), int64(0)
+		if d.State == Plain || d.State == Partial {
+			versions, _ = dirty.below(d, generation)
+		}
 		if len(versions) == 0 {
 			return 0, false, err
 		}
@@ -93,6 +97,9 @@ func bitmaps(ctx context.Context, q protect.QEMU) (dirtyBytes, error) {
 func Forget(ctx context.Context, q protect.QEMU, except int) error {
 	nodes, err := q.QueryNamedBlockNodes(ctx)
 	for _, n := range nodes {
+		if err == nil && n.Name == marks { // an agent was stopped in mark
+			err = q.BlockdevDel(ctx, marks)
+		}
 		for _, b := range n.Bitmaps {
 			if _, stays := versionOf(b.Name, Changes("", except).Name); err == nil && strings.HasPrefix(b.Name, since) && !stays {
 				err = qmp.IgnoreRefusal(q.Do(ctx, qmp.Bitmap{Node: n.Name, Name: b.Name}.Remove()))
@@ -107,7 +114,7 @@ func Forget(ctx context.Context, q protect.QEMU, except int) error {
 //   - A blockcommit ends on a node of the old chain. Whatever the guest has written since is written to that node, by the
 //     guest or by the commit. So each node of the chain has a bitmap, and that of the last top node has every change.
 //   - After a blockcopy the disk is on a new node without a bitmap, and is copied in full.
-//   - A resized disk is copied in full, too: the replica needs another size. The name of a bitmap has the size.
+//   - A resize keeps the node: see resize.go. The name of a bitmap has the size that the disk had when it began.
 
 // changesBelow is the bitmap on a node of libvirt's, for a disk of this size.
 func changesBelow(node string, bytes uint64, generation int) qmp.Bitmap {
@@ -134,11 +141,21 @@ func TrackBelow(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, genera
 // TrackAbove follows Insert, and makes what TrackBelow has had recorded the disks' Changes again. A disk about which not
 // everything is known gets none.
 func TrackAbove(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec, generation int) error {
+	known, err := bitmaps(ctx, q)
+	if err != nil {
+		return err
+	}
 	return eachDisk(ctx, q, tracked(disks), func(_ protect.Graph, d Disk) error {
 		if d.State != Relayed { // its quorum would miss writes
 			return nil
 		}
-		return inherit(ctx, q, Changes(d.Name, generation), changesBelow(d.Image, d.Bytes, generation))
+		from, was := known.below(d, generation)
+		if was < d.Bytes {
+			if err := mark(ctx, q, from[0], d.Bytes, relay.Span{Offset: was, Length: d.Bytes - was}); err != nil {
+				return qmp.IgnoreRefusal(err)
+			}
+		}
+		return inherit(ctx, q, Changes(d.Name, generation), from...)
 	})
 }
 

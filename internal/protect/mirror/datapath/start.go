@@ -53,7 +53,7 @@ func TrackFromStart(ctx context.Context, q protect.QEMU, disks []Disk) error {
 // AdoptStart makes what TrackFromStart records the changes of a generation, with what its replica lacked before.
 func AdoptStart(ctx context.Context, q protect.QEMU, disks []Disk, generation int, lacks map[string][]relay.Span) error {
 	for _, d := range disks {
-		if err := mark(ctx, q, d, lacks[d.Name]); err != nil {
+		if err := mark(ctx, q, atStart(d), d.Bytes, lacks[d.Name]...); err != nil {
 			return fmt.Errorf("disk %s: %w", d.Name, err)
 		}
 	}
@@ -72,12 +72,15 @@ const (
 	markBytes = 1 << 30
 )
 
-// mark adds spans to what TrackFromStart records. They do not overlap.
-func mark(ctx context.Context, q protect.QEMU, d Disk, spans []relay.Span) (err error) {
+// mark adds spans to a bitmap on a node of this size. They do not overlap.
+func mark(ctx context.Context, q protect.QEMU, to qmp.Bitmap, bytes uint64, spans ...relay.Span) (err error) {
 	if len(spans) == 0 {
 		return nil
 	}
-	if err := q.BlockdevAdd(ctx, qmp.Null{Name: marks, Bytes: d.Bytes}); err != nil {
+	if err := qmp.IgnoreRefusal(q.BlockdevDel(ctx, marks)); err != nil { // that of an earlier agent
+		return err
+	}
+	if err := q.BlockdevAdd(ctx, qmp.Null{Name: marks, Bytes: bytes}); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, q.BlockdevDel(context.WithoutCancel(ctx), marks)) }()
@@ -100,5 +103,5 @@ func mark(ctx context.Context, q protect.QEMU, d Disk, spans []relay.Span) (err 
 	if err != nil {
 		return err
 	}
-	return q.Do(ctx, atStart(d).Merge(b))
+	return q.Do(ctx, to.Merge(b))
 }
