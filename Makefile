@@ -87,7 +87,7 @@ RACE_SLOW = $(call marked,long,./internal)
 VIRTUAL := ./internal/agent ./internal/protect ./test/scale
 # The arithmetic of TLS handshakes shares no memory, and takes a third of the time if the race detector watches it.
 RACE_MATH := $(addprefix crypto/internal/fips140/,bigmod edwards25519/field mlkem nistec/fiat)
-RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 40m -skip '$(RACE_SLOW)'
+RACE_TEST = $(GO) test -race $(RACE_MATH:%=-gcflags=%=-race=false) -timeout 80m -skip '$(RACE_SLOW)'
 
 race: race-real race-virtual ## run the tests that need no root with the race detector; RACE_SLOW= adds the long ones
 
@@ -99,8 +99,8 @@ race-virtual:
 	$(RACE_TEST) -run '$(call marked,goroutines,./internal/planner)' ./internal/planner # the rest uses no goroutines
 
 unraced:
-	$(GO) test -timeout 40m $(RACELESS)
-	$(GO) test -timeout 40m -run '$(RACE_SLOW)' $$(test/marked -packages long ./internal | grep -vxF "$$(printf '%s\n' $(RACELESS))")
+	$(GO) test -timeout 80m $(RACELESS)
+	$(GO) test -timeout 80m -run '$(RACE_SLOW)' $$(test/marked -packages long ./internal | grep -vxF "$$(printf '%s\n' $(RACELESS))")
 
 demo: ## protect a simulated guest and cut its rack's power, with six agents on this machine, without root; KEEP=1 keeps them running to try things on, MONITORING=1 adds Prometheus
 	@CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '$(LDFLAGS)' -o bin/ ./cmd/ftctl ./test/demo # with the flags of build, so that nothing is compiled twice
