@@ -145,10 +145,10 @@ func (p *protectedGuest) alike(t *testing.T, at, copied ft.HostID, size string) 
 		images = append(images, image)
 		out, err := exec.Command("qemu-img", "info", image).CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "virtual size: "+size) {
-			t.Errorf("%s on %s: %v: want %s:\n%s", path, h, err, size, out)
+			errorf(t, "%s on %s: %v: want %s:\n%s", path, h, err, size, out)
 		}
 	}
 	if out, err := exec.Command("qemu-img", images...).CombinedOutput(); err != nil {
-		t.Errorf("the replica differs: %v: %s", err, out)
+		errorf(t, "the replica differs: %v: %s", err, out)
 	}
 }

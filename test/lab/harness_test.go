@@ -44,8 +44,15 @@ func TestMain(m *testing.M) {
 // fatalf ends a test. It repeats the message after the logs that cleanups print, where the end of a long log has it.
 func fatalf(t testing.TB, format string, args ...any) {
 	t.Helper()
-	reason = fmt.Sprintf(format, args...)
-	t.Fatal(reason)
+	errorf(t, format, args...)
+	t.FailNow()
+}
+
+// errorf is fatalf for a test that goes on.
+func errorf(t testing.TB, format string, args ...any) {
+	t.Helper()
+	reason += fmt.Sprintf(format, args...) + "\n"
+	t.Errorf(format, args...)
 }
 
 var reason string // of the test that runs
@@ -249,7 +256,7 @@ func wantAt(t testing.TB, want homes) {
 	at := places(t)
 	for guest, host := range want {
 		if !slices.Equal(at[guest], []ft.HostID{host}) {
-			t.Errorf("%s is on %v, want %s alone", guest, at[guest], host)
+			errorf(t, "%s is on %v, want %s alone", guest, at[guest], host)
 		}
 	}
 }

@@ -31,10 +31,10 @@ func TestMirrorStory(t *testing.T) {
 	p.mirrored(t, "host-c")
 	t.Logf("mirrored after %v; longest silence %d ms", time.Since(began).Round(10*time.Millisecond), silence(w, began))
 	if all := paused(); len(all) > 0 {
-		t.Errorf("protect has paused it: %v", all)
+		errorf(t, "protect has paused it: %v", all)
 	}
 	if now := ownXML(t, "host-b"); now != p.own {
-		t.Errorf("its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
+		errorf(t, "its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
 	}
 
 	process := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid")
@@ -52,7 +52,7 @@ func TestMirrorStory(t *testing.T) {
 	})
 	p.mirrored(t, "host-c")
 	if now := lab(t, "exec", "host-c", "cat", "/run/libvirt/qemu/web.pid"); now != process {
-		t.Errorf("while daemons were restarted, the process of the replica changed from %s to %s", process, now)
+		errorf(t, "while daemons were restarted, the process of the replica changed from %s to %s", process, now)
 	}
 	p.onlyForItsHost(t, "host-b", "host-c", "host-d")
 
@@ -62,10 +62,10 @@ func TestMirrorStory(t *testing.T) {
 	at := p.mirrored(t, "")
 	t.Logf("the replica moves to %s: %v; longest silence %d ms", at, time.Since(began).Round(10*time.Millisecond), silence(w, began))
 	if all := paused(); len(all) > 0 {
-		t.Errorf("the move of its replica has paused it: %v", all)
+		errorf(t, "the move of its replica has paused it: %v", all)
 	}
 	if at == "host-c" {
-		t.Errorf("the replica has not left host-c")
+		errorf(t, "the replica has not left host-c")
 	}
 	p.alike(t, "host-b", at, "64 MiB")
 	p.ftctl(t, "drain", "--abort", "host-c")
@@ -109,7 +109,7 @@ func TestMirrorStory(t *testing.T) {
 	p.mirrored(t, at) // the content of the replica is tested below: the guest starts from it
 	t.Logf("its replica is back, and up to date after %v", time.Since(began).Round(100*time.Millisecond))
 	if resyncs(t) == short {
-		t.Error("all of its disks was copied")
+		errorf(t, "all of its disks was copied")
 	}
 	w.goesOn(t)
 	steady(t, w.seen())
@@ -132,10 +132,10 @@ func TestMirrorStory(t *testing.T) {
 	p.ftctl(t, "unprotect", "--all", "--yes")
 	wantAt(t, homes{"web": at})
 	if info := lab(t, "virsh", string(at), "dominfo", "web"); !strings.Contains(strings.Join(strings.Fields(info), " "), "Autostart: enable") {
-		t.Errorf("libvirt does not start it with its host any more:\n%s", info)
+		errorf(t, "libvirt does not start it with its host any more:\n%s", info)
 	}
 	if now := ownXML(t, at); now != p.own {
-		t.Errorf("its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
+		errorf(t, "its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
 	}
 	documented(t, "Mirrored guests", "protected, moved, failed over")
 }
@@ -151,10 +151,10 @@ func (p *protectedGuest) onlyForItsHost(t *testing.T, guest, at, other string) {
 		return string(out), err
 	}
 	if out, err := list(guest); err != nil || !strings.Contains(out, "exports available") {
-		t.Errorf("the guest's host does not see the replica at %s:%s: %v: %s", at, port, err, out)
+		errorf(t, "the guest's host does not see the replica at %s:%s: %v: %s", at, port, err, out)
 	}
 	if out, err := list(other); err == nil {
-		t.Errorf("%s is served the replica, too: %s", other, out)
+		errorf(t, "%s is served the replica, too: %s", other, out)
 	}
 }
 
@@ -196,7 +196,7 @@ func (p *protectedGuest) takenOver(t *testing.T, w *prober, fault ...string) ft.
 	t.Logf("%s -> the guest starts on %s %v, -> it serves %v", strings.Join(fault, " "), to, started.Round(100*time.Millisecond), time.Since(began).Round(100*time.Millisecond))
 	is := lab(t, "status")
 	if off := regexp.MustCompile(string(lost) + ` +\S+ +\S+ +off `).MatchString(is); off != (fault[0] == "agent") {
-		t.Errorf("want only a host without its agent to be reset:\n%s", is)
+		errorf(t, "want only a host without its agent to be reset:\n%s", is)
 	}
 	lab(t, "hostup", string(lost))
 	lab(t, "mend")
@@ -220,13 +220,13 @@ func (p *protectedGuest) switches(t *testing.T, w *prober, to ft.HostID) {
 	t.Logf("the guest goes from %s to %s: %v; longest silence %d ms", from, to, time.Since(began).Round(10*time.Millisecond), silence(w, began))
 	p.mirrored(t, from)
 	if at := p.line(t, "web").Primary.Host; at != to {
-		t.Errorf("it is on %s, want %s", at, to)
+		errorf(t, "it is on %s, want %s", at, to)
 	}
 	p.alike(t, to, from, "64 MiB")
 	w.goesOn(t)
 	steady(t, w.seen())
 	if now := ownXML(t, to); now != p.own {
-		t.Errorf("its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
+		errorf(t, "its definition has changed (-got +want):\n%s", cmp.Diff(now, p.own))
 	}
 }
 
@@ -284,7 +284,7 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 		}
 	}
 	if want := fmt.Sprintf("tick.%d.boot.%s", tick, last.Boot); !strings.Contains(text.String(), want) {
-		t.Errorf("%s has %q, want %s:\n%s", image, text.String(), want, out)
+		errorf(t, "%s has %q, want %s:\n%s", image, text.String(), want, out)
 	}
 }
 
@@ -312,7 +312,7 @@ func TestMirrorAcrossACut(t *testing.T) {
 	p.has(t, "host-c", last)
 	serves(t)
 	if now := ticksOn(t, "host-b"); now != was {
-		t.Errorf("the guest runs on host-b, too: %d ticks, and %d when the failover was allowed", now, was)
+		errorf(t, "the guest runs on host-b, too: %d ticks, and %d when the failover was allowed", now, was)
 	}
 	lab(t, "link", "host-b", "up")
 	eventually(t, 4*time.Minute, "the old guest ended", func() error { return gone("host-b") })

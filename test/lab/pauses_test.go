@@ -34,7 +34,7 @@ func pausesOf(t *testing.T, at ft.HostID, guest string) (end func() []time.Durat
 		t.Helper()
 		_ = in.Close() // ends it
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("virsh qemu-monitor-event: %v", err)
+			errorf(t, "virsh qemu-monitor-event: %v", err)
 		}
 		return pausesIn(out.String())
 	}

@@ -164,21 +164,21 @@ func steady(t *testing.T, seen []sight) {
 		case "tcp-open":
 			opens++
 		case "tcp-lost":
-			t.Errorf("the TCP connection was lost: %s", s.Error)
+			errorf(t, "the TCP connection was lost: %s", s.Error)
 		case "state":
 			states++
 			boots[s.Boot] = true
 			if s.Disk != "ok" {
-				t.Errorf("the guest's disk: %s", s.Disk)
+				errorf(t, "the guest's disk: %s", s.Disk)
 			}
 			if s.Tick < tick {
-				t.Errorf("the guest's time goes back: tick %d after %d", s.Tick, tick)
+				errorf(t, "the guest's time goes back: tick %d after %d", s.Tick, tick)
 			}
 			tick = s.Tick
 		}
 	}
 	if opens != 1 || len(boots) != 1 || states == 0 {
-		t.Errorf("%d connections, boots %v in %d states: want one, and one", opens, boots, states)
+		errorf(t, "%d connections, boots %v in %d states: want one, and one", opens, boots, states)
 	}
 	if t.Failed() {
 		for _, s := range seen {

@@ -103,7 +103,7 @@ func documented(t *testing.T, column, did string) {
 			continue
 		}
 		if row[1] != versions || !strings.HasPrefix(row[at], did) {
-			t.Errorf("docs/install.md says of %s: %q, %q; want %q, %q", name, row[1], row[at], versions, did)
+			errorf(t, "docs/install.md says of %s: %q, %q; want %q, %q", name, row[1], row[at], versions, did)
 		}
 	}
 }
