@@ -125,7 +125,7 @@ func (r *row) failDisks() error {
 // loseDisk switches the guest to its replica's host, where its disk fails. Nothing more is typed: it returns to its first host,
 // and gets a new replica. The write that fails would change nothing.
 func (r *row) loseDisk() error {
-	if err := inTurn((*row).switchOver, (*row).protectAgain, (*row).failDisks)(r); err != nil {
+	if err := errors.Join(r.switchOver(), r.inSync(0), r.failDisks()); err != nil {
 		return err
 	}
 	m := r.disks[0]
