@@ -112,6 +112,12 @@ func TestACleanEndCostsNothing(t *testing.T) {
 		lab(t, "hostup", string(replicaHost))
 		lab(t, "agent", string(replicaHost), "start")
 	})
+	step("it is restarted after a switchover", unread, b, func(t *testing.T) {
+		all(b, (*row).switchOver, (*row).leaves, (*row).switchOver, (*row).leaves, write)(t)
+		must(t, "pause", "--reason", "the replica's host sees that it is outdated")
+		all(b, off, (*row).startSeen, write)(t)
+		must(t, "resume")
+	})
 	qcow2 := b[1:]
 	step("an internal snapshot", noCopy, qcow2, all(qcow2, backedUp("snapshot-create-as", "one")))
 	step("it is reverted while it is off", compared, qcow2, all(qcow2, (*row).revertOffline))
