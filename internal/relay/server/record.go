@@ -47,8 +47,8 @@ func (rec record) with(r relay.Replica) record {
 	return rec
 }
 
-// lockDir creates the directory, and locks it until the file is closed.
-func lockDir(dir string) (*os.File, error) {
+// lockDir creates the directory, and locks it.
+func lockDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,10 @@ func lockDir(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), f.Close())
 	}
-	return f, nil
+	return func() { // neither call can lose anything
+		_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // Close would not do while a process is being forked, which shares the file
+		_ = f.Close()
+	}, nil
 }
 
 func writeRecord(dir string, rec record) error {

@@ -80,11 +80,11 @@ func New(o Options) (*Server, error) {
 
 // Run serves until ctx ends. Then it lets the requests in flight finish, so that the next relay can go on without the agent.
 func (s *Server) Run(ctx context.Context) error {
-	lock, err := lockDir(s.o.Dir)
+	unlock, err := lockDir(s.o.Dir)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // nothing was written
+	defer unlock()
 	qemu, control, err := s.listen()
 	if err != nil {
 		return err
