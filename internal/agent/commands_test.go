@@ -143,7 +143,8 @@ func TestAGuestIsCalledByItsName(t *testing.T) {
 		must("drain host-f --primaries --dry-run", "Windows 10 moves from host-f")
 		must("drain host-f --dry-run -o wide", "ftctl switch 'Windows 10'")
 		must("drill host=host-f", "müller-db")
-		must("events --kind pair", "müller-db is compliant")
+		must("switch müller-db --yes", "müller-db")
+		must("events --kind failover", "müller-db moves from host-f")
 		if _, said := c.types("failover Windows_10 --yes"); !strings.Contains(said, "Windows 10 is not failed over") || !strings.Contains(said, "ftctl switch 'Windows 10'") {
 			t.Errorf("failover of a guest that runs: %s", said)
 		}
