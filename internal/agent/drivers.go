@@ -34,7 +34,7 @@ func (a *Agent) buildMirror(p *protection, bootID string) protect.Driver {
 	if p.hasSecondaries() {
 		replicas = mirror.NewReplicas(p.secondaries, mirror.ReplicaOptions{
 			Relay: p.relay, RelayName: relayName, Notes: notes,
-			Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote,
+			Identity: identity, Agent: clientTLS, Medium: a.peers.medium, Lacks: a.info.lacks, Wanted: a.guests.leaseToPromote, ClaimArrival: p.leases.ClaimArrival,
 		})
 		p.background = append(p.background, part{"replicas", func(ctx context.Context) error { return replicas.Run(ctx, a.reportSoon.kick) }})
 	}

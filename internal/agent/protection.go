@@ -113,7 +113,7 @@ func (a *Agent) buildEngine(p *protection) (err error) {
 	}
 	p.engine, err = protect.NewEngine(protect.EngineOptions{
 		Drivers: p.drivers, Host: a.Host, Hypervisor: p.libvirt, Peers: a.peers, Settings: settings, Term: a.terms.Highest, Log: log,
-		Hold: p.watch.Hold, Lost: p.watch.Lost, Silent: a.silent, Kill: p.sever, ReleaseSecondary: p.leases.ConfirmForOrder,
+		Hold: p.watch.Hold, Claim: p.leases.Claim, Lost: p.watch.Lost, Silent: a.silent, Kill: p.sever, ReleaseSecondary: p.leases.ConfirmForOrder,
 	})
 	return err
 }

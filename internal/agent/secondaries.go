@@ -183,7 +183,6 @@ func (b *guestAPI) ReceiveGuest(ctx context.Context, peer ft.HostID, r wire.Swit
 	}
 	there, err := d.ReceiveGuest(ctx, r)
 	if r.Back != nil && err == nil {
-		b.protection.leases.Acquire(r.UUID)
 		b.reportSoon.kick()
 	}
 	return there, err

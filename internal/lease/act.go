@@ -160,9 +160,13 @@ func (k *Keeper) stop(ctx context.Context, uuid string, first bool) bool {
 func (k *Keeper) unpause(ctx context.Context, uuid string) error {
 	ctx, cancel := clock.WithTimeout(ctx, resumeTimeout)
 	defer cancel()
-	var asleep, owners bool
-	k.with(uuid, func(p *primary) { asleep, owners, p.stands = p.asleep(), p.ownersPause(), false })
+	var arrives, asleep, owners bool
+	k.with(uuid, func(p *primary) {
+		arrives, asleep, owners, p.stands = p.claim.arrival, p.asleep(), p.ownersPause(), false
+	})
 	switch {
+	case arrives:
+		return errArriving
 	case asleep:
 		return nil
 	case owners:

@@ -73,18 +73,16 @@ func (k *Keeper) mayRun(now time.Time, uuid string) bool {
 
 // RunSwitchover runs a switchover that the leader has ordered. It is interrupted if the lease expires.
 func (k *Keeper) RunSwitchover(ctx context.Context, uuid string, switchover func(context.Context) error) error {
-	k.Acquire(uuid) // an earlier agent may have left the guest paused in the middle of it
+	k.with(uuid, k.acquire) // an earlier agent may have left the guest paused in the middle of it
 	_, err := k.run(ctx, uuid, true, switchover)
 	return err
 }
 
-// Acquire notes that a guest holds its lease because of a switchover that the leader has ordered.
-func (k *Keeper) Acquire(uuid string) {
-	k.with(uuid, func(p *primary) {
-		p.Switchover()
-		k.lent = k.contact
-		p.endHold()
-	})
+// acquire notes that a guest holds its lease because of a switchover that the leader has ordered; mu is held.
+func (k *Keeper) acquire(p *primary) {
+	p.Switchover()
+	k.lent = k.contact
+	p.endHold()
 }
 
 // ExpireIfPaused makes sure that a primary that a failed switchover has left paused is resumed only by the leader's answer.

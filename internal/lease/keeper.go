@@ -348,16 +348,19 @@ func (k *Keeper) finish(result checkResult, leased map[string]bool) {
 	k.newest = result
 	for _, uuid := range slices.Sorted(maps.Keys(k.primaries)) {
 		if p := k.primaries[uuid]; !leased[uuid] {
+			p.own = p.inFlux(result.at) // a replica may be about to become the primary
 			k.forget(uuid, p)
 		}
 	}
 }
 
-// forget drops the lease of a guest; mu is held. A job that works on it keeps its state, but no more.
+// forget drops the lease of a guest; mu is held. A job that works on it, or a pause of the agent, keeps its state, but no more.
 func (k *Keeper) forget(uuid string, p *primary) {
-	p.listed, p.outdated, p.tied, p.own = ft.Guest{}, 0, 0, false
-	if k.storeNote(uuid, p, note{}); p.job == nil && p.unguard == nil {
-		p.endHold()
+	p.listed, p.outdated, p.tied = ft.Guest{}, 0, 0
+	if k.storeNote(uuid, p, p.note()); p.job != nil || p.unguard != nil {
+		return
+	}
+	if p.endHold(); !p.own {
 		delete(k.primaries, uuid)
 	}
 }

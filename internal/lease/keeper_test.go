@@ -150,7 +150,7 @@ func TestALostAnswerToAPausedGuest(t *testing.T) {
 				return wire.LeaseAnswer{May: ft.LeaseGranted}, nil
 			},
 		})
-		k.Acquire("u-1")
+		k.with("u-1", k.acquire)
 		expire(k)
 		k.check(t.Context())
 		if h.guest.State != ft.GuestPaused {

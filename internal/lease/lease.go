@@ -29,7 +29,9 @@ type Lease struct {
 	lateUntil time.Time
 	// stands means that its pause has succeeded, and no resume has begun since. QEMU may answer no more while a write is held.
 	stands bool
+	claim  claim // the work that has paused it, and is to resume it
 
+	unsure       int // for how many more checks libvirt's pause may be that of the last claim
 	pausedChecks int // how often the guest was checked in state Unknown
 	sentChecks   int // in how many checks in a row an abandoned switchover has kept it paused
 	drills       int

@@ -21,7 +21,10 @@ type note struct {
 func (l *Lease) note() note {
 	n := note{Outdated: l.outdated, Tied: l.tied}
 	if l.own {
-		n.Paused, n.Stands, n.Expired, n.LateUntil = true, l.stands, l.state >= Expired, l.lateUntil
+		n.Paused, n.Stands, n.Expired, n.LateUntil = true, l.stands, l.state >= Expired || l.claim.arrival, l.lateUntil
+	}
+	if late := l.claim.since.Add(lateWithin); l.claim.open() && late.After(n.LateUntil) {
+		n.LateUntil = late
 	}
 	return n
 }

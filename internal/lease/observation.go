@@ -53,7 +53,7 @@ const (
 func (l *Lease) observe(o Observation) condition {
 	if !o.Guest.State.Active() {
 		l.apply(stopped)
-		l.own, l.tied = false, 0
+		l.own, l.tied = l.claim.open(), 0
 		if o.isolated() {
 			return downIsolated
 		}
@@ -76,10 +76,11 @@ func (l *Lease) observe(o Observation) condition {
 	return l.classify(o)
 }
 
-// followPause notices that the agent's own pause is over, or that libvirt has carried it out only after the guest was resumed.
+// followPause notices that the agent's own pause is over, or that the guest is in one that nobody else will end.
 func (l *Lease) followPause(o Observation) {
+	l.unsure = max(0, l.unsure-1)
 	switch {
-	case !l.own || l.Paused() || o.Switching:
+	case !l.own || l.Paused() || o.Switching || l.claim.open():
 	case o.Suspended:
 		l.apply(lapsed)
 	case !o.Now.Before(l.lateUntil):
@@ -104,11 +105,12 @@ func (l *Lease) judge(o Observation) bool {
 	return true
 }
 
-// countSent notices a guest that a switchover has left paused, with an unknown outcome.
+// countSent notices a guest that a switchover has left paused, with an unknown outcome. One that its owner has paused stays so, and is
+// noticed once.
 func (l *Lease) countSent(o Observation) {
-	if !o.sent() || o.Busy || l.state >= Expired {
+	if owners := o.Suspended && !l.own; !o.sent() || o.Busy || l.state >= Expired && !owners {
 		l.sentChecks = 0
-	} else if l.sentChecks++; l.sentChecks >= longPause {
+	} else if l.sentChecks++; l.sentChecks == longPause {
 		l.foundPaused()
 	}
 }

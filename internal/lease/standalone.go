@@ -148,7 +148,11 @@ func (k *Keeper) Shown(g ft.Guest) ft.Guest {
 	g.Due = k.o.Boot.due(g)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if g.Stopped == ft.StopPaused && k.pausedByAgent(g.UUID) {
+	switch p := k.primaries[g.UUID]; {
+	case g.Stopped != ft.StopPaused:
+	case p != nil && p.momentary():
+		g.State, g.Stopped = ft.GuestRunning, ft.StopNone
+	case k.pausedByAgent(g.UUID):
 		g.State, g.Stopped, h.Paused, known = ft.GuestRunning, ft.StopNone, true, true
 	}
 	if !known {

@@ -42,6 +42,8 @@ type EngineOptions struct {
 	Drivers    Drivers
 	// Hold keeps the watch away from a guest while an order works on it.
 	Hold func(uuid string) (release func())
+	// Claim notes that a job is about to have a guest paused (lease.Keeper.Claim). Nil: nobody resumes a guest that a job leaves paused.
+	Claim func(ctx context.Context, uuid string) (end func(resumed bool))
 	// ReleaseSecondary asks the leader to confirm that a primary may leave its secondary. Until then that
 	// secondary may be promoted at any time. With standalone, the ledger outdates it.
 	ReleaseSecondary func(ctx context.Context, uuid string, m ft.PairMark, standalone bool) error
@@ -77,6 +79,9 @@ func NewEngine(o EngineOptions) (*Engine, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if o.Claim == nil {
+		o.Claim = func(context.Context, string) func(bool) { return func(bool) {} }
 	}
 	if o.Lost == nil {
 		o.Lost = func(string) string { return "" }

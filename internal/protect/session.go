@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ftagent/internal/clock"
+	"ftagent/internal/ft"
 	"ftagent/internal/qmp"
 )
 
@@ -14,6 +15,10 @@ import (
 type jobSession struct {
 	Session
 	mustPause func() bool // reports whether the guest must stay paused
+	// claim is EngineOptions.Claim for this guest. It is nil in lock-step, where libvirt cannot tell a pause from a checkpoint.
+	claim    func(context.Context) (end func(resumed bool))
+	endClaim func(resumed bool) // nil: the job has not had the guest paused
+	late     bool               // libvirt may yet carry out a pause that it has not answered
 }
 
 // unknownOutcome is any error but QEMU's own answer. QEMU may have carried the command out, and may be continuing.
@@ -23,15 +28,59 @@ func (e unknownOutcome) Unwrap() error { return e.error }
 
 // QMP sends a command (Monitor). Without an answer the error is one that OutcomeUnknown recognises. A guest without a lease
 // stays paused: the lease keeper resumes it.
-func (l *jobSession) QMP(ctx context.Context, command string, args, reply any) error {
+func (l *jobSession) QMP(ctx context.Context, command string, args, reply any) (err error) {
 	if qmp.IsCont(command) && l.mustPause() {
+		l.letGo(false)
 		return nil
 	}
-	err := l.Session.QMP(ctx, command, args, reply)
+	if qmp.IsStop(command) && l.claim != nil {
+		err = l.pause(ctx)
+	}
+	if err == nil {
+		err = l.Session.QMP(ctx, command, args, reply)
+	}
+	if err == nil && qmp.IsCont(command) {
+		l.letGo(true)
+	}
 	if !qmp.Answered(err) {
 		return unknownOutcome{err}
 	}
 	return err
+}
+
+// pause has libvirt pause a guest that runs. QEMU's own command then only flushes its disks.
+func (l *jobSession) pause(ctx context.Context) error {
+	if st, err := qmp.On(l.Session).QueryStatus(ctx); err != nil || !st.Running {
+		return err
+	}
+	if l.endClaim == nil {
+		l.endClaim = l.claim(ctx)
+	}
+	err := l.Suspend(ctx)
+	l.late = l.late || err != nil
+	return err
+}
+
+// letGo ends the job's claim to a pause, if it has one.
+func (l *jobSession) letGo(resumed bool) {
+	if l.endClaim != nil {
+		l.endClaim(resumed && !l.late)
+		l.endClaim, l.late = nil, false
+	}
+}
+
+// Suspended reports whether the guest's owner has paused it, and not this job.
+func (l *jobSession) Suspended(ctx context.Context) (bool, error) {
+	if l.endClaim != nil {
+		return false, nil
+	}
+	return l.Session.Suspended(ctx)
+}
+
+// Close ends the job. If that has paused the guest and not resumed it, the lease keeper does.
+func (l *jobSession) Close() {
+	l.letGo(false)
+	l.Session.Close()
 }
 
 // OutcomeUnknown reports whether an error says nothing about QEMU, but only that we did not hear from it.
@@ -52,9 +101,12 @@ func (t *Job) Reconnect(ctx context.Context) error {
 	}
 	if t.Session == nil {
 		t.Session = &jobSession{mustPause: t.mustPause}
+		if !t.Metadata.Mechanism.Has(ft.LockStep) {
+			t.Session.claim = func(ctx context.Context) func(bool) { return t.Claim(ctx, t.Order.GuestUUID()) }
+		}
 		t.p = NewPrimary(t.Session)
 	} else {
-		t.Session.Close()
+		t.Session.Session.Close()
 	}
 	t.Session.Session, t.Events = s, events
 	return nil

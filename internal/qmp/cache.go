@@ -35,7 +35,7 @@ func (c cache) QMP(ctx context.Context, command string, args, reply any) error {
 	if answer := c.answers[command]; answer != nil {
 		return json.Unmarshal(answer, reply)
 	}
-	if command != "stop" && command != "qom-get" && !strings.HasPrefix(command, "query-") {
+	if command != stop && command != "qom-get" && !strings.HasPrefix(command, "query-") {
 		delete(c.answers, queryBlock)
 		delete(c.answers, queryGraph)
 	}

@@ -44,9 +44,12 @@ func (c Client) QueryStatus(ctx context.Context) (Status, error) {
 }
 
 // Stop pauses the guest and flushes its disks. It flushes them also if the guest is paused.
-func (c Client) Stop(ctx context.Context) error { return c.run(ctx, "stop", nil) }
+func (c Client) Stop(ctx context.Context) error { return c.run(ctx, stop, nil) }
 
-const cont = "cont"
+const stop, cont = "stop", "cont"
+
+// IsStop reports whether a command is that of Stop. It is for a Monitor that has libvirt pause the guest.
+func IsStop(command string) bool { return command == stop }
 
 // Cont resumes the guest.
 func (c Client) Cont(ctx context.Context) error { return c.run(ctx, cont, nil) }

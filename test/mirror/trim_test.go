@@ -131,7 +131,7 @@ func (m *trimmer) replay() {
 	m.Helper()
 	for m.disk.Due() {
 		pause, err := m.disk.Replay(m.Context(), protect.On(m), m)
-		if m.must(err); pause.Open || m.paused {
+		if m.must(err); m.paused {
 			m.Fatal("the guest is left paused")
 		}
 		m.freed += pause.Bytes
@@ -238,7 +238,7 @@ func TestAReplayGetsNoAnswer(t *testing.T) {
 		m.discard(0, diskBytes)
 		m.turn()
 		m.loses = command
-		if pause, err := m.disk.Replay(t.Context(), protect.On(m), m); err == nil || pause.Open != open || m.paused != open {
+		if pause, err := m.disk.Replay(t.Context(), protect.On(m), m); err == nil || m.paused != open {
 			t.Errorf("without an answer to %s: got %+v, %v, and the guest is paused: %v", command, pause, err, m.paused)
 		}
 		m.check()
@@ -254,7 +254,7 @@ func TestAnAgentIsStoppedDuringAReplay(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	m.atPause = stop
-	if pause, _ := m.disk.Replay(ctx, protect.On(m), m); pause.For == 0 || pause.Open || m.paused { // it may fail
+	if pause, _ := m.disk.Replay(ctx, protect.On(m), m); pause.For == 0 || m.paused { // it may fail
 		t.Errorf("got %+v, and the guest is paused: %v", pause, m.paused)
 	}
 	m.check()

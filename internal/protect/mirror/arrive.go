@@ -16,8 +16,8 @@ import (
 // arrive resumes the guest here. The disks that it left on the other host become its replica, unless they are outdated. runs says that
 // somebody has resumed it already.
 //
-// It becomes the primary before it runs. If this agent is stopped in between, the lease keeper pauses it like any other primary, and the
-// old host learns that its memory is of no use any more.
+// It becomes the primary before it runs. If it is not resumed here, the lease keeper does that as for any primary whose lease has expired,
+// and the old host learns that its memory is of no use any more.
 func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Guest, runs bool) (outdated bool, err error) {
 	lease, err := h.wanted(ctx, a)
 	if err != nil {
@@ -27,7 +27,8 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 	if err != nil {
 		return false, err
 	}
-	replicated := false
+	replicated, resumed, end := false, false, h.ClaimArrival(ctx, a.UUID)
+	defer func() { end(resumed || errors.As(err, new(*ft.Refusal))) }() // after a refusal it is a replica again
 	err = h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) (err error) {
 		q := protect.On(m)
 		if replicated, err = h.replicateBack(ctx, q, a, def.Guest(), runs); err != nil {
@@ -41,6 +42,7 @@ func (h *Replicas) arrive(ctx context.Context, a wire.SwitchoverRequest, g ft.Gu
 		} else if err != nil {
 			return undecided(err)
 		}
+		resumed = true
 		return announceGuest(ctx, q)
 	})
 	return err == nil && !replicated, err
@@ -154,24 +156,6 @@ func (h *Replicas) turnAway(ctx context.Context, q protect.QEMU, a wire.Switchov
 		return err
 	}
 	return protect.Refuse(ft.RefusedMigration, "%s cannot continue on %s: %v", g.Name, h.Host, why)
-}
-
-// resumeArrived resumes a guest that arrive has made the primary but left paused, as long as its switchover is under way.
-func (h *Replicas) resumeArrived(ctx context.Context, a wire.SwitchoverRequest) error {
-	lease, err := h.wanted(ctx, a)
-	if err != nil {
-		if _, over := errors.AsType[*ft.Refusal](err); over {
-			return nil
-		}
-		return err
-	}
-	return h.WithLease(ctx, lease, a.UUID, func(m protect.Monitor) error {
-		q := protect.On(m)
-		if err := q.Cont(ctx); err != nil {
-			return undecided(err) // the old host must not take the guest back
-		}
-		return announceGuest(ctx, q)
-	})
 }
 
 // announceGuest tells the network's switches where a guest is that has just continued here.

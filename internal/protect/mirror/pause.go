@@ -28,7 +28,11 @@ func (e *Driver) Resume(ctx context.Context, g ft.Guest, m protect.Monitor) (new
 	if s, err := protect.Ask(ctx, m); err != nil || s.Running { // waits for a pause that QEMU has not answered yet
 		return 0, err
 	}
-	return 0, protect.On(m).Resume(ctx)
+	if err := protect.On(m).Resume(ctx); err != nil {
+		return 0, err
+	}
+	_ = announceGuest(ctx, protect.On(m)) // it may have come in a switchover, and runs also without this
+	return 0, nil
 }
 
 // resumeReleased continues a guest that waits for the relay: with its replica if the metadata say that it has one, and otherwise

@@ -76,9 +76,6 @@ func (w *probe) Tend(ctx context.Context, s protect.Session) {
 		w.failed = ""
 		w.warn(w.tendTrims(ctx, s), "blocks that the guest has discarded may stay allocated")
 	}
-	if w.trims.paused && w.v.Answered.After(w.trims.began) {
-		w.warn(w.endTrimPause(ctx), "the guest could not be resumed after its discards were freed: trying again")
-	}
 }
 
 func (w *probe) rescue(ctx context.Context, r relay.Replica) error {

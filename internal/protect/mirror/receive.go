@@ -55,8 +55,6 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 			there.Ports, err = h.awaitMemory(ctx, a, g, step == stepListen)
 		case stepTakeOver, stepAdopt:
 			there.Outdated, err = h.arrive(ctx, a, g, step == stepAdopt)
-		case stepResume:
-			err = h.resumeArrived(ctx, a)
 		}
 		return err
 	})
@@ -65,7 +63,7 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 
 // observeArrival gathers the facts about a request, and changes nothing. It refuses a guest that is not the pair's.
 func (h *Replicas) observeArrival(a wire.SwitchoverRequest, g ft.Guest, st protect.State) (receiveFacts, error) {
-	f := receiveFacts{Older: a.Relay == nil, Process: processOf(g, st)}
+	f := receiveFacts{Older: a.Relay == nil, Process: processOf(st)}
 	if a.Back != nil {
 		f.Asked = askedToTakeOver
 	} else if a.Sent {
@@ -82,15 +80,13 @@ func (h *Replicas) observeArrival(a wire.SwitchoverRequest, g ft.Guest, st prote
 	return f, err
 }
 
-// processOf says what libvirt and QEMU show of a half's process, without looking at its disks.
-func processOf(g ft.Guest, st protect.State) receivingProcess {
+// processOf says what QEMU shows of a half's process, without looking at its disks.
+func processOf(st protect.State) receivingProcess {
 	switch {
 	case st.Running:
 		return processRunning
-	case st.Run == qmp.RunPaused && g.State == ft.GuestPaused:
+	case st.Run == qmp.RunPaused, st.Run == qmp.RunIOError: // the last if it was resumed, and its own disk was full
 		return processArrived
-	case st.Run == qmp.RunPaused, st.Run == qmp.RunIOError: // its own disk was full
-		return processPaused
 	case st.Run == qmp.RunInMigrate && slices.Contains([]string{"", "none", "setup"}, st.Migrate): // newer QEMUs say setup while they listen
 		return processWaiting
 	}

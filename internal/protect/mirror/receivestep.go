@@ -32,8 +32,7 @@ type receivingProcess uint8
 const (
 	processUnusable receivingProcess = iota // there is none, or it has only a part of the guest's memory
 	processWaiting                          // it has received no memory
-	processArrived                          // it has the memory, and libvirt has shown it as paused since its start
-	processPaused                           // it has the memory, but has run or has failed to write to its disk
+	processArrived                          // it has the memory, and is paused
 	processRunning                          // somebody has resumed it
 )
 
@@ -41,7 +40,6 @@ const (
 type receiveStep string
 
 const (
-	stepResume         receiveStep = "resume"
 	stepReportRuns     receiveStep = "report that it runs"
 	stepRefuseOlder    receiveStep = "refuse: older"
 	stepRefuseOutdated receiveStep = "refuse: outdated"
@@ -56,9 +54,7 @@ const (
 // nextReceiveStep returns what to do about a request. A refusal lets the guest continue on its old host, so a primary never refuses.
 func nextReceiveStep(f receiveFacts) receiveStep {
 	switch {
-	case f.Half == halfPrimary && f.Process == processArrived:
-		return stepResume
-	case f.Half == halfPrimary: // if it is paused, the lease keeper has done that, and resumes it
+	case f.Half == halfPrimary: // if it is paused, the lease keeper or its owner resumes it
 		return stepReportRuns
 	case f.Older:
 		return stepRefuseOlder

@@ -8,16 +8,14 @@ func TestNextReceiveStep(t *testing.T) {
 		name    string
 		process receivingProcess
 		inSync  [len(requests)]receiveStep // by request
-		primary receiveStep                // whatever the request
 	}{
-		{"no process, or a part of the memory", processUnusable, [...]receiveStep{stepRestart, stepRefuseNoMemory, stepRefuseNoMemory}, stepReportRuns},
-		{"waiting", processWaiting, [...]receiveStep{stepListen, stepRefuseNoMemory, stepRefuseNoMemory}, stepReportRuns},
-		{"the memory has arrived", processArrived, [...]receiveStep{stepRestart, stepReportReady, stepTakeOver}, stepResume},
-		{"paused since", processPaused, [...]receiveStep{stepRestart, stepReportReady, stepTakeOver}, stepReportRuns},
-		{"resumed", processRunning, [...]receiveStep{stepRestart, stepReportReady, stepAdopt}, stepReportRuns},
+		{"no process, or a part of the memory", processUnusable, [...]receiveStep{stepRestart, stepRefuseNoMemory, stepRefuseNoMemory}},
+		{"waiting", processWaiting, [...]receiveStep{stepListen, stepRefuseNoMemory, stepRefuseNoMemory}},
+		{"the memory has arrived", processArrived, [...]receiveStep{stepRestart, stepReportReady, stepTakeOver}},
+		{"resumed", processRunning, [...]receiveStep{stepRestart, stepReportReady, stepAdopt}},
 	} {
 		for i, asked := range requests {
-			for half, want := range [...]receiveStep{halfOutdated: stepRefuseOutdated, halfInSync: tt.inSync[i], halfPrimary: tt.primary} {
+			for half, want := range [...]receiveStep{halfOutdated: stepRefuseOutdated, halfInSync: tt.inSync[i], halfPrimary: stepReportRuns} {
 				f := receiveFacts{Asked: asked, Half: receivingHalf(half), Process: tt.process}
 				if got := nextReceiveStep(f); got != want {
 					t.Errorf("%s, %+v: got %q, want %q", tt.name, f, got, want)

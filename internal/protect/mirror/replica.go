@@ -25,6 +25,8 @@ type ReplicaOptions struct {
 	// Wanted asks the leader whether a switchover or failover to this host is still under way, and returns the lease to serve the guest.
 	// Nil: no guest is resumed here.
 	Wanted func(ctx context.Context, r wire.SecondaryRef) (protect.Lease, error)
+	// ClaimArrival notes that the pause of a guest that arrives is the agent's. Nil: nobody resumes one that is left paused.
+	ClaimArrival func(ctx context.Context, uuid string) (end func(resumed bool))
 	// Medium asks the host of a mirrored guest about one of its read-only images. Nil: none is copied.
 	Medium func(ctx context.Context, at ft.HostID, r wire.MediumRequest) (wire.MediumPart, error)
 	// Lacks returns what this host lacks to start the guest of a replica with a definition, such as a bridge or memory. Nil:
@@ -57,6 +59,9 @@ type Replicas struct {
 
 // NewReplicas returns the replicas among a host's secondaries. It starts nothing.
 func NewReplicas(s *protect.Secondaries, o ReplicaOptions) *Replicas {
+	if o.ClaimArrival == nil {
+		o.ClaimArrival = func(context.Context, string) func(bool) { return func(bool) {} }
+	}
 	return &Replicas{Secondaries: s, ReplicaOptions: o}
 }
 

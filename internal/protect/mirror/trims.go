@@ -23,9 +23,6 @@ type trims struct {
 	of    relay.Attachment // the process and the disks for which they were chosen
 	disks []*trim.Disk
 	next  time.Time // no replay begins before
-	// paused says that a replay may have left the guest paused. A new agent does not know that, but its lease keeper resumes such a guest.
-	paused bool
-	began  time.Time // of the last replay
 }
 
 const (
@@ -38,7 +35,7 @@ const (
 // tendTrims takes the next step for each disk that the guest may trim. QEMU has just answered.
 func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	t, attached := &w.trims, w.v.relayed
-	if t.paused || attached == nil || attached.UUID == "" || w.d.Replicas == nil {
+	if attached == nil || attached.UUID == "" || w.d.Replicas == nil {
 		return nil
 	}
 	ask, cancel := clock.WithTimeout(ctx, protect.AskWithin)
@@ -62,17 +59,6 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 	ctx, cancel = clock.WithTimeout(ctx, replayWithin)
 	defer cancel()
 	return w.withJob(ctx, func(j *job) error { return t.replay(ctx, j, i) })
-}
-
-// endTrimPause resumes a guest that a replay has left paused. QEMU has just answered.
-func (w *probe) endTrimPause(ctx context.Context) error {
-	ctx, cancel := clock.WithTimeout(ctx, protect.AskWithin)
-	defer cancel()
-	return w.withJob(ctx, func(j *job) error {
-		err := j.p.QEMU.Resume(ctx)
-		w.trims.paused = err != nil
-		return err
-	})
 }
 
 // trimmable returns the disks whose owner lets the guest trim them. The process that has taken over in a switchover allows it for more.
@@ -126,9 +112,8 @@ func (t *trims) replay(ctx context.Context, j *job, disk int) error {
 	}
 	defer j.Still.Unlock(j.Order.GuestUUID())
 	d := t.disks[disk]
-	t.began = clock.Now(ctx)
 	pause, err := d.Replay(ctx, j.p.QEMU, &ownServer{job: j})
-	t.paused, t.next = pause.Open, clock.Now(ctx).Add(restFactor*pause.For)
+	t.next = clock.Now(ctx).Add(restFactor * pause.For)
 	if pause.For > 0 {
 		j.Log.Debug().Str("disk", d.Spec.Target).Uint64("bytes", pause.Bytes).Dur("paused_ms", pause.For).Msg("discarded blocks were freed")
 	}

@@ -71,6 +71,22 @@ type Host struct {
 	World       *World
 	Secondaries *mirror.Replicas
 	COLO        *colo.Driver
+	// Claimed says that the guest's pause is the agent's. It stays set if the work has ended without resuming the guest.
+	Claimed bool
+}
+
+// claim stands for the lease keeper.
+func (h *Host) claim(context.Context, string) (end func(resumed bool)) {
+	h.Claimed = true
+	return func(resumed bool) { h.Claimed = !resumed }
+}
+
+// Keep does what the lease keeper does with a primary that some work has left paused.
+func (w *World) Keep(t *testing.T, at ft.HostID) {
+	t.Helper()
+	if h := w.Hosts[at]; h.Claimed && h.Metadata().Role == ft.RolePrimary {
+		h.Claimed = w.Engine(t, at).ResumePrimary(t.Context(), GuestUUID) != nil
+	}
 }
 
 // OpenSession opens a session with a guest's QEMU.
@@ -135,7 +151,7 @@ func NewWorld(t *testing.T, d qemusim.Definition) *World {
 		h.Secondaries = mirror.NewReplicas(secondaries, mirror.ReplicaOptions{
 			Wanted:   func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return Lease(), nil },
 			Identity: func() (string, error) { return "CN=" + string(name), nil },
-			Relay:    h.Relay(), RelayName: h.relayName,
+			Relay:    h.Relay(), RelayName: h.relayName, ClaimArrival: h.claim,
 		})
 		h.COLO = colo.New(secondaries, nil)
 		drivers[ft.MechanismMirror], drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: h.Secondaries}), h.COLO
@@ -216,7 +232,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 	t.Helper()
 	e, err := protect.NewEngine(protect.EngineOptions{
 		Host: at, Drivers: protect.Drivers{ft.MechanismCOLO: w.Hosts[at].COLO}, Hypervisor: w.Hosts[at], Peers: w,
-		Hold: func(string) func() { return func() {} },
+		Hold: func(string) func() { return func() {} }, Claim: w.Hosts[at].claim,
 		ReleaseSecondary: func(_ context.Context, _ string, m ft.PairMark, standalone bool) error {
 			w.Mu.Lock()
 			defer w.Mu.Unlock()
@@ -255,6 +271,7 @@ func (w *World) Engine(t *testing.T, at ft.HostID) *mirror.Driver {
 			if a, err = sent(a); err != nil {
 				return wire.SwitchoverTarget{}, err
 			}
+			w.Keep(t, at) // since the last request
 			there, err := h.Receive(ctx, a)
 			if a.Back == nil || err != nil { // otherwise the switchover ends before the latch looks
 				if ctx := context.WithoutCancel(ctx); Reconnect(ctx, d) != nil {

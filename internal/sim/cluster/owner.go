@@ -205,11 +205,8 @@ func (p *operator) mend(l *lead, g *guest) (wait bool) {
 			}
 			_, _ = x.at.kvm.Destroy(ctx, g.uuid), x.at.kvm.Undefine(ctx, g.uuid) // no call fails here
 			wait = true
-		case q != nil && q.ByOwner && x.stopped != ft.StopPaused: // its agent has paused it, and must resume it
+		case x.stopped != ft.StopPaused: // if it is paused, its agent must resume it
 		case q != nil && x.resumable() && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, x.metadata().Replication.Generation):
-			if !q.ByOwner {
-				s.fig.count("(guests that a switchover has left paused)")
-			}
 			s.trace.add("%s: operator resumes %s", x.at.name, g.name)
 			x.procs.byHand, g.protected.wish, wait = q, wish{}, true
 			q.Resume()

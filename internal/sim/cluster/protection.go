@@ -51,7 +51,7 @@ func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	if err != nil {
 		panic("simulator: " + err.Error())
 	}
-	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted})
+	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted, ClaimArrival: a.leases.ClaimArrival})
 	h.Drivers[ft.MechanismMirror], h.Drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: replicas}), colo.New(h, nil)
 	return replicas
 }
@@ -111,7 +111,7 @@ func (a *agent) startProtection() {
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
 			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent,
-			Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
+			Claim: a.leases.Claim, Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
 		})
 	}
 	if err != nil {

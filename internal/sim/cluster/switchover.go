@@ -73,7 +73,6 @@ func (a *agent) receive(ctx context.Context, at ft.HostID, r wire.SwitchoverRequ
 			}
 			there, err := b.halves.Receive(ctx, r)
 			if r.Back != nil && err == nil {
-				b.leases.Acquire(r.UUID)
 				b.kick()
 			}
 			reply(there, err)

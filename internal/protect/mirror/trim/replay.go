@@ -50,9 +50,6 @@ type Server interface {
 type Pause struct {
 	For   time.Duration // 0: it was not paused
 	Bytes uint64        // were freed
-	// Open says that the guest may still be paused, because QEMU has not answered. A write may yet be carried out, so resume the guest
-	// only when QEMU answers again.
-	Open bool
 }
 
 // replay is one call of Replay.
@@ -168,14 +165,14 @@ func (r *replay) unwritten(blocks []nbd.Range) ([]nbd.Range, error) {
 
 func span(all []nbd.Range) nbd.Range { return nbd.Range{From: all[0].From, To: all[len(all)-1].To} }
 
-// paused does something while the guest is paused, and has no request in flight. It goes on if the agent is told to stop.
+// paused does something while the guest is paused, and has no request in flight. It goes on if the agent is told to stop. A write
+// that QEMU has not answered may yet be carried out, so the guest is then left to its lease keeper, which waits until QEMU answers again.
 func (r *replay) paused(ctx context.Context, do func(context.Context) error) error {
 	ctx = context.WithoutCancel(ctx)
 	limited, cancel := clock.WithTimeout(ctx, answerWithin)
 	defer cancel()
 	began := clock.Now(ctx)
 	defer func() { r.For = clock.Now(ctx).Sub(began) }()
-	r.Open = true
 	err := pending(r.q.Stop(limited))
 	if err == nil {
 		err = do(limited)
@@ -185,9 +182,7 @@ func (r *replay) paused(ctx context.Context, do func(context.Context) error) err
 	}
 	ctx, cancel = clock.WithTimeout(ctx, protect.AskWithin)
 	defer cancel()
-	resumed := r.q.Resume(ctx)
-	r.Open = resumed != nil
-	return errors.Join(err, resumed)
+	return errors.Join(err, r.q.Resume(ctx))
 }
 
 // unanswered is the error of a command that may still be carried out.
