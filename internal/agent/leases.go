@@ -94,8 +94,6 @@ func (h leaseHost) Restore(ctx context.Context, uuid string) error {
 
 func (h leaseHost) Answers(ctx context.Context, uuid string) bool { return h.engine.Answers(ctx, uuid) }
 
-func (h leaseHost) HasLeft(ctx context.Context, uuid string) bool { return h.engine.HasLeft(ctx, uuid) }
-
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, h.libvirt, uuid)
 }

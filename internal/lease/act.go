@@ -266,16 +266,6 @@ func (k *Keeper) unchanged(ctx context.Context, listed ft.Guest) bool {
 	})
 }
 
-// destroyStray is destroyIfRevoked for a guest that seems to run from outdated disks. It spares the process that a switchover has
-// left as the replica, whose images the next resync needs.
-func (k *Keeper) destroyStray(ctx context.Context, g ft.Guest) {
-	quick, cancel := clock.WithTimeout(ctx, CallTimeout)
-	defer cancel()
-	if g.Pair.State() == ft.FormerPrimary || !k.o.Host.HasLeft(quick, g.UUID) {
-		k.destroyIfRevoked(ctx, g)
-	}
-}
-
 // destroyIfRevoked destroys a guest if it serves on another host. It changes nothing in the ledger.
 func (k *Keeper) destroyIfRevoked(ctx context.Context, g ft.Guest) {
 	if a, err := k.ask(ctx, k.request(g.UUID, *g.Pair, ActionCheck)); err == nil && a.May == ft.LeaseRevoked {

@@ -18,10 +18,7 @@ type booted struct {
 	guest  ft.Guest
 	starts int
 	fails  error
-	left   bool
 }
-
-func (h *booted) HasLeft(context.Context, string) bool { return h.left }
 
 func (h *booted) Guests(context.Context) ([]ft.Guest, error) { return []ft.Guest{h.guest}, nil }
 

@@ -33,8 +33,6 @@ type Host interface {
 	Restore(ctx context.Context, uuid string) error
 	// Answers reports whether the guest has a process that answers its monitor now.
 	Answers(ctx context.Context, uuid string) bool
-	// HasLeft reports whether QEMU says that the guest has migrated out of its process.
-	HasLeft(ctx context.Context, uuid string) bool
 	Destroy(ctx context.Context, uuid string) error
 
 	// The following do not block.
@@ -269,7 +267,7 @@ func (k *Keeper) check(ctx context.Context) {
 			result.needLeader = result.needLeader || needsLeader
 			work = append(work, func(ctx context.Context) { outcomes[i] = k.keep(ctx, g, action) })
 		case stray(g):
-			work = append(work, func(ctx context.Context) { k.destroyStray(ctx, g) })
+			work = append(work, func(ctx context.Context) { k.destroyIfRevoked(ctx, g) })
 		default:
 			outcomes[i] = mayStart
 		}

@@ -368,18 +368,16 @@ func TestAGuestThatIsStartedFromItsOldDisksIsEnded(t *testing.T) {
 		outdated bool
 		state    ft.GuestState
 		may      ft.LeaseDecision
-		left     bool
 		want     ft.GuestState
 	}{
-		{"it serves elsewhere", true, ft.GuestRunning, ft.LeaseRevoked, false, ft.GuestShutOff},
-		{"it serves nowhere else", true, ft.GuestRunning, ft.LeaseWait, false, ft.GuestRunning},
-		{"an old replica", true, ft.GuestPaused, ft.LeaseRevoked, false, ft.GuestPaused},
-		{"an old replica that a switchover has left", true, ft.GuestRunning, ft.LeaseRevoked, true, ft.GuestRunning},
-		{"the current replica", false, ft.GuestRunning, ft.LeaseRevoked, false, ft.GuestRunning},
+		{"it serves elsewhere", true, ft.GuestRunning, ft.LeaseRevoked, ft.GuestShutOff},
+		{"it serves nowhere else", true, ft.GuestRunning, ft.LeaseWait, ft.GuestRunning},
+		{"an old replica", true, ft.GuestPaused, ft.LeaseRevoked, ft.GuestPaused},
+		{"the current replica", false, ft.GuestRunning, ft.LeaseRevoked, ft.GuestRunning},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			meta := ft.PairMark{Name: "web", Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 2, Outdated: tt.outdated}}
-			h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &meta}, left: tt.left}, suspended: true}
+			h := &pausedHost{booted: booted{guest: ft.Guest{UUID: "u-1", Name: "web", State: tt.state, Pair: &meta}}, suspended: true}
 			k := newKeeper(Options{
 				Name: "host-b", Host: h,
 				Ask: func(_ context.Context, q wire.LeaseRequest) (wire.LeaseAnswer, error) {

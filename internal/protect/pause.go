@@ -182,25 +182,17 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 }
 
 // Answers reports whether a guest has a process that answers its monitor.
-func (e *Engine) Answers(ctx context.Context, uuid string) bool { return e.runState(ctx, uuid) != "" }
-
-// HasLeft reports whether a guest has migrated out of its process. libvirt shows that as running after a switchover.
-func (e *Engine) HasLeft(ctx context.Context, uuid string) bool {
-	return e.runState(ctx, uuid) == qmp.RunPostMigrate
-}
-
-// runState returns what QEMU says about a guest now; empty: it does not answer.
-func (e *Engine) runState(ctx context.Context, uuid string) string {
+func (e *Engine) Answers(ctx context.Context, uuid string) bool {
 	if CheckMonitor(ctx, e.Hypervisor, uuid) != nil {
-		return ""
+		return false
 	}
 	s, err := e.Hypervisor.OpenSession(ctx, uuid)
 	if err != nil {
-		return ""
+		return false
 	}
 	defer s.Close()
-	status, _ := qmp.On(s).QueryStatus(ctx) // empty after an error
-	return status.State
+	_, err = qmp.On(s).QueryStatus(ctx)
+	return err == nil
 }
 
 // ResumePrimary resumes a primary that PausePrimary has paused. It does nothing to a guest that runs.

@@ -248,9 +248,14 @@ func (c *Client) guest(ctx context.Context, s seen, f *cached) ft.Guest {
 // pausedHalfState returns the state of a protected half that libvirt calls paused. During a checkpoint, several times a second,
 // libvirt reports a pause without a reason: that counts as running. Otherwise the half waits for its primary, or
 // somebody or an error has stopped it. The replica of a mirrored guest never runs: it counts as paused when it is
-// complete.
+// complete, also in the process that a switchover has left.
 func pausedHalfState(reason int32, m *ft.PairMark) ft.GuestState {
-	switch libvirt.DomainPausedReason(reason) {
+	why := libvirt.DomainPausedReason(reason)
+	left := why == libvirt.DomainPausedUnknown || why == libvirt.DomainPausedMigration
+	if left && m.Role == ft.RoleSecondary && m.Mechanism.Has(ft.DiskReplica) {
+		why = libvirt.DomainPausedUser
+	}
+	switch why {
 	case libvirt.DomainPausedStartingUp:
 		return ft.GuestIncoming
 	case libvirt.DomainPausedUser:

@@ -38,3 +38,15 @@ func TestStateOfACOLOHalf(t *testing.T) {
 		}
 	}
 }
+
+// The process that a switchover has left is a replica like any other. If it counted as running, it would be stopped once it is outdated.
+func TestStateOfAProcessThatItsGuestHasLeft(t *testing.T) {
+	for state, want := range map[ft.Protection]ft.GuestState{ft.ProtectionProtected: ft.GuestPaused, ft.ProtectionUnprotected: ft.GuestIncoming} {
+		for _, reason := range []libvirt.DomainPausedReason{libvirt.DomainPausedUser, libvirt.DomainPausedUnknown, libvirt.DomainPausedMigration} {
+			m := &ft.PairMark{Role: ft.RoleSecondary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{State: state}}
+			if got := pausedHalfState(int32(reason), m); got != want {
+				t.Errorf("%v, reason %d: %v, want %v", state, reason, got, want)
+			}
+		}
+	}
+}

@@ -95,10 +95,6 @@ func (h leaseHost) Answers(ctx context.Context, uuid string) bool {
 	return h.a.engine.Answers(ctx, uuid)
 }
 
-func (h leaseHost) HasLeft(ctx context.Context, uuid string) bool {
-	return h.a.engine.HasLeft(ctx, uuid)
-}
-
 func (h leaseHost) Destroy(ctx context.Context, uuid string) error {
 	return protect.Retire(ctx, libvirt{h.a.kvm, h.a}, uuid)
 }

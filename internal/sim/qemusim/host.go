@@ -288,13 +288,15 @@ func (d *Domain) guest() ft.Guest {
 		g.Disks = append(g.Disks, k.Target)
 	}
 	half := def.Pair != nil && def.Pair.Replication != nil
+	mirrored := half && def.Pair.Mechanism == ft.MechanismMirror
+	waits := d.QEMU != nil && (d.QEMU.Run == "inmigrate" || d.QEMU.Run == "postmigrate" && mirrored && def.Pair.Role == ft.RoleSecondary)
 	switch {
 	case d.QEMU == nil && d.Killed && half && def.Pair.Role == ft.RolePrimary:
 		g.Stopped = ft.StopCrashed
 	case d.QEMU == nil:
-	case d.QEMU.Run == "inmigrate" && half && def.Pair.Mechanism == ft.MechanismMirror && def.Pair.Replication.State == ft.ProtectionProtected:
+	case waits && mirrored && def.Pair.Replication.State == ft.ProtectionProtected:
 		g.State = ft.GuestPaused
-	case d.QEMU.Run == "inmigrate":
+	case waits:
 		g.State = ft.GuestIncoming
 	case d.QEMU.Run == "paused" && !half, d.QEMU.ByOwner, d.QEMU.Run == "paused" && d.QEMU.unused: // it was started paused
 		g.State = ft.GuestPaused
