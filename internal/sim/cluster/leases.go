@@ -183,3 +183,8 @@ func (f files) Remove(name string) error {
 }
 
 func (a *agent) leaseOf(uuid string) protect.Lease { return protect.LeaseOf(a.leases, uuid) }
+
+func (a *agent) claimArrival(ctx context.Context, uuid string) (end func(resumed bool)) {
+	a.s.script.reaches(momentArrival)
+	return a.leases.ClaimArrival(ctx, uuid)
+}

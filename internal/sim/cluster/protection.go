@@ -51,7 +51,7 @@ func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	if err != nil {
 		panic("simulator: " + err.Error())
 	}
-	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted, ClaimArrival: a.leases.ClaimArrival})
+	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted, ClaimArrival: a.claimArrival})
 	h.Drivers[ft.MechanismMirror], h.Drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: replicas}), colo.New(h, nil)
 	return replicas
 }

@@ -192,6 +192,9 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if t == nil {
 		return m.Session.QMP(ctx, command, args, reply)
 	}
+	if qmp.IsCont(command) {
+		s.script.reaches(momentResume)
+	}
 	takes := m.h.connects // queries are many and change nothing, so they take no time
 	if qemusim.Changes(command) {
 		takes = m.h.answers

@@ -28,7 +28,7 @@ import (
 //	at 20s cut-replication h000       only that network; or: cut-agents, only the other one
 //	at 20s disk-fails web h001        of a replica, for 20 s; or: disk-hangs
 //	at 20s kill-relay h000            or: start-relay
-//	at 30s crash h001                 or: boot, hang, wake, stop and restart (its agent), freeze and thaw (its libvirt)
+//	at 30s crash h001                 or: boot, hang, wake, stop, restart and stall (its agent), freeze and thaw (its libvirt)
 //	at 40s kill web h000              the guest's QEMU; or: late (its monitor, for 9 s)
 //	at 45s failover web               by an operator; or: failover web force; drill web; switch web; backup web (for 20 s)
 //	at 45s ambush web agent-killed any  these faults (opFaults) at steps of its next operation; the seed chooses the steps
@@ -115,7 +115,7 @@ func (sc *scene) take(n int, f []string) (err error) {
 			a.latest, err = time.ParseDuration(cmp.Or(last, first))
 		}
 		sc.acts = append(sc.acts, a)
-	case f[0] == "on" && len(f) > 2 && slices.Contains([]string{momentPermission, momentPromotion, momentLatch}, f[1]):
+	case f[0] == "on" && len(f) > 2 && slices.Contains([]string{momentPermission, momentPromotion, momentLatch, momentArrival, momentResume}, f[1]):
 		sc.on[f[1]] = append(sc.on[f[1]], sceneAct{line: n, say: f[2:]})
 	default:
 		return fmt.Errorf("not understood")
@@ -254,6 +254,7 @@ func (s *Sim) act(f []string) string {
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
 			"kill-relay": func(h *host) { h.kvm.Relay().Stop(false) }, "start-relay": (*host).startRelay,
+			"stall":  func(h *host) { h.agent.freeze(10 * time.Second) },
 			"stop":   func(h *host) { h.stopAgent(false) },
 			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]

@@ -34,6 +34,8 @@ const (
 	momentPermission = "permission" // the leader has let a host promote its secondary
 	momentPromotion  = "promotion"  // a secondary is about to serve
 	momentLatch      = "latch"      // a new secondary has all data, and the old one is not outdated yet
+	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary
+	momentResume     = "resume"     // an agent is about to resume a guest
 )
 
 // reaches is called at a moment. sc may be nil.

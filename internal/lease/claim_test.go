@@ -1,0 +1,119 @@
+package lease
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+)
+
+// suspend pauses the guest through libvirt, as its owner or some work does.
+func (h *relayed) suspend() { _ = h.Pause(h.t.Context(), "u-1") } // it does not refuse
+
+// shown returns the guest as the cluster sees it.
+func (h *relayed) shown() (g ft.Guest) {
+	h.do(func() { g = h.guest })
+	return h.k.Shown(g)
+}
+
+// The keeper leaves a claimed pause to its work. It ends one that the work has left, or whose agent has died, without a leader.
+func TestAPauseThatWorkHasLeft(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		withRelayed(t, func(t *testing.T, h *relayed) {
+			end := h.k.Claim(t.Context(), "u-1")
+			h.suspend()
+			h.after(time.Minute, ft.GuestPaused)
+			if g := h.shown(); g.State != ft.GuestRunning || g.Stopped != ft.StopNone {
+				t.Errorf("in the pause it is shown as %v, %q: want it running", g.State, g.Stopped)
+			}
+			if killed {
+				h.restart()
+			} else {
+				end(false)
+			}
+			h.after(2*CallTimeout, ft.GuestRunning)
+			h.after(lateWithin+2*CallTimeout, ft.GuestRunning)
+			h.suspend()
+			h.after(time.Minute, ft.GuestPaused)
+		})
+	}
+}
+
+// libvirt may carry out a pause after the agent that has asked for it is dead.
+func TestAPauseThatOutlivesItsAgent(t *testing.T) {
+	withRelayed(t, func(t *testing.T, h *relayed) {
+		h.k.Claim(t.Context(), "u-1")
+		h.restart()
+		h.after(20*time.Second, ft.GuestRunning)
+		h.suspend()
+		h.after(2*CallTimeout, ft.GuestRunning)
+	})
+}
+
+// No note outlasts a pause that its work has ended.
+func TestTheOwnerPausesAGuestRightAfterSomeWork(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		withRelayed(t, func(t *testing.T, h *relayed) {
+			h.k.Claim(t.Context(), "u-1")(true)
+			if h.suspend(); killed {
+				h.restart()
+			}
+			h.after(time.Minute, ft.GuestPaused)
+			if g := h.shown(); g.Stopped != ft.StopPaused {
+				t.Errorf("it is shown as %v, %q: want its owner's pause", g.State, g.Stopped)
+			}
+		})
+	}
+}
+
+// The note is written while the guest is a replica. It runs only when its switchover has let go of it, and the leader agrees.
+func TestAGuestThatHasArrivedAndIsLeftPaused(t *testing.T) {
+	for _, killed := range []bool{false, true} {
+		withRelayed(t, func(t *testing.T, h *relayed) {
+			become := func(r ft.Role) {
+				h.do(func() {
+					h.guest.Pair = new(*h.guest.Pair)
+					h.guest.Pair.Role = r
+				})
+			}
+			become(ft.RoleSecondary)
+			h.suspend()
+			end := h.k.ClaimArrival(t.Context(), "u-1")
+			h.after(time.Minute, ft.GuestPaused)
+			become(ft.RolePrimary)
+			h.do(func() { h.silent = time.Now() })
+			h.after(2*CallTimeout, ft.GuestPaused)
+			h.do(func() { h.silent = time.Time{} }) // that would end a lapse
+			h.after(2*CallTimeout, ft.GuestPaused)
+			if killed {
+				h.restart()
+			} else {
+				end(false)
+			}
+			h.after(2*CallTimeout, ft.GuestPaused)
+			h.do(func() { h.answer = new(ft.LeaseGranted) })
+			h.k.Renew(time.Now())
+			h.after(2*CallTimeout, ft.GuestRunning)
+		})
+	}
+}
+
+// A switchover has sent the memory of a guest that its owner has paused, and has failed. Each request is an entry in the ledger.
+func TestAGuestThatStaysPausedAfterItsSwitchoverAsksOnce(t *testing.T) {
+	meta := &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: &ft.Replication{Generation: 1, Latched: true}}
+	o := Observation{
+		Guest:     ft.Guest{State: ft.GuestPaused, Pair: meta, Health: &ft.ReplicationHealth{Mode: "none", Sent: true, For: time.Minute}},
+		Suspended: true, FenceAfter: 10 * time.Second,
+	}
+	l, requests := Lease{state: Held, outdated: 1}, 0
+	o.Latch.Fresh = true
+	for range 10 * longPause {
+		if l.Next(o) == ActionRequest {
+			requests++
+			l.Grant(l.Request("host-a", "u-1", *meta, ActionRequest), ft.ServeRecord{})
+		}
+	}
+	if requests != 1 {
+		t.Errorf("it has asked %d times, want once", requests)
+	}
+}
