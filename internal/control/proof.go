@@ -91,7 +91,7 @@ func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.Te
 	if ft.PairByName(v.Snapshot.Pairs, r.Pair) == nil {
 		return wire.TestBoot{}, noPair(&v, r.Pair)
 	}
-	p, ref, no := leader.Provable(&v, r.Pair)
+	p, ref, no := leader.Bootable(&v, r.Pair)
 	if no != nil {
 		return wire.TestBoot{}, no
 	}

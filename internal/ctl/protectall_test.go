@@ -16,8 +16,9 @@ import (
 type many struct {
 	*fake
 	guests  []wire.Protectable
-	refuse  map[string]error // the refusals of the guests' hosts
-	fail    string           // the guest whose copy fails
+	refuse  map[string]error    // the refusals of the guests' hosts
+	notes   map[string][]string // what these say of each guest
+	fail    string              // the guest whose copy fails
 	batches [][]string
 	started func() // called when a batch has begun
 }
@@ -39,7 +40,7 @@ func newMany(guests ...wire.Protectable) *many {
 }
 
 func (m *many) Protect(_ context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
-	return wire.Protecting{Pair: r.Guest, Host: r.Host, Kind: r.Kind}, m.refuse[r.Guest]
+	return wire.Protecting{Pair: r.Guest, Host: r.Host, Kind: r.Kind, Notes: m.notes[r.Guest]}, m.refuse[r.Guest]
 }
 
 func (m *many) Propose(_ context.Context, r wire.PlanRequest) (ft.Plan, error) {
@@ -97,6 +98,16 @@ func TestProtectAll(t *testing.T) {
 			want := []wire.ProtectAllRequest{{Target: "rack=r1"}, {Target: "rack=r1", Without: []string{"b"}}}
 			if diff := cmp.Diff(m.alls, want); diff != "" {
 				t.Errorf("asked (-got +want):\n%s", diff)
+			}
+		})
+	})
+	t.Run("one cause is one message", func(t *testing.T) {
+		inTime(t, func(t *testing.T) {
+			m := fleet()
+			m.notes = map[string][]string{"a": {"its libvirt is old"}, "c": {"its drive will be empty", "its libvirt is old"}, "e": {"its libvirt is old"}}
+			const want = "each of e, c, a: its libvirt is old\nc: its drive will be empty\nTO PROTECT 5"
+			if got := ftctl(t.Context(), m, "protect", "--all", "--dry-run"); !strings.HasPrefix(got.stdout, want) {
+				t.Errorf("got %+v, want %q first", got, want)
 			}
 		})
 	})

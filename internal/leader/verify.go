@@ -124,8 +124,6 @@ func Provable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal
 		return refuse(ft.RefusedMechanism, "is not a mirrored guest")
 	case p.Primary == nil || p.Secondary == nil || c.Protection.State != ft.ProtectionProtected:
 		return refuse(ft.RefusedNotSecondary, "has no replica in sync: it is "+c.Protection.State.String())
-	case simulated(v, p.Primary.Host):
-		return refuse(ft.RefusedMechanism, fmt.Sprintf("runs on %s: its guests are simulated, and their disks have no bytes to compare or to boot", p.Primary.Host))
 	case c.Protection.Shared:
 		return refuse(ft.RefusedDisk, "has no replica: all its disks are on shared storage")
 	case !c.Protection.Latched:
@@ -136,9 +134,17 @@ func Provable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal
 	}, nil
 }
 
-func simulated(v *ft.View, h ft.HostID) bool {
-	hv := v.Host(h)
-	return hv != nil && hv.Driver == ft.DriverSimulated
+// Bootable is Provable for a test boot.
+func Bootable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal) {
+	p, ref, no := Provable(v, pair)
+	if no != nil {
+		return p, ref, no
+	}
+	if h := v.Host(p.Secondary.Host); h != nil && h.Driver == ft.DriverSimulated {
+		why := fmt.Sprintf("%s boots no replica for a test: its guests are simulated, and have no operating system", p.Secondary.Host)
+		return nil, wire.SecondaryRef{}, &ft.Refusal{Code: ft.RefusedMechanism, Detail: why}
+	}
+	return p, ref, nil
 }
 
 // verified returns the verification that the ledger should have: the newest that was complete or has found a difference. A

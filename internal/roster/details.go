@@ -37,7 +37,7 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		{"kind", joined(g.Kind, " ", g.Group)},
 		{"host", placeOf(s, g.Host)},
 		{"replica", joined(placeOf(s, g.Replica), ": ", Replica(g))},
-		{"last verified", verified(s, g, p)},
+		{"last verified", verified(g, p)},
 	}
 	all = append(all, losses(s, g)...)
 	if p != nil && p.Name != g.Name {
@@ -119,19 +119,19 @@ func VerifiedOn(g *ft.GuestLine) string {
 	return ""
 }
 
-func verified(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) string {
+func verified(g *ft.GuestLine, p *ft.PairLine) string {
 	if v := g.Verified; v != nil {
 		return phrase.Clock(cmp.Or(v.Ended, v.Began)) + ": " + v.Result()
 	}
-	if never := VerifiedOn(g); never == "" || !verifiable(s, g, p) {
+	if never := VerifiedOn(g); never == "" || !verifiable(g, p) {
 		return never
 	}
 	return fmt.Sprintf("never; %s compares the replica with the disks", command("ftctl verify", g.Name, ""))
 }
 
 // verifiable reports whether nothing in a status says that ftctl verify would refuse a mirrored guest.
-func verifiable(s *ft.Status, g *ft.GuestLine, p *ft.PairLine) bool {
-	if h := hostsOf(s)[g.Host]; g.State != ft.ServiceRunning || h != nil && h.Driver == ft.DriverSimulated {
+func verifiable(g *ft.GuestLine, p *ft.PairLine) bool {
+	if g.State != ft.ServiceRunning {
 		return false
 	}
 	x := cmp.Or(p, &ft.PairLine{}).Protection

@@ -25,7 +25,6 @@ type world struct {
 	state   leader.State
 	voters  []ft.HostID
 	unheard []ft.HostID // the leader has only what they have told all hosts
-	driver  string
 	facts   roster.Facts
 }
 
@@ -94,9 +93,6 @@ func (w *world) released() (ft.Status, ft.View) {
 	s.Leader, s.Alarms = new(ft.HostID("e")), v.Alarms
 	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
 	s.CountOthers(&v)
-	for i := range s.Hosts {
-		s.Hosts[i].Driver = w.driver
-	}
 	for i := range s.Pairs {
 		s.Pairs[i].Protection = &v.ProtectedPair(s.Pairs[i].Name).Protection
 	}
@@ -457,16 +453,13 @@ func TestACrashWithoutProtectionIsAWarning(t *testing.T) {
 }
 
 func TestVerifyIsSuggestedOnlyWhereItWorks(t *testing.T) {
-	for _, tt := range []struct {
-		driver        string
-		latched, want bool
-	}{{"rpc", true, true}, {"rpc", false, false}, {ft.DriverSimulated, true, false}} {
+	for _, latched := range []bool{true, false} {
 		w := newWorld()
 		own, _ := w.mirror("web", "b", "d")
-		w.driver, own.Pair.Replication.Latched = tt.driver, tt.latched
+		own.Pair.Replication.Latched = latched
 		s := w.status()
-		if got := fmt.Sprint(roster.Details(s, &s.Guests[0])); strings.Contains(got, "ftctl verify") != tt.want {
-			t.Errorf("%+v: got %s", tt, got)
+		if got := fmt.Sprint(roster.Details(s, &s.Guests[0])); strings.Contains(got, "ftctl verify") != latched {
+			t.Errorf("latched %v: got %s", latched, got)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -62,13 +63,33 @@ func (p *ProtectAll) Survey(ctx context.Context, target string) (err error) {
 		}
 	}
 	s, _ := p.Cluster.Status(ctx) // without it, the hosts keep the images all the same
+	p.tellNotes()
 	for _, g := range p.Guests(wire.ProspectCan) {
-		if notes, ok := p.notes.Load(g.Guest); ok {
-			p.Note(g.Guest, notes.([]string)...)
-		}
 		p.noteNewReplica(s, g.Guest, g.To)
 	}
 	return nil
+}
+
+// tellNotes says each note once, with all guests that it is about.
+func (p *ProtectAll) tellNotes() {
+	var distinct []string
+	guests := map[string][]string{}
+	for _, g := range p.Guests(wire.ProspectCan) {
+		stored, _ := p.notes.Load(g.Guest)
+		notes, _ := stored.([]string)
+		for _, note := range notes {
+			if guests[note] = append(guests[note], g.Guest); len(guests[note]) == 1 {
+				distinct = append(distinct, note)
+			}
+		}
+	}
+	for _, note := range distinct {
+		who := strings.Join(guests[note], ", ")
+		if len(guests[note]) > 1 {
+			who = "each of " + who
+		}
+		p.Note(who, note)
+	}
 }
 
 // check asks the hosts whether their guests can be protected while they run.

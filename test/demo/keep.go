@@ -14,7 +14,7 @@ import (
 )
 
 const tryThis = `
-The rack has its power back. The six agents go on until Ctrl-C. In another terminal:
+The six agents go on until Ctrl-C. In another terminal:
 
   alias ftctl='%s --socket %s'
   alias power='%s -power %s'
@@ -36,21 +36,8 @@ The rack has its power back. The six agents go on until Ctrl-C. In another termi
 In a browser: http://%s
 `
 
-// stay gives the rack its power back and prints commands to try. Then it serves the power switch at a socket until ctx ends.
+// stay prints commands to try. Then it serves the power switch at a socket until ctx ends.
 func stay(ctx context.Context, s story, r *room, socket string) error {
-	if err := r.power(ctx, "rack="+shopRack, true); err != nil {
-		return err
-	}
-	well := func() error {
-		_, err := s.ask(ctx, "check")
-		if err == nil {
-			err = s.await(ctx, "a leader", settled)
-		}
-		return err
-	}
-	if err := until(ctx, "a healthy cluster", well); err != nil {
-		return err
-	}
 	ftctl, err := beside("ftctl")
 	self, err2 := os.Executable()
 	ln, err3 := net.Listen("unix", socket)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"ftagent/internal/config"
 )
 
 // lab is the real stage: six hosts of test/lab in network namespaces, each with its own libvirt, QEMUs, agent and relay. The shop is
@@ -67,10 +69,13 @@ func (l lab) up(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, command := range []string{"up", "guests swap", "agent all start"} {
-		if _, err := l.lab(ctx, strings.Fields(command)...); err != nil {
-			return err
-		}
+	commands := [][]string{{"up"}, {"guests", "swap"}}
+	for _, c := range hosts {
+		const install = `umask 022 && mkdir -p "$1" && printf %s "$2" >"$1/default" && chmod 755 "$1/default"`
+		commands = append(commands, []string{"exec", "host-" + string(c), "sh", "-c", install, "-", config.Default().Promotion.Programs, promotion})
+	}
+	if err := l.each(ctx, append(commands, []string{"agent", "all", "start"})); err != nil {
+		return err
 	}
 	_, err := l.run(ctx, filepath.Join(l.scripts, "initrd"), "shop", guest)
 	return err
@@ -127,6 +132,27 @@ func (l lab) curl(ctx context.Context, connectSeconds string, args ...string) (s
 func (l lab) cut(ctx context.Context) error {
 	for _, host := range rackHosts() {
 		if _, err := l.lab(ctx, "crash", string(host)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restore starts the halves of the pairs itself, because the lab defines them without autostart.
+func (l lab) restore(ctx context.Context) error {
+	const start = `for guest in $(virsh -q list --inactive --name | grep ^vm-); do virsh -q start "$guest" || exit; done`
+	var commands [][]string
+	for _, h := range rackHosts() {
+		host := string(h)
+		commands = append(commands, []string{"hostup", host}, []string{"exec", host, "sh", "-c", start}, []string{"agent", host, "start"})
+	}
+	return l.each(ctx, commands)
+}
+
+// each runs commands of the lab's script, until one fails.
+func (l lab) each(ctx context.Context, commands [][]string) error {
+	for _, args := range commands {
+		if _, err := l.lab(ctx, args...); err != nil {
 			return err
 		}
 	}

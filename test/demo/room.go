@@ -47,6 +47,9 @@ func newRoom(dir string, sim *virtsim.Cluster) (r *room, err error) {
 	if err := os.WriteFile(r.file("gossip.key"), []byte(base64.StdEncoding.EncodeToString(r.key)+"\n"), 0o600); err != nil {
 		return nil, err
 	}
+	if err := errors.Join(os.Mkdir(r.file("promote.d"), 0o755), os.WriteFile(r.file("promote.d/default"), []byte(promotion), 0o755)); err != nil {
+		return nil, err
+	}
 	if r.ca, err = apitest.NewCA(dir); err != nil {
 		return nil, err
 	}
@@ -101,6 +104,8 @@ key = %q
 kind = "mirror"
 [failover]
 mode = "auto"
+[promotion]
+programs = %q
 [auto]
 brake_within = "` + brakeWithin + `"
 `
@@ -114,7 +119,7 @@ func (r *room) add(name ft.HostID, i int, h *virtsim.Host) error {
 	a := &poweredAgent{room: r, host: h, address: fmt.Sprintf("127.0.0.%d", i+1), switched: make(chan switching)}
 	h.SetAddress(a.address)
 	text := fmt.Sprintf(settings, name, i/2+1, r.file(string(name)), a.address, r.file("gossip.key"), r.file(hosts[i:i+1]+".sock"),
-		r.ports[i], r.page.Addr(), r.ca.File(), cert, key)
+		r.ports[i], r.page.Addr(), r.ca.File(), cert, key, r.file("promote.d"))
 	if a.config, err = config.Parse("demo of "+string(name), []byte(text)); err != nil {
 		return err
 	}
@@ -186,6 +191,8 @@ func (r *room) power(ctx context.Context, target string, on bool) error {
 }
 
 func (r *room) cut(ctx context.Context) error { return r.power(ctx, "rack="+shopRack, false) }
+
+func (r *room) restore(ctx context.Context) error { return r.power(ctx, "rack="+shopRack, true) }
 
 func (r *room) startShop(context.Context) error {
 	i := slices.IndexFunc(r.agents, func(a *poweredAgent) bool { return a.config.Host.Name == shopHost })

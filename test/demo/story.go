@@ -31,6 +31,9 @@ func rackHosts() []ft.HostID { return []ft.HostID{shopHost, "host-c"} }
 // brakeWithin is auto.brake_within: after the loss of a rack, the leader makes no replica for this long.
 const brakeWithin = "2s"
 
+// promotion is the program that promotes the standby of a replicated pair. These have no database that it would have to tell.
+const promotion = "#!/bin/sh\nexit 0\n"
+
 // stage is where the story plays: six hosts with their agents, and the pairs of the patent's Fig. 1.
 type stage interface {
 	// socket returns that of an agent outside the shop's rack.
@@ -39,8 +42,9 @@ type stage interface {
 	// buy makes the shop write to its disk, and visit asks it what it has. Both return what to show of that.
 	buy(ctx context.Context) (string, error)
 	visit(ctx context.Context) (string, error)
-	// cut takes the power from the shop's rack.
+	// cut takes the power from the shop's rack. restore gives it back, and the guests that have stayed there boot.
 	cut(ctx context.Context) error
+	restore(ctx context.Context) error
 }
 
 // story types what a user would, and shows what comes of it.
@@ -57,7 +61,7 @@ func (s story) tell(ctx context.Context) error {
 	if err := s.await(ctx, "a leader", settled); err != nil {
 		return err
 	}
-	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver} {
+	for _, chapter := range []func(context.Context) error{s.rebalance, s.protect, s.failOver, s.powerBack} {
 		if err := chapter(ctx); err != nil {
 			return err
 		}
@@ -119,6 +123,23 @@ func (s story) failOver(ctx context.Context) error {
 	}
 	s.say("5. After %.1f s it is protected again, in the third rack.\n#    (The leader first waits for further losses: here for %s, by default for %v.)",
 		time.Since(began).Seconds(), brakeWithin, config.Default().Auto.BrakeWithin)
+	return nil
+}
+
+func (s story) powerBack(ctx context.Context) error {
+	if err := s.restore(ctx); err != nil {
+		return err
+	}
+	well := func() error {
+		if _, err := s.ask(ctx, "check"); err != nil {
+			return err
+		}
+		return s.await(ctx, "a leader", settled)
+	}
+	if err := until(ctx, "a healthy cluster", well); err != nil {
+		return err
+	}
+	s.say("6. The rack has its power back. Its other guests were down until now, because they are not mirrored.")
 	return s.show(ctx, "guests")
 }
 

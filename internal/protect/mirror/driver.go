@@ -11,7 +11,6 @@ import (
 	"ftagent/internal/protect/mirror/note"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
-	"ftagent/internal/text"
 	"ftagent/internal/wire"
 )
 
@@ -126,7 +125,7 @@ func (*Driver) Notes(ctx context.Context, hv protect.Hypervisor, g ft.GuestSpec)
 	can, err := hv.SnapshotsBelowQuorum(ctx)
 	if err == nil && !can {
 		notes = append(notes, "while it is mirrored, its host's libvirt (older than 10.9) cannot take or delete internal snapshots: "+
-			"put \"ftctl backup "+text.Shell(g.Name)+" --\" before virsh snapshot-create-as and snapshot-delete")
+			"put \"ftctl backup GUEST --\" before virsh snapshot-create-as and snapshot-delete")
 	}
 	return notes, err
 }

@@ -56,7 +56,9 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
-	if relayed {
+	if relayed && q.toCheck(q.nodes[target]) {
+		j.Status = "concluded"
+	} else if relayed {
 		q.beginResync(j)
 	}
 	q.Jobs[id] = j

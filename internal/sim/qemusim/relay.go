@@ -48,6 +48,7 @@ type attached struct {
 	q        *QEMU // nil: no process has that ID
 	released int
 	replicas []*link // sorted by generation
+	check    *check  // nil: none
 }
 
 // Relay returns the relay of the host.

@@ -309,7 +309,7 @@ func (q *QEMU) dialRelay(n *node) (no string) {
 	switch {
 	case q.host.relay.down:
 		return "Failed to read initial magic: Unexpected end-of-file before all data were read"
-	case g != nil && len(parts) > 1 && parts[0] == g.Secret && g.Disks[parts[1]] > 0 && (len(parts) == 2 || q.resyncOf(n) != nil):
+	case g != nil && len(parts) > 1 && parts[0] == g.Secret && g.Disks[parts[1]] > 0 && (len(parts) == 2 || q.resyncOf(n) != nil || q.toCheck(n)):
 		n.bytes = g.Disks[parts[1]]
 		return ""
 	}

@@ -153,9 +153,18 @@ func (h *Host) Holds(uuid string) bool {
 }
 
 // Libvirt returns the host as package protect uses it.
-func (h *Host) Libvirt() protect.Hypervisor { return libvirt{h.kvm} }
+func (h *Host) Libvirt() protect.Hypervisor { return libvirt{h.kvm, h} }
 
-type libvirt struct{ *qemusim.Host }
+type libvirt struct {
+	*qemusim.Host
+	of *Host
+}
+
+// SnapshotsBelowQuorum follows the version of libvirt that the host reports.
+func (l libvirt) SnapshotsBelowQuorum(ctx context.Context) (bool, error) {
+	offer, err := l.of.Offer(ctx, ft.GuestNeeds{})
+	return offer.Versions.Libvirt >= 10009000, err
+}
 
 func (libvirt) ReadSpec(doc string) (protect.Definition, error) { return qemusim.Read(doc) }
 
