@@ -11,6 +11,8 @@ type Suspension struct {
 	// When it ends by itself, by the clock of the leader; empty: it is over, and the replica is resynced.
 	Until time.Time `json:"until,omitzero"`
 	By    string    `json:"by,omitempty"` // user@host
+	// What was changed while the guest was off, so that its replica is outdated, in a sentence; left out: that is not the cause.
+	Why string `json:"why,omitempty"`
 }
 
 // Over reports whether the guest may have a replica again. An end too far ahead was written by a wrong clock.

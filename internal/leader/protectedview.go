@@ -66,7 +66,8 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 	if primary == nil {
 		c.explainMissing(&view, all, secondary)
 	}
-	alarms := c.leftOver(c.heardSince(view.Protection.Since, all), secondary, m.Suspended != nil || view.Resync || view.LostMetadata)
+	waits := m.Suspended != nil || view.Resync || view.LostMetadata || c.shutOff(all) != ""
+	alarms := c.leftOver(c.heardSince(view.Protection.Since, all), secondary, waits)
 	alarms = append(alarms, c.noteVerification(&view, primary)...)
 	return p, view, append(alarms, c.noLink(primary, secondary)...)
 }

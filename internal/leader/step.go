@@ -61,8 +61,9 @@ type State struct {
 	Gone map[string]time.Time
 	// Attempts has the open failovers, by pair.
 	Attempts map[string]Attempt
-	// Turns has the guests that wait to start, or are being started, by pair; nil: no guest has an order, so none waits.
-	Turns map[string]Turn
+	// Turns has the guests that wait to start, or are being started, by pair. Ordered says that an operator has given any guest an order.
+	Turns   map[string]Turn
+	Ordered bool
 	// Replies are the hosts' refusals and errors. The agent fills them in.
 	Replies Replies
 	// Probes say which hosts' kernels answer. The agent fills them in. Probing is when this leader last asked for a probe of

@@ -9,17 +9,17 @@ import (
 	"ftagent/internal/ft"
 )
 
-// Guests that start together, after a failover or with their hosts, take turns if an operator has given any guest an order.
+// Guests that start together, after a failover or with their hosts, take turns.
 // A turn only delays a start that is allowed already, and each wait has a limit.
 
 const (
-	// startsAtOnce is how many guests with an order may be starting on one host.
+	// startsAtOnce is how many failovers may be starting their guests on one host. After its boot, a host starts one at a time by itself.
 	startsAtOnce = 4
 	// turnFor is how long a guest whose turn has come may hold others up without running.
 	turnFor = 10 * time.Second
 	// gatherFor is how long a guest waits for one that may be about to join the queue: their hosts report at different moments.
 	gatherFor = 2 * time.Second
-	// unorderedMax is how long a guest without an order waits at most. In a failover, two seconds of that pass anyway.
+	// unorderedMax is how long a guest without an order waits for higher priorities at most. In a failover, two seconds of that pass anyway.
 	unorderedMax = 5 * time.Second
 )
 
@@ -36,9 +36,9 @@ type Turn struct {
 	NotYet string    // why not
 }
 
-// NotYet returns why a guest must not start now, or "". One that the newest Step has not seen waiting has no turn yet.
+// NotYet returns why a guest must not start now, or "". If any guest has an order, one that the newest Step has not seen waiting has no turn yet.
 func (s State) NotYet(pair string) string {
-	if t, seen := s.Turns[pair]; seen || s.Turns == nil && s.Term != 0 {
+	if t, seen := s.Turns[pair]; seen || !s.Ordered && s.Term != 0 {
 		return t.NotYet
 	}
 	return "the leader has not put it in order yet"
@@ -58,7 +58,7 @@ const (
 // starter is a guest that is due.
 type starter struct {
 	pair string
-	host ft.HostID
+	to   ft.HostID // the target of its failover; empty: it starts with its host
 	// byOperator says that a person has asked for it, and does not wait for guests that nobody is starting.
 	byOperator bool
 }
@@ -67,7 +67,7 @@ type starter struct {
 type queue struct {
 	*decision
 	orders   ft.StartOrders
-	starting map[ft.HostID]int // the guests whose turn it is
+	starting map[ft.HostID]int // the failovers to each host that are starting their guests
 	first    string            // the guest with the highest priority that is about to start
 	expected string            // the same of those that may be about to join
 }
@@ -76,13 +76,15 @@ type queue struct {
 func (d *decision) giveTurns() {
 	before := d.state.Turns
 	q := &queue{decision: d, orders: StartOrders(d.state.Ledger.Records), starting: map[ft.HostID]int{}}
-	if d.state.Turns = nil; len(q.orders) == 0 {
+	d.state.Turns, d.state.Ordered = nil, len(q.orders) > 0
+	if !d.state.Ordered && !slices.ContainsFunc(d.state.Ledger.Records, ft.ServeRecord.Failing) {
 		return
 	}
 	d.state.Turns = map[string]Turn{}
 	due := q.gather()
 	for _, s := range due {
-		q.starting[s.host] += one(q.holds(before[s.pair]))
+		failed := d.state.Replies.LastError(d.state.Ledger.ServeRecord(s.pair)) != ""
+		q.starting[s.to] += one(q.holds(before[s.pair]) && !failed)
 	}
 	for _, s := range due {
 		t := before[s.pair]
@@ -91,7 +93,7 @@ func (d *decision) giveTurns() {
 		if t.Given.IsZero() {
 			if t.NotYet = cmp.Or(awaits, q.yields(s, d.now.Sub(t.Since))); t.NotYet == "" {
 				t.Given = d.now
-				q.starting[s.host]++
+				q.starting[s.to]++
 			}
 		}
 		if q.first == "" && (q.holds(t) || t.Given.IsZero() && awaits == "") { // one that awaits others must not hold them up
@@ -146,21 +148,22 @@ func (q *queue) awaits(s starter, waited time.Duration) string {
 // yields returns which other guests go first, or "".
 func (q *queue) yields(s starter, waited time.Duration) string {
 	order := q.orders[s.pair]
-	higher := func(other string) bool { return other != "" && q.orders[other].Priority > order.Priority }
+	patient := !order.IsZero() || waited < unorderedMax
+	higher := func(other string) bool { return patient && other != "" && q.orders[other].Priority > order.Priority }
 	const text = "%s starts after %s, which has a higher priority"
 	switch {
-	case waited >= q.state.Settings.Start.Timeout, order.IsZero() && waited >= unorderedMax:
+	case waited >= q.state.Settings.Start.Timeout:
 	case higher(q.first):
 		return fmt.Sprintf(text, s.pair, q.first)
 	case higher(q.expected) && waited < gatherFor:
 		return fmt.Sprintf(text, s.pair, q.expected)
-	case !order.IsZero() && q.starting[s.host] >= startsAtOnce:
-		return fmt.Sprintf("%s starts after %d other guests on %s", s.pair, startsAtOnce, s.host)
+	case s.to != "" && q.starting[s.to] >= startsAtOnce:
+		return fmt.Sprintf("%s starts after %d other guests on %s", s.pair, startsAtOnce, s.to)
 	}
 	return ""
 }
 
-// stageOf returns how far a guest is, and where it starts if it is due.
+// stageOf returns how far a guest is, and how it starts if it is due.
 func (d *decision) stageOf(pair string) (stage, starter) {
 	j := d.evidence(pair)
 	w, note := j.record, j.record.Guest
@@ -177,7 +180,7 @@ func (d *decision) stageOf(pair string) (stage, starter) {
 	noted := note.Host == j.primaryHost && note.Stopped == ft.StopNone
 	switch {
 	case g.Due:
-		return stageDue, starter{pair: pair, host: j.primaryHost}
+		return stageDue, starter{pair: pair}
 	case !g.State.Active() && note.StopOf(*g) == ft.StopCrashed && !note.Crashes.NeedsOperator():
 		return stageExpected, starter{}
 	case !g.State.Active():

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ledger"
+	"ftagent/internal/wire"
 )
 
 // protects adds a latched guest with an order.
@@ -66,10 +68,6 @@ func TestTurnsAfterABoot(t *testing.T) {
 	}{
 		{name: "no order", orders: ft.StartOrders{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}}, want: map[string]int{"a": 0, "b": 0, "c": 0, "d": 0, "e": 0}},
 		{name: "priorities", orders: ft.StartOrders{"a": after(-1), "b": {}, "c": after(5), "d": after(5)}, want: map[string]int{"c": 0, "d": 0, "b": 1, "a": 2}},
-		{
-			name: "a few at a time", orders: ft.StartOrders{"a": after(1), "b": after(1), "c": after(1), "d": after(1), "e": after(1)},
-			want: map[string]int{"a": 0, "b": 0, "c": 0, "d": 0, "e": 1},
-		},
 		{name: "a guest agent", agent: true, orders: ft.StartOrders{"web": after(9, "db"), "db": {}, "x": {}}, want: map[string]int{"db": 0, "x": 0, "web": 1}},
 		{name: "a delay", orders: ft.StartOrders{"web": after(9, "db"), "db": {}}, want: map[string]int{"db": 0, "web": 31}},
 		{name: "one that is gone", orders: ft.StartOrders{"web": after(0, "db")}, want: map[string]int{"web": 0}},
@@ -106,15 +104,52 @@ func TestAGuestWaitsForOneOnAnotherHost(t *testing.T) {
 	}
 }
 
-func TestTurnsInAFailover(t *testing.T) {
-	orders := ft.StartOrders{"web": {After: []string{"db"}}, "db": {Priority: 1}, "x": {}}
-	w := orderedWorld(t, orders)
+func (w *world) losesHostE(orders ft.StartOrders) {
 	for name := range orders {
 		w.namedHalf(name, "host-b", ft.RoleSecondary, 3, withPeer("host-e"), latched, noBeats, func(g *ft.Guest) { g.Health.PeerSilent = true })
 	}
 	e := w.hosts["host-e"]
 	w.step()
 	e.silent, e.dark, e.state = true, true, ft.StateDead
+}
+
+// Guests without an order are failed over four at a time, too. The next one starts when one runs, has failed to, or hangs for too long.
+func TestAFewFailoversAtATime(t *testing.T) {
+	orders := ft.StartOrders{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}, "g": {}}
+	w := orderedWorld(t, orders)
+	w.losesHostE(orders)
+	asked := map[string]bool{}
+	want := func(after time.Duration, want string) {
+		t.Helper()
+		for range after / time.Second {
+			w.after(time.Second)
+			for _, said := range w.step() {
+				if rest, ok := strings.CutPrefix(said, "promote "); ok {
+					asked[strings.Fields(rest)[0]] = true
+				}
+			}
+		}
+		if got := strings.Join(slices.Sorted(maps.Keys(asked)), ""); got != want {
+			t.Fatalf("asked to promote %q, want %q", got, want)
+		}
+	}
+	want(unorderedMax+time.Second, "abcd")
+	wantText(t, "Waits", w.state.Attempts["e"].Waits, "e starts after 4 other guests on host-b")
+	if why := w.state.NotYet("unseen"); why != "" {
+		t.Errorf("a guest that starts with its host waits: %s", why)
+	}
+	w.namedHalf("a", "host-b", ft.RolePrimary, 3, latched)
+	want(2*time.Second, "abcde")
+	f := *w.ledger.ServeRecord("b").Failover
+	w.state.Replies = w.state.Replies.Failed(HalfRequest{Count: f.Count, Request: wire.SecondaryRef{Pair: "b", Generation: f.Generation}}, errors.New("no network"))
+	want(time.Second, "abcdef")
+	want(turnFor, "abcdefg")
+}
+
+func TestTurnsInAFailover(t *testing.T) {
+	orders := ft.StartOrders{"web": {After: []string{"db"}}, "db": {Priority: 1}, "x": {}}
+	w := orderedWorld(t, orders)
+	w.losesHostE(orders)
 	var promoted []string
 	for range 45 {
 		w.after(time.Second)

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -122,7 +123,9 @@ func Provable(v *ft.View, pair string) (*ft.Pair, wire.SecondaryRef, *ft.Refusal
 	switch {
 	case p == nil || c == nil || !p.Mechanism.Has(ft.DiskReplica):
 		return refuse(ft.RefusedMechanism, "is not a mirrored guest")
-	case p.Primary == nil || p.Secondary == nil || c.Protection.State != ft.ProtectionProtected:
+	case p.Primary == nil || c.Protection.State == ft.ProtectionUnknown:
+		return refuse(ft.RefusedNotSecondary, "must run for that: "+cmp.Or(c.Protection.Reason, "its host has not reported it yet"))
+	case p.Secondary == nil || c.Protection.State != ft.ProtectionProtected:
 		return refuse(ft.RefusedNotSecondary, "has no replica in sync: it is "+c.Protection.State.String())
 	case c.Protection.Shared:
 		return refuse(ft.RefusedDisk, "has no replica: all its disks are on shared storage")

@@ -37,9 +37,7 @@ func (b *builder) ofPair(p *ft.PairLine) ft.GuestLine {
 	case ft.ServiceRunning:
 		c.findProtection()
 	case ft.ServiceOff:
-		if c.g.Protection = ft.CoverSuspended; p.Secondary != nil {
-			c.g.Protection = ft.CoverProtected
-		}
+		c.findProtectionWhileOff()
 	case ft.ServiceDown:
 		c.findComeback()
 	case ft.ServiceUnknown:
@@ -218,6 +216,20 @@ func (c *pairGuest) findComeback() {
 		g.Recovery = ft.RecoveryNone
 	default:
 		g.Recovery = ft.RecoveryCheck
+	}
+}
+
+// findProtectionWhileOff says whether a guest that is off has a current replica.
+func (c *pairGuest) findProtectionWhileOff() {
+	g := &c.g
+	if c.p.Secondary != nil {
+		g.Protection = ft.CoverProtected
+		return
+	}
+	g.Protection = ft.CoverSuspended
+	if s := c.own.metadata().Suspended; s != nil && s.Why != "" && !c.own.State.Active() {
+		g.Reason += "; its replica is outdated: " + s.Why
+		g.Detail, g.Help = "at its next start its disks are compared, and it is protected again", start(g, c.own)
 	}
 }
 

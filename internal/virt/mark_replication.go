@@ -88,10 +88,11 @@ type replicationXML struct {
 type suspendedXML struct {
 	Until string `xml:"until,attr,omitempty"`
 	By    string `xml:"by,attr,omitempty"`
+	Why   string `xml:"why,attr,omitempty"`
 }
 
 func (x suspendedXML) suspension() (*ft.Suspension, error) {
-	s := &ft.Suspension{By: x.By}
+	s := &ft.Suspension{By: x.By, Why: x.Why}
 	if x.Until == "" {
 		return s, nil
 	}
@@ -231,7 +232,7 @@ func inside(m *ft.Replication) (x replicationXML) {
 		x.Disk = &diskXML{Top: m.Disk, Local: m.Local, GiB: m.DiskGiB, Count: m.Disks}
 	}
 	if s := m.Suspended; s != nil {
-		x.Suspended = &suspendedXML{By: s.By}
+		x.Suspended = &suspendedXML{By: s.By, Why: s.Why}
 		if !s.Until.IsZero() {
 			x.Suspended.Until = s.Until.UTC().Format(time.RFC3339)
 		}

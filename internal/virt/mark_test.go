@@ -210,7 +210,7 @@ func FuzzMarkRoundTrip(f *testing.F) {
 		if p.Mechanism == ft.MechanismCOLO {
 			p.Replication = &ft.Replication{Generation: int(role) * 7, State: ft.ProtectionDegraded, Peer: ft.Peer{Host: "h2", Address: "::1"}, NetDev: "hostnet0", Bridge: "b<r", Disk: "d", Local: "l", Outdated: pinned}
 			if pinned {
-				p.Replication.Suspended = &ft.Suspension{Until: time.Unix(perGiB&0xffffffff, 0).UTC(), By: "a<b"}
+				p.Replication.Suspended = &ft.Suspension{Until: time.Unix(perGiB&0xffffffff, 0).UTC(), By: "a<b", Why: "a&b was changed"}
 			}
 		}
 		if bandwidth >= 0 {

@@ -181,8 +181,9 @@ func (r *row) costs(t *testing.T, want cost) error {
 		return err
 	}
 	took := time.Since(began).Round(100 * time.Millisecond)
-	here, _, err := r.traffic(r.host)
-	there, sent, err2 := r.traffic(r.replica)
+	own, err := readTraffic(r.host, r.name)
+	other, err2 := readTraffic(r.replica, r.name)
+	here, there, sent := own.read, other.read, other.written
 	if err := errors.Join(err, err2); err != nil {
 		return err
 	}
@@ -209,19 +210,10 @@ func (r *row) writeSome() error {
 	return r.writeRound(r.disks[0], r.value(0))
 }
 
-// traffic returns how much the guest's QEMU on a host has read and written, of files.
-func (r *row) traffic(h ft.HostID) (read, written int, err error) {
-	out, err := outputOf("./lab", "exec", string(h), "sh", "-c", fmt.Sprintf("cat /proc/$(cat /run/libvirt/qemu/%s.pid)/io", r.name))
-	if err == nil {
-		_, err = fmt.Sscanf(out, "rchar: %d\nwchar: %d", &read, &written)
-	}
-	return read, written, err
-}
-
 func (r *row) destroy() error { return r.do([]string{"destroy", r.name}) }
 
 func (r *row) kill() error {
-	if _, err := outputOf("./lab", "exec", string(r.host), "sh", "-c", fmt.Sprintf("kill -9 $(cat /run/libvirt/qemu/%s.pid)", r.name)); err != nil {
+	if err := signalQEMU(r.host, r.name, "KILL"); err != nil {
 		return err
 	}
 	return soon(func() error {

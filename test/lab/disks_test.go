@@ -40,12 +40,6 @@ func numberOn(t *testing.T, h ft.HostID, script string) int {
 	return n
 }
 
-// traffic returns how many bytes a guest's QEMU has read, and how many its host has sent.
-func traffic(t *testing.T, h ft.HostID, guest string) (read, sent int) {
-	t.Helper()
-	return numberOn(t, h, "sed -n 's/^rchar: //p' /proc/$(cat /run/libvirt/qemu/"+guest+".pid)/io"), numberOn(t, h, "cat /sys/class/net/eth0/statistics/tx_bytes")
-}
-
 func fillImagesFolder(t *testing.T) {
 	t.Helper()
 	lab(t, "exec", "host-b", "sh", "-c", "cat /dev/zero > "+imagesFolder+"/web-fill 2>/dev/null; true")
@@ -74,7 +68,7 @@ func (p *protectedGuest) trims(t *testing.T) {
 	})
 	used := func(h ft.HostID) int { return numberOn(t, h, "du -m "+upgradedImage+" | cut -f1") }
 	here, there := used("host-b"), used("host-c")
-	read, sent := traffic(t, "host-b", upgradedName)
+	before := trafficOf(t, "host-b", upgradedName)
 	g, began := &upgradedGuest{}, time.Now()
 	g.io(t, "host-b", "discard 28M 200M", "write -P 8 100M 512")
 	eventually(t, 3*time.Minute, "both images shrink", func() error {
@@ -83,10 +77,10 @@ func (p *protectedGuest) trims(t *testing.T) {
 		}
 		return nil
 	})
-	read2, sent2 := traffic(t, "host-b", upgradedName)
+	cost := trafficOf(t, "host-b", upgradedName).since(before)
 	t.Logf("the images shrink from %d and %d MiB to %d and %d in %v: %d KiB read, %d KiB sent", here, there, used("host-b"), used("host-c"),
-		time.Since(began).Round(100*time.Millisecond), (read2-read)>>10, (sent2-sent)>>10)
-	if min(here, there) < 256 || read2-read > 20<<20 || sent2-sent > 20<<20 {
+		time.Since(began).Round(100*time.Millisecond), cost.read>>10, cost.sent>>10)
+	if min(here, there) < 256 || cost.read > 20<<20 || cost.sent > 20<<20 {
 		t.Error("want full images before, and less than a tenth of what is freed to be read or sent")
 	}
 	g.io(t, "host-b", "read -P 7 0 28M", "read -P 0 28M 72M", "read -P 8 100M 512", "read -P 7 228M 28M")
@@ -132,10 +126,11 @@ func goesOnFromItsReplica(t *testing.T) {
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
 	p.mirrored(t, "host-c")
 	last, began := lastState(w), time.Now()
-	_, sent := traffic(t, "host-b", "web")
+	const counter = "cat /sys/class/net/eth0/statistics/tx_bytes" // its QEMU will be gone
+	sent := numberOn(t, "host-b", counter)
 	fillImagesFolder(t)
 	alarm(t, ft.AlarmDisk, "(vda: No space left on device): the guest has left that host")
-	sent = numberOn(t, "host-b", "cat /sys/class/net/eth0/statistics/tx_bytes") - sent
+	sent = numberOn(t, "host-b", counter) - sent
 	w.goesOn(t)
 	t.Logf("it was silent for at most %d ms; its host has sent %d MiB", silence(w, began), sent>>20)
 	if at := p.line(t, "web").Primary.Host; at != "host-c" || sent > 160<<20 {

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -157,19 +156,6 @@ func (p *proven) boots(t *testing.T, letter byte) {
 	p.hasJob(t, p.replica, false)
 }
 
-// traffic returns what the guest's QEMU has read from files, and what its host has sent and received, according to the kernel.
-func (p *proven) traffic(t *testing.T) (read, sent int) {
-	t.Helper()
-	out := strings.Fields(lab(t, "exec", string(p.host), "sh", "-ec", `awk '/^rchar/ {print $2}' /proc/$(cat /run/libvirt/qemu/$0.pid)/io
-		awk '/:/ && !/lo:/ {n += $2 + $10} END {printf "%.0f\n", n}' /proc/net/dev`, upgradedName))
-	read, err := strconv.Atoi(out[0])
-	sent, err2 := strconv.Atoi(out[1])
-	if err != nil || err2 != nil {
-		t.Fatal(out)
-	}
-	return read, sent
-}
-
 func (p *proven) wantAlarm(t *testing.T, want bool) {
 	t.Helper()
 	eventually(t, time.Minute, fmt.Sprint("an alarm: ", want), func() error {
@@ -227,10 +213,10 @@ func TestTheReplicaIsProven(t *testing.T) {
 }
 
 func (p *proven) isEqual(t *testing.T) {
-	read0, sent0 := p.traffic(t)
+	before := trafficOf(t, p.host, upgradedName)
 	is := p.verify(t, 0)
-	read, sent := p.traffic(t)
-	read, sent = read-read0, sent-sent0
+	cost := trafficOf(t, p.host, upgradedName).since(before)
+	read, sent := cost.read, cost.sent+cost.received
 	t.Logf("%+v; the kernel counts %d KiB read, and %d KiB on all interfaces", is, read>>10, sent>>10)
 	if is.TotalBytes != provenSize || is.ReadBytes != provenData || read > 2*provenData || is.SentBytes > provenData/8 || sent > provenData/2 {
 		t.Errorf("want the %d MiB of data read once, and little sent", provenData>>20)

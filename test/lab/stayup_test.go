@@ -33,8 +33,9 @@ func awaitRunning(t *testing.T, at ft.HostID, guest string) {
 // signalQEMU sends a signal to the guest's QEMU, and returns when that has ended.
 func (g *latchedGuest) signalQEMU(t *testing.T, signal string) {
 	t.Helper()
-	lab(t, "exec", string(g.host), "sh", "-ec", `file=/run/libvirt/qemu/$0.pid; p=$(cat $file); kill -$1 $p
-		while [ "$(cat $file 2>/dev/null)" = $p ]; do sleep 0.02; done`, upgradedName, signal)
+	if err := signalQEMU(g.host, upgradedName, signal); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // awaitRemedy waits until the leader has chosen a remedy for the guest.

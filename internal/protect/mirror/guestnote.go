@@ -23,8 +23,10 @@ import (
 // heardWithin is how long before the end of a process the probe must have heard it.
 const heardWithin = 5 * time.Second
 
-// KeepNotes notes the guests that end, and uses the notes of those that start, until ctx ends. changes wakes it at libvirt's events.
+// KeepNotes notes the guests that end, watches their images, and uses the notes of those that start, until ctx ends. changes wakes it at
+// libvirt's events.
 func (e *Driver) KeepNotes(ctx context.Context, changes <-chan struct{}) error {
+	defer clock.Go(ctx, e.watchOffline)()
 	meeting, met := map[string]func(){}, new(sync.Map) // by UUID: what waits for the work, and whether that has ended
 	for err := error(nil); err == nil; _, err = clock.Receive(ctx, recordsEvery, changes) {
 		e.noteEnds(ctx)
@@ -97,7 +99,7 @@ func noteOf(ctx context.Context, notes *note.Store, end relay.Ending, t testimon
 	n.Files, err = notes.Stamps(ctx, files)
 	for file, stamp := range n.Files {
 		if stamp.Modified > end.Alive.UnixNano() {
-			return n, fmt.Errorf("%s was changed after its end", file)
+			n.Files[file] = ft.FileStamp{} // it was changed after the end
 		}
 	}
 	return n, err
@@ -186,6 +188,8 @@ func checkNoteIsFor(n note.Note, g ft.Guest, disks []datapath.Disk) error {
 	switch {
 	case !isLatchedPrimary(g.Pair) || g.Pair.Replication.Generation != n.Generation:
 		return errors.New("it is about another replica")
+	case n.Layouts == nil:
+		return errors.New("that end was not seen to be in order, or the host has lost power since")
 	case g.Pair.Replication.Suspended != nil:
 		return errors.New("the guest may have written without the relay")
 	case len(disks) != len(n.Layouts) || !datapath.All(disks, datapath.Plain):

@@ -45,7 +45,11 @@ func TestWhenAnEndGetsNoNote(t *testing.T) {
 		w.change("g", func(t *testimony) { t.process, t.heard = 1, end.Alive.Add(-time.Second) })
 		on("vda", datapath.Layout{Files: []string{"image"}})(&w)
 		happens(&w)
-		if _, err := noteOf(t.Context(), notes, end, w.of("g")); (err == nil) != (name == "") {
+		n, err := noteOf(t.Context(), notes, end, w.of("g"))
+		if err == nil {
+			err = notes.Check(t.Context(), n)
+		}
+		if (err == nil) != (name == "") {
 			t.Errorf("%q: %v", name, err)
 		}
 	}

@@ -1,6 +1,6 @@
 // Package note stores what the images of a mirrored guest, or of its replica, were like when it ended.
 //
-// A note does not outlast a power cut. The time of a file may then be older than its content, or newer.
+// After a power cut no note shows that images are unchanged: the time of a file may then be older than its content, or newer.
 package note
 
 import (
@@ -26,7 +26,7 @@ type Note struct {
 	Generation int                     `json:"generation"` // of the replica
 	Files      map[string]ft.FileStamp `json:"files"`      // by path; none: nothing fits this note
 
-	// Of a guest: its disks, and what the replica may lack of them.
+	// Of a guest: its disks, and what the replica may lack of them. Without them the note spares no comparison, and only shows changes.
 	Layouts map[string]datapath.Layout `json:"layouts,omitempty"`
 	Lacks   map[string][]relay.Span    `json:"lacks,omitempty"`
 
@@ -61,7 +61,8 @@ type Store struct {
 
 const prefix, suffix = "note-", ".json"
 
-// Open reads the notes in a directory that hold in this boot, and deletes the others. stamp fails for all but regular files.
+// Open reads the notes in a directory. Of those that do not hold in this boot, it keeps only the Files of guests. stamp fails for all
+// but regular files.
 func Open(dir Dir, boot string, stamp func(ctx context.Context, file string) (ft.FileStamp, error)) (*Store, error) {
 	s := &Store{dir: dir, stamp: stamp, boot: boot, notes: map[string]Note{}}
 	files, err := dir.Names()
@@ -73,8 +74,11 @@ func Open(dir Dir, boot string, stamp func(ctx context.Context, file string) (ft
 		}
 		var n stored
 		text, unread := dir.Read(fileOf(uuid))
-		holds := unread == nil && json.Unmarshal(text, &n) == nil && (n.Boot == boot || n.Boot == "")
-		if !holds || s.Put(uuid, n.Note) != nil {
+		keep := unread == nil && json.Unmarshal(text, &n) == nil
+		if n.Boot != boot && n.Boot != "" {
+			keep, n.Layouts, n.Lacks = keep && n.Role == ft.RolePrimary, nil, nil
+		}
+		if !keep || s.Put(uuid, n.Note) != nil {
 			err = errors.Join(err, dir.Remove(fileOf(uuid)))
 		}
 	}
@@ -167,4 +171,18 @@ func (s *Store) Check(ctx context.Context, n Note) error {
 		}
 	}
 	return err
+}
+
+// Changed returns one of the noted files, or of these, whose size and time no noted file had; empty: there is none. Unlike Check, it
+// wants evidence: a file that is missing or was only moved has not changed.
+func (s *Store) Changed(ctx context.Context, n Note, files []string) string {
+	noted := slices.Collect(maps.Values(n.Files))
+	for _, file := range append(slices.Sorted(maps.Keys(n.Files)), files...) {
+		now, err := s.stamp(ctx, file)
+		same := func(was ft.FileStamp) bool { return was.Bytes == now.Bytes && was.Modified == now.Modified }
+		if err == nil && !slices.ContainsFunc(noted, same) {
+			return file
+		}
+	}
+	return ""
 }

@@ -90,7 +90,7 @@ func (v *Verifier) Verify(o wire.VerifyOrder) (ft.Verification, error) {
 		do: func(ctx context.Context) error {
 			began := clock.Now(ctx)
 			defer func() { took = clock.Now(ctx).Sub(began) }()
-			return v.verify(ctx, o.SecondaryRef)
+			return v.explain(ctx, o.UUID, v.verify(ctx, o.SecondaryRef))
 		},
 		ended: func(err error) { v.ended(o.SecondaryRef, took, err) },
 	}
@@ -149,6 +149,20 @@ func (v *Verifier) verify(ctx context.Context, r wire.SecondaryRef) error {
 		return err
 	}
 	return c.Await(ctx)
+}
+
+// endsWithin is how long the relay may take to notice that a guest's process has ended.
+const endsWithin = 2 * relay.BeatEvery
+
+// explain replaces the error of a verification whose guest has ended, because libvirt and QEMU only say that a call has failed.
+func (v *Verifier) explain(ctx context.Context, uuid string, err error) error {
+	if err == nil || clock.Sleep(ctx, endsWithin) != nil {
+		return err
+	}
+	if all, unknown := v.attached(ctx); unknown == nil && !slices.Contains(all, uuid) {
+		return errors.New("the guest was stopped, or has left its host")
+	}
+	return err
 }
 
 // start starts the comparison of a locked guest.

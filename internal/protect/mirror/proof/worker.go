@@ -76,8 +76,11 @@ func (w *worker) carryOut(agent context.Context, next work) {
 	defer cancel(nil)
 	defer context.AfterFunc(agent, func() { cancel(errAgentStops) })()
 	err := next.do(ctx)
-	if err != nil && ctx.Err() != nil {
+	switch {
+	case err != nil && ctx.Err() != nil:
 		err = context.Cause(ctx)
+	case err != nil && agent.Err() != nil: // its connection to libvirt may end before ctx does
+		err = errAgentStops
 	}
 	if !w.swept(context.WithoutCancel(agent), next.uuid) && w.dirty != nil {
 		w.dirty[next.uuid] = true
