@@ -41,8 +41,12 @@ func (c *Core) Grant(ctx context.Context, q wire.LeaseRequest) (wire.LeaseAnswer
 	case e == nil:
 		return answer(ft.LeaseGranted)
 	case leader.Unproven(record, q.Half, c.View):
-		text := fmt.Sprintf("%s has not reported that it has %s", q.Half.Host, q.Half.Pair)
+		text := fmt.Sprintf("%s has not reported that it has the guest", q.Half.Host)
 		return wire.LeaseAnswer{}, &ft.Fault{Code: ft.FaultUnavailable, Text: text, Hint: "ask again", NotApplied: true}
+	}
+	if record.Offered { // an event withdraws the offer
+		v := c.View()
+		e.Called = v.Snapshot.Called(q.Half.Pair)
 	}
 	switch err := c.Write(ctx, *e); {
 	case q.Down, errors.Is(err, ledger.ErrSuperseded):

@@ -33,7 +33,7 @@ func (l *Controller) wantedStart(v *ft.View, pair string, was ft.StartOrder, wis
 		wish.After = new(slices.Compact(slices.Sorted(slices.Values(pairs))))
 	}
 	order := wish.Applied(was)
-	if err := leader.StartOrders(l.Voter.Ledger().Records).Check(pair, order); err != nil {
+	if err := leader.StartOrders(l.Voter.Ledger().Records).Check(pair, order, v.Snapshot.Called); err != nil {
 		return was, input("%v", err)
 	}
 	return order, nil
@@ -42,7 +42,7 @@ func (l *Controller) wantedStart(v *ft.View, pair string, was ft.StartOrder, wis
 // setStart writes the order of a pair that has a record.
 func (l *Controller) setStart(ctx context.Context, pair string, order ft.StartOrder) error {
 	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Starts: []ft.StartChange{{Pair: pair, Start: order}}}); err != nil {
-		return unwritten(err, fmt.Sprintf("%s has %v", pair, order))
+		return unwritten(err, "the guest has its place in the order of starts")
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (l *Controller) reorder(ctx context.Context, v *ft.View, pair string, r wir
 	}
 	record := l.record(pair)
 	if record.Count == 0 {
-		return is, &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger has no record of " + pair + " yet", Hint: "try again when it runs", NotApplied: true}
+		return is, &ft.Fault{Code: ft.FaultUnavailable, Text: "the ledger has no record of " + v.Snapshot.Called(pair) + " yet", Hint: "try again when it runs", NotApplied: true}
 	}
 	if is.Start, err = l.wantedStart(v, pair, record.Start, r.Start); err != nil || r.Check {
 		return is, err

@@ -97,7 +97,7 @@ func (a *app) backup(ctx context.Context, name string, command []string, hold ti
 
 // suspend is backup for a mirrored guest.
 func (a *app) suspend(ctx context.Context, cl Cluster, p ft.PairLine, command []string, hold time.Duration) error {
-	r, name := a.runner(cl), workflow.NameOf(p)
+	r, name := a.runner(cl), p.Called()
 	request := errorOf(cl.Suspend, wire.SuspendRequest{Pair: p.Name, ForS: int64(hold / time.Second)})
 	switch {
 	case a.dry && len(command) > 0:

@@ -77,7 +77,7 @@ type app struct {
 	snapshot string
 	read     *ft.Snapshot // the content of --snapshot; nil: not read yet
 	target   Target
-	names    libvirtNames
+	names    map[string]string // what people call the pairs, by their names; nil: not asked yet
 
 	// Flags that several commands have.
 	exitCode, dry, wait bool

@@ -86,7 +86,7 @@ func (a *app) failoverCommand() *cobra.Command {
 		}
 		request.Pair = p.Name
 		a.runner(cl).NoteLeaving(p)
-		return a.failover(ctx, cl, workflow.NameOf(p), request)
+		return a.failover(ctx, cl, p.Called(), request)
 	})
 }
 
@@ -208,7 +208,7 @@ func (a *app) drillPair(ctx context.Context, cl Cluster, name string) error {
 	if err != nil {
 		return err
 	}
-	pair, name := p.Name, workflow.NameOf(p)
+	pair, name := p.Name, p.Called()
 	v, err := cl.FailoverStatus(ctx, pair)
 	if err != nil {
 		return err

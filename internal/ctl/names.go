@@ -2,28 +2,31 @@ package ctl
 
 import (
 	"cmp"
-	"time"
 
 	"ftagent/internal/ft"
-	"ftagent/internal/roster"
 )
 
-// libvirtNames are the guests' names in libvirt, for answers that have only those of their pairs.
-type libvirtNames struct {
-	byPair map[string]string
-	at     time.Time // when they were asked for; zero: never
-}
-
-// namesFor is how long they are used. Guests come and are renamed while ftctl follows the events.
-const namesFor = 5 * time.Second
-
-// called returns what people call a pair. If the cluster does not answer, or the pair has ended, that is its own name.
+// called returns what people call a pair, for answers that have only its own name. If the cluster does not answer, or the pair has
+// ended, that is its own name.
 func (a *app) called(pair string) string {
-	if pair != "" && (a.names.at.IsZero() || a.snapshot == "" && time.Since(a.names.at) > namesFor) {
+	switch {
+	case a.names != nil:
+	case a.read != nil:
+		a.names = map[string]string{}
+		for i := range a.read.Pairs {
+			a.names[a.read.Pairs[i].Name] = a.read.Pairs[i].Called()
+		}
+	default:
+		a.names = map[string]string{}
 		_, _ = a.status(a.command.Context()) // it learns the names
-		a.names.at = time.Now()
 	}
-	return cmp.Or(a.names.byPair[pair], pair)
+	return cmp.Or(a.names[pair], pair)
 }
 
-func (n *libvirtNames) learn(s *ft.Status) { n.byPair, n.at = roster.ByPair(s), time.Now() }
+// learn remembers what people call the pairs of a status.
+func (a *app) learn(s *ft.Status) {
+	a.names = make(map[string]string, len(s.Pairs))
+	for i := range s.Pairs {
+		a.names[s.Pairs[i].Name] = s.Pairs[i].Called()
+	}
+}

@@ -81,30 +81,3 @@ func TestCommandsAcceptTheNameOfAGuest(t *testing.T) {
 		}
 	}
 }
-
-// People read the guest's name, and programs the pair's.
-func TestEventsNameTheGuest(t *testing.T) {
-	f := &fake{status: ft.Status{Pairs: []ft.PairLine{lineOf("backup", "my vm"), lineOf("one", "twin"), lineOf("two", "twin")}}}
-	var want string
-	var all []ft.Event
-	for _, tt := range []struct{ pair, text, want string }{
-		{"backup", "backup can be failed over to host-b: ftctl failover backup", "my vm can be failed over to host-b: ftctl failover 'my vm'"},
-		{"backup", "failover of backup to host-b failed: a backup runs", "failover of my vm to host-b failed: a backup runs"},
-		{"one", "one is unprotected", "one is unprotected"},
-		{"ended", "ended is unprotected", "ended is unprotected"},
-	} {
-		all, want = append(all, ft.Event{Kind: ft.EventFailover, Pair: tt.pair, Text: tt.text}), want+tt.want+"\n"
-	}
-	f.events = func(wire.EventFilter) ([]ft.Event, error) { return all, nil }
-	var got string
-	for line := range strings.Lines(ftctl(t.Context(), f, "events").stdout) {
-		_, text, _ := strings.Cut(line, "failover  ")
-		got += text
-	}
-	if got != want {
-		t.Errorf("got\n%swant\n%s", got, want)
-	}
-	if got := ftctl(t.Context(), f, "events", "-o", "json"); strings.Contains(got.stdout, "my vm") {
-		t.Errorf("the JSON has changed: %s", got.stdout)
-	}
-}

@@ -157,7 +157,7 @@ func (a *app) unsetPair(ctx context.Context, cl Cluster, args []string) error {
 	if p == nil || !p.Mechanism.OneGuest() {
 		return a.change(ctx, unset, unsetAnswer{pair}, "pair "+pair+" is removed; its guests keep running", "pair "+pair+" would be removed; its guests would keep running")
 	}
-	name, deleted := workflow.NameOf(*p), workflow.Deleted(*p)
+	name, deleted := p.Called(), workflow.Deleted(*p)
 	if err := a.tryOut(ctx, unset); err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 		is := fdmatrix.Status(s)
 		is.WorstLoss = is.WorstOutage()
 		roster.Complete(&is)
-		a.names.learn(&is)
+		a.learn(&is)
 		return is, nil
 	}
 	c, err := a.cluster()
@@ -69,7 +69,7 @@ func (a *app) status(ctx context.Context) (ft.Status, error) {
 	s.CountHalves() // an older leader does not
 	s.WorstLoss = s.WorstOutage()
 	if roster.Complete(&s); err == nil {
-		a.names.learn(&s)
+		a.learn(&s)
 	}
 	return s, err
 }

@@ -13,7 +13,6 @@ import (
 	"ftagent/internal/exit"
 	"ftagent/internal/ft"
 	"ftagent/internal/wire"
-	"ftagent/internal/workflow"
 )
 
 // testBoot is what "drill pair" does for a mirrored guest.
@@ -38,7 +37,7 @@ func (a *app) testBootFlags(c *cobra.Command) *testBoot {
 }
 
 func (t *testBoot) run(ctx context.Context, cl Cluster, p ft.PairLine) error {
-	name := workflow.NameOf(p)
+	name := p.Called()
 	if t.wait < time.Second || t.wait > wire.TestBootMax {
 		return exit.New(exit.Usage, fmt.Sprintf("--wait %v: want 1s to %v", t.wait, wire.TestBootMax), "")
 	}

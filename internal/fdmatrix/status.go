@@ -32,7 +32,7 @@ func Status(s ft.Snapshot) ft.Status {
 		pair, row := &s.Pairs[p], t.Rows[p]
 		why := t.problems(p)
 		out.Pairs[p] = ft.PairLine{
-			Name: pair.Name, Mechanism: pair.Mechanism,
+			Name: pair.Name, Mechanism: pair.Mechanism, Defined: pair.Defined,
 			Primary:   t.half(pair.Primary, row.Primary),
 			Secondary: t.half(pair.Secondary, row.Secondary),
 			Status:    row.Status, Reason: why.full, Lost: row.Lost,

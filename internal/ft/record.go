@@ -27,6 +27,8 @@ type PairChange struct {
 	Gone   bool       `json:"gone,omitempty"` // it is no longer a pair
 	// Primary is where the primary of a replicated pair runs; empty: it has not been seen.
 	Primary HostID `json:"primary,omitempty"`
+	// Called is what the event about a new status calls the pair; empty: Pair.
+	Called string `json:"called,omitempty"`
 }
 
 // PairExposure is how long a pair was in each status, up to Since. Its current status has lasted since

@@ -1,7 +1,6 @@
 package ft
 
 import (
-	"cmp"
 	"slices"
 
 	"ftagent/internal/enum"
@@ -162,6 +161,8 @@ type Pair struct {
 	Primary *Half `json:"primary"`
 	// The half that takes over; nil: there is none, and the pair is unprotected.
 	Secondary *Half `json:"secondary"`
+	// Defined is the name in libvirt of a mirrored or COLO guest that has no primary, because it does not run. Only the leader has it.
+	Defined string `json:"-"`
 	// Demand is the resources that the secondary uses on its host.
 	Demand Resources `json:"demand"`
 	// CacheMiB is the part of Demand that the secondary of a COLO pair frees when it takes over: a copy of
@@ -203,19 +204,6 @@ func PairByName(pairs []Pair, name string) *Pair {
 		return nil
 	}
 	return &pairs[i]
-}
-
-// Called returns what people call a pair: a mirrored or COLO guest by its name in libvirt, two guests by the name of their pair.
-func (p *Pair) Called() string {
-	if h := cmp.Or(p.Primary, p.Secondary); h != nil && p.Mechanism.OneGuest() {
-		return cmp.Or(h.Domain, p.Name)
-	}
-	return p.Name
-}
-
-// Called is Pair.Called by the name of a pair, which need not exist.
-func (s *Snapshot) Called(pair string) string {
-	return cmp.Or(PairByName(s.Pairs, pair), &Pair{Name: pair}).Called()
 }
 
 // GuestMiB returns the memory of the pair's guest.

@@ -25,27 +25,36 @@ type StartOrder struct {
 // IsZero reports whether the guest's owner has said nothing about it.
 func (o StartOrder) IsZero() bool { return o.Priority == 0 && len(o.After) == 0 }
 
-func (o StartOrder) String() string {
+// Text describes the order. called returns what people call a pair.
+func (o StartOrder) Text(called func(pair string) string) string {
 	text := fmt.Sprintf("priority %d", o.Priority)
 	if len(o.After) > 0 {
-		text += ", after " + strings.Join(o.After, ", ")
+		text += ", after " + strings.Join(o.Awaited(called), ", ")
 	}
 	return text
+}
+
+// Awaited returns what people call the guests that must be up before this one starts.
+func (o StartOrder) Awaited(called func(pair string) string) (guests []string) {
+	for _, pair := range o.After {
+		guests = append(guests, called(pair))
+	}
+	return guests
 }
 
 // StartOrders are the orders of guests, by pair.
 type StartOrders map[string]StartOrder
 
 // Check returns why a pair cannot have an order beside those of the others, or nil.
-func (all StartOrders) Check(pair string, o StartOrder) error {
+func (all StartOrders) Check(pair string, o StartOrder, called func(pair string) string) error {
 	switch {
 	case o.Priority < -PriorityMax || o.Priority > PriorityMax:
 		return fmt.Errorf("priority %d: want %d to %d", o.Priority, -PriorityMax, PriorityMax)
 	case len(o.After) > afterMax:
-		return fmt.Errorf("%s would start after %d guests: want at most %d", pair, len(o.After), afterMax)
+		return fmt.Errorf("%s would start after %d guests: want at most %d", called(pair), len(o.After), afterMax)
 	}
 	if way := all.wayTo(pair, o.After, map[string]bool{}); way != nil {
-		return fmt.Errorf("%s would wait for itself: %[1]s after %s", pair, strings.Join(way, " after "))
+		return fmt.Errorf("%s would wait for itself: %[1]s after %s", called(pair), strings.Join(StartOrder{After: way}.Awaited(called), " after "))
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func TestCheckAStartOrder(t *testing.T) {
 		{"db", ft.StartOrder{Priority: 1001}, "priority 1001: want -1000 to 1000"},
 		{"db", ft.StartOrder{After: strings.Split("abcdefghijklmnopq", "")}, "db would start after 17 guests: want at most 16"},
 	} {
-		if got := fmt.Sprint(all.Check(tt.pair, tt.order)); got != tt.want {
+		if got := fmt.Sprint(all.Check(tt.pair, tt.order, new(ft.Snapshot).Called)); got != tt.want {
 			t.Errorf("%s with %v: got %q, want %q", tt.pair, tt.order, got, tt.want)
 		}
 	}

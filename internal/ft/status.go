@@ -217,6 +217,8 @@ type PairLine struct {
 	Mechanism Mechanism   `json:"mechanism"` // how its halves are kept in sync
 	Primary   *HalfStatus `json:"primary"`   // the half that serves; null: it was not seen on any host
 	Secondary *HalfStatus `json:"secondary"` // the half that takes over; null: there is none
+	// The name in libvirt of a mirrored or COLO guest that does not run; left out: see the halves.
+	Defined string `json:"defined,omitempty"`
 	// The pair's status. Only a `compliant` pair survives the loss of any one fault domain.
 	Status PairStatus `json:"status"`
 	// The reason for the status, in a sentence, or another problem; empty: none.

@@ -22,14 +22,6 @@ type evidence struct {
 	primaryHost ft.HostID
 }
 
-// called returns what people call the pair, like ft.Pair.Called.
-func (j *evidence) called() string {
-	if h := cmp.Or(j.primary, j.secondary); h != nil && h.guest.Pair.Mechanism.OneGuest() {
-		return h.guest.Name
-	}
-	return j.pair
-}
-
 // gather finds the primary and the target of a failover among the halves of a pair.
 func gather(now time.Time, s State, v *ft.View, pair string, halves []reportedHalf) *evidence {
 	j := &evidence{now: now, s: s, v: v, record: s.Ledger.ServeRecord(pair), pair: pair}

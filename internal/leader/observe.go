@@ -73,6 +73,9 @@ func changes(r ft.Record, t *fdmatrix.Table) []ft.PairChange {
 				if was[i].Status != status {
 					c.Reason = t.Why(p)
 				}
+				if called := now[p].Called(); called != c.Pair {
+					c.Called = called
+				}
 				if at != was[i].Primary {
 					c.Primary = at
 				}

@@ -64,6 +64,7 @@ func (c pairMaker) pair(all []reportedHalf) (ft.Pair, ft.PairView, []ft.Alarm) {
 		p.Suspended, view.Protection.Suspended = m.Suspended.String(), m.Suspended
 	}
 	if primary == nil {
+		p.Defined = c.defined(all)
 		c.explainMissing(&view, all, secondary)
 	}
 	waits := m.Suspended != nil || view.Resync || view.LostMetadata || c.shutOff(all) != ""
@@ -139,6 +140,17 @@ func (c pairMaker) lostMetadata(all []reportedHalf) *reportedHalf {
 		return nil
 	}
 	return withoutMetadata(c.hosts, c.record, all)
+}
+
+// defined returns the name of a guest that does not run: that of its own definition, or else of any secondary's.
+func (c pairMaker) defined(all []reportedHalf) string {
+	own := slices.IndexFunc(all, func(s reportedHalf) bool { return isPrimary(&s.guest) && s.state(c.record) != ft.Superseded })
+	if s := c.lostMetadata(all); s != nil {
+		return s.guest.Name
+	} else if len(all) > 0 {
+		return all[max(own, 0)].guest.Name
+	}
+	return ""
 }
 
 // shutOff returns the host that has the primary's definition but does not run it, or "".

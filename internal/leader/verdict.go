@@ -88,7 +88,7 @@ func (j *evidence) judge() (p Verdict) {
 		p.Unsafe, p.Insist, p.Wait = j.tooEarly()
 	}
 	if p.Deleted = j.deleted(); p.Deleted {
-		p.Insist, p.Look = "it "+j.deletedText(), j.called()+" "+j.deletedText()
+		p.Insist, p.Look = "it "+j.deletedText(), j.v.Snapshot.Called(j.pair)+" "+j.deletedText()
 	}
 	if wait := j.s.switchingOff(j.now, j.primaryHost); p.Unsafe == "" && p.Insist == "" && !j.bound() && wait > 0 {
 		p.Wait, p.Insist = wait, beingSwitchedOff(j.primaryHost)

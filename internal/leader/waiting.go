@@ -32,9 +32,9 @@ func (d *decision) waits() {
 					h.standbys = append(h.standbys, pair)
 				}
 			case !auto || p.Confirm:
-				asks = append(asks, d.evidence(pair).called())
+				asks = append(asks, d.view.Snapshot.Called(pair))
 			default:
-				starts = append(starts, d.evidence(pair).called())
+				starts = append(starts, d.view.Snapshot.Called(pair))
 			}
 		}
 		fence := d.fenceWay(h.host)
@@ -61,7 +61,7 @@ func (d *decision) noteWaiting(j *evidence, p Verdict) {
 	down := p.Lost && p.Unsafe != "" && p.Changes == "" && stateOf(d.view, h) == ft.StateDead
 	told := slices.ContainsFunc(d.state.Waiting, func(w Waiting) bool { return w.Host == h })
 	if down && !told && j.notNow() == "" {
-		d.state.Waiting = append(d.state.Waiting, Waiting{h, fmt.Sprintf("%s is lost, and %s is not failed over: %s", h, j.called(), p.Unsafe)})
+		d.state.Waiting = append(d.state.Waiting, Waiting{h, fmt.Sprintf("%s is lost, and %s is not failed over: %s", h, j.v.Snapshot.Called(j.pair), p.Unsafe)})
 	}
 }
 
@@ -122,9 +122,9 @@ func (j *evidence) uncertain() string {
 		return ""
 	}
 	text := fmt.Sprintf("First check whether %s has power, and whether %s answers its clients: if the agent is dead, the guest may still run. If %s has a fence device, use ftctl fence %s to be certain",
-		j.primaryHost, j.called(), j.primaryHost, j.primaryHost)
+		j.primaryHost, j.v.Snapshot.Called(j.pair), j.primaryHost, j.primaryHost)
 	if j.fromDisks() && j.s.Settings.Failover.Mode == FailoverAuto {
-		text += ": the leader then starts " + j.called()
+		text += ": the leader then starts " + j.v.Snapshot.Called(j.pair)
 	}
 	return text
 }

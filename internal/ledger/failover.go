@@ -1,12 +1,14 @@
 package ledger
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/text"
 )
 
 // ErrSuperseded reports an entry about a pair that contradicts a newer one. Read the ledger
@@ -56,7 +58,7 @@ func (l *Ledger) serve(e Entry) error {
 		return fmt.Errorf("ledger %v of %s on %s, generation %d: %w", e.Kind, h.Pair, h.Host, h.Generation, ErrSuperseded)
 	}
 	if w.Offered && e.Kind == EntryServe {
-		l.event(e, ft.Event{Kind: ft.EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s: a failover is no longer needed", h.Pair, h.Host)})
+		l.event(e, ft.Event{Kind: ft.EventFailover, Pair: h.Pair, Host: h.Host, Text: fmt.Sprintf("%s serves on %s: a failover is no longer needed", cmp.Or(e.Called, h.Pair), h.Host)})
 	}
 	if w.UUID != h.UUID { // another guest has the name now
 		w.Guest, w.Start, w.Diskless = ft.GuestNote{}, ft.StartOrder{}, false
@@ -106,11 +108,11 @@ func (l *Ledger) offerFailover(e Entry, w ft.ServeRecord) {
 	f := e.Failover
 	w.Offered, w.Replicated = true, f.Replicated
 	l.setRecord(w)
-	text := fmt.Sprintf("%s can be failed over to %s: ftctl failover %s", f.Pair, f.To, f.Pair)
+	offer := fmt.Sprintf("%s can be failed over to %s: ftctl failover %s", f.Called(), f.To, text.Shell(f.Called()))
 	if f.Detail != "" {
-		text += " (" + f.Detail + ")"
+		offer += " (" + f.Detail + ")"
 	}
-	l.event(e, ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To, Text: text})
+	l.event(e, ft.Event{Kind: ft.EventFailover, Pair: f.Pair, Host: f.To, Text: offer})
 }
 
 func (l *Ledger) beginFailover(e Entry, w ft.ServeRecord) {
@@ -130,7 +132,7 @@ func (l *Ledger) endFailover(e Entry, w ft.ServeRecord) {
 	w.Count++
 	ev := failoverEvent(f)
 	if end == ft.EndSwapped && w.Diskless {
-		ev.Text = fmt.Sprintf("%s continues on %s without a restart, after its disk on %s has failed", f.Pair, f.To, f.From)
+		ev.Text = fmt.Sprintf("%s continues on %s without a restart, after its disk on %s has failed", f.Called(), f.To, f.From)
 	}
 	switch end {
 	case ft.EndPromoted:
@@ -165,14 +167,14 @@ func failoverEvent(f ft.Failover) ft.Event {
 	var switchover string
 	switch f.Phase {
 	case ft.FailoverIntent:
-		ev.Outcome, ev.Text = ft.OutcomeBegun, fmt.Sprintf("failover of %s%s to %s begins", f.Pair, f.Whence(), f.To)
-		switchover = fmt.Sprintf("%s moves from %s to %s, the host of its replica", f.Pair, f.From, f.To)
+		ev.Outcome, ev.Text = ft.OutcomeBegun, fmt.Sprintf("failover of %s%s to %s begins", f.Called(), f.Whence(), f.To)
+		switchover = fmt.Sprintf("%s moves from %s to %s, the host of its replica", f.Called(), f.From, f.To)
 	case ft.FailoverDone:
-		ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s serves on %s after a failover%s", f.Pair, f.To, f.Whence())
-		switchover = fmt.Sprintf("%s continues on %s without a restart; its replica is now on %s", f.Pair, f.To, f.From)
+		ev.Outcome, ev.Text = ft.OutcomeDone, fmt.Sprintf("%s serves on %s after a failover%s", f.Called(), f.To, f.Whence())
+		switchover = fmt.Sprintf("%s continues on %s without a restart; its replica is now on %s", f.Called(), f.To, f.From)
 	case ft.FailoverFailed:
-		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Pair, f.To, f.Detail)
-		switchover = fmt.Sprintf("%s stays on %s: %s", f.Pair, f.From, f.Detail)
+		ev.Outcome, ev.Text = ft.OutcomeFailed, fmt.Sprintf("failover of %s to %s failed: %s", f.Called(), f.To, f.Detail)
+		switchover = fmt.Sprintf("%s stays on %s: %s", f.Called(), f.From, f.Detail)
 	}
 	if f.Kind() == ft.FailoverSwitchover {
 		ev.Text = switchover

@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -172,5 +173,44 @@ func TestFailoverIsTakenUpAndOfferedOnce(t *testing.T) {
 	}
 	if w := l.ServeRecord("web"); !w.Stale("host-a", 3) || w.Stale("host-b", 3) || w.Stale("host-a", 4) || w.Stale("host-a", 0) {
 		t.Errorf("record %+v: want what was on host-a up to generation 3 stale, and nothing else", w)
+	}
+}
+
+// People read the guest's name, and programs the pair's.
+func TestEventsNameTheGuest(t *testing.T) {
+	named := func(e Entry) Entry {
+		if e.Called = "Windows 10"; e.Failover != nil {
+			e.Failover.Domain = "Windows 10"
+		}
+		return e
+	}
+	observed := func(status ft.PairStatus) Entry {
+		return Entry{Kind: EntryObserved, Pairs: []ft.PairChange{{Pair: "web", Status: status, Called: "Windows 10"}}}
+	}
+	var l Ledger
+	for _, e := range []Entry{
+		observed(ft.PairCompliant), observed(ft.PairUnprotected),
+		named(said(EntryOffer, "host-b", 3, 0, 0)), named(said(EntryServe, "host-a", 3, 0, 0)),
+		named(said(EntryFailover, "host-b", 3, 1, 0)), said(EntryFailoverResult, "host-b", 3, 0, ft.FailoverDone),
+	} {
+		if err := l.Apply(e.Term, e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var got []string
+	for _, e := range l.Events {
+		if e.Pair == "web" {
+			got = append(got, e.Text)
+		}
+	}
+	want := []string{
+		"Windows 10 is unprotected",
+		"Windows 10 can be failed over to host-b: ftctl failover 'Windows 10'",
+		"Windows 10 serves on host-a: a failover is no longer needed",
+		"failover of Windows 10 from host-a to host-b begins",
+		"Windows 10 serves on host-b after a failover from host-a",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -23,7 +23,7 @@ func addUnprotected(r *ft.Record, pair string, ms int64) {
 // observe records which pairs have changed. A new pair creates no event, because it has not become
 // better or worse.
 func (l *Ledger) observe(e Entry) {
-	l.Record.Pairs = l.changed(l.Record.Pairs, e.Pairs, e, func(c ft.PairChange) ft.Event { return ft.Event{Pair: c.Pair, Text: c.Pair} })
+	l.Record.Pairs = l.changed(l.Record.Pairs, e.Pairs, e, func(c ft.PairChange) ft.Event { return ft.Event{Pair: c.Pair, Text: cmp.Or(c.Called, c.Pair)} })
 	l.Record.Groups = l.changed(l.Record.Groups, e.Groups, e, func(c ft.PairChange) ft.Event { return ft.Event{Group: c.Pair, Text: "group " + c.Pair} })
 	if n := len(l.Record.Samples); e.Summary != nil && (n == 0 || l.Record.Samples[n-1].Compliance != *e.Summary) {
 		l.Record.Samples = last(append(l.Record.Samples, ft.Sample{At: e.At, Compliance: *e.Summary}), samplesMax)

@@ -1,7 +1,6 @@
 package page
 
 import (
-	"cmp"
 	"context"
 	"net/url"
 	"slices"
@@ -88,12 +87,10 @@ func findGuest(ctx context.Context, from Source, s *ft.Status, name string) *one
 			one.Exposure = new(x.At(h.Now))
 		}
 	}
-	guest := roster.ByPair(s)[g.Pair]
 	for e, err := range from.Events(ctx, wire.EventFilter{}) {
 		if err != nil {
 			one.NoEvents = err.Error()
 		} else if g.Pair != "" && e.Pair == g.Pair || g.Group != "" && e.Group == g.Group {
-			e.Text = roster.EventText(e, cmp.Or(guest, g.Pair))
 			one.Events = append(one.Events, e)
 		}
 	}

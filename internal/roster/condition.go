@@ -98,10 +98,7 @@ func WithoutProtection(s *ft.Status) string {
 // ofPair returns the condition of a protected guest, if it has one.
 func ofPair(g *ft.GuestLine, p *ft.PairLine) (c ft.Condition, wrong bool) {
 	c = ft.Condition{Kind: ft.ConditionPair, Pair: p.Name}
-	name, is, why, what := p.Name, string(WordOf(g)), g.Reason, string(WordOf(g))
-	if p.Mechanism.OneGuest() {
-		name = g.Name
-	}
+	name, is, why, what := p.Called(), string(WordOf(g)), g.Reason, string(WordOf(g))
 	switch {
 	case Critical(g):
 		in := alone(g)

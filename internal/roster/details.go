@@ -47,8 +47,8 @@ func Details(s *ft.Status, g *ft.GuestLine) []Detail {
 		if v := p.Protection.Verifying; v != nil {
 			all = append(all, Detail{"verifying", v.Result()})
 		}
-		if order := p.Protection.Start.String(); order != (ft.StartOrder{}).String() {
-			all = append(all, Detail{"start order", order})
+		if order := p.Protection.Start; !order.IsZero() {
+			all = append(all, Detail{"start order", order.Text(s.Called)})
 		}
 		all = append(all, Detail{"empty drives", strings.Join(p.Protection.EmptyDrives, ", ")})
 		if w := p.Protection.AwaitsRelay; w != nil {

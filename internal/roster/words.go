@@ -12,8 +12,10 @@ import (
 // help returns the one command that helps a guest, if its state or protection tells. unique says that no other has its name.
 func (b *builder) help(g *ft.GuestLine, unique bool) ft.Command {
 	name, p := g.Name, b.pairs[g.Pair]
-	if p != nil && (!unique || !p.Mechanism.OneGuest()) {
-		name = g.Pair
+	if p != nil && unique {
+		name = p.Called()
+	} else if p != nil {
+		name = p.Name
 	}
 	if flags, can := failoverFlags(g.Recovery); can {
 		return ft.Command{Line: command("ftctl failover", name, flags)}

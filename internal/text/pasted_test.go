@@ -18,7 +18,7 @@ var (
 	inCommand = regexp.MustCompile(`\b(?:(ftctl|virsh) [a-z][a-z-]*(?: set| unset| pair)?|(chmod|chown|chgrp|groupadd) \S+)(?: --?[a-z-]+| \x00)* $`)
 	verb      = regexp.MustCompile(`%(?:\[([0-9])\])?[-+# 0-9.*]*[a-zA-Z%]`)
 	// guestName matches the expressions for a guest's name in libvirt. Those of pairs, groups and hosts need no quotes.
-	guestName = regexp.MustCompile(`(?i)(\.Domain|guest|\b(g|guest|guest\(\))\.Name|(NameOf|called)\(.*\))$`)
+	guestName = regexp.MustCompile(`(?i)(\.Domain|guest|\b(g|guest|guest\(\))\.Name|called\(.*\))$`)
 )
 
 // Each name and path that a message puts into a command has gone through Shell.

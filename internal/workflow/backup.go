@@ -42,8 +42,8 @@ func (r *Runner) Suspend(ctx context.Context, p ft.PairLine, d time.Duration) (f
 func (r *Runner) Backup(ctx context.Context, p ft.PairLine, name string, program func() error) error {
 	err := r.whileSuspended(ctx, p, name, program)
 	if errors.Is(err, ErrStillRuns) {
-		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s is not protected; its resync begins within %v", NameOf(p), suspendFor),
-			fmt.Sprintf("when %s has ended, ftctl backup %s --end begins it at once", name, text.Shell(NameOf(p))))
+		return exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s is not protected; its resync begins within %v", p.Called(), suspendFor),
+			fmt.Sprintf("when %s has ended, ftctl backup %s --end begins it at once", name, text.Shell(p.Called())))
 	}
 	r.resume(ctx, p, suspendFor) // also after an error: it may have been suspended
 	return err
@@ -68,7 +68,7 @@ func (r *Runner) whileSuspended(ctx context.Context, p ft.PairLine, name string,
 	extender.Go(func() {
 		for clock.Sleep(running, suspendAgain) == nil {
 			if _, err := r.suspend(running, p, suspendFor); err != nil && running.Err() == nil {
-				r.Report.Warn("the mirroring of %s may resume before %s has ended: %v", NameOf(p), name, err)
+				r.Report.Warn("the mirroring of %s may resume before %s has ended: %v", p.Called(), name, err)
 			}
 		}
 	})
@@ -91,7 +91,7 @@ func (r *Runner) resume(ctx context.Context, p ft.PairLine, latest time.Duration
 			return
 		}
 		if clock.Sleep(ctx, pollSlow) != nil {
-			r.Report.Warn("the resync of %s begins within %v, not at once: %v; to try again, type ftctl backup %s --end", NameOf(p), latest, err, text.Shell(NameOf(p)))
+			r.Report.Warn("the resync of %s begins within %v, not at once: %v; to try again, type ftctl backup %s --end", p.Called(), latest, err, text.Shell(p.Called()))
 			return
 		}
 	}

@@ -38,7 +38,7 @@ func (d *Drain) Announce(ctx context.Context) error {
 		if i < len(d.first) {
 			to = string(p.Secondary.Host)
 		}
-		d.Report.Say("%s moves from %s to %s without stopping", NameOf(p), p.Primary.Host, to)
+		d.Report.Say("%s moves from %s to %s without stopping", p.Called(), p.Primary.Host, to)
 		p.Protection = cmp.Or(d.diskState(ctx, p).Protection, p.Protection)
 		d.NoteEmptying(p, d.hosts)
 	}
@@ -79,7 +79,7 @@ func (d *Drain) Everything(ctx context.Context) (err error) {
 	if err := cmp.Or(switched, d.secondariesAfterPlan(ctx)); err != nil || len(d.later) == 0 {
 		return err
 	}
-	name := NameOf(d.later[0])
+	name := d.later[0].Called()
 	return exit.New(exit.Failed, fmt.Sprintf("%s stays on %s: its secondary is there, too", name, d.Target), "ftctl explain "+text.Shell(name))
 }
 

@@ -106,7 +106,7 @@ func (r *Runner) LostPrimaries(ctx context.Context, target string, request wire.
 	}
 	all, names := lostPrimaries(s), make(map[string]string, len(s.Pairs))
 	for _, p := range s.Pairs {
-		names[p.Name] = NameOf(p)
+		names[p.Name] = p.Called()
 	}
 	if target != "" {
 		snap, err := r.Cluster.Snapshot(ctx)

@@ -1,7 +1,6 @@
 package workflow
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,20 +11,10 @@ import (
 	"ftagent/internal/text"
 )
 
-// NameOf returns what people call a pair: a mirrored or COLO guest by its name in libvirt, two guests by the name of their pair.
-func NameOf(p ft.PairLine) string {
-	for _, h := range []*ft.HalfStatus{p.Primary, p.Secondary} {
-		if h != nil && h.Domain != "" && p.Mechanism.OneGuest() {
-			return h.Domain
-		}
-	}
-	return p.Name
-}
-
-// called is NameOf for an operation that knows only the name of the pair. Without an answer it returns that.
+// called returns what people call a pair, for an operation that knows only its own name. Without an answer it returns that.
 func (r *Runner) called(ctx context.Context, pair string) string {
 	s, _ := r.Cluster.Status(ctx)
-	return NameOf(*cmp.Or(PairOf(s, pair), &ft.PairLine{Name: pair}))
+	return s.Called(pair)
 }
 
 // Lookup returns the pair that a name means; nil: it is that of a guest in no pair, or the status does not list such guests. The name of a
@@ -80,7 +69,7 @@ func PairOf(s ft.Status, pair string) *ft.PairLine {
 // PairNames returns what people call the pairs.
 func PairNames(s ft.Status) (names []string) {
 	for _, p := range s.Pairs {
-		names = append(names, NameOf(p))
+		names = append(names, p.Called())
 	}
 	return names
 }

@@ -151,9 +151,9 @@ func (o *Obstacles) addPairs(pairs []ft.PairLine, hosts []ft.HostID) {
 			o.Staying = append(o.Staying, ft.Problem{Pair: string(p.Primary.Host) + "/" + p.Primary.Domain, Reason: "it has no secondary to which it could move (ftctl protect gives it one)"})
 		case p.Protection == nil:
 		case p.Protection.Unready != "":
-			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now: %s", NameOf(*p), p.Primary.Host, p.Protection.Unready))
+			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now: %s", p.Called(), p.Primary.Host, p.Protection.Unready))
 		case slices.Contains([]ft.Protection{ft.ProtectionSeeding, ft.ProtectionUnprotected, ft.ProtectionDegraded}, p.Protection.State):
-			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now, because its secondary is not in sync: ftctl pairs %s", NameOf(*p), p.Primary.Host, text.Shell(NameOf(*p))))
+			o.Fatal = append(o.Fatal, fmt.Sprintf("%s cannot leave %s now, because its secondary is not in sync: ftctl pairs %s", p.Called(), p.Primary.Host, text.Shell(p.Called())))
 		}
 	}
 }

@@ -165,11 +165,11 @@ func pairsOn(s *ft.Status, hosts []ft.HostID, restart bool) (out pairsAtStake) {
 		p := &s.Pairs[i]
 		switch serves := on(p.Primary, hosts) && runs(p.Primary); {
 		case serves && restart && p.Mechanism.OneGuest() && p.Secondary != nil:
-			out.movable = append(out.movable, NameOf(*p))
+			out.movable = append(out.movable, p.Called())
 		case serves:
-			out.serving = append(out.serving, NameOf(*p))
+			out.serving = append(out.serving, p.Called())
 		case on(p.Secondary, hosts) && runs(p.Secondary) && !runs(p.Primary):
-			out.lastHalf = append(out.lastHalf, NameOf(*p))
+			out.lastHalf = append(out.lastHalf, p.Called())
 		case on(p.Secondary, hosts):
 			out.secondaries++
 		}

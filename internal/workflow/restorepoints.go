@@ -32,9 +32,9 @@ func (r *Runner) NoteLeaving(p ft.PairLine) {
 	switch {
 	case p.Protection == nil:
 	case p.Primary == nil: // it is shut off
-		r.Note(NameOf(p), p.Protection.LeftOn("its old host")...)
+		r.Note(p.Called(), p.Protection.LeftOn("its old host")...)
 	default:
-		r.Note(NameOf(p), p.Protection.LeftOn(p.Primary.Host)...)
+		r.Note(p.Called(), p.Protection.LeftOn(p.Primary.Host)...)
 	}
 }
 
@@ -58,9 +58,9 @@ func (r *Runner) NoteRemoval(p ft.PairLine, m ft.Move) {
 	}
 	for _, h := range phrase.InOrder(slices.Collect(maps.Keys(p.Protection.Left))) {
 		if h == m.To {
-			r.noteRemoved(NameOf(p), h, p.Protection.Left[h], unlessResynced(h))
+			r.noteRemoved(p.Called(), h, p.Protection.Left[h], unlessResynced(h))
 		} else if h == m.From || m.From == "" {
-			r.noteRemoved(NameOf(p), h, p.Protection.Left[h], "")
+			r.noteRemoved(p.Called(), h, p.Protection.Left[h], "")
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (r *Runner) noteNewReplica(s ft.Status, pair string, to ft.HostID) {
 		r.NoteRemoval(*p, ft.Move{To: to})
 	default:
 		for _, h := range phrase.InOrder(slices.Collect(maps.Keys(p.Protection.Left))) {
-			r.noteRemoved(NameOf(*p), h, p.Protection.Left[h], unlessResynced(h))
+			r.noteRemoved(p.Called(), h, p.Protection.Left[h], unlessResynced(h))
 		}
 	}
 }
@@ -91,10 +91,10 @@ func (r *Runner) NoteEmptying(p ft.PairLine, hosts []ft.HostID) {
 		return
 	}
 	if on(p.Primary, hosts) {
-		r.noteRemoved(NameOf(p), p.Primary.Host, p.Protection.RestorePoints, "")
+		r.noteRemoved(p.Called(), p.Primary.Host, p.Protection.RestorePoints, "")
 	}
 	if on(p.Secondary, hosts) {
-		r.noteRemoved(NameOf(p), p.Secondary.Host, p.Protection.Left[p.Secondary.Host], "")
+		r.noteRemoved(p.Called(), p.Secondary.Host, p.Protection.Left[p.Secondary.Host], "")
 	}
 }
 
@@ -122,10 +122,10 @@ func (r *Runner) awaitJob(ctx context.Context, p ft.PairLine) (waited bool, err 
 		case job == "":
 			return told != "", ctx.Err()
 		case time.Since(began) > jobWithin:
-			return true, ft.BusyWith(NameOf(p), job)
+			return true, ft.BusyWith(p.Called(), job)
 		case job != told:
 			told = job
-			r.Note(NameOf(p), "waiting for the end of "+job+", at most until "+phrase.Clock(began.Add(jobWithin)))
+			r.Note(p.Called(), "waiting for the end of "+job+", at most until "+phrase.Clock(began.Add(jobWithin)))
 		}
 		if err := clock.Sleep(ctx, pollSlow); err != nil {
 			return true, err

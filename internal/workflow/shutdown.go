@@ -33,7 +33,7 @@ func (r *Runner) LeaveHost(ctx context.Context, host ft.HostID) error {
 		p := slices.MaxFunc(left, func(a, b ft.PairLine) int { return a.Protection.Start.Priority - b.Protection.Start.Priority })
 		tried[p.Name] = true
 		if err := r.leave(ctx, s, p); err != nil {
-			errs = append(errs, fmt.Errorf("%s stops with %s: %w", NameOf(p), host, err))
+			errs = append(errs, fmt.Errorf("%s stops with %s: %w", p.Called(), host, err))
 		}
 	}
 }
@@ -50,13 +50,13 @@ func (r *Runner) leave(ctx context.Context, s ft.Status, p ft.PairLine) error {
 	case slices.ContainsFunc(s.Hosts, closed):
 		return fmt.Errorf("%s takes no guests: it is cordoned or drained, or shuts down", p.Secondary.Host)
 	case job != "":
-		return ft.BusyWith(NameOf(p), job)
+		return ft.BusyWith(p.Called(), job)
 	case sharesDisks(p):
 		return r.switchShared(ctx, p)
 	}
 	v, err := r.switchOnce(ctx, p)
 	if err == nil {
-		r.Report.Say("%s serves on %s", NameOf(p), v.Record.Failover.To)
+		r.Report.Say("%s serves on %s", p.Called(), v.Record.Failover.To)
 	}
 	return err
 }

@@ -19,13 +19,13 @@ import (
 func MaySwitch(p ft.PairLine) error {
 	switch {
 	case !p.Mechanism.OneGuest():
-		return &ft.Fault{Code: ft.FaultInput, Text: NameOf(p) + " is a replicated pair: switch it with its application's tools"}
+		return &ft.Fault{Code: ft.FaultInput, Text: p.Called() + " is a replicated pair: switch it with its application's tools"}
 	case p.Suspended():
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", NameOf(p), p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: %v", p.Called(), p.Protection.Suspended), Hint: "try again when its backup has ended and it is protected"}
 	case p.Primary == nil || p.Secondary == nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: NameOf(p) + " has no secondary", Hint: "ftctl protect " + text.Shell(NameOf(p))}
+		return &ft.Fault{Code: ft.FaultRefused, Text: p.Called() + " has no secondary", Hint: "ftctl protect " + text.Shell(p.Called())}
 	case p.Protection != nil && p.Protection.AwaitsRelay != nil:
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", NameOf(p), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
+		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("%s is not switched: it waits %v", p.Called(), p.Protection.AwaitsRelay), Hint: "see ftctl status"}
 	}
 	return unready(p)
 }
@@ -41,7 +41,7 @@ func unready(p ft.PairLine) error {
 	if p.Protection == nil || p.Protection.Unready == "" {
 		return nil
 	}
-	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no switch of %s: %s", NameOf(p), p.Protection.Unready), Hint: "repair that first: see ftctl status"}
+	return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("no switch of %s: %s", p.Called(), p.Protection.Unready), Hint: "repair that first: see ftctl status"}
 }
 
 // AnnounceSwitchover reports what a guest leaves behind and, unless the switchover was confirmed in advance, where it
@@ -50,7 +50,7 @@ func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairLine, confirme
 	v := r.diskState(ctx, p)
 	// In a real switchover the guest's host refuses, which learns of virsh suspend sooner than the leader.
 	if g := v.Record.Guest; dry && !sharesDisks(p) && g.Stopped == ft.StopPaused && g.Host == p.Primary.Host {
-		why := fmt.Sprintf("%s is paused on %s, and would run after a switchover", NameOf(p), p.Primary.Host)
+		why := fmt.Sprintf("%s is paused on %s, and would run after a switchover", p.Called(), p.Primary.Host)
 		return &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "resume it there first, with virsh resume"}
 	}
 	if dry || !confirmed {
@@ -58,12 +58,12 @@ func (r *Runner) AnnounceSwitchover(ctx context.Context, p ft.PairLine, confirme
 		if sharesDisks(p) {
 			meanwhile = "; meanwhile it is unprotected"
 		}
-		r.Report.Say("%s moves from %s to %s without stopping%s", NameOf(p), p.Primary.Host, p.Secondary.Host, meanwhile)
+		r.Report.Say("%s moves from %s to %s without stopping%s", p.Called(), p.Primary.Host, p.Secondary.Host, meanwhile)
 	}
 	p.Protection = cmp.Or(v.Protection, p.Protection)
 	r.NoteLeaving(p)
 	if dry && v.Job != "" {
-		r.Note(NameOf(p), "the switch would wait for the end of "+v.Job)
+		r.Note(p.Called(), "the switch would wait for the end of "+v.Job)
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (r *Runner) Switchover(ctx context.Context, pairs []ft.PairLine) error {
 				return err
 			}
 			if veto != nil {
-				staying, names, vetoes = append(staying, p), append(names, NameOf(p)), append(vetoes, veto.Detail)
+				staying, names, vetoes = append(staying, p), append(names, p.Called()), append(vetoes, veto.Detail)
 			}
 		}
 		if pairs = staying; len(pairs) == 0 {
@@ -115,7 +115,7 @@ func (r *Runner) switchPair(ctx context.Context, p ft.PairLine, more int) (veto 
 	}
 	v, err := r.switchBetweenJobs(ctx, p)
 	if ctx.Err() != nil {
-		return nil, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", NameOf(p), more), "ftctl status")
+		return nil, exit.New(exit.Interrupted, fmt.Sprintf("interrupted: %s continues; %d more were not started", p.Called(), more), "ftctl status")
 	}
 	if f := failure(v); f != nil && err != nil {
 		if f.Refused == ft.RefusedMember {
@@ -129,7 +129,7 @@ func (r *Runner) switchPair(ctx context.Context, p ft.PairLine, more int) (veto 
 		return nil, err
 	}
 	f := v.Record.Failover
-	err = r.Report.Result(v, fmt.Sprintf("%s serves on %s, after %v", NameOf(p), f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond)))
+	err = r.Report.Result(v, fmt.Sprintf("%s serves on %s, after %v", p.Called(), f.To, f.Ended.Sub(f.At).Round(100*time.Millisecond)))
 	if err != nil || p.Mechanism.Has(ft.Switchover) { // other kinds fail over, which leaves no secondary
 		return nil, err
 	}
@@ -172,7 +172,7 @@ func (r *Runner) switchOnce(ctx context.Context, p ft.PairLine) (v wire.Failover
 		return err
 	})
 	if err == nil {
-		return r.awaitFailover(ctx, NameOf(p), v)
+		return r.awaitFailover(ctx, p.Called(), v)
 	}
 	if ft.UnknownField(err) != "" {
 		err = &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for this: upgrade it"}
@@ -203,9 +203,9 @@ func (r *Runner) lostReplica(ctx context.Context, p ft.PairLine) string {
 		case v.Protection == nil:
 			return ""
 		case v.Protection.State == ft.ProtectionSeeding:
-			return NameOf(p) + " is unprotected now, until its replica is in sync again: see ftctl status"
+			return p.Called() + " is unprotected now, until its replica is in sync again: see ftctl status"
 		case v.Protection.State == ft.ProtectionUnprotected, v.Protection.State == ft.ProtectionDegraded && v.To == "":
-			return fmt.Sprintf("%s is unprotected now: ftctl protect %s gives it a replica again", NameOf(p), text.Shell(NameOf(p)))
+			return fmt.Sprintf("%s is unprotected now: ftctl protect %s gives it a replica again", p.Called(), text.Shell(p.Called()))
 		}
 		if time.Since(began) >= lossWithin || clock.Sleep(ctx, pollFast) != nil {
 			return ""

@@ -28,7 +28,7 @@ func (r *Runner) switchShared(ctx context.Context, p ft.PairLine) error {
 	}
 	pair := ft.PairByName(s.Pairs, p.Name)
 	if pair == nil {
-		return fmt.Errorf("%s is not a pair any more", NameOf(p))
+		return fmt.Errorf("%s is not a pair any more", p.Called())
 	}
 	move := wire.MigrateWish{Guest: p.Primary.Domain, Host: p.Secondary.Host, Kind: p.Mechanism, Separation: pair.Separation, SeparateBy: pair.SeparateBy}
 	second, err := secondaryAfter(s, *pair, move)
@@ -92,7 +92,7 @@ func (r *Runner) dissolve(ctx context.Context, p ft.PairLine) error {
 			return nil
 		}
 		if clock.Sleep(ctx, pollFast) != nil {
-			return errors.Join(fmt.Errorf("the leader still sees the pair %s, which has ended: protect the guest again with ftctl protect %s", p.Name, text.Shell(NameOf(p))), err)
+			return errors.Join(fmt.Errorf("the leader still sees the pair %s, which has ended: protect the guest again with ftctl protect %s", p.Name, text.Shell(p.Called())), err)
 		}
 	}
 }

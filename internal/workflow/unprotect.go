@@ -22,7 +22,7 @@ func (r *Runner) Unprotect(ctx context.Context, p ft.PairLine, plan ft.Plan) err
 	if err := r.Cluster.UnsetPair(ctx, p.Name); err != nil { // there is no secondary, only metadata
 		return err
 	}
-	return r.Report.Result(Unprotected(p.Name), NameOf(p)+" is not protected any more; it keeps running")
+	return r.Report.Result(Unprotected(p.Name), p.Called()+" is not protected any more; it keeps running")
 }
 
 // Unprotected is what programs get if a guest is in no pair, and no plan was needed for that.
@@ -32,11 +32,11 @@ func Unprotected(name string) any { return map[string]string{"unprotected": name
 func Deleted(p ft.PairLine) string {
 	switch {
 	case p.Secondary == nil:
-		return fmt.Sprintf("the protection of %s, and any outdated replica with its disks", NameOf(p))
+		return fmt.Sprintf("the protection of %s, and any outdated replica with its disks", p.Called())
 	case sharesDisks(p):
-		return fmt.Sprintf("the second definition of %s on %s, which has no disks of its own", NameOf(p), p.Secondary.Host)
+		return fmt.Sprintf("the second definition of %s on %s, which has no disks of its own", p.Called(), p.Secondary.Host)
 	}
-	return fmt.Sprintf("the replica of %s on %s, with its disks", NameOf(p), p.Secondary.Host)
+	return fmt.Sprintf("the replica of %s on %s, with its disks", p.Called(), p.Secondary.Host)
 }
 
 // NoteUnprotect says what the end of a pair leaves behind.
@@ -61,7 +61,7 @@ func (r *Runner) NoteUnreachable(ctx context.Context, s ft.Status, pairs ...ft.P
 			host = p.Secondary.Host
 		}
 		if is, known := alive[host]; known && !is {
-			r.Note(NameOf(p), fmt.Sprintf("%s does not answer, so the replica there is not deleted: it is never started, but has the guest's data; delete it when the host is back", host))
+			r.Note(p.Called(), fmt.Sprintf("%s does not answer, so the replica there is not deleted: it is never started, but has the guest's data; delete it when the host is back", host))
 		}
 	}
 }
@@ -80,7 +80,7 @@ func (r *Runner) NoteRestarts(pairs ...ft.PairLine) {
 	var names []string
 	for _, p := range pairs {
 		if p.Protection != nil && p.Protection.RestartAfter {
-			names = append(names, NameOf(p))
+			names = append(names, p.Called())
 		}
 	}
 	if len(names) > 0 {
@@ -97,9 +97,9 @@ func (r *Runner) UnprotectAll(ctx context.Context, pairs []ft.PairLine) []ft.Pai
 			return append(left, pairs[i:]...)
 		case err != nil:
 			left = append(left, p)
-			r.Report.Say("%s is still a pair: %v", NameOf(p), err)
+			r.Report.Say("%s is still a pair: %v", p.Called(), err)
 		default:
-			r.Report.Say("%s is an ordinary guest again (%d of %d)", NameOf(p), i+1, len(pairs))
+			r.Report.Say("%s is an ordinary guest again (%d of %d)", p.Called(), i+1, len(pairs))
 		}
 	}
 	return left

@@ -36,7 +36,7 @@ const forgottenAfter = 20 * time.Second
 func ToVerify(pairs []ft.PairLine) []Verified {
 	all := make([]Verified, len(pairs))
 	for i, p := range pairs {
-		all[i] = Verified{Guest: NameOf(p), Pair: p.Name}
+		all[i] = Verified{Guest: p.Called(), Pair: p.Name}
 	}
 	return all
 }

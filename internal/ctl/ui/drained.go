@@ -94,8 +94,8 @@ func (d drained) still(all []ft.PairLine, there map[ft.HostID]bool, one, many st
 	if len(here) == 0 {
 		return "", 0
 	}
-	why := func(p *ft.PairLine) string { return cmp.Or(d.stays[p.Name], workflow.Details(workflow.NameOf(*p))) }
-	reasons := byCause(here, func(p *ft.PairLine) string { return workflow.NameOf(*p) }, why)
+	why := func(p *ft.PairLine) string { return cmp.Or(d.stays[p.Name], workflow.Details(p.Called())) }
+	reasons := byCause(here, func(p *ft.PairLine) string { return p.Called() }, why)
 	text := phrase.CountOf(len(here), one, many) + " left: "
 	if len(reasons) == 1 {
 		return text + why(&here[0]), len(here)

@@ -7,13 +7,12 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
-	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
 // Event prints one event as a line.
 func (p *Page) Event(e ft.Event) {
-	text := roster.EventText(e, p.called(e.Pair))
+	text := e.Text
 	if e.Kind == ft.EventOperator || e.Kind == ft.EventPlan {
 		text += whoAndWhy(e)
 	}

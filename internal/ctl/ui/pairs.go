@@ -6,7 +6,6 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
-	"ftagent/internal/workflow"
 )
 
 // pairsMax is how many pairs status lists. If there are more, it lists only those that are not compliant.
@@ -61,7 +60,7 @@ func (p *Page) Pairs(all []ft.PairLine) {
 	}
 	g := p.grid("PAIR", "PRIMARY", "SECONDARY", "STATUS", "WHY")
 	for _, l := range all {
-		g.row(workflow.NameOf(l), place(l.Primary), place(l.Secondary), p.pairStatus(l), whyPair(l))
+		g.row(l.Called(), place(l.Primary), place(l.Secondary), p.pairStatus(l), whyPair(l))
 	}
 	g.end()
 }

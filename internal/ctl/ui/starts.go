@@ -18,7 +18,7 @@ func (p *Page) starts(all []ft.GuestStart) {
 	g.rights("ROUND", "PRIORITY")
 	all, more := first(p, all, pairsMax)
 	for _, s := range all {
-		g.row(strconv.Itoa(s.Round), p.called(s.Pair), string(s.Host), strconv.Itoa(s.Order.Priority), cmp.Or(strings.Join(s.Order.After, ", "), "-"))
+		g.row(strconv.Itoa(s.Round), p.called(s.Pair), string(s.Host), strconv.Itoa(s.Order.Priority), cmp.Or(strings.Join(s.Order.Awaited(p.called), ", "), "-"))
 	}
 	g.end()
 	p.more(more, "guest")

@@ -9,7 +9,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/roster"
-	"ftagent/internal/workflow"
 )
 
 // Status prints the whole status. from is the name of the snapshot file; empty for a cluster.
@@ -313,9 +312,9 @@ func Troubles(s ft.Status) []string {
 		switch {
 		case said[p.Name]:
 		case p.Exposed():
-			add(false, fmt.Sprintf("%s %v: %s", workflow.NameOf(p), p.Protection.State, p.Protection.Reason))
+			add(false, fmt.Sprintf("%s %v: %s", p.Called(), p.Protection.State, p.Protection.Reason))
 		case p.Status != ft.PairCompliant || p.Reason != "":
-			add(p.Critical(), fmt.Sprintf("%s %v: %s", workflow.NameOf(p), p.Status, p.Reason))
+			add(p.Critical(), fmt.Sprintf("%s %v: %s", p.Called(), p.Status, p.Reason))
 		}
 	}
 	if s.GuestCount.Warn && s.GuestCount.Unprotected > 0 {
