@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -155,14 +156,19 @@ func warnings(c *config.Config, sees int) []string {
 
 // digest hashes the settings that must be the same on all voters.
 func digest(c *config.Config) string {
+	newer := c.Shared() // only those that are set, so that an older agent with the same file has the same digest
+	maps.DeleteFunc(newer, func(key, _ string) bool {
+		return !strings.HasPrefix(key, "verify.") && !strings.HasPrefix(key, "protect.")
+	})
 	b, err := json.Marshal(struct {
 		Policy   config.Policy
 		Auto     config.Auto
 		Failover config.Failover
 		Rules    []ft.Rule
-		Fence    []config.Fence  `json:",omitempty"` // older agents do not know it
-		Notify   []config.Notify `json:",omitempty"` // nor this
-	}{c.Policy, c.Auto, c.Failover, c.Rules, c.Fence, c.Notify})
+		Fence    []config.Fence    `json:",omitempty"` // older agents do not know it
+		Notify   []config.Notify   `json:",omitempty"` // nor this
+		Newer    map[string]string `json:",omitempty"`
+	}{c.Policy, c.Auto, c.Failover, c.Rules, c.Fence, c.Notify, newer})
 	if err != nil {
 		return "" // cannot happen: every field can be marshalled
 	}

@@ -24,6 +24,8 @@ func TestDigest(t *testing.T) {
 		{"the host's name", "[host]\nname = \"host-b\"\n", true},
 		{"separation", "[policy]\nseparation = \"host\"\n", false},
 		{"failover", "[failover]\nmode = \"auto\"\n", false},
+		{"the schedule of verifications", "[verify]\nevery = \"24h\"\n", false},
+		{"the wait for a replica", "[protect]\nrebuild_after = \"1m\"\n", false},
 		{"a fence device", "[[fence]]\nagent = \"fence_ipmilan\"\noptions = { ip = \"{host}-ipmi\" }\n", false},
 		{"a receiver of notifications", "[[notify]]\nname = \"pager\"\nprogram = \"/etc/ftagent/pager\"\n", false},
 	} {

@@ -28,7 +28,7 @@ func takeovers(pairs []ft.PairLine, v *ft.View, s leader.Settings) {
 		}
 		if hv := hosts[p.Secondary.Host]; hv != nil {
 			g := hv.Guest(p.Secondary.UUID)
-			p.Promotes = g != nil && g.Promotion != ""
+			p.Promotes = g != nil && g.Promotion != "" && g.PromotionError == ""
 		}
 	}
 }

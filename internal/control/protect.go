@@ -178,7 +178,7 @@ func (l *Controller) protectAgain(ctx context.Context, v *ft.View, pair string, 
 			continue
 		}
 		if p.Conflict != "" || p.Primary == nil {
-			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of pair %s is unknown, or the pair is in conflict: %s", p.Name, p.Conflict), Hint: "see ftctl status"}
+			return wire.Protecting{}, &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("the primary of %s is unknown, or its pair is in conflict: %s", name, p.Conflict), Hint: "see ftctl status"}
 		}
 		is := wire.Protecting{Pair: p.Name, Kind: p.Mechanism, Host: p.Primary.Host, Secondary: p.Secondary}
 		if r.Kind != ft.MechanismReplicated && r.Kind != p.Mechanism {

@@ -48,8 +48,9 @@ is 0 OK, 1 WARNING, 2 CRITICAL or 3 UNKNOWN.
             guest without protection has crashed or, with
             protect.warn_unprotected, runs
   UNKNOWN   the agent does not answer, or the command line is wrong
-Pauses, drains, cordons and guests that their owners have shut off are shown
-but do not change the state.`
+Pauses, drains, cordons and guests that their owners have paused or shut off are
+shown but do not change the state. A replicated pair needs no promotion program
+to be OK: its application may promote the secondary by itself.`
 
 func (a *app) checkCommand() *cobra.Command {
 	t := thresholds{critical: -1}
@@ -130,9 +131,9 @@ func (a *app) withoutStatus(ctx context.Context, err error) error {
 
 // tally counts the pairs by what the check says about them.
 type tally struct {
-	down                                                                               []string // the names of their guests
-	crashed                                                                            int      // guests in no pair
-	off, conflicts, half, away, suspended, exposed, unprotected, nonCompliant, unknown int
+	down                                                                                       []string // the names of their guests
+	crashed                                                                                    int      // guests in no pair
+	off, paused, conflicts, half, away, suspended, exposed, unprotected, nonCompliant, unknown int
 }
 
 func tallyOf(s *ft.Status) (n tally) {
@@ -150,6 +151,8 @@ func tallyOf(s *ft.Status) (n tally) {
 		case w == roster.Down:
 		case w == roster.Off:
 			n.off++
+		case w == roster.Paused:
+			n.paused++
 		case p.Suspended():
 			n.suspended++
 		case p.Status == ft.PairConflict:
@@ -164,7 +167,7 @@ func tallyOf(s *ft.Status) (n tally) {
 			n.unknown++
 		case p.Reason != "" && !p.Exposed():
 			n.away++
-		case w != roster.Protected:
+		case w != roster.Protected && w != roster.StandbyOnly:
 			n.exposed++
 		}
 	}
@@ -222,6 +225,7 @@ func (t thresholds) of(s ft.Status, file bool) (verdict, string) {
 	}
 	found(bare, s.GuestCount.Unprotected > 0, "%s without protection", phrase.Count(s.GuestCount.Unprotected, "guest"))
 	found(checkOK, n.off > 0, "%s off", phrase.Count(n.off, "protected guest"))
+	found(checkOK, n.paused > 0, "%s paused", phrase.Count(n.paused, "protected guest"))
 	if s.Controls != nil && s.Controls.Pause != nil {
 		why = append(why, "paused"+phrase.PausedBy(s.Controls.Pause))
 	}

@@ -29,7 +29,10 @@ changed.
 A new secondary needs room, another fault domain, and must break no placement rule.
 Nothing else is moved to make room. Dead hosts count as failed. Times assume syncs at
 --bandwidth, as many at once as policy.limits allow. With --snapshot, takeover times and
-guests in no pair are unknown.
+guests in no pair are unknown, and so are promotion programs.
+
+Guests in no pair, and replicated pairs without a promotion program, are shown but do not
+change the exit code or n_plus_one: an application may promote its secondary by itself.
 
 --all tries each fault domain of a level on its own, and says which loss would be worst,
 and whether the cluster survives any of them with all pairs protected again (N+1). It gives up

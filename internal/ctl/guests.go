@@ -26,15 +26,20 @@ type guestsAnswer struct {
 const guestsLong = `Lists every guest of the cluster, the worst first, and says which would stay
 down if their host died now. STATE is one of:
   running    it serves
-  off        it was shut off, saved or paused on purpose
+  paused     its owner has paused it, or it sleeps
+  off        it was shut off or saved on purpose
   down       it should serve, and does not
   unknown    it is not seen, and its host is not lost
 PROTECTION is one of:
-  none       nobody has asked for any
-  syncing    its replica is being made
-  protected  it survives the loss of its host, and of its fault domain
-  degraded   it is to be protected, but such a loss may end it
-  suspended  it has no replica for a set time, or while it is off
+  none          nobody has asked for any
+  syncing       its replica is being made
+  protected     it survives the loss of its host and, unless WHY says
+                otherwise, of its fault domain
+  standby-only  a replicated pair without a promotion program: only its
+                application, or you, can promote its secondary
+  degraded      it is to be protected, but such a loss may end it
+  suspended     it has no replica for a set time, as during a backup
+  inactive      it is paused or off, so nothing takes over
 With HOST or LEVEL=NAME it lists only the guests there. "ftctl status GUEST"
 tells all about one.`
 

@@ -135,7 +135,7 @@ func settings(r *round) []Finding {
 		}
 		return c.Settings
 	}, Finding{
-		Code: "settings", Severity: Warning, What: "[policy], [auto], [failover], [[fence]], [[rules]] or [[notify]] differ among the voters, by digest",
+		Code: "settings", Severity: Warning, What: "[policy], [auto], [failover], [verify], [protect], [[fence]], [[rules]] or [[notify]] differ among the voters, by digest",
 		Why: "The cluster uses the settings of the leader, so its policy would change with the leader.",
 		Do:  "use the same tables on all voters, and restart their agents one by one",
 	})

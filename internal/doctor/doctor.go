@@ -82,6 +82,7 @@ var checks = []check{
 	{"apparmor", overlays, nil},
 	{"fence", fences, wellFences},
 	{"promotion", promotions, nil},
+	{"promotion-none", unpromoted, nil},
 	{"leave", leaves, nil},
 	{"operator", operators, wellOperators},
 	{"alarm", alarms, nil},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/roster"
 	"ftagent/internal/wire"
 )
 
@@ -22,6 +23,28 @@ func promotions(r *round) []Finding {
 		"If a primary is lost, its secondary there is not promoted, and the service stays down.",
 		"install the same programs in /etc/ftagent/promote.d, and set the same promotion.in_guest, on all hosts",
 	}.compare(r)
+}
+
+// unpromoted finds the replicated pairs for which ftagent would do nothing. It is a note, because their applications may.
+func unpromoted(r *round) []Finding {
+	if r.Status == nil {
+		return nil
+	}
+	s := *r.Status
+	roster.Complete(&s)
+	var names []string
+	for i := range s.Guests {
+		if s.Guests[i].IfLost.Fate == ft.FateManual {
+			names = append(names, s.Guests[i].Pair)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []Finding{{
+		Code: "promotion-none", Severity: Note, What: "replicated pairs without a promotion program: " + few(names),
+		Why: "A pair that loses its primary stays down " + roster.UnlessPromoted + ".", Do: roster.SeePromotion,
+	}}
 }
 
 func leaves(r *round) []Finding {

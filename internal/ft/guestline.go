@@ -7,11 +7,12 @@ import "time"
 type GuestLine struct {
 	Name string `json:"name"`           // its name in libvirt; of a replicated pair, that of the primary
 	UUID string `json:"uuid,omitempty"` // its UUID in libvirt; left out: not known
-	// `running`; `off`: it was shut off, saved or paused on purpose; `down`: it should serve, and does not; `unknown`: it is not
-	// seen, and its host is not lost.
+	// `running`; `paused`: its owner has paused it, or it sleeps; `off`: it was shut off or saved on purpose; `down`: it should serve,
+	// and does not; `unknown`: it is not seen, and its host is not lost.
 	State Service `json:"state"`
-	// `none`: nobody has asked for any; `syncing`: its replica is being made; `protected`; `degraded`: the loss of a host or of a fault
-	// domain may end it; `suspended`: it has no replica for a set time, or while it is off.
+	// `none`: nobody has asked for any; `syncing`: its replica is being made; `protected`; `standby-only`: it has a secondary that
+	// no program is known to promote; `degraded`: the loss of a host or of a fault domain may end it; `suspended`: it has no replica
+	// for a set time; `inactive`: it is paused or off, so nothing takes over.
 	Protection Cover  `json:"protection"`
 	Kind       string `json:"kind,omitempty"`    // `mirror`, `colo`, `replicated` or `group`; left out: it has no protection
 	Pair       string `json:"pair,omitempty"`    // its pair; left out: it is in none
@@ -20,7 +21,7 @@ type GuestLine struct {
 	Replica    HostID `json:"replica,omitempty"` // the host of its replica or secondary; left out: it has none
 	// It has no protection, and `ignore` of `protect` says that it needs none.
 	Ignored bool `json:"ignored,omitempty"`
-	// Why it does not run, or is not protected, in a sentence; left out: nothing is wrong.
+	// Why it does not run, or what its protection lacks, in a sentence; left out: nothing is wrong.
 	Reason string `json:"reason,omitempty"`
 	// The host whose loss, or whose relay, is the cause of that; left out: the cause is the guest's own.
 	Cause HostID `json:"cause,omitempty"`
@@ -40,8 +41,8 @@ type GuestLine struct {
 type Comeback struct {
 	// How a guest that is down comes back. `automatic`: the leader starts it; `waits`: it can be failed over after `until`; `confirm`: it
 	// can be now; `check`: once you have made sure that its host is off; `force`: only if you insist; `outdated`: only with a loss of
-	// writes; `repair`: by something on its host; `blocked`: not now, see `detail`; `none`: only with its host. Of one that
-	// runs, `resync`: the leader makes it a new replica at `until`.
+	// writes; `repair`: by something on its host; `blocked`: not now, see `detail`; `manual`: by its application, or by
+	// your own promotion; `none`: only with its host. Of one that runs, `resync`: the leader makes it a new replica at `until`.
 	Recovery Recovery `json:"recovery,omitempty"`
 	Detail   string   `json:"detail,omitempty"` // what the leader says about that, in a sentence
 	// When the wait or the suspension ends, by the clock of the leader; left out: there is none, or that is not known.
@@ -54,21 +55,27 @@ type Service string
 // The states of a guest.
 const (
 	ServiceRunning Service = "running"
+	ServicePaused  Service = "paused"
 	ServiceOff     Service = "off"
 	ServiceDown    Service = "down"
 	ServiceUnknown Service = "unknown"
 )
+
+// Rests reports whether the guest is not meant to serve.
+func (s Service) Rests() bool { return s == ServicePaused || s == ServiceOff }
 
 // Cover is the protection of a guest in one word, whatever its kind.
 type Cover string
 
 // The protections of a guest.
 const (
-	CoverNone      Cover = "none"
-	CoverSyncing   Cover = "syncing"
-	CoverProtected Cover = "protected"
-	CoverDegraded  Cover = "degraded"
-	CoverSuspended Cover = "suspended"
+	CoverNone        Cover = "none"
+	CoverSyncing     Cover = "syncing"
+	CoverProtected   Cover = "protected"
+	CoverStandbyOnly Cover = "standby-only"
+	CoverDegraded    Cover = "degraded"
+	CoverSuspended   Cover = "suspended"
+	CoverInactive    Cover = "inactive"
 )
 
 // Recovery is how a guest that is down comes back. Comeback explains the values.
@@ -84,6 +91,7 @@ const (
 	RecoveryOutdated  Recovery = "outdated"
 	RecoveryRepair    Recovery = "repair"
 	RecoveryBlocked   Recovery = "blocked"
+	RecoveryManual    Recovery = "manual"
 	RecoveryResync    Recovery = "resync"
 	RecoveryNone      Recovery = "none"
 )
@@ -103,7 +111,7 @@ type GuestSync struct {
 // IfLost is what the loss of its host does to a guest.
 type IfLost struct {
 	// `restarts`: it boots from its replica; `continues`: its secondary goes on with its memory; `promoted`: a program promotes its
-	// secondary; `manual`: a person must; `group`: it stays down, and its group has enough other members; `no-quorum`: nothing takes over,
+	// secondary; `manual`: its application or a person must; `group`: it stays down, and its group has enough other members; `no-quorum`: nothing takes over,
 	// because the remaining voters are no majority; `lost`: it stays down.
 	Fate    Fate `json:"fate"`
 	Confirm bool `json:"confirm,omitempty"` // it does not happen by itself: an operator must type ftctl failover
@@ -142,16 +150,18 @@ func (l *PairLine) Fate(other bool) Fate {
 
 // GuestCount counts the guests of a cluster. Each is in one of the numbers after the first.
 type GuestCount struct {
-	Guests      int `json:"guests"`      // all of them
-	Down        int `json:"down"`        // they should serve, and do not
-	Unknown     int `json:"unknown"`     // they are not seen, and their hosts are not lost
-	Degraded    int `json:"degraded"`    // they run, and their protection is in trouble
-	Syncing     int `json:"syncing"`     // they run, and their replicas are being made
-	Suspended   int `json:"suspended"`   // they run without a replica for a set time
-	Unprotected int `json:"unprotected"` // they run without protection
-	Ignored     int `json:"ignored"`     // the same, but `ignore` of `protect` names them
-	Protected   int `json:"protected"`   // they run, and are protected
-	Off         int `json:"off"`         // they were shut off, saved or paused on purpose
+	Guests      int `json:"guests"`       // all of them
+	Down        int `json:"down"`         // they should serve, and do not
+	Unknown     int `json:"unknown"`      // they are not seen, and their hosts are not lost
+	Degraded    int `json:"degraded"`     // they run, and their protection is in trouble
+	Syncing     int `json:"syncing"`      // they run, and their replicas are being made
+	Suspended   int `json:"suspended"`    // they run without a replica for a set time
+	Unprotected int `json:"unprotected"`  // they run without protection
+	Ignored     int `json:"ignored"`      // the same, but `ignore` of `protect` names them
+	StandbyOnly int `json:"standby_only"` // they run with a secondary that no program is known to promote
+	Protected   int `json:"protected"`    // they run, and are protected
+	Paused      int `json:"paused"`       // their owners have paused them, or they sleep
+	Off         int `json:"off"`          // they were shut off or saved on purpose
 	// Guests without protection are a warning (protect.warn_unprotected).
 	Warn bool `json:"warn_unprotected,omitempty"`
 	// Why `guests` has only those in pairs and groups: the data are a snapshot, or a released leader's; left out: it has all.

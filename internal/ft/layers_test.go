@@ -34,7 +34,7 @@ var layers = map[string]string{
 	"ctl":                     "api atomicfile config ctl/setup ctl/ui doctor exit fdmatrix help ledger phrase pki planner roster snapshot wire workflow",
 	"ctl/setup":               "atomicfile config ctl/ui exit phrase pki wire",
 	"ctl/ui":                  "doctor exit phrase planner roster wire workflow",
-	"doctor":                  "wire",
+	"doctor":                  "roster wire",
 	"enum":                    "",
 	"exit":                    "",
 	"fdmatrix":                "",

@@ -104,11 +104,19 @@ type OrderStatus struct {
 	Stayed bool `json:"stayed,omitempty"`
 	// The stage of the move of a replica or a COLO secondary. In `seeding`, the progress is that of the memory.
 	Stage SyncStage `json:"stage,omitzero"`
-	// MirrorFraction is the part of the guest's disks that has been copied, 0 to 1.
+	// MirrorFraction is how far the resync of the guest's disks is, 0 to 1. If they are compared first, that is its first half.
 	MirrorFraction float64 `json:"mirror_fraction,omitempty"`
 	// Unprotected is how long the move left a COLO pair unprotected. In strict mode, the guest was paused
 	// for that time instead.
 	Unprotected time.Duration `json:"unprotected,omitempty"`
+}
+
+// Percent returns how far the order is, 0 to 100. That of a resync never falls, although its progress starts anew with each stage.
+func (o *OrderStatus) Percent() int {
+	if o.Stage == StageIdle {
+		return int(100 * o.Progress.Fraction())
+	}
+	return int(100 * min(1, max(0, o.MirrorFraction)))
 }
 
 // Refusal is the answer of a host that rejects an order or a reservation: a code for programs and a

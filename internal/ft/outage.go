@@ -42,7 +42,7 @@ type Outage struct {
 	Continue int `json:"go_on"` // number of COLO guests whose secondaries take over
 	// Number of replicated pairs that a program promotes once their primaries are known to be off.
 	Promote int `json:"promote"`
-	// Number of replicated pairs that a person must promote.
+	// Number of replicated pairs that their application or a person must promote.
 	Wait int `json:"wait"`
 	Down int `json:"down"` // number of pairs without another half that could serve
 	// Number of guests there that are not in a pair; left out: not known, as with --snapshot.

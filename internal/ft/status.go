@@ -226,7 +226,7 @@ type PairLine struct {
 	// Shorter forms of the reason; left out: there are none.
 	Short *ShortReason `json:"short,omitempty"`
 	Lost  Lost         `json:"lost,omitzero"` // which half is on a dead host; left out: none
-	// `down` or `off`, as `state` of its guest; left out: neither.
+	// `down`, `paused` or `off`, as `state` of its guest; left out: none of these.
 	Stopped Service `json:"stopped,omitempty"`
 	// How well a mirrored or COLO pair is protected at present; nil: the pair is of another kind, or --snapshot was
 	// used.

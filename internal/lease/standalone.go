@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/latch"
 	"ftagent/internal/relay"
+	"ftagent/internal/text"
 )
 
 // outdate has the replicas outdated that a guest was started without, and pauses it if that is not possible.
@@ -134,7 +135,7 @@ func (k *Keeper) Waits() (all []Wait) {
 func (k *Keeper) Standalone(ctx context.Context, w Wait) (forced bool, err error) {
 	forced, err = k.o.Latches.Override(ctx, w.Replicas)
 	if errors.Is(err, latch.ErrTakenOver) {
-		return false, &ft.Refusal{Code: ft.RefusedOutdated, Detail: fmt.Sprintf("%s has been failed over, or is about to be", w.Replicas[0].Pair)}
+		return false, &ft.Refusal{Code: ft.RefusedOutdated, Detail: "the guest has been failed over, or is about to be"}
 	}
 	if err == nil {
 		k.outdated(w.Guest.UUID, w.Replicas[len(w.Replicas)-1].Generation)
@@ -159,7 +160,7 @@ func (k *Keeper) Shown(g ft.Guest) ft.Guest {
 		return g
 	}
 	if w := k.waitOf(g.UUID); w.Why != "" && g.Pair != nil {
-		h.Reason = fmt.Sprintf("%s: it waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, g.Pair.Name, k.o.Name)
+		h.Reason = fmt.Sprintf("%s: it waits until a leader outdates the replica, or until ftctl standalone %s is run on %s", w.Why, text.Shell(g.Called()), k.o.Name)
 	}
 	return h.Shown(g)
 }

@@ -118,7 +118,7 @@ var table = []metric{
 
 	{
 		name: "ftagent_cluster_guests", labels: []string{"status"},
-		help: "Number of guests in the cluster: down, unknown, degraded, syncing, suspended, unprotected, ignored (by protect.ignore), protected or off. Each is in one.",
+		help: "Number of guests in the cluster: down, unknown, degraded, syncing, suspended, unprotected, standby-only, ignored (by protect.ignore), protected, paused or off. Each is in one.",
 		ofCluster: func(c *Cluster, put put) {
 			for _, n := range roster.Numbers(c.Status.GuestCount) {
 				put(float64(n.N), string(n.Word))
@@ -199,7 +199,7 @@ var table = []metric{
 		help: "1 if the guest of the pair was shut off, saved or paused on purpose. The status of the pair is then no reason for an alert.",
 		ofCluster: func(c *Cluster, put put) {
 			for i := range c.Status.Pairs {
-				put(one(c.Status.Pairs[i].Stopped == ft.ServiceOff), c.Status.Pairs[i].Name)
+				put(one(c.Status.Pairs[i].Stopped.Rests()), c.Status.Pairs[i].Name)
 			}
 		},
 	},

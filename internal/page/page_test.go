@@ -282,7 +282,7 @@ func TestPage(t *testing.T) {
 	}
 	wantAll(t, page, "leader host-1", "vm-1 is non-compliant: both halves in rack r1", `href="/?lose=rack%3dr1#racks"`, "<polyline", `<a href="/?guest=vm-10">vm-10</a>`, "has an older ftagent")
 	_, _, page = get(t, o, "/?lose=rack%3Dr1", "")
-	wantAll(t, page, "If rack=r1 were lost", "it stays down until you promote its secondary", "domain lost")
+	wantAll(t, page, "If rack=r1 were lost", "it stays down unless the application, or you, promote the secondary", "domain lost")
 	if _, _, page = get(t, o, "/?lose=%3Cscript%3E", ""); strings.Contains(page, "<script>") {
 		t.Error("a query becomes a part of the page")
 	}

@@ -103,7 +103,7 @@ func planOf(v *wire.RunView) *plan {
 		case is.Phase == ft.MoveIntent:
 			m.State = "under way"
 			if o := orders[ft.OrderID(r, is.Move, is.Attempt)]; o != nil && o.Phase == ft.OrderMigrating {
-				m.Percent = int(100 * o.Progress.Fraction())
+				m.Percent = o.Percent()
 				m.State = fmt.Sprintf("%d %%", m.Percent)
 			}
 		case is.Detail != "":

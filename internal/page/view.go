@@ -62,7 +62,8 @@ const conditionsShown = 8
 var functions = template.FuncMap{
 	"percent": percent, "word": roster.WordOf, "why": roster.Why, "protection": roster.Protection, "verified": roster.VerifiedOn,
 	"verdict": roster.Verdict, "critical": roster.Critical, "incomplete": roster.Incomplete, "count": phrase.Count, "clock": clock,
-	"command": func(line string) ft.Command { return ft.Command{Line: line} },
+	"unlessPromoted": func() string { return roster.UnlessPromoted },
+	"command":        func(line string) ft.Command { return ft.Command{Line: line} },
 }
 
 func percent(free, all int64) int64 {
@@ -112,7 +113,7 @@ func title(n *ft.GuestCount) string {
 	if n.Down > 0 {
 		return fmt.Sprintf("%d down - ftagent", n.Down)
 	}
-	return fmt.Sprintf("%d of %s protected - ftagent", n.Protected, phrase.Count(n.Guests-n.Off, "guest"))
+	return fmt.Sprintf("%d of %s protected - ftagent", n.Protected, phrase.Count(n.Guests-n.Paused-n.Off, "guest"))
 }
 
 func (v *view) findTrouble() {

@@ -6,10 +6,29 @@ import (
 	"ftagent/internal/ft"
 )
 
-// ReportResync reports how much of the disks is done.
-func (t *Job) ReportResync(p ft.Progress, detail string) {
-	t.Status.MirrorFraction, t.Status.Progress = p.Fraction(), p
-	t.Stage(ft.StageMirroring, detail)
+// Pass is one pass over the disks of a resync: their comparison, or their copy.
+type Pass struct {
+	job      *Job
+	from, to float64 // its part of the resync
+	meter    Meter
+}
+
+// The part of a resync that is done after each pass.
+const (
+	Compared = 0.5
+	Copied   = 1.0
+)
+
+// BeginPass begins a pass that takes the resync from where it is to Compared or Copied.
+func (t *Job) BeginPass(to float64) *Pass {
+	return &Pass{job: t, from: t.Status.MirrorFraction, to: to}
+}
+
+// Report reports how much of the disks is done. The resync does not fall back if the guest's writes add to what is left.
+func (s *Pass) Report(now time.Time, p ft.Progress, detail string) {
+	is := &s.job.Status
+	is.MirrorFraction, is.Progress = max(is.MirrorFraction, s.from+(s.to-s.from)*p.Fraction()), s.meter.Measure(now, p)
+	s.job.Stage(ft.StageMirroring, detail)
 }
 
 // Meter adds the elapsed time and the rate to the progress of one copy or comparison.

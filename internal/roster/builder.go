@@ -15,6 +15,7 @@ type builder struct {
 	Facts
 	s       *ft.Status
 	hosts   map[ft.HostID]*ft.HostStatus
+	domains map[ft.HostID]ft.Domain
 	views   map[string]*ft.PairView
 	pairs   map[string]*ft.PairLine
 	byUUID  map[string][]seen
@@ -67,7 +68,7 @@ func (d seen) metadata() ft.Replication {
 
 func newBuilder(s *ft.Status, f Facts) *builder {
 	b := &builder{
-		Facts: f, s: s, hosts: hostsOf(s), views: map[string]*ft.PairView{}, pairs: pairsOf(s), byUUID: map[string][]seen{}, byPair: map[string][]seen{},
+		Facts: f, s: s, hosts: hostsOf(s), domains: domainsOf(s), views: map[string]*ft.PairView{}, pairs: pairsOf(s), byUUID: map[string][]seen{}, byPair: map[string][]seen{},
 		orders: map[string]*ft.OrderStatus{}, listed: map[string]bool{}, stalled: map[ft.HostID][]string{},
 	}
 	for i := range f.View.Protected {
@@ -130,6 +131,15 @@ func (b *builder) away(g *ft.GuestLine) bool {
 	return true
 }
 
+// stays marks a guest that is in no pair as away does, and reports whether it has. Nothing starts it elsewhere.
+func (b *builder) stays(g *ft.GuestLine) bool {
+	away := b.away(g)
+	if g.State == ft.ServiceDown {
+		g.Recovery = ft.RecoveryNone
+	}
+	return away
+}
+
 // crash marks a guest that is in no pair as down after a crash.
 func crash(g *ft.GuestLine, d seen) {
 	g.State, g.Reason = ft.ServiceDown, fmt.Sprintf("it has crashed on %s", g.Host)
@@ -145,15 +155,14 @@ func (b *builder) members() (all []ft.GuestLine) {
 				continue
 			}
 			g := ft.GuestLine{Name: m.Domain, UUID: m.UUID, Host: m.Host, Kind: kindGroup, Group: group.Name, State: ft.ServiceRunning, Protection: ft.CoverProtected}
-			if group.Status != ft.PairCompliant {
-				g.Protection, g.Reason = ft.CoverDegraded, fmt.Sprintf("group %s is %v: %s", group.Name, group.Status, group.Reason)
-			}
-			switch {
+			switch d := b.at(m.Host, m.UUID); {
 			case m.Host == "":
 				g.State, g.Reason = ft.ServiceUnknown, m.Why
-			case b.away(&g):
-			case b.at(m.Host, m.UUID).crashed():
-				crash(&g, b.at(m.Host, m.UUID))
+			case b.stays(&g):
+			case d.crashed():
+				crash(&g, d)
+			case d.Guest != nil && d.State == ft.GuestPaused:
+				g.State = ft.ServicePaused
 			case !m.Runs:
 				g.State, g.Reason = ft.ServiceOff, m.Why
 			case group.Running > group.Keep:
@@ -161,10 +170,30 @@ func (b *builder) members() (all []ft.GuestLine) {
 			default:
 				g.IfLost.Fate = ft.FateLost
 			}
+			coverMember(&g, group)
 			b.listed[m.UUID], all = true, append(all, g)
 		}
 	}
 	return all
+}
+
+// coverMember lowers the protection of a member if it does not run, or its group is in trouble.
+func coverMember(g *ft.GuestLine, group *ft.GroupLine) {
+	if g.State != ft.ServiceRunning || group.Status != ft.PairCompliant {
+		g.Protection = ft.CoverDegraded
+	}
+	if WordOf(g) != Degraded {
+		return
+	}
+	g.Reason = fmt.Sprintf("group %s is %v: %s", group.Name, group.Status, group.Reason)
+	switch {
+	case group.Running < len(group.Members):
+		g.Detail = "start the members that do not run: ftagent starts none"
+	case group.Status == ft.PairNonCompliant:
+		g.Help.Line = "ftctl rebalance"
+	default:
+		g.Help.Line = doctor
+	}
 }
 
 const kindGroup = "group"
@@ -190,11 +219,11 @@ func (b *builder) others() (all []ft.GuestLine) {
 			switch {
 			case !d.State.Active() && !d.crashed():
 				g.State = ft.ServiceOff
-			case b.away(&g):
+			case b.stays(&g):
 			case d.crashed():
 				crash(&g, d)
 			case d.State == ft.GuestPaused:
-				g.State, g.Reason = ft.ServiceOff, "it is paused"
+				g.State = ft.ServicePaused
 			default:
 				g.IfLost.Fate = ft.FateLost
 			}

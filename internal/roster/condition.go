@@ -105,7 +105,7 @@ func ofPair(g *ft.GuestLine, p *ft.PairLine) (c ft.Condition, wrong bool) {
 		in.Parts[0].Outlook, in.Parts[0].Help = Outlook(g.Comeback, 1), g.Help
 		c.Key, c.Severity, c.Text = in.key, in.Severity, in.String()
 		return c, true
-	case g.State == ft.ServiceOff, p.Suspended(), !Troubled(g, false):
+	case g.State.Rests(), p.Suspended(), !Troubled(g, false):
 		return c, false
 	case p.Exposed():
 		what = p.Protection.State.String()

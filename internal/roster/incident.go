@@ -11,7 +11,7 @@ import (
 )
 
 // Incident is one cause with the guests that it has hit: a dead host or fault domain, a relay that does not answer, or a guest
-// that is down by itself.
+// that is down, or has no replica, by itself.
 type Incident struct {
 	Severity ft.Severity // critical: a protected guest is down, or has no replica
 	Text     string
@@ -80,6 +80,9 @@ func Incidents(s *ft.Status) []Incident {
 			all[n].add(g)
 		case g.State == ft.ServiceDown:
 			all = append(all, alone(g))
+		case p != nil && WordOf(g) == Degraded && p.Status == ft.PairUnprotected:
+			c, _ := ofPair(g, p)
+			all = append(all, Incident{Severity: c.Severity, Text: c.Text, key: c.Key, Parts: []Part{{Guests: []*ft.GuestLine{g}}}})
 		}
 	}
 	for _, a := range s.Alarms {
@@ -93,6 +96,19 @@ func Incidents(s *ft.Status) []Incident {
 		all[i].addUnheard(count)
 	}
 	slices.SortStableFunc(all, func(a, b Incident) int { return cmp.Compare(b.Severity, a.Severity) })
+	return all
+}
+
+// PairsIn returns the pairs whose guests are in an incident.
+func PairsIn(incidents []Incident) map[string]bool {
+	all := map[string]bool{}
+	for _, in := range incidents {
+		for _, p := range in.Parts {
+			for _, g := range p.Guests {
+				all[g.Pair] = true
+			}
+		}
+	}
 	return all
 }
 
@@ -193,6 +209,8 @@ func (in *Incident) advise(level ft.Level, domains map[ft.HostID]ft.Domain) {
 			p.Help.Line = "ftctl failover --all " + text.Shell(place) + flags
 		case first.Recovery == ft.RecoveryBlocked && common.Detail == "":
 			p.Help.Line = "ftctl failover --all " + text.Shell(place) + " --dry-run"
+		case p.Outlook == "": // each has its own
+			p.Outlook = "ftctl status GUEST says what helps each"
 		}
 	}
 }

@@ -105,7 +105,7 @@ func Fate(is ft.IfLost, to ft.HostID) string {
 	case ft.FatePromoted:
 		return fmt.Sprintf("its secondary%s is promoted%s, once the host is known to be off", on, when)
 	case ft.FateManual:
-		return fmt.Sprintf("it stays down until you promote its secondary%s", on)
+		return "it stays down " + UnlessPromoted + on
 	case ft.FateGroup:
 		return "it stays down, and its group has enough other members"
 	case ft.FateNoQuorum:

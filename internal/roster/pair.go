@@ -35,12 +35,14 @@ func (b *builder) ofPair(p *ft.PairLine) ft.GuestLine {
 	c.findState()
 	switch c.g.State {
 	case ft.ServiceRunning:
-		c.findProtection()
-	case ft.ServiceOff:
-		c.findProtectionWhileOff()
+		if c.findProtection(); c.g.Protection == ft.CoverDegraded {
+			c.findRemedy()
+		}
 	case ft.ServiceDown:
 		c.findComeback()
-	case ft.ServiceUnknown:
+	case ft.ServiceOff:
+		c.findOutdating()
+	case ft.ServicePaused, ft.ServiceUnknown:
 	}
 	c.correctPair()
 	return c.g
@@ -106,6 +108,9 @@ func (c *pairGuest) findState() {
 		}
 	case stop.Wanted() && stop != ft.StopFoundOff && !c.due():
 		g.State, g.Reason, g.Since = ft.ServiceOff, fmt.Sprintf("it was %s on %s", stop, g.Host), c.stoppedSince(stop)
+		if (stop == ft.StopPaused || stop == ft.StopSuspended) && c.stateOf(g.Host) != ft.StateDead {
+			g.State = ft.ServicePaused
+		}
 	case g.Host == "" && c.p.Primary == nil:
 		g.State, g.Reason = ft.ServiceUnknown, cmp.Or(c.x.Reason, c.p.Reason)
 		if c.p.Lost == ft.LostBoth {
@@ -210,27 +215,29 @@ func (c *pairGuest) findComeback() {
 		g.Recovery = ft.RecoveryAutomatic
 	case ended && (c.p.Mechanism.Has(ft.DiskReplica) || c.p.Secondary == nil):
 		g.Recovery, g.Help = ft.RecoveryRepair, start(g, c.own)
+	case c.s.Leader != nil && !c.record.Failing() && c.p.Fate(c.hasSecondary()) == ft.FateManual:
+		g.Recovery = ft.RecoveryManual
 	case c.Comeback != nil:
 		g.Comeback = c.Comeback(g.Pair)
-	case g.Replica == "" || c.stateOf(g.Replica) == ft.StateDead:
+	case !c.hasSecondary():
 		g.Recovery = ft.RecoveryNone
 	default:
 		g.Recovery = ft.RecoveryCheck
 	}
 }
 
-// findProtectionWhileOff says whether a guest that is off has a current replica.
-func (c *pairGuest) findProtectionWhileOff() {
+// findOutdating says if the replica of a guest that is off was outdated because one of its images has changed.
+func (c *pairGuest) findOutdating() {
 	g := &c.g
-	if c.p.Secondary != nil {
-		g.Protection = ft.CoverProtected
-		return
-	}
-	g.Protection = ft.CoverSuspended
-	if s := c.own.metadata().Suspended; s != nil && s.Why != "" && !c.own.State.Active() {
+	if s := c.own.metadata().Suspended; c.p.Secondary == nil && s != nil && s.Why != "" {
 		g.Reason += "; its replica is outdated: " + s.Why
 		g.Detail, g.Help = "at its next start its disks are compared, and it is protected again", start(g, c.own)
 	}
+}
+
+// hasSecondary reports whether the guest has one on a host that is not dead.
+func (c *pairGuest) hasSecondary() bool {
+	return c.g.Replica != "" && c.stateOf(c.g.Replica) != ft.StateDead
 }
 
 // findProtection says how well a guest that runs is protected.
@@ -242,7 +249,7 @@ func (c *pairGuest) findProtection() {
 		g.Recovery, g.Until = ft.RecoveryResync, c.x.NextAttempt
 	}
 	well := p.Protection == nil || c.x.State == ft.ProtectionProtected || c.x.State == ft.ProtectionMoving
-	switch replica := cmp.Or(g.Replica, c.own.metadata().Peer.Host); {
+	switch replica := cmp.Or(g.Replica, c.own.metadata().Peer.Host, c.formerPrimary()); {
 	case g.Reason != "":
 	case p.Suspended():
 		g.Protection, g.Reason, g.Until = ft.CoverSuspended, c.x.Suspended.String(), c.x.Suspended.Until
@@ -255,11 +262,45 @@ func (c *pairGuest) findProtection() {
 		g.Reason = cmp.Or(c.x.Reason, p.Reason, "its host has not said yet how it is protected")
 	case p.Status != ft.PairCompliant || p.Reason != "":
 		g.Reason = p.Reason
-	case g.IfLost.Fate == ft.FateNoQuorum:
+	default:
+		c.judgeTakeover()
+	}
+}
+
+// formerPrimary returns the host from which a replicated pair was last failed over, or "".
+func (c *pairGuest) formerPrimary() ft.HostID {
+	if f := c.record.Failover; f != nil && f.Replicated && f.To == c.g.Host {
+		return f.From
+	}
+	return ""
+}
+
+// judgeTakeover says how well a guest is protected whose secondary is in its place. That depends on what would make it take over.
+func (c *pairGuest) judgeTakeover() {
+	g, standby := &c.g, cmp.Or(c.replica.Guest, &ft.Guest{})
+	switch fate := g.IfLost.Fate; {
+	case c.standbyIsPaused():
+		g.Reason = fmt.Sprintf("its secondary is paused on %s", g.Replica)
+	case standby.PromotionError != "":
+		g.Reason, g.Detail = standby.PromotionError, "correct its promotion program on "+string(g.Replica)
+	case fate == ft.FateNoQuorum:
 		g.Reason = fmt.Sprintf("without %s the voters would be no majority, and nothing would take over", g.Host)
+	case fate == ft.FateManual && c.s.Leader == nil:
+		g.Protection, g.Reason = ft.CoverStandbyOnly, "a snapshot names no promotion program"
+	case fate == ft.FateManual:
+		g.Protection, g.Reason = ft.CoverStandbyOnly, fmt.Sprintf("no promotion program on %s", g.Replica)
 	default:
 		g.Protection = ft.CoverProtected
+		domain := c.domains[g.Host]
+		if domain != "" && ifLost(c.s, c.hosts, c.p, func(h ft.HostID) bool { return c.domains[h] == domain }).Fate == ft.FateNoQuorum {
+			g.Reason = fmt.Sprintf("not against the loss of %v %s, which has most of the voters that are alive", c.s.Level, domain)
+		}
 	}
+}
+
+// standbyIsPaused reports whether the secondary of a replicated pair is. That of another kind has to be.
+func (c *pairGuest) standbyIsPaused() bool {
+	return !c.p.Mechanism.OneGuest() && c.replica.Guest != nil && c.replica.State == ft.GuestPaused
 }
 
 // progress returns how far the guest's new replica is, or nil.
@@ -268,7 +309,7 @@ func (c *pairGuest) progress() *ft.GuestSync {
 	if o == nil || !c.p.Mechanism.OneGuest() {
 		return nil
 	}
-	is := &ft.GuestSync{Percent: int(100 * min(1, max(0, o.MirrorFraction)))}
+	is := &ft.GuestSync{Percent: o.Percent()}
 	if o.Stage == ft.StageMirroring {
 		is.LeftS = o.Progress.Left().Seconds()
 	}
@@ -278,7 +319,7 @@ func (c *pairGuest) progress() *ft.GuestSync {
 // correctPair makes the pair say what its guest says. The matrix, from which it was made, knows only where halves run.
 func (c *pairGuest) correctPair() {
 	g, p := &c.g, c.p
-	if g.State == ft.ServiceDown || g.State == ft.ServiceOff {
+	if g.State == ft.ServiceDown || g.State.Rests() {
 		p.Stopped = g.State
 	}
 	if p.Protection == nil {

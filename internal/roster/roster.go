@@ -42,6 +42,9 @@ func Fill(s *ft.Status, f Facts) {
 		if g.Help == (ft.Command{}) {
 			g.Help = b.help(g, named[g.Name] == 1)
 		}
+		if g.State.Rests() && g.Protection != ft.CoverNone {
+			g.Protection = ft.CoverInactive
+		}
 		*counter(s.GuestCount, WordOf(g))++
 	}
 	b.countUnheard(s.GuestCount)
@@ -90,12 +93,14 @@ const (
 	Syncing     Word = "syncing"
 	Suspended   Word = "suspended"
 	Unprotected Word = "unprotected"
+	StandbyOnly Word = "standby-only"
 	Ignored     Word = "ignored"
 	Protected   Word = "protected"
+	Paused      Word = "paused"
 	Off         Word = "off"
 )
 
-var words = []Word{Down, Unknown, Degraded, Syncing, Suspended, Unprotected, Ignored, Protected, Off}
+var words = []Word{Down, Unknown, Degraded, Syncing, Suspended, Unprotected, StandbyOnly, Ignored, Protected, Paused, Off}
 
 // WordOf returns the word under which a guest is counted. That of a newer version is Unknown.
 func WordOf(g *ft.GuestLine) Word {
@@ -124,7 +129,9 @@ func rank(g *ft.GuestLine) int {
 }
 
 func counter(n *ft.GuestCount, w Word) *int {
-	return [...]*int{&n.Down, &n.Unknown, &n.Degraded, &n.Syncing, &n.Suspended, &n.Unprotected, &n.Ignored, &n.Protected, &n.Off}[slices.Index(words, w)]
+	return [...]*int{
+		&n.Down, &n.Unknown, &n.Degraded, &n.Syncing, &n.Suspended, &n.Unprotected, &n.StandbyOnly, &n.Ignored, &n.Protected, &n.Paused, &n.Off,
+	}[slices.Index(words, w)]
 }
 
 // Number is how many guests are counted under a word.
@@ -145,15 +152,16 @@ func Numbers(n *ft.GuestCount) []Number {
 // Critical reports whether a guest is down although it is to be protected.
 func Critical(g *ft.GuestLine) bool { return g.State == ft.ServiceDown && g.Pair != "" }
 
-// AtRisk reports whether a guest runs, and would stay down if its host died now.
+// AtRisk reports whether a guest runs, and ftagent would not bring it back if its host died now.
 func AtRisk(g *ft.GuestLine) bool {
-	return g.IfLost.Fate == ft.FateLost || g.IfLost.Fate == ft.FateNoQuorum
+	return g.IfLost.Fate == ft.FateLost || g.IfLost.Fate == ft.FateNoQuorum || g.IfLost.Fate == ft.FateManual
 }
 
-// Troubled reports whether a guest is worse off than its owner wants. warn is ft.GuestCount.Warn.
+// Troubled reports whether a guest is worse off than its owner wants. warn is ft.GuestCount.Warn. A pair without a promotion
+// program may be just what its owner wants, because its application may promote by itself.
 func Troubled(g *ft.GuestLine, warn bool) bool {
 	switch WordOf(g) {
-	case Protected, Off, Ignored:
+	case Protected, StandbyOnly, Paused, Off, Ignored:
 		return false
 	case Unprotected:
 		return warn

@@ -25,6 +25,7 @@ type world struct {
 	state   leader.State
 	voters  []ft.HostID
 	unheard []ft.HostID // the leader has only what they have told all hosts
+	program bool        // the hosts have a promotion program
 	facts   roster.Facts
 }
 
@@ -94,7 +95,11 @@ func (w *world) released() (ft.Status, ft.View) {
 	s.Failover = &ft.FailoverTerms{Mode: "confirm", LostAfterS: 9, PromoteAfterS: 20, Voters: w.voters}
 	s.CountOthers(&v)
 	for i := range s.Pairs {
-		s.Pairs[i].Protection = &v.ProtectedPair(s.Pairs[i].Name).Protection
+		if p := &s.Pairs[i]; p.Mechanism.OneGuest() {
+			p.Protection = &v.ProtectedPair(p.Name).Protection
+		} else {
+			p.Promotes = w.program
+		}
 	}
 	return s, v
 }
@@ -167,7 +172,7 @@ func TestAProtectedGuest(t *testing.T) {
 				latch(own, replica)
 				w.members["b"] = ft.Member{State: ft.StateDead}
 			},
-			want: "running degraded lost", why: "the agent of b does not answer, but its replica still hears the guest", keys: "host/b/dead!",
+			want: "running degraded lost on b: systemctl restart ftagent", why: "the agent of b does not answer, but its replica still hears the guest", keys: "host/b/dead!",
 		},
 		{
 			name: "its agent was stopped", change: func(w *world, _, _ *ft.Guest) { w.members["b"] = ft.Member{State: ft.StateDead, Left: true} },
@@ -183,15 +188,27 @@ func TestAProtectedGuest(t *testing.T) {
 		},
 		{
 			name: "its owner has shut it off", change: func(_ *world, own, _ *ft.Guest) { stopped(own, ft.StopShutOff) },
-			want: "off protected", why: "it was shut off on b",
+			want: "off inactive", why: "it was shut off on b",
 		},
 		{
 			name: "its owner has saved it", change: func(_ *world, own, replica *ft.Guest) { standalone(own, replica); stopped(own, ft.StopSaved) },
-			want: "off suspended", why: "it was saved on b",
+			want: "off inactive", why: "it was saved on b",
+		},
+		{
+			name: "its owner has paused it", change: func(_ *world, own, _ *ft.Guest) { own.State, own.Stopped = ft.GuestPaused, ft.StopPaused },
+			want: "paused inactive", why: "it was paused on b",
+		},
+		{
+			name: "an image was changed while it is off", change: func(_ *world, own, replica *ft.Guest) {
+				standalone(own, replica)
+				stopped(own, ft.StopShutOff)
+				own.Pair.Replication.Suspended = &ft.Suspension{Why: "/srv/web.img was changed while it was off"}
+			},
+			want: "off inactive on b: virsh start web", why: "its replica is outdated: /srv/web.img was changed",
 		},
 		{
 			name: "it was off when its host died", change: func(w *world, own, _ *ft.Guest) { stopped(own, ft.StopShutOff); w.kill("b") },
-			want: "off protected", why: "it was shut off on b", keys: "host/b/dead!",
+			want: "off inactive", why: "it was shut off on b", keys: "host/b/dead!",
 		},
 		{
 			name: "it has crashed", change: func(_ *world, own, _ *ft.Guest) { stopped(own, ft.StopCrashed) },
@@ -211,7 +228,7 @@ func TestAProtectedGuest(t *testing.T) {
 		},
 		{
 			name: "it was off before the power cut", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopShutOff) },
-			want: "off protected", why: "it was shut off on b",
+			want: "off inactive", why: "it was shut off on b",
 		},
 		{
 			name: "it waits to start with its host", change: func(w *world, own, _ *ft.Guest) { w.forgotten(own, ft.StopShutOff); own.Due = true },
@@ -249,7 +266,7 @@ func TestAProtectedGuest(t *testing.T) {
 		},
 		{
 			name: "its host is the only voter", change: func(w *world, _, _ *ft.Guest) { w.voters = []ft.HostID{"b"} },
-			want: "running degraded no-quorum", why: "without b the voters would be no majority", keys: "pair/web/degraded",
+			want: "running degraded no-quorum ftctl doctor", why: "without b the voters would be no majority", keys: "pair/web/degraded",
 		},
 	}
 	for _, tt := range tests {
@@ -357,7 +374,7 @@ func TestADeadRackIsOneMessage(t *testing.T) {
 	if len(all) != 1 || all[0].Severity != ft.SeverityCritical || causes(s) != "host/a/dead!" || len(roster.OtherAlarms(s, all)) > 0 {
 		t.Fatalf("got %+v, and the conditions %s", all, causes(s))
 	}
-	for _, want := range []string{"rack r1 is dead (a, b); down: ", ": ftctl failover --all rack=r1; down, without protection: build; running without a replica: mail"} {
+	for _, want := range []string{"rack r1 is dead (a, b); down: ", ": ftctl failover --all rack=r1; down, without protection: build; ", "; running without a replica: mail; "} {
 		if got := all[0].String(); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q in it", got, want)
 		}

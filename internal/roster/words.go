@@ -23,15 +23,14 @@ func (b *builder) help(g *ft.GuestLine, unique bool) ft.Command {
 	switch w := WordOf(g); {
 	case w == Unprotected && unique: // otherwise it must be renamed first
 		return ft.Command{Line: command("ftctl protect", name, "")}
-	case w != Degraded || p == nil || g.Recovery != "":
-	case p.Status == ft.PairUnprotected && p.Mechanism.OneGuest():
+	case w == Degraded && p != nil && lacksReplica(p) && g.Recovery == "":
 		return ft.Command{Line: command("ftctl protect", name, "")}
-	case p.Status == ft.PairNonCompliant && p.Short != nil && p.Short.Shared != "":
-		return ft.Command{Line: "ftctl rebalance"}
-	case p.Status == ft.PairNonCompliant:
-		return ft.Command{Line: "ftctl rebalance --repair-rules"}
 	}
 	return ft.Command{}
+}
+
+func lacksReplica(p *ft.PairLine) bool {
+	return p.Status == ft.PairUnprotected && p.Mechanism.OneGuest()
 }
 
 // failoverFlags returns the flags with which ftctl failover brings a guest back, and whether it does.
@@ -117,6 +116,9 @@ func Outlook(c ft.Comeback, guests int) string {
 		says = it + " can be started only from an outdated replica, which loses writes"
 	case ft.RecoveryBlocked:
 		says = it + " cannot be started elsewhere now"
+	case ft.RecoveryManual:
+		says = fmt.Sprintf("ftagent has no promotion program for %s: unless %s application has done so, make sure that the primary is off "+
+			"and promote the secondary yourself, then ftctl pair set", them, its)
 	case ft.RecoveryNone:
 		says = fmt.Sprintf("%s can come back only with %s host", it, its)
 	case ft.RecoveryResync:
@@ -140,12 +142,14 @@ func joined(a, separator, b string) string {
 // Verdict says in a few words whether a guest is safe.
 func Verdict(g *ft.GuestLine) string {
 	switch w := WordOf(g); w {
-	case Down, Off:
+	case Down, Paused, Off:
 		return "is " + string(w)
 	case Unknown:
 		return "may be down"
 	case Protected:
-		return "runs, and is protected"
+		return joined("runs, and is protected", ", but ", g.Reason)
+	case StandbyOnly:
+		return "runs and has a secondary, but ftagent would not promote that"
 	case Degraded:
 		return "runs, but its protection is degraded"
 	case Syncing:
@@ -173,3 +177,9 @@ func Replica(g *ft.GuestLine) string {
 	}
 	return ""
 }
+
+// SeePromotion says where to learn how a pair gets a promotion program.
+const SeePromotion = `for a program that does so, see "Replicated pairs" in man 7 ftagent`
+
+// UnlessPromoted is all that ftagent knows of a replicated pair without a promotion program that loses its primary.
+const UnlessPromoted = "unless the application, or you, promote the secondary"

@@ -34,7 +34,7 @@ type Checkup struct {
 	TLS        bool          `json:"tls"`  // [tls] is set
 	Level      ft.Level      `json:"level"`
 	// Settings is a digest of the settings that must be the same on all voters: policy, auto, failover,
-	// fence, rules.
+	// fence, rules, notify, verify, and what the leader uses of protect.
 	Settings        string     `json:"settings"`
 	SharedPaths     []string   `json:"shared_paths,omitempty"`
 	Files           []FileFact `json:"files,omitempty"`   // keys and certificates

@@ -118,7 +118,7 @@ func (p *Page) worst(bad []ft.PairLine) {
 // Urgency returns how much is at stake for a pair: the lowest is the most urgent.
 func Urgency(l ft.PairLine) int {
 	switch {
-	case l.Stopped == ft.ServiceOff:
+	case l.Stopped.Rests():
 		return 6
 	case l.Lost == ft.LostBoth, l.Stopped == ft.ServiceDown:
 		return 0

@@ -12,6 +12,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
 	"ftagent/internal/planner"
+	"ftagent/internal/roster"
 )
 
 // Drill prints the consequences of losing some fault domains.
@@ -43,7 +44,7 @@ func (p *Page) Drill(v *planner.DrillResult, f *ft.FailoverTerms) {
 	} else {
 		p.Parf(4, "%s", p.service(v, "NO SERVICE IS LOST"))
 	}
-	p.Parf(4, "%s over to the secondary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair goes", "pairs go"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
+	p.Parf(4, "%s the primary, %s the secondary, %s not touched", phrase.CountOf(s.LosePrimary, "pair loses", "pairs lose"), phrase.CountOf(s.LoseSecondary, "loses", "lose"), is(s.Unharmed, "pair"))
 	p.afterwards(v.Outage, f)
 	p.starts(v.Starts)
 	if s.Unclear > 0 {
@@ -61,6 +62,8 @@ func (p *Page) service(v *planner.DrillResult, well string) string {
 	switch o := v.Outage; {
 	case v.Stranded() > 0 || len(v.Groups) > 0:
 		return p.paint(styleLoud, "SERVICE IS LOST")
+	case o != nil && o.Wait > 0:
+		return p.paint(styleWarn, "SERVICE MAY BE LOST")
 	case o != nil && o.Unpaired != nil && *o.Unpaired > 0:
 		return p.paint(styleWarn, "ONLY GUESTS IN NO PAIR ARE LOST")
 	}
@@ -152,7 +155,21 @@ func (p *Page) Survey(v *planner.Survey) {
 		p.Linef("no fault domains: no host has a label of level %v or wider", v.Level)
 		return
 	}
-	p.nPlusOne(v.By, v.NPlusOne, "may fail: every pair keeps running and can be protected again", v.Why)
+	manual, unpaired := false, false
+	for i := range v.Drills {
+		if o := v.Drills[i].Outage; o != nil {
+			manual, unpaired = manual || o.Wait > 0, unpaired || o.Unpaired != nil && *o.Unpaired > 0
+		}
+	}
+	if v.NPlusOne && manual {
+		p.Parf(4, "N+1 BY %s: %s: every pair keeps a half and can be protected again, but replicated pairs without a promotion program stay down %s",
+			strings.ToUpper(strings.Join(v.By, " AND ")), p.paint(styleWarn, "IN PART"), roster.UnlessPromoted)
+	} else {
+		p.nPlusOne(v.By, v.NPlusOne, "may fail: every pair keeps running and can be protected again", v.Why)
+	}
+	if unpaired {
+		p.Parf(8, "    guests in no pair stay down with their hosts: ftctl guests --only at-risk")
+	}
 	p.missing(", enough for each alone", v.MissingOn, v.Missing)
 	p.Parf(4, "WORST %s   ASSUMED %s", v.Worst, v.Assumed)
 	p.Linef("")
@@ -178,7 +195,7 @@ func (p *Page) Survey(v *planner.Survey) {
 	}
 	g.end()
 	if hidden > 0 {
-		p.Parf(4, "and %s whose loss does no harm: -o wide lists all", phrase.Count(hidden, "more domain"))
+		p.Parf(4, "and %s whose loss is no worse: -o wide lists all", phrase.Count(hidden, "more domain"))
 	}
 }
 

@@ -32,7 +32,7 @@ func wordStyle(w roster.Word, warn bool) style {
 		return styleLoud
 	case roster.Protected:
 		return styleGood
-	case roster.Off, roster.Ignored:
+	case roster.Paused, roster.Off, roster.Ignored:
 		return ""
 	case roster.Unprotected:
 		return some(styleWarn, one(warn))
@@ -80,32 +80,57 @@ func (p *Page) pasted(c ft.Command) string {
 // Guests prints some guests of a status, and which of them would be lost with their hosts.
 func (p *Page) Guests(s *ft.Status, chosen []ft.GuestLine) {
 	p.guestCount(s.GuestCount)
-	p.incidents(roster.Incidents(s))
+	incidents := roster.Incidents(s)
+	p.incidents(incidents)
 	p.Linef("")
 	if len(chosen) == 0 {
 		p.Linef("no guests to list")
 	} else {
 		p.guestTable(chosen, s.GuestCount.Warn)
 	}
-	var risk []string
-	unprotected := false
-	for i := range chosen {
-		if g := &chosen[i]; roster.AtRisk(g) {
-			risk, unprotected = append(risk, g.Name), unprotected || roster.WordOf(g) == roster.Unprotected
-		}
-	}
-	if len(risk) > 0 {
+	steps, more := first(p, roster.Steps(chosen, incidents), causesMax)
+	for _, part := range steps {
 		p.Linef("")
-		p.Parf(9, "%s  %s: %s", p.paint(styleWarn, "AT RISK"),
-			phrase.CountOf(len(risk), "guest would stay down if its host died now", "guests would stay down if their host died now"), phrase.SomeOf(risk))
+		p.Parf(4, "%s", part)
+		p.command(4, part.Help)
 	}
-	if unprotected {
-		p.command(9, ft.Command{Line: "ftctl protect --all"})
-	}
+	p.more(more, "step")
+	p.risks(chosen)
 	if why := roster.Incomplete(s.GuestCount); why != "" {
 		p.Linef("")
 		p.Parf(0, "this list may be incomplete: %s", why)
 	}
+}
+
+// risks names the guests that would not come back by themselves if their host died now.
+func (p *Page) risks(all []ft.GuestLine) {
+	var lost, manual, confirm []string
+	protect := ft.Command{}
+	for i := range all {
+		switch g := &all[i]; {
+		case g.IfLost.Fate == ft.FateManual:
+			manual = append(manual, g.Name)
+		case roster.AtRisk(g):
+			if lost = append(lost, g.Name); roster.WordOf(g) == roster.Unprotected {
+				protect.Line = "ftctl protect --all"
+			}
+		case g.IfLost.Confirm:
+			confirm = append(confirm, g.Name)
+		}
+	}
+	say := func(label string, names []string, one, many, then string) {
+		if len(names) > 0 {
+			p.Linef("")
+			p.Parf(9, "%s  %s%s: %s", p.paint(styleWarn, label), phrase.CountOf(len(names), one, many), then, phrase.SomeOf(names))
+		}
+	}
+	say("AT RISK", lost, "guest would stay down if its host died now", "guests would stay down if their host died now", "")
+	p.command(9, protect)
+	say("AT RISK", manual, "guest", "guests", " would stay down "+roster.UnlessPromoted)
+	if len(manual) > 0 {
+		p.Parf(9, "         %s", roster.SeePromotion)
+	}
+	say("CONFIRM", confirm, "guest", "guests", " would come back only when you type ftctl failover")
 }
 
 func (p *Page) guestTable(all []ft.GuestLine, warn bool) {

@@ -7,6 +7,7 @@ import (
 
 	"ftagent/internal/ft"
 	"ftagent/internal/phrase"
+	"ftagent/internal/roster"
 )
 
 // worstLoss prints which fault domain's loss would be worst.
@@ -45,7 +46,7 @@ func (p *Page) outage(o *ft.Outage, f *ft.FailoverTerms) []string {
 			promoted, are = "is promoted when its host has been switched off", "are promoted when their hosts have been switched off"
 		}
 		add(o.Promote, "replicated pair "+promoted, "replicated pairs "+are)
-		add(o.Wait, "replicated pair waits for you", "replicated pairs wait for you")
+		add(o.Wait, "replicated pair stays down "+roster.UnlessPromoted, "replicated pairs stay down "+roster.UnlessPromoted)
 	}
 	add(o.Down, "pair has no half elsewhere and stays down", "pairs have no half elsewhere and stay down")
 	if o.Unpaired != nil {

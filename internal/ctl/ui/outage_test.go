@@ -38,7 +38,7 @@ func TestWhatHappensToEachKind(t *testing.T) {
 	got := (&Page{}).outage(&o, &ft.FailoverTerms{Mode: "auto", Fence: true})
 	want := []string{
 		"41 mirrored guests start again after about 40s", "6 COLO guests continue after about 5s",
-		"1 replicated pair is promoted when its host has been switched off", "2 replicated pairs wait for you",
+		"1 replicated pair is promoted when its host has been switched off", "2 replicated pairs stay down unless the application, or you, promote the secondary",
 		"3 pairs have no half elsewhere and stay down", "1 guest is in no pair and stays down",
 	}
 	if diff := cmp.Diff(got, want); diff != "" {

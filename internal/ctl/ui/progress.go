@@ -71,7 +71,7 @@ func (s *step) order(o ft.OrderStatus) {
 	case ft.OrderChecking:
 		s.text = "checking"
 	case ft.OrderMigrating:
-		s.percent, s.live = int(100*o.Progress.Fraction()), o.Progress
+		s.percent, s.live = o.Percent(), o.Progress
 		s.text = because(fmt.Sprintf("migrating %d %%", s.percent), "", o.Detail)
 		s.syncing = because(fmt.Sprintf("syncing %d %%", s.percent), "", o.Detail)
 	case ft.OrderDone:

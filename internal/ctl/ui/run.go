@@ -232,8 +232,8 @@ func (p *Page) Migrations(v wire.RunView) {
 	g.spares("GUEST", "TRY")
 	for _, m := range all {
 		sent, left, rate := "-", "-", "-"
-		if m.Progress.TotalBytes > 0 {
-			sent, left = fmt.Sprintf("%d %%", int(100*m.Progress.Fraction())), bytesOf(m.Progress.RemainingBytes)
+		if m.Progress.TotalBytes > 0 && m.Percent != nil {
+			sent, left = fmt.Sprintf("%d %%", *m.Percent), bytesOf(m.Progress.RemainingBytes)
 		}
 		if m.Progress.BytesPerSecond > 0 {
 			rate = bytesOf(m.Progress.BytesPerSecond) + "/s"

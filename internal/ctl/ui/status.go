@@ -293,13 +293,14 @@ func Troubles(s ft.Status) []string {
 			out = append(out, line)
 		}
 	}
-	incidents, said := roster.Incidents(&s), map[string]bool{}
+	incidents := roster.Incidents(&s)
+	said := roster.PairsIn(incidents)
 	for _, in := range incidents {
 		add(in.Severity == ft.SeverityCritical, in.String())
 	}
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		said[g.Pair] = g.Cause != "" || g.State == ft.ServiceDown || g.State == ft.ServiceOff
+		said[g.Pair] = said[g.Pair] || g.State.Rests()
 		if roster.WordOf(g) == roster.Degraded && g.IfLost.Fate == ft.FateNoQuorum && !said[g.Pair] {
 			add(false, fmt.Sprintf("%s degraded: %s", g.Name, g.Reason))
 		}

@@ -124,7 +124,7 @@ func (p *Primary) endMirrors(ctx context.Context, l protect.Link) error {
 
 // awaitResync waits until the disks are copied.
 func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protect.Target) error {
-	s := protect.Stall{After: protect.StallAfter}
+	pass, s := t.BeginPass(protect.Copied), protect.Stall{After: protect.StallAfter}
 	if old.Protects() { // an old secondary that hangs delays the resync: allow time to detect that first
 		s.After = max(s.After, t.Settings.CheckpointDelay+t.Settings.HangAfter+protect.StallAfter/2)
 	}
@@ -143,7 +143,7 @@ func (t *job) awaitResync(ctx context.Context, next *protect.Target, old *protec
 		if !ready && s.Stalled(clock.Now(ctx), copied.Fraction()) {
 			return protect.Refuse(ft.RefusedStalled, "the resync to %s has made no progress for %v", next.Host, s.After)
 		}
-		t.ReportResync(copied, "the disk is copied to "+string(next.Host))
+		pass.Report(clock.Now(ctx), copied, "the disk is copied to "+string(next.Host))
 		if why := t.Cancelled(); why != nil {
 			return why
 		}

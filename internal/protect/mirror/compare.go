@@ -72,14 +72,14 @@ func (t *replacement) differ(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var meter protect.Meter
+	pass := t.BeginPass(protect.Compared)
 	return t.p.Compare(ctx, t.Definition.Guest().Disks, t.generation, Comparison{
 		Here: Exports{Address: here.Address, TLS: e.Agent, Name: string(e.Host)}, Port: here.Ports.NBD, Peers: []string{me}, Part: comparePart,
 		There: func(ctx context.Context, disk int, offset, length int64) ([]byte, error) {
 			return e.Sums(ctx, t.host, wire.DigestRequest{SecondaryRef: t.Ref(t.generation), Disk: disk, Offset: offset, Length: length})
 		},
 		Tell: func(p ft.Progress) error {
-			t.ReportResync(meter.Measure(clock.Now(ctx), p), "the disk is compared with that of "+string(t.host))
+			pass.Report(clock.Now(ctx), p, "the disk is compared with that of "+string(t.host))
 			if why := t.Cancelled(); why != nil {
 				return why
 			}

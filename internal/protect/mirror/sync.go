@@ -168,8 +168,7 @@ func (t *replacement) create(ctx context.Context) (wire.Endpoint, error) {
 
 // awaitResync waits until the disks are sent.
 func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) error {
-	var meter protect.Meter
-	pace := newPace(t.Settings.Bandwidth)
+	pass, pace := t.BeginPass(protect.Copied), newPace(t.Settings.Bandwidth)
 	for stall := (protect.Stall{After: protect.StallAfter}); ; {
 		var sent ft.Progress
 		complete := false
@@ -180,7 +179,7 @@ func (t *replacement) awaitResync(ctx context.Context, disks []ft.DiskSpec) erro
 		if err = cmp.Or(t.checkReplicas(ctx), err); err != nil { // the relay knows why a job has failed
 			return err
 		}
-		t.ReportResync(meter.Measure(clock.Now(ctx), sent), "the disk is copied to "+string(t.host))
+		pass.Report(clock.Now(ctx), sent, "the disk is copied to "+string(t.host))
 		switch why := t.Cancelled(); {
 		case why != nil:
 			return why
