@@ -59,7 +59,9 @@ func TestPairSetAndUnset(t *testing.T) {
 		if p, s := c.markOf("a", "db-1"), c.markOf("d", "db-2"); p != nil || s != nil {
 			t.Errorf("metadata %+v and %+v, want none", p, s)
 		}
-		c.settledWith("b", func(s ft.Status) bool { return len(s.Pairs) == 6 })
+		if s, err := at.Status(t.Context()); err != nil || len(s.Pairs) != 6 {
+			t.Errorf("right afterwards the status has %d pairs (%v), want the other 6", len(s.Pairs), err)
+		}
 		wantFault(t, "unset again", at.UnsetPair(t.Context(), "db"), ft.FaultInput, `no pair "db"`)
 	})
 }

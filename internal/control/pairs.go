@@ -95,9 +95,25 @@ func noOtherHalf(v *ft.View, record ft.ServeRecord, pair string, uuids ...string
 // awaitPair waits until both hosts have reported their half of a new pair. Otherwise an UnsetPair right after it could find
 // only one half, and leave the other one its metadata.
 func (l *Controller) awaitPair(ctx context.Context, p wire.PairSet) {
+	l.awaitReports(ctx, func(v *ft.View) bool {
+		return isHalf(v, p.Name, p.Primary, ft.RolePrimary) && isHalf(v, p.Name, p.Secondary, ft.RoleSecondary)
+	})
+}
+
+// awaitUnset waits until the hosts have reported that these guests are no halves of a pair, so that the next status agrees.
+func (l *Controller) awaitUnset(ctx context.Context, pair string, halves []ft.Half) {
+	l.awaitReports(ctx, func(v *ft.View) bool {
+		return !slices.ContainsFunc(halves, func(h ft.Half) bool {
+			return isHalf(v, pair, h, ft.RolePrimary) || isHalf(v, pair, h, ft.RoleSecondary)
+		})
+	})
+}
+
+// awaitReports waits until the view shows a change that has been made, but not for long.
+func (l *Controller) awaitReports(ctx context.Context, shown func(*ft.View) bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportedWithin)
 	defer cancel()
-	for v := l.View(); !isHalf(&v, p.Name, p.Primary, ft.RolePrimary) || !isHalf(&v, p.Name, p.Secondary, ft.RoleSecondary); v = l.View() {
+	for v := l.View(); !shown(&v); v = l.View() {
 		select {
 		case <-ctx.Done():
 			return
@@ -187,6 +203,9 @@ func (b API) UnsetPair(ctx context.Context, name string) error {
 	}
 	if err == nil && !over && slices.ContainsFunc(v.Hosts, func(h ft.HostView) bool { return !h.Known }) {
 		err = l.forgetPair(ctx, name)
+	}
+	if err == nil {
+		l.awaitUnset(ctx, name, halves)
 	}
 	return err
 }
