@@ -291,23 +291,29 @@ func (s *Sim) whereHalves(g *guest) (text string) {
 // promoter returns what promotes the secondaries of a host. A broken one has a libvirt that confirms each secondary as
 // the requested one.
 func (b Mutants) promoter(a *agent, r wire.SecondaryRef) *mirror.Replicas {
-	if !b.Generation && b.Without != TakeoverNeedsInSync {
+	var lie func(*ft.Replication)
+	switch {
+	case b.Generation, b.Without == TakeoverNeedsInSync:
+		lie = func(m *ft.Replication) { m.Generation, m.Outdated = r.Generation, false }
+	case b.Without == LateInSyncRefused: // it only follows the number that the broken leader has given it
+		lie = func(m *ft.Replication) { m.Generation = r.Generation }
+	case b.Without == OrderNamesGeneration:
+		lie = func(m *ft.Replication) { m.Generation, m.State = r.Generation, ft.ProtectionProtected }
+	default:
 		return a.halves
 	}
-	return a.newHalves(forgetful{libvirt{a.kvm, a}, r.Generation})
+	return a.newHalves(forgetful{libvirt{a.kvm, a}, lie})
 }
 
 type forgetful struct {
 	libvirt
-	generation int
+	lie func(*ft.Replication)
 }
 
 func (f forgetful) Guest(ctx context.Context, uuid string) (ft.Guest, error) {
 	g, err := f.libvirt.Guest(ctx, uuid)
 	if err == nil && g.Pair.Role == ft.RoleSecondary {
-		meta, m := *g.Pair, *g.Pair.Replication
-		m.Outdated, m.Generation, meta.Replication = false, f.generation, &m
-		g.Pair = &meta
+		g = remarked(g, f.lie)
 	}
 	return g, err
 }

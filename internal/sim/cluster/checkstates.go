@@ -22,6 +22,12 @@ func (s *Sim) checkWrite(h *qemusim.Host, was, is *ft.PairMark) {
 	if from, to := was.State(), is.State(); !is.Mechanism.CanBecome(from, to) {
 		s.fail(checkTransition, "%s takes its half of %s (%v) from %v to %v", h.Name, is.Name, is.Mechanism, from, to)
 	}
+	switch {
+	case isReplica(is) && !isReplica(was) && s.now > 0:
+		s.script.reaches(momentInSync)
+	case was.AwaitsRelay() && is.Role == ft.RolePrimary && is.Replication.Latched:
+		s.script.reaches(momentConverted)
+	}
 }
 
 // checkAgreement is called when everything has settled. If the leader calls a guest protected, then by the true ledger, metadata

@@ -117,6 +117,7 @@ func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.S
 	for _, a := range actions {
 		if a.Propose != nil && a.Propose.Kind == ledger.EntryFailover {
 			s.checkFailover(l, a.Propose.Failover)
+			s.script.reaches(momentFailover)
 		}
 	}
 	s.fig.Steps++

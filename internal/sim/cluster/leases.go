@@ -77,7 +77,11 @@ func (a *agent) confirm(ask confirmation) confirmation {
 // leaseHost implements lease.Host, and tells the checks what the keeper does.
 type leaseHost struct{ a *agent }
 
-func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error)  { return h.a.kvm.Guests(ctx) }
+func (h leaseHost) Guests(ctx context.Context) ([]ft.Guest, error) {
+	all, err := h.a.kvm.Guests(ctx)
+	return h.a.s.o.Mutants.Without.leased(all), err
+}
+
 func (h leaseHost) Health(uuid string) (ft.ReplicationHealth, bool) { return h.a.watch.Health(uuid) }
 
 func (h leaseHost) Pause(ctx context.Context, uuid string) error {

@@ -200,7 +200,7 @@ func orderFirst(run *ft.Run, v ft.View, acts []leader.Action) (out []leader.Acti
 func (b Mutants) stepFailover(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	switch {
 	case b.Generation:
-		v = ungenerated(v, st.Ledger)
+		v = ungenerated(v, st.Ledger, true)
 	case b.Shared:
 		v = unshared(v)
 	}
@@ -248,8 +248,8 @@ func (b Mutants) settings(s leader.Settings) leader.Settings {
 	return s
 }
 
-// ungenerated makes all secondaries look as if none were outdated or of an earlier generation.
-func ungenerated(v ft.View, l ledger.Ledger) ft.View {
+// ungenerated makes all secondaries look as if the ledger had not outdated them. With forget, neither have their hosts.
+func ungenerated(v ft.View, l ledger.Ledger, forget bool) ft.View {
 	v.Hosts = slices.Clone(v.Hosts)
 	for i := range v.Hosts {
 		guests := slices.Clone(v.Hosts[i].Guests)
@@ -257,9 +257,9 @@ func ungenerated(v ft.View, l ledger.Ledger) ft.View {
 			if g.Pair == nil || g.Pair.Replication == nil || g.Pair.Role != ft.RoleSecondary {
 				continue
 			}
-			m, c := *g.Pair, *g.Pair.Replication
-			c.Outdated, c.Generation = false, max(c.Generation, l.ServeRecord(m.Name).Generation+1)
-			m.Replication, guests[k].Pair = &c, &m
+			guests[k] = remarked(g, func(m *ft.Replication) {
+				m.Outdated, m.Generation = m.Outdated && !forget, max(m.Generation, l.ServeRecord(g.Pair.Name).Generation+1)
+			})
 		}
 		v.Hosts[i].Guests = guests
 	}
@@ -273,8 +273,7 @@ func unshared(v ft.View) ft.View {
 		guests := slices.Clone(v.Hosts[i].Guests)
 		for k, g := range guests {
 			if g.Pair != nil && g.Pair.Replication != nil {
-				m, c := *g.Pair, *g.Pair.Replication
-				c.Shared, m.Replication, guests[k].Pair = nil, &c, &m
+				guests[k] = remarked(g, func(m *ft.Replication) { m.Shared = nil })
 			}
 		}
 		v.Hosts[i].Guests = guests

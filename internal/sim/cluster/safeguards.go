@@ -14,6 +14,7 @@ import (
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
 	"ftagent/internal/wire"
 )
 
@@ -27,6 +28,9 @@ const (
 	AnswerNamesGeneration Safeguard = "answer-names-generation"
 	NoAloneAfterTakeover  Safeguard = "no-alone-after-takeover"
 	TakeoverNeedsInSync   Safeguard = "takeover-needs-in-sync"
+	OrderNamesGeneration  Safeguard = "order-names-generation"
+	LateInSyncRefused     Safeguard = "late-in-sync-refused"
+	SealBeforeStart       Safeguard = "seal-before-start"
 	NoResignAfterSeal     Safeguard = "no-resign-after-seal"
 	NoSealAfterResign     Safeguard = "no-seal-after-resign"
 	NoSecondExport        Safeguard = "no-second-export"
@@ -39,6 +43,8 @@ const (
 	WaitForWatchdog       Safeguard = "wait-for-watchdog"
 	BeatBeforeShut        Safeguard = "beat-before-shut"
 	ShutBeforeLatched     Safeguard = "shut-before-latched"
+	NewLeaseOnceShut      Safeguard = "new-lease-once-shut"
+	OldLeaseUntilLatched  Safeguard = "old-lease-until-latched"
 	WriteToEveryCopy      Safeguard = "write-to-every-copy"
 	LeaseFromEveryCopy    Safeguard = "lease-from-every-copy"
 	KernelIsSilent        Safeguard = "kernel-is-silent"
@@ -46,7 +52,7 @@ const (
 
 // flaws returns what the relays lack.
 func (g Safeguard) flaws() qemusim.Flaws {
-	return qemusim.Flaws{FailsOpen: g == Latch, AnyReplica: g == WriteToEveryCopy}
+	return qemusim.Flaws{FailsOpen: g == Latch, AnyReplica: g == WriteToEveryCopy, Unsealed: g == SealBeforeStart}
 }
 
 // relayOf returns a host's relay as its agent sees it.
@@ -156,12 +162,30 @@ func (g Safeguard) afterBoot(h *host) {
 	}
 }
 
-// promoting returns the context of a promotion.
-func (g Safeguard) promoting(ctx context.Context, t clock.Clock) context.Context {
-	if g != WaitForLease {
-		return ctx
+// leased returns a host's guests as its lease keeper sees them.
+func (g Safeguard) leased(all []ft.Guest) []ft.Guest {
+	for i, o := range all {
+		if g == NewLeaseOnceShut && o.Pair != nil && o.Pair.Replication != nil {
+			all[i] = remarked(o, func(m *ft.Replication) { m.Latched = false })
+		}
 	}
-	return clock.With(ctx, impatient{t})
+	return all
+}
+
+// remarked returns a half with other metadata.
+func remarked(g ft.Guest, change func(*ft.Replication)) ft.Guest {
+	g.Pair = new(*g.Pair)
+	g.Pair.Replication = new(*g.Pair.Replication)
+	change(g.Pair.Replication)
+	return g
+}
+
+// promoting returns the context for the promotion of a half, which may be nil.
+func (g Safeguard) promoting(ctx context.Context, x *half) context.Context {
+	if g == WaitForLease || g == OldLeaseUntilLatched && x != nil && !x.metadata().Replication.Latched {
+		return clock.With(ctx, impatient{vtime.ThreadOf(ctx)})
+	}
+	return ctx
 }
 
 // impatient is a clock by which no long wait takes time.
@@ -178,7 +202,9 @@ func (c impatient) Wait(ctx context.Context, d time.Duration, ready func() bool)
 func (g Safeguard) step(now time.Time, st leader.State, v ft.View) (leader.State, []leader.Action) {
 	switch g {
 	case TakeoverNeedsInSync:
-		v = ungenerated(v, st.Ledger)
+		v = ungenerated(v, st.Ledger, true)
+	case LateInSyncRefused:
+		v = ungenerated(v, st.Ledger, false)
 	case NoAbortOnSilence:
 		st.Ledger = uncopied(st.Ledger)
 	case WaitForWatchdog:

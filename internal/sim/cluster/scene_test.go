@@ -40,6 +40,7 @@ import (
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there
 //	on promotion crash leader         when the first secondary is about to serve; script.go has the other moments
+//	on promotion +2s heal             so long after it
 //	at 50s voters h000 h002 h004      who is to vote
 //	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
 //	at 60s expect voters h000 h002 h004
@@ -52,6 +53,8 @@ type scene struct {
 	acts  []sceneAct
 	on    map[string][]sceneAct // by moment
 }
+
+var moments = []string{momentPermission, momentPromotion, momentLatch, momentInSync, momentFailover, momentConverted, momentArrival, momentResume}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -115,8 +118,12 @@ func (sc *scene) take(n int, f []string) (err error) {
 			a.latest, err = time.ParseDuration(cmp.Or(last, first))
 		}
 		sc.acts = append(sc.acts, a)
-	case f[0] == "on" && len(f) > 2 && slices.Contains([]string{momentPermission, momentPromotion, momentLatch, momentArrival, momentResume}, f[1]):
-		sc.on[f[1]] = append(sc.on[f[1]], sceneAct{line: n, say: f[2:]})
+	case f[0] == "on" && len(f) > 2 && slices.Contains(moments, f[1]):
+		a := sceneAct{line: n, say: f[2:]}
+		if d, no := time.ParseDuration(f[2]); no == nil && len(f) > 3 {
+			a.at, a.latest, a.say = d, d, f[3:]
+		}
+		sc.on[f[1]] = append(sc.on[f[1]], a)
 	default:
 		return fmt.Errorf("not understood")
 	}

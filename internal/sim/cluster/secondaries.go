@@ -7,7 +7,6 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/lease"
 	"ftagent/internal/protect"
-	"ftagent/internal/sim/vtime"
 	"ftagent/internal/wire"
 )
 
@@ -129,7 +128,7 @@ func (b *agent) promote(peer *host, r wire.SecondaryRef, reply func(struct{}, er
 		if err == nil {
 			b.s.script.reaches(momentPermission)
 			b.s.strikePromotion(b)
-			err = b.s.o.Mutants.promoter(b, r).Promote(b.s.o.Mutants.Without.promoting(ctx, vtime.ThreadOf(ctx)), r, granted)
+			err = b.s.o.Mutants.promoter(b, r).Promote(b.s.o.Mutants.Without.promoting(ctx, b.half(r.UUID)), r, granted)
 		}
 		b.kick()
 		reply(struct{}{}, err)

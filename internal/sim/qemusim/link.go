@@ -70,9 +70,14 @@ func (l *link) open(disk string) bool {
 	return !l.remote.ended() && l.remote.offers(l.connections[disk].serial)
 }
 
+// open is link.open with the relay's flaws.
+func (r *Relay) open(l *link, disk string) bool {
+	return l.open(disk) || r.Flaws.Unsealed && l.remote.ended() && l.remote.crashed == ""
+}
+
 // hears reports whether the replica would answer a beat.
 func (r *Relay) hears(l *link) bool {
-	return !r.down && l.GetsBeats() && l.open(relay.BeatsDisk) && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
+	return !r.down && l.GetsBeats() && r.open(l, relay.BeatsDisk) && !l.remote.Deaf() && r.h.w.replicates(r.h, l.remote.host)
 }
 
 // takes reports whether it would confirm a write.
@@ -91,7 +96,7 @@ func (r *Relay) beat(l *link) {
 func (r *Relay) tend(g *attached, l *link) {
 	now := r.now()
 	for disk := range l.connections {
-		if l.Sends(disk) && !l.open(disk) && r.h.w.replicates(r.h, l.remote.host) {
+		if l.Sends(disk) && !r.open(l, disk) && r.h.w.replicates(r.h, l.remote.host) {
 			l.Replica = l.Disconnect(disk)
 		}
 	}

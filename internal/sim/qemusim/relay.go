@@ -40,6 +40,7 @@ type Relay struct {
 type Flaws struct {
 	FailsOpen  bool // it acknowledges writes that a latched replica has not confirmed
 	AnyReplica bool // one latched replica is enough for a write
+	Unsealed   bool // the exports of a replica stay open when its host starts the guest
 }
 
 // attached is a guest of the relay.
