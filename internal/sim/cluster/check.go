@@ -48,7 +48,7 @@ const (
 
 // ofData reports whether a check must hold whatever the clocks say.
 func (c Check) ofData() bool {
-	return slices.Contains([]Check{checkLacks, checkWriters, checkLeft, checkData, checkMemory, checkTransition, checkLedger, checkRaft, checkSpins}, c)
+	return slices.Contains([]Check{checkLacks, checkWriters, checkLeft, checkData, checkVerified, checkMemory, checkTransition, checkLedger, checkRaft, checkSpins}, c)
 }
 
 func (s *Sim) fail(c Check, format string, args ...any) {

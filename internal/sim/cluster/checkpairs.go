@@ -214,6 +214,18 @@ func (s *Sim) checkProtects(t *replacement) {
 	}
 }
 
+// noteFoundDone is called when an order has succeeded. It may have found its replica in place: a leader orders one again if it hears of
+// the last order's end before it hears from the replica's host.
+func (s *Sim) noteFoundDone(t *replacement) {
+	x, ot := t.a.half(t.c.o.GuestUUID()), s.truth.orders[t.c.o.ID]
+	if x == nil || ot == nil || ot.switched > 0 || !x.mirrored() {
+		return
+	}
+	if o := x.replica(); o != nil && o.at.name == t.c.o.Move.To && isReplica(o.metadata()) {
+		ot.switched, ot.at = 1, s.now
+	}
+}
+
 // served reports whether a half of a pair serves.
 func (s *Sim) served(g *guest) bool {
 	for _, x := range s.halves(g) {
@@ -230,6 +242,7 @@ func (s *Sim) hopeless(g *guest) bool {
 	for _, x := range s.halves(g) {
 		c := x.metadata().Replication
 		switch {
+		case x.stale():
 		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return false // somebody can start it
 		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():

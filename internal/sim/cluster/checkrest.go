@@ -49,7 +49,7 @@ func (s *Sim) open() (why []string) {
 		if v := l.View(); v.Unsettled != "" {
 			add("the view is not settled: %s", v.Unsettled)
 		}
-		why = append(why, s.unprotectedYet(l)...)
+		why = slices.Concat(why, s.unprotectedYet(l), s.unrepairedYet())
 		if voters := s.votersOpen(l); voters != "" {
 			add("%s", voters)
 		}

@@ -66,6 +66,8 @@ func (s *Sim) continues(x *half, from qemusim.Content) bool {
 	case x.procs.started == q && h.by != q && from.By() != q:
 		h.strays[q] = true
 		return false
+	case from == x.changed && from != qemusim.Content{}:
+		s.fig.count("(a guest went on from images that somebody had changed)")
 	case h.unsafe != "":
 		s.fig.count("(writes lost: " + h.unsafe + ")")
 	case x.failsOpen() && from.By() == q:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ftagent/internal/clock"
 	"ftagent/internal/ft"
 	"ftagent/internal/latch"
 	"ftagent/internal/lease"
@@ -25,6 +26,7 @@ func lifeFaults() []faultKind {
 		{"life: all hosts shut down in order", shutDownAll},
 		{countCycled, func(s *Sim) bool { return cycle(s, s.someMirrored()) }},
 		{countOwnDisk, func(s *Sim) bool { return failOwnDisk(s, s.someMirrored()) }},
+		{countDamaged, func(s *Sim) bool { return damage(s, s.someReplica()) }},
 	}
 }
 
@@ -45,7 +47,9 @@ func cycle(s *Sim, x *half) bool {
 	if x == nil || s.shape.wrongClocks || s.shape.upgradeAt > 0 || !s.virsh(x, "shutdown") {
 		return false
 	}
-	s.after(s.between(100*time.Millisecond, 15*time.Second), "owner starts", func() {
+	off := s.between(100*time.Millisecond, 25*time.Second)
+	s.changeLater(x.d.g, off)
+	s.after(off, "owner starts", func() {
 		if !s.calm && x.at.half(x.d.g.uuid) == x {
 			s.virsh(x, "start")
 		}
@@ -91,6 +95,7 @@ func shutDown(s *Sim, h *host) bool {
 				if q := x.qemu(); q != nil && q.Run == "running" && !x.deaf() {
 					s.others(x.d.g, h)
 					x.stopped, _ = ft.StopShutOff, h.kvm.Quit(context.Background(), x.d.g.uuid) // it runs
+					s.changeLater(x.d.g, 10*time.Second)
 				}
 			}
 			a.after(s.between(0, time.Second), "agent is stopped", func() { h.quit(h.powerOff) })
@@ -114,8 +119,11 @@ func (h *host) mirroredHalves() (all []*half) {
 	return all
 }
 
-// prepareShutdown notes which guests run, and has the guests of its replicas go on without them, as the agent does.
+// prepareShutdown notes which guests run, has the guests of its replicas go on without them, and notes the images, as the agent does.
 func (a *agent) prepareShutdown(ctx context.Context) {
+	if a.verifier != nil {
+		a.verifier.GiveWay("the shutdown of its host")
+	}
 	a.leases.NoteRunning(a.guests())
 	for _, x := range a.mirroredHalves() {
 		m := x.metadata()
@@ -127,4 +135,7 @@ func (a *agent) prepareShutdown(ctx context.Context) {
 			b.run(context.Background(), "release", func(ctx context.Context) { reply(struct{}{}, b.latches.Dismiss(ctx, r, "it shuts down")) })
 		})
 	}
+	ctx, cancel := clock.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	_ = a.mirrors.PrepareShutdown(ctx) // it shuts down anyway
 }

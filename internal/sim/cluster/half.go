@@ -38,6 +38,7 @@ type half struct {
 	startedAt time.Duration
 	role      ft.Role
 	procs     processes
+	changed   qemusim.Content // what somebody has last written to its images while it was off
 }
 
 // protectedGuest is what the checks and the faults know about a guest in a COLO or mirrored pair.
@@ -49,9 +50,10 @@ type protectedGuest struct {
 	byOwner    bool // the same, because of its owner
 
 	written     history
-	plain       string // its definition from before it was protected
-	diskFailed  bool   // a replica of it has answered a write with an error
-	shared      bool   // it has disks on shared storage
+	plain       string        // its definition from before it was protected
+	diskFailed  bool          // a replica of it has answered a write with an error
+	damaged     time.Duration // when a byte of a replica has last changed; 0: never
+	shared      bool          // it has disks on shared storage
 	wish        wish
 	asked       uint64        // one more than the count of the last failover for which a promotion was requested
 	ambush      *ambush       // nil: no fault waits for its operations

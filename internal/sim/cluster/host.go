@@ -146,6 +146,7 @@ func (d *domain) become(h *host, st ft.GuestState) {
 func (h *host) libvirtChanged() {
 	if h.agent != nil && !h.frozen {
 		h.agent.kick()
+		h.agent.endNotes.wake()
 	}
 }
 

@@ -27,6 +27,7 @@ type lead struct {
 	// For the checks, and for the changes of the voters.
 	reports   map[ft.HostID]ft.Report
 	lost      map[ft.HostID]time.Duration // since when hosts are silent
+	queued    map[string]time.Duration    // since when pairs wait for their turn to start
 	arranging bool                        // the voters are being changed
 	given     map[string]time.Duration    // when hosts were told to give up their servers
 	reigns    time.Duration               // when this leader settled
@@ -47,7 +48,7 @@ func newLead(a *agent) *lead {
 	l.Core = control.NewCore(control.CoreOptions{
 		Host: a.name, Raft: &leaderRaft{l: l}, Agents: agents{l}, Settings: settings, FailoverMode: modeNames[settings.Failover.Mode],
 		Inputs: a.gossiped, Decide: l.decide, PowerOff: a.fence, Now: a.clock, Wake: l.wake, Log: a.log(),
-		Silent:    a.kernelSilent,
+		Silent: a.kernelSilent, Verify: a.verify,
 		Committed: func(ledger.Entry, *ft.Run) {}, DiskFull: func() string { return "" },
 		Go: func(ctx context.Context, request func(context.Context)) { a.run(ctx, "request", request) },
 	})
@@ -84,6 +85,7 @@ func (l *lead) look() {
 	case l.Term() != v.Term:
 		l.Begin(v.Term)
 		l.reports, l.lost, l.reigns, l.aligned = map[ft.HostID]ft.Report{}, nil, l.a.s.now, 0
+		l.queued = nil
 		l.a.s.settledTerm(l)
 	}
 	l.NoteMembers(l.a.members())
@@ -122,6 +124,7 @@ func (l *lead) decide(now time.Time, state leader.State, view ft.View) (leader.S
 	}
 	s.fig.Steps++
 	l.noteLost(&view)
+	l.checkTurns(next)
 	if len(actions) > 0 {
 		in := l.Inputs()
 		s.checkRuns(l, in, &view, actions)

@@ -43,6 +43,12 @@ func isReplica(m *ft.PairMark) bool {
 	return m != nil && m.Mechanism == ft.MechanismMirror && m.Role == ft.RoleSecondary && m.Replication != nil && m.Replication.State == ft.ProtectionProtected
 }
 
+// stale reports whether a guest has ended after its own disk had failed. Nobody may start it from those images.
+func (x *half) stale() bool {
+	w := x.s.truth.ledger.ServeRecord(x.d.g.protected.pair)
+	return x.qemu() == nil && (x.metadata().State() == ft.Diskless || w.Diskless && w.Host == x.at.name)
+}
+
 // writesTo reports whether the guest's writes go to another half or wait for it.
 func (x *half) writesTo(o *half) (goes, copied bool) {
 	if x.qemu() == nil || o.metadata() == nil || o.metadata().Replication == nil {
@@ -125,7 +131,7 @@ func (p *operator) start(l *lead, g *guest) bool {
 		return false
 	}
 	h := p.s.host(at)
-	if x := h.half(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.metadata().Role != ft.RolePrimary {
+	if x := h.half(g.uuid); !running(h) || h.frozen || x == nil || !x.mirrored() || x.qemu() != nil || x.metadata().Role != ft.RolePrimary || x.stale() {
 		return false
 	}
 	p.s.trace.add("%s: operator starts %s", h.name, g.name)

@@ -88,6 +88,9 @@ func TestSafeguards(t *testing.T) {
 		{WriteToEveryCopy, "scenarios/cut-in-a-move", checkLeft},
 		{LeaseFromEveryCopy, "scenarios/cut-in-a-move", checkServe},
 		{KernelIsSilent, "scenarios/no-agent-no-relay", checkKernel},
+		{NoteHasTimes, "scenarios/changed-before-its-start", checkData},
+		{NoteHasTimes, "scenarios/changed-replica", checkData},
+		{NoteHasTimes, "scenarios/changed-while-off", checkOffline},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.without), func(t *testing.T) {

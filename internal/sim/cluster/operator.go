@@ -47,6 +47,8 @@ func (p *operator) act() {
 		p.say(l)
 	case s.shape.operations && s.chance(0.25):
 		p.operate(l)
+	case s.shape.operations && s.chance(0.1):
+		p.reorder(l)
 	case s.shape.protects && s.chance(0.3):
 		p.tend(l)
 	default:
@@ -260,7 +262,7 @@ func (p *operator) finish() {
 		p.giveUp(l, r)
 		return
 	}
-	if len(s.unprotectedYet(l)) > 0 {
+	if len(s.unprotectedYet(l)) > 0 || len(s.unrepairedYet()) > 0 {
 		return
 	}
 	plan, pairs, ok := p.propose(l)

@@ -27,6 +27,8 @@ type protection struct {
 	latches  *latch.Latches
 	leases   *lease.Keeper
 	watchdog *lease.Watchdog // nil: the host has none
+	endNotes
+	verifications
 
 	replacements map[string]*replacement // by UUID, as are the following
 	switchovers  map[string]switchover
@@ -51,7 +53,7 @@ func (a *agent) newHalves(hv protect.Hypervisor) *mirror.Replicas {
 	if err != nil {
 		panic("simulator: " + err.Error())
 	}
-	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted, ClaimArrival: a.claimArrival})
+	replicas := mirror.NewReplicas(h, mirror.ReplicaOptions{Relay: a.kvm.Relay(), Wanted: a.stillWanted, ClaimArrival: a.claimArrival, Notes: a.notes})
 	h.Drivers[ft.MechanismMirror], h.Drivers[ft.MechanismCOLO] = mirror.New(nil, mirror.Options{Replicas: replicas}), colo.New(h, nil)
 	return replicas
 }
@@ -97,6 +99,7 @@ func (a *agent) startProtection() {
 		return
 	}
 	hv := libvirt{a.kvm, a}
+	a.openNotes()
 	a.latches = a.newLatches()
 	a.leases = a.newKeeper()
 	a.halves = a.newHalves(hv)
@@ -119,13 +122,17 @@ func (a *agent) startProtection() {
 	}
 	a.mirrors = mirror.New(a.engine, a.withOldRules(mirror.Options{
 		Relay: a.s.o.Mutants.Without.relayOf(a.host), Lease: a.leaseOf, Replicas: a.halves, Receive: a.receive, Replica: a.guestOn, SendReopen: a.reopen, KernelSilent: a.kernelSilent,
-		WhyReleased: a.latches.Why, Ask: a.ask, KeepSole: a.latches.KeepSole, Unreachable: a.kvm.Unreachable,
+		WhyReleased: a.latches.Why, Ask: a.ask, KeepSole: a.latches.KeepSole, Unreachable: a.kvm.Unreachable, EndNotes: a.notes,
 	}))
 	a.halves.Drivers[ft.MechanismMirror] = a.mirrors
 	a.start(a.s.between(0, lease.CheckEvery), "watch", a.watch.Run)
 	a.start(a.s.between(0, relay.BeatEvery), "latch", a.latches.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "lease", a.leases.Run)
 	a.start(a.s.between(0, lease.CheckEvery), "relay's records", a.mirrors.KeepRelay)
+	a.start(0, "notes", a.keepNotes)
+	if a.s.shape.settings.Verify.Every > 0 {
+		a.startVerifier()
+	}
 	if a.s.shape.watchdogs {
 		a.watchdog = lease.NewWatchdog(a.leases, a.armWatchdog, a.log())
 		a.start(0, "watchdog", a.watchdog.Run)
@@ -192,6 +199,9 @@ func (a *agent) withHealth(guests []ft.Guest) []ft.Guest {
 	for i := range guests {
 		if a.leases != nil {
 			guests[i] = a.leases.Shown(guests[i])
+		}
+		if a.verifier != nil {
+			guests[i].Verification = a.verifier.Newest(guests[i].UUID)
 		}
 	}
 	return guests

@@ -48,6 +48,7 @@ const (
 	WriteToEveryCopy      Safeguard = "write-to-every-copy"
 	LeaseFromEveryCopy    Safeguard = "lease-from-every-copy"
 	KernelIsSilent        Safeguard = "kernel-is-silent"
+	NoteHasTimes          Safeguard = "note-has-times"
 )
 
 // flaws returns what the relays lack.

@@ -21,6 +21,8 @@ import (
 //	watchdogs                         all hosts have one
 //	require-watchdog                  failover.require_watchdog
 //	restore 30s                       protect.restore, with this protect.rebuild_after
+//	verify 30s                        verify.every
+//	start delay=5s timeout=30s        how long a guest waits for those that it starts after
 //	upgrade 20s                       until then, mirrored guests have the graph of the released version
 //	colo web h000 h001                a COLO pair: primary and secondary
 //	mirror web h000 h001              a mirrored guest, and its replica
@@ -36,13 +38,16 @@ import (
 //	at 45s..50s fault                 the seed chooses one of the faults of pairs, and the time
 //	at 45s..50s life                  the same with the events of a guest's life (lifeFaults)
 //	at 45s strike                     from then on, faults hit half of the stages of moves, and of the promotions
+//	at 45s change web h000            its images, while it is off; or: damage, a byte of a replica at any time
+//	at 45s order web after db         protect --after
+//	at 45s shutdown h000              in order; it boots again by itself
 //	at 45s drain h001
 //	at 45s unheard                    a leader misses the commit of its next entry about a failover
 //	at 45s full h001                  no guest starts from its replica there
 //	on promotion crash leader         when the first secondary is about to serve; script.go has the other moments
 //	on promotion +2s heal             so long after it
 //	at 50s voters h000 h002 h004      who is to vote
-//	at 60s expect web serves h001     or: serves nowhere; protected; unprotected
+//	at 60s expect web serves h001     or: serves nowhere; protected; unprotected; resynced (from its notes); repaired
 //	at 60s expect voters h000 h002 h004
 //	at 90s settle                     as at the end of a seed: faults end, and the operator brings the cluster to rest
 //
@@ -101,6 +106,13 @@ func (sc *scene) take(n int, f []string) (err error) {
 	case f[0] == "restore" && len(f) == 2:
 		sc.shape.settings.Reprotect.Always = true
 		sc.shape.settings.Reprotect.RebuildAfter, err = time.ParseDuration(f[1])
+	case f[0] == "verify" && len(f) == 2:
+		sc.shape.settings.Verify.Every, err = time.ParseDuration(f[1])
+	case f[0] == "start" && len(f) == 3:
+		set := &sc.shape.settings.Start
+		if set.Delay, err = time.ParseDuration(strings.TrimPrefix(f[1], "delay=")); err == nil {
+			set.Timeout, err = time.ParseDuration(strings.TrimPrefix(f[2], "timeout="))
+		}
 	case f[0] == "require-watchdog" && len(f) == 1:
 		sc.shape.settings.Failover.RequireWatchdog = true
 	case f[0] == "watchdogs" && len(f) == 1:
@@ -215,6 +227,16 @@ func (s *Sim) act(f []string) string {
 		if !s.virsh(at[0].half(g.uuid), f[2]) {
 			return "it is refused"
 		}
+	case f[0] == "change" && g != nil && len(at) == 1 && at[0].half(g.uuid) != nil:
+		if !s.changeImages(at[0].half(g.uuid)) {
+			return "it is not off"
+		}
+	case f[0] == "damage" && g != nil && len(at) == 1:
+		damage(s, at[0].half(g.uuid))
+	case f[0] == "order" && g != nil && len(f) > 3 && leader != nil:
+		if !s.op.setOrder(leader, g.protected.pair, ft.StartOrder{After: slices.Clone(f[3:])}) {
+			return "it is refused"
+		}
 	case f[0] == "ambush" && g != nil:
 		return s.ambushScene(g, f[2:])
 	case slices.Contains([]string{"failover", "drill", "switch", "backup"}, f[0]) && g != nil:
@@ -261,9 +283,10 @@ func (s *Sim) act(f []string) string {
 		do, ok := map[string]func(*host){
 			"crash": (*host).crash, "boot": (*host).boot, "hang": (*host).hang, "wake": (*host).wake, "restart": func(h *host) { h.stopAgent(false); h.startAgent() },
 			"kill-relay": func(h *host) { h.kvm.Relay().Stop(false) }, "start-relay": (*host).startRelay,
-			"stall":  func(h *host) { h.agent.freeze(10 * time.Second) },
-			"stop":   func(h *host) { h.stopAgent(false) },
-			"freeze": func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
+			"shutdown": func(h *host) { shutDown(s, h) },
+			"stall":    func(h *host) { h.agent.freeze(10 * time.Second) },
+			"stop":     func(h *host) { h.stopAgent(false) },
+			"freeze":   func(h *host) { h.frozen = true }, "full": func(h *host) { h.noStart = 1 << 62 }, "thaw": func(h *host) { h.frozen = false; h.libvirtChanged() },
 		}[f[0]]
 		if !ok {
 			return "not understood"
@@ -320,7 +343,11 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return fmt.Sprintf("it serves %s: %s", where, s.whereHalves(g))
 	case want[0] == "protected" && !protected, want[0] == "unprotected" && protected:
 		return fmt.Sprintf("it serves %s, protected: %v: %s", where, protected, s.whereHalves(g))
-	case want[0] != "serves" && want[0] != "protected" && want[0] != "unprotected":
+	case want[0] == "resynced" && (!protected || s.fig.Faults[countNoted] == 0):
+		return "no notes have given it a replica: " + s.whereHalves(g)
+	case want[0] == "repaired" && (len(s.unrepairedYet()) > 0 || !new(s.truth.ledger.ServeRecord(g.protected.pair).Guest.Verified).Differed()):
+		return "its replica differs, or the ledger does not say that it did"
+	case !slices.Contains([]string{"serves", "protected", "unprotected", "resynced", "repaired"}, want[0]):
 		return "not understood"
 	}
 	return ""

@@ -18,6 +18,9 @@ type scriptedPair struct {
 	primary, secondary ft.HostID
 }
 
+// asWritten reports whether a scenario runs without a seed, which would add surprises to it.
+func (s *Sim) asWritten() bool { return s.script != nil && s.o.Seed == 0 }
+
 // fill places the pairs.
 func (sc *script) fill(s *Sim) {
 	for _, p := range sc.pairs {

@@ -30,7 +30,11 @@ func (p secondaries) BuildSecondary(ctx context.Context, at ft.HostID, r wire.Cr
 		}
 		b.building[r.Order.GuestUUID()] = c
 		b.run(context.Background(), "build", func(ctx context.Context) {
-			reply(b.halves.Build(ctx, r))
+			place, err := b.halves.Build(ctx, r)
+			if err == nil && r.Restarted && place.Since > 0 {
+				b.s.fig.count(countNoted)
+			}
+			reply(place, err)
 			b.kick()
 		})
 	})

@@ -68,6 +68,9 @@ func (h *host) quit(then func()) {
 	a := h.agent
 	a.ends = true
 	a.start(0, "says goodbye", func(ctx context.Context) error {
+		if a.stopNotes != nil {
+			a.stopNotes()
+		}
 		a.watchdog.Shutdown(ctx)
 		a.after(0, "agent ends", func() {
 			h.stopAgent(true)

@@ -125,6 +125,8 @@ func (s *Sim) build() {
 		Reaches:      func(a, b ft.HostID) bool { return s.replicates(s.host(a), s.host(b)) },
 		Acknowledged: s.acknowledged,
 		Changed:      s.kvmChanged,
+		Started:      s.guestBoots,
+		Epoch:        vtime.At(0),
 		Written:      s.checkWrite,
 		Wrong:        func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}

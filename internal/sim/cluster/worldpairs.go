@@ -47,6 +47,10 @@ func (s *Sim) drawProtection(sh *shape) {
 	if s.o.Seed%4 != 0 && (s.o.Mutants == Mutants{} || s.o.Mutants.Nothing) {
 		sh.settings.Reprotect = leader.Reprotection{Always: true, RebuildAfter: []time.Duration{0, 10 * time.Second, time.Minute}[s.o.Seed%4-1]}
 	}
+	if sh.operations {
+		sh.settings.Start = leader.StartSettings{Delay: s.between(0, 15*time.Second), Timeout: s.between(15*time.Second, time.Minute)}
+		sh.settings.Verify.Every = []time.Duration{0, 20 * time.Second, time.Minute}[s.rng.IntN(3)]
+	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
 	if sh.fences {
 		sh.settings.Failover.Mode, sh.settings.Failover.HasFence = leader.FailoverAuto, func(ft.HostID) bool { return true }
@@ -85,7 +89,7 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 		kind = s.script.kindOf(name)
 	}
 	switch {
-	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() && !s.shape.wrongClocks && (s.script == nil || s.o.Seed > 0) || s.o.Mutants.Shared || s.o.Mutants.Fenced):
+	case kind == ft.MechanismMirror && (s.chance(0.2) && !s.o.Mutants.protection() && !s.shape.wrongClocks && !s.asWritten() || s.o.Mutants.Shared || s.o.Mutants.Fenced):
 		def = s.onShared(g)
 	case s.chance(0.15):
 		def = qemusim.Ordinary(g.uuid, name, 2, 2)

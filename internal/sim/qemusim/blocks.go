@@ -1,6 +1,7 @@
 package qemusim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ type node struct {
 	bitmaps map[string]int64
 	origins map[string]int // of the bitmaps: see resync.origin
 	target  string         // of libvirt's node for an image: the guest's disk
+	file    string         // of libvirt's node for a file: its path
 	hinge   bool           // it is a raw node that passes everything on
 	local   bool           // of an nbd node: it is connected to the relay
 	highest uint64         // the end of the highest write
@@ -134,7 +136,7 @@ func (q *QEMU) disk(n int, k ft.DiskSpec) {
 	add(storage, "file")
 	add(format, k.Format, edge{"file", storage})
 	q.devices = append(q.devices, &device{id: k.Device, target: k.Target, node: format, virtio: strings.HasPrefix(k.Device, "virtio") && !q.pinned})
-	q.nodes[format].target = k.Target
+	q.nodes[format].target, q.nodes[storage].file = k.Target, k.Image
 	if q.host != nil && q.host.Sizes[k.Image] > 0 {
 		q.nodes[format].bytes = q.host.Sizes[k.Image]
 	}
@@ -346,7 +348,7 @@ func (q *QEMU) queryNodes() any {
 		for _, b := range sorted(n.bitmaps) {
 			notes = append(notes, object0{"name": b, "count": n.bitmaps[b]})
 		}
-		file := n.export
+		file := cmp.Or(n.export, n.file)
 		if n.local {
 			file = fmt.Sprintf("nbd://%s:%d/%s", relayAddress, relayPort, n.export)
 		}
@@ -359,7 +361,11 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 	all := []any{}
 	if ofNodes {
 		for _, name := range sorted(q.nodes) {
-			all = append(all, object0{"node-name": name, "stats": object0{"wr_highest_offset": q.nodes[name].highest}})
+			highest := q.nodes[name].highest
+			if q.nodes[name].target != "" && q.acknowledged > 0 {
+				highest = q.nodes[name].bytes
+			}
+			all = append(all, object0{"node-name": name, "stats": object0{"wr_highest_offset": highest}})
 		}
 		return all
 	}

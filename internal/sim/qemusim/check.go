@@ -5,41 +5,100 @@ import (
 	"errors"
 	"maps"
 	"path"
+	"time"
 
 	"ftagent/internal/relay"
 )
 
-// check is a relay's comparison of a replica with its guest's disks. It needs no digests, and is complete as soon as it has begun.
+// check is a relay's comparison of a replica with its guest's disks. It needs no digests.
 type check struct {
 	id    string
+	link  *link
 	state relay.CheckState
 }
 
-// BeginCheck implements relay.Checker. A disk differs, and is repaired, as a whole.
+// checkTakes is how long the comparison of a disk takes, if the world has a Time.
+const checkTakes = 2 * time.Second
+
+// Damage changes a byte in each image of a guest, which neither its QEMU nor the time of the file shows. The world must be locked.
+func (h *Host) Damage(uuid string) {
+	d := h.domains[uuid]
+	d.damage = map[string]uint64{}
+	for _, k := range d.Definition().Disks {
+		d.damage[k.Target] = h.w.connects() // unlike any other
+	}
+}
+
+// Differs reports whether Damage has made the images of two halves differ.
+func (d *Domain) Differs(o *Domain) bool { return !maps.Equal(d.damage, o.damage) }
+
+// repair gives a disk the damage of another half, or none.
+func (d *Domain) repair(disk string, from *Domain) {
+	if delete(d.damage, disk); from.damage[disk] != 0 {
+		if d.damage == nil {
+			d.damage = map[string]uint64{}
+		}
+		d.damage[disk] = from.damage[disk]
+	}
+}
+
+// BeginCheck implements relay.Checker.
 func (r *Relay) BeginCheck(ctx context.Context, uuid string, c relay.Check) error {
 	return r.onReplica(ctx, "BeginCheck", uuid, c.Generation, func(g *attached, l *link) error {
 		if g.ended() || !l.Latched || !r.takes(l) {
 			return errSilent
 		}
-		state := relay.CheckState{Done: maps.Clone(g.Disks)}
-		for disk, bytes := range g.Disks {
-			if state.Read += bytes; !g.q.equals(disk, l.remote) {
-				state.Different += bytes
-				l.remote.host.domains[uuid].data[disk] = r.h.domains[uuid].data[disk]
-			}
-		}
-		g.check = &check{id: c.ID, state: state}
+		g.check = &check{id: c.ID, link: l, state: relay.CheckState{Done: map[string]uint64{}}}
 		return nil
 	})
+}
+
+// checkState is state for the job of a check. A disk differs, and is repaired, as a whole.
+func (q *QEMU) checkState(j *Job, past time.Duration) (status string, done int) {
+	n, g := q.nodes[j.target], q.attached()
+	switch {
+	case !q.toCheck(n):
+		j.breaks()
+		return j.Status, 750
+	case !q.host.relay.takes(g.check.link), past < checkTakes && q.w.Time != nil:
+		return "running", 750
+	}
+	disk, o, is := path.Base(path.Dir(n.export)), g.check.link.remote, &g.check.state
+	own, theirs := q.host.domains[q.uuid], o.host.domains[o.uuid]
+	is.Done[disk] = g.Disks[disk]
+	is.Read += g.Disks[disk]
+	lacks := !q.equals(disk, o) && q.ahead == nil // what the guest has written since the check began is left out
+	if lacks {
+		theirs.data[disk] = own.data[disk]
+	}
+	if lacks || own.damage[disk] != theirs.damage[disk] {
+		is.Different += g.Disks[disk]
+		theirs.repair(disk, own)
+		o.host.touch(o.uuid, disk)
+	}
+	j.Status = "concluded"
+	return j.Status, 1000
+}
+
+// checks reports whether the relay has a check with this ID. It ends with its replica's connection.
+func (g *attached) checks(id string) bool {
+	c := g.check
+	return c != nil && c.id == id && g.replica(c.link.Generation) == c.link && c.link.GetsBeats()
 }
 
 // StepCheck implements relay.Checker.
 func (r *Relay) StepCheck(ctx context.Context, uuid string, s relay.CheckStep) (state relay.CheckState, err error) {
 	err = r.onGuest(ctx, "StepCheck", uuid, 0, func(g *attached) error {
-		if g.check == nil || g.check.id != s.ID {
+		if g.ended() || !g.checks(s.ID) {
 			return errors.New("the check has ended")
 		}
+		for _, id := range sorted(g.q.Jobs) {
+			if j := g.q.Jobs[id]; j.checks {
+				g.q.state(j)
+			}
+		}
 		state = g.check.state
+		state.Done = maps.Clone(state.Done)
 		return nil
 	})
 	return state, err
@@ -56,5 +115,5 @@ func (r *Relay) EndCheck(ctx context.Context, uuid string) error {
 // toCheck reports whether a node leads to an export of the check that the relay has of this guest.
 func (q *QEMU) toCheck(n *node) bool {
 	g := q.attached()
-	return g != nil && g.check != nil && path.Base(n.export) == g.check.id
+	return g != nil && g.checks(path.Base(n.export))
 }

@@ -63,8 +63,11 @@ type Domain struct {
 	Snapshots, Checkpoints []string
 	Job                    string
 
-	data map[string]Content // by the disks' targets
-	owns []ft.SharedDisk    // libvirt gives these files to root when QEMU ends
+	data     map[string]Content   // by the disks' targets
+	modified map[string]time.Time // the same
+	missed   map[string]backlog   // the same; of its last orderly end
+	damage   map[string]uint64    // the same; see Host.Damage
+	owns     []ft.SharedDisk      // libvirt gives these files to root when QEMU ends
 }
 
 // Host adds a host to the world.
@@ -152,6 +155,7 @@ func (h *Host) ends(dom *Domain) {
 		return
 	}
 	if dom.QEMU != nil {
+		dom.parts()
 		dom.restore()
 		for len(dom.QEMU.sessions) > 0 {
 			dom.QEMU.sessions[0].close()

@@ -18,6 +18,7 @@ type Job struct {
 	pauses        bool // an error pauses it
 	begun, takes  time.Duration
 	resync        *resync // nil: it sends none through the relay
+	checks        bool    // it sends the disk to a check of the relay
 	after         int     // the guest's last write before it began
 }
 
@@ -56,9 +57,7 @@ func (q *QEMU) copy(command string, in map[string]any) (no string) {
 	} else if q.w.Time != nil {
 		j.takes = q.w.Time.CopyDisk(q)
 	}
-	if relayed && q.toCheck(q.nodes[target]) {
-		j.Status = "concluded"
-	} else if relayed {
+	if j.checks = relayed && q.toCheck(q.nodes[target]); relayed && !j.checks {
 		q.beginResync(j)
 	}
 	q.Jobs[id] = j
@@ -93,6 +92,8 @@ func (q *QEMU) state(j *Job) (status string, done int) {
 		return j.Status, 750
 	case q.isSilent(j.target):
 		return "running", 750
+	case j.checks:
+		return q.checkState(j, past)
 	case j.resync != nil:
 		return q.resyncState(j, past)
 	case q.nodes[j.target] != nil && q.nodes[j.target].remote != nil && q.nodes[j.target].remote.ended():

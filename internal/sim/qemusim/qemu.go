@@ -242,7 +242,12 @@ func (q *QEMU) machine(command string, in map[string]any) (out any, no string, k
 	case "query-status":
 		return object0{"status": q.Run, "running": q.Run == "running"}, "", true
 	case "human-monitor-command":
-		return q.ports.command(str(in, "command-line")), "", true
+		line := str(in, "command-line")
+		if strings.HasPrefix(line, "qemu-io ") {
+			q.io(line)
+			return "", "", true
+		}
+		return q.ports.command(line), "", true
 	case "query-cpus-fast":
 		return []any{object0{"cpu-index": 0, "thread-id": q.process()}}, "", true
 	case "query-version":

@@ -50,6 +50,10 @@ type attached struct {
 	released int
 	replicas []*link // sorted by generation
 	check    *check  // nil: none
+
+	left   int                // the generation of the last latched replica that was released; 0: it is not known
+	had    map[string]Content // what the disks had then
+	ending *relay.Ending
 }
 
 // Relay returns the relay of the host.
@@ -59,6 +63,7 @@ func (h *Host) Relay() *Relay { return h.relay }
 func (r *Relay) Stop(orderly bool) {
 	r.h.w.Settle()
 	for _, g := range r.guests {
+		g.left, g.ending, g.check = 0, nil, nil
 		for _, l := range g.replicas {
 			l.resumes = orderly && l.GetsBeats() && l.waiting == nil
 			l.Replica = l.Restart()
@@ -187,7 +192,7 @@ func (r *Relay) Guests(ctx context.Context) (all []relay.Guest, err error) {
 }
 
 func (r *Relay) describe(g *attached) relay.Guest {
-	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Released: g.released}
+	out := relay.Guest{Attachment: g.Attachment, Address: relayAddress, Port: relayPort, Ended: g.ended(), Ending: g.ending, Released: g.released}
 	out.Disks = maps.Clone(g.Disks)
 	for _, l := range g.replicas {
 		out.Replicas = append(out.Replicas, l.describe(r.now()))
@@ -342,6 +347,7 @@ func (r *Relay) Release(ctx context.Context, uuid string, generation int) error 
 		if l := g.replica(generation); l != nil && l.Sole {
 			return relay.ErrSole
 		}
+		g.leaves(g.replica(generation))
 		g.drop(generation)
 		g.released = max(g.released, generation)
 		return nil

@@ -24,6 +24,8 @@ type World struct {
 	Written func(h *Host, was, is *ft.PairMark)
 	// Started is called for each QEMU that starts, while the world is locked. It may be nil.
 	Started func(q *QEMU)
+	// Epoch is the date at which the clocks of the hosts begin.
+	Epoch time.Time
 	// Shared are the images that all hosts see.
 	Shared map[string]bool
 	// Rounds is the size of each copy; 0: that of the guest's disk.

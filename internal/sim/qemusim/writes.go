@@ -144,8 +144,11 @@ func (q *QEMU) acknowledge() {
 		has := q.contents(d)
 		if q.diskless(d) {
 			was = has[d.target]
+		} else {
+			q.host.touch(q.uuid, d.target)
 		}
 		for _, o := range q.receivers(d) {
+			o.host.touch(o.uuid, d.target)
 			if theirs := o.host.domains[o.uuid]; theirs.data[d.target] == has[d.target] {
 				theirs.data[d.target] = now
 			}
@@ -292,11 +295,14 @@ func (q *QEMU) resyncState(j *Job, past time.Duration) (status string, done int)
 	j.Status = "concluded"
 	o := s.link.remote
 	theirs := o.host.domains[o.uuid].data
-	had := theirs[s.disk]
-	known := s.origin == anywhere || had.by == q && had.write >= s.origin || s.origin == 0 && had == q.found[s.disk] && had != Content{}
+	o.host.touch(o.uuid, s.disk)
+	known := q.covers(s.origin, s.disk, theirs[s.disk])
 	i := slices.IndexFunc(q.drives(), func(d *device) bool { return d.target == s.disk })
 	if known && i >= 0 && o.imageOf(s.link.Exports[s.disk]) == s.disk && (q.toRelay(q.drives()[i]) != nil || q.acknowledged == j.after) {
 		theirs[s.disk] = q.host.domains[q.uuid].data[s.disk]
+		if s.origin == anywhere {
+			o.host.domains[o.uuid].repair(s.disk, q.host.domains[q.uuid])
+		}
 	}
 	return j.Status, 1000
 }

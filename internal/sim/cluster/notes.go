@@ -1,0 +1,119 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"ftagent/internal/clock"
+	"ftagent/internal/ft"
+	"ftagent/internal/protect/mirror/note"
+	"ftagent/internal/sim/qemusim"
+	"ftagent/internal/sim/vtime"
+)
+
+// The notes of a clean end spare a guest the copy of its disks, and people change images meanwhile. qemusim notices a replica that is
+// latched while it differs.
+
+const (
+	checkOffline Check = "12 a replica is outdated when its guest's images are changed"
+
+	countNoted          = "(resyncs from the notes of a clean end)"
+	countChanged        = "life: the images of a guest that is off are changed"
+	countChangedReplica = "life: the images of a replica that is off are changed"
+
+	// watchedAfter is how long an agent may take to note the images of a guest that is off, or to act on their change.
+	watchedAfter = 8 * time.Second
+)
+
+// endNotes is the part of an agent that keeps the notes.
+type endNotes struct {
+	notes     *note.Store
+	changes   chan struct{}
+	keeper    *vtime.Thread
+	stopNotes func() // ends the keeper in order; nil: it has not begun
+}
+
+// Names implements note.Dir.
+func (f files) Names() ([]string, error) { return slices.Sorted(maps.Keys(f)), nil }
+
+func (a *agent) openNotes() {
+	stamp := a.kvm.Stamp
+	if a.s.o.Mutants.Without == NoteHasTimes {
+		stamp = func(context.Context, string) (ft.FileStamp, error) { return ft.FileStamp{Inode: 1}, nil }
+	}
+	a.notes, _ = note.Open(a.disk, strconv.Itoa(a.boots), stamp) // it is in memory
+	a.changes = make(chan struct{}, 1)
+}
+
+func (a *agent) keepNotes(ctx context.Context) error {
+	a.stopNotes = clock.Go(ctx, func(ctx context.Context) {
+		a.keeper = vtime.ThreadOf(ctx)
+		_ = a.mirrors.KeepNotes(ctx, a.changes) // it ends only with ctx
+	})
+	return nil
+}
+
+// wake tells the keeper about an event of libvirt.
+func (n *endNotes) wake() {
+	if n.keeper != nil && len(n.changes) == 0 {
+		n.changes <- struct{}{}
+		n.keeper.Wake()
+	}
+}
+
+// guestBoots makes most guests that start take a moment before their first write.
+func (s *Sim) guestBoots(q *qemusim.QEMU) {
+	if m := q.Host().Domain(q.UUID()).Metadata(); s.now == 0 || q.Run != "running" || m == nil || m.Mechanism != ft.MechanismMirror {
+		return
+	}
+	if q.Idle = s.chance(0.8) || s.asWritten(); q.Idle {
+		s.after(s.between(20*time.Millisecond, 3*time.Second), "guest has booted", func() { q.Idle, s.stepped = false, true })
+	}
+}
+
+// changeLater lets somebody change the images of one half of a guest, now and then, within a while.
+func (s *Sim) changeLater(g *guest, within time.Duration) {
+	if s.asWritten() || !s.chance(0.4) {
+		return
+	}
+	s.after(s.between(time.Millisecond, within), "images are changed", func() {
+		if x, _ := pick(s, s.halves(g)); x != nil && !s.calm {
+			s.changeImages(x)
+		}
+	})
+}
+
+// changeImages changes the images of a half while neither it nor the guest has a process, and reports whether that is so.
+func (s *Sim) changeImages(x *half) bool {
+	g, h := x.d.g, &x.d.g.protected.written
+	runs := func(o *half) bool { return o.qemu() != nil && (o == x || o.metadata().Role == ft.RolePrimary) }
+	if slices.ContainsFunc(s.halves(g), runs) || x.lacks() && x.isGuest() || len(x.dom.Definition().Disks) == 0 || h.by == nil {
+		return false
+	}
+	s.trace.add("the images of %s on %s are changed", g.name, x.at.name)
+	if x.changed = x.at.kvm.ChangeImages(g.uuid); !x.isGuest() {
+		s.fig.count(countChangedReplica)
+		return true
+	}
+	s.fig.count(countChanged)
+	h.last, h.on, h.unsafe = x.changed, x.at, "somebody had changed the images of a guest that was off"
+	if off := x.d.since; x.stopped == ft.StopShutOff && s.now-off > watchedAfter {
+		s.after(watchedAfter, "is the replica outdated", func() { s.checkOutdated(x, off) })
+	}
+	return true
+}
+
+// checkOutdated is called a while after the change to a guest that was shut down at some time.
+func (s *Sim) checkOutdated(x *half, off time.Duration) {
+	if x.at.half(x.d.g.uuid) != x || x.d.since != off || x.dom.Metadata() == nil || !x.at.heardSince(0, s.now-off) {
+		return
+	}
+	for _, o := range s.halves(x.d.g) {
+		if o != x && o.mayTakeOverFrom(x) && !s.truth.ledger.ServeRecord(x.d.g.protected.pair).Failing() {
+			s.fail(checkOffline, "%s was changed on %s %v ago, and its replica on %s may be started", x.d.g.name, x.at.name, watchedAfter, o.at.name)
+		}
+	}
+}

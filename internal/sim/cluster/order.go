@@ -1,0 +1,67 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/ledger"
+)
+
+// The operator gives guests priorities, and has them start after others. That may delay a start, but only for start.timeout.
+
+const (
+	checkTurn Check = "13 nobody waits for its turn for ever"
+
+	countWaited = "(starts that waited for their turn)"
+
+	// turnLate is how long after the timeout a leader may still say that it is not a guest's turn.
+	turnLate = 5 * time.Second
+)
+
+// reorder gives a random guest a random order.
+func (p *operator) reorder(l *lead) {
+	s := p.s
+	w, _ := pick(s, l.a.voter.Ledger.Records)
+	order := ft.StartOrder{Priority: s.rng.IntN(3) - 1}
+	for _, o := range l.a.voter.Ledger.Records {
+		if o.Pair != w.Pair && len(order.After) < 2 && s.chance(0.4) {
+			order.After = append(order.After, o.Pair)
+		}
+	}
+	p.setOrder(l, w.Pair, order)
+}
+
+// setOrder corresponds to ftctl protect --priority --after, and reports whether that is accepted.
+func (p *operator) setOrder(l *lead, pair string, order ft.StartOrder) bool {
+	known := &l.a.voter.Ledger
+	if slices.Sort(order.After); known.ServeRecord(pair).Count == 0 || leader.StartOrders(known.Records).Check(pair, order, strings.Clone) != nil {
+		return false
+	}
+	p.s.trace.add("%s: operator gives %s %v", l.a.name, pair, order)
+	p.s.fig.count("operator: protect --priority --after")
+	l.write(ledger.Entry{Kind: ledger.EntryObserved, Starts: []ft.StartChange{{Pair: pair, Start: order}}}, nil)
+	return true
+}
+
+// checkTurns is called after each step of a leader, whose time it counts by itself.
+func (l *lead) checkTurns(next leader.State) {
+	s, was := l.a.s, l.queued
+	l.queued = map[string]time.Duration{}
+	for _, w := range next.Ledger.Records {
+		why := next.Turns[w.Pair].NotYet
+		if why == "" {
+			continue
+		}
+		since, waits := was[w.Pair]
+		if !waits {
+			since = s.now
+			s.fig.count(countWaited)
+		}
+		if l.queued[w.Pair] = since; s.now-since > s.shape.settings.Start.Timeout+turnLate {
+			s.fail(checkTurn, "%s has waited for %v: %s", w.Pair, s.now-since, why)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/leader"
+	"ftagent/internal/protect/mirror/proof"
+	"ftagent/internal/wire"
+)
+
+// Bytes of replicas change behind their backs, and the leader's schedule has them verified.
+
+const (
+	checkVerified Check = "12 a verification says the truth"
+
+	countDamaged = "life: a byte of a replica changes"
+	countFound   = "(verifications that found a difference)"
+	countEqual   = "(verifications that found none)"
+)
+
+// verifications is the part of an agent that verifies.
+type verifications struct {
+	verifier *proof.Verifier
+	verifies *guest        // nil: none
+	asked    time.Duration // for that one
+}
+
+func (a *agent) startVerifier() {
+	a.verifier = proof.NewVerifier(proof.VerifierOptions{
+		Engine: a.engine, Relay: a.kvm.Relay(), Bandwidth: 1 << 20, Log: a.log(),
+		Sums: func(ctx context.Context, at ft.HostID, _ wire.SumsRequest) ([]byte, error) { // the simulated relay needs none
+			return nil, a.askReplica(ctx, at, "sums", callTimeout, func(context.Context, *agent) error { return nil })
+		},
+		Changed: func() { // the verifier is locked
+			a.kick()
+			a.after(0, "verification", a.checkVerification)
+		},
+	})
+	a.start(0, "verifications", a.verifier.Run)
+}
+
+// verify asks a host for a verification, for the leader.
+func (a *agent) verify(ctx context.Context, at ft.HostID, o wire.VerifyOrder) (ft.Verification, error) {
+	return request(ctx, a, at, "verify", leader.OrderTimeout, func(b *agent, reply func(ft.Verification, error)) {
+		if err := b.obeys(a.host, o.SecondaryRef); err != nil {
+			reply(ft.Verification{}, err)
+			return
+		}
+		if b.shutsDown {
+			reply(ft.Verification{}, refusal(ft.RefusedDestination, "it shuts down"))
+			return
+		}
+		is, err := b.verifier.Verify(o)
+		if b.checkVerification(); err == nil && is.Running() && b.verifies == nil {
+			b.verifies, b.asked = a.s.guest(o.UUID), a.s.now
+		}
+		reply(is, err)
+	})
+}
+
+// damage changes a byte of a replica, which may be nil. Without a schedule nothing would find it.
+func damage(s *Sim, x *half) bool {
+	if x == nil || len(x.dom.Definition().Disks) == 0 || s.shape.settings.Verify.Every == 0 {
+		return false
+	}
+	s.trace.add("a byte of %s on %s changes", x.d.g.name, x.at.name)
+	x.at.kvm.Damage(x.d.g.uuid)
+	x.d.g.protected.damaged = s.now
+	return true
+}
+
+// checkVerification checks the agent's verification once it has ended.
+func (a *agent) checkVerification() {
+	s, g := a.s, a.verifies
+	if g == nil || a.verifier.Newest(g.uuid).Running() {
+		return
+	}
+	a.verifies = nil
+	is, x, damaged := a.verifier.Newest(g.uuid), a.half(g.uuid), g.protected.damaged
+	switch {
+	case is.Differed() && damaged == 0:
+		s.fail(checkVerified, "%s says that the replica of %s differed, and nobody has changed it", a.name, g.name)
+	case is.Complete() && damaged < a.asked && x != nil && x.differs() && x.replica().at.name == is.Replica:
+		s.fail(checkVerified, "%s has verified %s (%s), and its replica on %s differs", a.name, g.name, is.Result(), is.Replica)
+	case is.Differed():
+		s.fig.count(countFound)
+	case is.Complete():
+		s.fig.count(countEqual)
+	}
+}
+
+// differs reports whether a guest writes to a replica that is complete, and has a byte that is not its own.
+func (x *half) differs() bool {
+	o := x.replica()
+	return x.mirrored() && o != nil && isReplica(o.metadata()) && x.dom.Differs(o.dom)
+}
+
+// unrepairedYet describes the guests whose replicas wait for a verification.
+func (s *Sim) unrepairedYet() (why []string) {
+	for _, g := range s.guests {
+		if g.protected == nil || g.protected.damaged == 0 {
+			continue
+		}
+		for _, x := range s.halves(g) {
+			if x.serves() && x.differs() {
+				why = append(why, fmt.Sprintf("the replica of %s still differs: %s", g.name, s.whereHalves(g)))
+			}
+		}
+	}
+	return why
+}

@@ -1,0 +1,119 @@
+package qemusim
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/relay"
+)
+
+// What carries a guest's changes over an orderly end: the times of its images, and the relay's word of what the replica lacks.
+
+// date is the date by the host's clock.
+func (h *Host) date() time.Time { return h.w.Epoch.Add(h.relay.now()) }
+
+// touch notes that the image of a guest's disk is written to.
+func (h *Host) touch(uuid, disk string) {
+	d := h.domains[uuid]
+	if d.modified == nil {
+		d.modified = map[string]time.Time{}
+	}
+	d.modified[disk] = h.date()
+}
+
+// Stamp returns the stamp of a guest's image.
+func (h *Host) Stamp(_ context.Context, file string) (ft.FileStamp, error) {
+	h.w.mu.Lock()
+	defer h.w.mu.Unlock()
+	for _, uuid := range sorted(h.domains) {
+		d := h.domains[uuid]
+		for _, k := range d.Definition().Disks {
+			if k.Image == file && h.Images[file] {
+				return ft.FileStamp{Inode: 1, Bytes: diskBytes, Modified: max(d.modified[k.Target].Sub(h.w.Epoch), 0).Nanoseconds() + h.w.Epoch.UnixNano()}, nil
+			}
+		}
+	}
+	return ft.FileStamp{}, fs.ErrNotExist
+}
+
+// ChangeImages writes to all images of a guest that has no process, and returns what they have then. The world must be locked.
+func (h *Host) ChangeImages(uuid string) Content {
+	d := h.domains[uuid]
+	now := Content{d.Content().by, -int(h.w.connects())} // unlike any other
+	for _, k := range d.Definition().Disks {
+		d.data[k.Target] = now
+		h.touch(uuid, k.Target)
+	}
+	return now
+}
+
+// backlog stands for the writes to a disk between the release of its last replica and the end of its process.
+type backlog struct{ from, to Content }
+
+// leaves notes what the guest's disks have when a replica is released.
+func (g *attached) leaves(l *link) {
+	if l != nil && l.Latched && len(l.Syncing) == 0 && !g.ended() {
+		g.left, g.had = l.Generation, g.q.host.domains[g.q.uuid].Contents()
+	}
+}
+
+// parts tells the relay that the process of a guest is about to end in order.
+func (d *Domain) parts() {
+	q := d.QEMU
+	g := q.attached()
+	past := func(k *device) bool { return !k.shared && (q.toRelay(k) == nil || q.diskless(k)) }
+	if g == nil || q.crashed != "" || q.pending || q.host.relay.down || slices.ContainsFunc(q.drives(), past) {
+		return
+	}
+	end := &relay.Ending{Alive: q.host.date(), Generation: g.left, Lacks: map[string][]relay.Span{}}
+	had := g.had
+	for _, l := range g.replicas {
+		if l.Latched {
+			end.Generation, had = l.Generation, d.data
+		}
+	}
+	d.missed = map[string]backlog{}
+	for disk := range g.Disks {
+		if end.Lacks[disk] = nil; had[disk] != d.data[disk] {
+			end.Lacks[disk], d.missed[disk] = []relay.Span{{Length: 512}}, backlog{had[disk], d.data[disk]}
+		}
+	}
+	if end.Generation > 0 {
+		g.ending = end
+	}
+}
+
+// beforeStart is the origin of a bitmap that also has the backlog of the last process.
+const beforeStart = -2
+
+// io runs a line of qemu-io. Only a backlog is written that way, to a node that stores nothing.
+func (q *QEMU) io(line string) {
+	var name string
+	var offset, length int64
+	if n, _ := fmt.Sscanf(line, `qemu-io %s "write -q -z %d %d"`, &name, &offset, &length); n == 3 && q.nodes[name] != nil {
+		for b := range q.nodes[name].bitmaps {
+			q.nodes[name].bitmaps[b] += length
+			q.nodes[name].origins[b] = beforeStart
+		}
+	}
+}
+
+// covers reports whether the changes since an origin are all that a replica with this content lacks of a disk.
+func (q *QEMU) covers(origin int, disk string, had Content) bool {
+	own := q.host.domains[q.uuid]
+	found := own.data[disk]
+	if q.found != nil {
+		found = q.found[disk]
+	}
+	switch {
+	case origin == anywhere, had.by == q && had.write >= origin:
+		return true
+	case had == Content{}:
+		return false
+	}
+	return origin <= 0 && had == found || origin == beforeStart && own.missed[disk] == backlog{had, found}
+}
