@@ -58,9 +58,9 @@ func (t *Job) Reload(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if !g.State.Active() && t.Order.Move.From == "" && neverProtected(g.Pair) {
-		// The agent was stopped while it restarted the guest. If the guest had a secondary anywhere, starting it would
-		// not be our decision.
+	if !g.State.Active() && t.Order.Restart && t.Order.Move.From == "" && neverProtected(g.Pair) {
+		// The agent was stopped while it restarted the guest. Otherwise starting it is not our decision: one without metadata may
+		// have lost them, and been failed over.
 		if err := hv.Start(ctx, uuid); err != nil {
 			return err
 		}
