@@ -32,7 +32,7 @@ func TestTheAnswersAboutGuests(t *testing.T) {
 		f := c.nodes["f"]
 		c.single("f", "build")
 		c.single("b", "scratch")
-		c.says("guests --only at-risk", "UNPROTECTED 1   IGNORED 1", "AT RISK  2 guests would stay down if their host died now: build, scratch")
+		c.says("guests --only at-risk", "UNPROTECTED 1   STANDBY-ONLY 3   IGNORED 1", "AT RISK  2 guests would stay down if their host died now: build, scratch")
 		c.says("check --warning 9", "FTAGENT WARNING", "1 guest without protection", "\n1 guest runs without protection: build")
 		c.says("status web", "web runs, and is protected", "host-b", "in sync", "never", "it boots from its replica on host-b when you type ftctl failover")
 

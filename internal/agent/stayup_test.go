@@ -76,7 +76,7 @@ func TestGuestsAreFailedOverInTheirOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		s, err := ask.Status(t.Context())
-		if got, want := fmt.Sprint(s.StartsAfterLossOf([]ft.HostID{"host-f"})), "[{db host-c 1 priority 0} {web host-b 2 priority 0, after db}]"; err != nil || got != want {
+		if got, want := fmt.Sprint(s.StartsAfterLossOf([]ft.HostID{"host-f"})), "[{db host-c 1 {0 []}} {web host-b 2 {0 [db]}}]"; err != nil || got != want {
 			t.Errorf("got %s, %v, want %s", got, err, want)
 		}
 		c.kill(c.nodes["f"])

@@ -39,7 +39,7 @@ func domains(s *ft.Status, lose string) (all []domain) {
 	}
 	for i := range s.Guests {
 		g := &s.Guests[i]
-		if h := hosts[g.Host]; h != nil && g.State != ft.ServiceOff {
+		if h := hosts[g.Host]; h != nil && !g.State.Rests() {
 			h.Guests = append(h.Guests, g)
 		}
 		if h := hosts[g.Replica]; h != nil {

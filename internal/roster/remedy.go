@@ -27,7 +27,7 @@ func (c *pairGuest) findRemedy() {
 		g.Help = virsh("resume", c.replica.line())
 	case p.Status == ft.PairUnprotected: // see help
 	case g.Cause != "":
-		g.Detail = "ftagent waits until its host has given up that replica"
+		g.Detail = "ftagent is about to outdate the lost one"
 	case c.stateOf(g.Replica) == ft.StateSuspect:
 		g.Detail = fmt.Sprintf("ftagent waits until %s answers again, or counts as dead", g.Replica)
 	case c.x.Unready != "":

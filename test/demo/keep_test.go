@@ -85,10 +85,10 @@ func trySuggestions(t *testing.T, said string) {
 	if len(effects) > 0 {
 		t.Errorf("it does not suggest all of %q", effects)
 	}
-	if out, err := run("ftctl status shop"); err != nil || strings.Contains(out, "ftctl verify") {
-		t.Errorf("ftctl status suggests what needs real disks: %v: %s", err, out)
+	if out, err := run("ftctl status shop | grep -F 'ftctl verify shop' && ftctl verify shop"); err != nil || !strings.Contains(out, "shop: equal") {
+		t.Errorf("the verification that ftctl status suggests: %v: %s", err, out)
 	}
-	for _, line := range []string{"ftctl verify shop", "ftctl verify shop --dry-run", "ftctl drill pair shop", "ftctl drill pair shop --dry-run"} {
+	for _, line := range []string{"ftctl drill pair shop", "ftctl drill pair shop --dry-run"} {
 		if out, err := run(line); err == nil || !strings.Contains(out, "its guests are simulated") {
 			t.Errorf("%s: %v: %s", line, err, out)
 		}

@@ -157,8 +157,8 @@ func (p *Page) Survey(v *planner.Survey) {
 	}
 	manual, unpaired := false, false
 	for i := range v.Drills {
-		if o := v.Drills[i].Outage; o != nil {
-			manual, unpaired = manual || o.Wait > 0, unpaired || o.Unpaired != nil && *o.Unpaired > 0
+		if o := v.Drills[i].Outage; o != nil && o.Unpaired != nil { // a snapshot knows neither
+			manual, unpaired = manual || o.Wait > 0, unpaired || *o.Unpaired > 0
 		}
 	}
 	if v.NPlusOne && manual {
