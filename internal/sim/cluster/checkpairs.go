@@ -114,8 +114,11 @@ func (s *Sim) checkServing(g *guest) {
 		}
 	}
 	record := s.truth.ledger.ServeRecord(g.protected.pair)
-	may := record.Host
-	if f := record.Failover; f != nil && f.Phase != ft.FailoverFailed {
+	may, f := record.Host, record.Failover
+	if record.Failing() && f.Switch && !slices.ContainsFunc(all, func(x *half) bool { return x.at.name == f.To }) {
+		f = nil // its source serves until the guest has arrived
+	}
+	if f != nil && f.Phase != ft.FailoverFailed {
 		may = f.To
 	}
 	for _, x := range all {
@@ -123,7 +126,7 @@ func (s *Sim) checkServing(g *guest) {
 			s.fail(checkServe, "%s serves on %s and on %s: the ledger names %s", g.name, all[0].at.name, all[1].at.name, may)
 			return
 		}
-		if f := record.Failover; f != nil && x.at.name == f.From && f.By == "" && x.mustAwaitReset() && !x.at.fled {
+		if f != nil && x.at.name == f.From && f.By == "" && x.mustAwaitReset() && !x.at.fled {
 			s.fail(checkServe, "%s still serves on %s, and nobody has told the leader to start it on %s", g.name, f.From, f.To)
 			return
 		}
