@@ -240,3 +240,30 @@ func TestNewSecondaryHangsBeforeItsFirstCheckpoint(t *testing.T) {
 		}
 	})
 }
+
+// The primary's monitor is late just when it is to leave such a secondary. The order must not end then: that secondary may wake up, and
+// be in lock-step although the metadata do not name it.
+func TestALateMonitorDoesNotEndARollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.Protected(t)
+		q, y := w.Hosts["p"].QEMU(), w.Hosts["y"]
+		var hangs, late time.Time
+		q.Before = func(command string) {
+			if s := y.Dom(); hangs.IsZero() && s != nil && s.QEMU != nil && q.With == s.QEMU {
+				s.QEMU.Hangs, hangs = true, time.Now()
+			}
+			if !hangs.IsZero() && late.IsZero() && command == "query-yank" {
+				q.Hangs, late = true, time.Now()
+				time.AfterFunc(9*time.Second, func() {
+					w.Lock()
+					defer w.Unlock()
+					q.Hangs = false
+				})
+			}
+		}
+		_, err := w.Execute(t.Context(), t, protecttest.COLOOrder("x", "y"), false)
+		if m := w.Hosts["p"].Metadata().Replication; late.IsZero() || m.Next != "" {
+			t.Errorf("%v: the monitor was late at %v, and the metadata are %+v: want a move that has ended", err, late, m)
+		}
+	})
+}

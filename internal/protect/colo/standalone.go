@@ -41,16 +41,19 @@ func (t *job) detach(ctx context.Context, old *protect.Target) error {
 	return t.p.GoStandalone(ctx, old.Link, old.Generation)
 }
 
-// reset ends whatever COLO state the primary has, and makes its guest serve.
+// reset ends whatever COLO state the primary has, and makes its guest serve. It waits for a monitor that is late: the guest would
+// stay in lock-step with a secondary that its metadata do not name.
 func (t *job) reset(ctx context.Context, generations ...int) error {
 	ctx, cancel := clock.WithTimeout(ctx, protect.CleanupWithin)
 	defer cancel()
-	for _, g := range generations { // COLO with a secondary that hangs would not end
-		if err := t.p.Yank(ctx, t.linkOf(g)); !qmp.Answered(err) {
-			return err
+	return t.Retry(ctx, func() error {
+		for _, g := range generations { // COLO with a secondary that hangs would not end
+			if err := t.p.Yank(ctx, t.linkOf(g)); !qmp.Answered(err) {
+				return err
+			}
 		}
-	}
-	return t.p.Reset(ctx, t.linkOf(0), generations...)
+		return t.p.Reset(ctx, t.linkOf(0), generations...)
+	})
 }
 
 // Leave ends COLO with the secondary of a link, so that the primary runs standalone. It also works if the
