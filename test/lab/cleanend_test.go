@@ -8,6 +8,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -88,7 +89,7 @@ func TestACleanEndCostsNothing(t *testing.T) {
 		lab(t, "up")
 		lab(t, "agent", "all", "start")
 	})
-	step("its image is written while it is off", compared, b, all(b, off, (*row).writeOffline, on))
+	step("its image is written while it is off", compared, b, all(b, off, (*row).noted, (*row).writeOffline, (*row).saysChanged, on))
 	step("its replica is written while it is off", compared, b[:1], all(b[:1], off, (*row).writeToReplica, on))
 	step("its QEMU is killed", compared, b, all(b, write, (*row).kill, on))
 	step("it runs once without an agent", compared, b, func(t *testing.T) {
@@ -263,6 +264,17 @@ func (r *row) writeOffline() error {
 	e := extent{20 * mib, sector, r.value(1)}
 	_, err := outputOf("qemu-io", "-f", r.disks[0].format, "-c", "write "+e.String(), r.imageOn(r.host))
 	return err
+}
+
+// saysChanged waits until the status of a guest that is off says that its replica is outdated.
+func (r *row) saysChanged() error {
+	return soon(func() error {
+		out, err := answerTo("status", r.name)
+		if err == nil && !strings.Contains(out, "was changed while it was off") {
+			err = fmt.Errorf("want the image that was changed in:\n%s", out)
+		}
+		return err
+	})
 }
 
 // writeToReplica changes a raw replica behind the back of its QEMU.
