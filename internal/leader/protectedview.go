@@ -245,11 +245,17 @@ func (c pairMaker) secondary(all []reportedHalf, primary *reportedHalf) *reporte
 	if primary == nil || best == nil || c.move != nil || !primary.alive() {
 		return best
 	}
-	// The primary reports that it runs standalone, so whatever is left of its secondary does not count.
-	if h := primary.guest.Health; h != nil && h.Protection == ft.ProtectionUnprotected {
+	if primary.needsOrder() {
 		return nil
 	}
 	return best
+}
+
+// needsOrder reports whether a primary is not protected before another order is carried out, whatever is left of a secondary. It runs
+// standalone, or its metadata do not name the replica that an order has made.
+func (s *reportedHalf) needsOrder() bool {
+	h := s.guest.Health
+	return h != nil && (h.Protection == ft.ProtectionUnprotected || h.Protection == ft.ProtectionSeeding && s.has(ft.DiskReplica))
 }
 
 // before orders two secondaries: first the one that the primary names, then the newest.

@@ -68,6 +68,19 @@ func TestAReplicaIsRestoredInEveryMode(t *testing.T) {
 	w.want()
 }
 
+// The replica is in sync, but its order has failed before the guest's metadata named it.
+func TestAnOrderThatWasLeftHalfDoneIsGivenAgain(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	w.namedHalf("web", "host-b", ft.RolePrimary, 3, latched, is(ft.ProtectionSeeding, "primary"), func(g *ft.Guest) {
+		m := g.Pair.Replication
+		m.State, m.Peer.Host, m.Next = ft.ProtectionSeeding, "host-d", "host-d"
+	})
+	w.namedHalf("web", "host-d", ft.RoleSecondary, 4, latched, withPeer("host-b"))
+	if at := w.plans(); at != "host-d" {
+		t.Errorf("on %s, want it where it is", at)
+	}
+}
+
 func TestAGuestWaitsForTheHostOfItsReplica(t *testing.T) {
 	for name, tt := range map[string]struct {
 		then  func(*world)
