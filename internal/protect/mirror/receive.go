@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -48,9 +49,9 @@ func (h *Replicas) Receive(ctx context.Context, a wire.SwitchoverRequest) (there
 		case stepRefuseOlder:
 			err = protect.Refuse(ft.RefusedVersion, "ftagent on %s is older than on %s, which takes over no running guest from it: upgrade it", a.By, h.Host)
 		case stepRefuseOutdated:
-			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", h.Host, a.Pair, a.Generation)
+			err = protect.Refuse(ft.RefusedOutdated, "%s has no in-sync replica of %s of generation %d", h.Host, g.Name, a.Generation)
 		case stepRefuseNoMemory:
-			err = protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", a.Pair, h.Host, st.Run)
+			err = protect.Refuse(ft.RefusedNotHere, "the memory of %s has not come to %s: its process is %s", g.Name, h.Host, cmp.Or(st.Run, "gone"))
 		case stepListen, stepRestart:
 			there.Ports, err = h.awaitMemory(ctx, a, g, step == stepListen)
 		case stepTakeOver, stepAdopt:

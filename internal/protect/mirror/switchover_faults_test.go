@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror"
+	"ftagent/internal/protect/mirror/datapath"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/wire"
 )
@@ -135,6 +136,30 @@ func TestASwitchoverToAHalfOfAnotherPrimary(t *testing.T) {
 		err := e.Switch(t.Context(), protecttest.Lease(), r)
 		if _, refused := errors.AsType[*ft.Refusal](err); !refused || w.Primary().Run != "running" {
 			t.Errorf("%v, and the guest is %s: want a refusal", err, w.Primary().Run)
+		}
+	})
+}
+
+// The owner resumes the guest on the target, and destroys it there. Nothing has recorded what it wrote, so no bitmap may spare a comparison.
+func TestATargetThatHasRunUnseenIsCompared(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, e, r := switching(t)
+		q, receive, changes := w.Primary(), e.Receive, datapath.Changes("", r.Generation).Name
+		if !q.Noted(changes) {
+			t.Fatal("there is no bitmap before the switchover")
+		}
+		e.Receive = func(ctx context.Context, at ft.HostID, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
+			if x := w.Hosts["x"]; a.Back != nil && x.QEMU() != nil {
+				x.QEMU().Resume()
+				if err := errors.Join(x.Destroy(ctx, a.UUID), w.OutdateSecondary(ctx, "x", fromPrimary)); err != nil {
+					t.Error(err)
+				}
+			}
+			return receive(ctx, at, a)
+		}
+		err := e.Switch(t.Context(), protecttest.Lease(), r)
+		if m := w.Hosts["p"].Metadata(); refusalCode(err) == "" || !m.State().Standalone() || q.Noted(changes) {
+			t.Errorf("%v: the guest is %v, and has its bitmap: %v", err, m.State(), q.Noted(changes))
 		}
 	})
 }

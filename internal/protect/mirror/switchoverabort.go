@@ -73,7 +73,13 @@ func (t *switchover) takeBack(ctx context.Context, why error) error {
 		return undecided(why, err, err2)
 	}
 	back := ft.TakeBack{Peer: ft.Peer{Host: t.Order.Move.To, Address: there.Address}, Ports: there.Ports, Standalone: err != nil || !latched}
-	if _, err2 := protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back); err2 != nil {
+	if back.Standalone && t.request.Sent { // somebody may have resumed the guest there and ended it, so its images must be compared
+		err2 = datapath.Forget(ctx, t.p.QEMU, 0)
+	}
+	if err2 == nil {
+		_, err2 = protect.Apply(ctx, t.Hypervisor, t.Order.GuestUUID(), t.Metadata, back)
+	}
+	if err2 != nil {
 		return undecided(why, err, err2)
 	}
 	if back.Standalone {

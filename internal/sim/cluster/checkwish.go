@@ -31,6 +31,9 @@ func (s *Sim) unprotectedYet(l *lead) (why []string) {
 		if c == nil || c.Protection.State == ft.ProtectionProtected || c.Protection.Generation == 0 {
 			continue // the owner has removed its metadata before a leader knew them, or has brought back the first ones
 		}
+		if c.DeletedOn != "" {
+			continue // only a person may start a guest again that a person has deleted
+		}
 		if could == nil {
 			plan, _ := planner.Plan(v.Snapshot, planner.Options{Protect: planner.ProtectOptions{Only: true}}) // checkPlan finds an error
 			could = plan.Moves

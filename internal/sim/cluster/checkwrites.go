@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"ftagent/internal/ft"
 	"ftagent/internal/sim/qemusim"
 )
@@ -77,6 +79,8 @@ func (s *Sim) continues(x *half, from qemusim.Content) bool {
 		s.fig.count("(an operator gave up the host with the last writes)")
 	case x.insisted():
 		s.fig.count("(an operator insisted on a replica that lacks a write)")
+	case s.resumedReplica(x.d.g, h.by):
+		s.fig.count("(writes lost: the owner had resumed the target of a switchover, and ended it)")
 	case from.By() == q:
 		s.fail(checkWriters, "%s writes on %s, after it has written on %s: %s", x.d.g.name, x.at.name, h.on.name, s.whereHalves(x.d.g))
 	default:
@@ -86,6 +90,13 @@ func (s *Sim) continues(x *half, from qemusim.Content) bool {
 	h.strays[h.by] = true
 	h.last, h.by, h.on, h.unsafe = from, q, x.at, ""
 	return true
+}
+
+// resumedReplica reports whether a process has run only by its owner's virsh resume, and has ended before it became the primary.
+func (s *Sim) resumedReplica(g *guest, q *qemusim.QEMU) bool {
+	return slices.ContainsFunc(s.halves(g), func(o *half) bool {
+		return q != nil && o.procs.byHand == q && o.qemu() != q && o.metadata().Role == ft.RoleSecondary
+	})
 }
 
 // insisted reports whether an operator has forced the failover to this half, although the leader has warned him.
