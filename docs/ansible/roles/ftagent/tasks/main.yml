@@ -12,12 +12,13 @@
 - name: directories for libvirt's and QEMU's certificates
   ansible.builtin.file: {path: "/etc/pki/{{ item }}", state: directory, owner: root, mode: "0755"}
   loop: [CA, libvirt, libvirt/private, qemu]
+# Only the first ones: from then on ftctl ca install keeps them up to date.
 - name: libvirt's and QEMU's certificates
-  ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: root, mode: "0644"}
+  ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: root, mode: "0644", force: false}
   loop: [CA/cacert.pem, libvirt/servercert.pem, libvirt/clientcert.pem, qemu/ca-cert.pem, qemu/server-cert.pem, qemu/client-cert.pem, qemu/dh-params.pem]
   register: libvirt_pki
 - name: their keys, which QEMU must read
-  ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: "{{ ftagent_qemu_group }}", mode: "0640"}
+  ansible.builtin.copy: {src: "{{ ftagent_files }}/libvirt/etc/pki/{{ item }}", dest: "/etc/pki/{{ item }}", owner: root, group: "{{ ftagent_qemu_group }}", mode: "0640", force: false}
   loop: [libvirt/private/serverkey.pem, libvirt/private/clientkey.pem, qemu/server-key.pem, qemu/client-key.pem]
 - name: the configuration
   ansible.builtin.template:
