@@ -12,6 +12,8 @@ type Status struct {
 	// Seen is when the relay was asked; zero: it has never answered this agent. Fresh says that it has not failed to answer since.
 	Seen  time.Time
 	Fresh bool
+	// Attached says that the relay knows the process.
+	Attached bool
 	// Latched are the replicas without which no write is acknowledged, sorted by generation.
 	Latched []Replica
 	// Until is when the lease from their beats ends. Presumed says that one of them has answered none since the relay and this agent
@@ -43,7 +45,7 @@ func (l *Latches) Status(uuid string) Status {
 	if g == nil || g.Ended {
 		return s
 	}
-	s.Released = g.Released
+	s.Attached, s.Released = true, g.Released
 	for i, r := range g.latched {
 		if s.Latched = append(s.Latched, g.name(r)); i == 0 || r.until().Before(s.Until) {
 			s.Until = r.until()

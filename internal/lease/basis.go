@@ -38,6 +38,8 @@ func (l *Lease) basis(o Observation) basis {
 		return onLeader
 	case s.Fresh && len(s.Latched) > 0, unknown && (len(s.Latched) > 0 || o.syncing()):
 		return onBeats
+	case o.restartedInSync():
+		return onNothing
 	case max(l.outdated, s.Released) >= r.Generation:
 		return onItself
 	case r.Peer.Host == "": // it has just taken over, and the leader may yet give that up
@@ -54,6 +56,12 @@ func (l *Lease) basis(o Observation) basis {
 func (o Observation) plain() bool {
 	h := o.Guest.Health
 	return h != nil && h.Mode == "none" && h.Protection == ft.ProtectionUnprotected && !o.syncing()
+}
+
+// restartedInSync reports whether an order has lost the process for which it made a replica. That may be in sync, although the metadata
+// name an outdated one.
+func (o Observation) restartedInSync() bool {
+	return o.syncing() && !o.Busy && o.Latch.Fresh && !o.Latch.Attached
 }
 
 func (o Observation) syncing() bool {

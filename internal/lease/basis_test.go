@@ -118,3 +118,25 @@ func TestAnOrderUntiesAPair(t *testing.T) {
 		t.Errorf("%v, %+v", err, k.readNote("u-1"))
 	}
 }
+
+// The replica that the metadata name is outdated, but an order may have completed a newer one for an earlier process.
+func TestAGuestThatIsRestartedInASyncMayHaveAReplica(t *testing.T) {
+	for _, tt := range []struct {
+		name           string
+		attached, busy bool
+		want           basis
+	}{
+		{"the relay knows its process", true, false, onItself},
+		{"an order is about to attach it", false, true, onItself},
+		{"it is another process", false, false, onNothing},
+	} {
+		r := &ft.Replication{Generation: 1, Latched: true, State: ft.ProtectionSeeding, Peer: ft.Peer{Host: "host-b"}, Next: "host-c"}
+		o := Observation{
+			Guest: ft.Guest{State: ft.GuestRunning, Pair: &ft.PairMark{Role: ft.RolePrimary, Mechanism: ft.MechanismMirror, Replication: r}},
+			Busy:  tt.busy, Latch: latch.Status{Fresh: true, Attached: tt.attached},
+		}
+		if got := (&Lease{outdated: 1}).basis(o); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
