@@ -245,7 +245,7 @@ func (s *Sim) hopeless(g *guest) bool {
 	for _, x := range s.halves(g) {
 		c := x.metadata().Replication
 		switch {
-		case x.stale():
+		case x.stale(), w.Diskless && x.metadata().Role == ft.RolePrimary:
 		case x.mirrored() && x.at.up && x.at.agent != nil && x.metadata().Role == ft.RolePrimary && !w.Stale(x.at.name, c.Generation):
 			return false // somebody can start it
 		case !x.at.up || x.at.agent == nil || !x.d.state.Active() || x.hangs():
