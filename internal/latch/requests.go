@@ -159,6 +159,9 @@ func (l *Latches) askHost(ctx context.Context, h Replica) error {
 	if l.sole(h) {
 		return relay.ErrSole
 	}
+	if h.Host == "" {
+		return errors.New("the guest has taken over, and only a leader knows whether that stands")
+	}
 	ctx, cancel := clock.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return l.o.Resign(ctx, h.Host, l.ref(h))
