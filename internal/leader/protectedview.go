@@ -255,7 +255,8 @@ func (c pairMaker) secondary(all []reportedHalf, primary *reportedHalf) *reporte
 // standalone, or its metadata do not name the replica that an order has made.
 func (s *reportedHalf) needsOrder() bool {
 	h := s.guest.Health
-	return h != nil && (h.Protection == ft.ProtectionUnprotected || h.Protection == ft.ProtectionSeeding && s.has(ft.DiskReplica))
+	halfDone := s.has(ft.DiskReplica) && s.stored() == ft.Syncing // after a switchover, the health may still be that of the replica
+	return h != nil && (h.Protection == ft.ProtectionUnprotected || h.Protection == ft.ProtectionSeeding && halfDone)
 }
 
 // before orders two secondaries: first the one that the primary names, then the newest.

@@ -81,6 +81,14 @@ func TestAnOrderThatWasLeftHalfDoneIsGivenAgain(t *testing.T) {
 	}
 }
 
+// Its report has the metadata of a primary, and the last health of the replica that it was.
+func TestAGuestThatHasJustArrivedKeepsItsReplica(t *testing.T) {
+	w := wishWorld(t, FailoverConfirm)
+	w.namedHalf("web", "host-b", ft.RolePrimary, 3, latched, withPeer("host-d"), func(g *ft.Guest) { g.Health.Protection = ft.ProtectionSeeding })
+	w.namedHalf("web", "host-d", ft.RoleSecondary, 3, latched, withPeer("host-b"))
+	w.want()
+}
+
 func TestAGuestWaitsForTheHostOfItsReplica(t *testing.T) {
 	for name, tt := range map[string]struct {
 		then  func(*world)
