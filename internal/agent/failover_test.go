@@ -471,7 +471,8 @@ func TestDrillOfAPair(t *testing.T) {
 
 // A primary that the leader knows to be standalone need not be paused: there is nothing to promote.
 func TestAStandalonePrimaryNeedsNoLeader(t *testing.T) {
-	withWeb(t, "confirm", func(t *testing.T, c *cluster) {
+	const more = "[protect]\nrestore = false\n[failover]\nmode = \"confirm\"\n" // or else it may be in a move already when it is cut off
+	withWebAs(t, ft.MechanismCOLO, more, func(t *testing.T, c *cluster) {
 		c.kill(c.nodes["b"])
 		c.nodes["b"].Crash()
 		c.within(30*time.Second, "the leader has written that web is alone", func() error {
