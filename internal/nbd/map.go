@@ -8,10 +8,7 @@ import (
 )
 
 // Map asks a server in which parts of an export a flag is set: the lowest one of a "metadata context".
-type Map struct {
-	Export
-	c *Conn
-}
+type Map struct{ c *Conn }
 
 // Holes is the context whose flag says that a part takes no room.
 const Holes = "base:allocation"
@@ -47,8 +44,11 @@ func DialMap(ctx context.Context, address, name string, config *tls.Config, of s
 	if err != nil {
 		return nil, err
 	}
-	return &Map{Export: c.Export, c: c}, nil
+	return &Map{c}, nil
 }
+
+// Size returns the length of the export.
+func (m *Map) Size() uint64 { return m.c.Size }
 
 // Close is Conn.Close.
 func (m *Map) Close() { m.c.Close() }

@@ -74,7 +74,7 @@ func (m *trimmer) Start(ctx context.Context) (err error) {
 	return m.q.NBDServerStart(ctx, qmp.NBDServer{Address: qmp.TCP("127.0.0.1", m.port)})
 }
 
-func (m *trimmer) Dial(ctx context.Context, export, of string) (*nbd.Map, error) {
+func (m *trimmer) Dial(ctx context.Context, export, of string) (trim.Map, error) {
 	return nbd.DialMap(ctx, net.JoinHostPort("127.0.0.1", strconv.Itoa(m.port)), export, nil, of)
 }
 

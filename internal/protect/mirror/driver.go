@@ -9,6 +9,7 @@ import (
 	"ftagent/internal/ft"
 	"ftagent/internal/protect"
 	"ftagent/internal/protect/mirror/note"
+	"ftagent/internal/protect/mirror/trim"
 	"ftagent/internal/qmp"
 	"ftagent/internal/relay"
 	"ftagent/internal/wire"
@@ -48,6 +49,8 @@ type Options struct {
 	// nil, a disk is copied in full to such an image.
 	Agent *tls.Config
 	Sums  func(ctx context.Context, at ft.HostID, r wire.DigestRequest) ([]byte, error)
+	// DialMap connects to an export of a QEMU of this host. Nil: that is done over NBD.
+	DialMap func(ctx context.Context, port int, export, of string) (trim.Map, error)
 
 	// EndNotes keeps the notes of guests that have ended. Nil: the disks of a guest that was restarted are always compared.
 	EndNotes *note.Store

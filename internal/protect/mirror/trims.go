@@ -23,6 +23,7 @@ type trims struct {
 	of    relay.Attachment // the process and the disks for which they were chosen
 	disks []*trim.Disk
 	next  time.Time // no replay begins before
+	tidy  bool      // no replay has left QEMU's NBD server running
 }
 
 const (
@@ -46,6 +47,11 @@ func (w *probe) tendTrims(ctx context.Context, s protect.Session) error {
 			return err
 		}
 		t.of, t.disks = attached.Attachment, disks
+	}
+	if !t.tidy && len(t.disks) > 0 {
+		if err := w.withJob(ask, func(j *job) error { return t.tidyUp(ask, j) }); err != nil {
+			return err
+		}
 	}
 	for _, d := range t.disks {
 		if err := d.Turn(ask, protect.On(s)); err != nil && !errors.Is(err, trim.ErrReplaced) {
@@ -102,6 +108,20 @@ func (w *probe) withJob(ctx context.Context, do func(*job) error) error {
 	return do(t)
 }
 
+// tidyUp stops the NBD server of a replay that has failed, or whose agent has died. It would keep the bitmaps busy, and a pull backup from
+// starting. Opening the job has stopped one that has exports.
+func (t *trims) tidyUp(ctx context.Context, j *job) error {
+	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
+		return err
+	}
+	offered, err := j.p.QEMU.QueryBlockExports(ctx)
+	if err == nil && len(offered) == 0 {
+		err = qmp.IgnoreRefusal(j.p.QEMU.NBDServerStop(ctx))
+	}
+	t.tidy = err == nil
+	return err
+}
+
 // replay frees the next part of one disk, unless a job of the guest's owner runs. That may pause and resume the guest, too.
 func (t *trims) replay(ctx context.Context, j *job, disk int) error {
 	if name, err := protect.OwnersJob(ctx, j.Hypervisor, j.p.Primary, j.Order.GuestUUID()); err != nil || name != "" {
@@ -113,7 +133,7 @@ func (t *trims) replay(ctx context.Context, j *job, disk int) error {
 	defer j.Still.Unlock(j.Order.GuestUUID())
 	d := t.disks[disk]
 	pause, err := d.Replay(ctx, j.p.QEMU, &ownServer{job: j})
-	t.next = clock.Now(ctx).Add(restFactor * pause.For)
+	t.next, t.tidy = clock.Now(ctx).Add(restFactor*pause.For), err == nil
 	if pause.For > 0 {
 		j.Log.Debug().Str("disk", d.Spec.Target).Uint64("bytes", pause.Bytes).Dur("paused_ms", pause.For).Msg("discarded blocks were freed")
 	}
@@ -152,13 +172,13 @@ func (s *ownServer) Start(ctx context.Context) error {
 	if s.port = here.Ports.NBD; err != nil {
 		return err
 	}
-	if err = startNBDServer(ctx, s.p.QEMU, qmp.TCP(here.Address, s.port), peers...); qmp.IsRepeat(err) { // by an agent that was then stopped
-		err = errors.Join(err, s.p.stopOurServer(ctx))
-	}
-	return err
+	return startNBDServer(ctx, s.p.QEMU, qmp.TCP(here.Address, s.port), peers...)
 }
 
-func (s *ownServer) Dial(ctx context.Context, export, of string) (*nbd.Map, error) {
+func (s *ownServer) Dial(ctx context.Context, export, of string) (trim.Map, error) {
+	if s.d.DialMap != nil {
+		return s.d.DialMap(ctx, s.port, export, of)
+	}
 	e := Exports{Address: s.d.Replicas.Address, TLS: s.d.Agent, Name: string(s.Host)}
 	return nbd.DialMap(ctx, net.JoinHostPort(e.Address, strconv.Itoa(s.port)), export, e.config(), of)
 }

@@ -42,8 +42,17 @@ var (
 // Server is the NBD server of the guest's QEMU. Stop also ends its exports.
 type Server interface {
 	Start(ctx context.Context) error
-	Dial(ctx context.Context, export, of string) (*nbd.Map, error)
+	Dial(ctx context.Context, export, of string) (Map, error)
 	Stop(ctx context.Context) error
+}
+
+// Map is an nbd.Map.
+type Map interface {
+	Size() uint64
+	Where(in nbd.Range, set bool) ([]nbd.Range, error)
+	Flush() error
+	Leave()
+	Close()
 }
 
 // Pause is what a replay has done to the guest.
@@ -57,7 +66,7 @@ type replay struct {
 	*Disk
 	Pause
 	q                       protect.QEMU
-	touches, writes, inHole *nbd.Map
+	touches, writes, inHole Map
 }
 
 // Replay frees the next part of what is Due, in one short pause. It does nothing to a guest that does not run. Nothing else may pause
@@ -92,7 +101,7 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 		return false, err
 	}
 	defer func() {
-		for _, m := range []*nbd.Map{r.touches, r.writes, r.inHole} {
+		for _, m := range []Map{r.touches, r.writes, r.inHole} {
 			if err == nil {
 				m.Leave()
 			}
@@ -100,10 +109,10 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 	}()
 	var blocks []nbd.Range
 	for began := clock.Now(ctx); len(blocks) == 0; {
-		if r.replayed == r.touches.Size || clock.Now(ctx).Sub(began) >= searchFor {
-			return r.replayed == r.touches.Size, nil
+		if r.replayed == r.touches.Size() || clock.Now(ctx).Sub(began) >= searchFor {
+			return r.replayed == r.touches.Size(), nil
 		}
-		window := nbd.Range{From: r.replayed, To: min(r.replayed+windowBytes, r.touches.Size)}
+		window := nbd.Range{From: r.replayed, To: min(r.replayed+windowBytes, r.touches.Size())}
 		if blocks, err = r.search(window); err != nil {
 			return false, err
 		}
@@ -122,7 +131,7 @@ func (r *replay) run(ctx context.Context, s Server) (done bool, err error) {
 
 // connect exports the two bitmaps of the current period and the guest's image, and connects to them until ctx ends.
 func (r *replay) connect(ctx context.Context, s Server) (err error) {
-	open := func(name, node string, bitmap qmp.Bitmap, of string) (m *nbd.Map) {
+	open := func(name, node string, bitmap qmp.Bitmap, of string) (m Map) {
 		if err == nil {
 			err = r.q.BlockExportAdd(ctx, qmp.Export{ID: ExportIDs + name, Name: name, Node: node, Bitmap: bitmap})
 		}
