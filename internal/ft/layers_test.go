@@ -72,7 +72,7 @@ var layers = map[string]string{
 	"relay/relaytest":         "relay relay/server",
 	"relay/server":            "atomicfile nbd relay",
 	"roster":                  "phrase",
-	"sim/cluster":             "control latch leader lease ledger livemigrate planner protect protect/colo protect/mirror protect/mirror/note protect/mirror/proof qmp relay sim/netsim sim/qemusim sim/raftsim sim/vtime wire",
+	"sim/cluster":             "control latch leader lease ledger livemigrate nbd planner protect protect/colo protect/mirror protect/mirror/note protect/mirror/proof protect/mirror/trim qmp relay sim/netsim sim/qemusim sim/raftsim sim/vtime wire",
 	"sim/memnet":              "",
 	"sim/netsim":              "sim/vtime",
 	"sim/qemusim":             "qmp relay wire",

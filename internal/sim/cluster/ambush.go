@@ -76,6 +76,7 @@ var (
 	opSuspend = operation{"a suspension", 30}
 	opDrill   = operation{"a drill", 25}
 	opPromote = operation{"a failover", 20}
+	opTrim    = operation{"a replay of discards", 12}
 	opGiveUp  = operation{name: "the giving up of a promotion"}
 )
 

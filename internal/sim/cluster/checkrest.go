@@ -49,7 +49,7 @@ func (s *Sim) open() (why []string) {
 		if v := l.View(); v.Unsettled != "" {
 			add("the view is not settled: %s", v.Unsettled)
 		}
-		why = slices.Concat(why, s.unprotectedYet(l), s.unrepairedYet())
+		why = slices.Concat(why, s.unprotectedYet(l), s.unrepairedYet(), s.replaysLeft())
 		if voters := s.votersOpen(l); voters != "" {
 			add("%s", voters)
 		}

@@ -26,6 +26,7 @@ func lifeFaults() []faultKind {
 		{"life: all hosts shut down in order", shutDownAll},
 		{countCycled, func(s *Sim) bool { return cycle(s, s.someMirrored()) }},
 		{countOwnDisk, func(s *Sim) bool { return failOwnDisk(s, s.someMirrored()) }},
+		{countTrimmed, func(s *Sim) bool { return discard(s, s.someMirrored(), s.someReuse()) }},
 		{countDamaged, func(s *Sim) bool { return damage(s, s.someReplica()) }},
 	}
 }

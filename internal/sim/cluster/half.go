@@ -54,6 +54,7 @@ type protectedGuest struct {
 	diskFailed  bool          // a replica of it has answered a write with an error
 	damaged     time.Duration // when a byte of a replica has last changed; 0: never
 	shared      bool          // it has disks on shared storage
+	reuse       reuse         // of the blocks that it has discarded last
 	wish        wish
 	asked       uint64        // one more than the count of the last failover for which a promotion was requested
 	ambush      *ambush       // nil: no fault waits for its operations

@@ -91,6 +91,7 @@ func TestSafeguards(t *testing.T) {
 		{NoteHasTimes, "scenarios/changed-before-its-start", checkData},
 		{NoteHasTimes, "scenarios/changed-replica", checkData},
 		{NoteHasTimes, "scenarios/changed-while-off", checkOffline},
+		{TrimLooksAgain, "operations/trim", checkZeroes},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.without), func(t *testing.T) {

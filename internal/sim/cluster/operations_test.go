@@ -54,11 +54,11 @@ func TestOperations(t *testing.T) {
 	if *rounds >= 20 && all.Seeds == len(files)**rounds {
 		reaches(t, all, countSwitched, countStayed, countSuspended, countGivenUp, countUnheard)
 		reaches(t, all, countCrashed, countRestarted, countShutDown, countCycled, countOwnDisk)
-		reaches(t, all, countNoted, countChanged, countChangedReplica, countFound, countEqual, countWaited)
+		reaches(t, all, countNoted, countChanged, countChangedReplica, countFound, countEqual, countFreed, countWaited)
 		for _, verb := range virshVerbs {
 			reaches(t, all, countVirsh+verb)
 		}
-		for _, op := range []operation{opSwitch, opSuspend, opDrill, opPromote, opGiveUp} {
+		for _, op := range []operation{opSwitch, opSuspend, opDrill, opPromote, opTrim, opGiveUp} {
 			reaches(t, all, twoFaultsIn+op.name)
 		}
 	}

@@ -122,7 +122,7 @@ func (a *agent) startProtection() {
 	}
 	a.mirrors = mirror.New(a.engine, a.withOldRules(mirror.Options{
 		Relay: a.s.o.Mutants.Without.relayOf(a.host), Lease: a.leaseOf, Replicas: a.halves, Receive: a.receive, Replica: a.guestOn, SendReopen: a.reopen, KernelSilent: a.kernelSilent,
-		WhyReleased: a.latches.Why, Ask: a.ask, KeepSole: a.latches.KeepSole, Unreachable: a.kvm.Unreachable, EndNotes: a.notes,
+		WhyReleased: a.latches.Why, Ask: a.ask, KeepSole: a.latches.KeepSole, Unreachable: a.kvm.Unreachable, EndNotes: a.notes, DialMap: a.dialMap,
 	}))
 	a.halves.Drivers[ft.MechanismMirror] = a.mirrors
 	a.start(a.s.between(0, lease.CheckEvery), "watch", a.watch.Run)

@@ -195,6 +195,9 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if qmp.IsCont(command) {
 		s.script.reaches(momentResume)
 	}
+	if command == "block-export-add" && q.Run == "running" {
+		s.script.reaches(momentExport)
+	}
 	takes := m.h.connects // queries are many and change nothing, so they take no time
 	if qemusim.Changes(command) {
 		takes = m.h.answers

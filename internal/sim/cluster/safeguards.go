@@ -49,6 +49,7 @@ const (
 	LeaseFromEveryCopy    Safeguard = "lease-from-every-copy"
 	KernelIsSilent        Safeguard = "kernel-is-silent"
 	NoteHasTimes          Safeguard = "note-has-times"
+	TrimLooksAgain        Safeguard = "trim-looks-again"
 )
 
 // flaws returns what the relays lack.

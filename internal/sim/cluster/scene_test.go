@@ -20,6 +20,7 @@ import (
 //	failover auto fence=8s promote=14s
 //	watchdogs                         all hosts have one
 //	require-watchdog                  failover.require_watchdog
+//	discards                          mirrored guests have discard='unmap'
 //	restore 30s                       protect.restore, with this protect.rebuild_after
 //	verify 30s                        verify.every
 //	start delay=5s timeout=30s        how long a guest waits for those that it starts after
@@ -39,6 +40,7 @@ import (
 //	at 45s..50s life                  the same with the events of a guest's life (lifeFaults)
 //	at 45s strike                     from then on, faults hit half of the stages of moves, and of the promotions
 //	at 45s change web h000            its images, while it is off; or: damage, a byte of a replica at any time
+//	at 45s trim web h000              it discards blocks; the seed chooses when it writes to them again. Or: trim web h000 for-good
 //	at 45s order web after db         protect --after
 //	at 45s shutdown h000              in order; it boots again by itself
 //	at 45s drain h001
@@ -47,7 +49,7 @@ import (
 //	on promotion crash leader         when the first secondary is about to serve; script.go has the other moments
 //	on promotion +2s heal             so long after it
 //	at 50s voters h000 h002 h004      who is to vote
-//	at 60s expect web serves h001     or: serves nowhere; protected; unprotected; resynced (from its notes); repaired
+//	at 60s expect web serves h001     or: serves nowhere; protected; unprotected; resynced (from its notes); repaired; trimmed
 //	at 60s expect voters h000 h002 h004
 //	at 90s settle                     as at the end of a seed: faults end, and the operator brings the cluster to rest
 //
@@ -59,7 +61,7 @@ type scene struct {
 	on    map[string][]sceneAct // by moment
 }
 
-var moments = []string{momentPermission, momentPromotion, momentLatch, momentInSync, momentFailover, momentConverted, momentArrival, momentResume}
+var moments = []string{momentPermission, momentPromotion, momentLatch, momentInSync, momentFailover, momentConverted, momentArrival, momentResume, momentExport}
 
 type sceneAct struct {
 	at, latest time.Duration // the seed chooses between them
@@ -113,6 +115,8 @@ func (sc *scene) take(n int, f []string) (err error) {
 		if set.Delay, err = time.ParseDuration(strings.TrimPrefix(f[1], "delay=")); err == nil {
 			set.Timeout, err = time.ParseDuration(strings.TrimPrefix(f[2], "timeout="))
 		}
+	case f[0] == "discards" && len(f) == 1:
+		sc.shape.discards = true
 	case f[0] == "require-watchdog" && len(f) == 1:
 		sc.shape.settings.Failover.RequireWatchdog = true
 	case f[0] == "watchdogs" && len(f) == 1:
@@ -233,6 +237,12 @@ func (s *Sim) act(f []string) string {
 		}
 	case f[0] == "damage" && g != nil && len(at) == 1:
 		damage(s, at[0].half(g.uuid))
+	case f[0] == "trim" && g != nil && len(at) == 1:
+		when := reuseNever
+		if f[len(f)-1] != "for-good" {
+			when = s.someReuse()
+		}
+		discard(s, at[0].half(g.uuid), when)
 	case f[0] == "order" && g != nil && len(f) > 3 && leader != nil:
 		if !s.op.setOrder(leader, g.protected.pair, ft.StartOrder{After: slices.Clone(f[3:])}) {
 			return "it is refused"
@@ -347,7 +357,9 @@ func (s *Sim) expect(g *guest, want []string) string {
 		return "no notes have given it a replica: " + s.whereHalves(g)
 	case want[0] == "repaired" && (len(s.unrepairedYet()) > 0 || !new(s.truth.ledger.ServeRecord(g.protected.pair).Guest.Verified).Differed()):
 		return "its replica differs, or the ledger does not say that it did"
-	case !slices.Contains([]string{"serves", "protected", "unprotected", "resynced", "repaired"}, want[0]):
+	case want[0] == "trimmed" && (!protected || slices.ContainsFunc(s.halves(g), func(x *half) bool { return !x.dom.Hole })):
+		return "not both of its images have the hole: " + s.whereHalves(g)
+	case !slices.Contains([]string{"serves", "protected", "unprotected", "resynced", "repaired", "trimmed"}, want[0]):
 		return "not understood"
 	}
 	return ""

@@ -42,6 +42,7 @@ const (
 	momentConverted  = "converted"  // the metadata of a guest say that it has got its relay, and those of its replica do not
 	momentArrival    = "arrival"    // the target of a switchover has its lease, and is about to make the guest its primary
 	momentResume     = "resume"     // an agent is about to resume a guest
+	momentExport     = "export"     // an agent is about to export a node of a guest that runs
 )
 
 // reaches is called at a moment. sc may be nil.

@@ -64,7 +64,7 @@ func TestSeeds(t *testing.T) {
 			reaches(t, all, countVirsh+verb)
 		}
 		reaches(t, all, countStayed, twoFaultsIn+opSwitch.name, countCrashed, countRestarted, countShutDown, countCycled, countOwnDisk)
-		reaches(t, all, countNoted, countChanged, countFound, countEqual, countWaited)
+		reaches(t, all, countNoted, countChanged, countFound, countEqual, countWaited, countFreed)
 		reaches(t, all, countSuspended, countResumed, countGivenUp, countUnheard, twoFaultsIn+opSuspend.name, twoFaultsIn+opPromote.name, twoFaultsIn+opDrill.name)
 	}
 	if *table {

@@ -23,6 +23,7 @@ type shape struct {
 	protects             bool          // it has COLO or mirrored pairs
 	operations           bool          // its operator switches and backs up mirrored guests, and faults wait for such operations
 	owner                bool          // the owners of its mirrored guests use virsh
+	discards             bool          // its mirrored guests may discard blocks
 	watchdogs            bool          // all hosts have one
 	fences               bool          // all hosts have a fence device, and the leader uses it
 	wrongClocks          bool          // each host's clock runs at its own rate, and only the checks of the data count
@@ -128,6 +129,7 @@ func (s *Sim) build() {
 		Started:      s.guestBoots,
 		Epoch:        vtime.At(0),
 		Written:      s.checkWrite,
+		Zeroed:       s.zeroed,
 		Wrong:        func(q *qemusim.QEMU, text string) { s.fail(checkData, "%s on %s: %s", q.UUID(), q.Host().Name, text) },
 	}
 	for i := range n {

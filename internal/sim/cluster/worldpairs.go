@@ -49,6 +49,7 @@ func (s *Sim) drawProtection(sh *shape) {
 	}
 	if sh.operations {
 		sh.settings.Start = leader.StartSettings{Delay: s.between(0, 15*time.Second), Timeout: s.between(15*time.Second, time.Minute)}
+		sh.discards = s.chance(0.4)
 		sh.settings.Verify.Every = []time.Duration{0, 20 * time.Second, time.Minute}[s.rng.IntN(3)]
 	}
 	sh.fences = s.chance(0.5) && !sh.mixed && !s.o.Mutants.protection() || s.o.Mutants.Fenced // the released version knows none
@@ -96,6 +97,7 @@ func (s *Sim) fillProtected(name string, full int64, where func(*host) bool, bes
 	case s.chance(0.15) && kind == ft.MechanismCOLO:
 		def = def.InTheOldWay()
 	}
+	def.Discards = s.shape.discards
 	g.protected.plain, g.protected.shared = def.Doc(), len(def.Shared) > 0
 	if peer == nil {
 		m := def.Mark()

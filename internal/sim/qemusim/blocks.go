@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/qmp"
 )
 
 // blocks are QEMU's disks: a graph of nodes, and the devices that use them.
@@ -44,6 +45,7 @@ type node struct {
 	// bitmaps holds, by name, how many bytes have changed since the bitmap was created.
 	bitmaps map[string]int64
 	origins map[string]int // of the bitmaps: see resync.origin
+	marked  []string       // the bitmaps in which the area is set: see trim.go
 	target  string         // of libvirt's node for an image: the guest's disk
 	file    string         // of libvirt's node for a file: its path
 	hinge   bool           // it is a raw node that passes everything on
@@ -320,6 +322,8 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 	switch {
 	case command != "block-dirty-bitmap-add" && !there:
 		return name, fmt.Sprintf("Dirty bitmap '%s' not found", name)
+	case command != "block-dirty-bitmap-add" && q.busy(qmp.Bitmap{Node: n.name, Name: name}) != "":
+		return name, q.busy(qmp.Bitmap{Node: n.name, Name: name})
 	case command == "block-dirty-bitmap-remove":
 		delete(n.bitmaps, name)
 	case command == "block-dirty-bitmap-clear":
@@ -338,6 +342,7 @@ func (q *QEMU) bitmap(command string, in map[string]any) (name, no string) {
 			n.origins[name] = anywhere
 		}
 	}
+	n.marked = slices.DeleteFunc(n.marked, func(b string) bool { return b == name })
 	return name, ""
 }
 
@@ -346,7 +351,7 @@ func (q *QEMU) queryNodes() any {
 	for _, name := range sorted(q.nodes) {
 		n, notes := q.nodes[name], []any{}
 		for _, b := range sorted(n.bitmaps) {
-			notes = append(notes, object0{"name": b, "count": n.bitmaps[b]})
+			notes = append(notes, object0{"name": b, "count": n.dirtyBytes(b)})
 		}
 		file := cmp.Or(n.export, n.file)
 		if n.local {
@@ -370,7 +375,9 @@ func (q *QEMU) queryBlockstats(ofNodes bool) any {
 		return all
 	}
 	for _, d := range q.devices {
-		all = append(all, object0{"qdev": d.path(), "stats": object0{"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote}})
+		all = append(all, object0{"qdev": d.path(), "stats": object0{
+			"failed_wr_operations": q.WritesFailed, "failed_flush_operations": q.FlushesFailed, "wr_operations": q.Wrote, "wr_latency_histogram": q.histogram(),
+		}})
 	}
 	return all
 }

@@ -20,6 +20,7 @@ type Definition struct {
 	Files     bool                 `json:",omitempty"` // these are files, which libvirt labels
 	Threads   bool                 `json:",omitempty"` // its disks use an I/O thread
 	Pinned    bool                 `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
+	Discards  bool                 `json:",omitempty"` // it may discard blocks of its first disk
 	UEFI      bool                 `json:",omitempty"` // its firmware stores variables
 	TPM       string               `json:",omitempty"` // the version of its TPM
 	Waits     bool                 `json:",omitempty"` // its QEMU is started with -incoming
@@ -106,6 +107,10 @@ type document struct {
 // Guest returns what the drivers need to know about the guest.
 func (d Definition) Guest() ft.GuestSpec {
 	g := ft.GuestSpec{UUID: d.UUID, Name: d.Name, Disks: d.ordered(), UEFI: d.UEFI, Shared: d.Shared}
+	if d.Discards && len(g.Disks) > 0 {
+		g.Disks = slices.Clone(g.Disks)
+		g.Disks[0].Discard = true
+	}
 	for _, n := range d.NICs {
 		g.NICs = append(g.NICs, n.NICSpec)
 	}

@@ -90,10 +90,13 @@ func (d *Domain) parts() {
 // beforeStart is the origin of a bitmap that also has the backlog of the last process.
 const beforeStart = -2
 
-// io runs a line of qemu-io. Only a backlog is written that way, to a node that stores nothing.
+// io runs a line of qemu-io. It writes zeroes: through a device for a discard, or to a node that stores nothing for a backlog.
 func (q *QEMU) io(line string) {
 	var name string
 	var offset, length int64
+	if n, _ := fmt.Sscanf(line, `qemu-io -d %s "write -q -z -u %d %d"`, &name, &offset, &length); n == 3 {
+		q.zero(name)
+	}
 	if n, _ := fmt.Sscanf(line, `qemu-io %s "write -q -z %d %d"`, &name, &offset, &length); n == 3 && q.nodes[name] != nil {
 		for b := range q.nodes[name].bitmaps {
 			q.nodes[name].bitmaps[b] += length

@@ -54,6 +54,8 @@ type Host struct {
 
 // Domain is a guest as libvirt knows it.
 type Domain struct {
+	// Hole means that the area of its image (trim.go) takes no room.
+	Hole      bool
 	Config    *Definition // definition at its next start; nil: it is transient
 	Live      *Definition // definition that it runs with; nil: it does not run
 	QEMU      *QEMU       // nil: it is shut off

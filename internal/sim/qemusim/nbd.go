@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ftagent/internal/qmp"
 )
 
 // export is a node that is exported under a name.
 type export struct {
 	name, node string
 	serial     uint64 // no two have the same; connections end with it
+	bitmap     qmp.Bitmap
 }
 
 // dial connects an nbd node to another QEMU's export.
@@ -77,6 +80,9 @@ func (q *QEMU) Exports() (all []string) {
 	return all
 }
 
+// Listens reports whether its NBD server runs.
+func (q *QEMU) Listens() bool { return q.nbd != 0 }
+
 func (q *QEMU) offer(command string, in map[string]any) (no string) {
 	switch command {
 	case "nbd-server-start":
@@ -108,11 +114,15 @@ func (q *QEMU) offer(command string, in map[string]any) (no string) {
 			return missing(node)
 		}
 		for _, d := range q.drives() {
-			if (d.node == node && d != q.flash || in["writable"] == true && slices.Contains(q.takers(d.node), node)) && q.Run != "inmigrate" {
+			if in["writable"] == true && (d.node == node && d != q.flash || slices.Contains(q.takers(d.node), node)) && q.Run != "inmigrate" {
 				return fmt.Sprintf("Permission conflict on node '%s': permissions 'write' are both required by an unnamed block device and unshared by block device '%s'", node, d.id)
 			}
 		}
-		q.exports[id] = export{str(in, "name"), node, q.w.connects()}
+		bitmap, no := q.exportedBitmap(in)
+		if no != "" {
+			return no
+		}
+		q.exports[id] = export{str(in, "name"), node, q.w.connects(), bitmap}
 	}
 	return ""
 }

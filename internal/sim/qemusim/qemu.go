@@ -57,6 +57,7 @@ type QEMU struct {
 	cpus
 	blocks
 	writes
+	area
 	packets
 	migration
 
@@ -228,7 +229,7 @@ type object0 = map[string]any
 
 // answer runs a command. no is the message with which QEMU refuses it.
 func (q *QEMU) answer(command string, in map[string]any) (out any, no string) {
-	for _, part := range []func(string, map[string]any) (any, string, bool){q.machine, q.ofPackets, q.ofThreads, q.ofBlocks, q.ofMigration} {
+	for _, part := range []func(string, map[string]any) (any, string, bool){q.machine, q.ofPackets, q.ofThreads, q.ofBlocks, q.ofLatency, q.ofMigration} {
 		if out, no, known := part(command, in); known {
 			return out, no
 		}

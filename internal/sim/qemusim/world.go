@@ -14,6 +14,8 @@ type World struct {
 	// Acknowledged is called when a guest is told that a write is complete, which has changed its disks from was to is. The world is
 	// locked. It may be nil.
 	Acknowledged func(q *QEMU, was, is Content)
+	// Zeroed is called when zeroes are written to a guest's area (trim.go), with whether that is discarded. The world is locked. It may be nil.
+	Zeroed func(q *QEMU, discarded bool)
 	// Time schedules what QEMU does by itself. Nil: everything happens at once.
 	Time Time
 	// Wrong is called for anything that would make a guest lose data. Nil: it is recorded in QEMU.Said only.

@@ -94,13 +94,17 @@ func (q *QEMU) write() {
 		return
 	}
 	if q.Run == "running" && !q.Idle && !q.Unplugged && !q.blocked && !q.awaitsDirectly() {
-		q.pending = !q.failsAgain()
+		was := q.pending
+		if q.pending = !q.failsAgain(); q.pending && !was {
+			q.beginWrite()
+		}
 	}
 	if !q.pending || q.UsesRelay() && q.relayHolds() {
 		return
 	}
 	q.pending = false
 	q.acknowledge()
+	q.endWrite()
 	if then := q.then; q.blocked {
 		q.blocked, q.then = false, nil
 		if then != nil {

@@ -114,6 +114,9 @@ func (t *Thread) Wait(ctx context.Context, d time.Duration, ready func() bool) e
 		if err := ctx.Err(); err != nil || ready() || t.p.loop.now >= until {
 			return err
 		}
+		if end, ok := ctx.Deadline(); ok && !t.Now().Before(end) { // context.WithCancel does not pass on the end of a limited
+			return context.DeadlineExceeded
+		}
 		t.Sleep(ctx, until)
 	}
 }
