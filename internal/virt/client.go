@@ -3,8 +3,8 @@
 // It uses three kinds of connections, so that different problems can be told apart:
 //
 //   - The main connection lives as long as the daemon. It is used for calls that no
-//     guest can delay: ping, list, state, XML, events. If they get no answer, the
-//     daemon hangs.
+//     guest can delay: ping, list, state, metadata, events. If they get no answer, the
+//     daemon hangs. Its reader asks for the XML of the listed guests: see document.go.
 //   - A visit is a connection for one task that may have to wait for a guest's QEMU,
 //     for a job or for a storage pool: statistics, job, abort, metadata, pools. If
 //     there is no answer, only that task fails. Later tasks use it again.
@@ -186,6 +186,12 @@ func (c *Client) session(ctx context.Context) error {
 	if err := c.subscribe(ctx, k, &wg); err != nil {
 		return err
 	}
+	r, err := c.open(ctx, forMain)
+	if err != nil {
+		return err
+	}
+	defer r.fail(errEnded)
+	k.reader = &reader{conn: r}
 	c.setMain(k, nil)
 	c.o.Log.Info().Str("socket", k.socket).Msg("connected to libvirt")
 	tick := time.NewTicker(pingEvery)
@@ -196,6 +202,8 @@ func (c *Client) session(ctx context.Context) error {
 			return nil
 		case <-k.dead:
 			return k.cause
+		case <-r.dead:
+			return r.cause
 		case <-tick.C:
 			if err := ping(ctx, k); err != nil && !errors.As(err, new(*Error)) {
 				return err

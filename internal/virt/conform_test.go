@@ -3,6 +3,7 @@ package virt
 import (
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -215,6 +216,7 @@ func conformLife(t *testing.T, p place) {
 			t.Fatal(err)
 		}
 		await(t, c, "metadata", func() bool { return cmp.Equal(find().Pair, p) })
+		conformMarks(t, c, uuid)
 	}
 	// both returns the metadata in the live and in the persistent definition.
 	both := func() (live, persistent string) {
@@ -283,6 +285,24 @@ func conformLife(t *testing.T, p place) {
 	await(t, c, "gone", func() bool { return find() == nil })
 	if _, err := c.Guest(t.Context(), uuid); !errors.Is(err, ErrNoGuest) {
 		t.Errorf("Guest: %v", err)
+	}
+}
+
+// conformMarks checks that the metadata which libvirt returns during a job are those of the guest's XML.
+func conformMarks(t *testing.T, c *Client, uuid string) {
+	t.Helper()
+	var doc document
+	err := c.on(t.Context(), uuid, "metadata of guest", c.o.CallTimeout, func(lv link, dom libvirt.Domain) (err error) {
+		if doc.xml, err = lv.DomainGetXMLDesc(dom, 0); err == nil {
+			doc.marks, err = marksOf(lv, dom)
+		}
+		return err
+	})
+	want, errWant := doc.parse()
+	doc.held = true
+	got, errGot := doc.parse()
+	if err = errors.Join(err, errWant, errGot); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("from %q: got %+v, %v: want %+v", doc.marks, got, err, want)
 	}
 }
 

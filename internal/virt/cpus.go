@@ -31,7 +31,7 @@ func (m *Monitor) resume(ctx context.Context, command string) error {
 	case isCode(err, libvirt.ErrResourceBusy):
 		return &qmp.Error{Command: command, Class: "GenericError", Desc: shorten(no.Message)}
 	case !isCode(err, libvirt.ErrOperationInvalid): // otherwise libvirt thinks that it runs, and has released nothing
-		m.log.Warn().Err(err).Str("guest", m.dom.Name).Msg("libvirt does not resume the guest, so QEMU is asked: it may lack its leases")
+		m.c.o.Log.Warn().Err(err).Str("guest", m.dom.Name).Msg("libvirt does not resume the guest, so QEMU is asked: it may lack its leases")
 	}
 	return m.send(ctx, command, nil, nil)
 }

@@ -60,10 +60,15 @@ type disk struct {
 }
 
 // parseDomain parses the result of virDomainGetXMLDesc.
-func parseDomain(doc string) (domain, error) {
+func parseDomain(doc string) (domain, error) { return document{xml: doc}.parse() }
+
+func (doc document) parse() (domain, error) {
 	var x domainXML
-	if err := xml.Unmarshal([]byte(doc), &x); err != nil {
+	if err := xml.Unmarshal([]byte(doc.xml), &x); err != nil {
 		return domain{}, fmt.Errorf("domain xml: %w", err)
+	}
+	if doc.held {
+		x.Metadata = &metadata{XML: doc.marks}
 	}
 	d := domain{uuid: x.UUID, name: x.Name, agent: slices.Contains(x.Devices.Channels, connectedAgent)}
 	if d.uuid == "" || d.name == "" {
@@ -82,7 +87,7 @@ func parseDomain(doc string) (domain, error) {
 		d.memoryMiB = mib(x.Memory.Value, x.Memory.Unit)
 	}
 	if x.Huge != nil {
-		n, err := parseNeeds(doc, sharing{})
+		n, err := parseNeeds(doc.xml, sharing{})
 		if err != nil {
 			return domain{}, err
 		}

@@ -61,6 +61,7 @@ type calls interface {
 	// DomainGetControlInfo returns a libvirt.DomainControlState, and since how many milliseconds it has lasted.
 	DomainGetControlInfo(dom libvirt.Domain, flags uint32) (state, details uint32, since uint64, err error)
 	DomainGetXMLDesc(libvirt.Domain, libvirt.DomainXMLFlags) (string, error)
+	DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvirt.OptString, flags libvirt.DomainModificationImpact) (string, error)
 	DomainIsActive(libvirt.Domain) (int32, error)
 	DomainIsPersistent(libvirt.Domain) (int32, error)
 	DomainGetAutostart(libvirt.Domain) (int32, error)

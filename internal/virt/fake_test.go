@@ -24,6 +24,7 @@ const (
 	procGetLibVersion   = 157
 	procGetState        = 212
 	procGetControlInfo  = 229
+	procGetMetadata     = 265
 	procListPools       = 281
 	procGetJobStats     = 298
 	procMigratePerform  = 305

@@ -40,7 +40,7 @@ const pipelined = 8
 // cached holds what is expensive: the parsed XML, as long as libvirt returns exactly the same text, and the sizes of
 // the disks.
 type cached struct {
-	xml     string
+	document
 	state   int32 // from libvirt; if it changes, the sizes are queried again
 	dom     domain
 	sizes   map[string]uint64 // bytes, by target; if the query failed, the old value or none
@@ -63,7 +63,7 @@ func (s seen) uuid() string { return formatUUID(s.dom.UUID) }
 // guest has a PairError; that is not an error here.
 //
 // One virConnectGetAllDomainStats(VIR_DOMAIN_STATS_STATE) lists them with their states. One virDomainGetXMLDesc for
-// each, pipelined, returns the rest. Neither call waits for a guest.
+// each, pipelined, returns the rest. Neither waits long for a guest that was listed before: see document.
 func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
 	k, err := c.conn(ctx)
 	if err != nil {
@@ -143,9 +143,7 @@ func lookup(ctx context.Context, k *conn, uuid string) (libvirt.Domain, error) {
 // describe returns the guests for these domains, without those that have gone meanwhile.
 func (c *Client) describe(ctx context.Context, k *conn, all []seen) ([]ft.Guest, error) {
 	found, err := pipeline(all, func(s seen) (*cached, error) {
-		doc, err := call(ctx, k, "xml of guest "+s.dom.Name, func(lv link) (string, error) {
-			return lv.DomainGetXMLDesc(s.dom, 0)
-		})
+		doc, err := c.document(ctx, k, s.dom)
 		if errors.Is(err, ErrNoGuest) {
 			return nil, nil
 		}
@@ -168,18 +166,18 @@ func (c *Client) describe(ctx context.Context, k *conn, all []seen) ([]ft.Guest,
 }
 
 // parsed returns the cached result for a document, or parses it.
-func (c *Client) parsed(s seen, doc string) (*cached, error) {
+func (c *Client) parsed(s seen, doc document) (*cached, error) {
 	c.mu.Lock()
 	old := c.cache[s.uuid()]
 	c.mu.Unlock()
-	if old != nil && old.xml == doc && old.state == s.state {
+	if old != nil && old.document == doc && old.state == s.state {
 		return old, nil
 	}
-	d, err := parseDomain(doc)
+	d, err := doc.parse()
 	if err != nil {
 		return nil, fmt.Errorf("guest %s: %w", s.dom.Name, err)
 	}
-	f := &cached{xml: doc, state: s.state, dom: d}
+	f := &cached{document: doc, state: s.state, dom: d}
 	if old != nil {
 		f.sizes, f.points = old.sizes, old.points // until they are queried again, which is soon
 	}

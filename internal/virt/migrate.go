@@ -178,15 +178,7 @@ func (c *Client) disksToCopy(ctx context.Context, uuid string) ([]string, error)
 	if _, err := c.readPools(ctx); err != nil {
 		return nil, err
 	}
-	k, err := c.conn(ctx)
-	if err != nil {
-		return nil, err
-	}
-	dom, err := lookup(ctx, k, uuid)
-	if err != nil {
-		return nil, err
-	}
-	doc, err := call(ctx, k, "xml of guest "+dom.Name, func(lv link) (string, error) { return lv.DomainGetXMLDesc(dom, 0) })
+	doc, err := c.RunningXML(ctx, uuid)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/digitalocean/go-libvirt"
-	"github.com/rs/zerolog"
 
 	"ftagent/internal/qmp"
 )
@@ -18,10 +17,10 @@ import (
 // blocks nothing else. It must be used by one goroutine at a time. It lives until Close and does not recover: open
 // another one.
 type Monitor struct {
+	c    *Client
 	k    *conn
 	dom  libvirt.Domain
 	uuid string
-	log  zerolog.Logger
 	wg   sync.WaitGroup
 }
 
@@ -39,7 +38,7 @@ func (c *Client) OpenMonitor(ctx context.Context, uuid string) (*Monitor, error)
 		k.fail(errEnded)
 		return nil, err
 	}
-	return &Monitor{k: k, dom: dom, uuid: uuid, log: c.o.Log}, nil
+	return &Monitor{c: c, k: k, dom: dom, uuid: uuid}, nil
 }
 
 // Close ends the connection and its events.

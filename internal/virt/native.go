@@ -18,7 +18,7 @@ import (
 // How many connections may be open at the same time, including those that we have given up but libvirt has not: see
 // native.
 const (
-	mainLinks  = 4
+	mainLinks  = 8 // each main connection has a reader
 	otherLinks = 64
 )
 

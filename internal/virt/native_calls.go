@@ -214,6 +214,14 @@ func (l *nativeLink) flag(dom libvirt.Domain, ask func(*lib.Domain) (bool, error
 	return v, err
 }
 
+func (l *nativeLink) DomainGetMetadata(dom libvirt.Domain, typ int32, uri libvirt.OptString, flags libvirt.DomainModificationImpact) (metadata string, err error) {
+	err = l.domain(dom, func(d *lib.Domain) (err error) {
+		metadata, err = d.GetMetadata(lib.DomainMetadataType(typ), text(uri), lib.DomainModificationImpact(flags))
+		return err
+	})
+	return metadata, err
+}
+
 func (l *nativeLink) DomainSetMetadata(dom libvirt.Domain, typ int32, metadata, key, uri libvirt.OptString, flags libvirt.DomainModificationImpact) error {
 	return l.domain(dom, func(d *lib.Domain) error {
 		return d.SetMetadata(lib.DomainMetadataType(typ), text(metadata), text(key), text(uri), lib.DomainModificationImpact(flags))

@@ -50,7 +50,7 @@ func TestWhatAHostCannotRun(t *testing.T) {
 			c.emulators.ask(t.Context(), path, time.Hour) // a report does not wait that long
 			if tt.ownQEMU {
 				fakeQEMU(t, path+"2", debianDrivers, allObjects)
-				c.cache = map[string]*cached{"u": {xml: "<domain><devices><emulator>" + path + "2</emulator></devices></domain>"}}
+				c.cache = map[string]*cached{"u": {document: document{xml: "<domain><devices><emulator>" + path + "2</emulator></devices></domain>"}}}
 			}
 			capabilities := `<capabilities><host><cpu><arch>x86_64</arch></cpu></host>
 				<guest><arch name='i686'><emulator>/nowhere</emulator><domain type='qemu'/></arch></guest>

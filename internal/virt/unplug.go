@@ -41,7 +41,18 @@ func (m *Monitor) Park(ctx context.Context) error {
 // SetLinks takes the guest's tap and macvtap devices down, or brings them up. It needs CAP_NET_ADMIN, but neither QEMU nor a job of
 // libvirt. It leaves interfaces of type ethernet alone, because their routes would not come back.
 func (m *Monitor) SetLinks(ctx context.Context, up bool) error {
-	return m.eachInterface(ctx, func(i hostInterface) error {
+	k, err := m.c.conn(ctx)
+	if err != nil {
+		return err
+	}
+	doc, err := m.c.document(ctx, k, m.dom)
+	if err != nil {
+		return err
+	}
+	if doc.id != m.dom.ID { // the devices of an earlier process may be another guest's by now
+		return noAnswerTo("xml of guest "+m.dom.Name, k.socket, xmlWithin)
+	}
+	return eachInterface(doc.xml, func(i hostInterface) error {
 		switch {
 		case i.routed:
 			return nil
@@ -57,6 +68,10 @@ func (m *Monitor) eachInterface(ctx context.Context, do func(hostInterface) erro
 	if err != nil {
 		return err
 	}
+	return eachInterface(doc, do)
+}
+
+func eachInterface(doc string, do func(hostInterface) error) error {
 	all, err := hostInterfaces(doc)
 	for _, i := range all {
 		if no := do(i); no != nil {

@@ -292,6 +292,7 @@ func hasTick(t *testing.T, at ft.HostID, image string, last sight) {
 // there when the host is back: two never serve at the same time.
 //
 //test:long
+//test:long-debian13
 func TestMirrorAcrossACut(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")
@@ -323,6 +324,7 @@ func TestMirrorAcrossACut(t *testing.T) {
 // lease ends, and is taken off the network instead. It serves again when the host is back.
 //
 //test:long
+//test:long-debian13
 func TestABlockedGuestAcrossACut(t *testing.T) {
 	p := newProtectedGuest(t, "host-b", false)
 	p.ftctl(t, "protect", "web", "--kind", "mirror", "--to", "host-c", "--yes")

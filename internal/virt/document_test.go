@@ -1,0 +1,75 @@
+package virt
+
+import (
+	"bytes"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/digitalocean/go-libvirt"
+
+	"ftagent/internal/ft"
+)
+
+// withJob makes guest b of hosting withhold its XML, as libvirt 11 does during a job. Its metadata say that it has become a primary.
+// It returns how many calls have waited.
+func withJob(d *fakeDaemon) *atomic.Int32 {
+	waits, xml := new(atomic.Int32), d.answers[procGetXML]
+	d.set(procGetXML, func(args []byte) reply {
+		if args[len(args)-9] != 1 {
+			return xml(args)
+		}
+		waits.Add(1)
+		return reply{hang: true}
+	})
+	d.set(procGetMetadata, func(args []byte) reply {
+		if !bytes.Contains(args, []byte(markSpace)) {
+			return reply{code: uint32(libvirt.ErrNoDomainMetadata), message: "metadata not found"}
+		}
+		return reply{payload: str(nil, `<pair name="p" role="primary"/>`)}
+	})
+	return waits
+}
+
+// A guest in a job delays one list a little, and takes one of libvirt's threads. It is listed with its present metadata.
+func TestGuestsDuringAJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		c := start(t, d)
+		if _, err := c.Guests(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		waits := withJob(d)
+		for _, want := range []time.Duration{xmlWithin, 0, 0} {
+			began := time.Now()
+			got, err := c.Guests(t.Context())
+			if err != nil || time.Since(began) != want || len(got) != 3 {
+				t.Fatalf("got %d guests and %v after %v, want 3 after %v", len(got), err, time.Since(began), want)
+			}
+			if b := got[1]; b.Pair == nil || b.Pair.Role != ft.RolePrimary || b.Demand.CPU != 2 {
+				t.Errorf("got %+v with %+v: want the last resources, and the present role", b, b.Pair)
+			}
+			time.Sleep(2 * defaultCallTimeout)
+		}
+		if n := waits.Load(); n != 1 {
+			t.Errorf("%d calls wait in libvirt, want 1", n)
+		}
+	})
+}
+
+// Nothing is made up about a guest that was never listed. libvirt does not count as hanging.
+func TestAnUnknownGuestDuringAJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		withJob(d)
+		c := start(t, d)
+		if _, err := c.Guests(t.Context()); !errors.Is(err, ErrNoAnswer) {
+			t.Errorf("got %v, want %v", err, ErrNoAnswer)
+		}
+		if err := c.Ping(t.Context()); err != nil {
+			t.Errorf("Ping: %v", err)
+		}
+	})
+}
