@@ -190,5 +190,25 @@ func (a *agent) leaseOf(uuid string) protect.Lease { return protect.LeaseOf(a.le
 
 func (a *agent) claimArrival(ctx context.Context, uuid string) (end func(resumed bool)) {
 	a.s.script.reaches(momentArrival)
-	return a.leases.ClaimArrival(ctx, uuid)
+	return a.claimed(uuid, a.leases.ClaimArrival(ctx, uuid))
+}
+
+func (a *agent) claim(ctx context.Context, uuid string) (end func(resumed bool)) {
+	return a.claimed(uuid, a.leases.Claim(ctx, uuid))
+}
+
+// claimed notes the pause of some work for checkWish.
+func (a *agent) claimed(uuid string, end func(resumed bool)) func(resumed bool) {
+	x := a.half(uuid)
+	if x == nil {
+		return end
+	}
+	before := x.pausedAt
+	x.pausedAt = a.s.now
+	return func(resumed bool) {
+		if x.pausedAt = a.s.now; resumed {
+			x.pausedAt = before
+		}
+		end(resumed)
+	}
 }

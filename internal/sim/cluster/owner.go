@@ -116,6 +116,7 @@ func (x *half) noteStartByHand() {
 
 // defineByHand gives a domain the definition that the guest had before it was protected.
 func (x *half) defineByHand() {
+	x.definedAt = x.s.now
 	_ = x.at.kvm.Define(context.Background(), x.d.g.protected.plain) // no call fails here
 }
 

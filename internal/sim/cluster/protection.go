@@ -114,7 +114,7 @@ func (a *agent) startProtection() {
 	if err == nil {
 		a.engine, err = protect.NewEngine(protect.EngineOptions{
 			Drivers: a.halves.Drivers, Host: a.name, Hypervisor: hv, Peers: secondaries{a}, Settings: a.s.settings(), Hold: a.watch.Hold, Lost: a.watch.Lost, Silent: silent,
-			Claim: a.leases.Claim, Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
+			Claim: a.claim, Kill: a.killConnections, ReleaseSecondary: a.confirm(a.leases.ConfirmForOrder), Term: a.terms.Highest, Log: a.log(),
 		})
 	}
 	if err != nil {
