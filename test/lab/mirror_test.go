@@ -317,7 +317,10 @@ func TestMirrorAcrossACut(t *testing.T) {
 	}
 	lab(t, "link", "host-b", "up")
 	eventually(t, 4*time.Minute, "the old guest ended", func() error { return gone("host-b") })
-	wantAt(t, homes{"web": "host-c"})
+	p.mirrored(t, "")
+	if at := p.line(t, "web").Primary.Host; at != "host-c" {
+		errorf(t, "it runs on %s, want host-c", at)
+	}
 }
 
 // The guest's host is cut off, and a snapshot waits for a held write, so QEMU takes no further command. The guest cannot be paused when its
