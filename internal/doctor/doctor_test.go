@@ -442,7 +442,7 @@ func TestFindings(t *testing.T) {
 		{
 			name: "more mirrored guests than libvirt has threads", do: func(_ *wire.Round, c func(int) *wire.Checkup) {
 				for i, workers := range []int{20, 60, 0, 20} {
-					c(i).Workers, c(i).Startable = workers, make([]string, 25-i/3*5)
+					c(i).Workers, c(i).Startable = workers, make([]string, 25-i/3*11)
 				}
 			},
 			want: []string{"warning workers host-a", "note workers host-c"}, text: "set max_workers = 50",

@@ -195,18 +195,21 @@ func severs(r *round) (all []Finding) {
 // workersUsual is how many requests libvirt handles at once if nobody has changed it.
 const workersUsual = 20
 
+// workersBeside is how many more of them the agent needs meanwhile: libvirt 11 keeps up to five for the XML of these guests, and one must be free.
+const workersBeside = 6
+
 // workers finds hosts that could not pause all their mirrored guests at once. Pausing a guest during a write keeps one of
 // libvirt's threads until the write has ended.
 func workers(r *round) (all []Finding) {
 	for _, c := range r.found {
 		n := len(c.Startable)
-		if n <= cmp.Or(c.Workers, workersUsual) {
+		if n == 0 || n+workersBeside <= cmp.Or(c.Workers, workersUsual) {
 			continue
 		}
 		f := Finding{
 			"workers", Warning, c.Host, fmt.Sprintf("%d mirrored guests run here, and libvirt handles only %d requests at once", n, c.Workers),
 			"If the host is cut off, it pauses some of them up to 20 s late. They may then run on two hosts (split brain).",
-			fmt.Sprintf("set max_workers = %d in /etc/libvirt/virtqemud.conf, or in libvirtd.conf if that runs, and restart it", 2*n),
+			fmt.Sprintf("set max_workers = %d in /etc/libvirt/virtqemud.conf, or in libvirtd.conf if that runs, and restart it", max(2*n, workersUsual)),
 		}
 		if c.Workers == 0 {
 			f.Severity, f.What = Note, fmt.Sprintf("%d mirrored guests run here, and its agent does not know how many requests libvirt handles at once", n)

@@ -66,8 +66,9 @@ type Client struct {
 	idle     []*conn       // left by visits for later ones, for as long as main is the same
 	known    chan struct{} // closed when main or why is first known
 	outgoing map[string]int
-	cache    map[string]*cached // by uuid, see guests.go
-	pools    sharing            // as last seen, see sharing.go
+	cache    map[string]*cached    // by uuid, see guests.go
+	sources  map[string]*xmlSource // by uuid, see document.go
+	pools    sharing               // as last seen, see sharing.go
 	poolsAt  time.Time
 
 	fileSystems           map[string]string // by the directory of a pool, as last seen; see room.go
@@ -114,6 +115,7 @@ func New(o Options) (*Client, error) {
 		known:    make(chan struct{}),
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
+		sources:  map[string]*xmlSource{},
 		pools:    sharing{paths: o.SharedPaths},
 
 		fileSystems: map[string]string{},
@@ -191,7 +193,7 @@ func (c *Client) session(ctx context.Context) error {
 		return err
 	}
 	defer r.fail(errEnded)
-	k.reader = &reader{conn: r}
+	k.reader = r
 	c.setMain(k, nil)
 	c.o.Log.Info().Str("socket", k.socket).Msg("connected to libvirt")
 	tick := time.NewTicker(pingEvery)

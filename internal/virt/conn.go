@@ -18,7 +18,7 @@ type conn struct {
 	limit  time.Duration // timeout for an answer
 	visit  bool          // if one call gets no answer, the daemon need not hang
 	calls  atomic.Int32  // without an answer yet
-	reader *reader       // only the main connection has one
+	reader *conn         // of the main connection: it asks for XML, without a timeout
 
 	once  sync.Once
 	dead  chan struct{} // closed by fail

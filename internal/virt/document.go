@@ -26,48 +26,74 @@ type document struct {
 	marks string
 }
 
-// reader is the connection on which lists ask for XML. Its calls have no timeout: each keeps one of libvirt's threads until it is answered,
-// whatever becomes of its connection.
-type reader struct {
-	*conn
-	asked sync.Map // by UUID: when a call was sent that has no answer yet
+// xmlSource asks for the XML of one guest, one call at a time. A call keeps one of libvirt's threads until it is answered, whatever becomes
+// of its caller or its connection.
+type xmlSource struct {
+	turn chan struct{} // its one place is taken during a call
+
+	mu    sync.Mutex
+	since time.Time // when that call was sent; zero: there is none
+	last  document  // the last answer, also if it came too late for its caller
 }
 
 // document returns the XML of a guest. If a job withholds that, it returns the last one with the present metadata.
 func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain) (document, error) {
-	c.mu.Lock()
-	old := c.cache[formatUUID(dom.UUID)]
-	c.mu.Unlock()
+	s := c.sourceOf(formatUUID(dom.UUID))
+	last, since := s.state()
 	within := xmlWithin
-	if old == nil {
+	if last.xml == "" {
 		within = c.o.CallTimeout
 	}
-	doc, held, err := k.reader.xml(ctx, dom, within)
-	switch {
-	case !held:
-		return document{xml: doc, id: dom.ID}, err
-	case old == nil:
+	if since.IsZero() || time.Since(since) < within {
+		quick, cancel := context.WithTimeout(ctx, within)
+		defer cancel()
+		if doc, err := s.ask(quick, k.reader, dom); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			return doc, err
+		}
+	}
+	if last, _ = s.state(); last.xml == "" {
 		return document{}, noAnswerTo("xml of guest "+dom.Name, k.socket, within)
 	}
 	marks, err := call(ctx, k, "metadata of guest "+dom.Name, func(lv link) (string, error) { return marksOf(lv, dom) })
-	return document{xml: old.xml, id: old.id, held: true, marks: marks}, err
+	last.held, last.marks = true, marks
+	return last, err
 }
 
-// xml asks for the XML of a guest (virDomainGetXMLDesc). held means that this call, or an earlier one, has had no answer in time.
-func (r *reader) xml(ctx context.Context, dom libvirt.Domain, within time.Duration) (doc string, held bool, err error) {
-	since, waits := r.asked.LoadOrStore(dom.UUID, time.Now())
-	if began, _ := since.(time.Time); waits && time.Since(began) >= within {
-		return "", true, nil
+func (c *Client) sourceOf(uuid string) *xmlSource {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sources[uuid] == nil {
+		c.sources[uuid] = &xmlSource{turn: make(chan struct{}, 1)}
 	}
-	quick, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	doc, err = callWithin(quick, r.conn, 0, "xml of guest "+dom.Name, func(lv link) (string, error) {
-		if !waits {
-			defer r.asked.Delete(dom.UUID)
+	return c.sources[uuid]
+}
+
+func (s *xmlSource) state() (last document, since time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.last, s.since
+}
+
+// ask calls virDomainGetXMLDesc. It does not take the answer to an earlier call, which may lack a change that its caller has made.
+func (s *xmlSource) ask(ctx context.Context, reader *conn, dom libvirt.Domain) (document, error) {
+	select {
+	case s.turn <- struct{}{}:
+	case <-ctx.Done():
+		return document{}, fmt.Errorf("libvirt xml of guest %s: %w", dom.Name, context.Cause(ctx))
+	}
+	s.mu.Lock()
+	s.since = time.Now()
+	s.mu.Unlock()
+	return callWithin(ctx, reader, 0, "xml of guest "+dom.Name, func(lv link) (document, error) {
+		defer func() { <-s.turn }()
+		xml, err := lv.DomainGetXMLDesc(dom, 0)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.since = (time.Time{}); err == nil {
+			s.last = document{xml: xml, id: dom.ID}
 		}
-		return lv.DomainGetXMLDesc(dom, 0)
+		return s.last, err
 	})
-	return doc, errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil, err
 }
 
 // marksOf returns our elements of a guest's metadata (virDomainGetMetadata, which waits for no job).

@@ -42,6 +42,7 @@ func TestGuestsDuringAJob(t *testing.T) {
 			t.Fatal(err)
 		}
 		waits := withJob(d)
+		go func() { _, _ = c.Guests(t.Context()) }() // another part of the agent
 		for _, want := range []time.Duration{xmlWithin, 0, 0} {
 			began := time.Now()
 			got, err := c.Guests(t.Context())
@@ -71,5 +72,30 @@ func TestAnUnknownGuestDuringAJob(t *testing.T) {
 		if err := c.Ping(t.Context()); err != nil {
 			t.Errorf("Ping: %v", err)
 		}
+	})
+}
+
+// Debian's libvirt answers after 30 s, although the job goes on. That answer serves the next lists.
+func TestALateAnswerIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		xml := d.answers[procGetXML]
+		withJob(d)
+		d.set(procGetXML, func(args []byte) reply {
+			r := xml(args)
+			if args[len(args)-9] == 1 {
+				r.after = 30 * time.Second
+			}
+			return r
+		})
+		c := start(t, d)
+		if _, err := c.Guests(t.Context()); err == nil {
+			t.Fatal("a guest was listed without its XML")
+		}
+		time.Sleep(30 * time.Second)
+		if got, err := c.Guests(t.Context()); err != nil || len(got) != 3 {
+			t.Errorf("got %d guests and %v, want 3", len(got), err)
+		}
+		time.Sleep(time.Minute) // until the fake has answered
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/rs/zerolog"
 )
@@ -53,6 +54,7 @@ type reply struct {
 	code    uint32
 	message string
 	hang    bool
+	after   time.Duration // the answer comes so late, and others overtake it
 }
 
 func newFake() *fakeDaemon {
@@ -131,7 +133,12 @@ func (d *fakeDaemon) reply(c net.Conn, proc, serial uint32, answer func([]byte) 
 		status = 1
 		r.payload = u32(str(u32(u32(u32(nil, r.code), 10), 1), r.message), 2)
 	}
-	_, _ = c.Write(packet(proc, 1, serial, status, r.payload)) // the client may be gone
+	send := func() { _, _ = c.Write(packet(proc, 1, serial, status, r.payload)) } // the client may be gone
+	if r.after > 0 {
+		time.AfterFunc(r.after, send)
+		return
+	}
+	send()
 }
 
 // event sends a lifecycle event on every connection that has subscribed to it.

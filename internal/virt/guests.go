@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -90,11 +91,8 @@ func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
 		return nil, err
 	}
 	c.mu.Lock()
-	for uuid := range c.cache {
-		if !here[uuid] {
-			delete(c.cache, uuid)
-		}
-	}
+	maps.DeleteFunc(c.cache, func(uuid string, _ *cached) bool { return !here[uuid] })
+	maps.DeleteFunc(c.sources, func(uuid string, _ *xmlSource) bool { return !here[uuid] })
 	c.mu.Unlock()
 	slices.SortFunc(guests, func(a, b ft.Guest) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.UUID, b.UUID))

@@ -161,7 +161,9 @@ func (c *Client) stateIfMoving(ctx context.Context, s seen) ft.GuestState {
 	switch libvirt.DomainPausedReason(s.reason) {
 	case libvirt.DomainPausedPostcopy, libvirt.DomainPausedPostcopyFailed:
 		return ft.GuestIncoming // it already runs on the other host
-	case libvirt.DomainPausedMigration, libvirt.DomainPausedStartingUp:
+	case libvirt.DomainPausedStartingUp:
+		return ft.GuestIncoming // libvirt would answer only after the start
+	case libvirt.DomainPausedMigration:
 	default:
 		return ft.GuestPaused
 	}

@@ -41,18 +41,7 @@ func (m *Monitor) Park(ctx context.Context) error {
 // SetLinks takes the guest's tap and macvtap devices down, or brings them up. It needs CAP_NET_ADMIN, but neither QEMU nor a job of
 // libvirt. It leaves interfaces of type ethernet alone, because their routes would not come back.
 func (m *Monitor) SetLinks(ctx context.Context, up bool) error {
-	k, err := m.c.conn(ctx)
-	if err != nil {
-		return err
-	}
-	doc, err := m.c.document(ctx, k, m.dom)
-	if err != nil {
-		return err
-	}
-	if doc.id != m.dom.ID { // the devices of an earlier process may be another guest's by now
-		return noAnswerTo("xml of guest "+m.dom.Name, k.socket, xmlWithin)
-	}
-	return eachInterface(doc.xml, func(i hostInterface) error {
+	set := func(i hostInterface) error {
 		switch {
 		case i.routed:
 			return nil
@@ -60,7 +49,14 @@ func (m *Monitor) SetLinks(ctx context.Context, up bool) error {
 			return i.up()
 		}
 		return i.down()
-	})
+	}
+	if k, err := m.c.conn(ctx); err == nil {
+		// The devices of an earlier process may be another guest's by now.
+		if doc, err := m.c.document(ctx, k, m.dom); err == nil && doc.id == m.dom.ID {
+			return eachInterface(doc.xml, set)
+		}
+	}
+	return m.eachInterface(ctx, set)
 }
 
 func (m *Monitor) eachInterface(ctx context.Context, do func(hostInterface) error) error {
