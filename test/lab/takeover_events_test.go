@@ -91,7 +91,17 @@ func (r *row) restartUnprotected() error {
 
 // killed ends the guest's QEMU, and starts the guest as the alarm says.
 func (r *row) killed() error {
-	return inTurn((*row).kill, (*row).start, (*row).write, (*row).unprotected, (*row).protectAgain)(r)
+	return inTurn((*row).flush, (*row).kill, (*row).start, (*row).write, (*row).unprotected, (*row).protectAgain)(r)
+}
+
+// flush makes the guest's writes outlast its QEMU. SeaBIOS turns the write cache off, but the stand-in for OVMF has no driver.
+func (r *row) flush() error {
+	for _, m := range r.writable() {
+		if _, err := r.qemuIO(m, "flush"); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // trim fills a part of each disk that no round writes to, and discards it. That is enough for the agent to make zeros of it.
@@ -130,7 +140,7 @@ func (r *row) loseDisk() error {
 	}
 	m := r.disks[0]
 	last := extent{m.size() - sector, sector, m.sectors[len(m.sectors)-1]}
-	if out, err := r.qemuIO(m, "write "+last.String()); err != nil || strings.Contains(out, last.done("wrote")) {
+	if out, err := r.qemuIO(m, "write "+last.String()); err != nil || !strings.Contains(out, "write failed: File too large") {
 		return errors.Join(errors.New("want a write that fails: "+out), err)
 	}
 	r.host = r.replica
