@@ -70,6 +70,7 @@ func (w *probe) Tend(ctx context.Context, s protect.Session) {
 	r, latched := w.v.replica()
 	switch failed := w.failed != "" || w.v.QEMU.Run == qmp.RunIOError; {
 	case w.d.Engine == nil || w.v.Role != ft.RolePrimary:
+	case w.v.relayed == nil: // it is not known yet whether there is a replica
 	case latched && (failed || r.Sole && !w.rescued):
 		w.warn(w.rescue(ctx, r), "a disk has failed, and the guest cannot go on from its replica yet: trying again")
 	case !r.Sole:
