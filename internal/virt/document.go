@@ -29,7 +29,8 @@ type document struct {
 // xmlSource asks for the XML of one guest, one call at a time. A call keeps one of libvirt's threads until it is answered, whatever becomes
 // of its caller or its connection.
 type xmlSource struct {
-	turn chan struct{} // its one place is taken during a call
+	reader *conn
+	turn   chan struct{} // its one place is taken during a call
 
 	mu    sync.Mutex
 	since time.Time // when that call was sent; zero: there is none
@@ -38,7 +39,7 @@ type xmlSource struct {
 
 // document returns the XML of a guest. If a job withholds that, it returns the last one with the present metadata.
 func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain) (document, error) {
-	s := c.sourceOf(formatUUID(dom.UUID))
+	s := c.sourceOf(formatUUID(dom.UUID), k.reader)
 	last, since := s.state()
 	within := xmlWithin
 	if last.xml == "" {
@@ -47,7 +48,7 @@ func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain) (doc
 	if since.IsZero() || time.Since(since) < within {
 		quick, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
-		if doc, err := s.ask(quick, k.reader, dom); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+		if doc, err := s.ask(quick, dom); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
 			return doc, err
 		}
 	}
@@ -59,13 +60,20 @@ func (c *Client) document(ctx context.Context, k *conn, dom libvirt.Domain) (doc
 	return last, err
 }
 
-func (c *Client) sourceOf(uuid string) *xmlSource {
+// sourceOf returns the source for a guest. A call on an earlier reader may never return, so a new one takes over only the last answer.
+func (c *Client) sourceOf(uuid string, reader *conn) *xmlSource {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.sources[uuid] == nil {
-		c.sources[uuid] = &xmlSource{turn: make(chan struct{}, 1)}
+	old := c.sources[uuid]
+	if old != nil && old.reader == reader {
+		return old
 	}
-	return c.sources[uuid]
+	s := &xmlSource{reader: reader, turn: make(chan struct{}, 1)}
+	if old != nil {
+		s.last, _ = old.state()
+	}
+	c.sources[uuid] = s
+	return s
 }
 
 func (s *xmlSource) state() (last document, since time.Time) {
@@ -75,7 +83,7 @@ func (s *xmlSource) state() (last document, since time.Time) {
 }
 
 // ask calls virDomainGetXMLDesc. It does not take the answer to an earlier call, which may lack a change that its caller has made.
-func (s *xmlSource) ask(ctx context.Context, reader *conn, dom libvirt.Domain) (document, error) {
+func (s *xmlSource) ask(ctx context.Context, dom libvirt.Domain) (document, error) {
 	select {
 	case s.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -84,7 +92,7 @@ func (s *xmlSource) ask(ctx context.Context, reader *conn, dom libvirt.Domain) (
 	s.mu.Lock()
 	s.since = time.Now()
 	s.mu.Unlock()
-	return callWithin(ctx, reader, 0, "xml of guest "+dom.Name, func(lv link) (document, error) {
+	return callWithin(ctx, s.reader, 0, "xml of guest "+dom.Name, func(lv link) (document, error) {
 		defer func() { <-s.turn }()
 		xml, err := lv.DomainGetXMLDesc(dom, 0)
 		s.mu.Lock()

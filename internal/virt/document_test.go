@@ -99,3 +99,23 @@ func TestALateAnswerIsKept(t *testing.T) {
 		time.Sleep(time.Minute) // until the fake has answered
 	})
 }
+
+// The last XML outlasts a restart of libvirt, which is then asked again.
+func TestAJobAcrossARestartOfLibvirt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := hosting()
+		c := start(t, d)
+		if _, err := c.Guests(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		waits := withJob(d)
+		for want := range int32(2) {
+			if got, err := c.Guests(t.Context()); err != nil || len(got) != 3 || waits.Load() != want+1 {
+				t.Fatalf("got %d guests and %v with %d calls, want 3 with %d", len(got), err, waits.Load(), want+1)
+			}
+			d.kill(false)
+			synctest.Wait()
+			awaitPing(t, c)
+		}
+	})
+}
