@@ -195,7 +195,7 @@ func (m *monitor) QMP(ctx context.Context, command string, args, reply any) (err
 	if qmp.IsCont(command) {
 		s.script.reaches(momentResume)
 	}
-	if command == "block-export-add" && q.Run == "running" {
+	if qemusim.AddsExport(command) && q.Run == "running" {
 		s.script.reaches(momentExport)
 	}
 	takes := m.h.connects // queries are many and change nothing, so they take no time

@@ -80,6 +80,9 @@ func (q *QEMU) Exports() (all []string) {
 	return all
 }
 
+// AddsExport reports whether a command exports a node.
+func AddsExport(command string) bool { return command == "block-export-add" }
+
 // Listens reports whether its NBD server runs.
 func (q *QEMU) Listens() bool { return q.nbd != 0 }
 
