@@ -132,7 +132,7 @@ func TestATakeoverWaitsForTheLease(t *testing.T) {
 	}
 }
 
-// The wait may outlast the leader's confirmation. The guest starts only with a new one.
+// The wait may outlast the leader's confirmation, although a slow clock says that it is valid. The guest starts only with a new one.
 func TestATakeoverAsksTheLeaderAgain(t *testing.T) {
 	for name, answer := range map[string]error{"still wanted": nil, "given up": protect.Refuse(ft.RefusedStaleTerm, "no failover is under way")} {
 		t.Run(name, func(t *testing.T) {
@@ -140,7 +140,7 @@ func TestATakeoverAsksTheLeaderAgain(t *testing.T) {
 				w, x := latchedOnX(t)
 				w.Hosts["p"].End(protecttest.GuestUUID)
 				x.Secondaries.Wanted = func(context.Context, wire.SecondaryRef) (protect.Lease, error) { return protecttest.Lease(), answer }
-				err := x.Secondaries.Promote(t.Context(), fromLeader, protect.LeaseUntil(time.Now().Add(time.Second)))
+				err := x.Secondaries.Promote(t.Context(), fromLeader, protect.LeaseUntil(time.Now().Add(time.Hour)))
 				if runs := x.Described(t).State.Active(); !errors.Is(err, answer) || runs != (answer == nil) {
 					t.Errorf("%v, started: %v", err, runs)
 				}

@@ -7,7 +7,6 @@ import (
 
 	"ftagent/internal/clock"
 	"ftagent/internal/ft"
-	"ftagent/internal/lease"
 	"ftagent/internal/protect"
 	"ftagent/internal/qmp"
 	"ftagent/internal/wire"
@@ -85,9 +84,9 @@ func (h *Replicas) takeOver(ctx context.Context, r wire.SecondaryRef, g ft.Guest
 	return err
 }
 
-// boot starts the guest. The wait may have outlasted the leader's confirmation, and then the leader is asked again.
+// boot starts the guest. It asks the leader again, because only a clock could tell whether the wait has outlasted the last confirmation.
 func (h *Replicas) boot(ctx context.Context, r wire.SecondaryRef, granted protect.Lease) (err error) {
-	if granted.State(ctx) != lease.Held && h.Wanted != nil {
+	if h.Wanted != nil {
 		if granted, err = h.Wanted(ctx, r); err != nil {
 			return err
 		}
