@@ -40,6 +40,7 @@ func (d *decision) whyGiveUp(f ft.Failover, a *Attempt, runsOn ft.HostID) string
 	case f.Kind().Planned() || !isBack(d.view.Host(f.From), f.UUID):
 	case a.TargetLost && isUnused(to, f.UUID):
 		return fmt.Sprintf("%s was lost before it had started the guest", f.To)
+	case a.TargetLost: // the guest may have run there, and written
 	case replies.failures >= failuresMax && isDown(to, f.UUID):
 		return fmt.Sprintf("%s could not start it (%s), and %s is back", f.To, replies.lastError, f.From)
 	}
