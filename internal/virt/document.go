@@ -2,6 +2,7 @@ package virt
 
 import (
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"strings"
@@ -94,11 +95,11 @@ func (s *xmlSource) ask(ctx context.Context, dom libvirt.Domain) (document, erro
 	s.mu.Unlock()
 	return callWithin(ctx, s.reader, 0, "xml of guest "+dom.Name, func(lv link) (document, error) {
 		defer func() { <-s.turn }()
-		xml, err := lv.DomainGetXMLDesc(dom, 0)
+		text, err := lv.DomainGetXMLDesc(dom, 0)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.since = (time.Time{}); err == nil {
-			s.last = document{xml: xml, id: dom.ID}
+			s.last = document{xml: text, id: dom.ID}
 		}
 		return s.last, err
 	})
@@ -116,7 +117,7 @@ func marksOf(lv link, dom libvirt.Domain) (string, error) {
 		if err != nil || name < 0 {
 			return "", err
 		}
-		fmt.Fprintf(&all, "%s xmlns=%q%s", element[:name], space, element[name:]) // libvirt has removed that
+		all.WriteString(element[:name] + declaration(xml.Attr{Name: xml.Name{Local: "xmlns"}, Value: space}) + element[name:]) // libvirt has removed that
 	}
 	return all.String(), nil
 }

@@ -33,14 +33,21 @@ func withJob(d *fakeDaemon) *atomic.Int32 {
 	return waits
 }
 
+// listedOnce returns the fake of hosting, and a client that has listed its guests.
+func listedOnce(t *testing.T) (*fakeDaemon, *Client) {
+	t.Helper()
+	d := hosting()
+	c := start(t, d)
+	if _, err := c.Guests(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	return d, c
+}
+
 // A guest in a job delays one list a little, and takes one of libvirt's threads. It is listed with its present metadata.
 func TestGuestsDuringAJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := hosting()
-		c := start(t, d)
-		if _, err := c.Guests(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		d, c := listedOnce(t)
 		waits := withJob(d)
 		go func() { _, _ = c.Guests(t.Context()) }() // another part of the agent
 		for _, want := range []time.Duration{xmlWithin, 0, 0} {
@@ -103,11 +110,7 @@ func TestALateAnswerIsKept(t *testing.T) {
 // The last XML outlasts a restart of libvirt, which is then asked again.
 func TestAJobAcrossARestartOfLibvirt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := hosting()
-		c := start(t, d)
-		if _, err := c.Guests(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		d, c := listedOnce(t)
 		waits := withJob(d)
 		for want := range int32(2) {
 			if got, err := c.Guests(t.Context()); err != nil || len(got) != 3 || waits.Load() != want+1 {
