@@ -102,21 +102,14 @@ type stopsSent struct {
 // Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have ended. pending means that
 // the guest is paused, and QEMU has not answered yet. A guest that cannot be paused is taken off the network until it is resumed.
 func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool, err error) {
-	if err = CheckMonitor(ctx, e.Hypervisor, uuid); err == nil {
-		err = soon(ctx, func(ctx context.Context) error { _, err := qmp.On(m).QueryStatus(ctx); return err })
-	}
-	if err != nil {
-		err = errors.Join(err, m.SetLinks(ctx, false))
-		if e.suspend(ctx, uuid, m) == nil { // otherwise it is carried out when QEMU is free
-			return false, nil
-		}
-		return false, err
-	}
 	// A job of libvirt, such as a live dump, may exclude Suspend and admit QEMU's own command.
 	for _, send := range []func() error{
 		func() error { return e.suspend(ctx, uuid, m) },
 		func() error { return soon(ctx, qmp.On(m).Stop) },
 	} {
+		if err := e.checkIdle(ctx, uuid, m); err != nil {
+			return e.stopBusy(ctx, uuid, m, err)
+		}
 		began := clock.Now(ctx)
 		if err = send(); err == nil {
 			return false, nil
@@ -129,6 +122,26 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool
 		}
 	}
 	return false, errors.Join(err, m.SetLinks(ctx, false))
+}
+
+// checkIdle fails unless QEMU answers at once.
+func (e *Engine) checkIdle(ctx context.Context, uuid string, m Session) error {
+	if err := CheckMonitor(ctx, e.Hypervisor, uuid); err != nil {
+		return err
+	}
+	return soon(ctx, func(ctx context.Context) error { _, err := qmp.On(m).QueryStatus(ctx); return err })
+}
+
+// stopBusy is Stop for a QEMU that does not answer.
+func (e *Engine) stopBusy(ctx context.Context, uuid string, m Session, why error) (pending bool, err error) {
+	if e.stopping(ctx, uuid) {
+		return true, nil
+	}
+	err = errors.Join(why, m.SetLinks(ctx, false))
+	if e.suspend(ctx, uuid, m) == nil { // otherwise it is carried out when QEMU is free
+		return false, nil
+	}
+	return false, err
 }
 
 var errQueued = errors.New("libvirt has not answered the last request to pause the guest")
@@ -170,7 +183,7 @@ func (e *Engine) noteStop(uuid string, change func(*stopsSent)) {
 // stopping reports whether QEMU is still carrying out the command that Stop sent. It pauses the guest's processors before it
 // waits for anything, but sends the event STOP before that only in some versions, and not with I/O threads. So we conclude
 // it: QEMU had just answered, and has been busy since we sent the command. If libvirt could not pass the command on, QEMU
-// is not busy.
+// is not busy. libvirt counts in whole milliseconds, so by its count QEMU may have begun before the command was sent.
 func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	began := e.stopsOf(uuid).toIdle
 	if began.IsZero() {
@@ -178,7 +191,7 @@ func (e *Engine) stopping(ctx context.Context, uuid string) bool {
 	}
 	asked := clock.Now(ctx)
 	busy, err := e.Hypervisor.Occupied(ctx, uuid)
-	return err == nil && busy > 0 && !clock.Now(ctx).Add(-busy).Before(began) && asked.Add(-busy).Before(began.Add(stopSoon/2))
+	return err == nil && busy > 0 && asked.Add(-busy).Before(began.Add(stopSoon/2))
 }
 
 // Answers reports whether a guest has a process that answers its monitor.

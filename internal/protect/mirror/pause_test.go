@@ -18,12 +18,14 @@ import (
 func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 	for name, tt := range map[string]struct {
 		full, dumps, hangs bool
+		unheard            int
 		paused             bool
 	}{
 		"it writes to a silent replica":        {paused: true},
 		"libvirt does not pass the command on": {full: true},
 		"a job of libvirt admits only QMP":     {dumps: true, paused: true},
 		"QEMU hangs for another reason":        {hangs: true},
+		"libvirt misses one question":          {unheard: 1, paused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -32,7 +34,7 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 					t.Fatal(err)
 				}
 				began := time.Now()
-				h := &writing{Host: w.Hosts["p"], ends: began.Add(20 * time.Second), full: tt.full, dumps: tt.dumps, hangs: tt.hangs}
+				h := &writing{Host: w.Hosts["p"], ends: began.Add(20 * time.Second), full: tt.full, dumps: tt.dumps, hangs: tt.hangs, unheard: tt.unheard}
 				if tt.hangs {
 					h.stopped = began // with another command
 				}
@@ -127,6 +129,7 @@ type writing struct {
 	asked   int       // number of commands that had to wait
 	hangs   bool      // QEMU is busy with something else
 	sent    int       // number of calls of Suspend
+	unheard int       // number of calls of Occupied that fail after the `stop`
 }
 
 type writingSession struct {
@@ -143,7 +146,11 @@ func (h *writing) Occupied(context.Context, string) (time.Duration, error) {
 	if h.stopped.IsZero() || !time.Now().Before(h.ends) {
 		return 0, nil
 	}
-	return time.Since(h.stopped), nil
+	if h.unheard > 0 {
+		h.unheard--
+		return 0, errors.New("libvirt does not answer")
+	}
+	return time.Since(h.stopped) + time.Millisecond - 1, nil // libvirt rounds both times down to milliseconds
 }
 
 func (s writingSession) Suspend(ctx context.Context) error {
