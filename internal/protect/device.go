@@ -17,6 +17,7 @@ type Device struct {
 	Bytes  uint64
 	thread string // the I/O thread in which its nodes must always be; empty: none
 	aside  bool   // it uses a placeholder instead of Node: see threads.go
+	yields bool   // it uses a filter above Node: see yield.go
 }
 
 // Pinned reports whether the device keeps its nodes in an I/O thread, also while the guest is paused.
@@ -38,7 +39,8 @@ func (q QEMU) Devices(ctx context.Context) (map[string]Device, error) {
 			continue
 		}
 		id := DeviceOf(b.QDev)
-		d := Device{path: "/machine/peripheral/" + id, Node: b.Inserted.Name, Bytes: b.Inserted.Image.Bytes}
+		d := Device{path: "/machine/peripheral/" + id, Node: BehindYield(b.Inserted.Name), Bytes: b.Inserted.Image.Bytes}
+		d.yields = d.Node != b.Inserted.Name
 		if isAside(d.Node) {
 			d.Node, d.aside = ImageBehind(d.Node), true
 		}

@@ -101,7 +101,7 @@ func (q QEMU) Refill(ctx context.Context) error {
 func (g Graph) unused(quorum string) bool {
 	image := ImageBehind(g.Held(quorum))
 	written := g.HasDrive(image) || len(g.Parents(image)) > 0 && g.HasDrive(g.top(image))
-	return written && !g.HasDrive(quorum) && !g.HasDrive(PlaceholderOf(quorum))
+	return written && !g.HasDrive(g.top(quorum)) && !g.HasDrive(PlaceholderOf(quorum))
 }
 
 // RemoveQuorums puts each disk back where libvirt expects it, which makes the guest an ordinary one again. The guest must be
@@ -128,7 +128,7 @@ func (q QEMU) RemoveQuorum(ctx context.Context, disk int, d Device) error {
 	}
 	quorum := QuorumOf(disk)
 	if d.Node != quorum {
-		return q.Sweep(ctx, quorum, ReplicasOf(disk), PlaceholderOf(d.Node), PlaceholderOf(quorum))
+		return q.Sweep(ctx, YieldOf(quorum), quorum, ReplicasOf(disk), PlaceholderOf(d.Node), PlaceholderOf(quorum))
 	}
 	g, err := q.Graph(ctx)
 	if err != nil {
@@ -164,7 +164,7 @@ func (q QEMU) RemoveQuorum(ctx context.Context, disk int, d Device) error {
 	if err := q.Put(ctx, d, image); err != nil {
 		return err
 	}
-	return q.Sweep(ctx, quorum, ReplicasOf(disk), holder, PlaceholderOf(quorum))
+	return q.Sweep(ctx, YieldOf(quorum), quorum, ReplicasOf(disk), holder, PlaceholderOf(quorum))
 }
 
 // drop removes children from a quorum.

@@ -177,6 +177,7 @@ var commands = []struct {
 		want: `blockdev-add {"detect-zeroes":"on","driver":"nbd","export":"e","node-name":"n","reconnect-delay":60,"server":{"host":"h","port":"9","type":"inet"},"tls-creds":"t"}`,
 	},
 	{method: "BlockdevAdd", args: list{qmp.Writer{Name: "w", Of: "n"}}, want: `blockdev-add {"driver":"blkdebug","image":"n","node-name":"w","take-child-perms":["write"]}`},
+	{method: "BlockdevAdd", args: list{qmp.Yield{Name: "y", Of: "n"}}, want: `blockdev-add {"driver":"blkreplay","image":"n","node-name":"y"}`},
 	{method: "BlockdevAdd", args: list{qmp.View{Name: "v", Of: "n"}}, want: `blockdev-add {"driver":"raw","file":"n","force-share":true,"node-name":"v","read-only":true}`},
 	{
 		method: "BlockdevAdd", args: list{qmp.Replication{Name: "r", Top: "q", Active: qmp.Overlay{Name: "a", File: "/a"}, Hidden: qmp.Overlay{Name: "h", File: "/h"}, Image: "i"}},

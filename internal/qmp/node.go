@@ -140,6 +140,13 @@ func (n Raw) options() object {
 	return object{"driver": "raw", "node-name": n.Name, "file": n.Of, "discard": "unmap"}
 }
 
+// Yield is a filter that completes each request in a later turn of its event loop. It makes no holes for zeroes.
+type Yield struct{ Name, Of string }
+
+func (n Yield) options() object {
+	return object{"driver": "blkreplay", "node-name": n.Name, "image": n.Of}
+}
+
 // View is a read-only node above another one. Whoever uses it does not forbid others to write to that node.
 type View struct{ Name, Of string }
 

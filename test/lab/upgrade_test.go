@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -197,7 +198,8 @@ func (u *upgrade) whole() {
 // build builds a released commit from the repository's history, and returns the directory of its programs.
 func build(t *testing.T, commit string) string {
 	t.Helper()
-	source, out := t.TempDir(), t.TempDir()
+	source, out := t.TempDir(), bin(commit) // hosts with another system do not see the temporary directory
+	t.Cleanup(func() { _ = os.RemoveAll(out) })
 	for _, c := range []string{
 		"git -C ../.. archive " + commit + " | tar -x -C " + source,
 		"cd " + source + " && CGO_ENABLED=0 go build -trimpath -buildvcs=false -o " + out + "/ ./cmd/ftagent ./cmd/ftctl",

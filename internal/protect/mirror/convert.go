@@ -162,6 +162,9 @@ func (t *conversion) swap(ctx context.Context) error {
 	defer cancel()
 	before, err := protect.Ask(soon, t.Session)
 	if err == nil {
+		err = t.p.QEMU.YieldAboveQuorums(soon)
+	}
+	if err == nil {
 		err = t.p.QEMU.Stop(soon) // which completes and flushes all writes, also those of a guest that is paused
 	}
 	resume := func(ctx context.Context) error {

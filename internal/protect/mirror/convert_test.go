@@ -13,6 +13,7 @@ import (
 	"ftagent/internal/protect/mirror"
 	"ftagent/internal/protect/protecttest"
 	"ftagent/internal/qmp"
+	"ftagent/internal/sim/qemusim"
 )
 
 // upgrading runs the watch of a new agent on p for some time, and calls each with its verdict twice a second.
@@ -78,7 +79,7 @@ func TestAReleasedGuestGetsItsRelayAndKeepsItsReplica(t *testing.T) {
 				t.Errorf("%s: outdated up to %d, the guest is %s: want it running with the same replica", name, w.Over, p.QEMU().Run)
 			}
 			for _, n := range p.QEMU().Nodes() {
-				if strings.HasPrefix(n, "colo-") || protect.IsReplicaNode(n) {
+				if strings.Contains(n, "colo-") || protect.IsReplicaNode(n) {
 					t.Errorf("%s: the node %s is left", name, n)
 				}
 			}
@@ -88,9 +89,16 @@ func TestAReleasedGuestGetsItsRelayAndKeepsItsReplica(t *testing.T) {
 
 // Whichever command QEMU refuses, the guest runs afterwards, and its replica has each write or is outdated.
 func TestAConversionMayFailAnywhere(t *testing.T) {
+	for _, name := range []string{"by vhost, several disks", "by the I/O thread of a SCSI controller of QEMU 10"} {
+		t.Run(name, func(t *testing.T) { failConversionAnywhere(t, protecttest.MirrorShapes[name]) })
+	}
+}
+
+func failConversionAnywhere(t *testing.T, d qemusim.Definition) {
+	t.Helper()
 	for n, more := 0, true; more; n++ {
 		synctest.Test(t, func(t *testing.T) {
-			w := protecttest.MirroredByReleased(t, protecttest.MirrorShapes["by vhost, several disks"])
+			w := protecttest.MirroredByReleased(t, d)
 			p, x := w.Hosts["p"], w.Hosts["x"]
 			count, command := 0, ""
 			breaking := protecttest.Breaking(p.QEMU(), n, false, nil, &count, &command)

@@ -47,6 +47,9 @@ func (t *job) removeQuorums(ctx context.Context) error {
 	if err := datapath.TrackBelow(ctx, t.p.QEMU, disks, m.Generation); err != nil {
 		return err
 	}
+	if err := t.p.QEMU.YieldAboveQuorums(ctx); err != nil {
+		return err
+	}
 	return t.Rearrange(ctx, func(ctx context.Context, p *protect.Primary, disks []ft.DiskSpec) error {
 		return p.RemoveQuorums(ctx, disks)
 	}, nil)

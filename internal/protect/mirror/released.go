@@ -87,6 +87,7 @@ func (p *Primary) Standalone(ctx context.Context, l protect.Link) (newest int, e
 	if !s.Running {
 		errs = append(errs, p.QEMU.Resume(ctx)) // first of all, the guest must serve
 	}
+	errs = append(errs, p.QEMU.YieldAboveQuorums(ctx))
 	for n := range l.Disks {
 		errs = append(errs, p.DropReplicas(ctx, n, protect.IsReplicaNode))
 	}

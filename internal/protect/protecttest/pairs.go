@@ -48,6 +48,16 @@ var MirrorShapes = map[string]qemusim.Definition{
 		d.Pinned = true
 		return d
 	}(),
+	"by an I/O thread of QEMU 10": func() qemusim.Definition {
+		d := qemusim.Ordinary(GuestUUID, "web", 1, 1)
+		d.Threads, d.Batches = true, true
+		return d
+	}(),
+	"by the I/O thread of a SCSI controller of QEMU 10": func() qemusim.Definition {
+		d := qemusim.Ordinary(GuestUUID, "web", 2, 1)
+		d.Pinned, d.Batches = true, true
+		return d
+	}(),
 	"by vhost, several disks": func() qemusim.Definition {
 		d := qemusim.Ordinary(GuestUUID, "web", 3, 1)
 		d.NICs[0].VHost, d.UEFI = true, true

@@ -193,7 +193,7 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 	if q.nodes[n.name] != nil {
 		return n.name, fmt.Sprintf("Duplicate nodes with node-name='%s'", n.name)
 	}
-	n.hinge = n.driver == "raw" && in["read-only"] != true
+	n.hinge = n.driver == "raw" && in["read-only"] != true || n.driver == "blkreplay"
 	if size, ok := in["size"].(float64); ok {
 		n.bytes = uint64(size)
 	}
@@ -207,7 +207,7 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 		case string:
 			if q.nodes[below] == nil {
 				no = missing(below)
-			} else if n.driver == "raw" {
+			} else if n.driver == "raw" || n.hinge {
 				n.bytes, n.thread = q.nodes[below].bytes, q.nodes[below].thread
 			}
 			n.edges = append(n.edges, edge{key, below})

@@ -47,7 +47,7 @@ type node struct {
 	awaitWrite []string       // the bitmaps that are empty until the guest's next write
 	target     string         // of libvirt's node for an image: the guest's disk
 	file       string         // of libvirt's node for a file: its path
-	hinge      bool           // it is a raw node that passes everything on
+	hinge      bool           // it is a raw node or a filter, and passes everything on
 	local      bool           // of an nbd node: it is connected to the relay
 	highest    uint64         // the end of the highest write
 }
@@ -158,7 +158,7 @@ func (q *QEMU) stored(name string) bool {
 		return first.remote == nil && q.stored(first.name)
 	}
 	for _, e := range n.edges {
-		if q.stored(e.child) && e.name == "file" {
+		if q.stored(e.child) && (e.name == "file" || n.hinge) {
 			return true
 		}
 	}

@@ -12,6 +12,8 @@ type cpus struct {
 	Unplugged bool
 	// Plugged means that libvirt has brought its interfaces up.
 	Plugged bool
+	// Hung means that a pause has lost one of the guest's interrupts. Each one that could do so does.
+	Hung bool
 	// Wrote counts the guest's writes in this process.
 	Wrote     int64
 	autostart bool // it runs as soon as the guest's memory has arrived

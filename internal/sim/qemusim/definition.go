@@ -20,6 +20,7 @@ type Definition struct {
 	Files     bool                 `json:",omitempty"` // these are files, which libvirt labels
 	Threads   bool                 `json:",omitempty"` // its disks use an I/O thread
 	Pinned    bool                 `json:",omitempty"` // its disks are on a SCSI controller with an I/O thread
+	Batches   bool                 `json:",omitempty"` // its QEMU is 10.0, whose I/O threads batch interrupts
 	Discards  bool                 `json:",omitempty"` // it may discard blocks of its first disk
 	UEFI      bool                 `json:",omitempty"` // its firmware stores variables
 	TPM       string               `json:",omitempty"` // the version of its TPM

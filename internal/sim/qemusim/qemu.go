@@ -76,6 +76,9 @@ func begin(w *World, h *Host, d Definition) *QEMU {
 		w.begun++
 		q.Boots, q.serial = w.Boots, w.begun
 	}
+	if d.Batches {
+		q.Version = [3]int{10, 0, 4}
+	}
 	if d.Waits {
 		q.Run = "inmigrate"
 	}
@@ -308,6 +311,7 @@ func (q *QEMU) become(run string) {
 			q.wrong("a second guest writes to " + k.Path)
 		}
 	}
+	q.Hung = q.Hung || q.Run == "running" && run != "running" && q.losesInterrupt()
 	q.Run, q.ByOwner = run, q.ByOwner && run != "running"
 	q.unused, q.faulted = q.unused && run != "running", q.faulted && run != "running"
 	q.host.changed()

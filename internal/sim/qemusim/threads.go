@@ -2,6 +2,7 @@ package qemusim
 
 import (
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -53,6 +54,16 @@ func (q *QEMU) ofThreads(command string, in map[string]any) (out any, no string,
 		return nil, "", true
 	}
 	return nil, "", false
+}
+
+// losesInterrupt reports whether an I/O thread completes a request to an image in a batch, whose interrupt a pause can lose.
+func (q *QEMU) losesInterrupt() bool {
+	var batched func(name string) bool
+	batched = func(name string) bool {
+		n := q.nodes[name]
+		return n.driver != "blkreplay" && (n.driver == "file" || slices.ContainsFunc(q.Children(name), batched))
+	}
+	return (q.threads || q.pinned) && q.Version[0] > 8 && slices.ContainsFunc(q.Drives(), batched)
 }
 
 // move moves a node and all that are connected with it into the I/O thread, or out of it.

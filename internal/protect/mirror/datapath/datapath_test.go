@@ -34,6 +34,7 @@ type guest struct {
 	q     protect.QEMU
 	disks []ft.DiskSpec
 	to    relay.Guest
+	yield int // filters for each relayed disk
 }
 
 // eachGuest runs a test for each shape of guest.
@@ -42,6 +43,9 @@ func eachGuest(t *testing.T, test func(guest)) {
 		t.Run(name, func(t *testing.T) {
 			host := protecttest.NewWorld(t, d).Hosts["p"]
 			g := guest{T: t, q: protect.On(host.QEMU())}
+			if d.Batches {
+				g.yield = 1
+			}
 			var err error
 			g.disks, err = datapath.WithVariables(t.Context(), g.q, d.Disks)
 			g.must(err)
@@ -94,7 +98,10 @@ func TestACallIsInterrupted(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			eachGuest(t, func(g guest) {
-				want := g.nodes() + tt.nodes*len(g.disks)
+				want := g.nodes()
+				if tt.want != datapath.Plain {
+					want += (tt.nodes + g.yield) * len(g.disks)
+				}
 				g.must(g.insert())
 				g.must(g.q.Stop(g.Context())) // as a guest is that is vacated
 				for commands, ended := 0, errEnded; ended != nil; commands++ {

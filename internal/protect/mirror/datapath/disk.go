@@ -30,7 +30,7 @@ const (
 
 // nodesOf returns the nodes of a disk, parents first.
 func nodesOf(disk string) []string {
-	return []string{top + disk, both + disk, foot + disk, toRelay + disk}
+	return []string{top + disk, both + disk, protect.YieldOf(foot + disk), foot + disk, toRelay + disk}
 }
 
 // Top names the node that the device of a relayed disk uses.
@@ -73,7 +73,7 @@ type Disk struct {
 	Drive string // as QEMU names it
 
 	device string // its path in the QOM tree
-	node   string // that the device uses
+	node   string // that the device uses, below a filter
 }
 
 // WithVariables returns the disks and, if the guest boots with UEFI, its variables as one more.
@@ -114,7 +114,7 @@ func observe(ctx context.Context, q protect.QEMU, disks []ft.DiskSpec) ([]Disk, 
 			return nil, g, fmt.Errorf("QEMU has no disk %s (%s)", k.Device, k.Target)
 		}
 		b := drives[i]
-		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), Drive: b.QDev, device: pathOf(b.QDev), node: b.Inserted.Name}
+		d := Disk{Name: k.Target, Bytes: b.Inserted.Image.Bytes, Fault: b.Fault(), Drive: b.QDev, device: pathOf(b.QDev), node: protect.BehindYield(b.Inserted.Name)}
 		d.State, d.Image = stateOf(g, d.Name, d.node)
 		all = append(all, d)
 	}

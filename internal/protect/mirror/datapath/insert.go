@@ -36,10 +36,15 @@ func Insert(ctx context.Context, q protect.QEMU, to relay.Guest, disks []ft.Disk
 
 // insert builds the nodes of a Plain disk beside it, and then turns the hinges.
 func insert(ctx context.Context, q protect.QEMU, to relay.Guest, d Disk) error {
-	err := addNodes(ctx, q,
-		connection(toRelay, to, d),
-		qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name},
-		qmp.Quorum{Name: both + d.Name, Threshold: 2, Children: []qmp.Child{qmp.Named(foot + d.Name), qmp.Named(toRelay + d.Name)}, Unmap: true},
+	if err := addNodes(ctx, q, connection(toRelay, to, d), qmp.Raw{Name: foot + d.Name, Of: toRelay + d.Name}); err != nil {
+		return err
+	}
+	local, err := q.AddYield(ctx, foot+d.Name)
+	if err != nil {
+		return err
+	}
+	err = addNodes(ctx, q,
+		qmp.Quorum{Name: both + d.Name, Threshold: 2, Children: []qmp.Child{qmp.Named(local), qmp.Named(toRelay + d.Name)}, Unmap: true},
 		qmp.Raw{Name: top + d.Name, Of: toRelay + d.Name}, // above the quorum, QEMU 7.2 would abort at its first turn
 	)
 	if err != nil {

@@ -13,7 +13,9 @@ import (
 )
 
 // DiskOf returns the disk whose own image is behind a child of a quorum, and false for any other node.
-func DiskOf(node string) (disk string, is bool) { return strings.CutPrefix(node, foot) }
+func DiskOf(node string) (disk string, is bool) {
+	return strings.CutPrefix(protect.BehindYield(node), foot)
+}
 
 // Rescue makes Relayed disks Diskless, for good: their images get no more requests. The relay relies on the guest's replica, and holds
 // no write. No hinge is turned, because that flushes the image, which fails.
