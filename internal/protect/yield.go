@@ -32,10 +32,11 @@ func (q QEMU) AddYield(ctx context.Context, node string) (string, error) {
 	if version, err := q.QueryVersion(ctx); err != nil || version < batchesVersion {
 		return node, err
 	}
-	if err := q.BlockdevAdd(ctx, qmp.Yield{Name: YieldOf(node), Of: node}); err != nil {
-		return node, qmp.IgnoreRefusal(err)
+	err := q.BlockdevAdd(ctx, qmp.Yield{Name: YieldOf(node), Of: node})
+	if qmp.RefusedWith(err, "'"+qmp.YieldDriver+"'") { // this build does not allow it
+		return node, nil
 	}
-	return YieldOf(node), nil
+	return YieldOf(node), err
 }
 
 // YieldAboveQuorums prepares a guest whose disks are on quorums for a pause. The filters stay until RemoveQuorum.

@@ -143,8 +143,11 @@ func (n Raw) options() object {
 // Yield is a filter that completes each request in a later turn of its event loop. It makes no holes for zeroes.
 type Yield struct{ Name, Of string }
 
+// YieldDriver is QEMU's driver for a Yield. It does nothing else unless QEMU records or replays an execution.
+const YieldDriver = "blkreplay"
+
 func (n Yield) options() object {
-	return object{"driver": "blkreplay", "node-name": n.Name, "image": n.Of}
+	return object{"driver": YieldDriver, "node-name": n.Name, "image": n.Of}
 }
 
 // View is a read-only node above another one. Whoever uses it does not forbid others to write to that node.

@@ -67,3 +67,12 @@ func TestAGuestLeavesItsQuorumsAfterAnInterruptedUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestAQEMUWithoutTheFilterIsMirrored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := protecttest.NewWorld(t, protecttest.MirrorShapes["by an I/O thread of QEMU 10"])
+		w.Primary().Lacks = "blkreplay"
+		mustOrder(t, w, "", "x")
+		wantMirror(t, w, "x", 1, "protected")
+	})
+}

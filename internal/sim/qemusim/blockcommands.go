@@ -193,6 +193,9 @@ func (q *QEMU) open(in map[string]any, own bool) (name, no string) {
 	if q.nodes[n.name] != nil {
 		return n.name, fmt.Sprintf("Duplicate nodes with node-name='%s'", n.name)
 	}
+	if q.Lacks != "" && n.driver == q.Lacks {
+		return n.name, fmt.Sprintf("Driver '%s' is not whitelisted", n.driver)
+	}
 	n.hinge = n.driver == "raw" && in["read-only"] != true || n.driver == "blkreplay"
 	if size, ok := in["size"].(float64); ok {
 		n.bytes = uint64(size)

@@ -39,6 +39,8 @@ type QEMU struct {
 	Rest time.Duration
 	// Version is major, minor and micro.
 	Version [3]int
+	// Lacks is a block driver that its build does not allow.
+	Lacks string
 	// NoCOLO means that it was built without replication, and so lacks query-colo-status.
 	NoCOLO bool
 
