@@ -100,7 +100,8 @@ type stopsSent struct {
 }
 
 // Stop pauses a guest whose writes may be waiting for its secondary. QEMU then answers only when they have ended. pending means that
-// the guest is paused, and QEMU has not answered yet. A guest that cannot be paused is taken off the network until it is resumed.
+// the guest is paused, and QEMU has not answered yet. That is an inference, so such a guest is taken off the network until it is resumed,
+// as is one that cannot be paused.
 func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool, err error) {
 	// A job of libvirt, such as a live dump, may exclude Suspend and admit QEMU's own command.
 	for _, send := range []func() error{
@@ -118,7 +119,7 @@ func (e *Engine) Stop(ctx context.Context, uuid string, m Session) (pending bool
 			e.noteStop(uuid, func(s *stopsSent) { s.toIdle = began })
 		}
 		if e.stopping(ctx, uuid) {
-			return true, nil
+			return true, m.SetLinks(ctx, false)
 		}
 	}
 	return false, errors.Join(err, m.SetLinks(ctx, false))
@@ -135,7 +136,7 @@ func (e *Engine) checkIdle(ctx context.Context, uuid string, m Session) error {
 // stopBusy is Stop for a QEMU that does not answer.
 func (e *Engine) stopBusy(ctx context.Context, uuid string, m Session, why error) (pending bool, err error) {
 	if e.stopping(ctx, uuid) {
-		return true, nil
+		return true, m.SetLinks(ctx, false)
 	}
 	err = errors.Join(why, m.SetLinks(ctx, false))
 	if e.suspend(ctx, uuid, m) == nil { // otherwise it is carried out when QEMU is free

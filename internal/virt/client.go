@@ -68,6 +68,7 @@ type Client struct {
 	outgoing map[string]int
 	cache    map[string]*cached    // by uuid, see guests.go
 	sources  map[string]*xmlSource // by uuid, see document.go
+	idleAt   map[string]time.Time  // by uuid, see occupied.go
 	pools    sharing               // as last seen, see sharing.go
 	poolsAt  time.Time
 
@@ -116,6 +117,7 @@ func New(o Options) (*Client, error) {
 		outgoing: map[string]int{},
 		cache:    map[string]*cached{},
 		sources:  map[string]*xmlSource{},
+		idleAt:   map[string]time.Time{},
 		pools:    sharing{paths: o.SharedPaths},
 
 		fileSystems: map[string]string{},

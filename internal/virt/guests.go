@@ -93,6 +93,7 @@ func (c *Client) Guests(ctx context.Context) ([]ft.Guest, error) {
 	c.mu.Lock()
 	maps.DeleteFunc(c.cache, func(uuid string, _ *cached) bool { return !here[uuid] })
 	maps.DeleteFunc(c.sources, func(uuid string, _ *xmlSource) bool { return !here[uuid] })
+	maps.DeleteFunc(c.idleAt, func(uuid string, _ time.Time) bool { return !here[uuid] })
 	c.mu.Unlock()
 	slices.SortFunc(guests, func(a, b ft.Guest) int {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.UUID, b.UUID))

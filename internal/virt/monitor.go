@@ -68,27 +68,8 @@ func (m *Monitor) send(ctx context.Context, command string, args, reply any) err
 	if err != nil {
 		return err
 	}
+	m.c.seenIdle(m.uuid)
 	return readQMP(command, answer, reply)
-}
-
-// Occupied returns how long a guest's QEMU has been carrying out a monitor command that it has not answered; 0: there is
-// none (virDomainGetControlInfo). libvirt knows this without asking QEMU.
-func (c *Client) Occupied(ctx context.Context, uuid string) (time.Duration, error) {
-	k, err := c.conn(ctx)
-	if err != nil {
-		return 0, err
-	}
-	dom, err := lookup(ctx, k, uuid)
-	if err != nil {
-		return 0, err
-	}
-	return call(ctx, k, "monitor of guest "+uuid, func(lv link) (time.Duration, error) {
-		state, _, since, err := lv.DomainGetControlInfo(dom, 0)
-		if err != nil || libvirt.DomainControlState(state) != libvirt.DomainControlOccupied {
-			return 0, err
-		}
-		return time.Duration(since) * time.Millisecond, nil
-	})
 }
 
 func writeQMP(command string, args any) (string, error) {

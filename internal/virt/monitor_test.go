@@ -118,3 +118,35 @@ func TestAMonitorThatIsOccupied(t *testing.T) {
 		}
 	})
 }
+
+// During a backup, libvirt gives the age of that job instead.
+func TestAMonitorThatIsOccupiedInABackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := migrating(nil)
+		d.set(procOfQEMU+1, func([]byte) reply { return reply{payload: str(nil, goodAnswer)} })
+		c := start(t, d)
+		wantAfterASecond := func(state libvirt.DomainControlState, want time.Duration) {
+			t.Helper()
+			time.Sleep(time.Second)
+			d.set(procGetControlInfo, func([]byte) reply { return reply{payload: u64(u32(u32(nil, uint32(state)), 0), 3_600_000)} })
+			if busy, err := c.Occupied(t.Context(), uuidN(1)); err != nil || busy != want {
+				t.Errorf("state %d: %v, %v, want %v", state, busy, err, want)
+			}
+		}
+		wantAfterASecond(libvirt.DomainControlJob, 0)
+		wantAfterASecond(libvirt.DomainControlJob, time.Second)
+		wantAfterASecond(libvirt.DomainControlOk, 0)
+		wantAfterASecond(libvirt.DomainControlJob, time.Second)
+		wantAfterASecond(libvirt.DomainControlJob, 2*time.Second)
+
+		m, err := c.OpenMonitor(t.Context(), uuidN(1))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer m.Close()
+		if err := m.QMP(t.Context(), "query-status", nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		wantAfterASecond(libvirt.DomainControlJob, time.Second)
+	})
+}

@@ -98,7 +98,10 @@ func (m mirroredGuest) started(t *testing.T) time.Time {
 // does. Otherwise the watchdog resets the host.
 //
 //test:long
+//test:long-debian13
 func TestWatchdog(t *testing.T) {
+	const beginPullBackup = `echo "<domainbackup mode='pull'><server transport='unix' socket='/var/lib/libvirt/qemu/web.sock'/></domainbackup>" >/run/job.xml
+		virsh backup-begin web /run/job.xml`
 	for _, tt := range []struct {
 		name   string
 		faults [][]string
@@ -107,6 +110,7 @@ func TestWatchdog(t *testing.T) {
 		{"killed", [][]string{{"agent", "host-b", "kill"}}, true},
 		{"hangs", [][]string{{"daemon", "host-b", "stop"}, {"agent", "host-b", "kill"}, {"agent", "host-b", "start"}, {"exec", "host-b", "sleep", "5"}, {"link", "host-b", "down"}}, true},
 		{"cut", [][]string{{"link", "host-b", "down"}}, false},
+		{"cut in a backup", [][]string{{"exec", "host-b", "sh", "-ec", beginPullBackup}, {"link", "host-b", "down"}}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			withWatchdogs(t)

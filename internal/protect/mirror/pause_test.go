@@ -54,7 +54,7 @@ func TestAGuestIsPausedBeforeItsQEMUAnswers(t *testing.T) {
 				if h.sent != 1 {
 					t.Errorf("Suspend was sent %d times: each one occupies a thread of libvirt", h.sent)
 				}
-				if q := w.Primary(); q.LinksDown == tt.paused || tt.paused && q.Run != "paused" {
+				if q := w.Primary(); q.LinksDown == tt.dumps || tt.paused && q.Run != "paused" {
 					t.Errorf("it is %s, off the network: %v", q.Run, q.LinksDown)
 				}
 				time.Sleep(time.Until(h.ends))
