@@ -73,7 +73,7 @@ func (w *probe) trimmable(ctx context.Context, q protect.QEMU) (all []*trim.Disk
 	if err != nil || !slices.ContainsFunc(runs.Guest().Disks, func(k ft.DiskSpec) bool { return k.Discard }) {
 		return nil, err
 	}
-	// With an I/O thread a replay aborts QEMU 7.2, and on 10.0 each pause can lose an interrupt of the disk.
+	// With an I/O thread a replay aborts QEMU 7.2. From 8.2 on, the filter that makes its pauses safe makes no holes.
 	if has, err := q.HasThreads(ctx); err != nil || has {
 		return nil, err
 	}
