@@ -35,10 +35,10 @@ func newProtectedGuest(t *testing.T, at ft.HostID, data bool, more ...string) *p
 	t.Cleanup(func() { tell(t) })
 	p := &protectedGuest{at: "host-a"}
 	p.settled(t)
-	eventually(t, 2*time.Minute, "no pair left of earlier tests", func() error {
+	eventually(t, 2*time.Minute, "no pair or plan left of earlier tests", func() error {
 		s, err := status(t, p.at)
-		if err == nil && len(s.Pairs) > 0 {
-			err = fmt.Errorf("%+v", s.Pairs)
+		if err == nil && (len(s.Pairs) > 0 || s.Run != nil && s.Run.Outcome == ft.RunRunning) {
+			err = fmt.Errorf("%+v, %+v", s.Pairs, s.Run)
 		}
 		return err
 	})
