@@ -51,7 +51,7 @@ func (w *Watch) goStandalone(ctx context.Context, uuid string, s Session, p Prob
 		p.Outdated() // until the primary has left it
 	}
 	if err != nil {
-		log.Warn().Err(err).Str("why", why).Msg("the secondary is lost, and may have been promoted: the guest waits for the leader")
+		log.Warn().Err(err).Str("why", why).Msg("the secondary is lost, and may have been promoted: asking the leader again")
 		return
 	}
 	log.Error().Str("why", why).Msg("the secondary is lost: the primary continues standalone")
