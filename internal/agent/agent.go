@@ -20,6 +20,7 @@ import (
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/consensus"
 	"ftagent/internal/cluster/membership"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -215,7 +216,7 @@ func (a *Agent) buildHost() (err error) {
 		return err
 	}
 	a.guests = &guestAPI{Cluster: a.Cluster, hypervisor: a.o.Hypervisor, info: a.info, terms: a.terms, reportSoon: a.reportSoon, log: a.log}
-	to := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Dial: a.dialer()}
+	to := api.PeersOptions{Self: a.Host, Cluster: a.ID, TLS: a.keys.clientTLS, Resolve: a.resolve, Adapt: peer.Adapt, Dial: a.dialer()}
 	if a.peers, err = newPeers(to, a.guests); err != nil {
 		return err
 	}
@@ -296,7 +297,7 @@ func (a *Agent) buildServer() (err error) {
 	}
 	c := a.cfg.API
 	a.server, err = api.NewServer(api.ServerOptions{
-		Host: a.Host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record,
+		Host: a.Host, Backend: newBackend(a), Metrics: a.metrics.Text, Audit: a.record, Rewrite: peer.Rewrite,
 		Groups: api.Groups{Admin: c.SocketGroup, Operator: c.OperatorGroup, Viewer: c.ViewerGroup}, Leader: a.leaderAddress, Waiting: a.waiting, Cluster: a.ID, TLS: a.keys.clientTLS, Dial: a.dialer(), Log: a.component("api"),
 	})
 	return err

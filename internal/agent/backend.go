@@ -6,6 +6,7 @@ import (
 
 	"ftagent/internal/cluster/api"
 	"ftagent/internal/cluster/membership"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/config"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
@@ -107,7 +108,7 @@ func (b moveAPI) CheckArrival(ctx context.Context, _ ft.HostID, r wire.Reservati
 
 // Local returns a client of this host's own agent, for the commands of ftagent.
 func Local(c *config.Config) (*api.Client, error) {
-	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout})
+	return api.NewClient(api.Options{Socket: c.API.Socket, Timeout: 3 * control.VoterTimeout, Adapt: peer.Adapt})
 }
 
 func input(format string, a ...any) error {

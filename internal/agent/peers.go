@@ -184,8 +184,5 @@ func (p *peers) TestBoot(ctx context.Context, at ft.HostID, o wire.TestBootOrder
 // ReplicaSums asks the host of a replica for digests of it.
 func (p *peers) ReplicaSums(ctx context.Context, at ft.HostID, r wire.SumsRequest) ([]byte, error) {
 	d, err := p.To(at).ReplicaSums(ctx, r)
-	if api.IsTooOld(err) {
-		err = fmt.Errorf("its ftagent is older than on %s: upgrade it", p.host)
-	}
 	return d.Sums, err
 }

@@ -17,6 +17,9 @@ var layers = strings.Fields(`base ft fdmatrix planner config machine relay gossi
 // pure are the packages that take values and return values. They import only each other.
 const pure = "base/enum base/text ft/... fdmatrix planner leader monitor/roster monitor/doctor"
 
+// compatUsers may import the code for older releases, so that it can be deleted without a change to the others.
+const compatUsers = "compat/... agent ctl/... sim/... cmd/... test/..."
+
 // forbidden are the imports that the layers would allow, but the design does not.
 var forbidden = []struct{ from, to, why string }{
 	{"host/... livemigrate", "leader/... planner fdmatrix", "a host does not decide for the cluster"},
@@ -66,6 +69,8 @@ func objection(pkg, path string) string {
 		return "its own folder is in no layer"
 	case !ours:
 		return ""
+	case among("compat/...", path) && !among(compatUsers, pkg):
+		return "only what assembles a program knows of older releases"
 	case layerOf(path) > layerOf(pkg):
 		return "it is in a higher layer"
 	case among(pure, pkg) && !among(pure, path):
@@ -115,6 +120,7 @@ func TestWrongImportsAreFound(t *testing.T) {
 		"host/lease":     "ftagent/internal/planner",
 		"ctl":            "ftagent/internal/machine/virt",
 		"agent":          "net/http",
+		"packaging/x":    "ftagent/internal/compat/peer",
 		"util":           "fmt",
 	} {
 		if objection(pkg, path) == "" {

@@ -37,6 +37,8 @@ type Options struct {
 	Reason string
 	// Timeout limits each call; 0: 10 s. The caller's context may end earlier.
 	Timeout time.Duration
+	// Adapt stands between the caller and an agent of another version; nil: nothing does.
+	Adapt Adapter
 	// Dial replaces the network in tests.
 	Dial Dialer
 }
@@ -116,9 +118,17 @@ func post[A any](ctx context.Context, c *Client, path string, in any) (A, error)
 
 // call sends in, unless it is nil, and decodes the answer into out, unless that is nil.
 func (c *Client) call(ctx context.Context, method, path string, in, out any) error {
+	q := Call{From: c.o.Self, To: c.o.Host, Method: method, Path: path, Body: in, Answer: out}
+	if c.o.Adapt == nil {
+		return c.roundTrip(ctx, q)
+	}
+	return c.o.Adapt(ctx, q, c.roundTrip)
+}
+
+func (c *Client) roundTrip(ctx context.Context, q Call) error {
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
-	resp, err := c.send(ctx, method, path, in)
+	resp, err := c.send(ctx, q.Method, q.Path, q.Body)
 	if err != nil {
 		return err
 	}
@@ -130,10 +140,10 @@ func (c *Client) call(ctx context.Context, method, path string, in, out any) err
 	if resp.StatusCode >= http.StatusMultipleChoices {
 		return ofAnswer(c.name, resp.StatusCode, b)
 	}
-	if out == nil {
+	if q.Answer == nil {
 		return nil
 	}
-	return decodeAnswer(c.name, b, out)
+	return decodeAnswer(c.name, b, q.Answer)
 }
 
 // send returns an answer whose body is still open.

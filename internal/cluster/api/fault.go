@@ -56,12 +56,6 @@ func ofAnswer(name string, code int, body []byte) error {
 	if err := json.Unmarshal(body, &f); err != nil || f.Text == "" {
 		return &ft.Fault{Code: ft.FaultFailed, Text: fmt.Sprintf("%s answered %d %s without a reason", name, code, http.StatusText(code))}
 	}
-	if f.Cause == "" {
-		f.Cause = releasedCause(&f)
-	}
-	if f.Field == "" {
-		f.Field = releasedField(&f)
-	}
 	if f.Refusal != nil {
 		return &refused{fault: &f}
 	}

@@ -2,12 +2,16 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
+
+// Report sends this host's report to the leader.
+func (c *Client) Report(ctx context.Context, r ft.Report) error {
+	return c.call(ctx, http.MethodPost, reportsPath, r, nil)
+}
 
 // Order sends an order to its source host. After any error but a refusal, its result is unknown.
 func (c *Client) Order(ctx context.Context, o ft.Order) (ft.OrderStatus, error) {
@@ -82,12 +86,12 @@ func (c *Client) PassOnLease(ctx context.Context, r wire.PassedLease) (wire.Leas
 
 // CheckArrival asks a destination for objections to a reservation.
 func (c *Client) CheckArrival(ctx context.Context, r wire.ReservationRequest) ([]ft.Check, error) {
-	return askRoom[[]ft.Check](ctx, c, "/v1/checks/arrival", r)
+	return post[[]ft.Check](ctx, c, "/v1/checks/arrival", r)
 }
 
 // Reserve asks a destination to reserve room.
 func (c *Client) Reserve(ctx context.Context, r wire.ReservationRequest) (wire.Reservation, error) {
-	return askRoom[wire.Reservation](ctx, c, "/v1/reservations", r)
+	return post[wire.Reservation](ctx, c, "/v1/reservations", r)
 }
 
 // Release releases the reservation of an order.
@@ -138,14 +142,11 @@ func (c *Client) ReleaseReplica(ctx context.Context, r wire.SecondaryRef) error 
 }
 
 // ReceiveGuest asks the host of a mirrored guest's replica to take over the running guest.
-func (c *Client) ReceiveGuest(ctx context.Context, a wire.SwitchoverRequest) (l wire.SwitchoverTarget, err error) {
+func (c *Client) ReceiveGuest(ctx context.Context, a wire.SwitchoverRequest) (wire.SwitchoverTarget, error) {
 	if len(a.Attach) == 0 {
 		return post[wire.SwitchoverTarget](ctx, c, receivePath, a)
 	}
-	if err = c.call(ctx, http.MethodPost, receiveAttachingPath, a, &l); IsTooOld(err) {
-		err = &ft.Refusal{Code: ft.RefusedMechanism, Detail: fmt.Sprintf("the ftagent of %s is too old for a guest with disks on shared storage: upgrade it", c.name)}
-	}
-	return l, err
+	return post[wire.SwitchoverTarget](ctx, c, receiveAttachingPath, a)
 }
 
 // StoreTPM gives the host of a mirrored guest's replica the state of the guest's TPM.
@@ -153,12 +154,9 @@ func (c *Client) StoreTPM(ctx context.Context, s wire.TPMState) error {
 	return c.call(ctx, http.MethodPost, "/v1/colo/tpm", s, nil)
 }
 
-// Medium asks the host of a mirrored guest about one of its read-only images. An older agent copies none.
-func (c *Client) Medium(ctx context.Context, r wire.MediumRequest) (part wire.MediumPart, err error) {
-	if err = c.call(ctx, http.MethodPost, "/v1/colo/medium", r, &part); IsTooOld(err) {
-		err = nil
-	}
-	return part, err
+// Medium asks the host of a mirrored guest about one of its read-only images.
+func (c *Client) Medium(ctx context.Context, r wire.MediumRequest) (wire.MediumPart, error) {
+	return post[wire.MediumPart](ctx, c, "/v1/colo/medium", r)
 }
 
 // ImageSums returns a digest of each block in a part of an old image.

@@ -78,21 +78,9 @@ func (c *Client) UnsetGroup(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodDelete, "/v1/groups/"+segment(name), nil, nil)
 }
 
-// Protect makes a guest the primary of a pair; a plan then makes the secondary. A leader of the released version knows
-// only COLO pairs, and refuses the keys for the kind and for the destination.
-func (c *Client) Protect(ctx context.Context, r wire.ProtectRequest) (p wire.Protecting, err error) {
-	err = c.call(ctx, http.MethodPost, "/v1/protections", r, &p)
-	for {
-		switch key := ft.UnknownField(err); {
-		case key == "to" && r.To != "":
-			r.To = ""
-		case key == "kind" && r.Kind == ft.MechanismCOLO:
-			r.Kind = ft.MechanismReplicated
-		default:
-			return p, err
-		}
-		err = c.call(ctx, http.MethodPost, "/v1/protections", r, &p)
-	}
+// Protect makes a guest the primary of a pair that has no secondary yet.
+func (c *Client) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
+	return post[wire.Protecting](ctx, c, "/v1/protections", r)
 }
 
 // ProtectAll asks which guests can be protected, and where. Nothing is changed.
@@ -107,17 +95,13 @@ func (c *Client) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspens
 }
 
 // StartFailover begins a failover. FailoverStatus returns its progress.
-func (c *Client) StartFailover(ctx context.Context, r wire.FailoverRequest) (v wire.FailoverView, err error) {
-	err = c.call(ctx, http.MethodPost, "/v1/failovers", r, &v)
-	addReleasedRefusal(v.Record.Failover)
-	return v, err
+func (c *Client) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire.FailoverView, error) {
+	return post[wire.FailoverView](ctx, c, "/v1/failovers", r)
 }
 
 // FailoverStatus returns whether a pair can be failed over, and the progress of a failover.
-func (c *Client) FailoverStatus(ctx context.Context, pair string) (v wire.FailoverView, err error) {
-	err = c.call(ctx, http.MethodGet, "/v1/failovers/"+segment(pair), nil, &v)
-	addReleasedRefusal(v.Record.Failover)
-	return v, err
+func (c *Client) FailoverStatus(ctx context.Context, pair string) (wire.FailoverView, error) {
+	return get[wire.FailoverView](ctx, c, "/v1/failovers/"+segment(pair))
 }
 
 // Fence starts to switch a host off. Fencing returns the progress.

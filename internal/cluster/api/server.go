@@ -39,6 +39,8 @@ type ServerOptions struct {
 	Metrics func(context.Context) ([]byte, error)
 	// TLS is the client configuration from LoadTLS, for forwarding requests; nil on loopback.
 	TLS *tls.Config
+	// Rewrite changes a part of an answer for a client of another version; nil: nothing does.
+	Rewrite func(userAgent string, answer []byte) []byte
 	// Dial replaces the network in tests.
 	Dial Dialer
 	Log  zerolog.Logger
@@ -141,7 +143,7 @@ func (s *Server) serve(ctx context.Context, ln net.Listener, to http.Handler) er
 // handler serves one listener. local means the unix socket.
 func (s *Server) handler(local bool) http.Handler {
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
-		w := &writer{ResponseWriter: rw, released: isReleased(r)}
+		w := &writer{ResponseWriter: rw, client: r.UserAgent(), rewrite: s.o.Rewrite}
 		r = r.WithContext(context.WithValue(r.Context(), callerKey{}, s.callerOf(r, local)))
 		_, pattern := s.mux.Handler(r)
 		is := s.routes[pattern]

@@ -10,12 +10,14 @@ import (
 // whole answer.
 type writer struct {
 	http.ResponseWriter
-	begun    bool
-	stream   bool
-	code     int  // of the answer; 0: it has not begun
-	released bool // the client knows only the released kinds of pairs
-	hear     bool // keep the beginning of the answer in said, as is always done for errors
-	said     head
+	begun  bool
+	stream bool
+	code   int  // of the answer; 0: it has not begun
+	hear   bool // keep the beginning of the answer in said, as is always done for errors
+	said   head
+
+	client  string // its user agent
+	rewrite func(client string, answer []byte) []byte
 }
 
 // endless makes the answer a stream.
@@ -37,10 +39,10 @@ func (w *writer) Write(b []byte) (int, error) {
 	if w.stream {
 		_ = http.NewResponseController(w.ResponseWriter).SetWriteDeadline(time.Now().Add(writeTimeout)) // as above
 	}
-	if !w.released {
+	if w.rewrite == nil {
 		return w.ResponseWriter.Write(b)
 	}
-	if _, err := w.ResponseWriter.Write(releasedKinds(b)); err != nil {
+	if _, err := w.ResponseWriter.Write(w.rewrite(w.client, b)); err != nil {
 		return 0, err
 	}
 	return len(b), nil

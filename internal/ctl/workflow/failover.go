@@ -22,9 +22,6 @@ const failoverWithin = 2 * time.Minute
 func (r *Runner) Failover(ctx context.Context, name string, request wire.FailoverRequest) (wire.FailoverView, error) {
 	request.By = r.By
 	v, err := r.Cluster.StartFailover(ctx, request)
-	if ft.UnknownField(err) == "outdated" {
-		err = &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for --outdated: upgrade it"}
-	}
 	if err != nil {
 		return v, err
 	}

@@ -11,18 +11,10 @@ import (
 	"ftagent/internal/ft/wire"
 )
 
-// Propose asks the leader for a plan, in a form that an older leader understands if there is one.
+// Propose asks the leader for a plan.
 func (r *Runner) Propose(ctx context.Context, request wire.PlanRequest) (ft.Plan, error) {
 	request.By = r.By
-	plan, err := r.Cluster.Propose(ctx, request)
-	if request.DrainOnly && ft.UnknownField(err) == "drain_only" {
-		request.DrainOnly = false // the plan then also repairs other pairs
-		plan, err = r.Cluster.Propose(ctx, request)
-	}
-	if ft.UnknownField(err) == "even" {
-		err = exit.New(exit.Refused, "the leader's ftagent is too old for --even", "upgrade it, or use --level-load")
-	}
-	return plan, err
+	return r.Cluster.Propose(ctx, request)
 }
 
 // proposeSettled is Propose that waits until the leader has heard the hosts that have just come or gone.

@@ -145,11 +145,7 @@ func NeedsNewProcess(guest string, is wire.Protecting) error {
 
 // PlanMigration returns the plan that migrates a guest before it is protected.
 func (r *Runner) PlanMigration(ctx context.Context, wish wire.MigrateWish) (ft.Plan, error) {
-	plan, err := r.proposeSettled(ctx, wire.PlanRequest{Migrate: &wish})
-	if ft.UnknownField(err) != "" {
-		err = exit.New(exit.Refused, "the leader's ftagent is too old to migrate a guest first; nothing was changed", "upgrade it, or use --restart")
-	}
-	return plan, err
+	return r.proposeSettled(ctx, wire.PlanRequest{Migrate: &wish})
 }
 
 // Migrate executes such a plan for a guest that is on the host at, and waits until the guest can be protected.

@@ -38,9 +38,7 @@ func (p *ProtectAll) Survey(ctx context.Context, target string) (err error) {
 	checked := map[string]wire.Protectable{}
 	for refused := -1; refused < len(request.Without); {
 		refused = len(request.Without)
-		if p.All, err = p.Cluster.ProtectAll(ctx, request); ft.CauseOf(err) == ft.CauseNoEndpoint {
-			return exit.New(exit.Refused, "the leader's ftagent is too old for --all", "upgrade it, or protect the guests one by one")
-		} else if err != nil {
+		if p.All, err = p.Cluster.ProtectAll(ctx, request); err != nil {
 			return err
 		}
 		var todo []*wire.Protectable

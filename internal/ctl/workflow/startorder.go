@@ -16,8 +16,6 @@ func (r *Runner) Reorder(ctx context.Context, request wire.ProtectRequest, dry b
 	is, err := r.Cluster.Protect(ctx, request)
 	called := func(pair string) string { return r.called(ctx, pair) }
 	switch {
-	case ft.UnknownField(err) == "start":
-		return false, &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for --priority and --after: upgrade it"}
 	case err != nil || is.Secondary == nil && is.Host != "":
 		return false, err
 	case dry:

@@ -174,9 +174,6 @@ func (r *Runner) switchOnce(ctx context.Context, p ft.PairLine) (v wire.Failover
 	if err == nil {
 		return r.awaitFailover(ctx, p.Called(), v)
 	}
-	if ft.UnknownField(err) != "" {
-		err = &ft.Fault{Code: ft.FaultRefused, Text: "the leader's ftagent is too old for this: upgrade it"}
-	}
 	return v, err
 }
 

@@ -185,11 +185,7 @@ func (l *Controller) setGroup(ctx context.Context, s groupHalf, m *ft.GroupMark)
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	err := l.peers.SetGroup(ctx, s.host, s.uuid, m)
-	if api.IsTooOld(err) {
-		return &ft.Fault{Code: ft.FaultRefused, Text: fmt.Sprintf("guest %s on %s: the agent there is older and does not support groups", s.domain, s.host), Hint: "upgrade ftagent there, and repeat the command"}
-	}
-	if err != nil {
+	if err := l.peers.SetGroup(ctx, s.host, s.uuid, m); err != nil {
 		return fmt.Errorf("guest %s on %s: %w", s.domain, s.host, err)
 	}
 	return nil

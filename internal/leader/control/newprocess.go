@@ -47,9 +47,6 @@ func (l *Controller) newProcess(ctx context.Context, v *ft.View, guest ft.Pair, 
 	for _, p := range all {
 		o := question(v, asMoved(guest), ft.Move{Pair: guest.Name, Domain: guest.Primary.Domain, From: guest.Primary.Host, To: p.Via, Kind: ft.KindMove, Unpaired: true})
 		list, err := l.peers.Preflight(ctx, o)
-		if ft.UnknownField(err) != "" {
-			return p, fmt.Errorf("ftagent on %s is older than on %s: upgrade it", o.Move.From, l.Host)
-		}
 		if err != nil {
 			return p, fmt.Errorf("preflight on %s: %w", o.Move.From, err)
 		}

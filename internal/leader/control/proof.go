@@ -2,7 +2,6 @@ package control
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -59,7 +58,7 @@ func (b API) Verify(ctx context.Context, r wire.VerifyRequest) (ft.Verification,
 	a.Order.Stop = r.Stop
 	is, err := l.peers.Verify(ctx, a.At, a.Order)
 	if err != nil {
-		return is, b.proofError(a.At, err)
+		return is, err
 	}
 	if begun.all == nil {
 		begun.all = map[string]time.Time{}
@@ -100,7 +99,7 @@ func (b API) StartTestBoot(ctx context.Context, r wire.TestBootRequest) (wire.Te
 	}
 	is, err := l.peers.TestBoot(ctx, p.Secondary.Host, wire.TestBootOrder{SecondaryRef: ref, Wait: time.Duration(r.WaitS) * time.Second})
 	if err != nil {
-		return is, b.proofError(p.Secondary.Host, err)
+		return is, err
 	}
 	l.log.Info().Str("pair", r.Pair).Str("by", r.By).Str("reason", r.Reason).Int64("wait_s", r.WaitS).Msg("test boot requested")
 	return is, nil
@@ -113,14 +112,5 @@ func (b API) TestBootOn(ctx context.Context, h ft.HostID) (wire.TestBoot, error)
 		return wire.TestBoot{}, err
 	}
 	lead := l.Leadership()
-	is, err := l.peers.TestBoot(ctx, h, wire.TestBootOrder{SecondaryRef: wire.SecondaryRef{Term: lead.Term, By: b.Host}})
-	return is, b.proofError(h, err)
-}
-
-// proofError names a host that is too old for a request.
-func (b API) proofError(at ft.HostID, err error) error {
-	if api.IsTooOld(err) {
-		return &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s: upgrade it", at, b.Host)}
-	}
-	return err
+	return l.peers.TestBoot(ctx, h, wire.TestBootOrder{SecondaryRef: wire.SecondaryRef{Term: lead.Term, By: b.Host}})
 }

@@ -281,15 +281,9 @@ func (l *Controller) readGuest(ctx context.Context, v *ft.View, host ft.HostID, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: cmp.Or(ft.PairName(g.Name), g.UUID), UUID: g.UUID}
-	if kind != ft.MechanismCOLO { // the first agents know only COLO, and not this key
-		req.Kind = kind
-	}
+	req := wire.SecondaryRef{Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: cmp.Or(ft.PairName(g.Name), g.UUID), UUID: g.UUID, Kind: kind}
 	read, err := l.peers.ReadGuest(ctx, host, req)
-	switch {
-	case ft.UnknownField(err) == "kind":
-		return read, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s and does not support %v pairs: upgrade it", host, l.Host, kind)}
-	case err != nil:
+	if err != nil {
 		return read, fmt.Errorf("guest %s on %s: %w", g.Name, host, err)
 	}
 	return read, nil

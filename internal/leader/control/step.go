@@ -146,9 +146,7 @@ func (c *Core) promote(ctx context.Context, h leader.HalfRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case ft.UnknownField(err) == "outdated":
-		c.replies = c.replies.Refused(h, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is too old to start an outdated replica: upgrade it", h.At)})
-	case refused && no.EndsFailover():
+	case refused && (no.EndsFailover() || no.Code == ft.RefusedVersion):
 		c.replies = c.replies.Refused(h, no)
 	case refused && no.Code == ft.RefusedStaleTerm:
 	case h.Request.Promotion == nil:
@@ -171,8 +169,6 @@ func (c *Core) withdraw(ctx context.Context, h leader.HalfRequest) {
 	case refused && no.EndsFailover():
 		c.replies = c.replies.Refused(h, no)
 	case refused && no.Code == ft.RefusedStaleTerm:
-	case api.IsTooOld(err):
-		c.replies = c.replies.Stays(h, fmt.Sprintf("ftagent on %s is too old to tell whether it has started the guest", h.At))
 	case refused:
 		c.replies = c.replies.Stays(h, no.Detail)
 	default:

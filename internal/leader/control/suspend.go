@@ -43,10 +43,7 @@ func (b API) Suspend(ctx context.Context, r wire.SuspendRequest) (ft.Suspension,
 	ask := wire.SuspendReplication{Suspension: s, SecondaryRef: wire.SecondaryRef{
 		Term: v.Leadership.Term, By: v.Leadership.Leader, Pair: r.Pair, UUID: p.Primary.UUID,
 	}}
-	switch err = l.peers.Suspend(ctx, p.Primary.Host, ask); {
-	case api.IsTooOld(err):
-		return s, &ft.Refusal{Code: ft.RefusedVersion, Detail: fmt.Sprintf("ftagent on %s is older than on %s: upgrade it", p.Primary.Host, b.Host)}
-	case err != nil:
+	if err := l.peers.Suspend(ctx, p.Primary.Host, ask); err != nil {
 		return s, fmt.Errorf("%s on %s: %w", r.Pair, p.Primary.Host, err)
 	}
 	l.log.Info().Str("pair", r.Pair).Str("by", r.By).Time("until", s.Until).Msg("mirroring is suspended")

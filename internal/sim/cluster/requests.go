@@ -82,7 +82,7 @@ func (l agents) Withdraw(ctx context.Context, at ft.HostID, r wire.SecondaryRef)
 		s.trace.add("%s: withdraw %s on %s, generation %d", l.a.name, r.Pair, at, r.Generation)
 		callLong(l.a, s.host(at), "withdraw", requestTimeout, served("withdraw", func(ctx context.Context, b *agent) (_ struct{}, err error) {
 			if worksOn(ctx, s.guest(r.UUID)); b.old {
-				err = noEndpoint()
+				err = &ft.Refusal{Code: ft.RefusedVersion, Detail: "its ftagent is too old to tell whether it has started the guest"}
 			} else if s.o.Mutants.Without != NoWithdrawalAfterStart {
 				err = b.product.WithdrawSecondary(ctx, l.a.name, r)
 			}

@@ -1,4 +1,4 @@
-package api
+package peer_test
 
 import (
 	"encoding/json"
@@ -32,7 +32,8 @@ func TestCausesOfReleasedFaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := ft.CauseOf(ofAnswer("host-a", http.StatusConflict, body)); got != tt.want {
+		_, err = answering(t, http.StatusConflict, string(body)).Status(t.Context())
+		if got := ft.CauseOf(err); got != tt.want {
 			t.Errorf("%s: got %q, want %q", body, got, tt.want)
 		}
 	}
@@ -40,8 +41,7 @@ func TestCausesOfReleasedFaults(t *testing.T) {
 
 func TestRefusalOfAReleasedLeader(t *testing.T) {
 	for detail, want := range map[string]string{"db-1 of group db stays on host-a for now: it leads": ft.RefusedMember, "host-b is lost, too": ""} {
-		c := newClient(Options{}, nil)
-		c.http.Transport = &pinnedAgent{answer: `{"word":{"failover":{"phase":"failed","detail":"` + detail + `"}}}`}
+		c := answering(t, http.StatusOK, `{"word":{"failover":{"phase":"failed","detail":"`+detail+`"}}}`)
 		if v, err := c.FailoverStatus(t.Context(), "db-1"); err != nil || v.Record.Failover == nil || v.Record.Failover.Refused != want {
 			t.Errorf("%s: got %+v, %v, want %q", detail, v.Record.Failover, err, want)
 		}

@@ -1,16 +1,28 @@
-package api
+package peer
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"strings"
 
 	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
 )
 
 // Agents up to 99d470b say some things only in the text of an answer. This file turns that text into the codes that later
 // agents send, and nothing else may look at it. The released programs look for the same phrases in our answers: without
 // one, their ftctl fails where it would have waited.
+
+// addCodes completes the answer to a request, or its fault.
+func addCodes(answer any, err error) {
+	if f, ok := errors.AsType[*ft.Fault](err); ok {
+		f.Cause, f.Field = cmp.Or(f.Cause, releasedCause(f)), cmp.Or(f.Field, releasedField(f))
+	}
+	if v, ok := answer.(*wire.FailoverView); ok {
+		addReleasedRefusal(v.Record.Failover)
+	}
+}
 
 // releasedPhrases are tried in order.
 var releasedPhrases = []struct {

@@ -1,4 +1,4 @@
-package api_test
+package peer_test
 
 import (
 	"encoding/json"
@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"ftagent/internal/cluster/api"
+	"ftagent/internal/compat/peer"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -53,7 +54,7 @@ func TestRoomIsAskedOfOlderAgents(t *testing.T) {
 		fmt.Fprint(w, `{"dest_uri":"qemu+tls://host-a/system"}`)
 	}))
 	defer old.Close()
-	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
+	c := client(t, old)
 	r := wire.ReservationRequest{Source: "host-b", Guest: ft.Guest{UUID: "u", Name: "g", CopyGiB: 7}, Needs: &ft.GuestNeeds{
 		Machine: "pc", MemoryMiB: 1 << 53, Pages: []ft.PageNeed{{SizeKiB: 2048, MemoryMiB: 1}}, Autostart: true,
 		Disks: []ft.DiskNeed{{Target: "vda", Path: "/a", Optional: true}}, Reads: []ft.DiskNeed{{Target: "sda", Path: "/b"}},
@@ -92,7 +93,7 @@ func TestProtectAsksAnOlderLeader(t *testing.T) {
 		fmt.Fprint(w, `{"pair":"web","host":"host-a"}`)
 	}))
 	defer old.Close()
-	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
+	c := client(t, old)
 	if p, err := c.Protect(t.Context(), wire.ProtectRequest{Guest: "web", Kind: ft.MechanismCOLO, To: "host-c"}); err != nil || p.Pair != "web" {
 		t.Errorf("%+v, %v: want a COLO pair", p, err)
 	}
@@ -112,7 +113,7 @@ func TestOlderAgentsAttachNoDisks(t *testing.T) {
 		fmt.Fprint(w, `{"peer":"CN=host-a"}`)
 	}))
 	defer old.Close()
-	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
+	c := client(t, old)
 	if l, err := c.ReceiveGuest(t.Context(), wire.SwitchoverRequest{}); err != nil || l.Peer != "CN=host-a" {
 		t.Errorf("without such disks: %+v, %v", l, err)
 	}
@@ -140,8 +141,8 @@ func TestOlderLeadersHearOfMirroredGuests(t *testing.T) {
 		w.WriteHeader(http.StatusNoContent)
 	}))
 	defer old.Close()
-	c := client(t, api.Options{Addr: strings.TrimPrefix(old.URL, "http://"), Host: "host-a", Self: "host-b"})
-	guests := []ft.Guest{{UUID: "1", Pair: mark}, {UUID: "2", Pair: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror}}, {UUID: "3"}}
+	c := client(t, old)
+	guests := []ft.Guest{{UUID: "1", Pair: &ft.PairMark{Name: "db", Role: ft.RolePrimary}}, {UUID: "2", Pair: &ft.PairMark{Name: "web", Role: ft.RolePrimary, Mechanism: ft.MechanismMirror}}, {UUID: "3"}}
 	if err := c.Report(t.Context(), ft.Report{Guests: guests, GuestsKnown: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -153,31 +154,62 @@ func TestOlderLeadersHearOfMirroredGuests(t *testing.T) {
 	}
 }
 
-// The released ftctl refuses a whole answer for a kind of pair that it does not know. It is told of a COLO pair. Other
-// programs, and today's ftctl, get the truth.
-func TestReleasedProgramsReadMirroredPairs(t *testing.T) {
-	a := start(t, nil, "host-a")
-	a.pairs = []ft.PairLine{{Name: "web", Mechanism: ft.MechanismMirror, Reason: `"mechanism":"mirror"`}}
-	for agent, want := range map[string]ft.Mechanism{"Go-http-client/1.1": ft.MechanismCOLO, "curl/8.5": ft.MechanismMirror} {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+a.addr+"/v1/status", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.Header.Set("User-Agent", agent)
-		resp, err := http.DefaultClient.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var s ft.Status
-		err = json.NewDecoder(resp.Body).Decode(&s)
-		if err := resp.Body.Close(); err != nil {
-			t.Error(err)
-		}
-		if err != nil || len(s.Pairs) != 1 || s.Pairs[0].Mechanism != want || s.Pairs[0].Reason != `"mechanism":"mirror"` {
-			t.Errorf("%s gets %+v, %v: want %v", agent, s.Pairs, err, want)
+// What an older agent cannot do is refused in words that say what to upgrade.
+func TestWhatIsTooNewIsRefused(t *testing.T) {
+	ctx := t.Context()
+	lacks := func(key string) *api.Client {
+		return answering(t, http.StatusBadRequest, fmt.Sprintf(`{"code":"input","error":%q}`, `request: unknown field "`+key+`"`))
+	}
+	old := answering(t, http.StatusBadRequest, `{"code":"input","error":"no such endpoint: POST /v1/x"}`)
+	errOf := func(_ any, err error) error { return err }
+	for _, tt := range []struct {
+		err  error
+		want string
+	}{
+		{errOf(lacks("even").Propose(ctx, wire.PlanRequest{Even: 0.1})), "too old for --even"},
+		{errOf(lacks("migrate").Propose(ctx, wire.PlanRequest{Migrate: &wire.MigrateWish{}})), "too old to migrate"},
+		{errOf(lacks("start").Protect(ctx, wire.ProtectRequest{})), "too old for --priority"},
+		{errOf(lacks("outdated").StartFailover(ctx, wire.FailoverRequest{Outdated: true})), "too old for --outdated"},
+		{errOf(lacks("switch").StartFailover(ctx, wire.FailoverRequest{Switch: true})), "too old for this"},
+		{errOf(lacks("kind").ReadGuest(ctx, wire.SecondaryRef{Kind: ft.MechanismMirror})), "does not support mirror pairs"},
+		{lacks("outdated").PromoteSecondary(ctx, wire.SecondaryRef{Outdated: 1}), "host-a is too old to start"},
+		{errOf(lacks("unpaired").CheckOrder(ctx, ft.Order{})), "host-a is older than on host-b"},
+		{errOf(old.ProtectAll(ctx, wire.ProtectAllRequest{})), "too old for --all"},
+		{old.WithdrawSecondary(ctx, wire.SecondaryRef{}), "too old to tell"},
+		{old.SetGuestGroup(ctx, "u", nil), "does not support groups"},
+		{old.SuspendGuest(ctx, wire.SuspendReplication{}), "upgrade it"},
+		{errOf(old.VerifyGuest(ctx, wire.VerifyOrder{})), "upgrade it"},
+		{errOf(old.BootReplica(ctx, wire.TestBootOrder{})), "upgrade it"},
+		{errOf(old.ReplicaSums(ctx, wire.SumsRequest{})), "upgrade it"},
+	} {
+		_, refusal := errors.AsType[*ft.Refusal](tt.err)
+		if !refusal && !ft.HasCode(tt.err, ft.FaultRefused) || !strings.Contains(tt.err.Error(), tt.want) {
+			t.Errorf("got %v, want a refusal with %q", tt.err, tt.want)
 		}
 	}
-	if s, err := client(t, api.Options{Addr: a.addr, Host: "host-a"}).Status(t.Context()); err != nil || s.Pairs[0].Mechanism != ft.MechanismMirror {
-		t.Errorf("today's client gets %+v, %v", s.Pairs, err)
+	if _, err := old.Medium(ctx, wire.MediumRequest{}); err != nil {
+		t.Errorf("a medium: got %v, want none, and no error", err)
 	}
+}
+
+// client returns the client of host-b for a server that stands for host-a.
+func client(t *testing.T, s *httptest.Server) *api.Client {
+	t.Helper()
+	c, err := api.NewClient(api.Options{Addr: strings.TrimPrefix(s.URL, "http://"), Host: "host-a", Self: "host-b", Adapt: peer.Adapt})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	return c
+}
+
+// answering returns a client whose requests all get one answer.
+func answering(t *testing.T, status int, body string) *api.Client {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(status)
+		fmt.Fprint(w, body)
+	}))
+	t.Cleanup(s.Close)
+	return client(t, s)
 }

@@ -1,0 +1,107 @@
+package peer
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+
+	"ftagent/internal/cluster/api"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// Adapt is the api.Adapter for agents that may be older. It repeats a request in a simpler form if that means the same, and
+// otherwise turns "unknown key" and "no such endpoint" into a refusal that says what to upgrade. It goes with 99d470b.
+func Adapt(ctx context.Context, c api.Call, send func(context.Context, api.Call) error) error {
+	for {
+		err := send(ctx, c)
+		if addCodes(c.Answer, err); err == nil {
+			return nil
+		}
+		body, changed := simpler(c.Body, err)
+		if !changed {
+			return explain(c, err)
+		}
+		c.Body = body
+	}
+}
+
+// simpler returns a request without what an agent has refused, if it can do without.
+func simpler(body any, err error) (_ any, changed bool) {
+	key := ft.UnknownField(err)
+	switch r := body.(type) {
+	case ft.Report:
+		if knowsNoMirrors(err) {
+			return withoutMirrors(r)
+		}
+	case wire.ReservationRequest, reservation:
+		if key != "" {
+			return withoutDetail(r, key)
+		}
+	case wire.PlanRequest:
+		if key == "drain_only" && r.DrainOnly {
+			r.DrainOnly = false // the plan then also repairs other pairs
+			return r, true
+		}
+	case wire.ProtectRequest: // 1b37d48 makes only COLO pairs, and does not check the destination
+		if key == "to" && r.To != "" {
+			r.To = ""
+			return r, true
+		}
+		if key == "kind" && r.Kind == ft.MechanismCOLO {
+			r.Kind = ft.MechanismReplicated
+			return r, true
+		}
+	case wire.SecondaryRef:
+		if key == "kind" && r.Kind == ft.MechanismCOLO {
+			r.Kind = ft.MechanismReplicated
+			return r, true
+		}
+	}
+	return nil, false
+}
+
+// withoutMirrors returns a report for a leader of 1b37d48, which refuses one with a mirrored guest. It would then count the host as
+// silent, and the host would pause its guests. So it is told that these guests are in no pair, and it leaves them alone.
+func withoutMirrors(r ft.Report) (_ ft.Report, changed bool) {
+	r.Guests = slices.Clone(r.Guests)
+	for i := range r.Guests {
+		if g := &r.Guests[i]; g.Pair != nil && g.Pair.Mechanism == ft.MechanismMirror {
+			g.PairError = "it is the " + g.Pair.Role.String() + " of mirrored pair " + g.Pair.Name + ", which this leader is too old for: upgrade ftagent there"
+			g.Pair, g.Health, changed = nil, nil, true
+		}
+	}
+	return r, changed
+}
+
+// reservation is a wire.ReservationRequest from which keys can be removed.
+type reservation map[string]any
+
+// withoutDetail removes a key that only describes the guest or its needs in more detail. Whatever the host must agree to stays.
+func withoutDetail(request any, key string) (r reservation, changed bool) {
+	b, err := json.Marshal(request)
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.UseNumber()
+	if err != nil || d.Decode(&r) != nil {
+		return nil, false
+	}
+	return r, drop(r["guest"], key) || drop(r["needs"], key)
+}
+
+// drop removes a key from all objects in a JSON value, and reports whether it was there.
+func drop(v any, key string) (dropped bool) {
+	switch v := v.(type) {
+	case map[string]any:
+		_, dropped = v[key]
+		delete(v, key)
+		for _, inner := range v {
+			dropped = drop(inner, key) || dropped
+		}
+	case []any:
+		for _, inner := range v {
+			dropped = drop(inner, key) || dropped
+		}
+	}
+	return dropped
+}
