@@ -42,7 +42,7 @@ type ServeRecord struct {
 	// claims to be the primary is superseded.
 	Replicated bool `json:"replicated,omitempty"`
 	// When the newest generations were outdated, oldest first. Voters with older agents do not keep it.
-	Outdated []Outdating `json:"outdated,omitempty"`
+	Outdatings []Outdating `json:"outdated,omitempty"`
 	// What leaders have last heard of a mirrored or COLO guest from its own host.
 	Guest GuestNote `json:"guest,omitzero"`
 	// The guest's place among those that start together. Voters with older agents do not keep it.
@@ -177,7 +177,7 @@ func (w ServeRecord) Stale(host HostID, generation int) bool {
 	if f := w.Failover; w.Failing() && f.To == host && f.Generation == generation {
 		return false // it is being promoted
 	}
-	return generation <= max(w.Generation, w.Served) || slices.Contains(w.FormerPrimaries, host)
+	return w.Outdated(generation) || generation <= w.Served || slices.Contains(w.FormerPrimaries, host)
 }
 
 // Failing reports whether a failover of the pair is under way.

@@ -9,9 +9,13 @@ type Outdating struct {
 	At    time.Time `json:"at"`    // when, by the clock of the leader
 }
 
+// Outdated reports whether the ledger has ruled out the replica of a generation, so that it must not take over. That includes
+// generation 0, which no replica has. Nothing else compares a replica with ServeRecord.Generation.
+func (w ServeRecord) Outdated(replica int) bool { return replica <= w.Generation }
+
 // OutdatedAt returns when the ledger outdated a generation; zero: it has not, or that is not known.
 func (w ServeRecord) OutdatedAt(generation int) time.Time {
-	for _, o := range w.Outdated {
+	for _, o := range w.Outdatings {
 		if o.After < generation && generation <= o.UpTo {
 			return o.At
 		}

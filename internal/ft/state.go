@@ -142,7 +142,7 @@ func (r Replication) protectedState(record ServeRecord, seen Observation) Replic
 	} else if seen.Guest == GuestPaused {
 		s = Unprotected
 	}
-	if s == Unprotected || s.HasReplica() && record.outdates(r.Generation) && !seen.Successor {
+	if s == Unprotected || s.HasReplica() && r.Generation > 0 && record.Outdated(r.Generation) && !seen.Successor {
 		return r.standalone(seen.Now)
 	}
 	return s
@@ -165,7 +165,7 @@ func secondaryState(record ServeRecord, m PairMark, seen Observation) Replicatio
 		s = ReplicaStopped
 	}
 	switch {
-	case !record.outdates(r.Generation):
+	case r.Generation <= 0 || !record.Outdated(r.Generation):
 		return s
 	case s != ReplicaSyncing && m.Mechanism.Has(DiskReplica):
 		return ReplicaOutdated
@@ -181,11 +181,6 @@ func (o Observation) receives() bool {
 // hasDisksOn reports whether the guest's own disks are on a host, and have not failed. They are a replica by their metadata if a
 // switchover has ended after the hand-over, and before the guest continued.
 func (w ServeRecord) hasDisksOn(h HostID) bool { return w.Host == h && !w.Diskless }
-
-// outdates reports whether the ledger has ruled out the secondary of a generation.
-func (w ServeRecord) outdates(generation int) bool {
-	return 0 < generation && generation <= w.Generation
-}
 
 // State returns the state of a half by its metadata alone, which is the one that Apply changes. The metadata of a secondary
 // in lock-step never say that it is in sync. It returns Unknown for nil.

@@ -83,7 +83,7 @@ func (d *decision) remedy(w ft.ServeRecord, guest *reportedHalf) (r ft.Remedy, a
 // failures one that may be current gets remedyWithin to show that: the last report of its host may be older than the crash.
 func (d *decision) triesReplica(w ft.ServeRecord, guest *reportedHalf, repeated bool) bool {
 	if repeated {
-		return guest.stored().HasReplica() && guest.generation() > w.Generation && !onSharedStorage(&guest.guest)
+		return guest.stored().HasReplica() && !w.Outdated(guest.generation()) && !onSharedStorage(&guest.guest)
 	}
 	return d.crowds(w, guest) && d.evidence(w.Pair).replicaCanStart()
 }

@@ -185,7 +185,7 @@ func (c pairMaker) ended(all []reportedHalf) bool {
 	}
 	allOutdated, runs := true, false
 	for _, s := range all {
-		outdated := s.stored().Outdated() || c.record.Count > 0 && s.generation() <= c.record.Generation
+		outdated := s.stored().Outdated() || c.record.Count > 0 && c.record.Outdated(s.generation())
 		allOutdated = allOutdated && s.guest.Pair.Role == ft.RoleSecondary && outdated
 		runs = runs || s.guest.State.Active()
 	}

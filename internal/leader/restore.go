@@ -145,7 +145,7 @@ func (d *decision) noteOf(w ft.ServeRecord, guest *reportedHalf, lost bool) ft.G
 		return n
 	}
 	for _, s := range d.halves(w.Pair) {
-		if n.Generation == 0 && !s.stored().Outdated() && s.generation() > w.Generation { // no leader has made a note yet
+		if n.Generation == 0 && !s.stored().Outdated() && !w.Outdated(s.generation()) { // no leader has made a note yet
 			n.Generation, n.Settings = s.generation(), s.guest.Pair.Settings()
 		}
 	}
@@ -159,7 +159,7 @@ func (d *decision) restore(w ft.ServeRecord, guest *reportedHalf, newest int) {
 	if w.Diskless { // its replica is newer than its images
 		return
 	}
-	if newest > w.Generation {
+	if !w.Outdated(newest) {
 		d.propose(ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: w.Pair, UUID: guest.guest.UUID, Host: at, Generation: newest}})
 		return
 	}

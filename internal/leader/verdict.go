@@ -128,7 +128,7 @@ func (j *evidence) whyNone() string {
 		switch {
 		case o.stored().Outdated():
 			return fmt.Sprintf("that on %s is outdated", o.host.Host)
-		case o.generation() <= j.record.Generation:
+		case j.record.Outdated(o.generation()):
 			return fmt.Sprintf("that on %s is outdated, because the primary continued standalone", o.host.Host)
 		case j.leftOver(o):
 			return fmt.Sprintf("that on %s is left from before the guest ran on %s", o.host.Host, j.record.Host)

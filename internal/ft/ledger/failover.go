@@ -49,7 +49,7 @@ func (l *Ledger) serve(e Entry) error {
 		return fmt.Errorf("ledger %v: it names no half", e.Kind)
 	}
 	bound := h.Bound && e.Kind == EntryServe
-	lateBinding := bound && (w.Count != h.Count || h.Generation <= w.Generation)
+	lateBinding := bound && (w.Count != h.Count || w.Outdated(h.Generation))
 	if w.Failing() || w.Stale(h.Host, h.Generation) || lateBinding {
 		return fmt.Errorf("ledger %v of %s on %s, generation %d: %w", e.Kind, h.Pair, h.Host, h.Generation, ErrSuperseded)
 	}
@@ -59,7 +59,7 @@ func (l *Ledger) serve(e Entry) error {
 	if w.UUID != h.UUID { // another guest has the name now
 		w.Guest, w.Start, w.Diskless = ft.GuestNote{}, ft.StartOrder{}, false
 	}
-	w.Diskless = w.Diskless || h.Diskless && h.Generation > w.Generation
+	w.Diskless = w.Diskless || h.Diskless && !w.Outdated(h.Generation)
 	w.UUID, w.Host, w.Offered, w.Bound = h.UUID, h.Host, false, 0
 	w.Count++
 	switch {
@@ -90,7 +90,7 @@ func (l *Ledger) failOver(e Entry) error {
 		f = *w.Failover
 		f.Term, w.Failover = e.Term, &f
 		l.setRecord(w)
-	case e.Kind == EntryFailover && current && f.Generation > w.Generation:
+	case e.Kind == EntryFailover && current && !w.Outdated(f.Generation):
 		l.beginFailover(e, w)
 	case e.Kind == EntryFailoverResult && open && f.End() != ft.EndOpen:
 		l.endFailover(e, w)

@@ -151,7 +151,7 @@ func (l *Lease) Grant(q wire.LeaseRequest, record ft.ServeRecord) {
 	if record.Count >= l.count { // answers may arrive out of order
 		l.count, l.bound = record.Count, record.Bound
 	}
-	if q.Half.Bound && record.Generation >= q.Half.Generation {
+	if q.Half.Bound && record.Outdated(q.Half.Generation) {
 		l.bound = q.Half.Generation // that secondary is outdated, so the guest can no longer be bound to it
 	}
 	if q.Half.Bound && l.bound == q.Half.Generation {

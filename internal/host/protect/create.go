@@ -62,7 +62,7 @@ func (h *Secondaries) ruledOut(ctx context.Context, g ft.Guest) bool {
 	}
 	have := g.Pair.Replication.Generation
 	w, err := h.Record(ctx, ft.LeaseHolder{Pair: g.Pair.Name, UUID: g.UUID, Host: h.Host, Generation: have})
-	return err == nil && w.UUID == g.UUID && have <= w.Generation
+	return err == nil && w.UUID == g.UUID && w.Outdated(have)
 }
 
 // CheckRoom refuses a new secondary for which this host has no room.

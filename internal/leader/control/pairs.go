@@ -222,7 +222,7 @@ func (l *Controller) outdateReplicas(ctx context.Context, v *ft.View, pair strin
 		}
 	}
 	committed := l.Voter.Ledger()
-	if last.Generation <= committed.ServeRecord(pair).Generation {
+	if committed.ServeRecord(pair).Outdated(last.Generation) {
 		return nil
 	}
 	for _, hv := range v.Hosts { // the guest itself, which may have lost its metadata already
