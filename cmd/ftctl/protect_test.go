@@ -150,3 +150,12 @@ func (a *agent) StartFailover(ctx context.Context, r wire.FailoverRequest) (wire
 	err := a.write(ledger.Entry{Kind: ledger.EntryFailover, Failover: &f, Stamped: ft.Stamped{By: who(r.By) + "@host-a", Reason: r.Reason}})
 	return a.stands(*p), err
 }
+
+// WantReplicas answers as a released leader does. The tests of package agent run ftctl against today's.
+func (*agent) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+}
+
+func (*agent) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+}

@@ -29,7 +29,9 @@ shows what is needed.
 --priority and --after order the guests that start together, after a failover or a
 power cut; ftctl drill shows the order. Both can be changed for a protected guest.
 
-Run it again to continue after an interruption, or if the pair has lost its secondary.
+The leader makes the secondary, and repeats an attempt that fails. Ctrl-C only stops
+watching; "ftctl cancel" or "ftctl unprotect" ends the attempts. Run the command again to
+watch, or if the pair has lost its secondary.
 
 --all protects every guest without a secondary, in the cluster, on a host, or in a fault
 domain such as rack=fd2. It first lists where each secondary goes. A few guests are

@@ -304,3 +304,12 @@ func TestWhyOfACOLOPair(t *testing.T) {
 		}
 	}
 }
+
+// WantReplicas answers as a released leader does. The tests of package agent run ftctl against today's.
+func (*fake) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+}
+
+func (*fake) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint, Text: "no such endpoint"}
+}

@@ -27,13 +27,17 @@ func (r reporter) ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause)
 	r.Show(func(p *ui.Page) { p.Proposal(plan, hosts, pause) })
 }
 
+func (r reporter) ShowEstimate(ctx context.Context, plan ft.Plan, last ft.Run) {
+	if text := r.estimateAfter(ctx, plan, last); text != "" {
+		r.Say("%s", text)
+	}
+}
+
 func (r reporter) ConfirmPlan(ctx context.Context, plan ft.Plan) error {
 	if len(plan.Moves) == 0 {
 		return r.Err()
 	}
-	if text := r.estimate(ctx, plan); text != "" {
-		r.Say("%s", text)
-	}
+	r.ShowEstimate(ctx, plan, r.lastRun(ctx))
 	return r.Confirm(ctx, r.question(ctx, plan), "nothing was moved", "--yes carries the plan out without asking")
 }
 
@@ -94,6 +98,10 @@ func (a *app) explainDrains(ctx context.Context, p *ui.Page, s *ft.Status) {
 
 // estimate says how much a plan copies and how long that takes; empty if it is not known.
 func (a *app) estimate(ctx context.Context, plan ft.Plan) string {
+	return a.estimateAfter(ctx, plan, a.lastRun(ctx))
+}
+
+func (a *app) estimateAfter(ctx context.Context, plan ft.Plan, last ft.Run) string {
 	if len(plan.Moves) == 0 {
 		return ""
 	}
@@ -101,7 +109,7 @@ func (a *app) estimate(ctx context.Context, plan ft.Plan) string {
 	if err != nil {
 		return ""
 	}
-	return ui.PlanEstimate(plan, s.Movable(), a.lastRun(ctx), s.Policy.BandwidthMiB)
+	return ui.PlanEstimate(plan, s.Movable(), last, s.Policy.BandwidthMiB)
 }
 
 // lastRun returns the run by which speeds are estimated; the zero Run if there is none.

@@ -75,7 +75,9 @@ func TestSwitchOfAGuestOnSharedStorage(t *testing.T) {
 			ends := func(how ft.MovePhase) []wire.RunView {
 				return []wire.RunView{{Run: ft.Run{Plan: f.plan, Outcome: ft.RunDone, Moves: []ft.MoveRun{{Phase: how}}}}}
 			}
-			f.follow = streams(ends(ft.MoveDone), ends(phase), ends(ft.MoveDone))
+			synced := ends(ft.MoveDone)
+			synced[0].Run.Plan = protects().plan
+			f.follow = streams(ends(ft.MoveDone), ends(phase), synced)
 			r := &roaming{fake: f}
 			got := ftctl(t.Context(), r, "switch", "web", "--yes")
 			want := "unprotect web, migrate web to host-b for mirror, protect web"

@@ -59,6 +59,9 @@ type GuestNote struct {
 // Protected reports whether the guest is to be protected.
 func (n GuestNote) Protected() bool { return n.Generation > n.Ended }
 
+// Over reports whether the pair was ended, and has not begun again.
+func (n GuestNote) Over() bool { return n.Ended > n.Began && !n.Protected() }
+
 // PairSettings is the part of a guest's metadata that its owner has chosen.
 type PairSettings struct {
 	Mechanism  Mechanism         `json:"mechanism"`             // how its halves are kept in sync

@@ -71,7 +71,7 @@ func (d *decision) release() {
 		return
 	}
 	run := d.state.Ledger.Run
-	if d.state.Ledger.Runs > b.Runs && run != nil && run.By != AutoBy && run.Follows == "" {
+	if d.state.Ledger.Runs > b.Runs && run != nil && run.By != AutoBy && !run.Replenishes() && run.Follows == "" {
 		d.state = d.state.Confirmed()
 		return
 	}

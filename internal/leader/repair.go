@@ -29,7 +29,9 @@ type RepairState struct {
 	Lacks bool
 	Waits string
 	Until time.Time
+	Held  bool // what it waits for holds up other guests, too
 
+	Asked     time.Time // the time of the newest request that this leader has heeded
 	AwaySince time.Time // since when the host of its replica is away; zero: it is not
 	Met       time.Time // since when it is protected; zero: it is not
 
@@ -44,7 +46,8 @@ type RepairState struct {
 func (d *decision) repair(c *ft.PairView) (RepairState, bool) {
 	w, known := d.state.Repairs[c.Pair]
 	p := d.pairNow(c.Pair)
-	w.Lacks, w.Waits, w.Until = d.lacksSecondary(c) && d.wanted(c), "", time.Time{}
+	r := d.openRequest(c.Pair)
+	w.Lacks, w.Waits, w.Until = r.Open() && d.standsAlone(c) || d.lacksSecondary(c) && d.wanted(c), "", time.Time{}
 	if !w.Lacks {
 		if c.Protection.State == ft.ProtectionProtected && w.Met.IsZero() {
 			w.Met, w.AwaySince = d.now, time.Time{}
@@ -56,6 +59,9 @@ func (d *decision) repair(c *ft.PairView) (RepairState, bool) {
 		w = w.failed(d.now, p.Former, ft.RefusedUnreachable, "its new secondary was lost at once")
 	} else if !met.IsZero() || !known {
 		w = RepairState{Lacks: true, Avoid: d.failedDisks(c.Pair), AwaySince: d.lostAt(c)}
+	}
+	if r.Open() && !w.Asked.Equal(r.At) {
+		w = d.heed(r, w)
 	}
 	if w.AwaySince = cmp.Or(w.AwaySince, d.now); d.awaited(c.Pair) == "" {
 		w.AwaySince = time.Time{}
@@ -102,10 +108,14 @@ func (w RepairState) failed(now time.Time, at ft.HostID, code, text string) Repa
 	case code == codeCancelled, code == ft.RefusedAborted:
 		w.Next = now.Add(repairCancelled)
 	case helps.again && !helps.elsewhere: // it is not that host's fault
-	case helps.elsewhere && !helps.again, w.Failures >= repairPatience:
-		w.Avoid = slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(w.Avoid), at))))
+	case helps.lasts(), w.Failures >= repairPatience:
+		w.Avoid = avoiding(w.Avoid, at)
 	}
 	return w
+}
+
+func avoiding(hosts []ft.HostID, more ft.HostID) []ft.HostID {
+	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(hosts), more))))
 }
 
 // withoutHost returns the state after a plan has found no host. Those that it has avoided are then tried again. All guests without a
@@ -140,6 +150,9 @@ func (s State) Pressing() bool {
 // Explain adds to the protection of a pair what it waits for.
 func (s State) Explain(pair string, p ft.PairProtection) ft.PairProtection {
 	w := s.Repairs[pair]
+	if r := s.Ledger.Request(pair); !w.Lacks && r.State == ft.RequestWithdrawn && p.Generation <= s.Ledger.ServeRecord(pair).Guest.Began {
+		w.Waits = "it got no first secondary: " + r.Why
+	}
 	if w.Waits == "" || p.State != ft.ProtectionUnprotected {
 		return p
 	}

@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -18,15 +19,19 @@ type Reprotection struct {
 	RebuildAfter time.Duration
 }
 
-// reprotect gives a secondary to each guest that has had one, runs without, and waits for nothing. It ignores maintenance windows
-// and the limit on moves per hour, because until then the next failure would take the guest.
+// reprotect gives a secondary to each guest that has had one or is asked to get one, runs without, and waits for nothing. It ignores
+// maintenance windows and the limit on moves per hour, because until then the next failure would take the guest.
 func (d *decision) reprotect() {
 	var due []string
-	repairs, held := map[string]RepairState{}, d.reprotectionHeld()
+	repairs := map[string]RepairState{}
+	holds := map[bool]string{false: d.reprotectionHeld(false), true: d.reprotectionHeld(true)}
 	for i := range d.view.Protected {
 		c := &d.view.Protected[i]
+		d.closeRequest(c)
 		w, keep := d.repair(c)
 		if w.Lacks {
+			held := holds[d.openRequest(c.Pair).Open()]
+			w.Held = held != ""
 			if w.Waits, w.Until = d.waitsFor(c.Pair, w, held); w.Waits == "" {
 				due = append(due, c.Pair)
 			}
@@ -41,17 +46,26 @@ func (d *decision) reprotect() {
 	}
 }
 
-// lacksSecondary reports whether a guest that is to be protected runs without a secondary, and may get one. A pair that has never
-// had one is left to the operator who is just making it. A guest whose own disk has failed has nothing to make one from.
-func (d *decision) lacksSecondary(c *ft.PairView) bool {
+// standsAlone reports whether a guest runs without a secondary, and one could be made from it. That is not so if its own disk has failed.
+func (d *decision) standsAlone(c *ft.PairView) bool {
 	p := d.pairNow(c.Pair)
 	if p.Secondary != nil || p.Primary == nil || stateOf(d.view, p.Primary.Host) != ft.StateAlive {
 		return false
 	}
 	_, restoring := d.state.Restoring[c.Pair]
 	w := d.state.Ledger.ServeRecord(c.Pair)
-	free := p.Conflict == "" && p.Suspended == "" && !restoring && !w.Failing() && !w.Diskless
-	return free && c.Protection.Generation > max(w.Guest.Began, w.Guest.Ended)
+	return p.Conflict == "" && !restoring && !w.Failing() && !w.Diskless
+}
+
+// hadSecondary reports whether a guest has had a secondary since its pair began. The first one takes a request, which says where.
+func (d *decision) hadSecondary(c *ft.PairView) bool {
+	note := d.state.Ledger.ServeRecord(c.Pair).Guest
+	return c.Protection.Generation > max(note.Began, note.Ended)
+}
+
+// lacksSecondary reports whether a guest has lost its secondary, and may get another.
+func (d *decision) lacksSecondary(c *ft.PairView) bool {
+	return d.standsAlone(c) && d.hadSecondary(c) && d.pairNow(c.Pair).Suspended == ""
 }
 
 // wanted reports whether it is the leader's business to give a guest its secondary back. If the operators want to do that, it is
@@ -84,7 +98,7 @@ func (d *decision) waitsFor(pair string, w RepairState, held string) (string, ti
 	switch {
 	case d.inRun(pair):
 		return cmp.Or(held, "it gets a secondary in plan "+d.run.Plan.ID), time.Time{}
-	case !w.AwaySince.IsZero() && d.now.Before(rebuild):
+	case !w.AwaySince.IsZero() && d.now.Before(rebuild) && !d.openRequest(pair).Open():
 		return fmt.Sprintf("it waits for %s until %s, and then gets a replica on another host", d.awaited(pair), d.clock(rebuild)), rebuild
 	case held != "":
 		return held, time.Time{}
@@ -96,16 +110,19 @@ func (d *decision) waitsFor(pair string, w RepairState, held string) (string, ti
 	return "", time.Time{}
 }
 
-// reprotectionHeld returns why no guest gets a secondary now, or "".
-func (d *decision) reprotectionHeld() string {
-	const later = "it is protected again later: "
+// reprotectionHeld returns why no guest gets a secondary now, or "". What an operator has asked for is held only like an operator's plan.
+func (d *decision) reprotectionHeld(asked bool) string {
+	later := "it is protected again later: "
+	if asked {
+		later = "it is protected later: "
+	}
 	older := func(h ft.HostView) bool { return h.Older } // as a voter, it would not know the moves that are added to a run
 	switch {
 	case d.state.Held != "":
 		return later + d.state.Held
-	case d.state.Braking(d.now) != "":
+	case !asked && d.state.Braking(d.now) != "":
 		return later + d.state.Braking(d.now)
-	case d.missesHost():
+	case !asked && d.missesHost():
 		return later + "a host does not answer, and is not known to be lost yet"
 	case d.run != nil && (d.run.Cancel != nil || slices.ContainsFunc(d.view.Hosts, older)):
 		return later + "plan " + d.run.Plan.ID + " must end first"
@@ -124,27 +141,56 @@ func (d *decision) inRun(pair string) bool {
 	return d.unfinished[pair]
 }
 
-// planSecondaries plans for the first of some guests, and those that avoid the same hosts. The others follow in the next Step. If a
+// planTerms are what the guests of one plan have in common.
+type planTerms struct {
+	by      string
+	only    ft.HostID
+	restart bool
+	avoid   []ft.HostID
+}
+
+func (d *decision) planTerms(pair string) planTerms {
+	r := d.openRequest(pair)
+	t := planTerms{by: cmp.Or(r.By, AutoBy), restart: r.Restart && d.now.Sub(r.At) < restartWithin}
+	if avoid := d.state.Repairs[pair].Avoid; r.Insist {
+		t.only = r.Host
+	} else if len(avoid) > 0 {
+		t.avoid = avoid
+	}
+	return t
+}
+
+// planSecondaries plans for the first of some guests, and those with the same terms. The others follow in the next Step. If a
 // plan is running, the moves join it, because it may last for hours.
 func (d *decision) planSecondaries(due []string) {
-	avoid := d.state.Repairs[due[0]].Avoid
-	due = slices.DeleteFunc(due, func(pair string) bool { return !slices.Equal(d.state.Repairs[pair].Avoid, avoid) })
-	plan, err := planner.Plan(d.state.Avoiding(d.roomLeft(), due[0]), planner.Options{Protect: planner.ProtectOptions{Only: true, Pairs: due}})
-	wanted, why := map[string]bool{}, map[string]string{}
-	for _, u := range plan.Unresolved {
-		why[u.Pair] = u.Reason
+	t, s := d.planTerms(due[0]), d.roomLeft()
+	due = slices.DeleteFunc(due, func(pair string) bool { return !reflect.DeepEqual(d.planTerms(pair), t) })
+	if t.avoid != nil {
+		s = d.state.Avoiding(s, due[0])
 	}
-	planned := map[string]bool{}
+	o := planner.Options{Protect: planner.ProtectOptions{Only: true, Pairs: due, Host: t.only, Restart: t.restart}, Preferred: map[string]ft.HostID{}}
+	wanted, why, planned := map[string]bool{}, map[string]string{}, map[string]bool{}
+	for _, pair := range due {
+		if wanted[pair] = true; d.openRequest(pair).Host != "" {
+			o.Preferred[pair] = d.openRequest(pair).Host
+		}
+	}
+	plan, err := planner.Plan(s, o)
 	for i := range plan.Moves {
 		plan.Moves[i].Auto, planned[plan.Moves[i].Pair] = true, true
 	}
+	for _, u := range plan.Unresolved {
+		if why[u.Pair] = u.Reason; wanted[u.Pair] && !planned[u.Pair] {
+			d.unplaced(u, t.avoid)
+		}
+	}
 	for _, pair := range due {
-		if wanted[pair] = true; !planned[pair] {
+		if !planned[pair] {
 			d.state.Repairs[pair] = d.state.Repairs[pair].withoutHost(d.now, cmp.Or(why[pair], "no host can take its secondary"))
 		}
 	}
 	if err == nil && len(plan.Moves) > 0 {
-		d.begin(plan, wanted, ft.Run{By: AutoBy})
+		d.begin(plan, wanted, ft.Run{By: t.by})
 	}
 }
 

@@ -32,6 +32,9 @@ type remedy struct {
 	replan    bool // make a new plan from the present state
 }
 
+// lasts reports whether the destination will refuse until a person has changed something there.
+func (r remedy) lasts() bool { return r.elsewhere && !r.again }
+
 // remedyOf returns the remedy for the code of a failed or skipped move. A code that this version does
 // not know is treated as a problem of the destination.
 func remedyOf(code string) remedy {

@@ -338,6 +338,9 @@ func (d *decision) result(m ft.Move, phase ft.MovePhase, code, detail string) {
 	delete(d.state.Away, m.ID)
 	delete(d.state.Retry, m.ID)
 	d.ofRun(ledger.Entry{Kind: ledger.EntryResult, Move: m.ID, Phase: phase, Code: code, Detail: detail, UnprotectedMS: d.unprotectedMS})
+	if m.Kind == ft.KindProtect && phase.Ended() {
+		d.attempted(m, phase, code, detail)
+	}
 }
 
 // phase returns the phase of a move, including changes made by this call.
@@ -360,7 +363,7 @@ func (d *decision) end() {
 		switch {
 		case !p.Ended():
 			return
-		case d.run.Plan.Moves[i].Auto && d.run.By != AutoBy: // it is no part of what that person has asked for
+		case d.run.Plan.Moves[i].Auto && d.run.By != AutoBy && !d.run.Replenishes(): // it is no part of what that person has asked for
 		case p != ft.MoveDone && d.run.Cancel != nil:
 			outcome = ft.RunCancelled
 		case p != ft.MoveDone:

@@ -54,7 +54,7 @@ func TestEveryRouteWantsARole(t *testing.T) {
 		if !ok {
 			method, path = http.MethodGet, r.Pattern
 		}
-		if r.Role == wire.AccessViewer && method != http.MethodGet && r.Pattern != "POST /v1/preflight" && r.Pattern != "POST /v1/protections/all" {
+		if r.Role == wire.AccessViewer && method != http.MethodGet && r.Pattern != "POST /v1/preflight" && r.Pattern != "POST /v1/protections/all" && r.Pattern != "POST /v1/wishes/progress" {
 			t.Errorf("a viewer may %s", r.Pattern)
 		}
 		for _, role := range roles {

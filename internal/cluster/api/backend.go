@@ -79,6 +79,9 @@ type Operator interface {
 	SetGroup(ctx context.Context, g ft.GroupSet) error
 	UnsetGroup(ctx context.Context, name string) error
 	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)
+	// WantReplicas commits the replicas that guests are to have. The leader makes them; ReplicaProgress says how far it has come.
+	WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error)
+	ReplicaProgress(ctx context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error)
 	// ProtectAll returns which guests can be protected, and where. It changes nothing.
 	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
 	// Suspend returns when libvirt can work on the guest's disks.

@@ -458,3 +458,11 @@ var snapshot = ft.Snapshot{
 	Hosts: []ft.Host{{Name: "host-a", Labels: ft.Labels{Rack: "fd1"}}},
 	Pairs: []ft.Pair{},
 }
+
+func (b *backend) WantReplicas(_ context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	return nil, b.got("want replicas", "", r)
+}
+
+func (b *backend) ReplicaProgress(_ context.Context, r wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	return nil, b.got("replica progress", "", r)
+}

@@ -32,6 +32,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 		"GET /v1/voters":              view(noArgs(b.Voters)),
 		"POST /v1/preflight":          view(byBody(strict, b.Preflight)),
 		"POST /v1/protections/all":    view(byBody(strict, b.ProtectAll)),
+		"POST /v1/wishes/progress":    view(byBody(strict, b.ReplicaProgress)),
 
 		"GET /v1/events":            {role: wire.AccessViewer, serve: s.events},
 		"GET /v1/plans/{id}/events": {role: wire.AccessViewer, serve: s.runEvents},
@@ -49,6 +50,7 @@ func (s *Server) operatorRoutes(b Operator) map[string]route {
 
 		"POST /v1/fences":          admin("fence", authored(g.fence, func(q *wire.FenceRequest) *string { return &q.By })),
 		"POST /v1/protections":     admin("protect", authored(b.Protect, func(q *wire.ProtectRequest) *string { return &q.By })),
+		"POST /v1/wishes":          admin("request replicas", authored(b.WantReplicas, func(q *wire.WantReplicas) *string { return &q.By })),
 		"POST /v1/voters":          admin("voters", authored(b.ChangeVoters, func(q *wire.VotersChange) *string { return &q.By })),
 		"POST /v1/keys/ring":       admin("change the gossip key", byBody(lenient, b.ChangeKeyring)),
 		"PUT /v1/pairs/{name}":     admin("pair set", withBody(strict, g.setPair)),

@@ -83,6 +83,16 @@ func (c *Client) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Prote
 	return post[wire.Protecting](ctx, c, "/v1/protections", r)
 }
 
+// WantReplicas commits the replicas that guests are to have. The leader then makes them.
+func (c *Client) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	return post[[]wire.ReplicaProgress](ctx, c, "/v1/wishes", r)
+}
+
+// ReplicaProgress asks how far the leader has come with them.
+func (c *Client) ReplicaProgress(ctx context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	return post[[]wire.ReplicaProgress](ctx, c, "/v1/wishes/progress", q)
+}
+
 // ProtectAll asks which guests can be protected, and where. Nothing is changed.
 func (c *Client) ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error) {
 	return post[wire.ProtectAll](ctx, c, "/v1/protections/all", r)

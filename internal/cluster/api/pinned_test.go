@@ -75,6 +75,8 @@ var callers = map[string]any{
 	"POST /v1/preflight":              (*Client).Preflight,
 	"POST /v1/protections":            (*Client).Protect,
 	"POST /v1/protections/all":        (*Client).ProtectAll,
+	"POST /v1/wishes":                 (*Client).WantReplicas,
+	"POST /v1/wishes/progress":        (*Client).ReplicaProgress,
 	"POST /v1/recovery":               (*Client).Recover,
 	"POST /v1/replicas/release":       (*Client).ReleaseReplica,
 	"POST /v1/reports":                (*Client).Report,

@@ -51,6 +51,9 @@ func HeldBy(pause *ft.Pause) error {
 func (r *Runner) MayStart(ctx context.Context, pair string) error {
 	s, _ := r.Cluster.Status(ctx)                                     // without it, the leader refuses in time
 	if plan := runningPlan(s); plan != "" && PairOf(s, pair) == nil { // otherwise it may be the leader's plan for this pair
+		if v, _ := r.Cluster.Run(ctx, plan); v.Run.Replenishes() { // the guest joins the others
+			return HeldBy(PauseOf(s))
+		}
 		return exit.New(exit.Refused, fmt.Sprintf("nothing was changed: plan %s is being carried out", plan), "to watch it: ftctl plan show --follow; to end it: ftctl cancel")
 	}
 	return HeldBy(PauseOf(s))
@@ -90,15 +93,10 @@ func (r *Runner) start(ctx context.Context, plan ft.Plan) error {
 	if err := r.apply(ctx, plan.ID); err != nil {
 		return err
 	}
-	return r.attend(ctx, plan.ID)
-}
-
-// attend watches a plan that has started, unless the operator does not want to wait.
-func (r *Runner) attend(ctx context.Context, plan string) error {
 	if r.Detach {
-		return r.Report.Detached(ctx, plan)
+		return r.Report.Detached(ctx, plan.ID)
 	}
-	return r.Watch(ctx, plan)
+	return r.Watch(ctx, plan.ID)
 }
 
 // apply starts a plan. Without an answer it may have started anyway, and the error says so.
@@ -124,7 +122,7 @@ func (r *Runner) apply(ctx context.Context, plan string) error {
 // must not fail a script. It returns false for any other plan, and during a pause.
 func (r *Runner) awaitLeader(ctx context.Context) bool {
 	v, err := r.Cluster.Run(ctx, CurrentRun)
-	if err != nil || len(v.Run.Plan.Moves) == 0 || !v.Run.Plan.Moves[0].Auto {
+	if err != nil || !v.Run.Replenishes() {
 		return false
 	}
 	if _, pause := r.Surroundings(ctx); pause != nil {

@@ -23,7 +23,9 @@ func (r *Runner) CheckProtect(ctx context.Context, request wire.ProtectRequest) 
 	r.Note(request.Guest, is.Notes...)
 	s, _ := r.Cluster.Status(ctx) // without it, the plan's notes follow
 	r.noteNewReplica(s, is.Pair, request.To)
-	if is.Secondary == nil || r.leadersPlan(ctx, wire.ProtectWish{Pair: is.Pair, Host: request.To}) != "" {
+	p := PairOf(s, is.Pair)
+	syncs := p != nil && p.Protection != nil && p.Protection.State == ft.ProtectionSeeding
+	if is.Secondary == nil || syncs && cmp.Or(request.To, is.Secondary.Host) == is.Secondary.Host {
 		return is, false, nil
 	}
 	line := fmt.Sprintf("%s has its secondary on %s (already)", request.Guest, is.Secondary.Host)
@@ -49,8 +51,10 @@ func (r *Runner) Protect(ctx context.Context, request wire.ProtectRequest, wish 
 // protect is Protect without the way back. It returns the name of the pair; empty: none was made.
 func (r *Runner) protect(ctx context.Context, request wire.ProtectRequest, wish wire.ProtectWish) (string, error) {
 	request.By = r.By
+	finish, done := tidying(ctx)
+	defer done()
 	// A lost answer must not end the command here: the guest may have been migrated for it.
-	is, err := retry(ctx, pollFast, pairWithin, transient, func() (wire.Protecting, error) { return r.Cluster.Protect(ctx, request) })
+	is, err := retry(ctx, pollFast, pairWithin, transient, func() (wire.Protecting, error) { return r.Cluster.Protect(finish, request) })
 	if err != nil {
 		return "", err
 	}
@@ -66,64 +70,45 @@ func (r *Runner) rollBack(ctx context.Context, pair, guest string) {
 	}
 }
 
-// AddSecondary makes a plan that gives one pair a secondary, and executes it. If the leader is at it, that is watched instead.
+// AddSecondary asks the leader to give one pair a secondary, and watches that.
 func (r *Runner) AddSecondary(ctx context.Context, wish wire.ProtectWish) error {
-	wait, cancel := context.WithTimeout(ctx, pairWithin)
-	defer cancel()
-	for {
-		if id := r.leadersPlan(ctx, wish); id != "" {
-			return r.attend(ctx, id)
+	last, _ := r.Cluster.Run(ctx, CurrentRun) // without it, the estimate assumes a speed
+	w, err := r.want(ctx, ft.ReplicaWish{Pair: wish.Pair, Count: 1, Host: wish.Host, Insist: wish.Host != "", Restart: wish.Restart})
+	if err != nil {
+		return err
+	}
+	w.begins = func(plan ft.Plan) {
+		hosts, _ := r.Surroundings(ctx)
+		r.Report.ShowPlan(plan, hosts, nil)
+		r.NoteRemovals(ctx, plan)
+		r.Report.ShowEstimate(ctx, plan, last.Run)
+	}
+	if err := w.watch(ctx); err != nil {
+		return err
+	}
+	p := w.all[0]
+	switch {
+	case r.Detach && p.Plan != "":
+		if v, err := r.Cluster.Run(ctx, p.Plan); err == nil && len(v.Run.Moves) == 1 {
+			w.begins(v.Run.Plan)
 		}
-		plan, err := r.Propose(ctx, wire.PlanRequest{Protect: &wish})
-		switch {
-		case err != nil && !mayPlanSoon(err):
+		return r.Report.Detached(ctx, p.Plan)
+	case w.met(p) && w.on[p.Pair] == "":
+		return r.Report.Result(wish, r.called(ctx, p.Pair)+" has its secondary (already)")
+	case w.last != nil:
+		if err := r.sumUp(ctx, *w.last); err != nil || w.met(p) {
 			return err
-		case err != nil:
-		case len(plan.Moves) > 0:
-			hosts, _ := r.Surroundings(ctx)
-			r.Report.ShowPlan(plan, hosts, nil)
-			err = r.Execute(ctx, plan)
-			if overtaken := refused(err) && (r.leadersPlan(ctx, wish) != "" || r.hasSecondary(ctx, wish.Pair)); !overtaken {
-				return err
-			}
-		case len(plan.Unresolved) > 0:
-			u := plan.Unresolved[0]
-			return &noPlace{exit.New(exit.Failed, fmt.Sprintf("%s gets no secondary: %s", r.called(ctx, wish.Pair), u.Reason), u.Remedy)}
-		case r.hasSecondary(ctx, wish.Pair) && r.leadersPlan(ctx, wish) == "":
-			return r.Report.Result(wish, r.called(ctx, wish.Pair)+" has its secondary (already)")
-		default:
-			err = fmt.Errorf("the leader does not see %s yet", wish.Pair)
-		}
-		if clock.Sleep(wait, pollFast) != nil {
-			return exit.New(exit.Unavailable, err.Error(), "run it again: ftctl protect "+text.Shell(r.called(ctx, wish.Pair)))
 		}
 	}
-}
-
-// leadersPlan returns the id of the running plan if the leader is fulfilling a wish in it by itself, or "".
-func (r *Runner) leadersPlan(ctx context.Context, wish wire.ProtectWish) string {
-	v, _ := r.Cluster.Run(ctx, CurrentRun) // without an answer, the next request fails
-	for i, m := range v.Run.Plan.Moves {
-		if m.Auto && m.Pair == wish.Pair && cmp.Or(wish.Host, m.To) == m.To && !v.Run.Moves[i].Phase.Ended() {
-			return v.Run.Plan.ID
-		}
+	why, remedy := whyUnmet(p)
+	no := fmt.Sprintf("%s gets no secondary: %s", r.called(ctx, p.Pair), why)
+	switch {
+	case p.State == ft.RequestUnplaced:
+		return &noPlace{exit.New(exit.Failed, no, remedy)}
+	case p.Open() && w.last == nil:
+		return exit.New(exit.Unavailable, no, remedy)
 	}
-	return ""
-}
-
-// mayPlanSoon reports whether planning may work in a moment: the view is not settled, or the leader has not seen the
-// pair yet.
-func mayPlanSoon(err error) bool {
-	return transient(err) || refused(err) || ft.CauseOf(err) == ft.CauseNoPair
-}
-
-func (r *Runner) hasSecondary(ctx context.Context, pair string) bool {
-	s, err := r.Cluster.Status(ctx)
-	p := PairOf(s, pair)
-	if err != nil || p == nil || p.Secondary == nil {
-		return false
-	}
-	return p.Protection == nil || p.Protection.State != ft.ProtectionUnprotected // it names an outdated one for a moment
+	return exit.New(exit.Failed, no, remedy)
 }
 
 // WhyNewProcess returns why a guest needs a new QEMU process. An older agent does not say.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"ftagent/internal/base/clock"
 	"ftagent/internal/base/text"
@@ -27,8 +26,7 @@ type ProtectAll struct {
 	// All is the state of each guest: after Survey what can be done, after Run what was.
 	All wire.ProtectAll
 
-	notes   sync.Map // what the protection changes for the owner of each guest, by its name
-	waiting string   // the last reported reason why the next batch does not begin
+	notes sync.Map // what the protection changes for the owner of each guest, by its name
 }
 
 // Survey finds out which guests of a host or fault domain can be protected, and where; of the whole cluster if target is
@@ -195,7 +193,7 @@ func (p *ProtectAll) protect(ctx context.Context, batch []*wire.Protectable) err
 	finish, done := tidying(ctx)
 	defer done()
 	byPair := map[string]*wire.Protectable{}
-	var wishes []wire.ProtectWish
+	var wishes []ft.ReplicaWish
 	for _, g := range batch {
 		if ctx.Err() != nil {
 			break
@@ -208,88 +206,49 @@ func (p *ProtectAll) protect(ctx context.Context, batch []*wire.Protectable) err
 			g.State, g.To = wire.ProspectProtected, is.Secondary.Host
 		default:
 			byPair[is.Pair] = g
-			wishes = append(wishes, wire.ProtectWish{Pair: is.Pair, Host: g.To})
+			wishes = append(wishes, ft.ReplicaWish{Pair: is.Pair, Count: 1, Host: g.To})
 		}
 	}
 	if len(wishes) == 0 {
 		return nil
 	}
-	plan, err := p.startBatch(ctx, wishes)
-	for _, u := range plan.Unresolved { // there was room for them a moment ago
-		if g := byPair[u.Pair]; g != nil {
-			g.State, g.Why, g.Remedy = wire.ProspectFailed, u.Reason, u.Remedy
-		}
-	}
-	for pair, g := range byPair {
-		if !g.Paired && (plan.ID == "" || g.State == wire.ProspectFailed) {
-			p.rollBack(finish, pair, g.Guest)
-		}
-	}
-	if err != nil || len(plan.Moves) == 0 {
-		return err
-	}
-	return p.record(ctx, plan.ID, byPair)
-}
-
-// startBatch has the leader sync guests that have just become primaries, as soon as it sees them and nothing else
-// prevents it. A plan without an id means that nothing has begun.
-func (p *ProtectAll) startBatch(ctx context.Context, wishes []wire.ProtectWish) (ft.Plan, error) {
-	for since := time.Now(); ; {
-		plan, err := p.Propose(ctx, wire.PlanRequest{ProtectAll: wishes})
-		if err == nil && len(plan.Moves) == 0 && len(plan.Unresolved) > 0 {
-			return plan, nil
-		}
-		if err == nil && len(plan.Moves) > 0 {
-			if err = p.apply(ctx, plan.ID); !refused(err) {
-				return plan, err
-			}
-		}
-		switch {
-		case ctx.Err() != nil:
-			return ft.Plan{}, nil //nolint:nilerr // an interrupt only ends the series of batches
-		case refused(err): // a pause, another plan, a new host: these end by themselves
-			if since = time.Now(); err.Error() != p.waiting {
-				p.waiting = err.Error()
-				p.Report.Say("the next ones start later: %v", err)
-			}
-		case err != nil && !mayPlanSoon(err):
-			return ft.Plan{}, err
-		case time.Since(since) > pairWithin:
-			return ft.Plan{}, exit.New(exit.Unavailable, "the leader has no report of these guests yet", "run it again: ftctl protect --all")
-		}
-		if clock.Sleep(ctx, pollFast) != nil {
-			return ft.Plan{}, nil //nolint:nilerr // an interrupt only ends the series of batches
-		}
-	}
-}
-
-// record follows the plan of a batch and those that continue it, and stores the result for each guest.
-func (p *ProtectAll) record(ctx context.Context, plan string, byPair map[string]*wire.Protectable) error {
-	v, err := p.Follow(ctx, plan, p.Report.Progress())
+	w, err := p.wantWhenFree(ctx, wishes)
 	if err != nil {
+		for pair, g := range byPair {
+			if !g.Paired && Final(err) {
+				p.rollBack(finish, pair, g.Guest)
+			}
+		}
 		return err
 	}
-	for i, m := range v.Run.Moves {
-		move := v.Run.Plan.Moves[i]
-		g := byPair[move.Pair]
-		if g == nil {
-			continue
+	err = w.watch(ctx)
+	if err == nil && w.last != nil && w.last.Run.Cancel != nil {
+		err = exit.New(exit.Failed, cancelled(w.last.Run), "ftctl protect --all continues with the rest")
+	}
+	for _, is := range w.all {
+		switch g := byPair[is.Pair]; {
+		case w.met(is):
+			g.State, g.To = wire.ProspectProtected, cmp.Or(w.on[is.Pair], g.To)
+		case err == nil || !is.Open():
+			g.State = wire.ProspectFailed
+			if g.Why, g.Remedy = whyUnmet(is); is.State == ft.RequestUnplaced && !g.Paired { // there was room for it a moment ago
+				p.rollBack(finish, is.Pair, g.Guest)
+			}
 		}
-		g.Why, g.Remedy = "", ""
-		switch m.Phase {
-		case ft.MoveDone:
-			g.State, g.To = wire.ProspectProtected, move.To
-		case ft.MoveFailed, ft.MoveSkipped:
-			g.State, g.Why = wire.ProspectFailed, cmp.Or(m.Detail, m.Code)
-		case ft.MoveWaiting, ft.MoveIntent: // the plan was cancelled
-			g.State = wire.ProspectLeft
+	}
+	return err
+}
+
+// wantWhenFree is want that waits for the end of a pause, or of whatever else is refused for now.
+func (p *ProtectAll) wantWhenFree(ctx context.Context, wishes []ft.ReplicaWish) (*wishWatch, error) {
+	for said := ""; ; {
+		w, err := p.want(ctx, wishes...)
+		if refused(err) && err.Error() != said {
+			said = err.Error()
+			p.Report.Say("the next ones start later: %v", err)
+		}
+		if !refused(err) || clock.Sleep(ctx, pollFast) != nil {
+			return w, err
 		}
 	}
-	if v.Run.Outcome == ft.RunCancelled {
-		return exit.New(exit.Failed, cancelled(v.Run), "ftctl protect --all continues with the rest")
-	}
-	if next, _ := p.continuation(ctx, v.Run); next != nil {
-		return p.record(ctx, next.Plan.ID, byPair)
-	}
-	return nil
 }

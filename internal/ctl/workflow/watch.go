@@ -1,6 +1,7 @@
 package workflow
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +23,16 @@ func (r *Runner) Watch(ctx context.Context, plan string) error {
 		return err
 	}
 	next, until := r.continuation(ctx, v.Run)
-	end := tally(v.Run)
 	if next != nil {
-		r.Report.Say("%s; plan %s continues with the rest: %s", end, next.Plan.ID, phrase.Count(len(next.Plan.Moves), "move"))
+		r.Report.Say("%s; plan %s continues with the rest: %s", tally(v.Run), next.Plan.ID, phrase.Count(len(next.Plan.Moves), "move"))
 		return r.Watch(ctx, next.Plan.ID)
 	}
+	return cmp.Or(r.sumUp(ctx, v), outcome(v.Run, until))
+}
+
+// sumUp reports a run that has ended.
+func (r *Runner) sumUp(ctx context.Context, v wire.RunView) error {
+	end := tally(v.Run)
 	if s, err := r.Cluster.Status(ctx); err == nil && s.Summary.Pairs > 0 { // on an error the moves are still counted
 		end += "; " + phrase.Compliant(s.Summary)
 	}
@@ -34,10 +40,7 @@ func (r *Runner) Watch(ctx context.Context, plan string) error {
 		end += "; it took " + took
 	}
 	r.Report.Say("%s", end)
-	if err := r.Report.Result(v, ""); err != nil {
-		return err
-	}
-	return outcome(v.Run, until)
+	return r.Report.Result(v, "")
 }
 
 // Follow displays a run until it has ended, closes the display, and returns the last state.

@@ -42,6 +42,9 @@ type Cluster interface {
 	TestBootOn(ctx context.Context, h ft.HostID) (wire.TestBoot, error)
 	// Protect makes a guest the primary of a pair, or says what is needed for that.
 	Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error)
+	// WantReplicas commits the replicas that guests are to have. The leader makes them; ReplicaProgress says how far it has come.
+	WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error)
+	ReplicaProgress(ctx context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error)
 	// ProtectAll returns which guests can be protected, and where.
 	ProtectAll(ctx context.Context, r wire.ProtectAllRequest) (wire.ProtectAll, error)
 	// Fence begins to switch a host off, or tests its devices; Fencing returns the progress.
@@ -60,6 +63,8 @@ type Reporter interface {
 	Warn(format string, args ...any)
 	// ShowPlan shows a plan before it is started. hosts may be nil, and so is pause if there is none.
 	ShowPlan(plan ft.Plan, hosts []ft.HostStatus, pause *ft.Pause)
+	// ShowEstimate says how long a plan may take, at the speed of an earlier run.
+	ShowEstimate(ctx context.Context, plan ft.Plan, last ft.Run)
 	// ConfirmPlan returns an error unless the plan may be started.
 	ConfirmPlan(ctx context.Context, plan ft.Plan) error
 	// ConfirmLater returns an error unless the leader may empty a target later, because no plan can start now.
@@ -111,6 +116,7 @@ type silent struct{}
 func (silent) Say(string, ...any)                                {}
 func (silent) Warn(string, ...any)                               {}
 func (silent) ShowPlan(ft.Plan, []ft.HostStatus, *ft.Pause)      {}
+func (silent) ShowEstimate(context.Context, ft.Plan, ft.Run)     {}
 func (silent) ConfirmPlan(context.Context, ft.Plan) error        { return nil }
 func (silent) ConfirmLater(context.Context, string, error) error { return nil }
 func (silent) Progress() Progress                                { return silent{} }

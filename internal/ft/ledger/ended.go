@@ -28,7 +28,7 @@ func (l *Ledger) NewestGeneration(uuid string) (newest int) {
 	return newest
 }
 
-// forget deletes the record of a pair.
+// forget deletes the record of a pair, and its request.
 func (l *Ledger) forget(pair string) {
 	uuid := l.ServeRecord(pair).UUID
 	if newest := l.NewestGeneration(uuid); uuid != "" && newest > 0 {
@@ -36,4 +36,5 @@ func (l *Ledger) forget(pair string) {
 		l.Ended = last(append(others, EndedPair{UUID: uuid, Generation: newest}), endedMax)
 	}
 	l.Records = slices.DeleteFunc(slices.Clone(l.Records), func(w ft.ServeRecord) bool { return w.Pair == pair })
+	l.Requests = slices.DeleteFunc(slices.Clone(l.Requests), func(r ft.ReplicaRequest) bool { return r.Pair == pair })
 }

@@ -82,6 +82,9 @@ type Entry struct {
 	Notes   []ft.NoteChange  `json:"notes,omitempty"`  // belongs to EntryObserved
 	Starts  []ft.StartChange `json:"starts,omitempty"` // the same
 	Summary *ft.Compliance   `json:"summary,omitempty"`
+	// Wishes open requests for replicas, and Requests change open ones. Both belong to EntryObserved.
+	Wishes   []ft.ReplicaWish    `json:"wishes,omitempty"`
+	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
 	// UnprotectedMS is how long a COLO move left its pair unprotected, as measured by its host, in
 	// milliseconds; only for results.
 	UnprotectedMS int64           `json:"unprotected_ms,omitempty"`

@@ -22,6 +22,8 @@ type Ledger struct {
 	Records  []ft.ServeRecord `json:"colo,omitempty"`  // by pair
 	Ended    []EndedPair      `json:"ended,omitempty"` // oldest first; voters with older agents do not keep it
 	Notified []ft.Notified    `json:"told,omitempty"`  // by target
+	// Requests are the replicas that operators have asked for, by pair. Voters with older agents do not keep them.
+	Requests []ft.ReplicaRequest `json:"requests,omitempty"`
 	// Version is the newest version whose entries may be written; 0: LedgerReleased.
 	Version int          `json:"version,omitempty"`
 	Cluster ft.ClusterID `json:"cluster,omitempty"` // never changes
@@ -97,6 +99,7 @@ func (l *Ledger) apply(e Entry) error {
 	case EntryObserved:
 		l.observe(e)
 		l.noteGuests(e)
+		l.noteRequests(e)
 		return nil
 	case EntryServe, EntryStandalone, EntryOffer, EntryFailover, EntryFailoverResult, EntryForget:
 		return l.serving(e)

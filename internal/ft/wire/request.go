@@ -34,7 +34,7 @@ type PlanRequest struct {
 	// distance of each other, 0 to 1. 0: none.
 	Even float64 `json:"even,omitempty"`
 	// Protect limits the plan to creating the secondary of one protected guest, and Unprotect to ending one
-	// pair.
+	// pair. The ftctl of 4385de97 and before sends Protect and ProtectAll in place of WantReplicas.
 	Protect   *ProtectWish `json:"protect,omitempty"`
 	Unprotect string       `json:"unprotect,omitempty"`
 	// ProtectAll is Protect for several pairs at once. If a host is named, the secondary goes there if

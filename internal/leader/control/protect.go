@@ -15,7 +15,7 @@ import (
 	"ftagent/internal/leader"
 )
 
-// Protect makes a running guest the primary of a pair without a secondary; a plan then makes the secondary. If the
+// Protect makes a running guest the primary of a pair without a secondary; WantReplicas then asks for one. If the
 // guest is a primary already, it returns the state of the pair.
 func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protecting, error) {
 	l, err := b.leading()
@@ -75,6 +75,9 @@ func (b API) Protect(ctx context.Context, r wire.ProtectRequest) (wire.Protectin
 	if err := hasPlace(&v, pair, r.To); err != nil && c == nil {
 		return is, err
 	}
+	if err := l.mayPlanFor(pair); err != nil {
+		return is, err
+	}
 	return is, l.makePrimary(ctx, &v, is, g, r)
 }
 
@@ -132,7 +135,7 @@ func (l *Controller) beginAgain(ctx context.Context, v *ft.View, pair string, ho
 	if err == nil { // also for a first pair: without a record, a guest that loses its metadata looks like one whose pair has ended
 		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryStandalone, Half: &ft.LeaseHolder{Pair: pair, UUID: g.UUID, Host: host, Generation: before}})
 	}
-	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator
+	if err == nil && before > 0 { // the leader must not take it for a pair that has lost a secondary, and be quicker than the operator's request
 		err = l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Notes: []ft.NoteChange{{Pair: pair, UUID: g.UUID, Note: ft.GuestNote{Began: before}}}})
 	}
 	return before, err
@@ -148,6 +151,9 @@ func (l *Controller) endProtection(ctx context.Context, v *ft.View, pair string)
 	if at := leader.OnlyReplica(v, w); at != "" {
 		text := fmt.Sprintf("the disk of %s on %s has failed, and only its replica on %s has its data", pair, w.Host, at)
 		return &ft.Fault{Code: ft.FaultRefused, Text: text, Hint: "move it there first: ftctl switch " + pair + ", or ftctl failover " + pair}
+	}
+	if _, err := l.withdrawRequests(ctx, "its protection was ended", func(of string) bool { return of == pair }); err != nil {
+		return err
 	}
 	note := w.Guest
 	note.Ended = max(note.Generation, newestGeneration(v, w.UUID))
@@ -240,11 +246,7 @@ func (l *Controller) inPassing(v *ft.View, r wire.ProtectRequest) bool {
 }
 
 // hasEnded reports whether the ledger has the end of a pair, and no new beginning. The last report of its host may be older.
-func (l *Controller) hasEnded(pair string) bool {
-	committed := l.Voter.Ledger()
-	note := committed.ServeRecord(pair).Guest
-	return note.Ended > note.Began && !note.Protected()
-}
+func (l *Controller) hasEnded(pair string) bool { return l.record(pair).Guest.Over() }
 
 // found returns the only running guest with that name that is in no pair.
 func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {

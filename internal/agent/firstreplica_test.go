@@ -1,0 +1,186 @@
+package agent_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"ftagent/internal/ctl"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+// withOrdinary runs f in a cluster in which web runs on host-f and shop on host-e, in no pair.
+func withOrdinary(t *testing.T, f func(t *testing.T, c *cluster)) {
+	t.Helper()
+	inBubble(t, func(t *testing.T, c *cluster) {
+		c.policy = oneTry
+		for at, name := range map[string]string{"f": "web", "e": "shop"} {
+			g := guest(name, ft.RolePrimary)
+			g.Name, g.UUID, g.Pair = name, uuidOf(name), nil
+			c.nodes[at].Start(g)
+		}
+		c.start(everyone)
+		c.settled("a", 6)
+		f(t, c)
+	})
+}
+
+// expects runs ftctl on host-f, requires an exit code and a text, and returns the standard output.
+func (c *cluster) expects(ctx context.Context, command string, code int, says string) string {
+	c.t.Helper()
+	return c.expectsOf(ctx, c.nodes["f"].client, command, code, says)
+}
+
+func (c *cluster) expectsOf(ctx context.Context, agent ctl.Cluster, command string, code int, says string) string {
+	c.t.Helper()
+	var out, errs strings.Builder
+	got := ctl.Run(ctx, ctl.Options{
+		Args: strings.Fields(command), Stdin: strings.NewReader(""), Stdout: &out, Stderr: &errs, By: "ann", ConfigFile: "/nonexistent",
+		Connect: func(ctl.Target) (ctl.Cluster, error) { return agent, nil },
+	})
+	c.t.Logf("$ ftctl %s\n%s%s", command, &out, &errs)
+	if got != code || !strings.Contains(out.String()+errs.String(), says) {
+		c.t.Errorf("ftctl %s: got exit code %d, want %d and %q", command, got, code, says)
+	}
+	return out.String()
+}
+
+const protectWeb = "protect web --kind mirror --to host-b --yes"
+
+// failsAtFirst types protectWeb while host-b starts no guests, and presses Ctrl-C between two attempts.
+func (c *cluster) failsAtFirst() {
+	c.t.Helper()
+	c.nodes["b"].FailStarts(errors.New("out of luck"))
+	ctx, cancel := context.WithCancel(c.t.Context())
+	defer time.AfterFunc(20*time.Second, cancel).Stop()
+	c.expects(ctx, protectWeb, 130, "out of luck")
+}
+
+func (c *cluster) webStaysUnprotected() {
+	c.t.Helper()
+	c.nodes["b"].FailStarts(nil)
+	time.Sleep(40 * time.Second)
+	if p, _ := c.pairLine("f"); p.Secondary != nil {
+		c.t.Errorf("web has got a secondary on %s", p.Secondary.Host)
+	}
+}
+
+func (c *cluster) webGetsProtected() {
+	c.t.Helper()
+	c.within(time.Minute, "web is protected", func() error { return c.protection("f", ft.ProtectionProtected) })
+	if p, _ := c.pairLine("f"); p.Secondary.Host != "host-b" {
+		c.t.Errorf("its secondary is on %s, want host-b", p.Secondary.Host)
+	}
+}
+
+func TestFirstReplicaIsMadeByTheLeader(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		ctx := t.Context()
+		c.expects(ctx, protectWeb+" --dry-run", 0, "nothing was changed")
+		c.expects(ctx, protectWeb, 0, "1 move done, 0 failed")
+		c.expects(ctx, protectWeb, 0, "on host-b (already)")
+		var v wire.RunView
+		err := json.Unmarshal([]byte(c.expects(ctx, "protect shop --kind colo --yes -o json", 0, "")), &v)
+		if err != nil || v.Run.Outcome != ft.RunDone || !v.Run.Replenishes() || v.Run.By == "auto" {
+			t.Errorf("got %+v, %v: want the leader's run in the operator's name", v.Run, err)
+		}
+		c.expects(ctx, "drill pair shop --yes", 0, "1 move done")
+		c.expects(ctx, "unprotect --all --yes", 0, "")
+		c.expects(ctx, "protect --all --kind mirror --yes", 0, "(2 of 2)\n2 guests protected")
+	})
+}
+
+func TestFirstReplicaJoinsAnother(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.expects(t.Context(), protectWeb+" --wait=false", 0, "is being carried out")
+		c.expects(t.Context(), "protect shop --kind mirror --yes", 0, "1 move done")
+		c.webGetsProtected()
+		for _, w := range []ft.ReplicaWish{{Pair: "web", Count: 2}, {Pair: "nobody", Count: 1}, {Pair: "web", Count: 1, Host: "nowhere"}} {
+			if _, err := c.nodes["f"].client.WantReplicas(t.Context(), wire.WantReplicas{Wishes: []ft.ReplicaWish{w}}); !ft.HasCode(err, ft.FaultInput) {
+				t.Errorf("%+v: got %v, want bad input", w, err)
+			}
+		}
+	})
+}
+
+func TestFirstReplicaIsRepeatedWhileFtctlWatches(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.nodes["b"].FailStarts(errors.New("out of luck"))
+		c.expects(t.Context(), protectWeb, 1, "the leader keeps trying")
+		time.AfterFunc(5*time.Second, func() { c.nodes["b"].FailStarts(nil) })
+		c.expects(t.Context(), protectWeb, 0, "1 move done")
+	})
+}
+
+func TestFirstReplicaOutlastsFtctlAPauseAndTheLeader(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.failsAtFirst()
+		c.expects(t.Context(), "pause", 0, "")
+		c.expects(t.Context(), "protect shop --yes", 5, "paused")
+		if _, err := c.nodes["f"].client.Transfer(t.Context(), wire.TransferRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		c.webStaysUnprotected()
+		c.expects(t.Context(), "resume", 0, "")
+		c.webGetsProtected()
+	})
+}
+
+func TestFirstReplicaIsCalledOff(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		c.failsAtFirst()
+		c.expects(t.Context(), "cancel --dry-run", 0, "")
+		c.expects(t.Context(), "cancel --yes", 0, "the request for a replica is cancelled: web")
+		c.webStaysUnprotected()
+		c.expects(t.Context(), "status web", 0, "its request was cancelled")
+
+		c.nodes["b"].FailStarts(errors.New("out of luck"))
+		time.AfterFunc(20*time.Second, func() { c.expects(t.Context(), "unprotect web --yes", 0, "not protected any more") })
+		c.expects(t.Context(), protectWeb, 1, "its protection was ended")
+		c.webStaysUnprotected()
+	})
+}
+
+func TestFirstReplicaIsCalledOffDuringItsCopy(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		time.AfterFunc(1500*time.Millisecond, func() { c.expects(t.Context(), "cancel --abort-running --yes", 0, "is cancelled") })
+		c.expects(t.Context(), protectWeb, 1, "its request was cancelled")
+		time.Sleep(30 * time.Second) // a later replica would be made again after a minute
+		c.webStaysUnprotected()
+
+		for _, after := range []time.Duration{0, 1500 * time.Millisecond} {
+			c.expects(t.Context(), protectWeb+" --wait=false", 0, "+ host-b")
+			time.Sleep(after)
+			c.expects(t.Context(), "unprotect web --yes", 0, "")
+			c.webStaysUnprotected()
+		}
+	})
+}
+
+// withoutWishes is a leader that lacks these endpoints, as the released ones do.
+type withoutWishes struct{ ctl.Cluster }
+
+func (withoutWishes) WantReplicas(context.Context, wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
+}
+
+func (withoutWishes) ReplicaProgress(context.Context, wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	return nil, &ft.Fault{Code: ft.FaultInput, Cause: ft.CauseNoEndpoint}
+}
+
+func TestFirstReplicaUnderAnOlderLeader(t *testing.T) {
+	withOrdinary(t, func(t *testing.T, c *cluster) {
+		ctx, old := t.Context(), withoutWishes{c.nodes["f"].client}
+		c.nodes["b"].FailStarts(errors.New("out of luck"))
+		c.expectsOf(ctx, old, protectWeb, 1, "web gets no secondary")
+		c.webStaysUnprotected()
+		c.expectsOf(ctx, old, protectWeb+" --wait=false", 0, "is being carried out")
+		c.expectsOf(ctx, old, protectWeb, 0, "1 move done")
+		c.expectsOf(ctx, old, "unprotect web --yes", 0, "")
+		c.expectsOf(ctx, old, "protect --all --kind mirror --yes", 0, "2 guests protected")
+	})
+}

@@ -1,0 +1,186 @@
+package workflow
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"ftagent/internal/base/clock"
+	"ftagent/internal/compat/peer"
+	"ftagent/internal/ctl/exit"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/wire"
+)
+
+const (
+	// progressPoll is how often the leader is asked while no move for a wish is under way.
+	progressPoll = 100 * time.Millisecond
+	// quietFor is how long a wait may last before its reason is reported.
+	quietFor = time.Second
+)
+
+// wishWatch follows the attempts of the leader to fulfil some wishes.
+type wishWatch struct {
+	*Runner
+	all []wire.ReplicaProgress
+	// begins is called with the first plan that has no other moves; it may be nil.
+	begins func(ft.Plan)
+
+	last *wire.RunView        // the newest attempt, without the moves of other guests
+	on   map[string]ft.HostID // where each pair was seen to get its secondary
+	seen map[ft.MoveRef]bool
+}
+
+// want commits wishes. They are sent once even after an interrupt, because a guest that has just become a primary needs them.
+func (r *Runner) want(ctx context.Context, wishes ...ft.ReplicaWish) (*wishWatch, error) {
+	finish, done := tidying(ctx)
+	defer done()
+	all, err := retry(ctx, pollFast, pairWithin, transient, func() ([]wire.ReplicaProgress, error) {
+		return peer.WantReplicas(finish, r.Cluster, wire.WantReplicas{Wishes: wishes, By: r.By})
+	})
+	if ft.CauseOf(err) == ft.CauseInPlan && r.awaitLeader(ctx) {
+		return r.want(ctx, wishes...)
+	}
+	return &wishWatch{Runner: r, all: all, on: map[string]ft.HostID{}, seen: map[ft.MoveRef]bool{}}, err
+}
+
+// watch returns when no request is open, or when the leader has attempted nothing for pairWithin although nothing holds it. With Detach it
+// returns as soon as there is an attempt.
+func (w *wishWatch) watch(ctx context.Context) error {
+	since, active, said := time.Now(), time.Now(), ""
+	for {
+		plan := w.unseen()
+		open := slices.IndexFunc(w.all, wire.ReplicaProgress.Open)
+		switch {
+		case plan != "" && w.Detach, plan == "" && (open < 0 || time.Since(active) > pairWithin):
+			return nil
+		case plan != "":
+			if err := w.followAttempt(ctx, plan); err != nil || len(w.on) == len(w.all) {
+				return err
+			}
+			since, active = time.Now(), time.Now()
+		default:
+			p := w.all[open]
+			if p.Held {
+				active = time.Now()
+			}
+			if p.Waits != "" && p.Waits != said && time.Since(since) >= quietFor {
+				said = p.Waits
+				w.Report.Say("%s: %s", w.called(ctx, p.Pair), said)
+			}
+		}
+		if err := w.refresh(ctx); interrupted(ctx) {
+			return exit.New(exit.Interrupted, "stopped watching; the leader continues", "ftctl status shows what it waits for; ftctl cancel ends it")
+		} else if err != nil {
+			return err
+		}
+	}
+}
+
+// unseen returns the plan of an attempt that has not been followed yet, or "".
+func (w *wishWatch) unseen() string {
+	for _, p := range w.all {
+		if p.Plan != "" && !w.seen[p.Move] && w.on[p.Pair] == "" {
+			return p.Plan
+		}
+	}
+	return ""
+}
+
+// followAttempt displays the moves for the wishes in a plan until they have ended.
+func (w *wishWatch) followAttempt(ctx context.Context, plan string) error {
+	r := *w.Runner
+	r.Cluster = &ownMoves{Cluster: w.Cluster, w: w}
+	v, err := r.Follow(ctx, plan, w.Report.Progress())
+	if ft.HasCode(err, ft.FaultInput) { // another plan has begun, and the requests have the results
+		return nil
+	} else if err != nil {
+		return err
+	}
+	w.last = &v
+	for i, m := range v.Run.Plan.Moves {
+		if w.seen[v.Run.Ref(i)] = true; v.Run.Moves[i].Phase == ft.MoveDone {
+			w.on[m.Pair] = m.To
+		}
+	}
+	return nil
+}
+
+// refresh asks again after a moment, and outlasts a change of the leader.
+func (w *wishWatch) refresh(ctx context.Context) error {
+	if err := clock.Sleep(ctx, progressPoll); err != nil {
+		return err
+	}
+	var q wire.ReplicaQuery
+	for _, p := range w.all {
+		q.Pairs = append(q.Pairs, p.Pair)
+	}
+	all, err := retry(ctx, pollFast, pairWithin, transient, func() ([]wire.ReplicaProgress, error) { return peer.ReplicaProgress(ctx, w.Cluster, q) })
+	if err == nil {
+		w.all = all
+	}
+	return err
+}
+
+// met reports whether a guest has got its secondary. A sync that was under way when its request was withdrawn may have ended well.
+func (w *wishWatch) met(p wire.ReplicaProgress) bool {
+	return p.State == ft.RequestMet || w.on[p.Pair] != ""
+}
+
+// whyUnmet says why a guest has not got its secondary, and what to do.
+func whyUnmet(p wire.ReplicaProgress) (why, remedy string) {
+	if p.Open() {
+		return cmp.Or(p.Waits, p.Why, "the leader cannot make one from the guest as it is now"), "the leader keeps trying: see ftctl status; ftctl cancel ends that"
+	}
+	return p.Why, cmp.Or(p.Remedy, "when the cause is gone, ftctl protect tries again")
+}
+
+// ownMoves is a cluster whose runs have only the new attempts for some wishes. The run that these have joined may last for hours.
+type ownMoves struct {
+	Cluster
+	w *wishWatch
+}
+
+func (o *ownMoves) Follow(ctx context.Context, plan string) iter.Seq2[wire.RunView, error] {
+	return func(yield func(wire.RunView, error) bool) {
+		for v, err := range o.Cluster.Follow(ctx, plan) {
+			whole := len(v.Run.Moves)
+			if v.Run = o.of(v.Run); err == nil && o.w.begins != nil && len(v.Run.Moves) == whole {
+				o.w.begins(v.Run.Plan)
+				o.w.begins = nil
+			}
+			if !yield(v, err) || v.Run.Outcome != ft.RunRunning {
+				return
+			}
+		}
+	}
+}
+
+// of returns a run without the other moves. It ends when its own have.
+func (o *ownMoves) of(run ft.Run) ft.Run {
+	own := run
+	own.Plan.Moves, own.Moves = nil, nil
+	for _, p := range o.w.all {
+		i := run.NewReplica(p.Pair)
+		if i < 0 {
+			continue
+		}
+		if m := run.Ref(i); !o.w.seen[m] && (p.Plan != "" || m.Follows(p.After)) {
+			own.Plan.Moves, own.Moves = append(own.Plan.Moves, run.Plan.Moves[i]), append(own.Moves, run.Moves[i])
+		}
+	}
+	switch n := phases(own); {
+	case len(own.Moves) == len(run.Moves):
+		return run
+	case n[ft.MoveWaiting]+n[ft.MoveIntent] > 0:
+	case n[ft.MoveDone] == len(own.Moves):
+		own.Outcome = ft.RunDone
+	case run.Cancel != nil:
+		own.Outcome = ft.RunCancelled
+	default:
+		own.Outcome = ft.RunPartly
+	}
+	return own
+}

@@ -1,0 +1,108 @@
+package control
+
+import (
+	"context"
+	"time"
+
+	"ftagent/internal/base/text"
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+	"ftagent/internal/ft/wire"
+)
+
+// WantReplicas commits the replicas that an operator wants. leader.Step makes them, under this leader or any later one.
+func (b API) WantReplicas(ctx context.Context, r wire.WantReplicas) ([]wire.ReplicaProgress, error) {
+	l, err := b.leading()
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Wishes) == 0 {
+		return nil, input("replicas: no guest is named")
+	}
+	if why := paused(l.Voter.Ledger(), time.Now()); why != "" {
+		return nil, &ft.Fault{Code: ft.FaultRefused, Text: why, Hint: "ftctl resume ends the pause"}
+	}
+	var q wire.ReplicaQuery
+	v := l.View()
+	for _, w := range r.Wishes {
+		if err := l.checkWish(&v, w); err != nil {
+			return nil, err
+		}
+		q.Pairs = append(q.Pairs, w.Pair)
+	}
+	if err := l.Write(ctx, ledger.Entry{Kind: ledger.EntryObserved, Stamped: ft.Stamped{By: r.By}, Wishes: r.Wishes}); err != nil {
+		return nil, unwritten(err, "the replicas are made")
+	}
+	l.log.Info().Strs("pairs", q.Pairs).Str("by", r.By).Msg("replicas requested")
+	return b.ReplicaProgress(ctx, q)
+}
+
+// checkWish returns why no leader could fulfil a wish. A pair that has just begun has a record before its host reports it.
+func (l *Controller) checkWish(v *ft.View, w ft.ReplicaWish) error {
+	p, record := ft.PairByName(v.Snapshot.Pairs, w.Pair), l.record(w.Pair)
+	switch {
+	case w.Count != 1:
+		return input("%d replicas of %q: a guest has one", w.Count, w.Pair)
+	case (w.Host != "" || w.Insist) && v.Host(w.Host) == nil:
+		return noHost(v, w.Host)
+	case p == nil && (record.Count == 0 || record.Replicated || record.Guest.Over()):
+		return noPair(v, w.Pair)
+	case p == nil:
+		return nil
+	case !p.Mechanism.OneGuest():
+		return input("%s is a %v pair: only a mirrored guest or a COLO pair gets a replica", p.Name, p.Mechanism)
+	}
+	return l.mayPlanFor(*p)
+}
+
+// mayPlanFor returns an error if a voter is too old to keep a plan for a pair.
+func (l *Controller) mayPlanFor(p ft.Pair) error {
+	return l.mayWrite(ledger.Entry{Kind: ledger.EntryRun, Run: &ft.Run{Pairs: []ft.Pair{p}}})
+}
+
+// ReplicaProgress returns what has become of the requests for some pairs. It builds no view, so it may be asked often.
+func (b API) ReplicaProgress(_ context.Context, q wire.ReplicaQuery) ([]wire.ReplicaProgress, error) {
+	l, err := b.leading()
+	if err != nil {
+		return nil, err
+	}
+	state, committed := l.Newest(), l.Voter.Ledger()
+	all := make([]wire.ReplicaProgress, len(q.Pairs))
+	for i, pair := range q.Pairs {
+		all[i] = state.Progress(&committed, pair)
+	}
+	return all, nil
+}
+
+// withdrawRequests ends the open requests of some pairs for an operator, and returns these pairs.
+func (l *Controller) withdrawRequests(ctx context.Context, why string, of func(pair string) bool) (pairs []string, err error) {
+	e := ledger.Entry{Kind: ledger.EntryObserved}
+	for _, r := range l.Voter.Ledger().Requests {
+		if r.Open() && of(r.Pair) {
+			r.State, r.Why = ft.RequestWithdrawn, why
+			e.Requests, pairs = append(e.Requests, r), append(pairs, r.Pair)
+		}
+	}
+	if len(pairs) == 0 {
+		return nil, nil
+	}
+	return pairs, unwritten(l.Write(ctx, e), "the request for a replica is withdrawn")
+}
+
+// cancelWithRequests cancels a plan, and first withdraws the requests for which the leader would make it again. Between two
+// attempts no plan runs: then it withdraws them all.
+func (l *Controller) cancelWithRequests(ctx context.Context, o wire.Operation) (wire.Operated, error) {
+	run := l.Voter.Ledger().Run
+	idle := run == nil || run.Outcome != ft.RunRunning
+	pairs, err := l.withdrawRequests(ctx, "its request was cancelled"+byWhom(o.By), func(pair string) bool {
+		return idle && o.Target == "" || run.NewReplica(pair) >= 0 && (o.Target == "" || o.Target == run.Plan.ID)
+	})
+	if err != nil {
+		return wire.Operated{}, err
+	}
+	is, err := l.cancel(ctx, o, "")
+	if err == nil && idle && len(pairs) > 0 {
+		is.Changed, is.Text = true, "the request for a replica is cancelled: "+text.List(pairs)
+	}
+	return is, err
+}

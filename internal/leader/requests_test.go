@@ -1,0 +1,136 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"ftagent/internal/ft"
+	"ftagent/internal/ft/ledger"
+)
+
+// firstWorld has the mirrored guest web on host-b, which has never had a replica.
+func firstWorld(t *testing.T) *world {
+	t.Helper()
+	w := newWorld(t)
+	w.namedHalf("web", "host-b", ft.RolePrimary, 0, is(ft.ProtectionUnprotected, "none"), func(g *ft.Guest) {
+		g.Pair.Mechanism = ft.MechanismMirror
+		g.Pair.Replication.State, g.Pair.Replication.Peer.Host = ft.ProtectionUnprotected, ""
+	})
+	w.want()
+	return w
+}
+
+func (w *world) wishes(wish ft.ReplicaWish) {
+	wish.Pair, wish.Count = "web", 1
+	w.commit(ledger.Entry{Kind: ledger.EntryObserved, Stamped: ft.Stamped{At: w.now}, Wishes: []ft.ReplicaWish{wish}})
+}
+
+func (w *world) requestIs(want ft.RequestState) {
+	w.t.Helper()
+	if got := w.ledger.Request("web"); got.State != want {
+		w.t.Fatalf("got the request %+v, want it %s", got, want)
+	}
+}
+
+func TestARequestAfterAFailure(t *testing.T) {
+	for _, tt := range []struct {
+		name, code    string
+		insist, there bool
+		want          ft.RequestState
+	}{
+		{name: "it may pass", code: ft.RefusedUnreachable, insist: true, want: ft.RequestOpen, there: true},
+		{name: "the preferred host refuses for good", code: ft.RefusedCPU, want: ft.RequestOpen},
+		{name: "the only host refuses for good", code: ft.RefusedCPU, insist: true, want: ft.RequestWithdrawn},
+		{name: "no host would help", code: ft.RefusedRestart, want: ft.RequestWithdrawn},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := firstWorld(t)
+			w.wishes(ft.ReplicaWish{Host: "host-f", Insist: tt.insist})
+			if at := w.plans(); at != "host-f" {
+				t.Fatalf("on %s, want host-f", at)
+			}
+			w.syncFails(tt.code)
+			w.requestIs(tt.want)
+			w.waits("no luck")
+			if w.after(repairFirst); tt.want != ft.RequestOpen {
+				w.want()
+			} else if at := w.plans(); (at == "host-f") != tt.there {
+				t.Errorf("again on %s", at)
+			}
+		})
+	}
+}
+
+func TestARequestEndsWhenEveryHostHasRefused(t *testing.T) {
+	w := firstWorld(t)
+	w.wishes(ft.ReplicaWish{})
+	for range 4 { // the hosts of the other racks
+		w.plans()
+		w.syncFails(ft.RefusedCPU)
+		w.after(repairMax)
+	}
+	w.want()
+	w.requestIs(ft.RequestWithdrawn)
+}
+
+func TestARequestWithoutAPlace(t *testing.T) {
+	w := firstWorld(t)
+	w.wishes(ft.ReplicaWish{Host: "host-a", Insist: true}) // in the guest's own rack
+	w.want()
+	w.requestIs(ft.RequestUnplaced)
+}
+
+// A first replica waits for its host, also under the next leader, but its guest is not restarted so late.
+func TestARequestWaitsForAHostThatHasFailed(t *testing.T) {
+	w := firstWorld(t)
+	w.wishes(ft.ReplicaWish{Host: "host-f", Insist: true, Restart: true})
+	if w.plans(); !restarts(w.ledger.Run.Plan) {
+		t.Error("the guest may not be restarted")
+	}
+	w.syncFails(ft.RefusedUnreachable)
+	w.hosts["host-f"].state = ft.StateDead
+	w.term, w.state = w.term+1, State{}
+	w.waits("host-f cannot take one")
+	w.after(restartWithin)
+	w.hosts["host-f"].state = ft.StateAlive
+	if at := w.plans(); at != "host-f" || restarts(w.ledger.Run.Plan) {
+		t.Errorf("got %+v, want it on host-f without a restart", w.ledger.Run.Plan.Moves)
+	}
+}
+
+// A request ends the wait for a lost host. If its own host fails, it does not keep the guest from another.
+func TestARequestForALaterReplica(t *testing.T) {
+	w := repairWorld(t, FailoverAuto)
+	w.hosts["host-d"].state, w.hosts["host-d"].guests = ft.StateDead, nil
+	w.waits("it waits for host-d")
+	w.wishes(ft.ReplicaWish{Host: "host-f", Insist: true})
+	for range repairPatience {
+		w.plans()
+		w.syncFails(ft.RefusedUnreachable)
+		w.after(repairMax)
+	}
+	w.requestIs(ft.RequestWithdrawn)
+	if at := w.plans(); at == "host-f" {
+		t.Errorf("again on %s", at)
+	}
+}
+
+// What a step has decided about a request changes neither the next one, nor one that an operator has withdrawn meanwhile.
+func TestALateChangeOfARequestIsDropped(t *testing.T) {
+	w := firstWorld(t)
+	change := func(r ft.ReplicaRequest, to ft.RequestState) {
+		r.State = to
+		w.commit(ledger.Entry{Kind: ledger.EntryObserved, Requests: []ft.ReplicaRequest{r}})
+	}
+	w.wishes(ft.ReplicaWish{})
+	first := w.ledger.Request("web")
+	change(first, ft.RequestWithdrawn)
+	change(first, ft.RequestOpen)
+	w.requestIs(ft.RequestWithdrawn)
+	w.after(time.Second)
+	w.wishes(ft.ReplicaWish{})
+	change(first, ft.RequestWithdrawn)
+	w.requestIs(ft.RequestOpen)
+	w.commit(ledger.Entry{Kind: ledger.EntryForget, Target: "web"})
+	w.requestIs("")
+}
