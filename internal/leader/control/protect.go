@@ -258,7 +258,7 @@ func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 				continue
 			}
 			switch {
-			case g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Mechanism.OneGuest():
+			case isReplica(&g):
 				continue // the pair has ended, or the guest would be in it: this is left of it
 			case g.Pair != nil:
 				return "", g, input("guest %s on %s is the %v of pair %s: remove that first (ftctl pair unset)", g.Name, hv.Host, g.Pair.Role, g.Pair.Name)
@@ -274,6 +274,11 @@ func found(v *ft.View, r wire.ProtectRequest) (ft.HostID, ft.Guest, error) {
 		return "", guest, noGuest(v, r.Guest, "")
 	}
 	return at, guest, nil
+}
+
+// isReplica reports whether a guest is the secondary of a mirrored or COLO guest, and so no guest of its own.
+func isReplica(g *ft.Guest) bool {
+	return g.Pair != nil && g.Pair.Role == ft.RoleSecondary && g.Pair.Mechanism.OneGuest()
 }
 
 // readGuest asks the guest's host what its definition means for a pair of this kind.

@@ -28,7 +28,7 @@ func (b API) ProtectAll(_ context.Context, r wire.ProtectAllRequest) (wire.Prote
 	x := unpaired{v: &v, r: r, names: newPairNames(&v), named: map[string][]ft.HostID{}}
 	for h := range v.Hosts {
 		for _, g := range v.Hosts[h].Guests {
-			if g.State.Active() {
+			if g.State.Active() && !isReplica(&g) {
 				x.named[g.Name] = append(x.named[g.Name], v.Hosts[h].Host)
 			}
 		}
