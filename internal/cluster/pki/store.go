@@ -15,7 +15,7 @@ import (
 	"sync"
 	"time"
 
-	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/ft"
 	"ftagent/internal/ft/wire"
 )
@@ -255,11 +255,7 @@ func checkQEMU(cert, hostKey []byte, host ft.HostID, authorities []byte) error {
 // keep stores what the host has received. On an error the host continues with what it had.
 func (s *Store) keep(g given) error {
 	g.Version = 1
-	b, err := json.Marshal(g)
-	if err != nil {
-		return err
-	}
-	if err := atomicfile.Write(s.path, b, 0o600); err != nil {
+	if err := statefile.Save(statefile.Dir(filepath.Dir(s.path)), storeFile, g); err != nil {
 		return err
 	}
 	s.given = g

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sys/unix"
 
-	"ftagent/internal/base/atomicfile"
+	"ftagent/internal/base/statefile"
 	"ftagent/internal/relay"
 )
 
@@ -69,19 +68,10 @@ func lockDir(dir string) (unlock func(), err error) {
 }
 
 func writeRecord(dir string, rec record) error {
-	b, err := json.Marshal(rec)
-	if err != nil {
-		return err
-	}
-	return atomicfile.Write(filepath.Join(dir, rec.UUID+recordSuffix), b, 0o600)
+	return statefile.Save(statefile.Dir(dir), rec.UUID+recordSuffix, rec)
 }
 
-func removeRecord(dir, uuid string) error {
-	if err := os.Remove(filepath.Join(dir, uuid+recordSuffix)); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func removeRecord(dir, uuid string) error { return statefile.Dir(dir).Remove(uuid + recordSuffix) }
 
 // readRecords leaves out what it cannot read. Such a guest finds no export, so its writes wait, and the others are served.
 func readRecords(dir string, log zerolog.Logger) ([]record, error) {
